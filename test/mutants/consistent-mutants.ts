@@ -5,6 +5,7 @@ import type { TestMutant } from './ring-mutants.ts';
 
 const SRC = 'packages/node/src/consistent';
 const test = 'test/simulation/scenarios/consistent/safety.test.ts';
+const shardsTest = 'test/simulation/scenarios/consistent/shards.test.ts';
 
 function editsOf(raftMutant: string): readonly Edit[] {
   return (RAFT_MUTANTS.find(({ name }) => name === raftMutant) as TestMutant).edits;
@@ -62,5 +63,62 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
     ],
     test,
     only: 'filled by a snapshot',
+  },
+  {
+    name: 'shards-half-installed-snapshot',
+    bug: 'SHARDS: a snapshot is received over what a crash has left of an earlier one',
+    edits: [
+      {
+        file: `${SRC}/log/shared-storage.ts`,
+        find: 'await deleteUnder(partition.engine, partition.prefix);',
+        replace: '',
+      },
+      {
+        file: `${SRC}/log/shared-storage.ts`,
+        find: 'if (engine !== undefined) await deleteUnder(',
+        replace: 'if (false) await deleteUnder(',
+      },
+    ],
+    test: shardsTest,
+    only: 'half installed',
+  },
+  {
+    name: 'shards-range-delete-hits-neighbour',
+    bug: 'SHARDS: the range delete of a removed replica reaches into the next shard',
+    edits: [
+      {
+        file: `${SRC}/log/shared-storage.ts`,
+        find: 'deleteRange(gte, lt)',
+        replace: 'deleteRange(gte, Buffer.of(gte[0] + 1, 97, 101))',
+      },
+    ],
+    test: shardsTest,
+    only: 'a join',
+  },
+  {
+    name: 'shards-leader-of-wrong-shard',
+    bug: 'SHARDS: a leader is announced for the wrong shard',
+    edits: [
+      {
+        file: `${SRC}/host/outbox.ts`,
+        find: 'writer.uint8(shard)',
+        replace: "writer.uint8(envelope.body.type === 'announcement' && envelope.body.term > 2 ? 0 : shard)",
+      },
+    ],
+    test: shardsTest,
+    only: 'killed',
+  },
+  {
+    name: 'shards-pipeline-reordered',
+    bug: "SHARDS: a connection's commands on different shards run side by side",
+    edits: [
+      {
+        file: 'packages/node/src/clients/running-command.ts',
+        find: 'this.session.isOrdered === false',
+        replace: '!this.session.isOrdered',
+      },
+    ],
+    test: shardsTest,
+    only: 'keeps its order',
   },
 ];

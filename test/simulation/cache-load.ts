@@ -42,7 +42,8 @@ export class CacheLoad {
     const policy = random.pick(POLICIES);
     this.#isVolatile = POLICIES.indexOf(policy) >= POLICIES.indexOf('ttl');
     const commands = [['KVD.DATABASE', 'LIMIT', `${CACHE}`, 'MAXBYTES', `${LIMIT_BYTES}`, 'POLICY', policy]];
-    if (cluster.settings.consistent) commands.push(['KVD.DATABASE', 'SET', `${CACHE}`, 'CONSISTENT']);
+    if (cluster.settings.consistent)
+      commands.push(['KVD.DATABASE', 'SET', `${CACHE}`, 'CONSISTENT', 'SHARDS', `${cluster.settings.shards ?? 1}`]);
     await insist(this.#world, cluster.up[0], commands);
     this.#write();
   }

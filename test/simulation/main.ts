@@ -50,6 +50,7 @@ const HELP = `npm run sim -- [flags]
   --same-members       nobody joins or leaves
   --datacenters N      the nodes are in so many data centres, 40 ms apart
   --consistent         the clients use a consistent database, which must be strictly serializable
+  --shards N           with --consistent: the database has this many shards
   --rerun P            percent of passing seeds that are run twice to compare the hashes (10)
   --report FILE        where the report of many seeds goes (sim-report.json)
   --stop-at-failure    do not go on after a broken invariant`;
@@ -77,6 +78,7 @@ const world = {
   ...(values.blobs ? { blobs: true } : {}),
   ...(values['small-tables'] ? { smallTables: true } : {}),
   ...(values.consistent ? { consistent: true } : {}),
+  ...(values.shards === undefined ? {} : { shards: Number(values.shards) }),
   ...(values['same-members'] ? { changesRing: false } : {}),
   ...(values.datacenters === undefined ? {} : { datacenters: whole('datacenters', 1, 4) }),
 };
@@ -264,6 +266,7 @@ function readFlags() {
         'same-members': { type: 'boolean', default: false },
         datacenters: { type: 'string' },
         consistent: { type: 'boolean', default: false },
+        shards: { type: 'string' },
         rerun: { type: 'string', default: '10' },
         report: { type: 'string', default: 'sim-report.json' },
         'stop-at-failure': { type: 'boolean', default: false },

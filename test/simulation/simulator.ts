@@ -188,8 +188,8 @@ class Simulation {
       workload: this.#history.consistent,
       until: (...args) => this.#until(...args),
     });
-    const uninstall = installMessageTap((_, envelope) => {
-      if (envelope.database === DATABASE) checks.see(envelope);
+    const uninstall = installMessageTap((_, envelope, { database, shard }) => {
+      if (database === DATABASE) checks.see(envelope, shard);
       return true;
     });
     try {

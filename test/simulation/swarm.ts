@@ -60,6 +60,7 @@ export interface Settings {
   readonly distanceMs?: number;
   /** Database 1 is consistent, and the clients use it instead of `workloads`. */
   readonly consistent?: boolean;
+  readonly shards?: number;
   /** Reads miss the caches, and wait for the disk off the main thread. */
   readonly coldReads?: boolean;
   /** Another database is a small cache: cache-load.ts. */
@@ -87,6 +88,7 @@ export interface SettingsOverrides {
   /** The nodes are in so many data centres, 40 ms apart. */
   readonly datacenters?: number;
   readonly consistent?: boolean;
+  readonly shards?: number;
   /** Reads miss the caches, and wait for the disk off the main thread. */
   readonly coldReads?: boolean;
 }
@@ -188,13 +190,16 @@ function drawConsistent(random: RandomStream, overrides: SettingsOverrides): Set
   const perDatacenter = random.pick(
     datacenters > 1 ? [1, 1, datacenters > 2 ? 2 : 3] : [1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5],
   );
-  const nodes = overrides.nodes ?? datacenters * perDatacenter;
+  const { shards = 1 } = overrides;
+  const isLarge = shards > 1 && datacenters === 1 && random.chance(0.15);
+  const nodes = overrides.nodes ?? (isLarge ? random.pick([5, 6, 7, 9]) : datacenters * perDatacenter);
   const n = Math.min(Math.floor(nodes / datacenters), random.pick([1, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5]));
   const { faults, changesRing = random.chance(0.2), operations = 80 } = overrides;
   const { lull: _, ...drawn } = drawSettings(random, { nodes, faults, changesRing });
   return {
     ...{ ...drawn, n, ...drawQuorums(random, n), consistent: true, workloads: [], drills: [], replacesDisks: false },
     ...{ clients: 16, causalClients: 0, operationsPerSecond: 8, calmEndMs: 500, chaosEndMs: operations * 125 },
+    ...(shards > 1 && { shards }),
     faults: faults ?? [...drawn.faults, 'low-space'],
     // Extreme engine settings make a seed several times slower.
     ...(random.chance(0.9) && {

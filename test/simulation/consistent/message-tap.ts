@@ -23,14 +23,15 @@ export function installMessageTap(tap: MessageTap): () => void {
 export class Leaders {
   readonly #byTerm = new Map<string, string>();
 
-  see({ epoch, body }: Envelope): InvariantViolation | undefined {
-    if (body.type !== 'raft' || body.message.body.type !== 'heartbeat') return undefined;
-    const { from, term } = body.message;
-    const known = this.#byTerm.get(`${epoch} ${term}`) ?? from;
-    this.#byTerm.set(`${epoch} ${term}`, known);
+  see({ epoch, body }: Envelope, shard: number): InvariantViolation | undefined {
+    const isHeartbeat = body.type === 'raft' && body.message.body.type === 'heartbeat';
+    if (!isHeartbeat && body.type !== 'announcement') return undefined;
+    const { from, term } = isHeartbeat ? body.message : { from: body.members[0].member, term: body.term };
+    const known = this.#byTerm.get(`${shard} ${epoch} ${term}`) ?? from;
+    this.#byTerm.set(`${shard} ${epoch} ${term}`, known);
     examined('I49 heartbeats');
     return known === from
       ? undefined
-      : new InvariantViolation('I49 one leader', `${known} and ${from} lead term ${term}`);
+      : new InvariantViolation('I49 one leader', `${known} and ${from} lead term ${term} of shard ${shard}`);
   }
 }

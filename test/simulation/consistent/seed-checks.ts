@@ -17,7 +17,7 @@ import { isOk } from '../workloads/kind.ts';
 import type { Cluster, Machine } from '../world/cluster.ts';
 import { EVENT, type Scheduler } from '../world/scheduler.ts';
 import { Leaders } from './message-tap.ts';
-import { describeReplicas, groupOf, unsettled } from './replicas.ts';
+import { describeReplicas, groupOf, groupsOf, unsettled } from './replicas.ts';
 import { withLink } from './simulated-link.ts';
 import { DATABASE, type Link, type Workload } from './workload.ts';
 
@@ -42,14 +42,15 @@ export class SeedChecks {
 
   constructor(world: SeedWorld) {
     this.#world = world;
+    world.workload.shards = world.cluster.settings.shards ?? 1;
     world.cluster.onDiskLoss = (machine) => this.#diskLost(machine);
   }
 
-  see(envelope: Envelope): void {
+  see(envelope: Envelope, shard: number): void {
     const { body } = envelope;
     if (body.type === 'announcement') this.#fewestVoters = Math.min(this.#fewestVoters, body.wanted.length);
     if (body.type === 'chunk' && body.isLast) mark(this.#world.cluster.probes, 'consistent-snapshot');
-    if (!this.#mayHaveLostData) this.#world.tap.violation ??= this.#leaders.see(envelope);
+    if (!this.#mayHaveLostData) this.#world.tap.violation ??= this.#leaders.see(envelope, shard);
   }
 
   async settle(): Promise<void> {
@@ -60,18 +61,27 @@ export class SeedChecks {
 
   /** I19: each machine of the core takes a write, if the core has a majority of intact voters. */
   async serve(core: readonly Machine[]): Promise<void> {
+    for (let shard = 0; shard < this.#world.workload.shards; shard++) await this.#serveShard(core, shard);
+  }
+
+  async #serveShard(core: readonly Machine[], shard: number): Promise<void> {
+    const { workload } = this.#world;
     const intact = core.filter(({ id }) => !this.#lostDisks.has(id));
     const lacksMajority = (): boolean => {
-      const members = intact.flatMap((machine) => groupOf(machine)?.replica.member ?? []);
+      const members = intact.flatMap((machine) => groupOf(machine, shard)?.replica.member ?? []);
       const isMinority = ({ voters }): boolean =>
         2 * voters.filter((voter) => intact.some(({ id, hasLeft }) => id === nodeOf(voter) && !hasLeft)).length <=
         voters.length;
-      if (members.length === 0) return !intact.some(({ disk }) => disk.hasReplica);
+      if (members.length === 0)
+        return !intact.some(
+          (machine) => machine.disk.hasReplica && groupOf(machine, shard)?.replica.mayHoldData !== false,
+        );
       return members.some(({ log }) => isMinority(log.lastChange.membership));
     };
-    for (const machine of intact) {
-      const write = async (link: Link): Promise<boolean> => isOk(await this.#world.workload.append(link, ['core']));
-      if (await this.#retry('a majority serves', machine, write, () => machine.hasLeft || lacksMajority()))
+    for (const machine of intact.filter((_, i) => shard === 0 || i === shard % intact.length)) {
+      const write = async (link: Link): Promise<boolean> =>
+        isOk(await workload.append(link, [workload.keyIn(shard, 'core')]));
+      if (await this.#retry('a majority serves', machine, write, () => machine.hasLeft || lacksMajority(), shard))
         examined('I19 writes to a majority of voters');
     }
   }
@@ -80,12 +90,17 @@ export class SeedChecks {
   startOperator(): void {
     const { cluster, clients, tap } = this.#world;
     const again = (): void => this.#later(1000, () => this.startOperator());
-    const asking = cluster.up.find((machine) => groupOf(machine)?.status.problem?.includes('database recover'));
+    const lostAt = (machine: Machine) =>
+      groupsOf(machine).find(({ status }) => status.problem?.includes('database recover'));
+    const asking = cluster.up.find(lostAt);
     if (asking === undefined) return again();
     if (2 * this.#lostDisks.size < this.#fewestVoters)
-      tap.violation ??= new InvariantViolation('I48 needless recovery', describeReplicas(cluster.machines));
+      tap.violation ??= new InvariantViolation(
+        'I48 needless recovery',
+        describeReplicas(cluster.machines, lostAt(asking).shard),
+      );
     mark(cluster.probes, 'consistent-recovery');
-    const options = groupOf(asking).status.problem.includes('--empty') ? ['EMPTY'] : [];
+    const options = lostAt(asking).status.problem.includes('--empty') ? ['EMPTY'] : [];
     clients.command(asking, ['KVD.DATABASE', 'RECOVER', `${DATABASE}`, ...options], again);
   }
 
@@ -114,22 +129,27 @@ export class SeedChecks {
     machine: Machine,
     attempt: (link: Link) => Promise<boolean>,
     isExcused = () => false,
+    shard = 0,
   ): Promise<boolean> {
     let state: 'idle' | 'running' | 'done' = 'idle';
-    await this.#poll(`${phase} through ${machine.id}`, () => {
-      if (state === 'done' || (state === 'idle' && isExcused())) return true;
-      if (state === 'running' || !machine.isUp || groupOf(machine)?.status.problem !== null) return false;
-      state = 'running';
-      withLink({ socket: this.#world.clients.open(machine), machine, later: this.#later }, attempt).then(
-        (isDone) => (state = isDone ? 'done' : 'idle'),
-        (error) => (this.#world.tap.violation ??= error),
-      );
-      return false;
-    });
+    await this.#poll(
+      `${phase} through ${machine.id}`,
+      () => {
+        if (state === 'done' || (state === 'idle' && isExcused())) return true;
+        if (state === 'running' || !machine.isUp || groupOf(machine, shard)?.status.problem !== null) return false;
+        state = 'running';
+        withLink({ socket: this.#world.clients.open(machine), machine, later: this.#later }, attempt).then(
+          (isDone) => (state = isDone ? 'done' : 'idle'),
+          (error) => (this.#world.tap.violation ??= error),
+        );
+        return false;
+      },
+      shard,
+    );
     return state === 'done';
   }
 
-  #poll(phase: string, condition: () => boolean): Promise<void> {
+  #poll(phase: string, condition: () => boolean, shard?: number): Promise<void> {
     const { cluster, until, workload } = this.#world;
     let lookAtMs = 0;
     const look = (): boolean => {
@@ -141,7 +161,8 @@ export class SeedChecks {
       phase,
       look,
       LIMIT_MS,
-      () => `last error: ${workload.errors.at(-1)}${describeReplicas(cluster.machines)}`,
+      () =>
+        `last error: ${workload.errors.at(-1)}${shard === undefined ? unsettled(cluster) : describeReplicas(cluster.machines, shard)}`,
     );
   }
 

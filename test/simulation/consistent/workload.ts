@@ -1,4 +1,5 @@
 /** The clients of a consistent database and their history. Seeds, scenarios and the test with real processes share it. */
+import { shardOfKey } from '../../../packages/node/src/keyspaces/database-layout.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { checkQueue, type QueueHistory } from '../models/exact-queue.ts';
 import { type Access, checkSerializable, checkValues, type Transaction } from '../models/list-append.ts';
@@ -36,6 +37,8 @@ end
 return replies`;
 
 export class Workload {
+  /** The keys of a transaction are in one shard. A pipeline crosses them. */
+  shards = 1;
   readonly transactions: Transaction[] = [];
   readonly queue: QueueHistory = { pushes: new Map(), popped: [], unknownPops: 0 };
   /** The texts of all error replies. */
@@ -47,16 +50,29 @@ export class Workload {
 
   /** Runs one random operation, and returns its last reply. */
   run(link: Link, form: Form, random: RandomStream): Promise<Reply> {
-    const draw = (each: Request['form']): Request => {
+    const draw = (each: Request['form'], shard = this.#drawShard(random)): Request => {
       const length = each === 'plain' ? 1 : 2 + random.below(3);
-      return { form: each, accesses: Array.from({ length }, () => this.#drawAccess(random)) };
+      return { form: each, accesses: Array.from({ length }, () => this.#drawAccess(random, shard)) };
     };
     if (form === 'push') return this.push(link);
     if (form === 'pop') return this.pop(link, random.pick([0.005, 0.1, 1]));
-    if (form === 'watch') return this.#watch(link, this.#drawKey(random), draw('multi'));
+    if (form === 'watch') {
+      const shard = this.#drawShard(random);
+      return this.#watch(link, this.#drawKey(random, shard), draw('multi', shard));
+    }
     if (form !== 'pipeline') return this.#send(link, [draw(form)]);
     const forms = Array.from({ length: 4 }, () => random.pick(['plain', 'plain', 'multi', 'script'] as const));
-    return this.#send(link, forms.map(draw));
+    return this.#send(
+      link,
+      forms.map((each) => draw(each)),
+    );
+  }
+
+  /** The name, with a hash tag of the shard. */
+  keyIn(shard: number, name: string): string {
+    let tag = 0;
+    while (shardOfKey(Buffer.from(`${tag}`), this.shards) !== shard) tag++;
+    return this.shards === 1 ? name : `{${tag}}${name}`;
   }
 
   /** Appends to all the keys in one transaction. */
@@ -87,7 +103,8 @@ export class Workload {
   /** Reads all lists and the queue, and returns whether that has succeeded. */
   async readAll(link: Link): Promise<boolean> {
     const keys = [...new Set(this.transactions.flatMap(({ accesses }) => accesses.map(({ key }) => key)))];
-    while (keys.length > 0) if (!isOk(await this.read(link, keys.splice(0, 32)))) return false;
+    for (const own of Map.groupBy(keys, (key) => shardOfKey(Buffer.from(key), this.shards)).values())
+      while (own.length > 0) if (!isOk(await this.read(link, own.splice(0, 32)))) return false;
     const [remaining] = await link.send([['LRANGE', QUEUE, '0', '-1']]);
     if (isOk(remaining)) this.#remaining = remaining.map(textOf);
     return isOk(remaining);
@@ -101,13 +118,21 @@ export class Workload {
     checkQueue(this.queue, this.#remaining);
   }
 
-  #drawKey(random: RandomStream): string {
-    return `list${Math.floor(this.#values / APPENDS_PER_KEY) + random.below(ACTIVE_KEYS)}`;
+  /** Most requests meet in a few shards. The others go idle in between. */
+  #drawShard(random: RandomStream): number {
+    if (this.shards === 1) return 0;
+    return random.chance(0.2)
+      ? random.below(this.shards)
+      : (Math.floor(this.#values / 50) + random.below(2)) % this.shards;
+  }
+
+  #drawKey(random: RandomStream, shard: number): string {
+    return this.keyIn(shard, `list${Math.floor(this.#values / APPENDS_PER_KEY) + random.below(ACTIVE_KEYS)}`);
   }
 
   /** The large values take several log entries, and the medium ones split pages. */
-  #drawAccess(random: RandomStream): Access {
-    const key = this.#drawKey(random);
+  #drawAccess(random: RandomStream, shard: number): Access {
+    const key = this.#drawKey(random, shard);
     if (random.chance(0.5)) return { key };
     return { key, value: this.#newValue(random.chance(0.005) ? 100_000 : random.chance(0.03) ? 3000 : 0) };
   }

@@ -330,7 +330,8 @@ export class Cluster {
       keepFlushedMs: this.settings.keepFlushedMs ?? 0,
       ...(deleteGraceMs !== undefined && { deleteGraceMs }),
       ...(this.settings.evicts && { notifyKeyspaceEvents: 'Ee' }),
-      ...(this.settings.consistent && machine.index < this.settings.nodes && { consistentDatabases: '1' }),
+      ...(this.settings.consistent &&
+        machine.index < this.settings.nodes && { consistentDatabases: '1', shards: this.settings.shards ?? 1 }),
       consistency: { n, r, w, mode, timeoutMs },
       // Runs are short: with a node's own number, few of them would reach a compaction.
       engine: { level0CompactionTables: 4, ...engine },

@@ -94,6 +94,6 @@ function topicOf(database: number, name: Name): string {
 }
 
 function numbersOf({ counters, local }: Cache): Record<Exclude<Name, 'behind' | 'full'>, number> {
-  const [bytes, slots] = local.isCounted ? [Math.max(0, local.bytes), local.share * SLOT_COUNT] : [0, 0];
+  const [bytes, slots] = local.isCounted ? [Math.max(0, local.bytes), Math.round(local.share * SLOT_COUNT)] : [0, 0];
   return { ...counters, bytes, slots };
 }

@@ -2,7 +2,7 @@
 import { slotOf } from '@kvd/ring';
 import type { Command, LongReply, RespProtocol, RespValue } from '@kvd/redis';
 import { ORDERED_KEYS_MAX } from '../settings/client-limits.ts';
-import { commonSlot, slotIn } from '../keyspaces/database-layout.ts';
+import { commonSlot, slotIn, shardOfKey, shardsOf } from '../keyspaces/database-layout.ts';
 import { type CommandSpec, isReadOnly, keysOf, onlyKeyOf, takesKeys } from '../commands/command-spec.ts';
 import { commandChain, type Resolved } from '../commands/command-table.ts';
 import { isScript } from '../commands/scripts/shipping.ts';
@@ -128,6 +128,9 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     this.isRepeatable = this.kind === 'read' && this.order !== 'blocking';
     if (this.order !== 'slot') return;
     this.slot = onlyKey === undefined ? commonSlot(this.services, this.keys) : slotIn(this.services, onlyKey);
+    // All commands of a consistent database share one queue, unless the client gives up their order across shards.
+    const shards = this.session.isOrdered === false ? shardsOf(this.services.generation()) : 1;
+    if (shards > 1) this.slot = shardOfKey(onlyKey ?? (this.keys[0] as Buffer), shards);
     const queue = this.session.isOrdered ? ONLY_QUEUE : this.slot;
     if (queue !== undefined) this.#addEntry(queue);
     else for (const slot of [...new Set(this.keys.map((key) => slotOf(key)))].reverse()) this.#addEntry(slot);

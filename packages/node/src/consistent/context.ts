@@ -11,6 +11,7 @@ import type { List, PackedList } from '../requests/packed-list.ts';
 import type { Log, Runtime } from '../runtime/runtime.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { ConsistentShares } from '../settings/memory-shares.ts';
+import type { LedSizes } from './leader/led-sizes.ts';
 import type { Body } from './protocol.ts';
 import type { PagedStore } from './store/paged-store.ts';
 
@@ -56,6 +57,9 @@ export interface FlushedPages {
   readonly database: number;
   readonly generation: number;
   readonly pagedGeneration: number;
+  readonly shard: number;
+  /** Of the shard's keys in the engine. */
+  readonly prefix: string;
   /** Where the flush is in the Raft log. */
   readonly index: number;
 }
@@ -85,13 +89,23 @@ export interface NodeFacilities {
   readonly openEngine: (path: string, options: EngineOptions) => Promise<Engine>;
 }
 
-export interface GroupContext extends NodeFacilities {
+export interface DatabaseContext extends NodeFacilities {
   readonly self: string;
   readonly database: number;
   readonly generation: number;
-  readonly slot: number;
+  readonly shards: number;
   readonly log: Log;
   readonly shares: () => ConsistentShares;
+}
+
+export interface GroupContext extends DatabaseContext {
+  readonly shard: number;
+  /** The nodes that should be the voters, with the preferred leader first. `leader` is the present one. */
+  readonly wanted: (leader?: string, ring?: Ring) => readonly string[];
+  readonly sizes: LedSizes;
+  /** Shards move a few at a time. */
+  readonly maySendSnapshot: () => boolean;
+  readonly mayFillReplica: () => boolean;
   /** False if the message certainly does not arrive. One for this node is delivered after the current event. */
   readonly send: (to: string, body: Body) => boolean;
   /** Asks for `endTurn`. */

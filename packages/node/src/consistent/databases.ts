@@ -1,22 +1,24 @@
-/** The consistent databases of a node. It keeps a `Group` for each, as the keyspace table says, and connects them to the peers. */
+/** The consistent databases of a node. It keeps a `Host` for each, as the keyspace table says, and connects them to the peers. */
+import type { EngineStats } from '@kvd/lsm';
 import { DATABASES, type Message } from '@kvd/replication';
-import { fields } from '@kvd/replication/internal';
+import { ByteReader } from '@kvd/replication/internal';
 import { hasCode } from '../errors.ts';
-import { layoutOf, mayHaveBeenConsistent, onlySlotOf } from '../keyspaces/database-layout.ts';
+import { layoutOf, mayHaveBeenConsistent, shardsOf } from '../keyspaces/database-layout.ts';
 import type { KeyspaceRegistry } from '../keyspaces/registry.ts';
 import type { Transport } from '../peers/transport.ts';
 import type { Log } from '../runtime/runtime.ts';
 import { consistentShares } from '../settings/memory-shares.ts';
 import type { NodeFacilities } from './context.ts';
-import { Group, type Network } from './group/group.ts';
+import type { Group } from './group/group.ts';
 import type { DatabaseStatus } from './group/status.ts';
-import { DatabaseDirectory } from './log/directory.ts';
-import { ENVELOPE, type Envelope, sizeHintOf } from './protocol.ts';
+import { Host } from './host/host.ts';
+import type { Network } from './host/outbox.ts';
+import { DatabaseDirectory, FOLDERS } from './log/directory.ts';
 
 export interface DatabasesDependencies {
   readonly facilities: NodeFacilities;
   readonly keyspaces: KeyspaceRegistry;
-  readonly transport: Pick<Transport, 'sendConsistent' | 'flush'>;
+  readonly transport: Pick<Transport, 'sendConsistent' | 'isLinked' | 'flush'>;
   /** True if the data directory is an old copy, or may be a new one in an old cluster. */
   readonly isSuspect: () => boolean;
   readonly leftBehindBy: Network['leftBehindBy'];
@@ -24,7 +26,7 @@ export interface DatabasesDependencies {
 
 export class ConsistentDatabases {
   readonly #deps: DatabasesDependencies;
-  readonly #groups = new Map<number, Group>();
+  readonly #hosts = new Map<number, Host>();
   /** Peers whose gossip has arrived. It would have shown this directory to be an old copy, if they knew. */
   readonly #heard = new Set<string>();
   #closing: Promise<void> = Promise.resolve();
@@ -36,8 +38,21 @@ export class ConsistentDatabases {
   }
 
   /** Undefined unless the database is consistent, and the node runs. */
-  group(database: number): Group | undefined {
-    return this.#groups.get(database);
+  host(database: number): Host | undefined {
+    return this.#hosts.get(database);
+  }
+
+  group(database: number, shard: number): Group | undefined {
+    return this.#hosts.get(database)?.groups[shard];
+  }
+
+  /** All shards of all databases. */
+  get groups(): readonly Group[] {
+    return [...this.#hosts.values()].flatMap(({ groups }) => groups);
+  }
+
+  get engineStats(): readonly EngineStats[] {
+    return [...this.#hosts.values()].flatMap(({ engineStats }) => engineStats);
   }
 
   /** Ascending. */
@@ -47,16 +62,18 @@ export class ConsistentDatabases {
   }
 
   get statuses(): readonly DatabaseStatus[] {
-    return this.numbers.flatMap((database) => this.group(database)?.status ?? []);
+    return this.numbers.flatMap((database) => this.host(database)?.status ?? []);
   }
 
   get blockedClients(): number {
-    return [...this.#groups.values()].reduce((sum, { forwarder }) => sum + forwarder.waiting, 0);
+    return this.groups.reduce((sum, { forwarder }) => sum + forwarder.waiting, 0);
   }
 
   /** A node may leave the cluster only without data. */
   get mayHoldData(): boolean {
-    return this.numbers.some((database) => this.group(database)?.replica.mayHoldData !== false);
+    return this.numbers.some(
+      (database) => this.host(database)?.groups.some(({ replica }) => replica.mayHoldData) !== false,
+    );
   }
 
   start(): void {
@@ -66,14 +83,16 @@ export class ConsistentDatabases {
 
   /** Gives up all leaderships. Returns true while another voter has yet to take one over. */
   handOver(): boolean {
-    const replicas = Array.from(this.#groups.values(), ({ replica }) => replica);
-    for (const replica of replicas) replica.isStopping = true;
-    return replicas.some(({ member }) => (member?.steering?.successors.length ?? 0) > 0);
+    for (const group of this.groups) {
+      group.replica.isStopping = true;
+      group.wake();
+    }
+    return this.groups.some(({ replica }) => (replica.member?.steering?.successors.length ?? 0) > 0);
   }
 
   stop(): Promise<void> {
     this.#isRunning = false;
-    for (const database of this.#groups.keys()) this.#close(database, 'LOADING', 'the node is stopping');
+    for (const database of this.#hosts.keys()) this.#close(database, 'LOADING', 'the node is stopping');
     return this.#closing;
   }
 
@@ -83,21 +102,26 @@ export class ConsistentDatabases {
     // The driver ignores gossip from outside its ring.
     if (isGossip && this.#deps.facilities.ring().member(from) !== undefined) this.#heard.add(from);
     if (message.kind !== 'consistent' || !this.#isAcceptedBy(from)) return;
-    const envelope = this.#decode(from, message.payload);
-    const group = envelope && this.#groups.get(envelope.database);
-    if (envelope !== undefined && group?.generation === envelope.generation) group.receive(from, envelope);
+    try {
+      const reader = new ByteReader(message.payload, 'REPLICATION_BAD_RECORD');
+      const host = this.#hosts.get(reader.uint8());
+      if (host?.generation === reader.varint()) host.receive(from, reader);
+    } catch (error) {
+      if (!hasCode(error)) throw error;
+      this.#deps.facilities.runtime.log('warn', 'database-bad-message', { from, error: error.message });
+    }
   }
 
   connected(node: string): void {
-    for (const group of this.#groups.values()) group.connected(node);
+    for (const group of this.groups) group.connected(node);
   }
 
   disconnected(node: string): void {
-    for (const group of this.#groups.values()) group.disconnected(node);
+    for (const host of this.#hosts.values()) host.disconnected(node);
   }
 
   busy(node: string): void {
-    for (const group of this.#groups.values()) group.busy(node);
+    for (const group of this.groups) group.busy(node);
   }
 
   #isAcceptedBy(peer: string): boolean {
@@ -106,16 +130,6 @@ export class ConsistentDatabases {
 
   #isSuspect(): boolean {
     return this.#deps.isSuspect() || this.#deps.leftBehindBy() !== undefined;
-  }
-
-  #decode(from: string, payload: Uint8Array): Envelope | undefined {
-    try {
-      return fields.decode(ENVELOPE, payload);
-    } catch (error) {
-      if (!hasCode(error)) throw error;
-      this.#deps.facilities.runtime.log('warn', 'database-bad-message', { from, error: error.message });
-      return undefined;
-    }
   }
 
   #update(database: number): void {
@@ -133,26 +147,21 @@ export class ConsistentDatabases {
     const { id: self, maxMemoryBytes } = facilities.config;
     const shares = () => consistentShares(maxMemoryBytes, this.numbers.length);
     const network: Network = {
-      send: (to, envelope) =>
-        this.#isAcceptedBy(to) &&
-        transport.sendConsistent(to, {
-          sizeHint: sizeHintOf(envelope.body),
-          write: (writer) => ENVELOPE.write(writer, envelope),
-        }),
+      send: (to, payload) => this.#isAcceptedBy(to) && transport.sendConsistent(to, payload),
+      isLinked: (to) => this.#isAcceptedBy(to) && transport.isLinked(to),
       flush: () => transport.flush(),
       isSuspect: () => this.#isSuspect(),
       leftBehindBy: this.#deps.leftBehindBy,
     };
-    const slot = onlySlotOf(database, generation) as number;
-    const setup = { ...facilities, self, database, generation, slot, log, shares };
-    this.#groups.set(database, new Group(setup, network, this.#closing));
+    const context = { ...facilities, self, database, generation, shards: shardsOf(generation), log, shares };
+    this.#hosts.set(database, new Host(context, network, this.#closing));
   }
 
   #close(database: number, prefix: string, why: string): void {
-    const group = this.#groups.get(database);
-    if (group === undefined) return;
-    this.#groups.delete(database);
-    const closed = group.close(prefix, why);
+    const host = this.#hosts.get(database);
+    if (host === undefined) return;
+    this.#hosts.delete(database);
+    const closed = host.close(prefix, why);
     this.#closing = this.#closing.then(() => closed);
   }
 
@@ -161,6 +170,6 @@ export class ConsistentDatabases {
     const directory = new DatabaseDirectory(runtime.fileSystem, config.dataDirectory, database);
     const file = directory.read();
     if (typeof file !== 'object' || file.clusterId !== clusterId || file.generation > generation) return;
-    for (const folder of ['a', 'b'] as const) await directory.empty(folder);
+    for (const folder of FOLDERS) await directory.empty(folder);
   }
 }

@@ -100,6 +100,20 @@ export class Forwarder {
     return [...this.#pending.values()].filter(({ state }) => state === 'waiting').length;
   }
 
+  get isIdle(): boolean {
+    return this.#pending.size + this.#endedSinceList === 0;
+  }
+
+  /** No ticks follow for now. The leader will take this session for absent, so the next request has to show otherwise. */
+  pause(): void {
+    this.#unlistedMs = Infinity;
+  }
+
+  /** The leader's host has confirmed that it still leads. */
+  confirm(): void {
+    this.#silentMs = 0;
+  }
+
   /** `done` is called once, in a later event. The timeout counts only time in which the database makes no progress. */
   request(request: Request, timeoutMs: number, done: (outcome: Outcome) => void): Pending {
     const pending = new Pending(this.#nextId++, request, timeoutMs, done);
@@ -181,7 +195,7 @@ export class Forwarder {
     if (this.#unsent.length === 0) return;
     const { leader } = this;
     if (leader?.announcement.isServing !== true) return;
-    if (this.#endedSinceList > LIST_AFTER + this.#pending.size) this.#listOpen();
+    if (this.#endedSinceList > LIST_AFTER + this.#pending.size || this.#unlistedMs === Infinity) this.#listOpen();
     const unsent = this.#unsent.filter(({ state }) => state === 'unsent');
     const requests = unsent.map((pending): Requests['requests'][number] =>
       this.#needsOffer(pending, leader)

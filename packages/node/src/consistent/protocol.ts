@@ -1,5 +1,12 @@
 /** The messages of a consistent database, and their bytes: docs/reference/protocol.md "Consistent databases". */
-import { fields, type LogPosition, type MemberId, raftFields, type RaftMessage } from '@kvd/replication/internal';
+import {
+  entryBytes,
+  fields,
+  type LogPosition,
+  type MemberId,
+  raftFields,
+  type RaftMessage,
+} from '@kvd/replication/internal';
 import { ARGUMENT_OVERHEAD_BYTES, type Command, type RespProtocol } from '@kvd/redis';
 import { BUFFER, COMMAND, type List, PackedList } from '../requests/packed-list.ts';
 
@@ -161,11 +168,13 @@ export type Body =
   /** Repeated to all nodes while the sender's replica cannot keep up for lack of space. */
   | { readonly type: 'disk-full' }
   | SnapshotChunk
-  | { readonly type: 'chunk-stored'; readonly transfer: number };
+  | { readonly type: 'chunk-stored'; readonly transfer: number }
+  /** From a host to all others: the shards that it leads (host/heartbeats.ts). */
+  | { readonly type: 'host-heartbeat'; readonly led: Buffer }
+  /** Keeps the leader of a shard from going idle. */
+  | { readonly type: 'wake' };
 
 export interface Envelope {
-  readonly database: number;
-  readonly generation: number;
   /** Names the Raft group (group/survey.ts). 0: the sender knows of none. */
   readonly epoch: number;
   readonly body: Body;
@@ -201,8 +210,6 @@ const ofSession = { session: number, term: number };
 const position = { index: number, term: number };
 
 export const ENVELOPE = structure<Envelope>({
-  database: byte,
-  generation: number,
   epoch: number,
   relayed: optional(structure({ from: nodeId, to: nodeId })),
   body: variants<Body, 'type'>('type', {
@@ -238,6 +245,8 @@ export const ENVELOPE = structure<Envelope>({
     },
     'chunk-stored': { transfer: number },
     'disk-full': {},
+    'host-heartbeat': { led: BUFFER },
+    wake: {},
   }),
 });
 
@@ -257,6 +266,8 @@ export function bytesOfRequest(request: Request, overheadBytes = ARGUMENT_OVERHE
 
 /** Spares a large message the copies that it would take to grow its buffer. */
 export function sizeHintOf(body: Body): number {
+  if (body.type === 'raft' && body.message.body.type === 'append')
+    return body.message.body.entries.reduce((sum, entry) => sum + entryBytes(entry), 256);
   if (body.type === 'requests')
     return body.requests.reduce((sum, { request }) => sum + bytesOfRequest(request, 4), 256);
   return body.type === 'answers' ? body.answers.reduce((sum, { replyBytes = 0 }) => sum + 8 + replyBytes, 256) : 256;

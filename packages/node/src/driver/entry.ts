@@ -143,9 +143,14 @@ export class Entry implements NodeServices {
     return [...new Set([...this.#parts.databases.list, ...this.consistent.numbers])].sort((a, b) => a - b);
   }
 
-  flush(databases: readonly number[], done: (outcome: FlushOutcome) => void, layout?: DatabaseLayout): void {
+  flush(
+    databases: readonly number[],
+    done: (outcome: FlushOutcome) => void,
+    layout?: DatabaseLayout,
+    shards?: number,
+  ): void {
     const { timeoutMs } = this.config.consistency as Consistency;
-    flush(this.#driver.machines.keyspaces, { databases, timeoutMs, layout }, done);
+    flush(this.#driver.machines.keyspaces, { databases, timeoutMs, layout, shards }, done);
   }
 
   cacheStatuses(): readonly CacheStatus[] {
@@ -377,9 +382,8 @@ export class Entry implements NodeServices {
     const { ring } = placement;
     const runs = ring.runs().filter(({ row }) => row.includes(self));
     const slots = runs.reduce((sum, { from, to }) => sum + to - from + 1, 0);
-    const status = this.consistent.group(this.database)?.status;
-    if (status !== undefined && status.replica !== null)
-      return { keys: status.keys, expiring: status.expiring, slots, progress: 1 };
+    const host = this.consistent.host(this.database);
+    if (host !== undefined) return { ...host.countKeys(({ replica }) => replica.mayHoldData), slots, progress: 1 };
     try {
       // A script runs within a batch of writes. An exact count would move the expiry index past that batch's entries.
       const count = this.lua.isRunning

@@ -71,7 +71,7 @@ export function nodeMessaging(
 }
 
 function viewOf({ placement: { ring }, consistent }: NodeParts, reaches: Reach): string | undefined {
-  const leaders = consistent.numbers.map((database) => consistent.group(database)?.forwarder.leader);
+  const leaders = consistent.groups.map(({ forwarder }) => forwarder.leader);
   if (leaders.some((leader) => leader !== undefined && !reaches(leader.node))) return undefined;
   const terms = leaders.map((leader) => leader?.announcement.term);
   return [ring.epoch, ring.members.map(({ id }) => reaches(id)), terms].join();

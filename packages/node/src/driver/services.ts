@@ -215,7 +215,12 @@ export interface NodeServices extends Omit<Messaging, 'broker'> {
   /** Databases in which this node keeps, or has kept, anything. Ascending. */
   databases(): readonly number[];
   /** Empties the databases, at all members or (as far as can be known) at none. Without `layout`, each keeps its own. */
-  flush(databases: readonly number[], done: (outcome: FlushOutcome) => void, layout?: DatabaseLayout): void;
+  flush(
+    databases: readonly number[],
+    done: (outcome: FlushOutcome) => void,
+    layout?: DatabaseLayout,
+    shards?: number,
+  ): void;
 }
 
 /** The requests on one key. */

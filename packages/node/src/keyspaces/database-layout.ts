@@ -5,14 +5,17 @@
  * The layout is part of the database's generation, which every address carries. So it changes only with a flush, and two
  * nodes never disagree about the slot of an address. Odd generations above 2^30 have one slot, and all others are
  * spread. Above 2^31, those that end in two 1 bits are consistent (docs/reference/formats.md "Single-slot databases").
+ * Above 3 × 2^30, the eight bits before those two are the number of shards less one.
  */
 import { encodeAddress } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
+import { shardOfSlot, SHARDS_MAX } from '@kvd/ring/internal';
 
 export type DatabaseLayout = 'spread' | 'single-slot' | 'consistent';
 
 /** On disk and on the wire. */
 const FIRST_GENERATIONS = { spread: 0, 'single-slot': 2 ** 30, consistent: 2 ** 31 } as const;
+const FIRST_SHARDED_GENERATION = 3 * 2 ** 30;
 
 /**
  * On disk and on the wire: the slot of each single-slot database. In the first ring of two, three or five nodes,
@@ -33,6 +36,15 @@ export function layoutOf(generation: number): DatabaseLayout {
   return mayHaveBeenConsistent(generation) && (generation & 3) === 3 ? 'consistent' : 'single-slot';
 }
 
+/** 1 unless the database is consistent and has several shards. */
+export function shardsOf(generation: number): number {
+  return generation > FIRST_SHARDED_GENERATION && (generation & 3) === 3 ? 1 + ((generation >>> 2) % SHARDS_MAX) : 1;
+}
+
+export function shardOfKey(key: Uint8Array, shards: number): number {
+  return shards === 1 ? 0 : shardOfSlot(slotOf(key), shards);
+}
+
 /** False if neither this generation nor an earlier one is consistent. */
 export function mayHaveBeenConsistent(generation: number): boolean {
   return generation > FIRST_GENERATIONS.consistent;
@@ -43,9 +55,9 @@ export function isConsistent(place: Database): boolean {
 }
 
 /** The lowest generation above this one that has the layout. */
-export function nextGeneration(generation: number, layout = layoutOf(generation)): number {
-  let next = Math.max(generation, FIRST_GENERATIONS[layout]) + 1;
-  while (layoutOf(next) !== layout) next++;
+export function nextGeneration(generation: number, layout = layoutOf(generation), shards = 1): number {
+  let next = Math.max(generation, shards > 1 ? FIRST_SHARDED_GENERATION : FIRST_GENERATIONS[layout]) + 1;
+  while (layoutOf(next) !== layout || shardsOf(next) !== shards) next++;
   return next;
 }
 

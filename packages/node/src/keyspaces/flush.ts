@@ -9,7 +9,7 @@
  * would then be dropped. They are asked first because a write acknowledged before this FLUSH may be in a generation
  * that this node has not heard of yet, and the new generation must be above that one.
  */
-import { type DatabaseLayout, layoutOf, nextGeneration } from './database-layout.ts';
+import { type DatabaseLayout, layoutOf, nextGeneration, shardsOf } from './database-layout.ts';
 import type { KeyspaceSpread, SpreadResult } from './spread.ts';
 
 /** What became of a FLUSH. `failed`: nothing was dropped; `indeterminate`: it is on its way, and reaches all in the end. */
@@ -23,6 +23,8 @@ export interface FlushRequest {
   readonly timeoutMs: number;
   /** @default the layout that each database has */
   readonly layout?: DatabaseLayout | undefined;
+  /** For the layout `consistent`. */
+  readonly shards?: number | undefined;
 }
 
 export function flush(spread: KeyspaceSpread, request: FlushRequest, done: (outcome: FlushOutcome) => void): void {
@@ -42,7 +44,7 @@ function raise(spread: KeyspaceSpread, request: FlushRequest, done: (outcome: Fl
   spread.change(
     (table) =>
       request.databases.reduce(
-        (raised, each) => raised.withGeneration(each, flushed(raised.generationOf(each), request.layout)),
+        (raised, each) => raised.withGeneration(each, flushed(raised.generationOf(each), request)),
         table,
       ),
     request.timeoutMs,
@@ -50,9 +52,10 @@ function raise(spread: KeyspaceSpread, request: FlushRequest, done: (outcome: Fl
   );
 }
 
-/** A database that stays consistent keeps its Raft group, and is emptied by its leader. */
-function flushed(generation: number, layout = layoutOf(generation)): number {
-  return layout === 'consistent' && layoutOf(generation) === layout ? generation : nextGeneration(generation, layout);
+/** A database that stays consistent keeps its Raft groups, and is emptied by their leaders. */
+function flushed(generation: number, { layout, shards = 1 }: FlushRequest): number {
+  const isUnchanged = layout === undefined || (layout === 'consistent' && shards === shardsOf(generation));
+  return layoutOf(generation) === 'consistent' && isUnchanged ? generation : nextGeneration(generation, layout, shards);
 }
 
 function raised({ missing, holders }: SpreadResult): FlushOutcome {

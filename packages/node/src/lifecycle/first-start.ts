@@ -78,15 +78,20 @@ export class FirstStarts {
   #firstStart(ring: Ring): FirstStart {
     const singleSlot = databasesOf(this.#config.singleSlotDatabases);
     const consistent = databasesOf(this.#config.consistentDatabases);
+    const { shards } = this.#config;
     const table = [...singleSlot, ...consistent].reduce(
       (all, each) =>
-        all.withGeneration(each, nextGeneration(0, singleSlot.includes(each) ? 'single-slot' : 'consistent')),
+        all.withGeneration(
+          each,
+          singleSlot.includes(each) ? nextGeneration(0, 'single-slot') : nextGeneration(0, 'consistent', shards),
+        ),
       KeyspaceTable.EMPTY,
     );
     const keyspaces = table === KeyspaceTable.EMPTY ? undefined : table;
     const encoded = Buffer.concat([
       ring.encode(),
       Buffer.from([...singleSlot, ...consistent.map((each) => DATABASES + each)]),
+      Buffer.from(shards > 1 ? `shards ${shards}` : ''),
     ]);
     const clusterId = leafBytes(murmur3(encoded, encoded.length, 0));
     const awaitsCluster = this.#config.clusterState === 'existing';

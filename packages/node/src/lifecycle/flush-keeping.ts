@@ -94,8 +94,7 @@ function holdsNothing({ databases, hints, keeper, counting }: Parts, database: n
 }
 
 function freeBytesMin({ running: { consistent } }: NodeContext, { engine }: Parts): number {
-  const replicas =
-    consistent?.numbers.flatMap((database) => consistent.group(database)?.replica.engineStats ?? []) ?? [];
+  const replicas = consistent?.engineStats ?? [];
   return Math.max(
     FREE_RESERVES_MIN * engine.stats().space.reserveBytes,
     ...replicas.map(({ space, compactionDebtBytes }) => FREE_RESERVES_MIN * space.reserveBytes + compactionDebtBytes),

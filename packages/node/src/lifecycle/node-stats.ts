@@ -10,9 +10,7 @@ export function nodeStats(driver: Driver, running: Running, startedMs: number): 
   const health = reportHealth(running);
   const stats = parts.engine.stats();
   const tableBytes = tableBytesOf(stats);
-  const replicas = parts.consistent.numbers.flatMap(
-    (database) => parts.consistent.group(database)?.replica.engineStats ?? [],
-  );
+  const replicas = parts.consistent.engineStats;
   const hintsPending: Record<string, number> = {};
   for (const target of parts.store.hintTargets()) hintsPending[target] = parts.hints.slotsOf(target);
   return {

@@ -239,6 +239,11 @@ export class Transport implements ConnectionOwner {
     );
   }
 
+  /** Whether `sendConsistent` has a connection to use. */
+  isLinked(node: NodeId): boolean {
+    return this.#links.get(node)?.open !== undefined || this.#accepted.has(node);
+  }
+
   /** Whether there is a connection to the node, and both ends have the capability. */
   can(node: NodeId, capability: number): boolean {
     return ((this.#links.get(node)?.open?.peer?.capabilities ?? 0) & capability) !== 0;

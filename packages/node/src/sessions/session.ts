@@ -72,8 +72,8 @@ export class Session {
   /** The full name of the last command, `client|info` with its subcommand. */
   lastCommand = 'NULL';
   lastActiveMs: number;
-  /** ORDERED ON: commands on different slots take effect in order too. */
-  isOrdered = false;
+  /** ORDERED ON: commands on different slots take effect in order too. Unless it is set, only those on different shards do. */
+  isOrdered: boolean | undefined = undefined;
   /** The last acknowledged write, for WAIT. */
   readonly writes = new ConnectionWrites();
   /** The client has closed the connection, or has given up waiting. No further write is started for it. */
@@ -163,7 +163,7 @@ export class Session {
     this.database = 0;
     this.overrides = {};
     this.causal = undefined;
-    this.isOrdered = false;
+    this.isOrdered = undefined;
     this.forgetTransaction();
   }
 

@@ -177,6 +177,8 @@ function checkTogether(config: Required<NodeConfig>): void {
   const consistent = databasesOf(config.consistentDatabases, 'consistent-databases');
   if (databasesOf(config.singleSlotDatabases).some((database) => consistent.includes(database)))
     bad('consistent-databases', config.consistentDatabases, 'other numbers than in --single-slot-databases');
+  if (config.shards > 1 && consistent.length === 0)
+    bad('shards', String(config.shards), '1 without --consistent-databases');
   if (config.linkBytesPerSecond !== 0 && config.linkBytesPerSecond < LINK_BYTES_PER_SECOND_LEAST)
     bad('link-bytes-per-second', String(config.linkBytesPerSecond), `0, or at least ${LINK_BYTES_PER_SECOND_LEAST}`);
   sentinelNamesOf(config.sentinelNames);

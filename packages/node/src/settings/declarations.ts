@@ -227,6 +227,15 @@ export const SHARED_SETTINGS = {
     'keyspace notifications to publish, as in Redis',
   ),
   consistentDatabases: databases('in a new cluster: databases that are strictly serializable, for queues and locks'),
+  shards: {
+    ...wholeNumber(
+      1,
+      256,
+      'count',
+      'in a new cluster: shards of each consistent database; four for each core that it should ever use',
+    ),
+    defaultValue: 1,
+  },
   singleSlotDatabases: databases(
     'in a new cluster: databases that keep all their keys in one slot, so that any keys work together',
   ),

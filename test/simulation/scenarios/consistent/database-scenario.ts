@@ -19,6 +19,7 @@ const LIMIT_MS = 60_000;
 export interface Delivery {
   readonly from: Machine;
   readonly to: Machine;
+  readonly shard: number;
   /** For a Raft message, the type of its own body. */
   readonly type: string;
   readonly body: Body;
@@ -41,14 +42,18 @@ export class DatabaseScenario extends Scenario {
   /** It ends with the test. */
   constructor(settings: Partial<Settings> = {}) {
     super(1, { ...SETTINGS, peerSecret: false, deleteGraceMs: undefined, consistent: true, ...settings });
+    this.workload.shards = settings.shards ?? 1;
     const leaders = new Leaders();
     const uninstall = installMessageTap((sender, envelope, receiver) => {
-      const violation = leaders.see(envelope);
+      const violation = leaders.see(envelope, receiver.shard);
       if (violation !== undefined) this.later(0, () => expect.fail(violation.message));
-      const [{ body }, to] = [envelope, this.cluster.machines.find((machine) => groupOf(machine) === receiver)];
+      const [{ body }, to] = [
+        envelope,
+        this.cluster.machines.find((machine) => groupOf(machine, receiver.shard) === receiver),
+      ];
       const { type } = body.type === 'raft' ? body.message.body : body;
-      const repeat = (): void => groupOf(to).receive(sender, envelope);
-      return !this.drops({ from: this.#named(sender), to, type, body, repeat });
+      const repeat = (): void => groupOf(to, receiver.shard).receive(sender, envelope);
+      return !this.drops({ from: this.#named(sender), to, shard: receiver.shard, type, body, repeat });
     });
     onTestFinished(() => {
       uninstall();

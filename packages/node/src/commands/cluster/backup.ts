@@ -14,7 +14,7 @@ import { KVD_VERSION } from '../server/info.ts';
 import { ALL_DATABASES } from '../access/permissions.ts';
 import { keysIn } from '../keys/flush.ts';
 import { container, family } from '../spec-builders.ts';
-import { groupOf, inNamedDatabase } from './database.ts';
+import { hostOf, inNamedDatabase } from './database.ts';
 
 const FLUSH_CHECKPOINT_MS = 10_000;
 const CATCH_UP_MS = 5000;
@@ -45,12 +45,13 @@ async function begin({ services, session }: Call): Promise<RespValue> {
 /** A read through the leader shows how far this replica must have come. */
 function beginDatabase(call: Call): void {
   const { services, session } = call;
-  const group = groupOf(services);
+  const [group, other] = hostOf(services).groups;
+  if (group === undefined || other !== undefined) throw new Refused('ERR kvd: the database has several shards');
   if (group.replica.member === undefined) throw new Refused('ERR kvd: this member has no replica of the database');
   askLeader(call, ['DBSIZE'], () => {
     const index = group.forwarder.answeredIndex;
     const checkpoint = answering(async () => {
-      const engine = group.engineAt(index);
+      const engine = group.partitionAt(index)?.engine;
       if (engine === undefined) throw new Refused('TRYAGAIN kvd: the replica on this member is behind');
       const [{ database, config }, made] = [services, await services.checkpoints.begin(session, engine)];
       return JSON.stringify({ ...made, member: config.id, version: KVD_VERSION, format: DATA_FORMAT, database });
@@ -58,7 +59,7 @@ function beginDatabase(call: Call): void {
     whenTrue(
       call,
       CATCH_UP_MS,
-      () => group.engineAt(index) !== undefined,
+      () => group.partitionAt(index) !== undefined,
       () => checkpoint(call),
     );
   });

@@ -1,9 +1,10 @@
 /** KVD.DATABASE: shows and changes the layouts and size limits of databases (keyspaces/). */
 import { DATABASES } from '@kvd/replication';
 import { failure, fieldMap, integerOf, OK, optionName, Refused, type RespValue } from '@kvd/redis';
-import type { Group } from '../../consistent/group/group.ts';
+import { SHARDS_MAX } from '@kvd/ring/internal';
+import type { Host } from '../../consistent/host/host.ts';
 import type { DatabaseStatus } from '../../consistent/group/status.ts';
-import { type DatabaseLayout, isConsistent, layoutOf, onlySlotOf } from '../../keyspaces/database-layout.ts';
+import { type DatabaseLayout, isConsistent, layoutOf, onlySlotOf, shardsOf } from '../../keyspaces/database-layout.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import type { FlushOutcome } from '../../keyspaces/flush.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
@@ -41,13 +42,13 @@ function described(services: NodeServices): RespValue {
     layout: layoutOf(generation),
     slot: slot ?? null,
     owners: slot === undefined ? [] : services.ring().row(slot),
-    ...(status && statusFields(status)),
+    ...(status && { ...statusFields(status), shards: shardsOf(generation) }),
     ...{ bytes, ...limitOf(services), hits, misses, evictions },
   });
 }
 
 export function consistentStatus(services: NodeServices): DatabaseStatus | undefined {
-  return isConsistent(services) ? services.consistent.group(services.database)?.status : undefined;
+  return isConsistent(services) ? services.consistent.host(services.database)?.status : undefined;
 }
 
 /** The owners are the voters, with the leader first. */
@@ -70,7 +71,11 @@ function set(call: Call): void {
   const { services, args, session, reply } = call;
   const [{ database }, layout] = [services, LAYOUTS[optionName(args[3])]];
   if (layout === undefined) return reply(NO_LAYOUT);
-  if (layoutOf(services.generation()) === layout) return reply(OK);
+  const shards = shardsIn(args, layout);
+  // Without SHARDS, a consistent database keeps those that it has.
+  const hasShards = shards === undefined || shards === shardsOf(services.generation());
+  if (layoutOf(services.generation()) === layout && hasShards) return reply(OK);
+  if ((shards ?? 1) > 1) requireFeature(services, FEATURES.shards);
   if (layout !== 'spread')
     requireFeature(services, layout === 'consistent' ? FEATURES.consistent : FEATURES.singleSlot);
   const changed = (outcome: FlushOutcome): void => {
@@ -79,7 +84,23 @@ function set(call: Call): void {
     const isReady = (): boolean => outcome.status !== 'ok' || consistentStatus(services)?.isSettled !== false;
     whenTrue(call, GROUP_MS, isReady, () => reply(flushReply(call, outcome)));
   };
-  countKeys(call, (keys) => (keys > 0 ? reply(notEmpty(database, keys)) : services.flush([database], changed, layout)));
+  countKeys(call, (keys) =>
+    keys > 0 ? reply(notEmpty(database, keys)) : services.flush([database], changed, layout, shards),
+  );
+}
+
+/** Throws Refused. */
+function shardsIn(args: readonly Buffer[], layout: DatabaseLayout): number | undefined {
+  if (args.length === 4) return undefined;
+  if (args.length !== 6 || optionName(args[4]) !== 'SHARDS' || layout !== 'consistent')
+    throw new Refused('ERR syntax error: the only option is SHARDS count, after CONSISTENT');
+  const shards = integerOf(args[5]);
+  if (shards < 1 || shards > SHARDS_MAX) throw new Refused(`ERR kvd: a database has 1 to ${SHARDS_MAX} shards`);
+  return shards;
+}
+
+function listShards({ services, reply }: Call): void {
+  reply(JSON.stringify(hostOf(services).groups.map(({ status }) => status)));
 }
 
 function limit(call: Call): void {
@@ -110,31 +131,34 @@ function notEmpty(database: number, keys: number): RespValue {
 }
 
 /** Throws Refused. */
-export function groupOf({ consistent, database }: NodeServices): Group {
-  const group = consistent.group(database);
-  if (group === undefined)
+export function hostOf({ consistent, database }: NodeServices): Host {
+  const host = consistent.host(database);
+  if (host === undefined)
     throw new Refused(`ERR kvd: database ${database} is not consistent; see "kvctl database list"`);
-  return group;
+  return host;
 }
 
 function recover(call: Call): void {
   const { services, args, session, reply } = call;
   const mayBeEmpty = args.length === 4 && optionName(args[3]) === 'EMPTY';
   if (args.length > 3 && !mayBeEmpty) return reply(failure('ERR syntax error: the only option is EMPTY'));
-  const [{ database }, group] = [services, groupOf(services)];
-  if (group.status.leader !== null)
+  const [{ database }, { groups }] = [services, hostOf(services)];
+  const leaderless = (): typeof groups => groups.filter(({ forwarder }) => forwarder.leader === undefined);
+  const hasLeader = (): boolean => leaderless().length === 0;
+  if (hasLeader())
     return reply(failure(`ERR kvd: database ${database} has a leader, and needs no recovery; nothing was changed`));
   services.runtime.log('warn', 'database-recovery-allowed', { client: session.described, database, mayBeEmpty });
-  group.permitRecovery(mayBeEmpty);
-  const hasLeader = (): boolean => group.status.leader !== null;
+  for (const group of leaderless()) group.permitRecovery(mayBeEmpty);
   const end = (): void => {
+    const [group] = leaderless();
+    if (group === undefined) return reply(OK);
     const advice =
       group.recoveryObstacle(mayBeEmpty) === 'silence'
         ? '; a recovery needs every member that is not declared lost'
         : '';
-    reply(hasLeader() ? OK : failure(`ERR kvd: ${group.status.problem}${advice}`));
+    reply(failure(`ERR kvd: ${group.status.problem}${advice}`));
   };
-  const isOver = (): boolean => hasLeader() || group.recoveryObstacle(mayBeEmpty) !== undefined;
+  const isOver = (): boolean => leaderless().every((group) => group.recoveryObstacle(mayBeEmpty) !== undefined);
   whenTrue(call, SURVEY_MS, hasLeader, () => whenTrue(call, GROUP_MS - SURVEY_MS, isOver, end));
 }
 
@@ -147,7 +171,8 @@ export const DATABASE_COMMAND: CommandSpec = container(
     changes('limit', -5, (call) => limit(inNamedDatabase(call))),
     reads('list', 2, list),
     changes('recover', -3, (call) => recover(inNamedDatabase(call))),
-    changes('set', 4, (call) => set(inNamedDatabase(call))),
+    changes('set', -4, (call) => set(inNamedDatabase(call))),
+    reads('shards', 3, (call) => listShards(inNamedDatabase(call))),
   ],
   { outermost: true },
 );

@@ -249,10 +249,14 @@ function affectedDatabases({ consistent }: NodeServices, plannedRing: () => Ring
   if (consistent.numbers.length === 0) return undefined;
   const ring = plannedRing();
   return consistent.numbers.flatMap((database) => {
-    const group = consistent.group(database);
-    if (group === undefined) return [];
-    const [voters, planned] = [group.voters.toSorted(), group.votersIn(ring).toSorted()];
-    return voters.join() === planned.join() ? [] : { database, keys: group.status.keys, voters, planned };
+    return (consistent.host(database)?.groups ?? []).flatMap((group) => {
+      const [voters, planned, { shard, keys }] = [
+        group.voters.toSorted(),
+        group.votersIn(ring).toSorted(),
+        group.status,
+      ];
+      return voters.join() === planned.join() ? [] : { database, shard, keys, voters, planned };
+    });
   });
 }
 

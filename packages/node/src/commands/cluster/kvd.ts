@@ -3,7 +3,7 @@ import { Buffer, isUtf8 } from 'node:buffer';
 import { preferenceList } from '@kvd/ring';
 import { failure, notAvailable, optionName, type RespValue, simple, unlessRefused, wrongArity } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
-import { addressIn, slotIn } from '../../keyspaces/database-layout.ts';
+import { addressIn, slotIn, shardOfKey, shardsOf } from '../../keyspaces/database-layout.ts';
 import { readHealth, type ReportedHealth } from '../../maintenance/bootstrap/rebuild-progress.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import type { ClientRegistry } from '../../sessions/client-registry.ts';
@@ -20,7 +20,7 @@ import { isReachable } from './cluster-view.ts';
 import { LOADING_PREFIX } from '../../keyspaces/loading-markers.ts';
 import type { ScannedKey } from '../../quorum/reads/scan-reader.ts';
 import { bulkStrings } from '../common/encoded-replies.ts';
-import { askLeader } from '../consistent/requests.ts';
+import { askShard } from '../consistent/requests.ts';
 import { type KeyPage, walkPages } from '../keys/all-keys.ts';
 import { consistentStatus } from './database.ts';
 
@@ -222,7 +222,9 @@ function loadingKeys(call: Call): void {
     // kvctl reports a database without a leader as a problem of its own.
     if (status?.problem) return from(database + 1);
     if (status !== undefined) {
-      return askLeader(derivedCall(call, { services }), ['SCAN', '0', 'MATCH', `${LOADING_PREFIX}*`], (page) => {
+      const shard = shardOfKey(PREFIX, shardsOf(services.generation()));
+      const args = ['SCAN', '0', 'MATCH', `${LOADING_PREFIX}*`].map((word) => Buffer.from(word));
+      return askShard(derivedCall(call, { services }), { shard, args }, (page) => {
         for (const key of bulkStrings(page).slice(1, MARKERS_MAX)) found.push({ database, marker: String(key) });
         from(database + 1);
       });

@@ -19,6 +19,7 @@ export const FEATURES = {
   lastEntry: { name: 'XREAD with the ID +', version: 5 },
   singleSlot: { name: 'single-slot databases', version: 4 },
   consistent: { name: 'consistent databases', version: 5 },
+  shards: { name: 'consistent databases with several shards', version: 6 },
   sizeLimits: { name: 'size limits and eviction', version: 6 },
   lastingThrottle: { name: 'a throttle outside a ring change', version: 5 },
   databaseRights: { name: 'users that are limited to some databases', version: 5 },

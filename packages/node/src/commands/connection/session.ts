@@ -1,4 +1,5 @@
 /** KVD.SESSION: the consistency of a connection, for all its commands that do not set their own. */
+import { shardsOf } from '../../keyspaces/database-layout.ts';
 import { applyPreset, type Consistency, isPresetName, type PresetName, PRESETS } from '@kvd/replication';
 import { failure, mapOf, notAvailable, OK, optionName, type RespValue } from '@kvd/redis';
 import { CausalSession } from '../../sessions/causal-session.ts';
@@ -30,7 +31,7 @@ function show(call: Call): void {
     mapOf([
       ...consistencyFields(services, made),
       ['causal', session.causal === undefined ? 'off' : 'on'],
-      ['ordered', session.isOrdered ? 'on' : 'off'],
+      ['ordered', (session.isOrdered ?? shardsOf(call.services.generation()) > 1) ? 'on' : 'off'],
       ['set', Object.keys(session.overrides).map((name) => (name === 'timeoutMs' ? 'timeout' : name))],
     ]),
   );
@@ -40,7 +41,7 @@ function show(call: Call): void {
 function reset(call: Call): void {
   call.session.overrides = {};
   call.session.causal = undefined;
-  call.session.isOrdered = false;
+  call.session.isOrdered = undefined;
   call.reply(OK);
 }
 

@@ -6,7 +6,8 @@ import { int64Of, NOT_POSITIVE, Refused, type RespValue, timeoutOf } from '@kvd/
 import { nodeOf } from '@kvd/replication/internal';
 import type { Copies } from '../../driver/services.ts';
 import { isConsistent } from '../../keyspaces/database-layout.ts';
-import { groupOf } from '../cluster/database.ts';
+import type { Group } from '../../consistent/group/group.ts';
+import { hostOf } from '../cluster/database.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { whenTrue } from '../common/poll.ts';
 import { family } from '../spec-builders.ts';
@@ -55,12 +56,19 @@ function reachableCopies({ services, session }: Call): Copies {
 
 /** Counts the voters that have synced every write that this node has acknowledged so far. A majority always has. */
 function votersWithAll({ services }: Call): () => Copies {
-  const { forwarder } = groupOf(services);
+  const { groups } = hostOf(services);
+  const used = groups.filter(({ forwarder }) => forwarder.answeredIndex > 0);
+  const counts = (used.length > 0 ? used : groups).map((group) => votersOfShard(group, services.config.id));
+  return () =>
+    counts.map((count) => count()).reduce((a, b) => ({ nodes: Math.min(a.nodes, b.nodes), here: a.here && b.here }));
+}
+
+function votersOfShard({ forwarder }: Group, self: string): () => Copies {
   const index = forwarder.answeredIndex;
   return () => {
     const voters = forwarder.last?.announcement.members.filter(({ isVoter }) => isVoter) ?? [];
     const holders = voters.flatMap(({ member, matchIndex }) => (matchIndex >= index ? nodeOf(member) : []));
-    return { nodes: Math.max(holders.length, (voters.length >> 1) + 1), here: holders.includes(services.config.id) };
+    return { nodes: Math.max(holders.length, (voters.length >> 1) + 1), here: holders.includes(self) };
   };
 }
 

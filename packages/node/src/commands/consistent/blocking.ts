@@ -5,6 +5,7 @@
 import { errorOf, failure, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
 import type { Outcome } from '../../consistent/forwarder.ts';
 import type { Request } from '../../consistent/protocol.ts';
+import { shardOfKey, shardsOf } from '../../keyspaces/database-layout.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import type { Blocked } from '../../sessions/session.ts';
 import { whyNotPermitted } from '../access/authorization.ts';
@@ -30,11 +31,12 @@ export function block(call: Call, wait: Wait): void {
 function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
   const { session, services, protocol } = call;
   const { clock, timers } = services.runtime;
+  const shard = shardOfKey(wait.keys[0] as Buffer, shardsOf(services.generation()));
   let ending: RespValue | undefined;
   const blocked: Blocked = {
     unblock: (reply) => {
       if (ending === undefined && pending !== undefined)
-        services.consistent.group(services.database)?.forwarder.cancel(pending);
+        services.consistent.group(services.database, shard)?.forwarder.cancel(pending);
       ending ??= reply;
     },
   };
@@ -57,7 +59,7 @@ function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
   });
   const request: Request = { kind: 'wait', protocol, queue: wait.queue, attempts };
   session.blocked = blocked;
-  const pending = toLeader(call, request, ended);
+  const pending = toLeader(call, shard, request, ended);
   checkTime();
 }
 

@@ -3,6 +3,7 @@ import type { Command, DataCommand, RespProtocol, RespValue, Run } from '@kvd/re
 import { bytesIn, encodeReply, failure, Refused, RespWriter, TooMuch, weightOf } from '@kvd/redis';
 import { DISK_FULL, type Execution, type LeaderCommands } from '../../consistent/context.ts';
 import type { PagedStore } from '../../consistent/store/paged-store.ts';
+import { CROSS_SHARD } from '../../consistent/store/scope.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import { hasCode, reportBug } from '../../errors.ts';
 import { BUFFER, COMMAND, PackedList } from '../../requests/packed-list.ts';
@@ -19,6 +20,7 @@ import { deferPublish, isPublish } from '../pubsub/publish.ts';
 import { runScript, type Surroundings, WORK_BYTES_PER_STEP } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../scripts/shipping.ts';
 import { encoded, flushProblem } from './requests.ts';
+import { usesAllKeys } from './shards.ts';
 
 const NOT_ON_KEYS = failure('ERR kvd: the command does not run on keys');
 
@@ -98,6 +100,7 @@ class LeaderTransaction implements Surroundings {
   }
 
   runOnKeys(spec: CommandSpec, args: Command): RespValue {
+    if (this.#store.owns !== undefined && usesAllKeys(spec)) throw new TooMuch(CROSS_SHARD);
     this.#cacheUse?.admit(spec, true);
     return flushProblem(this.services, args) ?? this.#execute(spec, args, undefined);
   }

@@ -1,17 +1,28 @@
-/** Sends commands of a consistent database to its leader. The commands of a pipeline share one request. */
+/** Sends commands of a consistent database to the leaders of their shards. Neighbours in a pipeline share a request. */
 import type { Consistency } from '@kvd/replication';
-import { type Command, errorOf, failure, notAvailable, type RespValue, type RestOfReply, spells } from '@kvd/redis';
+import {
+  type Command,
+  encodeReply,
+  errorOf,
+  failure,
+  notAvailable,
+  type RespValue,
+  type RestOfReply,
+  spells,
+} from '@kvd/redis';
 import type { Outcome, Pending } from '../../consistent/forwarder.ts';
 import type { Request, Result, Transaction } from '../../consistent/protocol.ts';
+import { CROSS_SHARD } from '../../consistent/store/scope.ts';
+import { shardsOf } from '../../keyspaces/database-layout.ts';
 import { COMMAND, PackedList, some } from '../../requests/packed-list.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly } from '../command-spec.ts';
 import { resolve } from '../command-table.ts';
-import { bytesOfReply } from '../common/encoded-replies.ts';
 import { countLookup } from '../common/records.ts';
 import { CLIENT_GONE, readFailed, STOPPING } from '../common/reply-errors.ts';
 import { argumentProblem } from '../execution/at-coordinator.ts';
 import { afterEarlierMessages } from '../pubsub/publish.ts';
 import { BODY_NEEDED, isScript, ship } from '../scripts/shipping.ts';
+import { ACROSS_SHARDS, shardOfTransaction } from './shards.ts';
 
 export const NOT_WATCHED: Transaction['watched'] = [];
 
@@ -30,10 +41,15 @@ function optionProblem({ overrides, requestToken, local }: Call): RespValue | un
   return hasQuorum || requestToken !== undefined ? notInConsistent('KVD.WITH, except for TIMEOUT,') : undefined;
 }
 
-export function toLeader(call: Call, request: Request, done: (outcome: Outcome) => void): Pending | undefined {
+export function toLeader(
+  call: Call,
+  shard: number,
+  request: Request,
+  done: (outcome: Outcome) => void,
+): Pending | undefined {
   const { services, session, overrides } = call;
-  const group = services.consistent.group(services.database);
-  const problem = optionProblem(call);
+  const group = services.consistent.group(services.database, shard);
+  const problem = shard === ACROSS_SHARDS ? failure(CROSS_SHARD) : optionProblem(call);
   if (problem !== undefined || group === undefined) return void done(errorOf(problem ?? STOPPING) as string);
   const { timeoutMs } = services.config.consistency as Consistency;
   const pending = group.forwarder.request(
@@ -52,6 +68,8 @@ export function encoded(bytes: Buffer): RespValue {
 
 export interface ClientTransaction extends Transaction {
   readonly isReadOnly: boolean;
+  /** Found from the keys, unless it is given. */
+  shard?: number | undefined;
   /** False if none of the commands is a script. */
   readonly mayHaveScripts?: boolean;
   /** Gets the error if the whole transaction fails. */
@@ -69,6 +87,7 @@ export function transactionOf(call: Call, spec: CommandSpec): ClientTransaction 
     isReadOnly: isReadOnly(spec),
     mayHaveScripts: spec.group === 'scripting' || done !== undefined,
     takesPieces: done === undefined,
+    shard: undefined,
     call,
     done,
   };
@@ -97,10 +116,26 @@ export function runAtLeader(transaction: ClientTransaction): void {
   else transaction.call.reply(problem);
 }
 
-/** The transactions must be of one connection, and have no `problemOf`. The first request has `most` of them. */
+function shardOf(transaction: ClientTransaction): number {
+  return (transaction.shard ??= shardOfTransaction(transaction, shardsOf(transaction.call.services.generation())));
+}
+
+/** How many of the transactions come before the first of another shard. */
+function countInFirstShard(transactions: readonly ClientTransaction[]): number {
+  const first = transactions[0] as ClientTransaction;
+  if (transactions.length === 1 || shardsOf(first.call.services.generation()) === 1) return transactions.length;
+  const other = transactions.findIndex((each) => shardOf(each) !== shardOf(first));
+  return other < 0 ? transactions.length : other;
+}
+
+/**
+ * The transactions must be of one connection, and have no `problemOf`. The first request has at most `most` of them.
+ * Each request waits for the one before, which keeps their order across shards.
+ */
 export function runInOrder(transactions: readonly ClientTransaction[], most = Infinity, withBodies = false): void {
   const { call } = transactions[0] as ClientTransaction;
-  const first = transactions.length > most ? transactions.slice(0, most) : transactions;
+  const count = Math.min(most, countInFirstShard(transactions));
+  const first = transactions.length > count ? transactions.slice(0, count) : transactions;
   afterEarlierMessages(call, () => {
     if (!first.some(hasScripts)) return send(transactions, first);
     ship(call, { commands: { [Symbol.iterator]: () => commandsOf(first) } }, (shipped) => {
@@ -125,42 +160,52 @@ function hasScripts({ commands, mayHaveScripts = true }: ClientTransaction): boo
 
 function send(transactions: readonly ClientTransaction[], sent: readonly Transaction[]): void {
   const { call } = transactions[0] as ClientTransaction;
-  const kind = transactions.every((each) => each.isReadOnly) ? 'read' : 'write';
-  toLeader(call, { kind, protocol: call.protocol, transactions: sent }, (outcome) => {
-    if (typeof outcome === 'string') return failAll(transactions, failure(outcome));
+  const shard = shardOf(transactions[0] as ClientTransaction);
+  const kind = transactions.every((each, i) => each.isReadOnly || i >= sent.length) ? 'read' : 'write';
+  toLeader(call, shard, { kind, protocol: call.protocol, transactions: sent }, (outcome) => {
+    if (typeof outcome === 'string') {
+      const failed = countInFirstShard(transactions);
+      failAll(transactions.slice(0, failed), failure(outcome));
+      return runRest(transactions.slice(failed));
+    }
     const last = outcome.at(-1) as Result;
     const needsBodies = last.status === 'aborted' && errorOf(encoded(last.replies.at(0) as Buffer)) === BODY_NEEDED;
     const count = outcome.length - Number(needsBodies);
-    for (let i = 0; i < count; i++) settle(transactions[i] as ClientTransaction, outcome[i] as Result);
+    for (let i = 0; i < count; i++) settle(transactions[i] as ClientTransaction, outcome[i] as Result, shard);
     if (count === transactions.length) return;
-    if (call.session.isClientGone) failAll(transactions.slice(count), readFailed(CLIENT_GONE));
     // The leader would cut a longer request short again.
-    else runInOrder(transactions.slice(count), needsBodies ? 1 : 2 * count, needsBodies);
+    const most = count < countInFirstShard(transactions) ? 2 * count : Infinity;
+    runRest(transactions.slice(count), needsBodies ? 1 : most, needsBodies);
   });
+}
+
+function runRest(rest: readonly ClientTransaction[], most?: number, withBodies?: boolean): void {
+  if (rest[0]?.call.session.isClientGone) failAll(rest, readFailed(CLIENT_GONE));
+  else if (rest.length > 0) runInOrder(rest, most, withBodies);
 }
 
 function failAll(transactions: readonly ClientTransaction[], error: RespValue): void {
   for (const { call } of transactions) call.reply(error);
 }
 
-function settle({ call, done }: ClientTransaction, { status, replies }: Result): void {
+function settle({ call, done }: ClientTransaction, { status, replies }: Result, shard: number): void {
   if (done !== undefined && status !== 'aborted')
     return done(status === 'ok' ? Array.from(replies, encoded) : undefined);
   const bytes = replies.at(0) as Buffer;
   if (status === 'partial')
-    return call.reply({ kind: 'pieces', bytes, rest: restOfReply(call, String(replies.at(1))) });
+    return call.reply({ kind: 'pieces', bytes, rest: restOfReply(call, shard, String(replies.at(1))) });
   const reply = encoded(bytes);
   if (spells(call.args[0] as Buffer, 'get')) countLookup(call, reply);
   call.reply(reply);
 }
 
-function restOfReply(call: Call, firstName: string): RestOfReply {
+function restOfReply(call: Call, shard: number, firstName: string): RestOfReply {
   let name: string | undefined = firstName;
   let isWanted = true;
   const next: RestOfReply['next'] = (done) => {
     const request: Request = { kind: 'piece', name: name ?? '', isWanted };
     name = undefined;
-    toLeader(call, request, (outcome) => {
+    toLeader(call, shard, request, (outcome) => {
       const result = typeof outcome === 'string' || outcome[0]?.status === 'aborted' ? undefined : outcome[0];
       name = result?.replies.at(1)?.toString();
       rest.isOver = result?.status === 'ok';
@@ -176,10 +221,23 @@ function restOfReply(call: Call, firstName: string): RestOfReply {
   return rest;
 }
 
-/** Runs a command of the node's own in the call's database. If that fails, the client gets the error. */
+/** Runs a command of the node's own on the call's whole database. If that fails, the client gets the error. */
 export function askLeader(call: Call, words: readonly string[], done: (reply: Buffer) => void): void {
   const args = words.map((word) => Buffer.from(word));
+  resolve(args).spec?.consistentHandler?.(ownCall(call, args, done));
+}
+
+/** The same on one shard. */
+export function askShard(
+  call: Call,
+  { shard, args }: { readonly shard: number; readonly args: Command },
+  done: (reply: Buffer) => void,
+): void {
+  runAtLeader({ ...transactionOf(ownCall(call, args, done), resolve(args).spec as CommandSpec), shard });
+}
+
+function ownCall(call: Call, args: Command, done: (reply: Buffer) => void): Call {
   const reply = (value: RespValue): void =>
-    errorOf(value) === undefined ? done(bytesOfReply(value)) : call.reply(value);
-  runAtLeader(transactionOf(derivedCall(call, { args, reply }), resolve(args).spec as CommandSpec));
+    errorOf(value) === undefined ? done(encodeReply(value, call.protocol)) : call.reply(value);
+  return derivedCall(call, { args, reply });
 }

@@ -1,21 +1,21 @@
 /** Says for each command what it does in a consistent database. Most run unchanged, on the leader's paged store. */
-import { checkedPattern, type DataCommand, Glob, OK, readScanOptions, Refused, restore, type Run } from '@kvd/redis';
+import { checkedPattern, type DataCommand, Glob, OK, readScanOptions, restore, type Run } from '@kvd/redis';
 import { removeAllExpired } from '../../consistent/store/expiry.ts';
 import type { PagedStore } from '../../consistent/store/paged-store.ts';
+import { shardsOf } from '../../keyspaces/database-layout.ts';
 import { type CommandSpec, type Handler, takesKeys } from '../command-spec.ts';
 import { checkFlushOptions } from '../keys/flush.ts';
 import { usageOf } from '../server/memory.ts';
+import { cursorOf, ON_ALL_SHARDS, SCAN_COUNT_MAX } from './all-shards.ts';
 import { block } from './blocking.ts';
 import { notInConsistent, runAtLeader, transactionOf } from './requests.ts';
 
-const SCAN_COUNT_MAX = 10_000;
 const KEYS_PER_DRAW = 16;
 
 const scan: Run<PagedStore> = (store, args) => {
-  const cursor = String(args[1]);
-  if (!/^\d{1,20}$/.test(cursor) || BigInt(cursor) >= 2n ** 64n) throw new Refused('ERR invalid cursor');
+  const cursor = cursorOf(args[1]);
   const { count, match, type } = readScanOptions(args, 'keys');
-  const [next, keys] = store.scan(Number(cursor), Math.min(count, SCAN_COUNT_MAX), match);
+  const [next, keys] = store.scan(cursor, Math.min(count, SCAN_COUNT_MAX), match);
   return [String(next), type === undefined ? keys : keys.filter((key) => store.typeOf(key) === type)];
 };
 
@@ -58,8 +58,12 @@ export function withConsistentRoute(spec: CommandSpec, parent = ''): CommandSpec
     return { ...spec, consistentHandler: (call) => call.reply(notInConsistent(name.toUpperCase())) };
   const run = OWN_RUNS[parent + name] ?? spec.run;
   if (run === undefined && !(group === 'scripting' && takesKeys(spec))) return spec;
-  const consistentHandler: Handler = (call) =>
-    waitOf !== undefined && mayBlock?.(call.args) ? block(call, waitOf(call)) : runAtLeader(transactionOf(call, spec));
+  const onAllShards = ON_ALL_SHARDS[parent + name];
+  const consistentHandler: Handler = (call) => {
+    if (waitOf !== undefined && mayBlock?.(call.args)) block(call, waitOf(call));
+    else if (onAllShards !== undefined && shardsOf(call.services.generation()) > 1) onAllShards(call);
+    else runAtLeader(transactionOf(call, spec));
+  };
   const { operation, read } = spec;
   const variant = spec.variant && { variant: withConsistentRoute(spec.variant) };
   return { ...spec, ...variant, consistentHandler, paged: run && ({ run, operation, read } as DataCommand) };

@@ -48,7 +48,9 @@ function mastersByDatabase(services: NodeServices): readonly Master[] {
   const usable = staying.filter(({ id }) => up.some((each) => each.id === id && takesWrites(each.health)));
   const lacksQuorum = !reachesQuorum(services, near.members);
   return Array.from({ length: DATABASES }, (_, database) => {
-    const group = services.consistent.group(database);
+    // Any node serves all shards, so the leader of one that works will do.
+    const groups = services.consistent.host(database)?.groups;
+    const group = groups?.find(({ forwarder }) => forwarder.leader !== undefined) ?? groups?.[0];
     const leader = group?.forwarder.leader?.node;
     const owners = near.row(SLOT_OF_DATABASE[database] as number);
     const [member = usable[0] ?? (near.members[0] as Member)] = [

@@ -266,6 +266,8 @@ function commandStats({ session }: Call): Fields {
  * know the keys of a single-slot database.
  */
 export function keysOfCluster(services: NodeServices): { readonly keys: number; readonly expiring: number } {
+  const host = services.consistent.host(services.database);
+  if (host !== undefined) return host.countKeys(() => true);
   const { keys, expiring, slots } = services.keysHeld();
   if (layoutOf(services.generation()) !== 'spread') return { keys, expiring };
   const ofAll = (count: number): number => (slots === 0 ? 0 : Math.round((count * SLOT_COUNT) / slots));

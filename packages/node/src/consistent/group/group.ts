@@ -1,47 +1,65 @@
-/** One consistent database on one node. It passes each event to the part that handles it. */
-import type { Engine } from '@kvd/lsm';
+/**
+ * One shard on one node. It passes each event to the part that handles it.
+ *
+ * In a database with several shards, one that has nothing to wait for goes idle: it gets no ticks, and so sends no
+ * heartbeats and no announcements. It still handles messages, and any event that leaves it with work ends the idling.
+ */
 import { nodeOf } from '@kvd/replication/internal';
 import type { Ring } from '@kvd/ring';
-import { NextStep } from '../../runtime/next-step.ts';
-import { type GroupContext, TICK_MS } from '../context.ts';
+import type { GroupContext } from '../context.ts';
 import { Forwarder } from '../forwarder.ts';
+import { type Heartbeats, type Leadership, SILENCE_MS } from '../host/heartbeats.ts';
+import type { Network, Outbox } from '../host/outbox.ts';
+import type { Partition, ReplicaStorage } from '../log/replica-storage.ts';
 import type { Announcement, Body, Envelope } from '../protocol.ts';
 import { LocalReplica } from './local-replica.ts';
 import { Routes } from './routes.ts';
 import { type DatabaseStatus, type Outage, outageOf, statusOf } from './status.ts';
 import { Survey } from './survey.ts';
-import { wantedVoters } from './wanted-voters.ts';
 
-export interface Network {
-  send(to: string, envelope: Envelope): boolean;
-  /** Writes the queued messages now. */
-  flush(): void;
-  /** While true, this node must not act alone either. */
-  isSuspect(): boolean;
-  /** A peer that went on without this node after `kvctl cluster force`. This node is suspect then. */
-  leftBehindBy(): string | undefined;
+/** Long enough for an announcement and the reports that answer it. */
+const WOKEN_TICKS = 8;
+/** How often a node that needs something reminds the leader. */
+const REMINDER_TICKS = 3;
+
+/** What the groups of a host share. */
+export interface SharedParts {
+  readonly network: Network;
+  readonly outbox: Outbox;
+  readonly heartbeats: Heartbeats;
+  readonly storage: ReplicaStorage;
+  /** Closes the previous generation. */
+  readonly earlier: Promise<void>;
+  /** Asks for `endTurn`. */
+  readonly soon: (group: Group) => void;
 }
 
 export class Group {
-  readonly generation: number;
+  readonly database: number;
+  readonly shard: number;
   readonly forwarder: Forwarder;
   readonly replica: LocalReplica;
+  /** It needs no tick before this time, by the clock of expiry. 0 unless it is idle. */
+  idleUntilMs = 0;
   readonly #context: GroupContext;
-  readonly #network: Network;
+  readonly #shared: SharedParts;
   readonly #routes: Routes;
   readonly #survey: Survey;
-  readonly #ticks: NextStep;
   /** Messages from this node to itself. */
   #local: Envelope[] = [];
   #isInEvent = false;
   #isTurnEndDue = false;
+  #isClosed = false;
+  #wokenTicks = 0;
+  #unsettledTicks = 0;
 
-  constructor(setup: Omit<GroupContext, 'send' | 'soon'>, network: Network, earlier: Promise<void>) {
+  constructor(setup: Omit<GroupContext, 'send' | 'soon'>, shared: SharedParts) {
     const context: GroupContext = { ...setup, send: (to, body) => this.#send(to, body), soon: () => this.#soon() };
-    this.generation = setup.generation;
+    this.database = setup.database;
+    this.shard = setup.shard;
     this.#context = context;
-    this.#network = network;
-    this.#routes = new Routes(context, network.send);
+    this.#shared = shared;
+    this.#routes = new Routes(context, (to, envelope) => shared.outbox.send(to, this.shard, envelope));
     this.#survey = new Survey(context);
     this.forwarder = new Forwarder(context, () => this.#outage().problem);
     const hooks = {
@@ -52,16 +70,36 @@ export class Group {
         this.#survey.reset();
       },
       onIdle: () => this.#followLeader(),
+      onTrouble: () => this.wake(),
     };
-    this.replica = new LocalReplica(context, hooks, earlier);
-    this.#ticks = new NextStep(context.runtime.timers, () => this.#enter(() => this.#tick()));
-    this.#ticks.after(TICK_MS);
+    this.replica = new LocalReplica(context, hooks, shared);
+  }
+
+  /** The latest that this node knows. */
+  get announcement(): Announcement | undefined {
+    return this.replica.member?.steering?.announcement() ?? this.forwarder.last?.announcement;
+  }
+
+  /** Set while this node leads. */
+  get leadership(): Leadership | undefined {
+    const { member, epoch } = this.replica;
+    return member?.steering && { shard: this.shard, epoch, term: member.term };
+  }
+
+  get isFilling(): boolean {
+    return this.forwarder.leader !== undefined && this.replica.isFilling;
+  }
+
+  /** A database with one shard does not mention it. */
+  get #namedShard(): number | undefined {
+    return this.#context.shards > 1 ? this.shard : undefined;
   }
 
   get status(): DatabaseStatus {
-    const { leader, last } = this.forwarder;
-    return statusOf(this.#context.database, {
-      announcement: this.replica.member?.steering?.announcement() ?? last?.announcement,
+    const { leader } = this.forwarder;
+    return statusOf(this.database, {
+      shard: this.#namedShard,
+      announcement: this.announcement,
       leader: leader?.node,
       outage: leader?.announcement.isServing ? undefined : this.#outage(),
       setAside: this.replica.setAside,
@@ -77,13 +115,13 @@ export class Group {
   }
 
   votersIn(ring: Ring): readonly string[] {
-    return wantedVoters(ring, this.#context.slot, this.forwarder.last?.node);
+    return this.#context.wanted(this.forwarder.last?.node, ring);
   }
 
-  /** This node's engine, once it has applied the log up to the index, and no batch in part. */
-  engineAt(index: number): Engine | undefined {
+  /** This node's replica, once it has applied the log up to the index, and no batch in part. */
+  partitionAt(index: number): Partition | undefined {
     const log = this.replica.member?.log;
-    return log !== undefined && log.appliedIndex >= index && !log.isTorn ? log.engine : undefined;
+    return log !== undefined && log.appliedIndex >= index && !log.isTorn ? log.partition : undefined;
   }
 
   /** Why a recovery cannot succeed now, if that is known. */
@@ -119,9 +157,35 @@ export class Group {
     this.#enter(() => this.replica.member?.busy(node));
   }
 
+  /** Keeps it from idling for a moment, after something has changed that it does not watch. */
+  wake(): void {
+    this.idleUntilMs = 0;
+    this.#wokenTicks = WOKEN_TICKS;
+  }
+
+  tick(): void {
+    this.idleUntilMs = 0;
+    this.#enter(() => {
+      if (this.#context.shards > 1 && this.#tryIdling()) return;
+      this.#routes.tick();
+      this.replica.tick();
+      this.forwarder.tick();
+      if (this.forwarder.leader === undefined) this.#survey.tick(this.replica.epoch === 0);
+    });
+  }
+
+  endTurn(): void {
+    this.#enter(() => this.forwarder.flush());
+    this.#isTurnEndDue = false;
+    this.#enter(() => {
+      this.forwarder.flush();
+      this.replica.member?.endTurn();
+    });
+  }
+
   /** Requests in flight get an error with this prefix and text. */
   close(prefix: string, why: string): Promise<void> {
-    this.#ticks.stop();
+    this.#isClosed = true;
     this.forwarder.stop(prefix, why);
     return this.replica.close();
   }
@@ -129,6 +193,7 @@ export class Group {
   #dispatch(from: string, { epoch, body }: Envelope): void {
     const { replica, forwarder } = this;
     if (epoch > replica.epoch) replica.learnEpoch(epoch);
+    if (body.type === 'survey' || body.type === 'wake') this.wake();
     if (body.type === 'survey') this.#report(from, body.round);
     // The report's epoch deposes the leader of a replaced group.
     else if (epoch < replica.epoch && body.type === 'announcement') this.#report(from, 0);
@@ -160,42 +225,89 @@ export class Group {
     if (report !== undefined) this.#send(to, report);
   }
 
-  #tick(): void {
-    this.#ticks.after(TICK_MS);
-    this.#routes.tick();
-    this.replica.tick();
-    this.forwarder.tick();
-    if (this.forwarder.leader === undefined) this.#survey.tick(this.replica.epoch === 0);
+  /** Returns whether the leader's host has confirmed what this node knows. */
+  #followHost(): boolean {
+    const [{ member }, { leader }, { heartbeats }] = [this.replica, this.forwarder, this.#shared];
+    if (member !== undefined && member.steering === undefined) {
+      const { leaderNode = '', term, clock } = member;
+      if (this.#isConfirmed(leaderNode, term)) clock.pause();
+      else clock.resume(heartbeats.hears(leaderNode) ? 0 : SILENCE_MS);
+    }
+    const isConfirmed = leader !== undefined && this.#isConfirmed(leader.node, leader.announcement.term);
+    if (isConfirmed) this.forwarder.confirm();
+    return isConfirmed;
+  }
+
+  #isConfirmed(node: string, term: number): boolean {
+    if (node === this.#context.self) return this.leadership?.term === term && !this.#shared.network.isSuspect();
+    return this.#shared.heartbeats.confirms(node, { shard: this.shard, epoch: this.replica.epoch, term });
+  }
+
+  /** Whether this node needs nothing from the leader, apart from answers. */
+  #isSettled(): boolean {
+    const [{ replica }, announcement] = [this, this.#followHost() ? this.forwarder.leader?.announcement : undefined];
+    if (announcement?.isServing !== true || !replica.isSettled(announcement)) return false;
+    return replica.member?.isIdle((node) => this.#shared.heartbeats.hears(node)) !== false;
+  }
+
+  /** Returns true if it is idle now. */
+  #tryIdling(): boolean {
+    const [isSettled, leader] = [this.#isSettled(), this.forwarder.leader?.node];
+    this.#unsettledTicks = isSettled ? 0 : this.#unsettledTicks + 1;
+    if (this.#unsettledTicks % REMINDER_TICKS === 1 && leader !== undefined && leader !== this.#context.self)
+      this.#send(leader, { type: 'wake' });
+    if (this.#wokenTicks-- > 0 || !isSettled || !this.forwarder.isIdle) return false;
+    const expiryMs = this.replica.member?.nextExpiryMs() ?? Infinity;
+    if (expiryMs <= this.#context.nowMs()) return false;
+    this.idleUntilMs = expiryMs;
+    this.forwarder.pause();
+    return true;
   }
 
   #outage(): Outage {
     const [{ database, self }, { silent, loss }] = [this.#context, this.#survey];
     const { epoch, failure, fullNodes } = this.replica;
-    const [isServing, leftBehindBy] = [this.forwarder.leader?.announcement.isServing, this.#network.leftBehindBy()];
-    return outageOf({ database, self, isServing, leftBehindBy, silent, loss, failure, fullNodes, isNew: epoch === 0 });
+    const [isServing, leftBehindBy] = [
+      this.forwarder.leader?.announcement.isServing,
+      this.#shared.network.leftBehindBy(),
+    ];
+    return outageOf({
+      database,
+      shard: this.#namedShard,
+      self,
+      isServing,
+      leftBehindBy,
+      silent,
+      loss,
+      failure,
+      fullNodes,
+      isNew: epoch === 0,
+    });
   }
 
   #send(to: string, body: Body): boolean {
-    const { database, generation, self } = this.#context;
-    const envelope = { database, generation, epoch: this.replica.epoch, body };
+    const { self } = this.#context;
+    const envelope = { epoch: this.replica.epoch, body };
     if (to !== self) return this.#routes.send(to, envelope);
-    if (this.#network.isSuspect()) return false;
+    if (this.#shared.network.isSuspect()) return false;
     this.#local.push(envelope);
     if (!this.#isInEvent) this.#soon();
     return true;
   }
 
   #enter(event: () => void): void {
-    if (this.#ticks.isStopped) return;
+    if (this.#isClosed) return;
     if (this.#isInEvent) return event();
     const { runtime, self } = this.#context;
+    const wasIdle = this.idleUntilMs > 0;
     this.#isInEvent = true;
     runtime.doing?.('consistent database');
     try {
       event();
       for (let next = this.#local.shift(); next !== undefined; next = this.#local.shift()) this.#dispatch(self, next);
+      if (wasIdle && !(this.forwarder.isIdle && this.#isSettled())) this.idleUntilMs = 0;
     } catch (error) {
-      // Only this database fails. Its replica starts again from its disk, and lost requests are sent again.
+      // Only this shard fails. Its replica starts again from its disk, and lost requests are sent again.
       this.#local = [];
       this.replica.fail(error);
     }
@@ -206,16 +318,6 @@ export class Group {
   #soon(): void {
     if (this.#isTurnEndDue) return;
     this.#isTurnEndDue = true;
-    this.#context.runtime.timers.defer(this.#endTurn);
+    this.#shared.soon(this);
   }
-
-  readonly #endTurn = (): void => {
-    this.#enter(() => this.forwarder.flush());
-    this.#isTurnEndDue = false;
-    this.#enter(() => {
-      this.forwarder.flush();
-      this.replica.member?.endTurn();
-    });
-    if (!this.#ticks.isStopped) this.#network.flush();
-  };
 }

@@ -1,28 +1,27 @@
 /**
- * This node's replica of a database, if it has one: creates, opens, replaces and removes it, one step at a time.
+ * This node's replica of a shard, if it has one: creates, opens, replaces and removes it, one step at a time.
  *
  * - A replica takes part only if it belongs to the latest group, and has never lost data. Otherwise it could break
  *   promises that it has forgotten. Its successor gets a new member id.
  * - Data is removed only after a leader has announced a committed membership without it.
  * - A replica with committed entries that the leader lacks is never removed, but set aside for an operator.
  */
-import { type Engine, type EngineStats, LsmError } from '@kvd/lsm';
-import { ingestBehind, TableImage } from '@kvd/lsm/internal';
 import { type DataLoser, type MemberId, memberId, nodeOf } from '@kvd/replication/internal';
 import { badState, hasCode, isCausedBy, NodeError, reportBug } from '../../errors.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import { type GroupContext, randomId, TICK_MS } from '../context.ts';
-import { DatabaseDirectory, type Folder, type GroupFile, type ReplicaIdentity } from '../log/directory.ts';
-import { engineOptions, measureSpace } from '../log/disk-space.ts';
+import { type Folder, FOLDERS, type GroupFile, type ReplicaIdentity } from '../log/directory.ts';
+import { measureSpace } from '../log/disk-space.ts';
 import { LogStore } from '../log/log-store.ts';
 import { SNAPSHOT_SILENCE_MS } from '../log/outgoing-snapshots.ts';
+import type { Partition, ReplicaStorage, StorageUser } from '../log/replica-storage.ts';
 import type { Announcement, Report, SnapshotChunk, StoredReplica } from '../protocol.ts';
 import { Member, type MemberSetup } from './member.ts';
 import { comparePositions, isFromRecovery, nextEpoch } from './survey.ts';
 
 const RETRY_MS = 1000;
-/** Followers read nothing, so only a scrub finds their corruption in time. */
-const SCRUB = { firstMs: 2000, intervalMs: 24 * 3_600_000, bytesPerSecond: 8 * 1024 * 1024 };
+/** A replica of less data is filled at once, however many others are being filled. */
+const SMALL_BYTES = 1024 * 1024;
 const CORRUPTION = ['LSM_CORRUPTION', 'NODE_BAD_STATE', 'REPLICATION_BAD_RECORD'];
 const NO_SPACE = ['LSM_NO_SPACE', 'ENOSPC', 'EDQUOT'];
 const DISK_FULL = { repeatMs: 500, validMs: 2000 };
@@ -32,9 +31,12 @@ const UNKNOWN_EPOCH = 1;
 export interface ReplicaHooks extends Pick<MemberSetup, 'enter' | 'onSteppedDown'> {
   readonly onEpoch: () => void;
   readonly onIdle: () => void;
+  /** The condition has changed, perhaps outside any event. */
+  readonly onTrouble: () => void;
 }
 
-export class LocalReplica {
+export class LocalReplica implements StorageUser {
+  readonly shard: number;
   /** The highest epoch that this node has heard of. */
   epoch = 0;
   member: Member | undefined;
@@ -45,11 +47,10 @@ export class LocalReplica {
   setAside: readonly string[] = [];
   readonly #context: GroupContext;
   readonly #hooks: ReplicaHooks;
-  readonly #directory: DatabaseDirectory;
-  readonly #engines = new Map<Folder, Engine>();
+  readonly #storage: ReplicaStorage;
   #identity: ReplicaIdentity | undefined;
   #log: LogStore | undefined;
-  #incoming: { readonly transfer: number; chunks: number; silentMs: number } | undefined;
+  #incoming: { readonly transfer: number; readonly partition: Partition; chunks: number; silentMs: number } | undefined;
   #acknowledgement: NextStep | undefined;
   /** A member of this node whose log contradicts the group's. */
   #diverged: { readonly id: MemberId; readonly whose: DataLoser } | undefined;
@@ -65,13 +66,18 @@ export class LocalReplica {
   #steps: Promise<void>;
   #stepCount = 0;
   #retryInMs = Infinity;
-  #scrubInMs = SCRUB.firstMs;
+  #isCreating = false;
 
   /** It touches the disk only after `earlier`, which closes the previous generation. */
-  constructor(context: GroupContext, hooks: ReplicaHooks, earlier: Promise<void>) {
+  constructor(
+    context: GroupContext,
+    hooks: ReplicaHooks,
+    { storage, earlier }: { readonly storage: ReplicaStorage; readonly earlier: Promise<void> },
+  ) {
+    this.shard = context.shard;
     this.#context = context;
     this.#hooks = hooks;
-    this.#directory = new DatabaseDirectory(context.runtime.fileSystem, context.config.dataDirectory, context.database);
+    this.#storage = storage;
     this.#steps = earlier;
     this.#step(() => this.#load());
   }
@@ -80,9 +86,21 @@ export class LocalReplica {
     return this.#identity !== undefined || !this.#isKnown;
   }
 
-  /** A second engine is open while a snapshot arrives. */
-  get engineStats(): readonly EngineStats[] {
-    return Array.from(this.#engines.values(), (engine) => engine.stats());
+  get isAnyDiskFull(): boolean {
+    return this.#fullForMs.size > 0;
+  }
+
+  /** Whether it has been created, and is not a voter yet. */
+  get isFilling(): boolean {
+    return this.#isCreating || this.member?.log.lastChange.membership.voters.includes(this.member.id) === false;
+  }
+
+  /** Whether it is healthy, and is what the leader has asked for. */
+  isSettled({ members, wanted }: Announcement): boolean {
+    const { self } = this.#context;
+    if (!this.#isKnown || this.#incoming !== undefined || this.isAnyDiskFull || this.condition !== 'ok') return false;
+    const listed = members.find(({ member }) => nodeOf(member) === self)?.member;
+    return listed === undefined ? this.#identity === undefined && !wanted.includes(self) : listed === this.member?.id;
   }
 
   get condition(): Report['condition'] {
@@ -126,8 +144,10 @@ export class LocalReplica {
     const { self } = this.#context;
     const isWanted = announcement.wanted.includes(self);
     if (this.#identity === undefined && !isUnfit) {
-      if (isWanted) this.#step(() => this.#create(this.epoch));
-      return;
+      if (!isWanted || !this.#storage.takesReplicas) return;
+      if (announcement.dataBytes > SMALL_BYTES && !this.#context.mayFillReplica()) return;
+      this.#isCreating = true;
+      return this.#step(() => this.#create(this.epoch).finally(() => (this.#isCreating = false)));
     }
     if (!announcement.isSettled || members.some(({ member }) => nodeOf(member) === self)) return;
     const isDelayed = this.member !== undefined && comparePositions(announcement, this.#stored as StoredReplica) < 0;
@@ -142,14 +162,16 @@ export class LocalReplica {
     this.#stopMember();
     this.#step(async () => {
       if (this.#isCorrupted && this.#log === undefined)
-        throw badState(`restore ${this.#directory.path} from a copy, or move it away to continue without its keys`);
+        throw badState(
+          `restore ${this.#storage.directory.path} from a copy, or move it away to continue without its keys`,
+        );
       // If this step is interrupted, the changed log must not return to the old group.
-      if (this.#identity !== undefined) this.#save({ ...this.#identity, directoryNumber: 0 });
+      if (this.#identity !== undefined) await this.#save({ ...this.#identity, directoryNumber: 0 });
       const identity = this.#newIdentity(epoch);
-      this.#log ??= await LogStore.create(await this.#openEmpty(identity.folder));
+      this.#log ??= await LogStore.create(await this.#storage.openEmpty(this, identity.folder));
       await this.#log.forceVoter(this.#idOf(identity));
       if (this.epoch !== before) return;
-      this.#save(identity);
+      await this.#save(identity);
       this.#raiseEpoch(epoch);
       this.#context.log(before === 0 ? 'info' : 'warn', before === 0 ? 'database-created' : 'database-recovered');
       this.#startMember();
@@ -161,17 +183,21 @@ export class LocalReplica {
       const [{ member }, { transfer, number, table, isLast, message }] = [this, chunk];
       if (member?.id !== message.to || message.term < member.log.vote.term) return;
       if (number === 0) {
-        this.#incoming = { transfer, chunks: 0, silentMs: 0 };
-        await this.#openEmpty(this.#spare);
+        this.#incoming = undefined;
+        this.#incoming = {
+          transfer,
+          chunks: 0,
+          silentMs: 0,
+          partition: await this.#storage.openEmpty(this, this.#spare),
+        };
       }
       if (this.#incoming?.transfer !== transfer || this.#incoming.chunks !== number) return;
-      this.#incoming = { transfer, chunks: number + 1, silentMs: 0 };
-      const engine = this.#engines.get(this.#spare) as Engine;
-      if (table.length > 0 && !(await ingestBehind(engine, { image: new TableImage(table), ranges: [] })))
-        return this.#dropSpare();
-      if (isLast && member.install(engine, message)) {
+      const { partition } = this.#incoming;
+      this.#incoming = { transfer, chunks: number + 1, silentMs: 0, partition };
+      if (table.length > 0 && !(await this.#storage.ingest(partition, table))) return this.#dropSpare();
+      if (isLast && member.install(partition, message)) {
         await member.log.durable();
-        this.#save({ ...(this.#identity as ReplicaIdentity), folder: this.#spare });
+        await this.#save({ ...(this.#identity as ReplicaIdentity), folder: this.#spare });
         member.switched();
         this.#context.log('info', 'database-snapshot-installed', { from, index: member.log.base.index });
       }
@@ -192,7 +218,7 @@ export class LocalReplica {
   }
 
   tick(): void {
-    this.member?.tick(this.condition, this.#fullForMs.size > 0);
+    this.member?.tick(this.condition);
     for (const [node, leftMs] of this.#fullForMs)
       if (leftMs > 0) this.#fullForMs.set(node, leftMs - TICK_MS);
       else this.#fullForMs.delete(node);
@@ -200,18 +226,12 @@ export class LocalReplica {
     this.#uncheckedSpaceMs += TICK_MS;
     if (this.#uncheckedSpaceMs >= DISK_FULL.repeatMs) {
       this.#checkSpace();
-      if (this.setAside.length > 0) this.setAside = this.#directory.setAside;
+      if (this.setAside.length > 0) this.setAside = this.#storage.setAside(this);
     }
     this.#retryInMs -= TICK_MS;
-    this.#scrubInMs -= TICK_MS;
     if (this.#incoming !== undefined) this.#incoming.silentMs += TICK_MS;
     if (this.#retryInMs <= 0) this.#reload();
     else if ((this.#incoming?.silentMs ?? 0) > SNAPSHOT_SILENCE_MS) this.#step(() => this.#dropSpare());
-    else if (this.#scrubInMs <= 0) {
-      this.#scrubInMs = SCRUB.intervalMs;
-      // Corruption is reported as an event of the engine.
-      this.#log?.engine.verify({ bytesPerSecond: SCRUB.bytesPerSecond }).catch(() => {});
-    }
   }
 
   async close(): Promise<void> {
@@ -219,7 +239,7 @@ export class LocalReplica {
     this.#stopMember();
     await this.#steps;
     this.#acknowledgement?.stop();
-    await this.#closeEngines();
+    await this.#closeFolders();
   }
 
   get #isKnown(): boolean {
@@ -254,7 +274,8 @@ export class LocalReplica {
     for (const { id } of this.#context.ring().members) this.#context.send(id, { type: 'disk-full' });
     if (this.#dataBytes === undefined) return;
     const { spareBytes, idleSpareBytes } = measureSpace(this.#context, this.#log?.engine);
-    this.#isOversized = this.#dataBytes >= spareBytes && this.#dataBytes < idleSpareBytes + this.#directory.sizeBytes;
+    this.#isOversized =
+      this.#dataBytes >= spareBytes && this.#dataBytes < idleSpareBytes + this.#storage.directory.sizeBytes;
   }
 
   #step(work: () => Promise<void>): void {
@@ -273,17 +294,19 @@ export class LocalReplica {
   fail(cause: unknown): void {
     const error = hasCode(cause) ? cause : reportBug(this.#context.log, cause);
     this.#stopMember();
-    this.#noteError(error);
+    this.noteError(error);
     if (error.message !== this.failure) this.#context.log('error', 'database-failed', { error: error.message });
     this.failure = error.message;
     this.#hasFailedForSpace = isCausedBy(error, NO_SPACE);
     this.#retryInMs = RETRY_MS;
+    this.#hooks.onTrouble();
   }
 
-  #noteError(error: unknown): void {
+  noteError(error: unknown): void {
     this.#log?.engine.report(error);
     if (this.#isCorrupted || !isCausedBy(error, CORRUPTION)) return;
     this.#isCorrupted = true;
+    this.#hooks.onTrouble();
     this.#context.log('error', 'database-corrupted', { error: (error as Error).message });
   }
 
@@ -295,24 +318,26 @@ export class LocalReplica {
   /** Starts again from what is on disk. */
   async #load(): Promise<void> {
     const { clusterId, generation } = this.#context;
-    await this.#closeEngines();
-    const file = this.#directory.read();
+    await this.#closeFolders();
+    const file = this.#storage.read(this);
     if (file === 'corrupted') {
       this.#raiseEpoch(UNKNOWN_EPOCH);
-      throw badState(`${this.#directory.path}/GROUP is corrupted or missing`);
+      throw badState(`${this.#storage.directory.path}/GROUP is corrupted or missing`);
     }
     const isOwn = file?.clusterId === clusterId && file.generation === generation;
-    if (!isOwn && file?.replica !== undefined && (file.clusterId !== clusterId || file.generation > generation))
-      throw new NodeError('NODE_WRONG_DIRECTORY', `${this.#directory.path} belongs to another database; move it away`);
+    if (file !== undefined && this.#storage.directory.isForeign(file, this.#context))
+      throw new NodeError(
+        'NODE_WRONG_DIRECTORY',
+        `${this.#storage.directory.path} belongs to another database; move it away`,
+      );
     this.#raiseEpoch(isOwn ? this.#trustedEpoch(file) : 0);
     const stored = isOwn ? file.replica : undefined;
-    this.setAside = this.#directory.setAside;
+    this.setAside = this.#storage.setAside(this);
     // After a failed write, the file may be readable without being durable.
-    this.#save(stored && this.#withDivergence(stored));
+    await this.#save(stored && this.#withDivergence(stored));
     if (stored === undefined) return this.#remove();
     await this.#dropSpare();
-    this.#log = new LogStore(await this.#open(stored.folder));
-    this.#scrubInMs = SCRUB.firstMs;
+    this.#log = new LogStore(await this.#storage.open(this, stored.folder));
     this.#recovered();
     this.#startMember();
   }
@@ -333,22 +358,23 @@ export class LocalReplica {
 
   async #create(epoch: number): Promise<void> {
     const identity = this.#newIdentity(epoch);
-    this.#log = await LogStore.create(await this.#openEmpty(identity.folder));
-    this.#save(identity);
+    this.#log = await LogStore.create(await this.#storage.openEmpty(this, identity.folder));
+    await this.#save(identity);
     this.#startMember();
   }
 
   async #remove(): Promise<void> {
     if (this.#identity !== undefined) this.#context.log('info', 'database-replica-removed');
-    await this.#closeEngines();
+    await this.#closeFolders();
     if (this.#identity?.hasLostWrites) {
-      this.#context.log('error', 'database-replica-set-aside', { path: this.#directory.putAside(this.#identity) });
+      const path = await this.#storage.putAside(this, this.#identity);
+      this.#context.log('error', 'database-replica-set-aside', { path });
       this.#identity = { ...this.#identity, hasLostWrites: false };
-      this.setAside = this.#directory.setAside;
+      this.setAside = this.#storage.setAside(this);
     }
-    if (this.#isOversized) await this.#directory.wipe();
-    if (this.#identity !== undefined || this.#isCorrupted || this.#isOversized) this.#save(undefined);
-    for (const folder of ['a', 'b'] as const) await this.#directory.empty(folder);
+    if (this.#isOversized) await this.#storage.wipe(this);
+    if (this.#identity !== undefined || this.#isCorrupted || this.#isOversized) await this.#save(undefined);
+    for (const folder of FOLDERS) await this.#storage.discard(this, folder);
     this.#isCorrupted = false;
     this.#isOversized = false;
     this.#recovered();
@@ -367,7 +393,7 @@ export class LocalReplica {
     this.member = new Member(this.#context, {
       ...{ ...this.#hooks, id, epoch, log: this.#log as LogStore },
       onFailure: (error) => this.fail(error),
-      onError: (error) => this.#noteError(error),
+      onError: (error) => this.noteError(error),
       onDataLost: (whose) => {
         if (whose === 'own') this.#context.log('warn', 'database-replica-outdated');
         else this.#context.log('error', 'database-writes-lost');
@@ -398,51 +424,26 @@ export class LocalReplica {
     return memberId({ node: this.#context.self, disk });
   }
 
-  #save(replica: ReplicaIdentity | undefined): void {
+  async #save(replica: ReplicaIdentity | undefined): Promise<void> {
     const { clusterId, generation } = this.#context;
-    this.#directory.write({ clusterId, generation, epoch: Math.max(this.epoch, replica?.epoch ?? 0), replica });
-    this.#identity = replica;
-  }
-
-  async #open(folder: Folder): Promise<Engine> {
-    const path = `${this.#directory.path}/${folder}`;
-    const engine = await this.#context.openEngine(path, engineOptions(this.#context)).catch((cause: Error) => {
-      // Recovery passes on the error of a dead worker thread, which may have no code.
-      throw hasCode(cause) ? cause : new LsmError('LSM_IO', `cannot open ${path}: ${cause.message}`, { cause });
+    await this.#storage.write(this, {
+      clusterId,
+      generation,
+      epoch: Math.max(this.epoch, replica?.epoch ?? 0),
+      replica,
     });
-    this.#engines.set(folder, engine);
-    if (engine.state === 'full') throw new LsmError('LSM_NO_SPACE', 'the disk is full');
-    engine.events.subscribe((event) => event.type === 'corruption' && this.#noteError(event.error));
-    // Corruption that was found before this open causes no event.
-    if (engine.stats().damagedTables.length > 0) this.#noteError(badState(`${path} has a corrupted table`));
-    return engine;
-  }
-
-  async #openEmpty(folder: Folder): Promise<Engine> {
-    await this.#closeEngine(folder);
-    await this.#directory.empty(folder);
-    return this.#open(folder);
+    this.#identity = replica;
   }
 
   async #dropSpare(): Promise<void> {
     this.#incoming = undefined;
-    await this.#closeEngine(this.#spare);
-    await this.#directory.empty(this.#spare);
+    await this.#storage.discard(this, this.#spare);
   }
 
-  async #closeEngines(): Promise<void> {
+  async #closeFolders(): Promise<void> {
     this.#stopMember();
     this.#log = undefined;
     this.#incoming = undefined;
-    for (const folder of [...this.#engines.keys()]) await this.#closeEngine(folder);
-  }
-
-  async #closeEngine(folder: Folder): Promise<void> {
-    // Nothing that is unsynced was acknowledged, so a failure loses nothing.
-    await this.#engines
-      .get(folder)
-      ?.close()
-      .catch(() => {});
-    this.#engines.delete(folder);
+    await this.#storage.close(this);
   }
 }

@@ -2,18 +2,19 @@
  * Drives the Raft machine of an open replica: it passes events in, applies what is committed, cuts the log, and keeps a
  * `Leader` while the machine leads. After any error it does nothing more, and the replica has to be reopened.
  */
-import type { Engine } from '@kvd/lsm';
 import type { DataLoser, MemberId, RaftEffects, RaftMessage, SnapshotRequest } from '@kvd/replication/internal';
 import { nodeOf, Raft } from '@kvd/replication/internal';
 import { hasCode, isCausedBy } from '../../errors.ts';
 import { AFTER_DEATH_MS } from '../../replica/transactions/request-budget.ts';
-import { NextStep } from '../../runtime/next-step.ts';
 import { type GroupContext, TICK_MS } from '../context.ts';
 import { Leader } from '../leader/leader.ts';
 import { type LogStore, PIECE_BYTES, piecesOf } from '../log/log-store.ts';
 import { OutgoingSnapshots } from '../log/outgoing-snapshots.ts';
-import { SpaceGuard } from '../log/space-guard.ts';
+import type { Space } from '../log/disk-space.ts';
+import type { Partition } from '../log/replica-storage.ts';
+import type { SpaceGuard } from '../log/space-guard.ts';
 import type { Body, RaftBody, Report } from '../protocol.ts';
+import { RaftClock } from './raft-clock.ts';
 import { Steering } from './steering.ts';
 
 /** The transport keeps the order only of messages that fit one frame. */
@@ -43,15 +44,14 @@ export interface MemberSetup {
 export class Member {
   readonly id: MemberId;
   readonly log: LogStore;
+  readonly clock: RaftClock;
   steering: Steering | undefined;
   readonly #context: GroupContext;
   readonly #setup: MemberSetup;
   readonly #raft: Raft;
-  readonly #alarm: NextStep;
   readonly #snapshots: OutgoingSnapshots;
   #leader: Leader | undefined;
   #snapshotRequests: SnapshotRequest[] = [];
-  #wakeAtMs = 0;
   #applyIndex: number;
   /** This member leads, and may serve once it has applied this entry. */
   #readyIndex = Infinity;
@@ -64,21 +64,21 @@ export class Member {
   #writtenBytesAtTick = 0;
   /** The last other leader, unless it has handed over. */
   #predecessor: MemberId | undefined;
-  readonly #disk: SpaceGuard;
+  /** The measurement that the leader's limit comes from. */
+  #limitedBy: Space | undefined;
   /** By node, from its last message. */
   readonly #othersSpareBytes = new Map<string, number>();
   #isRunning = false;
 
   constructor(context: GroupContext, setup: MemberSetup) {
     const { id, log, enter } = setup;
-    const { random, timers } = context.runtime;
+    const { random } = context.runtime;
     this.id = id;
     this.log = log;
     this.#context = context;
     this.#setup = setup;
     this.#applyIndex = log.appliedIndex;
-    this.#disk = new SpaceGuard(context, log, () => this.#limitWrites());
-    this.#alarm = new NextStep(timers, () => enter(() => this.#run((now) => this.#wake(now))));
+    this.clock = new RaftClock(context.runtime, () => enter(() => this.#run((now) => this.#wake(now))));
     this.#snapshots = new OutgoingSnapshots(context, {
       enter: (event) => enter(() => this.#run(event)),
       onEnded: (request) => this.#raft.snapshotEnded(request),
@@ -87,8 +87,8 @@ export class Member {
     });
     const dependencies = { self: id, storage: log, appliedIndex: log.appliedIndex, random, effects: this.#effects() };
     this.#raft = new Raft(dependencies, { appendBytesMax: APPEND_BYTES_MAX });
-    const { keepFlushed, database, generation } = context;
-    log.keepFlushed = keepFlushed && ((pages, done) => keepFlushed({ ...pages, database, generation }, done));
+    const { keepFlushed, database, generation, shard } = context;
+    log.keepFlushed = keepFlushed && ((pages, done) => keepFlushed({ ...pages, database, generation, shard }, done));
     log.onUnapplied = context.soon;
     log.onSynced = (error) => {
       if (error !== undefined) return this.#fail(error);
@@ -96,6 +96,37 @@ export class Member {
       if (this.#isRunning) context.soon();
       else enter(() => this.#run(() => {}));
     };
+  }
+
+  get term(): number {
+    return this.#raft.term;
+  }
+
+  /** The node of the leader, as Raft knows it. */
+  get leaderNode(): string | undefined {
+    const { leader } = this.#raft;
+    return leader && nodeOf(leader);
+  }
+
+  get outgoingSnapshots(): number {
+    return this.#snapshots.count;
+  }
+
+  get #disk(): SpaceGuard {
+    return this.log.partition.guard;
+  }
+
+  /** Whether ticks would change nothing, as long as the same hosts are heard and no key expires. */
+  isIdle(hears: (node: string) => boolean): boolean {
+    if (this.log.appliedIndex < this.log.lastIndex || !this.clock.isPaused) return false;
+    if (this.#leader === undefined) return true;
+    return (
+      this.#raft.isReady && this.#leader.isIdle && this.#snapshots.count === 0 && this.steering?.isIdle(hears) === true
+    );
+  }
+
+  nextExpiryMs(): number {
+    return this.#leader?.executor.nextDueMs() ?? Infinity;
   }
 
   get condition(): 'ok' | 'stalled' | 'full' {
@@ -114,7 +145,7 @@ export class Member {
   }
 
   stop(): void {
-    this.#alarm.stop();
+    this.clock.stop();
     this.#stepDown();
   }
 
@@ -150,9 +181,11 @@ export class Member {
   }
 
   /** `condition` is what this node reports. */
-  tick(condition: Report['condition'], isAnyDiskFull: boolean): void {
+  tick(condition: Report['condition']): void {
+    // The heartbeats of all shards then leave together.
+    if (this.#context.shards > 1 && this.#leader !== undefined)
+      this.#run(() => this.#raft.tick(this.clock.skipToAlarm()));
     this.#run((now) => {
-      this.#disk.tick();
       // A follower in the middle of a large batch could not serve at once, so it must not take over.
       const isBehind = this.#applyIndex < this.#raft.commitIndex || (this.log.isTorn && this.#leader === undefined);
       this.#unappliedMs = isBehind ? this.#unappliedMs + TICK_MS : 0;
@@ -161,18 +194,18 @@ export class Member {
       this.#writtenBytesAtTick = this.log.writtenBytes;
       this.steering?.tick(condition, now);
       this.#limitLog();
-      this.#disk.reclaim(isAnyDiskFull);
+      if (this.#context.shards > 1 && this.log.appliedIndex === this.log.lastIndex) this.log.trim();
     });
   }
 
-  /** Offers a complete snapshot. If that returns true, the log uses its engine, and `switched` must follow. */
-  install(engine: Engine, message: RaftMessage): boolean {
-    this.log.received = engine;
+  /** Offers a complete snapshot. If that returns true, the log uses its partition, and `switched` must follow. */
+  install(partition: Partition, message: RaftMessage): boolean {
+    this.log.received = partition;
     this.#run((now) => {
       this.#raft.receive(message, now);
-      this.#isSwitching = this.log.engine === engine;
+      this.#isSwitching = this.log.partition === partition;
     });
-    return this.#isSwitching && !this.#alarm.isStopped;
+    return this.#isSwitching && !this.clock.isStopped;
   }
 
   switched(): void {
@@ -182,27 +215,24 @@ export class Member {
 
   /** A timer may fire a little early, and the machine would not ask again. */
   #wake(now: number): void {
-    this.#raft.tick(Math.max(now, this.#wakeAtMs));
+    this.#raft.tick(Math.max(now, this.clock.wakeAtMs));
   }
 
   #effects(): RaftEffects {
-    const { runtime, send, soon } = this.#context;
+    const { send, soon } = this.#context;
     return {
       send: (message) => {
-        if (this.#alarm.isStopped) return;
+        if (this.clock.isStopped) return;
         const spareBytes = Math.max(0, (this.#leader?.executor ?? this.#disk.space).spareBytes);
         const [baseIndex, heldIndex] = [this.log.base.index, this.log.heldBy(message.to)];
         send(nodeOf(message.to), { type: 'raft', baseIndex, spareBytes, heldIndex, message });
       },
-      wakeAt: (atMs) => {
-        this.#wakeAtMs = atMs;
-        this.#alarm.cancel();
-        this.#alarm.after(Math.max(0, atMs - runtime.clock.monotonicMs()));
-      },
+      wakeAt: (atMs) => this.clock.wakeAt(atMs),
       sendSnapshot: (request) => void this.#snapshotRequests.push(request),
       leaderChanged: (leader) => {
         if (this.#leader !== undefined) this.#predecessor = undefined;
         if (leader !== undefined && leader !== this.id) this.#predecessor = leader;
+        this.clock.resume();
         this.#stepDown();
       },
       ready: (index) => {
@@ -223,12 +253,12 @@ export class Member {
   }
 
   #run(event: (now: number) => unknown): void {
-    if (this.#alarm.isStopped) return;
-    const now = this.#context.runtime.clock.monotonicMs();
+    if (this.clock.isStopped) return;
+    const now = this.clock.nowMs;
     this.#isRunning = true;
     try {
       event(now);
-      if (!this.#alarm.isStopped) this.#settle(now);
+      if (!this.clock.isStopped) this.#settle(now);
     } catch (error) {
       this.#fail(error);
     } finally {
@@ -239,7 +269,7 @@ export class Member {
   /** Does what the machine has asked for during the last event. */
   #settle(now: number): void {
     const [raft, { log }] = [this.#raft, this];
-    if (this.#isSynced && !this.#isSwitching && !this.#disk.isThrottled) {
+    if (this.#isSynced && !this.#isSwitching && !this.#disk.isThrottled(this.#context.soon)) {
       this.#isSynced = false;
       raft.synced(now);
     }
@@ -249,6 +279,7 @@ export class Member {
     this.#leader?.release({ commitIndex: raft.commitIndex, readId: this.#confirmedReadId });
     this.steering?.announceIfDue();
     this.#disk.throttle();
+    if (this.#limitedBy !== this.#disk.space) this.#limitWrites();
     if (this.#snapshotRequests.length > 0 && !log.isTorn) this.#startSnapshots();
     if (log.appliedIndex >= log.base.index + DROPPED_AT_ONCE) this.#dropReplicated();
   }
@@ -259,6 +290,7 @@ export class Member {
   };
 
   #limitWrites(): void {
+    this.#limitedBy = this.#disk.space;
     if (this.#leader === undefined || this.steering === undefined) return;
     this.#leader.executor.spareBytes = this.steering.spareBytes(this.#disk.space.spareBytes, this.#othersSpareBytes);
   }
@@ -269,8 +301,9 @@ export class Member {
     const dataBytes = this.steering?.dataBytes ?? log.dataBytes;
     for (const request of this.#snapshotRequests.splice(0)) {
       if (!raft.progress.some(({ member }) => member === request.to)) continue;
-      if ((this.#othersSpareBytes.get(nodeOf(request.to)) ?? 0) <= dataBytes) this.#snapshotRequests.push(request);
-      else this.#snapshots.start(request, log.engine, raft.snapshotPoint(log.appliedIndex));
+      const fits = (this.#othersSpareBytes.get(nodeOf(request.to)) ?? 0) > dataBytes;
+      if (!fits || !this.#context.maySendSnapshot()) this.#snapshotRequests.push(request);
+      else this.#snapshots.start(request, log.partition, raft.snapshotPoint(log.appliedIndex));
     }
   }
 
@@ -279,7 +312,7 @@ export class Member {
     const { runtime, keepAlive } = this.#context;
     const cautiousUntilMs = runtime.clock.monotonicMs() + AFTER_DEATH_MS;
     const leader = new Leader(this.#context, {
-      ...{ epoch, term: raft.term, engine: log.engine },
+      ...{ ...log.partition, epoch, term: raft.term },
       onError: (error) => this.#transactionFailed(error),
       takesMore: () => raft.isReady && log.lastIndex < this.#applyIndex + UNCOMMITTED_MAX,
       failedPredecessor: () => {
@@ -288,10 +321,10 @@ export class Member {
       },
       propose: (part) => {
         keepAlive();
-        return raft.propose(piecesOf(part), runtime.clock.monotonicMs()) as number;
+        return raft.propose(piecesOf(part), this.clock.nowMs) as number;
       },
       voters: () => raft.membership.voters.map(nodeOf),
-      read: (readId) => void raft.read(readId, runtime.clock.monotonicMs()),
+      read: (readId) => void raft.read(readId, this.clock.nowMs),
     });
     this.#leader = leader;
     this.#confirmedReadId = 0;
@@ -307,7 +340,7 @@ export class Member {
   #transactionFailed(error: unknown): void {
     const successor = hasCode(error) && isCausedBy(error, UNREADABLE) ? this.steering?.successors[0] : undefined;
     if (successor === undefined) return this.#setup.onError(error);
-    this.#raft.transferLeadership(successor, this.#context.runtime.clock.monotonicMs());
+    this.#raft.transferLeadership(successor, this.clock.nowMs);
     throw error;
   }
 
@@ -335,9 +368,12 @@ export class Member {
     if (appliedIndex < base.index + DROPPED_AT_ONCE) return;
     const { spareBytes, reserveBytes } = this.#disk.space;
     // Even a nearly full disk keeps some, because a voter that is only a little behind has no space for a snapshot.
-    const affordableBytes = Math.max(spareBytes, reserveBytes) / 2;
+    const affordableBytes = Math.max(spareBytes, reserveBytes) / 2 / this.#context.shards;
     const logBytes = this.log.bytesUpTo(appliedIndex);
-    if (logBytes > affordableBytes || (logBytes > KEPT_LOG_BYTES && logBytes > this.log.dataBytes))
+    if (
+      logBytes > affordableBytes ||
+      (logBytes > KEPT_LOG_BYTES / this.#context.shards && logBytes > this.log.dataBytes)
+    )
       this.#raft.compact(base.index + Math.ceil((appliedIndex - base.index) / 2));
   }
 
@@ -347,7 +383,7 @@ export class Member {
   }
 
   #fail(error: unknown): void {
-    if (this.#alarm.isStopped) return;
+    if (this.clock.isStopped) return;
     this.stop();
     this.#setup.onFailure(error);
   }

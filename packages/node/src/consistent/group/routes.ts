@@ -9,7 +9,7 @@
 import { type GroupContext, TICK_MS } from '../context.ts';
 import type { Body, Envelope } from '../protocol.ts';
 
-const RELAYED: ReadonlySet<Body['type']> = new Set(['requests', 'open', 'answers', 'announcement']);
+const RELAYED: ReadonlySet<Body['type']> = new Set(['requests', 'open', 'answers', 'announcement', 'wake']);
 /** It must end well before the leader forgets the session of a former member. Otherwise a resent write could run twice. */
 const FAREWELL_MS = 10_000;
 

@@ -12,8 +12,23 @@ export interface ReplicaStatus {
   readonly lag: number | null;
 }
 
+export interface ShardsSummary {
+  readonly count: number;
+  /** The shards that do not serve this node, that have a silent replica, and that lack their wanted voters. */
+  readonly unavailable: readonly number[];
+  readonly degraded: readonly number[];
+  readonly moving: readonly number[];
+  /** The number of shards by node. */
+  readonly leaders: Readonly<Record<string, number>>;
+  readonly voters: Readonly<Record<string, number>>;
+}
+
+/** Of one shard, or of a database. With several shards, numbers are sums, and the rest describes the worst shard. */
 export interface DatabaseStatus {
   readonly database: number;
+  /** These two are set only if the database has several shards. */
+  readonly shard?: number;
+  readonly shards?: ShardsSummary;
   /** Null if this node reaches none. The other fields are then from the last leader. */
   readonly leader: string | null;
   readonly term: number;
@@ -37,6 +52,7 @@ export interface DatabaseStatus {
 }
 
 interface Knowledge {
+  readonly shard: number | undefined;
   readonly announcement: Announcement | undefined;
   readonly leader: string | undefined;
   readonly outage: Outage | undefined;
@@ -45,7 +61,7 @@ interface Knowledge {
 }
 
 export function statusOf(database: number, knowledge: Knowledge): DatabaseStatus {
-  const { announcement, leader, outage, replica, setAside } = knowledge;
+  const { shard, announcement, leader, outage, replica, setAside } = knowledge;
   const {
     term = 0,
     index = 0,
@@ -64,6 +80,7 @@ export function statusOf(database: number, knowledge: Knowledge): DatabaseStatus
     ...{ database, leader: leader ?? null, term, commitIndex: index, replicas, wanted },
     isSettled: isSettled && areWanted && replicas.length === wanted.length,
     ...{ keys, expiring, problem: outage?.problem ?? null, advice: outage?.advice ?? null, replica: replica ?? null },
+    ...(shard !== undefined && { shard }),
     ...(setAside.length > 0 && { setAside }),
   };
 }
@@ -76,6 +93,7 @@ export interface Outage {
 
 interface Symptoms extends Pick<Survey, 'silent' | 'loss'> {
   readonly database: number;
+  readonly shard: number | undefined;
   readonly self: string;
   /** Undefined without a leader. */
   readonly isServing: boolean | undefined;
@@ -88,8 +106,8 @@ interface Symptoms extends Pick<Survey, 'silent' | 'loss'> {
 
 /** Why requests fail or time out. */
 export function outageOf(symptoms: Symptoms): Outage {
-  const { database, self, isServing, isNew, leftBehindBy, silent, loss, failure, fullNodes } = symptoms;
-  const name = `consistent database ${database}`;
+  const { database, shard, self, isServing, isNew, leftBehindBy, silent, loss, failure, fullNodes } = symptoms;
+  const name = `${shard === undefined ? '' : `shard ${shard} of `}consistent database ${database}`;
   const recover = `kvctl database recover ${database}`;
   const own = failure === undefined ? '' : `; the replica on ${self} has failed: ${failure}`;
   if (leftBehindBy !== undefined)

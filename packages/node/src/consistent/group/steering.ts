@@ -1,11 +1,11 @@
 /** What a leader does beside requests: it changes the members, hands over to a better leader, and announces itself. */
-import { type MemberId, nodeOf, type Raft } from '@kvd/replication/internal';
+import { isDeepStrictEqual } from 'node:util';
+import { type MemberId, type MembershipChange, nodeOf, type Raft } from '@kvd/replication/internal';
 import { type GroupContext, TICK_MS } from '../context.ts';
 import type { Leader } from '../leader/leader.ts';
 import type { LogStore } from '../log/log-store.ts';
 import type { Announcement, Report } from '../protocol.ts';
 import { usefulChanges } from './voters.ts';
-import { wantedVoters } from './wanted-voters.ts';
 
 const ANNOUNCE_MS = 500;
 /** The preferred leader takes over once it has kept up for this long. */
@@ -32,6 +32,7 @@ export class Steering {
   #isServing: boolean;
   #unannouncedMs = 0;
   #announcedChange = -1;
+  #announced: Announcement | undefined;
 
   constructor(context: GroupContext, leadership: Leadership) {
     this.#context = context;
@@ -66,20 +67,37 @@ export class Steering {
     return Math.min(...majority, this.successors.length > 0 ? Infinity : own);
   }
 
+  /** Whether ticks would change nothing. A member whose host is not heard needs nothing until it is. */
+  isIdle(hears: (node: string) => boolean): boolean {
+    const { raft, log } = this.#leadership;
+    const areCurrent = raft.progress.every(({ member, isResponsive, matchIndex }) =>
+      hears(nodeOf(member))
+        ? isResponsive &&
+          matchIndex === log.lastIndex &&
+          this.#conditionOf(member) === 'ok' &&
+          !this.#isBetterLeader(member)
+        : !isResponsive,
+    );
+    return (
+      areCurrent &&
+      this.#announced?.index === log.lastIndex &&
+      this.#usefulChanges.length === 0 &&
+      isDeepStrictEqual(this.#announced, this.announcement())
+    );
+  }
+
   reported(node: string, report: Report): void {
     this.#reports.set(node, report);
   }
 
   /** `condition` is that of this node. */
   tick(condition: Report['condition'], now: number): void {
-    const { self, raft, leader } = this.#leadership;
-    const { membership } = raft;
+    const { raft, leader } = this.#leadership;
     this.#commitIndexes = [...this.#commitIndexes, raft.commitIndex].slice(-LAG_TICKS);
     this.#steadyMs = new Map(this.successors.map((member) => [member, (this.#steadyMs.get(member) ?? 0) + TICK_MS]));
-    const view = { leader: self, membership, ring: this.#context.ring(), wanted: this.#wanted, reports: this.#reports };
     // A membership entry would cut a large batch in two.
     if (!this.#handsOver(condition, now) && !leader.isProposing)
-      usefulChanges(view).some((change) => typeof raft.changeMembership(change, now) === 'number');
+      this.#usefulChanges.some((change) => typeof raft.changeMembership(change, now) === 'number');
     this.#unannouncedMs += TICK_MS;
   }
 
@@ -91,7 +109,7 @@ export class Steering {
     this.#unannouncedMs = 0;
     this.#announcedChange = change;
     this.dataBytes = log.dataBytes;
-    const announcement = this.announcement();
+    const announcement = (this.#announced = this.announcement());
     for (const { id } of this.#context.ring().members) this.#context.send(id, announcement);
   }
 
@@ -119,8 +137,26 @@ export class Steering {
   }
 
   get #wanted(): readonly string[] {
-    const { ring, slot, self } = this.#context;
-    return wantedVoters(ring(), slot, self);
+    return this.#context.wanted(this.#context.self);
+  }
+
+  get #usefulChanges(): readonly MembershipChange[] {
+    const {
+      self: leader,
+      raft: { membership },
+    } = this.#leadership;
+    return usefulChanges({
+      leader,
+      membership,
+      ring: this.#context.ring(),
+      wanted: this.#wanted,
+      reports: this.#reports,
+    });
+  }
+
+  #isBetterLeader(member: MemberId): boolean {
+    const wanted = this.#wanted;
+    return wanted.includes(this.#context.self) ? nodeOf(member) === wanted[0] : wanted.includes(nodeOf(member));
   }
 
   #conditionOf(member: MemberId): Report['condition'] | undefined {
@@ -128,10 +164,12 @@ export class Steering {
   }
 
   #handsOver(condition: Report['condition'], now: number): boolean {
-    const [[best], wanted] = [this.successors, this.#wanted];
+    const [best] = this.successors;
     if (best === undefined) return false;
-    const isBetter = wanted.includes(this.#context.self) ? nodeOf(best) === wanted[0] : wanted.includes(nodeOf(best));
-    const isDue = isBetter && (this.#steadyMs.get(best) ?? 0) >= STEADY_MS && !this.#leadership.leader.isProposing;
+    const isDue =
+      this.#isBetterLeader(best) &&
+      (this.#steadyMs.get(best) ?? 0) >= STEADY_MS &&
+      !this.#leadership.leader.isProposing;
     if (condition === 'ok' && !isDue) return false;
     this.#steadyMs = new Map();
     return this.#leadership.raft.transferLeadership(best, now) === undefined;

@@ -9,7 +9,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type LogPosition, type MemberId, nodeOf } from '@kvd/replication/internal';
 import { type GroupContext, TICK_MS } from '../context.ts';
 import type { Report, StoredReplica } from '../protocol.ts';
-import { isGone, wantedVoters } from './wanted-voters.ts';
+import { isGone } from './wanted-voters.ts';
 
 const ROUND_MS = 1000;
 const PERMISSION_MS = 10_000;
@@ -106,9 +106,9 @@ export class Survey {
   }
 
   #decide(isNew: boolean): boolean {
-    const { self, slot } = this.#context;
+    const { self, wanted } = this.#context;
     const ring = this.#context.ring();
-    const [[founder, best] = [wantedVoters(ring, slot)[0], undefined]] = [...this.#current]
+    const [[founder, best] = [wanted()[0], undefined]] = [...this.#current]
       .flatMap(([node, { stored }]): [string, StoredReplica][] => (stored?.index ? [[node, stored]] : []))
       .sort(([nodeA, a], [nodeB, b]) => b.epoch - a.epoch || comparePositions(b, a) || (nodeA < nodeB ? -1 : 1));
     const canElect = [...this.#current.values()].some((holding) => this.#canWin(holding));

@@ -2,7 +2,7 @@
  * Keeps a consistent database within its size limit. The size is part of the replicated header, so a new leader knows it.
  * An eviction is a transaction of the leader, like an expiry.
  */
-import { type Cache, type Candidate, NOTHING_HERE } from '../../caches/cache.ts';
+import type { Cache, Candidate } from '../../caches/cache.ts';
 import { HEADER_ADDRESS, splitAddress } from '../pages/addresses.ts';
 import { bufferOf } from '../pages/binary.ts';
 import { ALL_COUNTED, sizeOfKey } from '../pages/key-size.ts';
@@ -10,6 +10,7 @@ import type { KeyTable } from '../pages/key-table.ts';
 import type { RecordCache } from '../pages/record-cache.ts';
 import type { Header } from '../pages/records.ts';
 import type { Scope } from '../store/scope.ts';
+import type { LedSizes, ShardSize } from './led-sizes.ts';
 
 const COUNTED_AT_ONCE = 256;
 const FREED_BYTES_MAX = 4 * 1024 * 1024;
@@ -21,30 +22,34 @@ export class Eviction {
   readonly #transact: (work: (scope: Scope) => void) => void;
   /** Where the next sample begins: among the keys by their hash, and in the expiry index. */
   readonly #next = { k: 0, x: 0 };
+  readonly #sizes: LedSizes;
   #cache: Cache | undefined;
+  #size: ShardSize | undefined;
 
-  constructor(records: RecordCache, transact: (work: (scope: Scope) => void) => void) {
+  constructor(records: RecordCache, sizes: LedSizes, transact: (work: (scope: Scope) => void) => void) {
     this.#records = records;
+    this.#sizes = sizes;
     this.#transact = transact;
   }
 
   stop(): void {
-    if (this.#cache !== undefined) this.#cache.local = NOTHING_HERE;
+    if (this.#cache !== undefined) this.#setSize(this.#cache, undefined);
   }
 
   /** Counts or evicts some keys. Returns true if there is more to do. Throws what the engine throws. */
   step(cache: Cache | undefined): boolean {
     const header = this.#records.get(HEADER_ADDRESS) as Header | undefined;
     if (cache === undefined) {
+      this.stop();
       if (header?.size !== undefined) this.#transact(({ keys }) => keys.forgetSize());
       return false;
     }
     this.#report(cache, header);
-    if (!cache.local.isCounted) this.#transact(({ keys }) => keys.countMore(COUNTED_AT_ONCE));
+    if (!this.#size?.isCounted) this.#transact(({ keys }) => keys.countMore(COUNTED_AT_ONCE));
     const { bytes } = cache.local;
     if (cache.evicts && cache.eviction === 'running' && cache.excessBytes > 0)
       this.#transact(({ keys }) => this.#evict(cache, keys));
-    return !cache.local.isCounted || (cache.excessBytes > 0 && cache.local.bytes < bytes);
+    return !this.#size?.isCounted || (cache.excessBytes > 0 && cache.local.bytes < bytes);
   }
 
   /** Call it with each transaction that has changed something. */
@@ -57,15 +62,26 @@ export class Eviction {
 
   #report(cache: Cache, header: Readonly<Header> | undefined): void {
     const { size, expiringCount = 0 } = header ?? {};
-    this.#cache = cache;
-    cache.local = { bytes: size?.bytes ?? 0, share: 1, isCounted: size?.countedUntil === ALL_COUNTED };
-    if (cache.needsDeadline && expiringCount === 0) cache.eviction = 'exhausted';
-    else cache.eviction = cache.isConfirmed ? 'running' : 'paused';
+    this.#setSize(cache, {
+      bytes: size?.bytes ?? 0,
+      isCounted: size?.countedUntil === ALL_COUNTED,
+      expiring: expiringCount,
+    });
+  }
+
+  #setSize(cache: Cache, size: ShardSize | undefined): void {
+    this.#sizes.change(cache, { before: this.#size, after: size });
+    [this.#cache, this.#size] = [size && cache, size];
   }
 
   #evict(cache: Cache, keys: KeyTable): void {
-    let left = Math.min(FREED_BYTES_MAX, cache.excessBytes);
-    for (const { key } of cache.victimsAmong(this.#sample(cache, keys, cache.sampleSize(left, keys.header.keyCount)))) {
+    // Each shard frees its part, so that all keep their keys equally long.
+    const part = (this.#size?.bytes ?? 0) / cache.local.bytes;
+    let left = Math.min(FREED_BYTES_MAX, cache.excessBytes * part);
+    if (left <= 0) return;
+    for (const { key } of cache.victimsAmong(
+      this.#sample(cache, keys, cache.sampleSize(left / part, keys.header.keyCount)),
+    )) {
       const address = keys.addressOf(key);
       left -= sizeOfKey(address, keys.get(address));
       keys.run(() => keys.replace(address, undefined));

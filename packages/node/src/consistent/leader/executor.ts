@@ -3,14 +3,15 @@
  * on to watches, blocked clients and tracking clients.
  */
 import { Buffer } from 'node:buffer';
-import type { Engine } from '@kvd/lsm';
 import { ColdRead, type DiskWait } from '@kvd/lsm/internal';
 import { type Command, type RespProtocol, TooMuch } from '@kvd/redis';
+import { shardOfKey } from '../../keyspaces/database-layout.ts';
 import { checkDuration, MemoryInUse } from '../../replica/transactions/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
 import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
 import { SizedCache } from '../../runtime/sized-cache.ts';
 import { DISK_FULL, type Execution, type GroupContext, randomId } from '../context.ts';
+import type { Partition } from '../log/replica-storage.ts';
 import { splitAddress } from '../pages/addresses.ts';
 import { binaryOf } from '../pages/binary.ts';
 import { RecordCache } from '../pages/record-cache.ts';
@@ -57,13 +58,18 @@ export class Executor {
   #startedMs = 0;
   #running: Task | undefined;
 
-  constructor(context: GroupContext, engine: Engine, lastMs: number, { onError, onLarge }: ExecutorHooks) {
-    const { config, runtime, keepAlive } = context;
+  constructor(
+    context: GroupContext,
+    { engine, prefix }: Partition,
+    lastMs: number,
+    { onError, onLarge }: ExecutorHooks,
+  ) {
+    const { config, runtime, keepAlive, shard, shards } = context;
     const { cacheBytes, transactionBytes } = context.shares();
     this.#context = context;
     this.#onError = onError;
-    this.cache = new RecordCache(engine, cacheBytes, keepAlive);
-    this.eviction = new Eviction(this.cache, (work) => this.#transact(work));
+    this.cache = new RecordCache(engine, cacheBytes, { prefix, keepAlive });
+    this.eviction = new Eviction(this.cache, context.sizes, (work) => this.#transact(work));
     this.longReplies = new LongReplies(engine, runtime);
     this.#watched = new SizedCache({ bytesMax: cacheBytes / 2, samples: 16 });
     this.#lastVersion = randomId(runtime);
@@ -74,6 +80,7 @@ export class Executor {
       workBytes: WORK_BYTES_MAX,
       valueBytesMax: config.maxValueBytes,
       pagesStrings: context.pagesStrings,
+      owns: shards === 1 ? undefined : (key) => shardOfKey(key, shards) === shard,
       draw: (count) => runtime.random.uint32() % count,
       onLarge: (bytes) => this.#running && onLarge(this.#running, bytes),
       keepAlive: () => {
@@ -166,6 +173,17 @@ export class Executor {
     } catch (error) {
       this.#aborted(error);
       return false;
+    }
+  }
+
+  /** When the next key or field expires; 0 if that cannot be read. */
+  nextDueMs(): number {
+    try {
+      const [first] = this.#begin().keys.list('x', this.#options.sweptUntilMs);
+      return first?.[0] ?? Infinity;
+    } catch (error) {
+      this.#onError(error);
+      return 0;
     }
   }
 

@@ -28,6 +28,10 @@ export class LeaderMemory {
     this.#pending = new Holding(context.memory, 'changes');
   }
 
+  get isEmpty(): boolean {
+    return this.#tasks.size === 0;
+  }
+
   /** The changes and replies that wait for their commit or for the engine. */
   setPending(bytes: number): void {
     if (!this.#isStopped) this.#pending.set(bytes);

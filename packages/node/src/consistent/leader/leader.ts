@@ -10,7 +10,6 @@
  * A large batch enters the log in parts, as fast as they are committed. Nothing runs, and nothing else enters the log,
  * until its last part has.
  */
-import type { Engine } from '@kvd/lsm';
 import { ColdRead, DiskWait } from '@kvd/lsm/internal';
 import type { Command } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
@@ -19,6 +18,7 @@ import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { type GroupContext, randomId } from '../context.ts';
+import type { Partition } from '../log/replica-storage.ts';
 import { HEADER_ADDRESS, keyAddress } from '../pages/addresses.ts';
 import { bufferOf } from '../pages/binary.ts';
 import type { EffectsPart } from '../pages/effects.ts';
@@ -45,10 +45,9 @@ const LARGE_BATCH_BYTES = 512 * 1024;
 const PREFETCHED_KEYS_MAX = 1024;
 
 /** The Raft group, as the leader uses it. */
-export interface Consensus {
+export interface Consensus extends Partition {
   readonly epoch: number;
   readonly term: number;
-  readonly engine: Engine;
   /** Returns the index of the last entry. */
   propose(part: EffectsPart): number;
   /** False while the log is far ahead of the commits and the disk. */
@@ -113,8 +112,8 @@ export class Leader {
 
   /** The engine must have applied all earlier terms. Throws what the engine does. */
   constructor(context: GroupContext, consensus: Consensus) {
-    const { engine, epoch, onError } = consensus;
-    const stored = engine.getSync(bufferOf(STAMP_ADDRESS));
+    const { engine, prefix, epoch, onError } = consensus;
+    const stored = engine.getSync(bufferOf(prefix + STAMP_ADDRESS));
     const stamp = stored && fields.decode(STAMP, stored);
     this.#context = context;
     this.#consensus = consensus;
@@ -122,8 +121,8 @@ export class Leader {
     this.hasServed = stamp?.epoch === epoch;
     this.#memory = new LeaderMemory(context, consensus.failedPredecessor);
     const onLarge = (task: Task, bytes: number): void => this.#memory.check(task, bytes);
-    this.executor = new Executor(context, engine, stamp?.nowMs ?? 0, { onError, onLarge });
-    this.#sessions = new Sessions(engine, (task) => {
+    this.executor = new Executor(context, consensus, stamp?.nowMs ?? 0, { onError, onLarge });
+    this.#sessions = new Sessions(consensus, (task) => {
       this.executor.waiters.remove(task);
       this.#memory.release(task);
     });
@@ -131,6 +130,12 @@ export class Leader {
 
   get isProposing(): boolean {
     return this.#proposal !== undefined;
+  }
+
+  /** Whether it needs no tick until a message arrives, or a key expires. */
+  get isIdle(): boolean {
+    const waiting = this.#queue.length + this.#sealed.length + this.#open.tasks.length + this.#publishing;
+    return waiting + this.#pendingBytes === 0 && !this.#isSweepDue && this.#memory.isEmpty;
   }
 
   stop(): void {
@@ -310,7 +315,8 @@ export class Leader {
       for (const { commands } of transactions)
         for (const command of commands)
           for (const key of this.#context.commands.keysOf(command)) {
-            if (key.length <= KEY_BYTES_MAX) addresses.push(bufferOf(keyAddress(generation, key)));
+            if (key.length <= KEY_BYTES_MAX)
+              addresses.push(bufferOf(this.#consensus.prefix + keyAddress(generation, key)));
             if (addresses.length === PREFETCHED_KEYS_MAX) return addresses;
           }
       return addresses;

@@ -1,8 +1,8 @@
 /** The receipts of each batch, on disk. docs/reference/formats.md has the keys. */
-import type { Engine } from '@kvd/lsm';
 import type { Command } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
 import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
+import type { Partition } from '../log/replica-storage.ts';
 import { afterPrefix, type Binary, binaryOf, binaryOfNumber, bufferOf, numberAt } from '../pages/binary.ts';
 import { type RawChange, STEP_BYTES } from '../pages/effects.ts';
 import { RESULT, type Result } from '../protocol.ts';
@@ -41,18 +41,18 @@ function summaryOf(receipts: readonly SessionReceipts[]): Buffer {
   return fields.encode(RECEIPTS, short);
 }
 
-function* under(engine: Engine, prefix: Binary): Generator<readonly [Binary, Buffer], void> {
-  using cursor = engine.cursor({ gte: bufferOf(prefix), lt: bufferOf(afterPrefix(prefix)) });
-  while (cursor.next()) yield [binaryOf(cursor.key), cursor.value];
+function* under({ engine, prefix }: Partition, family: Binary): Generator<readonly [Binary, Buffer], void> {
+  using cursor = engine.cursor({ gte: bufferOf(prefix + family), lt: bufferOf(afterPrefix(prefix + family)) });
+  while (cursor.next()) yield [binaryOf(cursor.key).slice(prefix.length), cursor.value];
 }
 
 export class Receipts {
   #lastNumber = 0;
 
   /** The receipts of each batch, with their keys. Pieces that no record refers to have none. Throws what the engine does. */
-  *load(engine: Engine): Generator<readonly [readonly Binary[], readonly SessionReceipts[]], void> {
-    const pieces = Map.groupBy(under(engine, PIECE), ([address]) => numberAt(address, PIECE.length));
-    for (const [address, value] of under(engine, RECORD)) {
+  *load(partition: Partition): Generator<readonly [readonly Binary[], readonly SessionReceipts[]], void> {
+    const pieces = Map.groupBy(under(partition, PIECE), ([address]) => numberAt(address, PIECE.length));
+    for (const [address, value] of under(partition, RECORD)) {
       this.#lastNumber = numberAt(address, RECORD.length);
       const own = pieces.get(this.#lastNumber) ?? [];
       pieces.delete(this.#lastNumber);

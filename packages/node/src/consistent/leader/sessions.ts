@@ -3,11 +3,11 @@
  * ignores it from then on. The results of requests with effects are also stored, as receipts, in the same log entry as
  * the effects. So the next leader answers a resent request from its receipt, or knows that it never took effect.
  */
-import type { Engine } from '@kvd/lsm';
 import type { Command } from '@kvd/redis';
 import type { Holding } from '../../requests/memory-account.ts';
 import type { List } from '../../requests/packed-list.ts';
 import { TICK_MS } from '../context.ts';
+import type { Partition } from '../log/replica-storage.ts';
 import type { Binary } from '../pages/binary.ts';
 import type { RawChange } from '../pages/effects.ts';
 import type { Answer, OpenRequests, Request, Result, WaitRequest } from '../protocol.ts';
@@ -86,9 +86,9 @@ export class Sessions {
   #obsolete: Binary[] = [];
 
   /** Loads the receipts. Throws what the engine does. */
-  constructor(engine: Engine, onClosed: (task: Task) => void) {
+  constructor(partition: Partition, onClosed: (task: Task) => void) {
     this.#onClosed = onClosed;
-    for (const [addresses, receipts] of this.#receipts.load(engine)) {
+    for (const [addresses, receipts] of this.#receipts.load(partition)) {
       const record = { addresses, tasks: 0 };
       if (receipts.length === 0) this.#obsolete.push(...addresses);
       for (const stored of receipts) {

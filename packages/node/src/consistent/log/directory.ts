@@ -4,6 +4,8 @@
  *   consistent/N/GROUP     which group this node knows, and which of the two engines is its replica
  *   consistent/N/a, b      one holds the replica, and the other receives a snapshot
  *   consistent/N/set-aside-ID   a former replica with writes that the group has lost; only an operator removes it
+ *
+ * With several shards, `a` is the engine of all (shared-storage.ts).
  */
 import { Buffer } from 'node:buffer';
 import { crc32 } from 'node:zlib';
@@ -11,7 +13,8 @@ import type { FileSystem } from '@kvd/lsm';
 import { withFile } from '@kvd/lsm/internal';
 import { namesIn, replaceFile } from '../../runtime/files.ts';
 
-export type Folder = 'a' | 'b';
+export const FOLDERS = ['a', 'b'] as const;
+export type Folder = (typeof FOLDERS)[number];
 
 export interface ReplicaIdentity {
   readonly folder: Folder;
@@ -31,7 +34,12 @@ export interface GroupFile {
   /** The highest epoch that this node has heard of. */
   readonly epoch: number;
   readonly replica?: ReplicaIdentity | undefined;
+  /** Replaces those two if the database has several shards. */
+  readonly shards?: readonly ShardEntry[];
 }
+
+/** Null if it was lost with a corrupted file. */
+export type ShardEntry = Pick<GroupFile, 'epoch' | 'replica'> | null;
 
 const GROUP_FILE = 'GROUP';
 const SET_ASIDE = 'set-aside-';
@@ -60,6 +68,12 @@ export class DatabaseDirectory {
     return 'corrupted';
   }
 
+  /** Whether it has replicas of another cluster, or of a later generation. */
+  isForeign(file: GroupFile, own: Pick<GroupFile, 'clusterId' | 'generation'>): boolean {
+    const hasReplica = [file, ...(file.shards ?? [])].some((entry) => entry?.replica !== undefined);
+    return hasReplica && (file.clusterId !== own.clusterId || file.generation > own.generation);
+  }
+
   /** The line is stored twice, so that one flipped bit does not cost the whole replica. */
   write(content: GroupFile): void {
     const json = JSON.stringify(content);
@@ -72,16 +86,22 @@ export class DatabaseDirectory {
     return files.reduce((sum, path) => sum + (this.#fileSystem.size(path) ?? 0), 0);
   }
 
-  get setAside(): readonly string[] {
-    const names = namesIn(this.#fileSystem, this.path).filter((name) => name.startsWith(SET_ASIDE));
+  setAside(prefix = ''): readonly string[] {
+    const names = namesIn(this.#fileSystem, this.path).filter((name) => name.startsWith(SET_ASIDE + prefix));
     return names.filter((name) => this.#filesIn(name).length > 0).map((name) => `${this.path}/${name}`);
+  }
+
+  /** Returns the path of an empty folder for a replica that is set aside. */
+  clearAside(name: string): string {
+    const target = `${this.path}/${SET_ASIDE}${name}`;
+    this.#fileSystem.mkdir(target);
+    for (const path of this.#filesIn(SET_ASIDE + name)) this.#fileSystem.unlink(path);
+    return target;
   }
 
   /** Keeps the files of the replica, which must be closed, under a second name. It may be repeated after a crash. */
   putAside({ folder, disk }: ReplicaIdentity): string {
-    const target = `${this.path}/${SET_ASIDE}${disk}`;
-    this.#fileSystem.mkdir(target);
-    for (const path of this.#filesIn(target)) this.#fileSystem.unlink(path);
+    const target = this.clearAside(disk);
     for (const path of this.#filesIn(folder)) this.#fileSystem.link(path, target + path.slice(path.lastIndexOf('/')));
     this.#fileSystem.syncDirectory(target);
     return target;
@@ -92,7 +112,7 @@ export class DatabaseDirectory {
     const path = `${this.path}/${GROUP_FILE}`;
     if (this.#fileSystem.size(path) !== undefined) this.#fileSystem.unlink(path);
     this.#fileSystem.syncDirectory(this.path);
-    for (const folder of ['a', 'b'] as const) await this.empty(folder);
+    for (const folder of FOLDERS) await this.empty(folder);
   }
 
   /** Removes the engine in the folder, which must be closed. */

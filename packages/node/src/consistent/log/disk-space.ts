@@ -5,7 +5,7 @@
  *   | used | spare: for new data | pending flushes and compactions, or a second reserve | the engine's reserve |
  */
 import type { Engine, EngineOptions } from '@kvd/lsm';
-import type { GroupContext } from '../context.ts';
+import type { DatabaseContext } from '../context.ts';
 
 const MEBIBYTE = 1024 * 1024;
 /** The engine reserves at most a tenth of the disk. */
@@ -27,7 +27,7 @@ export interface Space {
 }
 
 /** `engine` is undefined while the replica cannot be opened. */
-export function measureSpace(context: GroupContext, engine?: Engine): Space {
+export function measureSpace(context: DatabaseContext, engine?: Engine): Space {
   const { freeBytes, totalBytes } = diskOf(context);
   const stats = engine?.stats();
   const reserveBytes = stats?.space.reserveBytes ?? Math.min(RESERVE.bytesMax, totalBytes * RESERVE.share);
@@ -44,7 +44,7 @@ export function measureSpace(context: GroupContext, engine?: Engine): Space {
 }
 
 /** The options of a replica's engine. A small disk gets small memtables and tables. */
-export function engineOptions(context: GroupContext): EngineOptions {
+export function engineOptions(context: DatabaseContext): EngineOptions {
   const options = context.shares().engine;
   const tableSizeBytes = Math.max(TABLE_BYTES.min, Math.floor(diskOf(context).totalBytes / TABLES_PER_DISK));
   const memtableSizeBytes = Math.min(options.memtableSizeBytes ?? Infinity, 4 * tableSizeBytes);
@@ -58,6 +58,6 @@ export function engineOptions(context: GroupContext): EngineOptions {
   };
 }
 
-function diskOf({ runtime, config }: GroupContext): typeof UNLIMITED {
+function diskOf({ runtime, config }: DatabaseContext): typeof UNLIMITED {
   return runtime.fileSystem.space?.(config.dataDirectory) ?? UNLIMITED;
 }

@@ -12,15 +12,12 @@ import type { MemberId, Membership, RaftEntry, RaftStorage, RaftVote, SnapshotPo
 import { EMPTY_BASE, entryBytes, fields, raftFields } from '@kvd/replication/internal';
 import { badState, hasCode } from '../../errors.ts';
 import type { FlushedPages } from '../context.ts';
-import { binaryOfNumber, bufferOf } from '../pages/binary.ts';
+import { type Binary, binaryOfNumber, bufferOf } from '../pages/binary.ts';
 import { type EffectsPart, EffectsReader } from '../pages/effects.ts';
+import type { Partition } from './replica-storage.ts';
 
-const APPLIED_KEY = bufferOf('a');
 /** The keys below this one are the same on all replicas, and make up a snapshot. */
-export const FIRST_LOCAL_KEY = bufferOf('u');
-const LAST_INDEX_KEY = FIRST_LOCAL_KEY;
-const STATE_KEY = bufferOf('v');
-const TORN_UNTIL_KEY = bufferOf('x');
+export const FIRST_LOCAL_KEY = 'u';
 
 export const PIECE_BYTES = 96 * 1024;
 /** On disk: the first byte of a piece. */
@@ -66,21 +63,21 @@ export function piecesOf({ bytes, isLast }: EffectsPart): readonly Buffer[] {
 
 /** Its methods throw what the engine does. The replica must then be closed. */
 export class LogStore implements RaftStorage {
-  engine: Engine;
+  partition: Partition;
   vote: RaftVote;
   base: SnapshotPoint;
   lastIndex: number;
   appliedIndex: number;
   /** Since the log was opened. */
   writtenBytes = 0;
-  /** The engine that `installSnapshot` switches to. */
-  received: Engine | undefined;
+  /** What `installSnapshot` switches to. */
+  received: Partition | undefined;
   /** Gets the outcome of each `sync`, possibly within the call. */
   onSynced: Done = () => {};
   /** Called when `apply` has more to do. */
   onUnapplied: () => void = () => {};
   /** If set, `apply` pauses before it deletes what a FLUSHDB has removed, until `done` is called. */
-  keepFlushed: ((pages: Omit<FlushedPages, 'database' | 'generation'>, done: () => void) => void) | undefined;
+  keepFlushed: ((pages: Omit<FlushedPages, 'database' | 'generation' | 'shard'>, done: () => void) => void) | undefined;
   #marks: readonly RaftEntry[];
   #held: readonly Held[];
   #isHeldSaved = true;
@@ -91,33 +88,46 @@ export class LogStore implements RaftStorage {
   /** Reads the batch that ends at `#scannedIndex`. */
   #reader: EffectsReader | undefined;
   #awaitsFlush = false;
-  readonly #recent: RaftEntry[] = [];
-  readonly #batch = new WriteBatch();
+  #keys: ReturnType<typeof keysUnder>;
+  #recent: RaftEntry[] = [];
+  #trimmedAtBytes = 0;
+  #batch = new WriteBatch();
 
-  /** Starts a log in an empty engine. */
-  static async create(engine: Engine): Promise<LogStore> {
+  /** Starts a log in an empty partition. */
+  static async create(partition: Partition): Promise<LogStore> {
     const state = fields.encode(STATE, {
       vote: { term: 0, votedFor: undefined },
       base: EMPTY_BASE,
       marks: [],
       held: [],
     });
-    await engine.put(STATE_KEY, state, { durability: 'sync' });
-    return new LogStore(engine);
+    await partition.engine.put(keysUnder(partition.prefix).state, state, { durability: 'sync' });
+    return new LogStore(partition);
   }
 
-  constructor(engine: Engine) {
-    this.engine = engine;
-    const { vote, base, marks, held } = fields.decode(STATE, this.#get(STATE_KEY));
+  constructor(partition: Partition) {
+    const { engine, prefix } = (this.partition = partition);
+    this.#keys = keysUnder(prefix);
+    const { vote, base, marks, held } = fields.decode(STATE, this.#get(this.#keys.state));
     this.vote = vote;
     this.base = base;
     this.#marks = marks;
     this.#held = held;
     const indexAt = (key: Buffer): number => fields.decode(fields.number, engine.getSync(key) ?? Buffer.of(0));
-    this.lastIndex = indexAt(LAST_INDEX_KEY);
-    this.appliedIndex = indexAt(APPLIED_KEY);
+    this.lastIndex = indexAt(this.#keys.lastIndex);
+    this.appliedIndex = indexAt(this.#keys.applied);
     this.#scannedIndex = this.appliedIndex;
-    this.#tornUntil = indexAt(TORN_UNTIL_KEY);
+    this.#tornUntil = indexAt(this.#keys.tornUntil);
+  }
+
+  get engine(): Engine {
+    return this.partition.engine;
+  }
+
+  /** Gives back the memory of large entries and batches, which hundreds of logs cannot all keep. */
+  trim(): void {
+    if (this.writtenBytes < this.#trimmedAtBytes + PIECE_BYTES) return;
+    [this.#recent, this.#batch, this.#trimmedAtBytes] = [[], new WriteBatch(), this.writtenBytes];
   }
 
   /** Whether the engine has only a part of a batch. */
@@ -132,12 +142,12 @@ export class LogStore implements RaftStorage {
 
   /** The bytes of the applied state in tables. Deleted data counts until it is compacted away. */
   get dataBytes(): number {
-    return this.#sizeOf(APPLIED_KEY, FIRST_LOCAL_KEY);
+    return this.#sizeOf(this.#keys.applied, this.#keys.lastIndex);
   }
 
   /** The bytes in tables of the entries up to the index. */
   bytesUpTo(index: number): number {
-    return this.#sizeOf(keyOf(this.base.index + 1), keyOf(index + 1));
+    return this.#sizeOf(this.#keyOf(this.base.index + 1), this.#keyOf(index + 1));
   }
 
   heldBy(member: MemberId): number {
@@ -181,28 +191,29 @@ export class LogStore implements RaftStorage {
     if (first <= this.lastIndex || entries.some(({ type }) => type !== 'data')) {
       const kept = this.#marks.filter(({ index }) => index < first);
       this.#marks = [...kept, ...entries.filter(({ type }) => type !== 'data')];
-      deleteEntries(this.#withState(batch), first, this.lastIndex);
+      this.#deleteEntries(this.#withState(batch), first, this.lastIndex);
     }
     if (!this.#isHeldSaved) this.#withState(batch);
     for (const entry of entries) {
-      batch.put(keyOf(entry.index), fields.encode(raftFields.entry, entry, entryBytes(entry)));
+      batch.put(this.#keyOf(entry.index), fields.encode(raftFields.entry, entry, entryBytes(entry)));
       this.#recent[entry.index % RECENT_ENTRIES] = entry;
       this.lastIndex = entry.index;
     }
-    this.#write(batch.put(LAST_INDEX_KEY, fields.encode(fields.number, this.lastIndex)));
+    this.#write(batch.put(this.#keys.lastIndex, fields.encode(fields.number, this.lastIndex)));
   }
 
   compact(base: SnapshotPoint): void {
     if (base.index - this.base.index >= LARGE_DROP.entries && this.bytesUpTo(base.index) >= LARGE_DROP.bytes)
-      this.#batch.deleteRange(keyOf(0), keyOf(base.index + 1));
-    else deleteEntries(this.#batch, this.base.index + 1, base.index);
+      this.#batch.deleteRange(this.#keyOf(0), this.#keyOf(base.index + 1));
+    else this.#deleteEntries(this.#batch, this.base.index + 1, base.index);
     this.base = base;
     this.#marks = this.#marks.filter(({ index }) => index > base.index);
     this.#write(this.#withState(this.#batch));
   }
 
   installSnapshot(base: SnapshotPoint): void {
-    this.engine = this.received as Engine;
+    this.partition = this.received as Partition;
+    this.#keys = keysUnder(this.partition.prefix);
     this.base = base;
     this.lastIndex = base.index;
     this.appliedIndex = base.index;
@@ -210,7 +221,7 @@ export class LogStore implements RaftStorage {
     this.#scannedIndex = base.index;
     this.#tornUntil = 0;
     this.#reader = undefined;
-    this.#write(this.#withState(this.#batch).put(LAST_INDEX_KEY, fields.encode(fields.number, base.index)));
+    this.#write(this.#withState(this.#batch).put(this.#keys.lastIndex, fields.encode(fields.number, base.index)));
   }
 
   /** It also waits while flushes are behind, which slows the leader down. */
@@ -240,12 +251,12 @@ export class LogStore implements RaftStorage {
         bytes += entryBytes(entry);
         if (entry.type === 'data' && entry.data[0] === MORE) continue;
         // Pieces before any other entry are from a leader that failed within a batch.
-        if (entry.type === 'data') this.#reader = new EffectsReader(this.#piecesUntil(entry));
+        if (entry.type === 'data') this.#reader = new EffectsReader(this.#piecesUntil(entry), this.partition.prefix);
       }
       const [reader, index] = [this.#reader, this.#scannedIndex];
       if (reader?.addTo(this.#batch, this.keepFlushed !== undefined) === false) return this.#applyPart(index);
       this.#reader = undefined;
-      this.#write(this.#batch.put(APPLIED_KEY, fields.encode(fields.number, index)));
+      this.#write(this.#batch.put(this.#keys.applied, fields.encode(fields.number, index)));
       this.appliedIndex = index;
       if (reader !== undefined) onBatch();
     }
@@ -255,15 +266,15 @@ export class LogStore implements RaftStorage {
   /** The next step waits for the flushes, which would otherwise fall behind by the whole batch, or for `keepFlushed`. */
   #applyPart(lastIndex: number): void {
     this.#tornUntil = lastIndex;
-    this.#write(this.#batch.put(TORN_UNTIL_KEY, fields.encode(fields.number, lastIndex)));
+    this.#write(this.#batch.put(this.#keys.tornUntil, fields.encode(fields.number, lastIndex)));
     this.#awaitsFlush = true;
     const resume = (): void => {
       this.#awaitsFlush = false;
       this.onUnapplied();
     };
-    const [{ engine }, pagedGeneration] = [this, this.#reader?.flushedGeneration];
+    const [{ engine, prefix }, pagedGeneration] = [this.partition, this.#reader?.flushedGeneration];
     if (pagedGeneration === undefined) engine.commit(new WriteBatch().waitForRoom(), 'memory', resume);
-    else this.keepFlushed?.({ engine, pagedGeneration, index: lastIndex }, resume);
+    else this.keepFlushed?.({ engine, prefix, pagedGeneration, index: lastIndex }, resume);
   }
 
   *#piecesUntil(last: DataEntry): Generator<Uint8Array> {
@@ -274,7 +285,16 @@ export class LogStore implements RaftStorage {
 
   #entryAt(index: number): RaftEntry {
     const recent = this.#recent[index % RECENT_ENTRIES];
-    return recent?.index === index ? recent : fields.decode(raftFields.entry, this.#get(keyOf(index)));
+    return recent?.index === index ? recent : fields.decode(raftFields.entry, this.#get(this.#keyOf(index)));
+  }
+
+  #keyOf(index: number): Buffer {
+    return bufferOf(`${this.partition.prefix}w${binaryOfNumber(index)}`);
+  }
+
+  #deleteEntries(batch: WriteBatch, first: number, last: number): void {
+    if (last - first >= RANGE_DELETE_FROM) batch.deleteRange(this.#keyOf(first), this.#keyOf(last + 1));
+    else for (let index = first; index <= last; index++) batch.delete(this.#keyOf(index));
   }
 
   #get(key: Buffer): Buffer {
@@ -297,13 +317,14 @@ export class LogStore implements RaftStorage {
   #withState(batch: WriteBatch): WriteBatch {
     const state = { vote: this.vote, base: this.base, marks: this.#marks, held: this.#held };
     this.#isHeldSaved = true;
-    return batch.put(STATE_KEY, fields.encode(STATE, state));
+    return batch.put(this.#keys.state, fields.encode(STATE, state));
   }
 
   /** A refusal comes within the call. Any later failure also fails the next sync. */
   #write(batch: WriteBatch): void {
     let refusal: Error | undefined;
     this.writtenBytes += batch.byteLength;
+    this.partition.guard.writtenBytes += batch.byteLength;
     this.engine.commit(batch.useReserve(), 'memory', (error) => {
       refusal = error;
     });
@@ -312,11 +333,7 @@ export class LogStore implements RaftStorage {
   }
 }
 
-function keyOf(index: number): Buffer {
-  return bufferOf(`w${binaryOfNumber(index)}`);
-}
-
-function deleteEntries(batch: WriteBatch, first: number, last: number): void {
-  if (last - first >= RANGE_DELETE_FROM) batch.deleteRange(keyOf(first), keyOf(last + 1));
-  else for (let index = first; index <= last; index++) batch.delete(keyOf(index));
+function keysUnder(prefix: Binary): Record<'applied' | 'lastIndex' | 'state' | 'tornUntil', Buffer> {
+  const key = (name: string): Buffer => bufferOf(prefix + name);
+  return { applied: key('a'), lastIndex: key(FIRST_LOCAL_KEY), state: key('v'), tornUntil: key('x') };
 }

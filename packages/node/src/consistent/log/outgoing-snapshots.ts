@@ -3,12 +3,14 @@
  * block, so corruption does not spread. Each chunk is a table, and waits for the one before. A broken transfer starts again.
  */
 import type { Buffer } from 'node:buffer';
-import type { Engine, Snapshot } from '@kvd/lsm';
+import type { Snapshot } from '@kvd/lsm';
 import { TableImageBuilder, tableSizeBytesOf } from '@kvd/lsm/internal';
 import { nodeOf, type RaftMessage, type SnapshotPoint, type SnapshotRequest } from '@kvd/replication/internal';
 import { type PieceSource, recordSource } from '../../peers/file-transfer.ts';
 import { type GroupContext, randomId, TICK_MS } from '../context.ts';
+import { bufferOf } from '../pages/binary.ts';
 import { FIRST_LOCAL_KEY } from './log-store.ts';
+import type { Partition } from './replica-storage.ts';
 
 const CHUNK_BYTES = 2 * 1024 * 1024;
 const CHUNK_RECORDS = 4096;
@@ -17,7 +19,7 @@ export const SNAPSHOT_SILENCE_MS = 20_000;
 interface Transfer {
   readonly request: SnapshotRequest;
   readonly message: RaftMessage;
-  readonly engine: Engine;
+  readonly partition: Partition;
   readonly snapshot: Snapshot;
   /** The last key that was put into a chunk. */
   lastKey?: Buffer;
@@ -46,12 +48,16 @@ export class OutgoingSnapshots {
     this.#hooks = hooks;
   }
 
-  /** `point` must be the engine's applied state. */
-  start(request: SnapshotRequest, engine: Engine, point: SnapshotPoint): void {
+  get count(): number {
+    return this.#transfers.size;
+  }
+
+  /** `point` must be the partition's applied state. */
+  start(request: SnapshotRequest, partition: Partition, point: SnapshotPoint): void {
     const id = randomId(this.#context.runtime);
     const message: RaftMessage = { ...request, body: { type: 'snapshot', point } };
-    const snapshot = engine.snapshot();
-    this.#transfers.set(id, { request, message, engine, snapshot, chunks: 0, isSent: false, silentMs: 0 });
+    const snapshot = partition.engine.snapshot();
+    this.#transfers.set(id, { request, message, partition, snapshot, chunks: 0, isSent: false, silentMs: 0 });
     this.sendNext(id);
   }
 
@@ -82,18 +88,18 @@ export class OutgoingSnapshots {
   }
 
   #nextTable(transfer: Transfer): PieceSource<Buffer> {
-    const { engine, snapshot } = transfer;
+    const [{ engine, prefix }, { snapshot }] = [transfer.partition, transfer];
     const builder = new TableImageBuilder(engine);
     const bytesMax = Math.min(CHUNK_BYTES, tableSizeBytesOf(engine), this.#context.fileTransfer.pieceBytesMax);
     let [bytes, records] = [0, 0];
     const step = (): Buffer => {
-      const from = transfer.lastKey && { gt: transfer.lastKey };
-      using cursor = engine.cursor({ ...from, lt: FIRST_LOCAL_KEY, snapshot, fillCache: false });
+      const from = transfer.lastKey ? { gt: transfer.lastKey } : { gte: bufferOf(prefix) };
+      using cursor = engine.cursor({ ...from, lt: bufferOf(prefix + FIRST_LOCAL_KEY), snapshot, fillCache: false });
       for (; bytes < bytesMax && records < CHUNK_RECORDS; records++) {
         transfer.isSent = !cursor.next();
         if (transfer.isSent) break;
         const { key, valueView } = cursor;
-        builder.put(key, valueView);
+        builder.put(key.subarray(prefix.length), valueView);
         transfer.lastKey = key;
         bytes += key.length + valueView.length;
       }

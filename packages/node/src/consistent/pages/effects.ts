@@ -88,13 +88,16 @@ export class EffectsReader {
   /** Set if the last step has ended before the removal of this generation. */
   flushedGeneration: number | undefined;
   readonly #pieces: Iterator<Uint8Array>;
+  readonly #keyPrefix: Binary;
   #piece: Uint8Array = NOTHING;
   #at = 0;
   #recordsLeft: number;
   #prefixesLeft: number | undefined;
   #nextPrefix: Binary | undefined;
 
-  constructor(pieces: Iterable<Uint8Array>) {
+  /** The addresses are stored under `keyPrefix`. */
+  constructor(pieces: Iterable<Uint8Array>, keyPrefix: Binary = '') {
+    this.#keyPrefix = keyPrefix;
     this.#pieces = pieces[Symbol.iterator]();
     this.#recordsLeft = this.#varint();
   }
@@ -113,7 +116,8 @@ export class EffectsReader {
         if (stopsAtFlush) this.flushedGeneration = generationOfPrefix(this.#nextPrefix);
         if (this.flushedGeneration !== undefined) return false;
       }
-      batch.deleteRange(bufferOf(this.#nextPrefix), bufferOf(afterPrefix(this.#nextPrefix)));
+      const removed = this.#keyPrefix + this.#nextPrefix;
+      batch.deleteRange(bufferOf(removed), bufferOf(afterPrefix(removed)));
       this.#nextPrefix = undefined;
       this.flushedGeneration = undefined;
     }
@@ -122,12 +126,21 @@ export class EffectsReader {
 
   #addRecord(batch: WriteBatch): void {
     this.#recordsLeft--;
-    const address = this.#bytes(this.#varint());
+    const address = this.#keyOf(this.#bytes(this.#varint()));
     const length = this.#byte() * 2 ** 24 + (this.#byte() << 16) + (this.#byte() << 8) + this.#byte();
     if (length === 0) batch.delete(address);
     else if (length <= VALUE_BYTES_MAX) batch.put(address, this.#bytes(length));
     // 0.3.0 could log receipts that no engine takes. They ended the nodes, so no client waits for them any more.
     else this.#copy(length, undefined);
+  }
+
+  #keyOf(address: Uint8Array): Uint8Array {
+    const prefix = this.#keyPrefix;
+    if (prefix === '') return address;
+    const key = Buffer.allocUnsafe(prefix.length + address.length);
+    for (let i = 0; i < prefix.length; i++) key[i] = prefix.charCodeAt(i);
+    key.set(address, prefix.length);
+    return key;
   }
 
   #end(): true {

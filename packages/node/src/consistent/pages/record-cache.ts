@@ -17,6 +17,12 @@ export interface EngineReader extends Pick<Engine, 'cursor'> {
   getSync(key: Buffer): Buffer | undefined;
 }
 
+interface CacheOptions {
+  /** The engine has the addresses under this prefix. */
+  readonly prefix?: Binary | undefined;
+  readonly keepAlive?: () => void;
+}
+
 const FROZEN_CACHE_BYTES = 256 * 1024;
 
 export class RecordCache {
@@ -25,6 +31,7 @@ export class RecordCache {
   /** The part of it that is in the open batch. */
   openBytes = 0;
   readonly #engine: EngineReader;
+  readonly #prefix: Binary;
   readonly #onRecord: () => void;
   /** Null: the engine has no such record. */
   readonly #clean: SizedCache<PagedRecord | null>;
@@ -36,7 +43,8 @@ export class RecordCache {
   readonly #sealed: Effects['changes'][] = [];
 
   /** A leader that steps down must drop this object, because its unapplied changes may never be committed. */
-  constructor(engine: EngineReader, bytesMax: number, keepAlive?: () => void) {
+  constructor(engine: EngineReader, bytesMax: number, { prefix = '', keepAlive }: CacheOptions = {}) {
+    this.#prefix = prefix;
     this.#onRecord = pacedBy(keepAlive);
     this.#engine = engine;
     this.#clean = new SizedCache({ bytesMax });
@@ -47,7 +55,7 @@ export class RecordCache {
     if (pinned !== undefined) return pinned.record;
     const cached = this.#clean.get(address);
     if (cached !== undefined) return cached ?? undefined;
-    const bytes = this.#engine.getSync(bufferOf(address));
+    const bytes = this.#engine.getSync(bufferOf(this.#prefix + address));
     const record = bytes && decodePagedRecord(bytes);
     this.#clean.set(address, record ?? null, memoryOf(record));
     return record;
@@ -60,10 +68,10 @@ export class RecordCache {
       for (const [address, { record }] of changes)
         if (address >= from && address < until) exists.set(address, record !== undefined);
     const written = [...exists.keys()].filter((address) => exists.get(address)).sort();
-    using cursor = this.#engine.cursor({ gte: bufferOf(from), lt: bufferOf(until) });
+    using cursor = this.#engine.cursor({ gte: bufferOf(this.#prefix + from), lt: bufferOf(this.#prefix + until) });
     let next = 0;
     while (cursor.next()) {
-      const address = binaryOf(cursor.key);
+      const address = binaryOf(cursor.key).slice(this.#prefix.length);
       while (next < written.length && (written[next] as Binary) < address) yield written[next++] as Binary;
       if (!exists.has(address)) yield address;
     }
@@ -72,7 +80,7 @@ export class RecordCache {
 
   /** The present state, which later changes do not reach. `snapshot` must be the engine's present state. */
   frozen(snapshot: EngineReader): RecordCache {
-    const copy = new RecordCache(snapshot, FROZEN_CACHE_BYTES);
+    const copy = new RecordCache(snapshot, FROZEN_CACHE_BYTES, { prefix: this.#prefix });
     for (const [address, change] of this.#pinned) copy.#pinned.set(address, change);
     return copy;
   }

@@ -6,7 +6,7 @@ import { splitAddress } from '../pages/addresses.ts';
 import { type Binary, bufferOf } from '../pages/binary.ts';
 import { isEmptied } from '../pages/key-table.ts';
 import { PagedHash } from './hash.ts';
-import type { Scope } from './scope.ts';
+import { CROSS_SHARD, type Scope } from './scope.ts';
 
 /** The most expired fields that one transaction removes, if it can run again: some milliseconds. */
 const FIELDS_AT_ONCE = 1024;
@@ -40,6 +40,7 @@ export function liveAddress(scope: Scope, key: Buffer): Binary {
   // The engine would refuse the effects only after they were committed.
   if (key.length > KEY_BYTES_MAX)
     throw new Refused(`ERR kvd: key of ${key.length} bytes exceeds ${KEY_BYTES_MAX} bytes`);
+  if (scope.owns?.(key) === false) throw new TooMuch(CROSS_SHARD);
   const address = scope.keys.addressOf(key);
   if (scope.keys.dueMs(address) > scope.nowMs) return address;
   const areFieldsDue = scope.mayRunAgain && (scope.keys.get(address)?.deadlineMs ?? Infinity) > scope.nowMs;

@@ -10,6 +10,9 @@ import type { RecordCache } from '../pages/record-cache.ts';
 /** The least memory that one changed or gathered element takes. */
 const ELEMENT_BYTES = 64;
 
+export const CROSS_SHARD =
+  "CROSSSLOT Keys in request don't hash to the same shard of this database; give them one hash tag, as in {user:1}:name and {user:1}:cart, or use a consistent database with one shard";
+
 export interface TransactionOptions extends BudgetLimits, Pick<Limits, 'valueBytesMax' | 'draw'> {
   /** In whole milliseconds, and never before that of an earlier transaction. */
   readonly nowMs: number;
@@ -17,6 +20,8 @@ export interface TransactionOptions extends BudgetLimits, Pick<Limits, 'valueByt
   readonly sweptUntilMs?: number;
   /** Whether every member can read paged strings. */
   readonly pagesStrings: () => boolean;
+  /** Set if other shards have some of the keys. */
+  readonly owns?: ((key: Buffer) => boolean) | undefined;
 }
 
 export class Scope implements Limits {
@@ -27,6 +32,7 @@ export class Scope implements Limits {
   readonly changesMax: number;
   readonly draw: Limits['draw'];
   readonly pagesStrings: () => boolean;
+  readonly owns: TransactionOptions['owns'];
   /** True while the command may return a LongRead. */
   isLoneRead = false;
   /** Whether the transaction may be ended with StillExpiring, and run again. */
@@ -43,6 +49,7 @@ export class Scope implements Limits {
     this.changesMax = Math.floor(options.memoryBytes / ELEMENT_BYTES);
     this.draw = options.draw;
     this.pagesStrings = options.pagesStrings;
+    this.owns = options.owns;
   }
 
   mayChange(count: number): void {

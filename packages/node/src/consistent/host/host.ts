@@ -1,0 +1,191 @@
+/**
+ * One consistent database on one node. It has a `Group` for each shard, and owns what they share: the tick, the end of the
+ * turn, the messages to each peer, the storage and the memory. An idle shard gets no ticks (group/group.ts).
+ */
+import type { Buffer } from 'node:buffer';
+import type { EngineStats } from '@kvd/lsm';
+import type { ByteReader } from '@kvd/replication/internal';
+import { NextStep } from '../../runtime/next-step.ts';
+import type { ConsistentShares } from '../../settings/memory-shares.ts';
+import { type DatabaseContext, TICK_MS } from '../context.ts';
+import { Group } from '../group/group.ts';
+import type { DatabaseStatus } from '../group/status.ts';
+import { WantedVoters } from '../group/wanted-voters.ts';
+import { LedSizes } from '../leader/led-sizes.ts';
+import { FolderStorage } from '../log/folder-storage.ts';
+import type { ReplicaStorage } from '../log/replica-storage.ts';
+import { SharedStorage } from '../log/shared-storage.ts';
+import { encodeLeaderships, HEARTBEAT_TICKS, Heartbeats } from './heartbeats.ts';
+import { type Network, Outbox, readEnvelopes } from './outbox.ts';
+import { summaryOf } from './summary.ts';
+
+/** After this long, the remaining shards wait for the next turn of the event loop. */
+const TURN_MS = 10;
+const MOVES_MAX = { outgoing: 2, incoming: 3 };
+/** Idle shards are woken in turn, one after this many ticks, so that what they announce does not grow old. */
+const REFRESH_TICKS = 20;
+const LEADER_BYTES_MIN = 256 * 1024;
+
+export class Host {
+  readonly generation: number;
+  /** By shard. */
+  readonly groups: readonly Group[];
+  readonly #context: DatabaseContext;
+  readonly #storage: ReplicaStorage;
+  readonly #outbox: Outbox;
+  readonly #heartbeats = new Heartbeats((shard) =>
+    shard === undefined ? this.#wakeAll() : this.groups[shard]?.wake(),
+  );
+  readonly #ticks: NextStep;
+  #tickCount = 0;
+  /** The groups that have asked for `endTurn`. */
+  #due: Group[] = [];
+  #isTurnEndDue = false;
+  /** What this host's heartbeat says. Undefined if that may have changed. */
+  #led: Buffer | undefined;
+  /** What idle shards rely on not to change. */
+  #surroundings: readonly unknown[] = [];
+
+  /** It touches the disk only after `earlier`, which closes the previous generation. */
+  constructor(context: DatabaseContext, network: Network, earlier: Promise<void>) {
+    const { shards, log, runtime } = context;
+    this.generation = context.generation;
+    this.#context = context;
+    this.#storage = shards === 1 ? new FolderStorage(context) : new SharedStorage(context);
+    this.#outbox = new Outbox(context, network, { onQueued: () => this.#endTurnSoon(), onLost: () => this.#wakeAll() });
+    const [voters, sizes] = [new WantedVoters(context), new LedSizes(shards)];
+    const shared = {
+      ...{ network, earlier, storage: this.#storage, outbox: this.#outbox, heartbeats: this.#heartbeats },
+      soon: (group: Group): void => {
+        this.#due.push(group);
+        this.#endTurnSoon();
+      },
+    };
+    const ofAll = {
+      ...{ ...context, sizes, shares: () => this.#sharesOfLeader() },
+      maySendSnapshot: () =>
+        shards === 1 || this.#sum(({ replica }) => replica.member?.outgoingSnapshots ?? 0) < MOVES_MAX.outgoing,
+      mayFillReplica: () => this.#sum(({ isFilling }) => Number(isFilling)) < MOVES_MAX.incoming,
+    };
+    this.groups = Array.from(
+      { length: shards },
+      (_, shard) =>
+        new Group(
+          {
+            ...{ ...ofAll, shard },
+            log: shards === 1 ? log : (level, event, more) => log(level, event, { shard, ...more }),
+            wanted: (leader, ring = context.ring()) => voters.of(ring, shard, leader),
+          },
+          shared,
+        ),
+    );
+    this.#ticks = new NextStep(runtime.timers, () => this.#tick());
+    this.#ticks.after(TICK_MS);
+  }
+
+  get status(): DatabaseStatus {
+    return summaryOf(this.groups.map(({ status }) => status));
+  }
+
+  get engineStats(): readonly EngineStats[] {
+    return this.#storage.guards.map(({ engine }) => engine.stats());
+  }
+
+  /** As the leaders have last announced them. */
+  countKeys(isCounted: (group: Group) => boolean): Record<'keys' | 'expiring', number> {
+    const counts = { keys: 0, expiring: 0 };
+    for (const { announcement } of this.groups.filter(isCounted)) {
+      counts.keys += announcement?.keys ?? 0;
+      counts.expiring += announcement?.expiring ?? 0;
+    }
+    return counts;
+  }
+
+  /** Throws ReplicationError if the message is malformed. */
+  receive(from: string, reader: ByteReader): void {
+    for (const [shard, envelope] of readEnvelopes(reader, this.groups.length)) {
+      if (envelope.body.type === 'host-heartbeat') this.#heartbeats.receive(from, envelope.body.led);
+      else this.groups[shard]?.receive(from, envelope);
+    }
+  }
+
+  disconnected(node: string): void {
+    this.#heartbeats.forget(node);
+    for (const group of this.groups) group.disconnected(node);
+  }
+
+  /** Requests in flight get an error with this prefix and text. */
+  async close(prefix: string, why: string): Promise<void> {
+    this.#ticks.stop();
+    await Promise.all(this.groups.map((group) => group.close(prefix, why)));
+  }
+
+  #tick(): void {
+    this.#ticks.after(TICK_MS);
+    this.#tickCount++;
+    this.#storage.tick(this.groups.some(({ replica }) => replica.isAnyDiskFull));
+    const nowMs = this.groups.length === 1 ? 0 : this.#wakeIfNeeded();
+    for (const group of this.groups) {
+      if (group.idleUntilMs > nowMs) continue;
+      group.tick();
+      this.#led = undefined;
+    }
+    if (this.groups.length > 1 && this.#tickCount % HEARTBEAT_TICKS === 0) this.#sendHeartbeats();
+  }
+
+  /** Returns the time on which the members agree. */
+  #wakeIfNeeded(): number {
+    const { ring, caches, database, nowMs } = this.#context;
+    const cache = caches[database];
+    const isFull = this.#storage.guards.some(({ space }) => space.spareBytes <= 0);
+    const surroundings = [ring(), isFull, cache, cache?.limit, cache?.isConfirmed];
+    const mustEvict = cache?.evicts === true && cache.eviction === 'running' && cache.excessBytes > 0;
+    if (mustEvict || surroundings.some((each, i) => each !== this.#surroundings[i])) this.#wakeAll();
+    this.#surroundings = surroundings;
+    this.#heartbeats.tick();
+    if (this.#tickCount % REFRESH_TICKS === 0)
+      this.groups[(this.#tickCount / REFRESH_TICKS) % this.groups.length]?.wake();
+    return nowMs();
+  }
+
+  #wakeAll(): void {
+    for (const group of this.groups) group.wake();
+  }
+
+  #sendHeartbeats(): void {
+    const { ring, self } = this.#context;
+    this.#led ??= encodeLeaderships(this.groups.flatMap(({ leadership }) => leadership ?? []));
+    const envelope = { epoch: 0, body: { type: 'host-heartbeat', led: this.#led } } as const;
+    for (const { id } of ring().members) if (id !== self) this.#outbox.send(id, 0, envelope);
+  }
+
+  #endTurnSoon(): void {
+    if (this.#isTurnEndDue) return;
+    this.#isTurnEndDue = true;
+    this.#context.runtime.timers.defer(this.#endTurn);
+  }
+
+  readonly #endTurn = (): void => {
+    const [due, { clock }] = [this.#due, this.#context.runtime];
+    const endMs = due.length > 1 ? clock.monotonicMs() + TURN_MS : Infinity;
+    this.#due = [];
+    do due.shift()?.endTurn();
+    while (due.length > 0 && clock.monotonicMs() < endMs);
+    this.#due.unshift(...due);
+    this.#isTurnEndDue = false;
+    if (this.#due.length > 0) this.#endTurnSoon();
+    if (!this.#ticks.isStopped) this.#outbox.flush();
+  };
+
+  /** The memory is divided among the shards that this node leads while another is down. */
+  #sharesOfLeader(): ConsistentShares {
+    const { shares, shards, ring, self } = this.#context;
+    const [all, led] = [shares(), Math.ceil(shards / Math.max(1, ring().near(self).members.length - 1))];
+    const part = (bytes: number): number => Math.max(Math.min(bytes, LEADER_BYTES_MIN), Math.floor(bytes / led));
+    return { ...all, cacheBytes: part(all.cacheBytes), pendingBytes: part(all.pendingBytes) };
+  }
+
+  #sum(countOf: (group: Group) => number): number {
+    return this.groups.reduce((sum, group) => sum + countOf(group), 0);
+  }
+}
