@@ -60,6 +60,8 @@ export interface FlushedPages {
   readonly shard: number;
   /** Of the shard's keys in the engine. */
   readonly prefix: string;
+  /** The same in all shards that one FLUSHDB empties. Undefined if there is one shard. */
+  readonly tag: number | undefined;
   /** Where the flush is in the Raft log. */
   readonly index: number;
 }

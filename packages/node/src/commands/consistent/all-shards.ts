@@ -55,7 +55,8 @@ const flushdb: Handler = (call) => {
   if (problem !== undefined) return call.reply(problem);
   const reply = (error: RespValue): void =>
     call.reply(failure(`UNCERTAIN kvd: only some shards were emptied: ${errorOf(error)}`));
-  askAll(call, DBSIZE, () => askAll(derivedCall(call, { reply }), call.args, () => call.reply(OK)));
+  const tagged = [call.args[0] as Buffer, Buffer.from(`${call.services.runtime.random.uint32()}`)];
+  askAll(call, DBSIZE, () => askAll(derivedCall(call, { reply }), tagged, () => call.reply(OK)));
 };
 
 const keys: Handler = (call) => {

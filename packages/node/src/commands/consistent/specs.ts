@@ -33,9 +33,10 @@ const countKeys: Run<PagedStore> = (store) => {
   return store.keyCount;
 };
 
+/** One of several shards gets the command only from all-shards.ts, with a tag in place of the options. */
 const flushDatabase: Run<PagedStore> = (store, args) => {
-  checkFlushOptions(args);
-  store.flush();
+  if (store.owns === undefined) checkFlushOptions(args);
+  store.flush(store.owns && Number(args[1]));
   return OK;
 };
 

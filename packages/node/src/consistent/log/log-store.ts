@@ -274,7 +274,7 @@ export class LogStore implements RaftStorage {
     };
     const [{ engine, prefix }, pagedGeneration] = [this.partition, this.#reader?.flushedGeneration];
     if (pagedGeneration === undefined) engine.commit(new WriteBatch().waitForRoom(), 'memory', resume);
-    else this.keepFlushed?.({ engine, prefix, pagedGeneration, index: lastIndex }, resume);
+    else this.keepFlushed?.({ engine, prefix, pagedGeneration, index: lastIndex, tag: this.#reader?.flushTag }, resume);
   }
 
   *#piecesUntil(last: DataEntry): Generator<Uint8Array> {

@@ -26,6 +26,16 @@ export function generationOfPrefix(prefix: Binary): number | undefined {
   return prefix.length === 1 + NUMBER_BYTES ? numberAt(prefix, 1) : undefined;
 }
 
+/** A prefix without records. Its removal tells the replicas which FLUSHDB of several shards ends the generation. */
+export function flushTagPrefix(generation: number, tag: number): Binary {
+  return fromScratch(generation, 'f', tag, 0);
+}
+
+/** The inverse of `flushTagPrefix`; undefined for another prefix. */
+export function flushTagOfPrefix(prefix: Binary): number | undefined {
+  return prefix[NUMBER_AT - 1] === 'f' ? numberAt(prefix, NUMBER_AT) : undefined;
+}
+
 export function addressIn(generation: number, family: 'k' | 'p' | 'x', number: number, rest: Binary = ''): Binary {
   return fromScratch(generation, family, number, 0) + rest;
 }

@@ -11,7 +11,7 @@ import { VALUE_BYTES_MAX, type WriteBatch } from '@kvd/lsm';
 import { NOTHING } from '@kvd/redis';
 import { ByteWriter } from '@kvd/replication/internal';
 import { badState } from '../../errors.ts';
-import { generationOfPrefix } from './addresses.ts';
+import { flushTagOfPrefix, generationOfPrefix } from './addresses.ts';
 import { afterPrefix, type Binary, binaryOf, bufferOf, writeBinary } from './binary.ts';
 import { writePagedRecord } from './record-codec.ts';
 import type { PagedRecord } from './records.ts';
@@ -87,6 +87,7 @@ export function* encodeEffects(
 export class EffectsReader {
   /** Set if the last step has ended before the removal of this generation. */
   flushedGeneration: number | undefined;
+  flushTag: number | undefined;
   readonly #pieces: Iterator<Uint8Array>;
   readonly #keyPrefix: Binary;
   #piece: Uint8Array = NOTHING;
@@ -113,6 +114,7 @@ export class EffectsReader {
         this.#prefixesLeft ??= this.#varint();
         if (this.#prefixesLeft-- === 0) return this.#end();
         this.#nextPrefix = binaryOf(Buffer.from(this.#bytes(this.#varint())));
+        this.flushTag = flushTagOfPrefix(this.#nextPrefix) ?? this.flushTag;
         if (stopsAtFlush) this.flushedGeneration = generationOfPrefix(this.#nextPrefix);
         if (this.flushedGeneration !== undefined) return false;
       }

@@ -5,7 +5,15 @@
 import type { ValueType } from '@kvd/redis';
 import { NodeError } from '../../errors.ts';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
-import { addressIn, generationPrefix, HEADER_ADDRESS, keyAddress, pageAddress, splitAddress } from './addresses.ts';
+import {
+  addressIn,
+  flushTagPrefix,
+  generationPrefix,
+  HEADER_ADDRESS,
+  keyAddress,
+  pageAddress,
+  splitAddress,
+} from './addresses.ts';
 import { type Binary, NUMBER_BYTES, numberAt } from './binary.ts';
 import type { Changes } from './changes.ts';
 import { ALL_COUNTED, estimatedBytes, rootBytesOf, sizeOfKey } from './key-size.ts';
@@ -110,8 +118,9 @@ export class KeyTable {
   }
 
   /** Removes all keys. It must be a command of its own. */
-  clear(): void {
+  clear(tag?: number): void {
     const header = this.#editHeader();
+    if (tag !== undefined) this.changes.removePrefix(flushTagPrefix(this.generation, tag));
     this.changes.removePrefix(generationPrefix(this.generation));
     header.keyCount = 0;
     header.expiringCount = 0;

@@ -68,8 +68,8 @@ export class PagedStore extends Scope implements Store {
     return this.keys.header.keyCount;
   }
 
-  flush(): void {
-    this.keys.run(() => this.keys.clear());
+  flush(tag?: number): void {
+    this.keys.run(() => this.keys.clear(tag));
   }
 
   /** The next cursor, and the live ones among about `count` keys. Cursor 0 starts and ends a scan. */
