@@ -31,6 +31,7 @@ tls:
   peers: require
 
 # More settings of "kvd start", such as log-format: json or keep-flushed: 1h.
+# In a new cluster, consistent-databases: "0" with shards: 32 makes database 0 consistent, and divides it among the pods.
 settings: {}
 
 persistence:

@@ -16,6 +16,8 @@ export type Explanation = {
     readonly term: number;
     readonly voters: string[];
     readonly lag: number | null;
+    /** The shard of the first key, if the database has several. */
+    readonly shard?: number;
   };
 };
 
@@ -88,12 +90,13 @@ const explain = {
 } as const;
 
 function groupOf(reply: unknown): NonNullable<Explanation['consistent']> {
-  const { leader, term, owners, lag } = fieldsOf(reply);
+  const { leader, term, owners, lag, shard } = fieldsOf(reply);
   return {
     leader: textOrNull(leader),
     term: Number(term),
     voters: listOf(owners).map(String),
     lag: lag === null ? null : Number(lag),
+    ...(shard !== undefined && { shard: Number(shard) }),
   };
 }
 

@@ -4,8 +4,10 @@ export { chunksOf, commandsToAdd, Glob, libraryOfCode, stringCommands, textOfSco
 export { FORMAT_FILE, parseFormat } from './replica/directory/directory-format.ts';
 export { LOADING_PREFIX, loadingMarkerOf } from './keyspaces/loading-markers.ts';
 export { SLOT_COUNT, slotOf } from '@kvd/ring';
-export type { FlushNote } from './backup/flush-notes.ts';
+export { shardsOf } from './keyspaces/database-layout.ts';
+export { type FlushNote, nameOfNote } from './backup/flush-notes.ts';
 export type { DatabaseStatus } from './consistent/group/status.ts';
+export type { HotShard } from './stats/hot-keys.ts';
 export type { TransferProgress } from './maintenance/bootstrap/transfer-meter.ts';
 export type { ConsoleHandler, ConsoleRequest } from './admin/admin-server.ts';
 export type { MachineReport } from './commands/cluster/machine-report.ts';

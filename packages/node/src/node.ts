@@ -160,6 +160,7 @@ export class KvdNode {
       lastBackupMs: () => services.checkpoints.lastBackupMs,
       memoryMaxBytes: this.config.maxMemoryBytes,
       keys: () => keysHere(services),
+      shards: () => services.consistent.groups.map(({ status }) => status),
       caches: () =>
         services.cacheStatuses().map((status) => ({ ...status, ...services.caches[status.database]?.counters })),
       clockAheadMs: () => services.clockAheadMs(this.config.id) ?? 0,

@@ -69,8 +69,8 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} reaches no leader of consistent database {{ $labels.database }}."
-          action: 'The database needs a majority of its voters. "kvctl status" names the members to start.'
+          summary: "{{ $labels.instance }} reaches no leader of consistent database {{ $labels.database }}, or of some of its shards."
+          action: 'Each shard needs a majority of its voters. "kvctl status" names the shards, and the members to start.'
 
       - alert: KvdDatabaseReplicaBehind
         expr: max by (job, database, replica) (kvd_database_lag_entries{job=~"kvd.*"}) > 1000

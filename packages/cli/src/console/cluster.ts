@@ -1,5 +1,5 @@
 /** The data of the cluster page: what `kvctl status`, `top` and `ring` report. */
-import { isLoopback } from '@kvd/node/internal';
+import { type DatabaseStatus, isLoopback } from '@kvd/node/internal';
 import { formatAddress } from '../address.ts';
 import { slotRunsOf } from '../kvctl/commands/ring.ts';
 import { diagnose } from '../kvctl/commands/status.ts';
@@ -8,6 +8,7 @@ import type { Connection } from '../kvctl/connection.ts';
 import { asResult, membersOf } from '../kvctl/member-connections.ts';
 import { answered, type MemberStats, type StatsByMember } from '../kvctl/member-stats.ts';
 import { type MemberStatus, parseInfo, parseJson, textOf } from '../kvctl/replies.ts';
+import { shardStatuses } from '../kvctl/shards.ts';
 import type { Call } from './call.ts';
 
 /** Rates are measured against the latest sample whose age is within these bounds. */
@@ -98,9 +99,26 @@ export async function databases({ connection }: Call) {
   const known = (value: unknown): number | undefined =>
     value === null || value === undefined ? undefined : Number(value);
   return (list as readonly Readonly<Record<string, unknown>>[]).map(
-    ({ database, layout, owners, leader, term, lag, bytes, maxBytes, policy, hits, misses, evictions }) => ({
+    ({
+      database,
+      layout,
+      shards,
+      unavailable,
+      owners,
+      leader,
+      term,
+      lag,
+      bytes,
+      maxBytes,
+      policy,
+      hits,
+      misses,
+      evictions,
+    }) => ({
       database: Number(database),
       layout: String(layout),
+      shards: known(shards) ?? 1,
+      unavailable: Array.isArray(unavailable) ? unavailable.length : 0,
       owners: Array.isArray(owners) ? owners.map(String) : [],
       leader: leader?.toString(),
       term: term?.toString(),
@@ -114,4 +132,17 @@ export async function databases({ connection }: Call) {
       evictions: known(evictions),
     }),
   );
+}
+
+export interface ShardPlacement {
+  readonly members: readonly string[];
+  readonly shards: readonly Pick<DatabaseStatus, 'leader' | 'replicas' | 'keys' | 'problem'>[];
+}
+
+export async function shards({ connection, input }: Call): Promise<ShardPlacement> {
+  const statuses = await shardStatuses(connection, Number(input.text('database')));
+  return {
+    members: (await membersOf(connection)).map(({ id }) => id),
+    shards: statuses.map(({ leader, replicas, keys, problem }) => ({ leader, replicas, keys, problem })),
+  };
 }

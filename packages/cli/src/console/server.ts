@@ -10,7 +10,7 @@ import type { NodeSettings } from '../settings.ts';
 import { hot, slow } from './activity.ts';
 import { asset } from './assets.ts';
 import type { Call } from './call.ts';
-import { consoles, databases, liveCluster, rings } from './cluster.ts';
+import { consoles, databases, liveCluster, rings, shards } from './cluster.ts';
 import { deleteElement, deleteKey, edit, editable, expire } from './edits.ts';
 import { checkSource, needsTls, SECURITY_HEADERS } from './guards.ts';
 import { HttpError, Input } from './input.ts';
@@ -31,6 +31,7 @@ function createApi(node: string, logins: Logins) {
     consoles,
     rings,
     databases,
+    shards,
     hot,
     slow,
     search,

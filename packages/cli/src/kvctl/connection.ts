@@ -68,6 +68,11 @@ export async function openWire(target: ConnectionTarget): Promise<Wire> {
   }
 }
 
+/** Lets pipelined commands of different shards run side by side. If that is refused, they are only slower. */
+export function allowReordering(connection: Pick<LoadConnection, 'send'>): void {
+  connection.send(['KVD.SESSION', 'ORDERED', 'OFF']).catch(() => {});
+}
+
 type Ask = <Result>(words: readonly (string | Buffer)[], use: (reply: unknown) => Result) => Promise<Result>;
 
 /** The module for node-redis, run without its client. */

@@ -155,6 +155,7 @@ function announceReady(
     kvctl,
     needsPassword,
     consistent,
+    shards: settings.shards,
     isRestart,
   };
   terminal.out('kvd ready');

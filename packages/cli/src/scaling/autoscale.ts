@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatAddress, splitAddress } from '../address.ts';
 import { formatDuration, parseDuration } from '../duration.ts';
-import { type ClusterState, clusterStateOf } from '../kvctl/commands/cluster-state.ts';
+import { type ClusterState, clusterStateOf, movingShardsLine } from '../kvctl/commands/cluster-state.ts';
 import { membersOf } from '../kvctl/member-connections.ts';
 import { tlsOfNode } from '../kvctl/tls-files.ts';
 import { CliError } from '../errors.ts';
@@ -22,6 +22,8 @@ const CONNECT_TIMEOUT_MS = 5000;
 const LOOK_EVERY_MS = 1000;
 /** How long a node may take until it asks to join. */
 const START_MS_MAX = 600_000;
+/** Shards that make no progress for this long may be waiting for space, so nodes may be added again. */
+const SHARD_MOVE_MS_MAX = 1_800_000;
 
 export async function autoscale(
   settings: AutoscaleSettings,
@@ -70,6 +72,7 @@ export class Autoscaler {
   /** True if the autoscaler may have staged a change without starting it, in this run or in one that was killed. */
   #mayHaveStaged = true;
   #told = '';
+  #moving = { shards: 0, sinceMs: 0 };
 
   constructor(
     settings: AutoscaleSettings,
@@ -129,7 +132,7 @@ export class Autoscaler {
     this.#mayHaveStaged = false;
     await this.#seeOff(state);
     if (await this.#takeIn(connection, state)) return;
-    const problem = await problemOf(connection);
+    const problem = (await problemOf(connection)) ?? this.#awaitedShards(state);
     if (problem !== undefined) return this.#tell(`nothing is changed: ${problem}`);
     const loads = await measureLoad(
       state.members,
@@ -138,6 +141,13 @@ export class Autoscaler {
       this.#stopping,
     );
     await this.#follow(connection, state, loads);
+  }
+
+  /** The load says little until the shards have reached their members. */
+  #awaitedShards({ movingShards: shards = 0 }: ClusterState): string | undefined {
+    if (shards !== this.#moving.shards) this.#moving = { shards, sinceMs: performance.now() };
+    const isAwaited = shards > 0 && performance.now() - this.#moving.sinceMs < SHARD_MOVE_MS_MAX;
+    return isAwaited ? movingShardsLine(shards) : undefined;
   }
 
   /** Whether the autoscaler seems to have staged the change: only its own nodes would join or leave. */
@@ -242,8 +252,8 @@ export class Autoscaler {
     this.#report(`${what}: ${why}`);
     if (advice.action === 'join') return this.#start(state, advice.nodes);
     // An operator may have staged a change while the load was measured: it is not committed with this one.
-    const { change } = await clusterStateOf(connection);
-    if (change !== undefined) return;
+    const { change, movingShards } = await clusterStateOf(connection);
+    if (change !== undefined || movingShards !== undefined) return;
     this.#mayHaveStaged = true;
     await connection.command('KVD.CLUSTER', 'LEAVE', leaver as string);
     this.#leaving.add(leaver as string);

@@ -33,17 +33,17 @@ export function Databases({ query }: { query: Query<Reply<'databases'>> }) {
                 ]}
                 rows={listed.map((each) => [
                   <a href={keysLink({ database: `${each.database}` })}>db{each.database}</a>,
-                  each.layout,
+                  each.shards > 1 ? `${each.layout}, ${each.shards} shards` : each.layout,
                   count(each.keys),
                   size(each.bytes),
                   each.maxBytes > 0 ? size(each.maxBytes) : 'none',
                   each.maxBytes > 0 ? each.policy : '–',
                   hitsOf(each),
                   count(each.evictions),
-                  each.leader ?? (each.layout === 'consistent' ? <Badge tone="bad">none</Badge> : '–'),
-                  each.term ?? '–',
+                  leaderOf(each),
+                  each.shards > 1 ? '–' : (each.term ?? '–'),
                   each.lag ?? '–',
-                  each.owners.join(', ') || 'by slot',
+                  each.shards > 1 ? 'by shard' : each.owners.join(', ') || 'by slot',
                 ])}
               />
               {listed.length < all.length && (
@@ -55,6 +55,12 @@ export function Databases({ query }: { query: Query<Reply<'databases'>> }) {
       </Loaded>
     </Card>
   );
+}
+
+function leaderOf({ layout, leader, shards, unavailable }: Database) {
+  if (shards > 1)
+    return <Badge tone={unavailable > 0 ? 'bad' : 'good'}>{`${shards - unavailable} of ${shards}`}</Badge>;
+  return leader ?? (layout === 'consistent' ? <Badge tone="bad">none</Badge> : '–');
 }
 
 function hitsOf({ hits, misses = 0 }: Database): string {

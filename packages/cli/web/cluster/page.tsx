@@ -7,6 +7,7 @@ import { Badge, Card, Empty, Loaded, Swatch, Table } from '../parts.tsx';
 import { RingCard } from '../ring.tsx';
 import { Charts } from './charts.tsx';
 import { Databases } from './databases.tsx';
+import { ShardsCard } from './shards.tsx';
 
 const REFRESH_MS = 2000;
 
@@ -25,6 +26,10 @@ export function ClusterPage() {
           <Charts cluster={cluster} />
           <Members {...cluster} />
           <Databases query={databases} />
+          {databases.data?.map(
+            ({ database, shards }) =>
+              shards > 1 && <ShardsCard key={database} database={database} refreshMs={REFRESH_MS} />,
+          )}
           <div class="halves">
             <Resources {...cluster} />
             <Moves {...cluster} />

@@ -58,7 +58,8 @@ function Replicas({ group, copies = [] }: Reply<'replicas'>) {
     return (
       <>
         <p class="muted">
-          This database is consistent: its voters apply one log, so keys have no version vectors or siblings.
+          This database is consistent: {group.shard === undefined ? 'its voters' : `the voters of shard ${group.shard}`}{' '}
+          apply one log, so keys have no version vectors or siblings.
         </p>
         <Table
           columns={['Voter', `Role in term ${group.term}`]}

@@ -17,6 +17,8 @@ import { TIME_BOUNDS_SECONDS, TimeHistogram } from '../stats/histograms.ts';
 /** What is asked at each scrape. */
 export interface MetricSources {
   stats(): NodeStats;
+  /** Of all consistent databases. */
+  shards?(): readonly DatabaseStatus[];
   readonly clients: ClientRegistry<Session>;
   /** Other members of the ring, and whether each can be reached. */
   peers(): readonly { readonly id: string; readonly reachable: boolean }[];
@@ -131,31 +133,59 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
     family('kvd_peer_slow', 'gauge', 'Whether requests avoid the member because it is slow.', labelled('peer', slow)),
     ...Object.entries(node.counters).flatMap(([name, value]) => nodeFamilies(name, value)),
     ...Object.entries(node.engine).map(([name, value]) => engineFamily(name, value)),
-    ...databaseFamilies(node.consistent ?? []),
+    ...databaseFamilies(sources.shards?.() ?? node.consistent ?? []),
     ...cacheFamilies(sources.caches?.() ?? []),
     ...clientFamilies(clients),
     ...(tls === undefined ? [] : tlsFamilies(tls)),
   ];
 }
 
-function databaseFamilies(databases: readonly DatabaseStatus[]): readonly MetricFamily[] {
-  const each = (name: string, help: string, samples: (status: DatabaseStatus) => readonly Sample[]): MetricFamily => {
-    const all = databases.flatMap((status) =>
-      samples(status).map(({ labels, value }) => ({ labels: { database: String(status.database), ...labels }, value })),
+/** No metric has a label for the shard, so the number of series does not grow with them. */
+function databaseFamilies(statuses: readonly DatabaseStatus[]): readonly MetricFamily[] {
+  type Shards = readonly DatabaseStatus[];
+  const databases = [...Map.groupBy(statuses, ({ database }) => String(database))];
+  const each = (name: string, help: string, valueIn: (shards: Shards) => number): MetricFamily =>
+    family(
+      `kvd_database_${name}`,
+      'gauge',
+      help,
+      databases.map(([database, shards]) => ({ labels: { database }, value: valueIn(shards) })),
     );
-    return family(`kvd_database_${name}`, 'gauge', help, all);
+  const byReplica = (
+    name: string,
+    help: string,
+    valueIn: (shards: Shards, node: string) => number | undefined,
+  ): MetricFamily => {
+    const samples = databases.flatMap(([database, shards]) =>
+      [...new Set(shards.flatMap(({ replicas }) => replicas.map(({ node }) => node)))].flatMap((replica) => {
+        const value = valueIn(shards, replica);
+        return value === undefined ? [] : { labels: { database, replica }, value };
+      }),
+    );
+    return family(`kvd_database_${name}`, 'gauge', help, samples);
   };
+  const unavailable = (shards: Shards): number => shards.filter(({ problem }) => problem !== null).length;
+  const led = (shards: Shards, node: string): number => shards.filter(({ leader }) => leader === node).length;
   return [
-    each('available', 'Whether this node reaches a leader of the consistent database.', ({ problem }) => [
-      { labels: {}, value: Number(problem === null) },
-    ]),
-    each('term', 'The Raft term. It rises with each election.', ({ term }) => [{ labels: {}, value: term }]),
-    each('leader', '1 for the replica that leads.', ({ replicas, leader }) =>
-      replicas.map(({ node }) => ({ labels: { replica: node }, value: Number(node === leader) })),
+    each('available', 'Whether this node reaches a leader of each shard of the consistent database.', (shards) =>
+      Number(unavailable(shards) === 0),
     ),
-    each('lag_entries', 'Committed log entries that the replica lacks.', ({ replicas }) =>
-      replicas.flatMap(({ node, lag }) => (lag === null ? [] : { labels: { replica: node }, value: lag })),
+    each('term', 'The highest Raft term of a shard. It rises with each election.', (shards) =>
+      Math.max(...shards.map(({ term }) => term)),
     ),
+    byReplica('leader', '1 for a replica that leads a shard.', (shards, node) => Number(led(shards, node) > 0)),
+    byReplica('lag_entries', 'Committed log entries that the replica lacks, in its worst shard.', (shards, node) => {
+      const lags = shards.flatMap(({ replicas }) => replicas.find((each) => each.node === node)?.lag ?? []);
+      return lags.length === 0 ? undefined : Math.max(...lags);
+    }),
+    each('shards', 'The shards of the consistent database.', ({ length }) => length),
+    each('shards_unavailable', 'Shards that do not serve this node.', unavailable),
+    each(
+      'shards_moving',
+      'Shards that do not have their planned voters yet.',
+      (shards) => shards.filter(({ isSettled }) => !isSettled).length,
+    ),
+    byReplica('shards_led', 'Shards that the replica leads.', led),
   ];
 }
 

@@ -6,14 +6,14 @@ import { Buffer } from 'node:buffer';
 import { Engine, type FileSystem } from '@kvd/lsm';
 import { DATABASES, type KeyspaceSettings, KeyspaceTable } from '@kvd/replication';
 import { rulesOf, type User } from '../commands/access/user.ts';
-import { type DatabaseLayout, layoutOf } from '../keyspaces/database-layout.ts';
+import { type DatabaseLayout, layoutOf, shardOfKey, shardsOf } from '../keyspaces/database-layout.ts';
 import { LOADING_PREFIX } from '../keyspaces/loading-markers.ts';
 import { loadKeyspaces } from '../keyspaces/registry.ts';
 import { NO_LIMIT, sizeLimitOf } from '../keyspaces/size-limits.ts';
 import { MERGE_OPERATOR } from '../replica/records/slot-sums.ts';
 import { KEY_BYTES_MAX } from '../settings/config.ts';
 import { startsWith } from './merged-records.ts';
-import { type PagedCheckpoint, pagedKey, pagedKeys } from './paged-keys.ts';
+import { keysOfShard, type PagedCheckpoint, pagedKey, pagedKeys } from './paged-keys.ts';
 import { NO_SIBLINGS, ReplicatedKeys, type SlotRange, type StoredKey } from './replicated-keys.ts';
 
 export type { StoredElement, StoredKey } from './replicated-keys.ts';
@@ -36,6 +36,20 @@ interface Flushed {
   readonly pagedGeneration?: number;
 }
 
+/** Where a shard of a consistent database is in a checkpoint. */
+export interface StoredShard {
+  readonly shard: number;
+  readonly prefix: string;
+  /** In a kept flush: the generation of its pages before the flush. */
+  readonly pagedGeneration?: number;
+}
+
+interface OpenShard extends StoredShard {
+  readonly engine: Engine;
+}
+
+const ONLY_SHARD: readonly StoredShard[] = [{ shard: 0, prefix: '' }];
+
 export interface Selection {
   /** Keys that begin with any of these; all keys if there are none. */
   readonly prefixes: readonly Buffer[];
@@ -48,8 +62,9 @@ export interface Selection {
 
 export class BackupReader implements AsyncDisposable {
   readonly #engines: readonly Engine[];
-  /** By database. */
-  readonly #consistent = new Map<number, Engine>();
+  readonly #replicas: Engine[] = [];
+  /** By database, in ascending order. */
+  readonly #consistent = new Map<number, readonly OpenShard[]>();
   readonly #table: KeyspaceTable;
   readonly #timeMs: number;
   #flushed: Flushed | undefined;
@@ -73,10 +88,26 @@ export class BackupReader implements AsyncDisposable {
     }
   }
 
-  /** Adds the checkpoint of a consistent database. Rejects as `Engine.open` does. */
-  async addDatabase(database: number, directory: string, fileSystem?: FileSystem): Promise<void> {
+  /** Adds a checkpoint of a consistent database, or of some of its shards. Rejects as `Engine.open` does. */
+  async addDatabase(
+    database: number,
+    directory: string,
+    fileSystem?: FileSystem,
+    shards: readonly StoredShard[] = ONLY_SHARD,
+  ): Promise<void> {
     const options = { ...ENGINE_OPTIONS, mergeOperatorName: '' };
-    this.#consistent.set(database, await Engine.open(directory, options, fileSystem && { fileSystem }));
+    const engine = await Engine.open(directory, options, fileSystem && { fileSystem });
+    this.#replicas.push(engine);
+    const all = [...(this.#consistent.get(database) ?? []), ...shards.map((each) => ({ ...each, engine }))];
+    this.#consistent.set(
+      database,
+      all.sort((a, b) => a.shard - b.shard),
+    );
+  }
+
+  /** 1 unless the database is consistent and has several shards. */
+  shardCount(database: number): number {
+    return shardsOf(this.#generationOf(database) ?? 0);
   }
 
   /** Each function library with the code for FUNCTION LOAD. */
@@ -131,8 +162,10 @@ export class BackupReader implements AsyncDisposable {
   /** The keys that an import or restore had not finished writing. */
   *incompleteKeys(): Generator<Pick<StoredKey, 'database' | 'key'>> {
     const prefix = Buffer.from(LOADING_PREFIX);
-    for (const [database, engine] of this.#consistent) {
-      for (const { slot, key, elements } of pagedKeys(this.#paged(engine), this.#timeMs)) {
+    for (const database of this.#consistent.keys()) {
+      const shard = this.#shardOf(database, prefix);
+      if (shard === undefined) continue;
+      for (const { slot, key, elements } of pagedKeys(shard, this.#timeMs)) {
         if (slot > 0) break;
         if (startsWith(key, prefix)) for (const { value } of elements()) yield { database, key: value };
       }
@@ -148,24 +181,27 @@ export class BackupReader implements AsyncDisposable {
     const hasPrefix = (key: Buffer): boolean => prefixes.some((prefix) => startsWith(key, prefix));
     const isWanted = (key: Buffer): boolean => (prefixes.length === 0 || hasPrefix(key)) && filter?.(key) !== false;
     yield* this.#replicated(database).all(isWanted, slots);
-    for (const [number, engine] of this.#consistent) {
+    for (const [number, stored] of this.#consistent) {
       if (number !== (database ?? number)) continue;
-      for (const found of pagedKeys(this.#paged(engine), this.#timeMs, isWanted, slots))
-        yield { database: number, ...found, laterSiblings: NO_SIBLINGS };
+      const shards = this.shardCount(number);
+      for (const shard of stored)
+        for (const found of keysOfShard({ ...this.#paged(shard), shards }, this.#timeMs, isWanted, slots))
+          yield { database: number, ...found, laterSiblings: NO_SIBLINGS };
     }
   }
 
   /** Reads one key, without a scan. */
   find(database: number, key: Buffer): StoredKey | undefined {
     if (key.length > KEY_BYTES_MAX) return undefined;
-    const engine = this.#consistent.get(database);
-    if (engine === undefined) return [...this.#replicated(database).from(database, key, (each) => each.equals(key))][0];
-    const found = pagedKey(this.#paged(engine), this.#timeMs, key);
+    if (!this.#consistent.has(database))
+      return [...this.#replicated(database).from(database, key, (each) => each.equals(key))][0];
+    const shard = this.#shardOf(database, key);
+    const found = shard && pagedKey(shard, this.#timeMs, key);
     return found && { database, ...found, laterSiblings: NO_SIBLINGS };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all([...this.#engines, ...this.#consistent.values()].map((engine) => engine.close()));
+    await Promise.all([...this.#engines, ...this.#replicas].map((engine) => engine.close()));
   }
 
   #generationOf(database: number): number | undefined {
@@ -173,8 +209,15 @@ export class BackupReader implements AsyncDisposable {
     return this.#flushed.database === database ? this.#flushed.generation : undefined;
   }
 
-  #paged(engine: Engine): PagedCheckpoint {
-    return { engine, generation: this.#flushed?.pagedGeneration };
+  /** Undefined if an incomplete backup lacks the key's shard. */
+  #shardOf(database: number, key: Buffer): PagedCheckpoint | undefined {
+    const wanted = shardOfKey(key, this.shardCount(database));
+    const found = this.#consistent.get(database)?.find(({ shard }) => shard === wanted);
+    return found && this.#paged(found);
+  }
+
+  #paged(shard: OpenShard): OpenShard & PagedCheckpoint {
+    return { ...shard, generation: shard.pagedGeneration ?? this.#flushed?.pagedGeneration };
   }
 
   #replicated(database: number | undefined): ReplicatedKeys {

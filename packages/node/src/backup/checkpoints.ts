@@ -9,6 +9,7 @@ import { Buffer } from 'node:buffer';
 import { type Engine, type File, type FileSystem, WriteBatch } from '@kvd/lsm';
 import { DATABASES, FAMILY, localKey } from '@kvd/replication';
 import { Refused } from '@kvd/redis';
+import { SHARDS_MAX } from '@kvd/ring/internal';
 import type { FileTransfer, PieceSource } from '../peers/file-transfer.ts';
 import { sha256 } from '../runtime/node-mac.ts';
 import type { Runtime } from '../runtime/runtime.ts';
@@ -19,6 +20,8 @@ import { readableNames } from '../runtime/files.ts';
 
 /** For each engine. A backup holds up to two at a time. */
 const CHECKPOINTS_MAX = 4;
+/** For each connection. At worst, each shard of a FLUSHALL has a checkpoint of its own. */
+const OPEN_FLUSHES_MAX = DATABASES * SHARDS_MAX;
 const LAST_BACKUP = localKey(FAMILY.nodeState, Buffer.from('last-backup'));
 
 export interface Checkpoint {
@@ -99,7 +102,10 @@ export class Checkpoints {
 
   /** Throws Refused. */
   openFlushed(owner: object, id: string): Checkpoint {
-    if ([...this.#held.values()].filter((held) => held.owner === owner && held.flush !== undefined).length >= DATABASES)
+    if (
+      [...this.#held.values()].filter((held) => held.owner === owner && held.flush !== undefined).length >=
+      OPEN_FLUSHES_MAX
+    )
       throw new Refused('ERR kvd: this connection has too many flushes open; send KVD.BACKUP END');
     const flush = this.flushes.borrow(id);
     if (flush === undefined) throw new Refused('ERR kvd: this member keeps no such flush; see KVD.BACKUP FLUSHES');

@@ -6,6 +6,7 @@ import { Buffer } from 'node:buffer';
 import { Engine, type FileSystem } from '@kvd/lsm';
 import { directoryImage, type FileImage } from '@kvd/lsm/internal';
 import { encodeRecord, FAMILY, KeyspaceTable, storageKey } from '@kvd/replication';
+import { afterPrefix, bufferOf } from '../consistent/pages/binary.ts';
 import { loadKeyspaces, TABLE_KEY } from '../keyspaces/registry.ts';
 import { MERGE_OPERATOR } from '../replica/records/slot-sums.ts';
 import { MergedRecords } from './merged-records.ts';
@@ -18,18 +19,22 @@ const ENGINE_OPTIONS = {
 
 type Entries = Generator<readonly [key: Buffer, value: Buffer]>;
 
-/** The directories hold checkpoints of members, or one of a consistent database. Throws as the engine does. */
+/**
+ * The directories hold checkpoints of members, or one of a consistent database, of which `prefixes` may choose shards.
+ * Throws as the engine does.
+ */
 export async function* compactCheckpoint(
   kind: 'members' | 'consistent',
   directories: readonly string[],
   fileSystem: FileSystem,
+  prefixes: readonly string[] = [''],
 ): AsyncGenerator<FileImage> {
   const mergeOperatorName = kind === 'members' ? MERGE_OPERATOR : '';
   const engines: Engine[] = [];
   try {
     for (const directory of directories)
       engines.push(await Engine.open(directory, { ...ENGINE_OPTIONS, mergeOperatorName }, { fileSystem }));
-    const entries = kind === 'members' ? mergedEntries(engines) : allEntries(engines[0] as Engine);
+    const entries = kind === 'members' ? mergedEntries(engines) : entriesUnder(engines[0] as Engine, prefixes);
     yield* directoryImage(entries, { mergeOperatorName, tableSizeBytes: TABLE_SIZE_BYTES });
   } finally {
     await Promise.all(engines.map((engine) => engine.close()));
@@ -47,7 +52,9 @@ function* mergedEntries(engines: readonly Engine[]): Entries {
   yield [TABLE_KEY, table.encode()];
 }
 
-function* allEntries(engine: Engine): Entries {
-  using cursor = engine.cursor();
-  while (cursor.next()) yield [cursor.key, cursor.value];
+function* entriesUnder(engine: Engine, prefixes: readonly string[]): Entries {
+  for (const prefix of prefixes.toSorted()) {
+    using cursor = engine.cursor(prefix === '' ? {} : { gte: bufferOf(prefix), lt: bufferOf(afterPrefix(prefix)) });
+    while (cursor.next()) yield [cursor.key, cursor.value];
+  }
 }

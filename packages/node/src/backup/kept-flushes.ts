@@ -21,12 +21,15 @@ import {
   deleteNote,
   type FlushNote,
   loadNotes,
+  nameOfNote,
   ofLeastValuableFolder,
   putNote,
   surplusOf,
 } from './flush-notes.ts';
 
 const TICK_MS = 250;
+/** A flushed shard waits this long for the others, so that they share a checkpoint. */
+const GATHER_MS = 50;
 /** A consistent database applies nothing while it waits, so a checkpoint that keeps failing is given up. */
 const ATTEMPTS_MAX = 12;
 /** Several checkpoints may hold this share of the disk together. */
@@ -60,10 +63,19 @@ export interface BorrowedFlush {
   release(): void;
 }
 
+/** Where the flushed data is. */
+export interface FlushedData {
+  readonly engine: Engine;
+  /** Called when it may be deleted, whether or not it could be kept. */
+  readonly done?: () => void;
+  /** A shard's replica can be removed from an engine that stays open. */
+  readonly isGone?: () => boolean;
+}
+
 interface Entry {
   note: FlushNote;
-  /** Set while the checkpoint is due: the engine with the data, and who waits to delete it. */
-  source: { readonly engine: Engine; readonly done?: (() => void) | undefined } | undefined;
+  /** Set while the checkpoint is due. */
+  source: FlushedData | undefined;
   attempts: number;
   readers: number;
   /** It was given up, but its note may still be stored. */
@@ -73,7 +85,7 @@ interface Entry {
 export class KeptFlushes {
   readonly #deps: KeptFlushesDependencies;
   readonly #directory: string;
-  /** By id, oldest first. */
+  /** By the name of the note, oldest first. */
   readonly #entries = new Map<string, Entry>();
   /** The folders that have files. */
   readonly #folders = new Map<number, readonly CheckpointFile[]>();
@@ -83,6 +95,7 @@ export class KeptFlushes {
   #isRemoving = false;
   #bytes = 0;
   #dropped = 0;
+  #lastDroppedId = '';
 
   constructor(dependencies: KeptFlushesDependencies) {
     this.#deps = dependencies;
@@ -102,7 +115,7 @@ export class KeptFlushes {
   }
 
   get stats(): KeptFlushStats {
-    const count = this.notes.filter(({ folder }) => folder !== undefined).length;
+    const count = new Set(this.notes.flatMap(({ id, folder }) => (folder === undefined ? [] : id))).size;
     return { count, bytes: this.#bytes, dropped: this.#dropped };
   }
 
@@ -126,20 +139,20 @@ export class KeptFlushes {
     return oldest;
   }
 
-  /** Calls `done` when the flushed data may be deleted from `engine`, whether or not it could be kept. */
-  keep(note: FlushNote, engine: Engine = this.#deps.engine, done?: () => void): void {
-    const known = this.#entries.get(note.id);
-    if (known === undefined) this.#add(note, { engine, done });
-    else if (known.source === undefined) done?.();
-    else known.source = { engine, done };
+  keep(note: FlushNote, source: FlushedData = { engine: this.#deps.engine }): void {
+    const known = this.#entries.get(nameOfNote(note));
+    if (known === undefined) this.#add(note, source);
+    else if (known.source === undefined || note.isEmpty) source.done?.();
+    else known.source = source;
     // If this write is lost, the next start makes a needless checkpoint.
-    if (note.isEmpty) this.#deps.engine.commit(putNote(new WriteBatch().useReserve(), note), 'os', () => {});
-    this.#wake();
+    if (note.isEmpty && known === undefined)
+      this.#deps.engine.commit(putNote(new WriteBatch().useReserve(), note), 'os', () => {});
+    this.#wake(note.shard === undefined ? 0 : GATHER_MS);
   }
 
   /** Undefined if there is no such checkpoint. */
-  borrow(id: string): BorrowedFlush | undefined {
-    const entry = this.#entries.get(id);
+  borrow(name: string): BorrowedFlush | undefined {
+    const entry = this.#entries.get(name);
     if (entry?.note.folder === undefined || entry.isDropped) return undefined;
     entry.readers++;
     return {
@@ -180,14 +193,14 @@ export class KeptFlushes {
       readers: 0,
       isDropped: false,
     };
-    this.#entries.set(note.id, entry);
+    this.#entries.set(nameOfNote(note), entry);
     return entry;
   }
 
-  #wake(): void {
+  #wake(delayMs = 0): void {
     if (!this.#isStarted || this.#entries.size + this.#folders.size === 0) return;
     this.#next.cancel();
-    this.#next.after(0);
+    this.#next.after(delayMs);
   }
 
   /** Removals do not wait for a checkpoint, which may itself be waiting for space. */
@@ -216,6 +229,7 @@ export class KeptFlushes {
         this.#drop(note, 'the disk is nearly full');
     } else if (
       this.#folders.size > 1 &&
+      this.stats.count > 1 &&
       this.#bytes > DISK_SHARE * totalBytes &&
       this.#live.every(({ readers }) => readers === 0)
     ) {
@@ -232,11 +246,15 @@ export class KeptFlushes {
   }
 
   /** `why` is given if the flush has not expired. */
-  #drop({ id, database, isEmpty }: FlushNote, why?: string): void {
-    const entry = this.#entries.get(id) as Entry;
+  #drop(note: FlushNote, why?: string): void {
+    const { id, database, isEmpty } = note;
+    const entry = this.#entries.get(nameOfNote(note)) as Entry;
     entry.isDropped = true;
     this.#release(entry);
     if (why === undefined || isEmpty) return;
+    // The shards of one flush count once.
+    if (id === this.#lastDroppedId) return;
+    this.#lastDroppedId = id;
     this.#dropped++;
     this.#deps.runtime.log('warn', 'flush-not-kept', { id, database, why });
   }
@@ -259,7 +277,7 @@ export class KeptFlushes {
     try {
       if (dropped.length > 0) {
         await this.#write(dropped.reduce(deleteNote, new WriteBatch()));
-        for (const { id } of dropped) this.#entries.delete(id);
+        for (const note of dropped) this.#entries.delete(nameOfNote(note));
         if (!this.#next.isStopped) this.#deps.onReleased();
       }
     } catch {
@@ -284,12 +302,15 @@ export class KeptFlushes {
       await removeCheckpoint(runtime, this.#pathOf(folder));
       await engine.checkpoint(this.#pathOf(folder));
       if (this.#next.isStopped) return;
+      for (const { note, source } of waiting()) if (source?.isGone?.()) this.#drop(note, 'the replica was removed');
       await this.#write(waiting().reduce((batch, { note }) => putNote(batch, { ...note, folder }), new WriteBatch()));
       if (this.#next.isStopped) return;
-      for (const entry of waiting()) {
-        const { id, database, keys } = entry.note;
-        entry.note = { ...entry.note, folder };
+      for (const [id, parts] of Map.groupBy(waiting(), ({ note }) => note.id)) {
+        const [database, keys] = [parts[0]?.note.database, parts.reduce((sum, { note }) => sum + note.keys, 0)];
         runtime.log('info', 'flush-kept', { id, database, keys, undo: `kvctl restore --flushed --id ${id}` });
+      }
+      for (const entry of waiting()) {
+        entry.note = { ...entry.note, folder };
         this.#release(entry);
       }
       this.#deps.onReleased();

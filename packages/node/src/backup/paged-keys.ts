@@ -12,6 +12,7 @@ import type { SlotRange } from './replicated-keys.ts';
 const CACHE_BYTES = 4 * 1024 * 1024;
 const HASHES_PER_SLOT = 2 ** 32 / SLOT_COUNT;
 const SAMPLED_KEYS = 1000;
+const ALL_SLOTS: SlotRange = { from: 0, to: SLOT_COUNT - 1 };
 
 export interface PagedKey {
   /** How far the walk has come, on the scale of slots. */
@@ -24,6 +25,8 @@ export interface PagedKey {
 
 export interface PagedCheckpoint {
   readonly engine: Engine;
+  /** Of the shard's keys in the engine. */
+  readonly prefix: string;
   /** An earlier generation of the pages to read, in place of the current one. */
   readonly generation?: number | undefined;
 }
@@ -33,7 +36,7 @@ export function* pagedKeys(
   checkpoint: PagedCheckpoint,
   nowMs: number,
   isWanted: (key: Buffer) => boolean = () => true,
-  { from, to }: SlotRange = { from: 0, to: SLOT_COUNT - 1 },
+  { from, to }: SlotRange = ALL_SLOTS,
 ): Generator<PagedKey> {
   const begin = transactionsOn(checkpoint, nowMs);
   for (const [hash, name] of begin().keys.list('k', from * HASHES_PER_SLOT, (to + 1) * HASHES_PER_SLOT)) {
@@ -43,18 +46,33 @@ export function* pagedKeys(
   }
 }
 
+/** As `pagedKeys`, on a scale of slots on which the shards follow each other. */
+export function* keysOfShard(
+  checkpoint: PagedCheckpoint & Record<'shard' | 'shards', number>,
+  nowMs: number,
+  isWanted: (key: Buffer) => boolean,
+  { from, to }: SlotRange = ALL_SLOTS,
+): Generator<PagedKey> {
+  const [{ shards }, before] = [checkpoint, checkpoint.shard * SLOT_COUNT];
+  const own = { from: Math.max(0, from * shards - before), to: Math.min(SLOT_COUNT, (to + 1) * shards - before) - 1 };
+  if (own.from > own.to) return;
+  for (const found of pagedKeys(checkpoint, nowMs, isWanted, own))
+    yield { ...found, slot: Math.floor((before + found.slot) / shards) };
+}
+
 export function pagedKey(checkpoint: PagedCheckpoint, nowMs: number, key: Buffer): PagedKey | undefined {
   return read(transactionsOn(checkpoint, nowMs)(), key, 0);
 }
 
 /** Exact for a small generation. Keys are ordered by their hash, so the first ones show how many a large one has. */
-export function estimateKeys(engine: Engine, generation: number): number {
-  const boundAt = (hash: number): Buffer => bufferOf(addressIn(generation, 'k', hash));
+export function estimateKeys({ engine, prefix }: PagedCheckpoint, generation: number): number {
+  const boundAt = (hash: number): Buffer => bufferOf(prefix + addressIn(generation, 'k', hash));
   let keys = 0;
   try {
     using cursor = engine.cursor({ gte: boundAt(0), lt: boundAt(2 ** 32) });
     while (cursor.next())
-      if (++keys === SAMPLED_KEYS) return Math.round((keys * 2 ** 32) / (splitAddress(binaryOf(cursor.key))[0] + 1));
+      if (++keys === SAMPLED_KEYS)
+        return Math.round((keys * 2 ** 32) / (splitAddress(binaryOf(cursor.key).slice(prefix.length))[0] + 1));
     return keys;
   } catch (error) {
     // An estimate must not keep a replica from applying a flush.
@@ -64,8 +82,8 @@ export function estimateKeys(engine: Engine, generation: number): number {
 }
 
 /** Each key gets a transaction of its own, so that the removals of expired ones do not pile up. */
-function transactionsOn({ engine, generation }: PagedCheckpoint, nowMs: number): () => PagedStore {
-  const cache = new RecordCache(engine, CACHE_BYTES);
+function transactionsOn({ engine, prefix, generation }: PagedCheckpoint, nowMs: number): () => PagedStore {
+  const cache = new RecordCache(engine, CACHE_BYTES, { prefix });
   const options = { ...UNLIMITED, nowMs, valueBytesMax: Infinity, draw: () => 0, pagesStrings: () => true };
   return () => {
     const store = new PagedStore(cache, options);

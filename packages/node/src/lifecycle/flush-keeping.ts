@@ -48,14 +48,29 @@ export function keepFlushes(node: NodeContext, parts: Parts, onReleased: () => v
   return flushes;
 }
 
-/** One replica has all writes of a consistent database, so the note names no other members. */
+/** One replica has all writes of a shard, so the note names no other members. */
 export function keepConsistentFlush(flushes: KeptFlushes, clock: Parts['clock']): NodeFacilities['keepFlushed'] {
-  return ({ engine, index, ...place }, done) => {
-    const keys = estimateKeys(engine, place.pagedGeneration);
-    if (keys === 0) return done();
-    const id = flushIdOf(place.database, place.generation, place.pagedGeneration, index);
-    const timeMs = Math.floor(clock.wallMs());
-    flushes.keep({ id, ...place, timeMs, keys, isEmpty: false, isFit: true, members: [] }, engine, done);
+  return ({ engine, index, tag, shard, prefix, ...place }, done) => {
+    const { database, generation, pagedGeneration } = place;
+    const keys = estimateKeys({ engine, prefix }, pagedGeneration);
+    const identity =
+      tag === undefined
+        ? { id: flushIdOf(database, generation, pagedGeneration, index) }
+        : { id: flushIdOf(database, generation, tag), shard, prefix };
+    const note = {
+      ...identity,
+      ...place,
+      timeMs: Math.floor(clock.wallMs()),
+      keys,
+      isEmpty: keys === 0,
+      isFit: true,
+      members: [],
+    };
+    const isGone = (): boolean => estimateKeys({ engine, prefix }, pagedGeneration) === 0;
+    if (keys > 0) return flushes.keep(note, { engine, done, ...(tag !== undefined && { isGone }) });
+    // A restore must tell an empty shard from a missing one.
+    if (tag !== undefined) flushes.keep(note);
+    done();
   };
 }
 

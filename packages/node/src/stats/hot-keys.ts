@@ -3,7 +3,9 @@
  * Space-Saving sketch (Metwally, Agrawal, El Abbadi 2005). What was asked long ago fades: it counts half after each half minute.
  */
 import { Buffer } from 'node:buffer';
-import { SLOT_COUNT } from '@kvd/ring';
+import { SLOT_COUNT, slotOf } from '@kvd/ring';
+import { shardOfSlot } from '@kvd/ring/internal';
+import { type Database, shardsOf, slotIn } from '../keyspaces/database-layout.ts';
 
 const ONE_IN = 8;
 const KEYS_MAX = 256;
@@ -20,11 +22,21 @@ export interface HotSlot {
   readonly perSecond: number;
 }
 
+export interface HotShard {
+  readonly database: number;
+  readonly shard: number;
+  /** How many the database has. */
+  readonly shards: number;
+  readonly perSecond: number;
+}
+
 export class HotKeys {
   readonly #nowMs: () => number;
   /** Counts by name: the database as one character, then one for each byte of the key. */
   readonly #keys = new Map<string, number>();
   readonly #slots = new Float64Array(SLOT_COUNT);
+  /** By database and shard. */
+  readonly #shards = new Map<number, Float64Array>();
   /**
    * The keys that had the lowest count at the last search, and that count. If many keys are rare, this list is long.
    */
@@ -42,15 +54,33 @@ export class HotKeys {
   }
 
   note(database: number, slot: number, key: Uint8Array): void {
+    if (++this.#requests % ONE_IN === 0) this.#count(database, slot, key);
+  }
+
+  noteConsistent(place: Database, key: Uint8Array): void {
     if (++this.#requests % ONE_IN !== 0) return;
+    const [{ database }, shards] = [place, shardsOf(place.generation())];
+    const slot = shards === 1 ? slotIn(place, key) : slotOf(key);
+    this.#count(database, slot, key);
+    if (shards === 1) return;
+    if (this.#shards.get(database)?.length !== shards) this.#shards.set(database, new Float64Array(shards));
+    const [counts, shard] = [this.#shards.get(database) as Float64Array, shardOfSlot(slot, shards)];
+    counts[shard] = (counts[shard] as number) + ONE_IN;
+  }
+
+  #count(database: number, slot: number, key: Uint8Array): void {
     this.#fade();
     this.#slots[slot] = (this.#slots[slot] as number) + ONE_IN;
     const name = String.fromCharCode(database) + Buffer.prototype.latin1Slice.call(key);
     this.#keys.set(name, (this.#keys.get(name) ?? this.#makeRoom()) + ONE_IN);
   }
 
-  /** The most frequent first. */
-  top(count: number): { readonly keys: readonly HotKey[]; readonly slots: readonly HotSlot[] } {
+  /** The most frequent keys and slots first, and all shards that were asked for. */
+  top(count: number): {
+    readonly keys: readonly HotKey[];
+    readonly slots: readonly HotSlot[];
+    readonly shards: readonly HotShard[];
+  } {
     this.#fade();
     const seconds = Math.max(1, this.#seconds);
     const keys = [...this.#keys].sort((a, b) => b[1] - a[1]).slice(0, count);
@@ -64,6 +94,11 @@ export class HotKeys {
         perSecond: asked / seconds,
       })),
       slots: slots.slice(0, count),
+      shards: [...this.#shards].flatMap(([database, counts]) =>
+        [...counts].flatMap((asked, shard) =>
+          asked < 1 ? [] : { database, shard, shards: counts.length, perSecond: asked / seconds },
+        ),
+      ),
     };
   }
 
@@ -94,6 +129,7 @@ export class HotKeys {
     const share = 0.5 ** Math.floor((nowMs - this.#halvedMs) / HALF_MS);
     this.#halvedMs = nowMs;
     this.#seconds *= share;
+    for (const counts of this.#shards.values()) counts.set(counts.map((count) => count * share));
     for (const [name, count] of this.#keys) this.#keys.set(name, count * share);
     for (let slot = 0; slot < SLOT_COUNT; slot++) this.#slots[slot] = (this.#slots[slot] as number) * share;
   }

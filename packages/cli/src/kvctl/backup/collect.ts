@@ -14,6 +14,7 @@ import type { Connection } from '../connection.ts';
 import type { CommandContext } from '../context.ts';
 import { MemberConnections, membersOf } from '../member-connections.ts';
 import { type MemberStatus, parseJson, textOf } from '../replies.ts';
+import { missingShards, shardNames } from '../shards.ts';
 import { bytesOf, holdsAll, isValidFile, type Manifest, type StoredCheckpoint, type StoredFile } from './manifest.ts';
 import { checkMergeable, type MemberFailure, storeCompact } from './compact.ts';
 import type { Cluster } from './mount/member-checkpoints.ts';
@@ -37,12 +38,20 @@ interface Begun extends Omit<StoredCheckpoint, 'files'> {
   readonly isInTransit: boolean;
   readonly leastCopies: number;
   readonly keys: number;
-  /** The consistent databases. Each needs a checkpoint of its own, from one voter. */
+  /** The consistent databases. Each of their shards is taken from one voter. */
   readonly consistent?: readonly number[];
+  /** By database. */
+  readonly shardCounts?: Readonly<Record<number, number>>;
 }
 
 interface BegunDatabase extends Begun {
   readonly database: number;
+}
+
+interface DatabaseFailure extends MemberFailure {
+  readonly database: number;
+  /** The member is not asked again. After a mere refusal, it may still supply other shards. */
+  readonly isUnreadable?: boolean;
 }
 
 export interface CollectOptions {
@@ -77,7 +86,7 @@ class Collection {
   /** Why each absent member is absent. */
   readonly #absent = new Map<string, string>();
   /** Why members could not supply a consistent database. That does not make them absent. */
-  readonly #failures: { readonly database: number; readonly member: string; readonly why: string }[] = [];
+  readonly #failures: DatabaseFailure[] = [];
 
   constructor(connections: MemberConnections, cluster: Cluster, writer: StoreWriter, options: CollectOptions) {
     this.#connections = connections;
@@ -93,8 +102,13 @@ class Collection {
     const { isCompact } = this.#options;
     if (isCompact) checkMergeable(second);
     await this.#checkMembers();
-    const databases = [...new Set(second.flatMap(({ consistent = [] }) => consistent))];
-    const ofDatabases = (await Promise.all(databases.map((database) => this.#beginDatabase(database)))).flat();
+    const databases = new Map(
+      second.flatMap(({ consistent = [], shardCounts }) => consistent.map((each) => [each, shardCounts?.[each] ?? 1])),
+    );
+    const beginning = Array.from(databases, ([database, count]) =>
+      this.#beginDatabase(database, count === 1 ? [] : missingShards(count, [])),
+    );
+    const ofDatabases = (await Promise.all(beginning)).flat();
     const wanted = [...first.filter(({ isInTransit, member }) => isInTransit && !this.#absent.has(member)), ...second];
     const advance = this.#options.track(workBytes(wanted, ofDatabases, isCompact));
     const copied = await (isCompact ? this.#mergeMembers(wanted, advance) : this.#copyMembers(wanted, advance));
@@ -171,17 +185,29 @@ class Collection {
     );
   }
 
-  /** Asks the members in a fixed order, so that successive backups share most files. */
-  async #beginDatabase(database: number): Promise<readonly BegunDatabase[]> {
+  /**
+   * Asks the members in a fixed order, so that successive backups share most files. Each supplies all that it has of the
+   * remaining shards. `shards` is empty if the database has only one.
+   */
+  async #beginDatabase(database: number, shards: readonly number[]): Promise<readonly BegunDatabase[]> {
+    const [found, left] = [[] as BegunDatabase[], new Set(shards)];
     for (const { id } of this.#cluster.members.filter(({ id }) => !this.#absent.has(id))) {
-      if (this.#failures.some((failure) => failure.database === database && failure.member === id)) continue;
+      if (this.#failures.some((each) => each.database === database && each.member === id && each.isUnreadable))
+        continue;
       const reply = await this.#connections.ask(id, (connection) =>
-        connection.command('KVD.BACKUP', 'DATABASE', `${database}`),
+        connection.command('KVD.BACKUP', 'DATABASE', ...[database, ...left].map(String)),
       );
-      if (!(reply instanceof CliError)) return [{ ...(parseJson(reply) as Begun), member: id, database }];
-      this.#failures.push({ database, member: id, why: reply.message });
+      if (reply instanceof CliError) {
+        this.#failures.push({ database, member: id, why: reply.message });
+        continue;
+      }
+      const begun = { ...(parseJson(reply) as Begun), member: id, database };
+      found.push(begun);
+      for (const { shard } of begun.shards ?? []) left.delete(shard);
+      if (left.size === 0) break;
+      this.#failures.push({ database, member: id, why: 'it has no up-to-date replica of the other shards' });
     }
-    return [];
+    return found;
   }
 
   async #copyDatabases(begun: readonly BegunDatabase[], advance: Advance): Promise<readonly StoredCheckpoint[]> {
@@ -195,32 +221,47 @@ class Collection {
 
   /** Tries the next voter after a failure. */
   async #copyDatabase(begun: BegunDatabase, advance: Advance): Promise<readonly StoredCheckpoint[]> {
-    const { member, database } = begun;
+    const { member, database, shards = [] } = begun;
     const copied = await this.#connections.ask<StoredCheckpoint | MemberFailure>(member, (connection) =>
       this.#options.isCompact
         ? storeCompact([begun], { cluster: this.#cluster, writer: this.#writer, advance })
         : this.#copy(connection, begun, advance),
     );
     if ('files' in copied) return [copied];
-    this.#failures.push({ database, member, why: copied instanceof CliError ? copied.message : copied.why });
-    const [next] = await this.#beginDatabase(database);
+    this.#failures.push({
+      database,
+      member,
+      why: copied instanceof CliError ? copied.message : copied.why,
+      isUnreadable: true,
+    });
+    const next = await this.#beginDatabase(
+      database,
+      shards.map(({ shard }) => shard),
+    );
     // The announced size of the work includes only one attempt.
-    return next === undefined ? [] : this.#copyDatabase(next, () => {});
+    return this.#copyDatabases(next, () => {});
   }
 
-  /** Returns the consistent databases without a checkpoint. Throws if there must be none. */
-  #checkDatabases(databases: readonly number[], checkpoints: readonly StoredCheckpoint[]): Manifest['absent'] {
+  /** Returns what lacks a checkpoint. `databases` has the number of shards of each. Throws if there must be none. */
+  #checkDatabases(
+    databases: ReadonlyMap<number, number>,
+    checkpoints: readonly StoredCheckpoint[],
+  ): Manifest['absent'] {
     const causesOf = (database: number): string => {
       const causes = new Map(this.#absent);
       for (const failure of this.#failures) if (failure.database === database) causes.set(failure.member, failure.why);
       return [...causes].map(([member, why]) => `${member}: ${why}`).join('; ');
     };
-    const lacking = databases
-      .filter((database) => !checkpoints.some((each) => each.database === database))
-      .map((database) => ({
-        member: `consistent database ${database}`,
-        why: `no voter could be backed up (${causesOf(database)})`,
-      }));
+    const lacking = [...databases].flatMap(([database, count]) => {
+      const own = checkpoints.filter((each) => each.database === database);
+      const missing = missingShards(
+        count,
+        own.flatMap(({ shards }) => shards ?? { shard: 0 }),
+      );
+      if (missing.length === 0) return [];
+      const member = `${count === 1 ? '' : `${shardNames(missing)} of `}consistent database ${database}`;
+      return { member, why: `no voter could be backed up (${causesOf(database)})` };
+    });
     if (lacking.length === 0 || this.#options.allowsIncomplete) return lacking;
     throw new CliError(
       'CLI_BACKUP_FAILED',
@@ -240,7 +281,7 @@ class Collection {
 
   async #copy(
     connection: Connection,
-    { member, version, format, database, number, files: listed }: Begun,
+    { member, version, format, database, shards, number, files: listed }: Begun,
     advance: Advance,
   ): Promise<StoredCheckpoint> {
     const files: StoredFile[] = [];
@@ -255,7 +296,7 @@ class Collection {
       files.push(stored);
       advance(this.#writer.isKnownGood(stored) ? 2 * sizeBytes : sizeBytes);
     }
-    const checkpoint = { member, version, format, database, files };
+    const checkpoint = { member, version, format, database, shards, files };
     const [problem] = await checkpointProblems(this.#writer.store, checkpoint, advance, (file) =>
       this.#writer.isKnownGood(file),
     );

@@ -11,7 +11,7 @@ import { StorageError } from './storage/object-storage.ts';
 import type { StoreWriter } from './store-writer.ts';
 import type { Advance } from './verification.ts';
 
-type Source = MemberCheckpoint & Pick<StoredCheckpoint, 'version' | 'format'>;
+type Source = MemberCheckpoint & Pick<StoredCheckpoint, 'version' | 'format' | 'shards'>;
 
 export interface MemberFailure {
   readonly member: string;
@@ -33,12 +33,13 @@ export async function storeCompact(
   sources: readonly Source[],
   { cluster, writer, advance }: { readonly cluster: Cluster; readonly writer: StoreWriter; readonly advance: Advance },
 ): Promise<StoredCheckpoint | MemberFailure> {
-  const { member, version, database } = sources[0] as Source;
+  const { member, version, database, shards } = sources[0] as Source;
   await using mounted = await mountMemberCheckpoints(cluster, sources);
   const files: StoredFile[] = [];
   try {
     const kind = database === undefined ? 'members' : 'consistent';
-    for await (const { name, bytes } of compactCheckpoint(kind, mounted.directories, mounted)) {
+    const prefixes = shards?.map(({ prefix }) => prefix);
+    for await (const { name, bytes } of compactCheckpoint(kind, mounted.directories, mounted, prefixes)) {
       files.push(await writer.add({ name, sizeBytes: bytes.length, sha256: hash('sha256', bytes) }, [bytes]));
       advance(bytes.length);
     }
@@ -49,5 +50,5 @@ export async function storeCompact(
     if (failed !== undefined) return { member: failed.member, why };
     throw new CliError('CLI_BACKUP_FAILED', `${why}. Run it again when "kvctl status" succeeds`, { cause: error });
   }
-  return { member, version, format: DATA_FORMAT, database, files };
+  return { member, version, format: DATA_FORMAT, database, shards, files };
 }

@@ -1,13 +1,15 @@
 /** A manifest says which files make up the checkpoints of one backup. On disk: docs/reference/formats.md "Backups". */
 import { hash as hashOf } from 'node:crypto';
-import { DATA_FORMAT } from '@kvd/node/backup';
+import { DATA_FORMAT, type StoredShard } from '@kvd/node/backup';
 import { CliError } from '../../errors.ts';
 import type { Encryption } from './encryption.ts';
 
 /** Written whenever it suffices, so that earlier releases can read the backup. */
 const PLAIN_FORMAT = 1;
 /** Adds encryption, compact backups, and files that are not named by their checksum. */
-const MANIFEST_FORMAT = 2;
+const EXTENDED_FORMAT = 2;
+/** Adds shards. */
+const MANIFEST_FORMAT = 3;
 const SHA_256 = /^[0-9a-f]{64}$/;
 const FILE_NAME = /^\w[\w.-]*$/;
 export const OBJECT_NAME = /^[0-9a-f]{64}(?:\.[0-9a-f]{16})?$/;
@@ -27,6 +29,8 @@ export interface StoredCheckpoint {
   readonly format: number;
   /** Set if this is the member's replica of a consistent database. */
   readonly database?: number | undefined;
+  /** Set if that database has several shards: those to read from this checkpoint. */
+  readonly shards?: readonly StoredShard[] | undefined;
   readonly files: readonly StoredFile[];
 }
 
@@ -86,7 +90,8 @@ interface Envelope {
 
 export function encodeManifest(manifest: Manifest, encryption: Encryption | undefined): Buffer {
   const isPlain = manifest.mergedMembers === undefined && filesOf(manifest).every(({ object }) => object === undefined);
-  const format = isPlain && encryption === undefined ? PLAIN_FORMAT : MANIFEST_FORMAT;
+  const unsharded = isPlain && encryption === undefined ? PLAIN_FORMAT : EXTENDED_FORMAT;
+  const format = manifest.checkpoints.some(({ shards }) => shards !== undefined) ? MANIFEST_FORMAT : unsharded;
   const backup =
     encryption?.sealManifest(manifest.id, Buffer.from(JSON.stringify(manifest))).toString('base64') ?? manifest;
   const keyId = encryption?.keyId;

@@ -141,7 +141,9 @@ export class BackupStore implements AsyncDisposable {
   /** One directory for each checkpoint, which the engine can open while the store is open. */
   async mount(checkpoints: readonly StoredCheckpoint[]): Promise<CheckpointFiles> {
     const mountFile = await this.#mounter();
-    return new CheckpointFiles(checkpoints.map(({ database, files }) => ({ database, files: files.map(mountFile) })));
+    return new CheckpointFiles(
+      checkpoints.map(({ database, shards, files }) => ({ database, shards, files: files.map(mountFile) })),
+    );
   }
 
   async read({ checkpoints, timeMs }: Pick<Manifest, 'checkpoints' | 'timeMs'>): Promise<BackupReader> {

@@ -4,7 +4,7 @@ import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
 import { KEY_PREFIX, type LoadOptions, type LoadResult, runLoad, WORKLOADS, type Workload } from '../bench/load.ts';
 import { NO_PROGRESS, type Progress, startProgress } from '../bench/progress.ts';
-import { type ConnectionTarget, explain, openWire } from '../connection.ts';
+import { allowReordering, type ConnectionTarget, explain, openWire } from '../connection.ts';
 import { durationFlag, type KvctlBuilder, numberFlag, type Output, print, targetOf } from '../context.ts';
 
 const MEBIBYTE = 1024 * 1024;
@@ -90,6 +90,7 @@ async function measure(
   const clients = [first, ...opened.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))];
   try {
     for (const result of opened) if (result.status === 'rejected') throw result.reason;
+    if (options.pipeline > 1) clients.forEach(allowReordering);
     const progress = isWatched ? progressOf(options) : NO_PROGRESS;
     return await runLoad(options, { clients, nowMs: () => performance.now(), isCancelled, progress });
   } finally {

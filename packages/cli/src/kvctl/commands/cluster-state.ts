@@ -29,6 +29,8 @@ export interface ClusterState {
   readonly replicas: number;
   /** Slots with two copies on the cores of one node. Absent if there are none. */
   readonly slotsSharingNode?: number;
+  /** Shards of consistent databases that lack their planned voters, also after a change. Absent if there are none. */
+  readonly movingShards?: number;
   /** The lasting limit on each node's transfers. Absent if there is none. */
   readonly mibPerSecond?: number;
   readonly members: readonly MemberOfRing[];
@@ -55,4 +57,8 @@ export interface ClusterState {
 
 export async function clusterStateOf(connection: Connection): Promise<ClusterState> {
   return parseJson(await connection.command('KVD.CLUSTER', 'STATUS')) as ClusterState;
+}
+
+export function movingShardsLine(count: number): string {
+  return `${count} ${count === 1 ? 'shard is' : 'shards are'} still to move`;
 }

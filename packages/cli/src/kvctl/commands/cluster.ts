@@ -7,14 +7,14 @@ import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatSparseTable, formatTable } from '../../output.ts';
 import { suggestOrList } from '../../suggest.ts';
 import type { ConnectionTarget } from '../connection.ts';
-import { forcedVotersLine, plannedVotersLine, type VoterChange } from '../consistent.ts';
+import { forcedVotersLines, plannedVotersLines, type VoterChange } from '../consistent.ts';
 import { type CommandContext, type KvctlBuilder, print, targetOf } from '../context.ts';
 import { membersOf } from '../member-connections.ts';
 import { type MemberStats, quickStats, totalTransfer, transferClause } from '../member-stats.ts';
 import { roughly } from '../problems.ts';
 import { parseJson } from '../replies.ts';
 import { runAdvise } from './advise.ts';
-import { type ClusterState, clusterStateOf, type MemberOfRing, STANDINGS } from './cluster-state.ts';
+import { type ClusterState, clusterStateOf, type MemberOfRing, movingShardsLine, STANDINGS } from './cluster-state.ts';
 import { percentOfSlots, SLOTS } from './ring.ts';
 import { runSafeToStop } from './safe-to-stop.ts';
 
@@ -177,7 +177,10 @@ export function describe(state: ClusterState): readonly string[] {
     .map(({ id, host, port }) => `${id} at ${formatAddress(host, port)} asks to join: kvctl cluster join ${id}`);
   const limit = `transfers are limited to ${state.mibPerSecond} MiB per second and node, until: kvctl cluster throttle 0`;
   const throttle = state.mibPerSecond === undefined ? [] : [limit];
-  return [...formatSparseTable(heading, rows), ...asking, ...throttle, ...describeChange(members, change)];
+  const shards = state.movingShards === undefined ? [] : [movingShardsLine(state.movingShards)];
+  const progress =
+    change === undefined && shards.length > 0 ? ['  next: kvctl cluster watch'] : describeChange(members, change);
+  return [...formatSparseTable(heading, rows), ...asking, ...throttle, ...shards, ...progress];
 }
 
 function describeChange(members: readonly MemberOfRing[], change: ClusterState['change']): readonly string[] {
@@ -228,7 +231,7 @@ function awaited({ waitsFor, silent = [], starting = [] }: NonNullable<ClusterSt
 
 function printForced(context: CommandContext, forced: Forced): number {
   const { isForced, staying, lost, slotsLost, consistent = [] } = forced;
-  const databases = consistent.map((each) => `  - ${forcedVotersLine(each, staying)}`);
+  const databases = forcedVotersLines(consistent, staying).map((line) => `  - ${line}`);
   const those = lost.join(', ');
   const these = staying.join(', ');
   const isOne = staying.length === 1;
@@ -261,15 +264,20 @@ function printPlan(context: CommandContext, plan: Plan): number {
   ]);
   const table = formatTable([['MEMBER', 'KEEPS NOW', 'KEEPS THEN', 'GETS SLOTS', 'GIVES SLOTS'], ...rows]);
   const volume = `${copies} copies of slots move, with about ${keys.toLocaleString('en')} keys and ${mebibytes(bytes)}`;
-  const lines = [...table, volume, ...timeOf(plan), ...consistent.map(plannedVotersLine), ...dangersOf(plan)];
+  const lines = [...table, volume, ...timeOf(plan), ...plannedVotersLines(consistent), ...dangersOf(plan)];
   print(context, plan, [...lines, 'nothing has happened yet; next: kvctl cluster commit']);
   return EXIT_CODES.ok;
 }
 
 /** Estimates the duration from the node that receives the most data. */
-function timeOf({ copies, bytes, members, mibPerSecond = 0 }: Plan): readonly string[] {
+function timeOf({ copies, bytes, members, mibPerSecond = 0, consistent = [] }: Plan): readonly string[] {
   if (copies === 0) return [];
-  const most = (bytes / copies) * Math.max(...members.map(({ gains }) => gains));
+  const ofShards = (id: string): number =>
+    consistent.reduce(
+      (sum, each) => sum + (each.planned.includes(id) && !each.voters.includes(id) ? (each.bytes ?? 0) : 0),
+      0,
+    );
+  const most = Math.max(...members.map(({ id, gains }) => (bytes / copies) * gains + ofShards(id)));
   const rate = mibPerSecond === 0 ? MIB_PER_SECOND : Math.min(mibPerSecond, MIB_PER_SECOND);
   const fetchMs = (1000 * most) / (rate * MIB);
   if (fetchMs < STEPS_MS) return ['that takes about a minute at most: there is little to fetch'];
@@ -283,23 +291,29 @@ function dangersOf({ members, replicas = 0, slotsSharingZone = 0 }: Plan): reado
   return [...(copies < replicas ? [few] : []), ...(slotsSharingZone > 0 ? [near] : [])];
 }
 
-/** Shows progress until the change is over: redrawn in a terminal, otherwise printed every few seconds. */
+/** Shows progress until slots and shards have moved: redrawn in a terminal, otherwise printed every few seconds. */
 async function watch(context: CommandContext, target: ConnectionTarget): Promise<number> {
   const { terminal, json } = context;
   const beganMs = Date.now();
-  let first: number | undefined;
+  let first = 1;
   let told = '';
   for (;;) {
     const state = await clusterStateOf(context.connection);
-    const { change } = state;
-    if (change === undefined || change.state === 'staged') {
-      if (first !== undefined && !json) terminal.err(`done in ${Math.round((Date.now() - beganMs) / 1000)} s`);
+    const change = state.change?.state === 'staged' ? undefined : state.change;
+    const parts = state.movingShards === undefined ? [] : [movingShardsLine(state.movingShards)];
+    if (change === undefined && parts.length === 0) {
+      if (told !== '' && !json) terminal.err(`done in ${Math.round((Date.now() - beganMs) / 1000)} s`);
       return printState(context, state);
     }
-    const left = change.left ?? 0;
-    first = Math.max(first ?? 0, left, 1);
-    const transfer = json ? undefined : totalTransfer(await quickStats(target, await membersOf(context.connection)));
-    const line = progressLine({ moved: first - left, all: first, elapsedMs: Date.now() - beganMs, change, transfer });
+    if (change !== undefined) {
+      const left = change.left ?? 0;
+      first = Math.max(first, left);
+      const transfer = json ? undefined : totalTransfer(await quickStats(target, await membersOf(context.connection)));
+      parts.unshift(
+        progressLine({ moved: first - left, all: first, elapsedMs: Date.now() - beganMs, change, transfer }),
+      );
+    }
+    const line = parts.join('; ');
     if (!json && line !== told) terminal.err(line);
     told = line;
     await sleep(LOOK_EVERY_MS);

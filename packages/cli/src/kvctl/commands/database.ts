@@ -4,6 +4,7 @@ import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
 import { type CommandContext, type KvctlBuilder, print } from '../context.ts';
+import { SHARDS_HELP, shardNames, shardsFlag, shardsOption } from '../shards.ts';
 import type { Layout } from '../transfer/layouts.ts';
 import { limitArguments, limitSummary, limitTable, type SizeLimit, sizeLimitIn } from './size-limit.ts';
 
@@ -27,12 +28,16 @@ interface Database extends Partial<SizeLimit> {
   readonly term?: number;
   readonly lag?: number | null;
   readonly problem?: string | null;
+  /** These two are only for a database with several shards. */
+  readonly shards?: number;
+  readonly unavailable?: readonly number[];
 }
 
 export function addDatabase({ add, run }: KvctlBuilder): void {
   const command = add('database', 'make a database consistent or a cache with a size; list or copy databases', [
     'kvctl database list',
     'kvctl database set 1 --consistent      # then use redis://host:7379/1',
+    'kvctl database set 1 --consistent --shards 32   # grows to about eight cores',
     'kvctl database set 1 --spread',
     'kvctl database set 2 --max-bytes 50GiB --evict lru',
     'kvctl database set 2 --max-bytes 0     # no limit',
@@ -48,6 +53,7 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
         'spread',
       ]),
     )
+    .option('--shards <count>', `set, ${SHARDS_HELP}`)
     .addOption(new Option('--single-slot', 'set: always writable, with all keys in one slot').conflicts('spread'))
     .option('--spread', 'set: always writable, with keys spread over all slots')
     .option('--max-bytes <size>', 'set: limit one copy of the data to this size, such as 50GiB; 0 removes the limit')
@@ -58,6 +64,7 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
     .option('--empty', 'recover: if no replica is left, start the database again without any keys');
   command.action((action: keyof typeof ACTIONS, first: string | undefined, second: string | undefined) => {
     const layout = layoutOf(typedFlags(command));
+    const shards = shardsFlag(typedFlags(command));
     const limit = limitArguments(typedFlags(command));
     const typed = [first, second].filter((each) => each !== undefined);
     const [from, to] = typed.map(Number) as [number, number];
@@ -80,6 +87,7 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
           action,
           String(from),
           ...(option === undefined ? [] : [option]),
+          ...shardsOption(shards),
         );
       if (limit.length > 0) await context.connection.command('KVD.DATABASE', 'LIMIT', String(from), ...limit);
       return describe(context, from, limit.length > 0);
@@ -95,14 +103,48 @@ export function layoutOf(flags: Flags): Layout | undefined {
 
 async function list(context: CommandContext): Promise<number> {
   const databases = await databasesOf(context);
-  const rows = databases.map(({ database, layout, slot, owners, leader, term, lag }) => [
-    ...[String(database), layout, String(slot ?? 'all'), slot === null ? 'all' : owners.join(' ')],
-    ...(term === undefined ? [] : [leader ?? 'none', String(term), String(lag ?? '?')]),
-  ]);
+  const rows = databases.map(rowOf);
   const columns = Math.max(...rows.map(({ length }) => length));
   const header = ['DATABASE', 'LAYOUT', 'SLOT', 'OWNERS', 'LEADER', 'TERM', 'LAG'].slice(0, columns);
-  print(context, databases, [...formatTable([header, ...rows]), ...limitTable(databases)]);
+  print(context, databases, [
+    ...formatTable([header, ...rows]),
+    ...databases.flatMap(outageLines),
+    ...limitTable(databases),
+  ]);
   return EXIT_CODES.ok;
+}
+
+function rowOf({
+  database,
+  layout,
+  slot,
+  owners,
+  leader,
+  term,
+  lag,
+  shards,
+  unavailable = [],
+}: Database): readonly string[] {
+  if (shards !== undefined)
+    return [
+      `${database}`,
+      layout,
+      `${shards} shards`,
+      `${owners.length} ${owners.length === 1 ? 'member' : 'members'}`,
+      `${shards - unavailable.length} of ${shards}`,
+      '-',
+      `${lag ?? '?'}`,
+    ];
+  return [
+    ...[String(database), layout, String(slot ?? 'all'), slot === null ? 'all' : owners.join(' ')],
+    ...(term === undefined ? [] : [leader ?? 'none', String(term), String(lag ?? '?')]),
+  ];
+}
+
+function outageLines({ database, unavailable = [] }: Database): readonly string[] {
+  return unavailable.length === 0
+    ? []
+    : [`database ${database} does not serve ${shardNames(unavailable)}; see "kvctl status"`];
 }
 
 async function describe(context: CommandContext, number: number, showsLimit: boolean): Promise<number> {
@@ -111,8 +153,9 @@ async function describe(context: CommandContext, number: number, showsLimit: boo
   return EXIT_CODES.ok;
 }
 
-function summaryOf({ database, slot, owners, leader, problem }: Database): string {
+function summaryOf({ database, slot, owners, leader, problem, shards }: Database): string {
   if (problem) return problem;
+  if (shards !== undefined) return `database ${database} is consistent, with ${shards} shards on ${owners.join(', ')}`;
   if (leader) {
     const others = owners.length > 1 ? `the other voters are ${owners.slice(1).join(', ')}` : 'there is no other voter';
     return `database ${database} is consistent: its leader is ${leader}, and ${others}`;
@@ -123,9 +166,10 @@ function summaryOf({ database, slot, owners, leader, problem }: Database): strin
 
 async function databasesOf({ connection }: CommandContext): Promise<readonly Database[]> {
   const reply = (await connection.command('KVD.DATABASE', 'LIST')) as unknown as readonly Required<Database>[];
-  return reply.map(({ database, layout, slot, owners, leader, term, lag, problem, ...rest }) => ({
+  return reply.map(({ database, layout, slot, owners, leader, term, lag, problem, shards, unavailable, ...rest }) => ({
     ...{ database, layout: String(layout), slot, owners: owners.map(String) },
     ...(term !== undefined && { leader: leader && String(leader), term, lag, problem: problem && String(problem) }),
+    ...(shards > 1 && { shards, unavailable }),
     ...sizeLimitIn(rest),
   }));
 }

@@ -22,6 +22,7 @@ export async function runExplain(
     ...(consistent === undefined
       ? []
       : [
+          ...(consistent.shard === undefined ? [] : [['shard', `${consistent.shard}`]]),
           ['leader', `${consistent.leader ?? 'none'}, in term ${consistent.term}`],
           [
             'voters',

@@ -35,7 +35,9 @@ export async function slotRunsOf(
   // Loaded here, so that the other commands start without it.
   const { clusterIdOf } = await import('@kvd/node/internal');
   const names = new Map(members.map(({ id }) => [clusterIdOf(id), id]));
-  return parseShards(await connection.command('CLUSTER', 'SHARDS'), names);
+  // An older node lacks the first command. The second shows the ring unless the database has shards.
+  const reply = await connection.command('KVD.CLUSTER', 'RING').catch(() => connection.command('CLUSTER', 'SHARDS'));
+  return parseShards(reply, names);
 }
 
 export function sharesOf(runs: readonly SlotRun[], ids: readonly string[]): readonly Share[] {
@@ -71,10 +73,12 @@ function runTable(runs: readonly SlotRun[]): readonly string[] {
 export async function runLocate(context: CommandContext, key: string): Promise<void> {
   const answer = parseJson(await context.connection.command('KVD.LOCATE', key));
   const { slot, primary, row, fallbacks, zones, datacenters } = parseLocation(answer);
+  const { shard } = answer as { readonly shard?: number };
   const withZones = (ids: readonly string[]) =>
     ids.map((id) => (zones.has(id) ? `${id} (${zones.get(id)})` : id)).join(', ');
   const lines = formatTable([
     ['slot', String(slot)],
+    ...(shard === undefined ? [] : [['shard', String(shard)] as const]),
     ['primary', primary],
     ...(datacenters.size === 0 ? [['owners', withZones(row)] as const] : []),
     ...[...datacenters].map(([name, ids]) => [`owners in ${name}`, withZones(ids)] as const),

@@ -9,7 +9,8 @@ import { MemberConnections, membersOf } from '../member-connections.ts';
 import { answered, statsOfAll, type StatsByMember } from '../member-stats.ts';
 import { certificateProblems, unusableFiles } from '../problems.ts';
 import { type MemberStatus, parseMembers } from '../replies.ts';
-import type { ClusterState } from './cluster-state.ts';
+import { byShard } from '../shards.ts';
+import { type ClusterState, movingShardsLine } from './cluster-state.ts';
 
 /** A member that is slow to answer is a reason to wait. */
 const MEMBER_TIMEOUT_MS = 3000;
@@ -21,8 +22,9 @@ export interface StopFacts {
   readonly others: readonly MemberStatus[];
   /** Each other member's own view of all members. */
   readonly views: ReadonlyMap<string, readonly MemberStatus[] | CliError>;
+  /** With the status of each shard, in place of summaries. */
   readonly stats: StatsByMember;
-  readonly state: Pick<ClusterState, 'change'>;
+  readonly state: Pick<ClusterState, 'change' | 'movingShards'>;
   /** Of the default keyspace. */
   readonly quorum: { readonly r: number; readonly w: number };
   readonly nowMs: number;
@@ -46,7 +48,7 @@ export async function runSafeToStop(
     { ...target, timeoutMs: Math.min(target.timeoutMs, MEMBER_TIMEOUT_MS) },
     members,
   );
-  const stats = await statsOfAll(connections, members);
+  const stats = await statsWithShards(connections, members);
   const viewOf = async (id: string): Promise<readonly MemberStatus[] | CliError> => {
     const own = stats.get(id);
     // Without a member's stats, its hints are unknown.
@@ -63,6 +65,25 @@ export async function runSafeToStop(
       : [`do not stop ${name}:`, ...reasons.map((reason) => `  ${reason}`)];
   print(context, { safe: reasons.length === 0, member: name, reasons, faults: faultsOf(facts) }, lines);
   return reasons.length === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
+}
+
+/** For a member that refuses the login, the first node's view of the shards counts. */
+async function statsWithShards(
+  connections: MemberConnections,
+  members: readonly MemberStatus[],
+): Promise<StatsByMember> {
+  const stats = new Map(await statsOfAll(connections, members));
+  const first = members.find(({ isSelf }) => isSelf)?.id ?? '';
+  const expand = async ({ id }: MemberStatus): Promise<void> => {
+    const own = answered(stats, id);
+    if (own === undefined) return;
+    const consistent = await connections.ask(own.members === undefined ? id : first, (connection) =>
+      byShard(connection, own.consistent ?? []),
+    );
+    stats.set(id, consistent instanceof CliError ? consistent : { ...own, consistent });
+  };
+  await Promise.all(members.map(expand));
+  return stats;
 }
 
 /** Empty if the node can be stopped. Its own health does not matter: a sick node may be stopped to be repaired. */
@@ -83,6 +104,7 @@ export function reasonsToWait(facts: StopFacts): readonly string[] {
       ? [`requests need ${needed} ${needed === 1 ? 'node' : 'nodes'}, and ${nodes} would remain`]
       : []),
     ...(state.change !== undefined && state.change.state !== 'staged' ? ['a membership change is under way'] : []),
+    ...(state.movingShards === undefined ? [] : [movingShardsLine(state.movingShards)]),
     // With fewer than three voters, waiting would never help, so a rollout may time out on these.
     ...majoritiesAtRisk(
       small,

@@ -1,5 +1,5 @@
 import { EXIT_CODES } from '../../exit-codes.ts';
-import { databaseProblems, databaseTable } from '../consistent.ts';
+import { databaseLines, databaseProblems } from '../consistent.ts';
 import { type CommandContext, print } from '../context.ts';
 import type { Connection } from '../connection.ts';
 import { membersOf } from '../member-connections.ts';
@@ -13,6 +13,7 @@ import {
 } from '../member-stats.ts';
 import { certificateWarnings, type ClusterView, findProblems, type Problem, slowWarnings } from '../problems.ts';
 import { datacentersOf, hintsOf, type MemberStatus, parseInfo, parseJson, textOf } from '../replies.ts';
+import { byShard } from '../shards.ts';
 import { type ClusterState, clusterStateOf, type MemberOfRing } from './cluster-state.ts';
 import { memberTable } from './members.ts';
 import { percentOfSlots } from './ring.ts';
@@ -32,7 +33,7 @@ export async function runStatus(context: CommandContext): Promise<number> {
   const problems = found.map(({ problem }) => problem);
   const advice = found.map((problem) => problem.advice);
   const told = [
-    ...lines(view, databaseTable(consistent), found),
+    ...lines(view, databaseLines(consistent), found),
     ...warnings.map((warning) => `warning: ${warning}`),
     ...notes,
   ];
@@ -64,9 +65,11 @@ export async function diagnose(connection: Connection, statsOf: StatsSource) {
     nowMs: Date.now(),
   };
   const { consistent = [] } = stats as MemberStats;
+  // A user who may not list the shards still learns of the worst one.
+  const shards = (await byShard(connection, consistent).catch(unlessRefused)) ?? consistent;
   const found = [
     ...findProblems(view),
-    ...databaseProblems(consistent, statsByMember),
+    ...databaseProblems(shards, statsByMember),
     ...(await incompleteKeyProblems(connection)),
   ];
   const notes = changeLines(change, statsByMember);

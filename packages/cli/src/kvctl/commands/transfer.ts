@@ -4,6 +4,7 @@ import { type Flags, Option, typedFlags, withChoices } from '../../command-line.
 import { CliError } from '../../errors.ts';
 import type { ConnectionTarget } from '../connection.ts';
 import { describeDatabaseFlag, type KvctlBuilder, targetOf } from '../context.ts';
+import { SHARDS_HELP, shardsFlag } from '../shards.ts';
 import { type Environment, namedDatabase } from '../target.ts';
 import { layoutOf } from './database.ts';
 
@@ -34,6 +35,7 @@ export function addImport({ add, terminal, environment }: KvctlBuilder): void {
       ]).conflicts('follow'),
     )
     .addOption(new Option('--consistent', 'make each imported database consistent').conflicts(['singleSlot', 'spread']))
+    .option('--shards <count>', SHARDS_HELP)
     .addOption(
       new Option('--single-slot', 'keep each imported database in one slot, so that any keys work together').conflicts(
         'spread',
@@ -60,6 +62,7 @@ export function addImport({ add, terminal, environment }: KvctlBuilder): void {
       mode: follows ? 'follow' : flags['verifyOnly'] === true ? 'verify-only' : 'copy',
       existing: flags['existing'] === 'keep' ? 'keep' : 'replace',
       layout: layoutOf(flags),
+      shards: shardsFlag(flags),
       isDryRun: flags['dryRun'] === true,
       shouldVerify: (flags['verify'] ?? follows) === true,
       json: flags['json'] === true,

@@ -1,7 +1,9 @@
 /** Joins what the members say about their kept flushes, and decides which flush a restore undoes. */
-import type { FlushNote } from '@kvd/node/internal';
+import type { StoredShard } from '@kvd/node/backup';
+import { type FlushNote, nameOfNote, shardsOf } from '@kvd/node/internal';
 import { CliError } from '../../errors.ts';
 import { formatTime } from '../../past-time.ts';
+import { missingShards, shardNames } from '../shards.ts';
 import type { RestoreOptions } from './request.ts';
 
 /** FLUSHALL empties consistent databases one after the other. Flushes this close together count as one command. */
@@ -18,47 +20,82 @@ export interface MemberFlushes {
 /** By member: its reply, or why there is none. */
 export type Survey = ReadonlyMap<string, MemberFlushes | string>;
 
+/** A checkpoint that is to be read. */
+export interface FlushSource {
+  readonly member: string;
+  /** For KVD.BACKUP FLUSHED. */
+  readonly name: string;
+  /** Set if the database has several shards: those to read from it. */
+  readonly shards?: readonly StoredShard[];
+}
+
 export interface KeptFlush
   extends Pick<FlushNote, 'id' | 'database' | 'generation' | 'pagedGeneration' | 'timeMs' | 'keys'> {
   /** When the first member removes it. */
   readonly untilMs: number;
-  /** The members whose checkpoints are to be read. For a consistent database, any one of them is enough. */
-  readonly holders: readonly string[];
+  readonly sources: readonly FlushSource[];
   readonly absent: readonly { readonly member: string; readonly why: string }[];
-  /** Whether the holders have every write that was acknowledged before the flush. */
+  /** Whether the sources have every write that was acknowledged before the flush. */
   readonly isComplete: boolean;
 }
 
+interface Copy {
+  readonly member: string;
+  readonly note: FlushNote;
+  readonly reply: MemberFlushes;
+}
+
+type Contents = Pick<KeptFlush, 'keys' | 'sources' | 'absent' | 'isComplete'>;
+
 /** Oldest first. */
 export function keptFlushesOf(survey: Survey): readonly KeptFlush[] {
-  const copies = [...survey].flatMap(([member, reply]) =>
-    typeof reply === 'string'
-      ? []
-      : reply.flushes.filter(({ folder }) => folder !== undefined).map((note) => ({ member, note, reply })),
+  const all = [...survey].flatMap(([member, reply]) =>
+    typeof reply === 'string' ? [] : reply.flushes.map((note) => ({ member, note, reply })),
   );
-  return Array.from(
-    Map.groupBy(copies, ({ note }) => note.id),
-    ([id, held]): KeptFlush => {
-      const nodes = new Map(held.flatMap(({ note }) => note.members));
-      const absent = [...nodes.keys()].flatMap((member) => {
-        const why = whyAbsent(survey.get(member), id);
-        return why === undefined ? [] : { member, why };
-      });
-      // An acknowledged write is on W nodes.
-      const absentNodes = new Set(absent.map(({ member }) => nodes.get(member))).size;
-      const isComplete = held.every(({ reply }) => absentNodes < reply.leastCopies);
-      return {
-        ...(held[0]?.note as FlushNote),
-        timeMs: Math.min(...held.map(({ note }) => note.timeMs)),
-        untilMs: Math.min(...held.map(({ note, reply }) => note.timeMs + reply.keepFlushedMs)),
-        keys: Math.max(...held.map(({ note }) => note.keys)),
-        // A member that was being rebuilt may have keys that were deleted long ago, so it is the last resort.
-        holders: held.filter(({ note }) => note.isFit || !isComplete).map(({ member }) => member),
-        absent,
-        isComplete,
-      };
+  const flushes = [...Map.groupBy(all, ({ note }) => note.id).values()].flatMap((copies) => {
+    const held = copies.filter(({ note }) => note.folder !== undefined);
+    const first = held[0]?.note;
+    if (first === undefined) return [];
+    return {
+      ...first,
+      timeMs: Math.min(...held.map(({ note }) => note.timeMs)),
+      untilMs: Math.min(...held.map(({ note, reply }) => note.timeMs + reply.keepFlushedMs)),
+      ...(first.pagedGeneration === undefined ? ofAllMembers(first, held, survey) : ofOneReplica(first, held, copies)),
+    };
+  });
+  return flushes.sort((a, b) => a.timeMs - b.timeMs || a.database - b.database);
+}
+
+function ofAllMembers({ id }: FlushNote, held: readonly Copy[], survey: Survey): Contents {
+  const nodes = new Map(held.flatMap(({ note }) => note.members));
+  const absent = [...nodes.keys()].flatMap((member) => {
+    const why = whyAbsent(survey.get(member), id);
+    return why === undefined ? [] : { member, why };
+  });
+  // An acknowledged write is on W nodes.
+  const absentNodes = new Set(absent.map(({ member }) => nodes.get(member))).size;
+  const isComplete = held.every(({ reply }) => absentNodes < reply.leastCopies);
+  // A member that was being rebuilt may have keys that were deleted long ago, so it is the last resort.
+  const sources = held.filter(({ note }) => note.isFit || !isComplete).map(({ member }) => ({ member, name: id }));
+  return { keys: Math.max(...held.map(({ note }) => note.keys)), sources, absent, isComplete };
+}
+
+/** A consistent database needs one replica of each shard that had keys. */
+function ofOneReplica({ generation }: FlushNote, held: readonly Copy[], copies: readonly Copy[]): Contents {
+  const chosen = Array.from(Map.groupBy(held, ({ note }) => note.shard).values(), ([first]) => first as Copy);
+  const sources = Array.from(
+    Map.groupBy(chosen, ({ member, note }) => `${member} ${note.folder}`).values(),
+    (shared) => {
+      const { member, note } = shared[0] as Copy;
+      const shards = shared.map((each) => each.note as StoredShard);
+      return { member, name: nameOfNote(note), ...(note.shard !== undefined && { shards }) };
     },
-  ).sort((a, b) => a.timeMs - b.timeMs || a.database - b.database);
+  );
+  const known = [...chosen, ...copies.filter(({ note }) => note.isEmpty)].map(({ note }) => note);
+  const missing = missingShards(shardsOf(generation), known);
+  const why = 'not kept by a member that answers, or not reached by the flush';
+  const absent = missing.length === 0 ? [] : [{ member: shardNames(missing), why }];
+  return { keys: known.reduce((sum, { keys }) => sum + keys, 0), sources, absent, isComplete: missing.length === 0 };
 }
 
 function whyAbsent(reply: MemberFlushes | string | undefined, id: string): string | undefined {

@@ -9,7 +9,14 @@ import { atLocation } from '../backup/work.ts';
 import { type CommandContext, print } from '../context.ts';
 import { MemberConnections, membersOf } from '../member-connections.ts';
 import { type MemberStatus, parseJson } from '../replies.ts';
-import { chooseFlushes, type KeptFlush, keptFlushesOf, type MemberFlushes, type Survey } from './flush-survey.ts';
+import {
+  chooseFlushes,
+  type FlushSource,
+  type KeptFlush,
+  keptFlushesOf,
+  type MemberFlushes,
+  type Survey,
+} from './flush-survey.ts';
 import type { RestoreOptions } from './request.ts';
 import { restore } from './restore.ts';
 
@@ -67,7 +74,8 @@ export async function restoreFlushed(context: CommandContext, options: RestoreOp
         const isConsistent = flush.pagedGeneration !== undefined;
         const reader = await BackupReader.open(isConsistent ? [] : directories, flush.timeMs, files);
         readers.push(reader);
-        if (isConsistent) await reader.addDatabase(flush.database, directories[0] as string, files);
+        for (const [i, { shards }] of isConsistent ? flush.sources.entries() : [])
+          await reader.addDatabase(flush.database, directories[i] as string, files, shards);
         reader.rewindTo(flush);
       }
       const { timeMs } = flushes[0] as KeptFlush;
@@ -122,8 +130,8 @@ function remarkOn({ id, database, timeMs, isComplete }: KeptFlush): string {
 }
 
 async function openCheckpoints(connections: MemberConnections, flush: KeptFlush): Promise<readonly Opened[]> {
-  const open = async (member: string): Promise<Opened> => {
-    const reply = await connections.ask(member, (connection) => connection.command('KVD.BACKUP', 'FLUSHED', flush.id));
+  const open = async ({ member, name }: FlushSource): Promise<Opened> => {
+    const reply = await connections.ask(member, (connection) => connection.command('KVD.BACKUP', 'FLUSHED', name));
     if (reply instanceof CliError)
       throw new CliError(
         'CLI_BACKUP_FAILED',
@@ -133,5 +141,5 @@ async function openCheckpoints(connections: MemberConnections, flush: KeptFlush)
     if (opened.format <= DATA_FORMAT) return opened;
     throw new CliError('CLI_BACKUP_FAILED', `${member} has a newer data format; use the kvctl of its release`);
   };
-  return Promise.all(flush.holders.slice(0, flush.pagedGeneration === undefined ? undefined : 1).map(open));
+  return Promise.all(flush.sources.map(open));
 }

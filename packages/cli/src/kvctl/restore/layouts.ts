@@ -1,11 +1,12 @@
 /**
  * A database that was consistent or single-slot must be so again before it gets its keys: a layout can change only while
- * the database is empty. Keys of a spread database work in every layout.
+ * the database is empty. Keys of a spread database work in every layout, and any number of shards will do.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CliError } from '../../errors.ts';
+import { shardsOption } from '../shards.ts';
 import type { ClusterClient } from '../transfer/cluster-client.ts';
-import { unlessForbidden } from '../transfer/loading-marker.ts';
+import { liveDatabases } from '../transfer/layouts.ts';
 import { type RestoreOptions, type RestoreSource, selectsAllKeys } from './request.ts';
 import { SelectedKeys } from './selected-keys.ts';
 
@@ -15,6 +16,8 @@ const POLL_MS = 500;
 export interface LayoutChange {
   readonly database: number;
   readonly layout: 'single-slot' | 'consistent';
+  /** Set if there are several. */
+  readonly shards?: number;
 }
 
 /** Changes nothing. Throws CliError if a database cannot get its layout. */
@@ -25,7 +28,9 @@ export async function planLayouts(
 ): Promise<readonly LayoutChange[]> {
   const stored = (['single-slot', 'consistent'] as const)
     .flatMap((layout) =>
-      source.readers.flatMap((reader) => reader.databasesWith(layout)).map((from) => ({ from, layout })),
+      source.readers.flatMap((reader) =>
+        reader.databasesWith(layout).map((from) => ({ from, layout, shards: reader.shardCount(from) })),
+      ),
     )
     .filter(({ from }) => from === (selection.database ?? from));
   if (keepsLayout || stored.length === 0) return [];
@@ -37,7 +42,7 @@ export async function planLayouts(
     return first !== undefined;
   };
   const changes: LayoutChange[] = [];
-  for (const { from, layout } of stored) {
+  for (const { from, layout, shards } of stored) {
     const database = into ?? from;
     const present = live?.[database]?.['layout'];
     if (present === layout || !(selectsAllKeys(selection) || hasSelected(from))) continue;
@@ -48,21 +53,23 @@ export async function planLayouts(
         `database ${from} of the ${source.kind} is ${layout}, but database ${database} of the cluster is ${present} and has ${keys} ${keys === 1 ? 'key' : 'keys'}, so it cannot change. Nothing was written; look with "kvctl -n ${database} scan" and empty it with FLUSHDB, or restore into an empty database with -n ${from} --into N, or accept ${present} with --keep-layout`,
       );
     }
-    changes.push({ database, layout });
+    changes.push({ database, layout, ...(shards > 1 && { shards }) });
   }
   return changes;
 }
 
 /** Throws CliError. */
 export async function applyLayouts(client: ClusterClient, changes: readonly LayoutChange[]): Promise<void> {
-  for (const { database, layout } of changes) {
-    await client.command(0, ['KVD.DATABASE', 'SET', `${database}`, layout]).catch((cause: unknown) => {
-      if (!(cause instanceof CliError)) throw cause;
-      const problem = `database ${database} cannot become ${layout}: ${cause.message}`;
-      throw new CliError(cause.code, `${problem}. No key was written; --keep-layout accepts the layout that it has`, {
-        cause,
+  for (const { database, layout, shards } of changes) {
+    await client
+      .command(0, ['KVD.DATABASE', 'SET', `${database}`, layout, ...shardsOption(shards)])
+      .catch((cause: unknown) => {
+        if (!(cause instanceof CliError)) throw cause;
+        const problem = `database ${database} cannot become ${layout}: ${cause.message}`;
+        throw new CliError(cause.code, `${problem}. No key was written; --keep-layout accepts the layout that it has`, {
+          cause,
+        });
       });
-    });
   }
 }
 
@@ -79,14 +86,4 @@ export async function awaitLayouts(client: ClusterClient, changes: readonly Layo
       await sleep(POLL_MS);
     }
   }
-}
-
-/** The fields of KVD.DATABASE LIST as text, by database. Undefined if the user may not ask. */
-export async function liveDatabases(
-  client: ClusterClient,
-): Promise<readonly Readonly<Record<string, string>>[] | undefined> {
-  const listed = await client.read(0, (channel) => channel.send(['KVD.DATABASE', 'LIST']).catch(unlessForbidden));
-  return (listed as unknown[][] | undefined)?.map((flat) =>
-    Object.fromEntries(flat.flatMap((name, i) => (i % 2 === 0 ? [[String(name), String(flat[i + 1])]] : []))),
-  );
 }

@@ -5,6 +5,7 @@ import { jsonBytesAs, printable } from '../../output.ts';
 import { type Output, print } from '../context.ts';
 import type { LoadReport } from '../transfer/loader.ts';
 import type { ExistingKeys } from './existing-keys.ts';
+import { layoutName } from '../shards.ts';
 import type { LayoutChange } from './layouts.ts';
 import type { RestoreOptions, RestoreSource } from './request.ts';
 import type { SelectedKeys } from './selected-keys.ts';
@@ -29,7 +30,7 @@ export function reportPreview(output: Output, run: Run, { expired }: { readonly 
   const lines = [
     ...source.remarks,
     ...problems,
-    ...layouts.map(({ database, layout }) => `would make database ${database} ${layout}`),
+    ...layouts.map(({ database, layout, shards }) => `would make database ${database} ${layoutName(layout, shards)}`),
     ...existingLines(existing, options.replaces ? 'would replace' : 'would skip'),
     `${missing} keys are missing from the cluster, ${expired} have expired, and ${existing.count} exist, of which ${existing.different} differ`,
     `${source.kind} ${source.id} has ${selected.count} such keys${inDatabases(run)}; nothing was written`,
@@ -65,7 +66,7 @@ export function reportRestore(
       : `${existing.different} of them differ, and --key NAME --replace overwrites one`;
   const lines = [
     ...source.remarks,
-    ...layouts.map(({ database, layout }) => `made database ${database} ${layout}`),
+    ...layouts.map(({ database, layout, shards }) => `made database ${database} ${layoutName(layout, shards)}`),
     ...existingLines(existing, options.replaces ? 'replaced' : 'skipped'),
     ...failed.map((problem) => `not restored: ${problem}`),
     ...doubts.map((problem) => `check ${problem}`),

@@ -5,7 +5,7 @@ import { CliError } from '../../errors.ts';
 import type { Connection } from '../connection.ts';
 import type { ClusterClient } from '../transfer/cluster-client.ts';
 import { librariesIn, LIST_LIBRARIES } from '../transfer/libraries.ts';
-import { liveDatabases } from './layouts.ts';
+import { liveDatabases } from '../transfer/layouts.ts';
 import { isWhole, type RestoreOptions } from './request.ts';
 
 export class SettingsRestore {

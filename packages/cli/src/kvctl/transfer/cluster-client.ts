@@ -1,7 +1,7 @@
 /** Bulk access to a kvd cluster that outlasts the failure of a node: it retries, and moves on to another member. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CliError } from '../../errors.ts';
-import { type ConnectionTarget, explain, type Reply } from '../connection.ts';
+import { allowReordering, type ConnectionTarget, explain, type Reply } from '../connection.ts';
 import { type MemberStatus, parseJson, parseMembers } from '../replies.ts';
 import { ErrorReply } from '../wire.ts';
 import { Channel, ChannelPool, type Command } from './channel.ts';
@@ -121,7 +121,9 @@ export class ClusterClient {
     return this.#channels.get(database, async () => {
       const index = this.#current;
       try {
-        return await Channel.open({ ...(this.#nodes[index] as ConnectionTarget), database });
+        const channel = await Channel.open({ ...(this.#nodes[index] as ConnectionTarget), database });
+        allowReordering(channel);
+        return channel;
       } catch (error) {
         this.#current = (index + 1) % this.#nodes.length;
         throw error;

@@ -27,6 +27,7 @@ export interface ImportOptions extends LoaderOptions {
   readonly mode: 'copy' | 'follow' | 'verify-only';
   /** For each database that gets keys. Undefined: they keep theirs. */
   readonly layout: Layout | undefined;
+  readonly shards?: number | undefined;
   readonly isDryRun: boolean;
   readonly shouldVerify: boolean;
   readonly json: boolean;
@@ -69,7 +70,7 @@ class Import {
   constructor(options: ImportOptions, dependencies: ImportDependencies) {
     this.#deps = dependencies;
     this.#options = options;
-    this.#layouts = new Layouts(dependencies.client, options.layout);
+    this.#layouts = new Layouts(dependencies.client, options.layout, options.shards);
     this.#libraries = new LibraryImport(dependencies.client, options);
   }
 

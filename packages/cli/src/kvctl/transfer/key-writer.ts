@@ -35,7 +35,7 @@ export async function writeKey(client: ClusterClient, data: KeyData, options: Wr
     return await client.run(data.database, (channel) => writer.attempt(channel));
   } catch (error) {
     if (!(error instanceof ErrorReply || isUnreadable(error))) throw error;
-    if (writer.leftovers.length > 0) await client.command(data.database, ['DEL', ...writer.leftovers]);
+    for (const key of writer.leftovers) await client.command(data.database, ['DEL', key]);
     return { reason: error.message };
   }
 }
@@ -139,7 +139,7 @@ class KeyWriter {
     if (reply) this.leftovers = [markers[0]];
     await write(() => void (this.leftovers = [key, ...markers]));
     if (expiresAtMs !== undefined) await channel.send(['PEXPIREAT', key, String(cappedExpiry(expiresAtMs))]);
-    if (reply !== undefined) await channel.send(['DEL', ...markers]);
+    if (reply !== undefined) await channel.sendAll(markers.map((marker) => ['DEL', marker]));
     this.leftovers = [];
   }
 }

@@ -29,7 +29,8 @@ export function incompleteKeyLine({ database, key }: KeyName): string {
 /** The marker that the key has now, if any. */
 export async function findMarker(channel: Channel, key: Buffer): Promise<string | undefined> {
   const markers = markersOf(key);
-  const values = (await channel.send(['MGET', ...markers]).catch(unlessForbidden)) as (Buffer | null)[] | undefined;
+  // They may be in different shards.
+  const values = await channel.sendAll(markers.map((marker) => ['GET', marker])).catch(unlessForbidden);
   return markers.find((_, i) => values?.[i]);
 }
 

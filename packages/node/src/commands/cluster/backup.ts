@@ -5,11 +5,13 @@ import { mayLackWrites, readHealth } from '../../maintenance/bootstrap/rebuild-p
 import type { NodeServices } from '../../driver/services.ts';
 import type { FileOfCheckpoint } from '../../backup/checkpoints.ts';
 import { awaitsCheckpoint } from '../../backup/flush-notes.ts';
+import { shardsOf } from '../../keyspaces/database-layout.ts';
 import { DATA_FORMAT } from '../../replica/directory/directory-format.ts';
-import type { Call, CommandSpec, Handler } from '../command-spec.ts';
+import type { Group } from '../../consistent/group/group.ts';
+import { type Call, type CommandSpec, derivedCall, type Handler } from '../command-spec.ts';
 import { whenTrue } from '../common/poll.ts';
 import { replyOfError } from '../common/reply-errors.ts';
-import { askLeader } from '../consistent/requests.ts';
+import { askShard } from '../consistent/requests.ts';
 import { KVD_VERSION } from '../server/info.ts';
 import { ALL_DATABASES } from '../access/permissions.ts';
 import { keysIn } from '../keys/flush.ts';
@@ -18,6 +20,7 @@ import { hostOf, inNamedDatabase } from './database.ts';
 
 const FLUSH_CHECKPOINT_MS = 10_000;
 const CATCH_UP_MS = 5000;
+const BEHIND = 'TRYAGAIN kvd: the replica on this member is behind';
 
 async function begin({ services, session }: Call): Promise<RespValue> {
   // The state before counts too: data that leaves during the checkpoint may be in none of its files.
@@ -35,6 +38,7 @@ async function begin({ services, session }: Call): Promise<RespValue> {
     // An older kvctl then refuses the backup, instead of leaving these databases out.
     format: DATA_FORMAT,
     consistent,
+    shardCounts: Object.fromEntries(consistent.map((each) => [each, shardsOf(services.inDatabase(each).generation())])),
     timeMs: services.nowMs(),
     isInTransit: wasInTransit || isInTransit(services),
     leastCopies: leastCopies(services),
@@ -42,26 +46,65 @@ async function begin({ services, session }: Call): Promise<RespValue> {
   });
 }
 
-/** A read through the leader shows how far this replica must have come. */
+/** `DATABASE n [shard …]`. A read through each leader shows how far the replicas here must have come. */
 function beginDatabase(call: Call): void {
-  const { services, session } = call;
-  const [group, other] = hostOf(services).groups;
-  if (group === undefined || other !== undefined) throw new Refused('ERR kvd: the database has several shards');
-  if (group.replica.member === undefined) throw new Refused('ERR kvd: this member has no replica of the database');
-  askLeader(call, ['DBSIZE'], () => {
-    const index = group.forwarder.answeredIndex;
-    const checkpoint = answering(async () => {
-      const engine = group.partitionAt(index)?.engine;
-      if (engine === undefined) throw new Refused('TRYAGAIN kvd: the replica on this member is behind');
-      const [{ database, config }, made] = [services, await services.checkpoints.begin(session, engine)];
-      return JSON.stringify({ ...made, member: config.id, version: KVD_VERSION, format: DATA_FORMAT, database });
-    });
-    whenTrue(
-      call,
-      CATCH_UP_MS,
-      () => group.partitionAt(index) !== undefined,
-      () => checkpoint(call),
+  const groups = namedShards(call).filter(({ replica }) => replica.member !== undefined);
+  if (groups.length === 0)
+    throw new Refused(
+      `ERR kvd: this member has no replica of ${call.args.length > 3 ? 'these shards' : 'the database'}`,
     );
+  const [indexes, errors] = [new Map<Group, number>(), [] as RespValue[]];
+  const areCurrent = (): boolean => [...indexes].every(([group, index]) => group.partitionAt(index) !== undefined);
+  const checkpoint = answering(() => checkpointShards(call, indexes));
+  const answered = (): void => {
+    if (errors.length === groups.length) call.reply(errors[0] as RespValue);
+    else if (errors.length + indexes.size === groups.length)
+      whenTrue(call, CATCH_UP_MS, areCurrent, () => checkpoint(call));
+  };
+  const reply = (error: RespValue): void => {
+    errors.push(error);
+    answered();
+  };
+  for (const group of groups)
+    askShard(derivedCall(call, { reply }), { shard: group.shard, args: [Buffer.from('DBSIZE')] }, () => {
+      indexes.set(group, group.forwarder.answeredIndex);
+      answered();
+    });
+}
+
+/** An older kvctl names none, and could not read the checkpoint of several. Throws Refused. */
+function namedShards({ services, args }: Call): readonly Group[] {
+  const [{ groups }, named] = [hostOf(services), new Set(args.slice(3).map((each) => integerOf(each)))];
+  if (named.size === 0 && groups.length > 1)
+    throw new Refused(`ERR kvd: the database has ${groups.length} shards; name them, or use kvctl ${KVD_VERSION}`);
+  if ([...named].some((shard) => groups[shard] === undefined))
+    throw new Refused(`ERR kvd: the shards of the database are 0 to ${groups.length - 1}`);
+  return groups.filter(({ shard }) => named.size === 0 || named.has(shard));
+}
+
+/** The reply names the shards that have reached their index. */
+async function checkpointShards({ services, session }: Call, indexes: ReadonlyMap<Group, number>): Promise<RespValue> {
+  const [{ database, config }, isSharded] = [services, shardsOf(services.generation()) > 1];
+  const current = [...indexes].flatMap(([group, index]) => {
+    const partition = group.partitionAt(index);
+    return partition === undefined ? [] : { group, partition };
+  });
+  const engine = current[0]?.partition.engine;
+  if (engine === undefined) throw new Refused(BEHIND);
+  const made = await services.checkpoints.begin(session, engine);
+  // The keys of a replica that was replaced or removed meanwhile may be missing from the checkpoint.
+  const shards = current
+    .filter(({ group, partition }) => partition.engine === engine && group.replica.member?.log.partition === partition)
+    .map(({ group, partition }) => ({ shard: group.shard, prefix: partition.prefix }))
+    .sort((a, b) => a.shard - b.shard);
+  if (shards.length === 0) throw new Refused(BEHIND);
+  return JSON.stringify({
+    ...made,
+    member: config.id,
+    version: KVD_VERSION,
+    format: DATA_FORMAT,
+    database,
+    ...(isSharded && { shards }),
   });
 }
 
@@ -133,7 +176,7 @@ const admin = family({ flags: ['admin', 'noscript'], categories: ['clusteradmin'
 
 export const BACKUP_COMMAND: CommandSpec = container('kvd.backup', [
   admin('begin', 2, answering(begin), { alone: true }),
-  admin('database', 3, (call) => beginDatabase(inNamedDatabase(call)), { alone: true }),
+  admin('database', -3, (call) => beginDatabase(inNamedDatabase(call)), { alone: true }),
   admin('end', -2, answering(end), { alone: true }),
   admin('flushed', 3, answering(openFlushed), { alone: true }),
   admin('flushes', 2, listFlushes, { alone: true }),

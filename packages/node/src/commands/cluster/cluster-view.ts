@@ -2,8 +2,13 @@
  * The ring as clients of Redis Cluster see it: every slot has one "master", the first of its owners that can be
  * reached (it coordinates), and the other owners are its "replicas": those of this node's data centre come first. Any
  * node answers for any slot, so clients may ignore this view.
+ *
+ * In a consistent database with several shards, the master is the shard's leader, and the replicas are its other voters.
  */
 import type { Member, Ring } from '@kvd/ring';
+import { firstSlotOfShard } from '@kvd/ring/internal';
+import type { Group } from '../../consistent/group/group.ts';
+import { shardsOf } from '../../keyspaces/database-layout.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import { clusterIdOf } from './cluster-id.ts';
 import { directPortOf } from './cluster-ports.ts';
@@ -38,7 +43,27 @@ export function isReachable(services: NodeServices, id: string): boolean {
   return id === services.config.id || services.reachable(id);
 }
 
+/** For the database of `services`. */
 export function clusterView(services: NodeServices): ClusterView {
+  const [view, shards] = [ringView(services), shardsOf(services.generation())];
+  const host = shards === 1 ? undefined : services.consistent.host(services.database);
+  if (host === undefined) return view;
+  const byId = new Map(view.nodes.map((node) => [node.member.id, node]));
+  const ranges = host.groups.map((group, shard) => ({
+    from: firstSlotOfShard(shard, shards),
+    to: firstSlotOfShard(shard + 1, shards) - 1,
+    nodes: reachableFirst(votersOf(group, view.ring), byId),
+  }));
+  return { ...view, ranges: joined(ranges) };
+}
+
+/** The last known leader is first. If no voter is a member any more, those that should replace them. */
+export function votersOf(group: Group, ring: Ring): readonly string[] {
+  const voters = group.voters.filter((id) => ring.member(id) !== undefined);
+  return voters.length > 0 ? voters : group.votersIn(ring);
+}
+
+export function ringView(services: NodeServices): ClusterView {
   const ring = services.ring();
   const states = new Map(services.members().map(({ id, state }) => [id, state]));
   const byId = new Map<string, ClusterNode>();

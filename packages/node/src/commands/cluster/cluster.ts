@@ -1,14 +1,15 @@
 /** CLUSTER: what cluster clients ask to find the owner of a key, in the shapes of Redis 7. */
 import { Buffer } from 'node:buffer';
 import { preferenceList, SLOT_COUNT, slotOf } from '@kvd/ring';
+import { shardOfSlot } from '@kvd/ring/internal';
 import { failure, fieldMap, mapOf, NOT_AN_INTEGER, readDecimal, type RespValue, verbatim } from '@kvd/redis';
-import { isConsistent, onlySlotOf } from '../../keyspaces/database-layout.ts';
+import { isConsistent, onlySlotOf, shardsOf } from '../../keyspaces/database-layout.ts';
 import { bulkStrings } from '../common/encoded-replies.ts';
-import { askLeader } from '../consistent/requests.ts';
+import { askLeader, askShard } from '../consistent/requests.ts';
 import { type KeyPage, walkPages } from '../keys/all-keys.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { clusterIdOf } from './cluster-id.ts';
-import { type ClusterNode, type ClusterView, clusterView, joined, type SlotRange } from './cluster-view.ts';
+import { type ClusterNode, type ClusterView, clusterView, joined, ringView, type SlotRange } from './cluster-view.ts';
 import { PAGE_MAX } from '../keys/scan.ts';
 import { container, family } from '../spec-builders.ts';
 
@@ -29,10 +30,9 @@ function nodeOfSlots({ member, port, clusterId }: ClusterNode): RespValue {
 }
 
 /** A shard is the slots that have the same nodes in the same order. */
-function shards(call: Call): void {
-  const { ranges } = clusterView(call.services);
+export function shardsReply({ ranges }: ClusterView): RespValue {
   const byRow = Map.groupBy(ranges, ({ nodes }) => nodes.map(({ member }) => member.id).join(' '));
-  call.reply([...byRow.values()].map(shardOf));
+  return [...byRow.values()].map(shardOf);
 }
 
 function shardOf(ranges: readonly SlotRange[]): RespValue {
@@ -78,7 +78,7 @@ function rangeText({ from, to }: SlotRange): string {
 
 function info(call: Call): void {
   const { services } = call;
-  const { ring, nodes: all, ranges } = clusterView(services);
+  const { ring, nodes: all, ranges } = ringView(services);
   const count = (wanted: (range: SlotRange) => boolean): number =>
     ranges.filter(wanted).reduce((sum, { from, to }) => sum + to - from + 1, 0);
   const failed = count(({ nodes: row }) => row.every((node) => !node.isReachable));
@@ -122,6 +122,7 @@ function isAnswering({ services, session }: Call, all: readonly ClusterNode[]): 
 function keysInSlot(call: Call, most: number, done: (keys: readonly Buffer[]) => void): void {
   const slot = readDecimal(call.args[2] as Buffer);
   if (!(slot >= 0 && slot < SLOT_COUNT)) return call.reply(INVALID_SLOT);
+  if (shardsOf(call.services.generation()) > 1) return scanShard(call, { slot, most }, done);
   if (isConsistent(call.services) && slot === onlySlotOf(call.services.database, call.services.generation()))
     return askLeader(call, ['KEYS', '*'], (all) => done(bulkStrings(all).slice(0, most)));
   const keys: Buffer[] = [];
@@ -131,6 +132,27 @@ function keysInSlot(call: Call, most: number, done: (keys: readonly Buffer[]) =>
     return keys.length < most;
   };
   walkPages(call, wanted, more, () => done(keys.slice(0, most)));
+}
+
+/** A shard does not order its keys by slot, so this may read all their names. */
+function scanShard(
+  call: Call,
+  { slot, most }: Record<'slot' | 'most', number>,
+  done: (keys: readonly Buffer[]) => void,
+): void {
+  const shard = shardOfSlot(slot, shardsOf(call.services.generation()));
+  const keys: Buffer[] = [];
+  const from = (cursor: string): void => {
+    const args = ['SCAN', cursor, 'COUNT', `${PAGE_MAX}`].map((word) => Buffer.from(word));
+    askShard(call, { shard, args }, (page) => {
+      const [next, ...names] = bulkStrings(page);
+      // A copy does not keep the whole page in memory.
+      for (const name of names) if (slotOf(name) === slot) keys.push(Buffer.from(name));
+      if (Number(next) === 0 || keys.length >= most) done(keys.slice(0, most));
+      else from(String(next));
+    });
+  };
+  from('0');
 }
 
 function countKeysInSlot(call: Call): void {
@@ -200,6 +222,6 @@ export const CLUSTER_COMMAND: CommandSpec = container('cluster', [
   admin('slaves', 3, replicas),
   admin('count-failure-reports', 3, countFailureReports),
   anyone('nodes', 2, nodes),
-  anyone('shards', 2, shards),
+  anyone('shards', 2, (call) => call.reply(shardsReply(clusterView(call.services)))),
   anyone('slots', 2, slots),
 ]);

@@ -3,8 +3,15 @@ import { DATABASES } from '@kvd/replication';
 import { failure, fieldMap, integerOf, OK, optionName, Refused, type RespValue } from '@kvd/redis';
 import { SHARDS_MAX } from '@kvd/ring/internal';
 import type { Host } from '../../consistent/host/host.ts';
-import type { DatabaseStatus } from '../../consistent/group/status.ts';
-import { type DatabaseLayout, isConsistent, layoutOf, onlySlotOf, shardsOf } from '../../keyspaces/database-layout.ts';
+import type { DatabaseStatus, ShardsSummary } from '../../consistent/group/status.ts';
+import {
+  type DatabaseLayout,
+  isConsistent,
+  layoutOf,
+  onlySlotOf,
+  shardOfKey,
+  shardsOf,
+} from '../../keyspaces/database-layout.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import type { FlushOutcome } from '../../keyspaces/flush.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
@@ -34,8 +41,8 @@ function list({ services, reply }: Call): void {
 
 function described(services: NodeServices): RespValue {
   const [database, generation] = [services.database, services.generation()];
-  const slot = onlySlotOf(database, generation);
   const status = consistentStatus(services);
+  const slot = status?.shards === undefined ? onlySlotOf(database, generation) : undefined;
   const { bytes = null, hits = null, misses = null, evictions = null } = cacheStatusOf(services) ?? {};
   return fieldMap({
     database,
@@ -43,6 +50,7 @@ function described(services: NodeServices): RespValue {
     slot: slot ?? null,
     owners: slot === undefined ? [] : services.ring().row(slot),
     ...(status && { ...statusFields(status), shards: shardsOf(generation) }),
+    ...(status?.shards && shardedFields(hostOf(services), status.shards)),
     ...{ bytes, ...limitOf(services), hits, misses, evictions },
   });
 }
@@ -51,12 +59,26 @@ export function consistentStatus(services: NodeServices): DatabaseStatus | undef
   return isConsistent(services) ? services.consistent.host(services.database)?.status : undefined;
 }
 
+/** That of the key's shard. Undefined unless the database is consistent. */
+export function statusOfKey(services: NodeServices, key: Buffer): DatabaseStatus | undefined {
+  return services.consistent.group(services.database, shardOfKey(key, shardsOf(services.generation())))?.status;
+}
+
+function shardedFields({ groups }: Host, { voters, unavailable }: ShardsSummary): Record<string, RespValue> {
+  return { owners: Object.keys(voters), lag: largestLag(groups.map(({ status }) => status)), unavailable };
+}
+
+/** Null if one is unknown. */
+function largestLag(statuses: readonly DatabaseStatus[]): number | null {
+  const lags = statuses.flatMap(({ leader, replicas }) => (leader === null ? null : replicas.map(({ lag }) => lag)));
+  return lags.every((lag) => lag !== null) ? Math.max(0, ...lags) : null;
+}
+
 /** The owners are the voters, with the leader first. */
-export function statusFields({ replicas, leader, term, problem }: DatabaseStatus): Record<string, RespValue> {
+export function statusFields(status: DatabaseStatus): Record<string, RespValue> {
+  const { replicas, leader, term, problem } = status;
   const owners = replicas.flatMap(({ node, isVoter }) => (isVoter ? node : []));
-  const lags = replicas.flatMap(({ lag }) => lag ?? []);
-  const isKnown = leader !== null && lags.length === replicas.length;
-  return { owners, leader, term, lag: isKnown ? Math.max(0, ...lags) : null, problem };
+  return { owners, leader, term, lag: largestLag([status]), problem };
 }
 
 /** The call in the database that its argument names. Throws Refused. */

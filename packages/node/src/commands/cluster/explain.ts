@@ -1,10 +1,10 @@
 /** KVD.EXPLAIN: runs a command, and tells what was done for it. */
-import { collectPieces, errorOf, fieldMap, isInPieces, nameOf, type RespValue } from '@kvd/redis';
+import { collectPieces, errorOf, fieldMap, isInPieces, nameOf, NOTHING, type RespValue } from '@kvd/redis';
 import { explained, type ExplainedRequest, tracedRequests } from '../../driver/explained.ts';
 import { type Call, type CommandSpec, derivedCall, keysOf } from '../command-spec.ts';
 import { resolve, type Resolved, run } from '../command-table.ts';
 import { REST_LOST } from '../execution/reply-pieces.ts';
-import { consistentStatus, statusFields } from './database.ts';
+import { statusFields, statusOfKey } from './database.ts';
 import { commandBehindOptions, keysOfInner, notAllowedBehind, prefix } from './kvd.ts';
 
 /** Each key adds one or two requests to the report, each with its steps. */
@@ -49,13 +49,16 @@ function commandOf(args: readonly Buffer[]): readonly Buffer[] {
 function explanation(call: Call, reply: RespValue, tookUs: number, requests: readonly ExplainedRequest[]): RespValue {
   for (const { trace } of requests) call.services.endTrace(trace);
   const error = errorOf(reply);
-  const status = consistentStatus(call.services);
+  const [key = NOTHING] = keysOfInner(commandOf(call.args.slice(1)));
+  const status = statusOfKey(call.services, key);
   return fieldMap({
     reply: error === undefined ? reply : null,
     error: error ?? null,
     us: tookUs,
     requests: requests.map((request) => explained(call.services, request)),
-    ...(status && { consistent: fieldMap(statusFields(status)) }),
+    ...(status && {
+      consistent: fieldMap({ ...statusFields(status), ...(status.shard !== undefined && { shard: status.shard }) }),
+    }),
   });
 }
 

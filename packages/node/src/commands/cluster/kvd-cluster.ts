@@ -7,6 +7,7 @@
  *   COMMIT, then PAUSE RESUME ABORT  begin it, and steer it
  *   THROTTLE                         limits the rate of transfers
  *   STATUS                           how far it is
+ *   RING                             the owners of the slots, in the form of CLUSTER SHARDS
  *   FORCE                            go on without members that are gone for good, where they are half or more
  */
 import { KeyspaceTable } from '@kvd/replication';
@@ -37,7 +38,8 @@ import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
 import { container, family } from '../spec-builders.ts';
-import { isReachable } from './cluster-view.ts';
+import { shardsReply } from './cluster.ts';
+import { isReachable, ringView } from './cluster-view.ts';
 
 const NO_WEIGHT = failure('ERR kvd: a weight is a number above 0, and at most 1000');
 const MIB_PER_SECOND_MAX = 65_535;
@@ -255,7 +257,8 @@ function affectedDatabases({ consistent }: NodeServices, plannedRing: () => Ring
         group.votersIn(ring).toSorted(),
         group.status,
       ];
-      return voters.join() === planned.join() ? [] : { database, shard, keys, voters, planned };
+      const bytes = shard === undefined ? undefined : group.announcement?.dataBytes;
+      return voters.join() === planned.join() ? [] : { database, shard, keys, bytes, voters, planned };
     });
   });
 }
@@ -311,6 +314,7 @@ function stateOf(services: NodeServices): object {
     epoch: ring.epoch,
     replicas: ring.replicas,
     slotsSharingNode: slotsSharingNode(ring) || undefined,
+    movingShards: movingShards(services) || undefined,
     mibPerSecond: lastingLimit(services.keyspaces()) || undefined,
     members: ring.members.map(({ directory: _, number: __, ...member }) => ({
       ...member,
@@ -333,6 +337,16 @@ function stateOf(services: NodeServices): object {
       .filter(({ id }) => ring.member(id) === undefined)
       .map(({ directory: _, ...applicant }) => applicant),
   };
+}
+
+/** Shards move at their own pace, also after the ring's change has ended. One without a majority cannot move. */
+function movingShards(services: NodeServices): number {
+  const sharded = services.consistent.groups.filter(({ status }) => status.shard !== undefined);
+  return sharded.filter((group) => {
+    const [{ voters }, planned] = [group, group.votersIn(services.ring())];
+    const hasMajority = 2 * voters.filter((id) => isReachable(services, id)).length > voters.length;
+    return hasMajority && voters.toSorted().join() !== planned.toSorted().join();
+  }).length;
 }
 
 /** Slots with two copies on the cores of one node. A first ring has them where such nodes share a host. */
@@ -415,6 +429,7 @@ export const KVD_CLUSTER_COMMAND: CommandSpec = container('kvd.cluster', [
   anyone('plan', 2, plan),
   admin('replace', 4, replace),
   admin('resume', 2, (call) => change(call, resumeChange)),
+  anyone('ring', 2, (call) => call.reply(shardsReply(ringView(call.services)))),
   anyone('status', 2, (call) => call.reply(JSON.stringify(stateOf(call.services)))),
   admin('throttle', 3, throttle),
   admin('weight', 4, weigh),

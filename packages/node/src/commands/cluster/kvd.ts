@@ -1,6 +1,6 @@
 /** KVD.WITH KVD.LOCAL KVD.MEMBERS KVD.LOCATE KVD.STATS KVD.HELP: commands that Redis does not have. */
 import { Buffer, isUtf8 } from 'node:buffer';
-import { preferenceList } from '@kvd/ring';
+import { preferenceList, slotOf } from '@kvd/ring';
 import { failure, notAvailable, optionName, type RespValue, simple, unlessRefused, wrongArity } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
 import { addressIn, slotIn, shardOfKey, shardsOf } from '../../keyspaces/database-layout.ts';
@@ -16,13 +16,13 @@ import { family, helpEntry } from '../spec-builders.ts';
 import { keysHere, KVD_VERSION } from '../server/info.ts';
 import { TIME_BOUNDS_SECONDS } from '../../stats/histograms.ts';
 import { machineReport } from './machine-report.ts';
-import { isReachable } from './cluster-view.ts';
+import { isReachable, votersOf } from './cluster-view.ts';
 import { LOADING_PREFIX } from '../../keyspaces/loading-markers.ts';
 import type { ScannedKey } from '../../quorum/reads/scan-reader.ts';
 import { bulkStrings } from '../common/encoded-replies.ts';
 import { askShard } from '../consistent/requests.ts';
 import { type KeyPage, walkPages } from '../keys/all-keys.ts';
-import { consistentStatus } from './database.ts';
+import { statusOfKey } from './database.ts';
 
 /** Keys and slots that KVD.HOT tells of, unless it is asked for another number. */
 const HOT_COUNT = 10;
@@ -81,9 +81,9 @@ function hot({ services, args, reply }: Call): void {
   if (args.length > 2 || !Number.isInteger(count) || count < 1 || count > HOT_COUNT_MAX) {
     return reply(failure(`ERR kvd: KVD.HOT takes one number, from 1 to ${HOT_COUNT_MAX}`));
   }
-  const { keys, slots } = services.hot.top(count);
+  const { keys, slots, shards } = services.hot.top(count);
   const reported = keys.map((each) => ({ ...each, ...keyFields(Buffer.from(each.key)) }));
-  reply(JSON.stringify({ keys: reported, slots }));
+  reply(JSON.stringify({ keys: reported, slots, ...(shards.length > 0 && { shards }) }));
 }
 
 function members(services: NodeServices): readonly object[] {
@@ -137,7 +137,25 @@ function locate(call: Call): void {
     zones: Object.fromEntries(ring.members.flatMap(({ id, zone }) => (zone === undefined ? [] : [[id, zone]]))),
     firstReachable: [...owners, ...fallbacks].find((id) => isReachable(services, id)) ?? null,
   };
-  call.reply(JSON.stringify(location));
+  call.reply(JSON.stringify({ ...location, ...locationInShard(services, key) }));
+}
+
+/** The ring does not place the keys of a database with several shards. */
+function locationInShard(services: NodeServices, key: Buffer): object | undefined {
+  const shards = shardsOf(services.generation());
+  const group = shards === 1 ? undefined : services.consistent.group(services.database, shardOfKey(key, shards));
+  if (group === undefined) return undefined;
+  const row = votersOf(group, services.ring());
+  const firstReachable = row.find((id) => isReachable(services, id)) ?? null;
+  return {
+    slot: slotOf(key),
+    shard: group.shard,
+    primary: row[0],
+    row,
+    fallbacks: [],
+    datacenters: {},
+    firstReachable,
+  };
 }
 
 /** `KVD.STATS [LOADING | MEMBER id]`. */
@@ -218,11 +236,11 @@ function loadingKeys(call: Call): void {
   const from = (database: number): void => {
     if (database === DATABASES || found.length >= MARKERS_MAX) return call.reply(JSON.stringify(found));
     const services = call.services.inDatabase(database);
-    const status = consistentStatus(services);
+    const status = statusOfKey(services, PREFIX);
     // kvctl reports a database without a leader as a problem of its own.
     if (status?.problem) return from(database + 1);
     if (status !== undefined) {
-      const shard = shardOfKey(PREFIX, shardsOf(services.generation()));
+      const { shard = 0 } = status;
       const args = ['SCAN', '0', 'MATCH', `${LOADING_PREFIX}*`].map((word) => Buffer.from(word));
       return askShard(derivedCall(call, { services }), { shard, args }, (page) => {
         for (const key of bulkStrings(page).slice(1, MARKERS_MAX)) found.push({ database, marker: String(key) });

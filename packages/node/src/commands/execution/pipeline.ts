@@ -68,8 +68,11 @@ type Group = readonly PipelinedCall[];
 
 /** Runs the first command of a queue, and those that can share its request. */
 export function runPipeline(first: PipelinedCall): void {
+  const hasLeader = isConsistent(first.services);
+  const key = hasLeader ? first.keys[0] : undefined;
+  if (key !== undefined) first.services.hot.noteConsistent(first.services, key);
   if (first.next === undefined || first.grouping === 'none' || !mayShare(first, first)) run(first.resolved, first);
-  else if (isConsistent(first.services)) sendToLeader(first);
+  else if (hasLeader) sendToLeader(first);
   else sendToReplicas(first);
 }
 
@@ -156,11 +159,13 @@ function gatherTransaction(first: PipelinedCall, { r, w }: Consistency): Group {
 
 /** Marks the first `count` commands as running. */
 function begin(first: PipelinedCall, count: number): Group {
-  const group = [first];
+  const [group, { services }] = [[first], first];
+  const hasLeader = isConsistent(services);
   for (let call = first.next; call !== undefined && group.length < count; call = call.next) {
     call.stage = 'running';
     // The request itself counts only for one command.
-    first.services.hot.note(first.services.database, first.slot as number, call.keys[0] as Buffer);
+    if (hasLeader) services.hot.noteConsistent(services, call.keys[0] as Buffer);
+    else services.hot.note(services.database, first.slot as number, call.keys[0] as Buffer);
     group.push(call);
   }
   if (!group.every(({ isRepeatable }) => isRepeatable)) for (const call of group) call.isRepeatable = false;

@@ -48,17 +48,17 @@ function mastersByDatabase(services: NodeServices): readonly Master[] {
   const usable = staying.filter(({ id }) => up.some((each) => each.id === id && takesWrites(each.health)));
   const lacksQuorum = !reachesQuorum(services, near.members);
   return Array.from({ length: DATABASES }, (_, database) => {
-    // Any node serves all shards, so the leader of one that works will do.
-    const groups = services.consistent.host(database)?.groups;
-    const group = groups?.find(({ forwarder }) => forwarder.leader !== undefined) ?? groups?.[0];
-    const leader = group?.forwarder.leader?.node;
+    const groups = services.consistent.host(database)?.groups ?? [];
+    // With several shards, no node saves the hop, and following a leader would only make clients reconnect.
+    const leader = groups.length === 1 ? groups[0]?.forwarder.leader?.node : undefined;
     const owners = near.row(SLOT_OF_DATABASE[database] as number);
     const [member = usable[0] ?? (near.members[0] as Member)] = [
       ...ring.members.filter(({ id }) => id === leader && isReachable(services, id)),
       ...owners.flatMap((owner) => usable.filter(({ id }) => id === owner)),
     ];
-    const isInterim = group !== undefined && leader === undefined;
-    const isDown = group === undefined ? lacksQuorum : isInterim && !reachesMajority(services, group.voters);
+    const isInterim = groups.length > 0 && groups.every(({ forwarder }) => forwarder.leader === undefined);
+    const isDown =
+      groups.length === 0 ? lacksQuorum : isInterim && !groups.some(({ voters }) => reachesMajority(services, voters));
     const port = directPortOf(services, member) ?? member.port;
     return { name: `db${database}`, database, id: member.id, host: member.host, port, isDown, isInterim };
   });

@@ -2,6 +2,7 @@
 import { SLOT_COUNT } from '@kvd/ring';
 import { verbatim } from '@kvd/redis';
 import { readHealth } from '../../maintenance/bootstrap/rebuild-progress.ts';
+import type { DatabaseStatus } from '../../consistent/group/status.ts';
 import { layoutOf } from '../../keyspaces/database-layout.ts';
 import type { NodeServices, NodeStats } from '../../driver/services.ts';
 import { allocatedBytes, memoryParts } from '../../stats/memory-parts.ts';
@@ -286,6 +287,14 @@ function keyspace({ services }: Call): Fields {
   });
 }
 
+function shardFields({ database, shards }: DatabaseStatus, self: string): Fields {
+  if (shards === undefined) return [];
+  const { count, unavailable, degraded, moving, leaders, voters } = shards;
+  const own = (byNode: typeof leaders): number => (Object.hasOwn(byNode, self) ? (byNode[self] as number) : 0);
+  const troubled = `unavailable=${unavailable.length},degraded=${degraded.length},moving=${moving.length}`;
+  return [[`shards_db${database}`, `count=${count},${troubled},led=${own(leaders)},held=${own(voters)}`]];
+}
+
 function kvd({ services }: Call, stats: NodeStats): Fields {
   const ring = services.ring();
   const hints = Object.values(stats.hintsPending).reduce((sum, count) => sum + count, 0);
@@ -306,6 +315,7 @@ function kvd({ services }: Call, stats: NodeStats): Fields {
     ['slots_owned', slotsOwned],
     ['hints_pending', hints],
     ['keys_counted_percent', Math.floor(services.keysHeld().progress * 100)],
+    ...(stats.consistent ?? []).flatMap((status) => shardFields(status, id)),
     ...services.cacheStatuses().map(({ database, bytes, maxBytes, policy, hits, misses, evictions }) => {
       const counted = `hits=${hits},misses=${misses},evictions=${evictions}`;
       return [`cache_db${database}`, `bytes=${bytes},max_bytes=${maxBytes},policy=${policy},${counted}`] as const;

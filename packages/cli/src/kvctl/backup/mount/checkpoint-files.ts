@@ -3,7 +3,7 @@
  * object, so a process that is killed leaves nothing behind.
  */
 import { basename, dirname } from 'node:path';
-import { BackupReader } from '@kvd/node/backup';
+import { BackupReader, type StoredShard } from '@kvd/node/backup';
 import { NodeFileSystem } from '@kvd/node/engine';
 
 export type File = ReturnType<NodeFileSystem['open']>;
@@ -17,6 +17,8 @@ export interface MountedFile {
 export interface MountedCheckpoint {
   /** Set if this is a replica of a consistent database. */
   readonly database?: number | undefined;
+  /** Set if that database has several shards: those to read from this checkpoint. */
+  readonly shards?: readonly StoredShard[] | undefined;
   readonly files: readonly MountedFile[];
 }
 
@@ -40,8 +42,8 @@ export class CheckpointFiles extends NodeFileSystem {
     const ofNodes = this.directories.filter((_, i) => this.#checkpoints[i]?.database === undefined);
     const reader = await BackupReader.open(ofNodes, timeMs, this);
     try {
-      for (const [i, { database }] of this.#checkpoints.entries())
-        if (database !== undefined) await reader.addDatabase(database, this.directories[i] as string, this);
+      for (const [i, { database, shards }] of this.#checkpoints.entries())
+        if (database !== undefined) await reader.addDatabase(database, this.directories[i] as string, this, shards);
       return reader;
     } catch (error) {
       await reader[Symbol.asyncDispose]();
