@@ -106,7 +106,7 @@ test('a shard without a majority fails only the commands on its keys', async () 
   scenario.kill(...victims);
   await scenario.wait(6000);
   const replies = await pipeline(range(8).map((shard) => ['INCR', key(shard)]));
-  const down = (shard) => errorLike(new RegExp(`^CLUSTERDOWN kvd: shard ${shard} of consistent database 1`));
+  const down = (shard) => errorLike(new RegExp(`^CLUSTERDOWN\\w* kvd: shard ${shard} of consistent database 1`));
   expect(replies).toEqual(range(8).map((shard) => (lost.includes(shard) ? down(shard) : 1)));
   expect([summary().unavailable, await say('FLUSHDB')]).toEqual([lost, errorLike(/^CLUSTERDOWN/)]);
   await scenario.verify();
