@@ -22,10 +22,10 @@ export { DATA_FORMAT } from '../replica/directory/directory-format.ts';
 export const DIRECTORY_FORMAT = 4;
 export const CONSISTENT_FORMAT = 5;
 
-/** Every table is read once, in order, so the caches can be small. */
+/** Every table is read once, in order, so the caches can be small. Blob files are read in turns, and must stay open. */
 const ENGINE_OPTIONS = {
   ...{ readOnly: true, mergeOperatorName: MERGE_OPERATOR, leakWarningMs: 0 },
-  ...{ memtableSizeBytes: 2 ** 16, blockCacheSizeBytes: 2 ** 20, openTablesMax: 64, openTablesSizeBytes: 2 ** 22 },
+  ...{ memtableSizeBytes: 2 ** 16, blockCacheSizeBytes: 2 ** 20, openTablesSizeBytes: 2 ** 22 },
 } as const;
 const ALL_DATABASES = Array.from({ length: DATABASES }, (_, database) => database);
 

@@ -57,6 +57,11 @@ export class CheckpointFiles extends NodeFileSystem {
     return file.open();
   }
 
+  /** Each checkpoint's engine takes this for its own. */
+  override openFilesMax(): number {
+    return Math.floor((super.openFilesMax() ?? Infinity) / this.directories.length);
+  }
+
   override size(path: string): number | undefined {
     return this.#files.get(path)?.sizeBytes;
   }
