@@ -9,6 +9,7 @@ const BENCHMARKS: Readonly<Record<string, string>> = {
   commands: "all of redis-benchmark's tests, beside Redis",
   requests: 'SET and GET with pipelines and many clients',
   consistent: 'throughput --systems consistent,valkey,etcd',
+  shards: 'a consistent database with shards: CPU time, balance, failover, and a join with gigabytes',
   backlog: 'peak memory with a queue of 2 GiB, while a voter is replaced',
   jobs: 'BullMQ and Celery, beside Redis or under faults',
   cores: 'the CPU time of a request on a node with two cores',

@@ -25,6 +25,10 @@ export const SIMULATIONS: readonly SeedRange[] = [
   { script: 'sim', flags: ['--cold-reads', '--operations', '120'], seeds: 20 },
   // A consistent database is strictly serializable under all faults.
   { script: 'sim', flags: ['--consistent'], seeds: 500 },
+  { script: 'sim', flags: ['--consistent', '--shards', '3'], seeds: 200 },
+  { script: 'sim', flags: ['--consistent', '--shards', '16'], seeds: 100 },
+  { script: 'sim', flags: ['--consistent', '--shards', '16', '--nodes', '9'], seeds: 10 },
+  { script: 'sim', flags: ['--consistent', '--shards', '3', '--evicts', '--blobs'], seeds: 10 },
   // Workers compete for jobs and values while nodes pause.
   {
     script: 'sim',

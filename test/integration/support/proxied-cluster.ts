@@ -34,14 +34,17 @@ export class ProxiedCluster {
     this.proxy = proxy;
   }
 
-  /** `datacenters`: that of each node; empty: they are in none. Resolves once every node has said that it is ready. */
+  /**
+   * `datacenters`: that of each node; empty: they are in none. Resolves once every node has said that it is ready. There
+   * is room for one more, which asks to join when it is started.
+   */
   static async start(
     nodes: number,
     datacenters: readonly string[] = [],
     flags: readonly string[] = [],
   ): Promise<ProxiedCluster> {
-    const port = await freeBasePort(nodes);
-    const routes = Array.from({ length: nodes }, (_, index) => {
+    const port = await freeBasePort(nodes + 1);
+    const routes = Array.from({ length: nodes + 1 }, (_, index) => {
       const peerPort = port + index + PEER_PORT_OFFSET;
       const [listen, target] = [PROXY_HOST, NODE_HOST].map((host) => ({ host, port: peerPort })) as [Place, Place];
       return { to: nameOf(index + 1), listen, target };
@@ -61,7 +64,10 @@ export class ProxiedCluster {
       return `${nameOf(other)}=localhost:${this.portOf(other)}${datacenter === undefined ? '' : `+${datacenter}:`}`;
     });
     const own = ['--id', nameOf(number), '--host', NODE_HOST, '--port', `${this.portOf(number)}`];
-    const place = ['--data', join(this.#data, nameOf(number)), '--initial-members', members.join(',')];
+    const entry = this.numbers.includes(number)
+      ? ['--initial-members', members.join(',')]
+      : ['--join', `localhost:${this.port}`, '--advertise', `localhost:${this.portOf(number)}`];
+    const place = ['--data', join(this.#data, nameOf(number)), ...entry];
     const flags = ['--supervised', '--log-level', 'warn', '--admin-port', '0'];
     const sentinel = ['--sentinel-port', `${this.portOf(number) + SENTINEL_OFFSET}`];
     const program = new Program([...fromSources.kvd, 'start', ...own, ...place, ...sentinel, ...flags, ...this.#flags]);

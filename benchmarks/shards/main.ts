@@ -1,0 +1,32 @@
+/** `npm run bench -- shards`: what the shards of a consistent database cost, and how evenly they spread. Linux only. */
+import { parseArgs } from 'node:util';
+import { describeMachine, machineLine } from '../shared/machine.ts';
+import { measureGrowth } from './growth.ts';
+import { measureIdle } from './idle.ts';
+import { measureRequests } from './requests.ts';
+
+const HELP = `npm run bench -- shards [flags]
+  --only PARTS    of: requests, idle, growth (default: all)
+  --nodes A,B     the cluster sizes for requests (default 3,9)
+  --rounds N      that count, after a warm-up (default 3)
+  --megabytes N   of values, for growth (default 3000)`;
+
+const { values: flags } = parseArgs({
+  options: {
+    only: { type: 'string', default: 'requests,idle,growth' },
+    nodes: { type: 'string', default: '3,9' },
+    rounds: { type: 'string', default: '3' },
+    megabytes: { type: 'string', default: '3000' },
+    help: { type: 'boolean', default: false },
+  },
+});
+
+if (flags.help) console.log(HELP);
+else {
+  const [parts, rounds] = [flags.only.split(','), Number(flags.rounds)];
+  console.log(machineLine(describeMachine()));
+  if (parts.includes('requests'))
+    for (const nodes of flags.nodes.split(',')) console.log(await measureRequests(Number(nodes), rounds));
+  if (parts.includes('idle')) console.log(await measureIdle(rounds));
+  if (parts.includes('growth')) console.log(await measureGrowth(Number(flags.megabytes)));
+}
