@@ -225,6 +225,20 @@ test("a cache's size, limit, policy, hits and evictions are shown", async () => 
     .waitFor();
 });
 
+test('the shards of a database are drawn, counted in the metrics, and named for a key', async () => {
+  for (const line of ['KVD.DATABASE SET 9 CONSISTENT SHARDS 32', 'SELECT 9', 'SET foo bar', 'SELECT 0'])
+    await send(line);
+  await see('Databases', 'consistent, 32 shards');
+  await expect.poll(() => card('Shards of db9').locator('rect').count(), { timeout: 20_000 }).toBe(3 * 32);
+  await screenshot('shards');
+  const metrics = await (await fetch(new URL('/metrics', page.url()))).text();
+  expect(metrics).toMatch(/^kvd_database_shards\{.*database="9".*\} 32$/m);
+  await press('link', 'db9');
+  await openKey('foo');
+  await page.getByText('the voters of shard 23').waitFor();
+  await press('link', 'Cluster');
+});
+
 test('the page says when its node stops answering, and links to the others', async () => {
   await see('Health', 'All is well');
   process.kill(cluster.pid(1), 'SIGSTOP');
