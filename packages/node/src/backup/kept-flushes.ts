@@ -147,7 +147,9 @@ export class KeptFlushes {
     // If this write is lost, the next start makes a needless checkpoint.
     if (note.isEmpty && known === undefined)
       this.#deps.engine.commit(putNote(new WriteBatch().useReserve(), note), 'os', () => {});
-    this.#wake(note.shard === undefined ? 0 : GATHER_MS);
+    if (note.shard === undefined) this.#wake();
+    // Empty shards do not wait, so their flushes could postpone the checkpoint for ever.
+    else if (!note.isEmpty || !this.#next.isDue) this.#wake(GATHER_MS);
   }
 
   /** Undefined if there is no such checkpoint. */

@@ -52,7 +52,7 @@ async function keysIn(machine: Machine, note = keptOn(machine)[0]): Promise<read
     copy.open(`${path}/${name}`, 'create').write(bytes, 0);
   }
   await using reader = await BackupReader.open(note.database === 0 ? [path] : [], note.timeMs, copy);
-  if (note.database === 1) await reader.addDatabase(1, path, copy);
+  if (note.database === 1) await reader.addDatabase(1, path, copy, note.shard === undefined ? undefined : [note]);
   reader.rewindTo(note);
   return Array.from(reader.keys({ prefixes: [], database: undefined }), ({ key }) => String(key)).sort();
 }
@@ -179,4 +179,16 @@ it('a consistent database keeps the writes that share a log entry with its flush
   await scenario.wait(1000);
   expect(await Promise.all(keptOn(first).map((note) => keysIn(first, note)))).toEqual([['a'], ['b']]);
   expect(await send(1, 'DBSIZE')).toBe('1');
+});
+
+it('keeps all shards of a flush in one checkpoint, through more flushes and a restart', async () => {
+  const machines = await start({ shards: 16 });
+  await fill(1);
+  for (let i = 0; i < 6; i++) expect(await send(1, 'FLUSHDB')).toContain('OK');
+  await scenario.wait(1000);
+  await scenario.restart(machines[0]);
+  const kept = keptOn(machines[0]);
+  expect(new Set(kept.map(({ id, folder }) => `${id} ${folder}`)).size).toBe(1);
+  expect(notesOf(machines[0]).filter(({ id }) => id === kept[0].id)).toHaveLength(16);
+  expect((await Promise.all(kept.map((note) => keysIn(machines[0], note)))).flat().sort()).toEqual(KEYS);
 });
