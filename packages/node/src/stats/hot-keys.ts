@@ -3,9 +3,7 @@
  * Space-Saving sketch (Metwally, Agrawal, El Abbadi 2005). What was asked long ago fades: it counts half after each half minute.
  */
 import { Buffer } from 'node:buffer';
-import { SLOT_COUNT, slotOf } from '@kvd/ring';
-import { shardOfSlot } from '@kvd/ring/internal';
-import { type Database, shardsOf, slotIn } from '../keyspaces/database-layout.ts';
+import { SLOT_COUNT } from '@kvd/ring';
 
 const ONE_IN = 8;
 const KEYS_MAX = 256;
@@ -54,21 +52,21 @@ export class HotKeys {
   }
 
   note(database: number, slot: number, key: Uint8Array): void {
-    if (++this.#requests % ONE_IN === 0) this.#count(database, slot, key);
+    if (this.takesSample()) this.count(database, slot, key);
   }
 
-  noteConsistent(place: Database, key: Uint8Array): void {
-    if (++this.#requests % ONE_IN !== 0) return;
-    const [{ database }, shards] = [place, shardsOf(place.generation())];
-    const slot = shards === 1 ? slotIn(place, key) : slotOf(key);
-    this.#count(database, slot, key);
-    if (shards === 1) return;
+  /** Call it once for each request. If it returns true, count that request. */
+  takesSample(): boolean {
+    return ++this.#requests % ONE_IN === 0;
+  }
+
+  countShard({ database, shard, shards }: Omit<HotShard, 'perSecond'>): void {
     if (this.#shards.get(database)?.length !== shards) this.#shards.set(database, new Float64Array(shards));
-    const [counts, shard] = [this.#shards.get(database) as Float64Array, shardOfSlot(slot, shards)];
+    const counts = this.#shards.get(database) as Float64Array;
     counts[shard] = (counts[shard] as number) + ONE_IN;
   }
 
-  #count(database: number, slot: number, key: Uint8Array): void {
+  count(database: number, slot: number, key: Uint8Array): void {
     this.#fade();
     this.#slots[slot] = (this.#slots[slot] as number) + ONE_IN;
     const name = String.fromCharCode(database) + Buffer.prototype.latin1Slice.call(key);

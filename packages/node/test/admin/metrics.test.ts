@@ -62,6 +62,9 @@ test('a consistent database shows its leader, term and lag', async () => {
     'kvd_database_term{database="1"} 7',
     'kvd_database_leader{database="1",replica="n1"} 1',
     'kvd_database_lag_entries{database="1",replica="n2"} 40',
+    'kvd_database_shards{database="1"} 1',
+    'kvd_database_shards_moving{database="1"} 1',
+    'kvd_database_shards_led{database="1",replica="n1"} 1',
   ]);
 });
 

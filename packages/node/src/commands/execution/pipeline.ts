@@ -11,7 +11,8 @@
  */
 import { type Consistency, sequenceResults, type SingleOperation } from '@kvd/replication';
 import { failure, type KeyOperation, type Read, type RespValue, unlessRefused } from '@kvd/redis';
-import { isConsistent } from '../../keyspaces/database-layout.ts';
+import { slotOf } from '@kvd/ring';
+import { isConsistent, shardOfKey, shardsOf, slotIn } from '../../keyspaces/database-layout.ts';
 import { consistencyOf, countLookup, keyProblem, sendWrite, settleWrite } from '../common/records.ts';
 import { type Resolved, run } from '../command-table.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly } from '../command-spec.ts';
@@ -69,8 +70,7 @@ type Group = readonly PipelinedCall[];
 /** Runs the first command of a queue, and those that can share its request. */
 export function runPipeline(first: PipelinedCall): void {
   const hasLeader = isConsistent(first.services);
-  const key = hasLeader ? first.keys[0] : undefined;
-  if (key !== undefined) first.services.hot.noteConsistent(first.services, key);
+  if (hasLeader) noteConsistent(first);
   if (first.next === undefined || first.grouping === 'none' || !mayShare(first, first)) run(first.resolved, first);
   else if (hasLeader) sendToLeader(first);
   else sendToReplicas(first);
@@ -100,6 +100,16 @@ function sendToLeader(first: PipelinedCall): void {
   if (transactions.length === 0) return run(first.resolved, first);
   begin(first, transactions.length);
   runInOrder(transactions);
+}
+
+/** For KVD.HOT. Requests to a leader do not pass the coordinator, which notes all others. */
+function noteConsistent(call: PipelinedCall): void {
+  const { services } = call;
+  const key = call.slot !== undefined && services.hot.takesSample() ? call.keys[0] : undefined;
+  if (key === undefined) return;
+  const [{ database, hot }, shards] = [services, shardsOf(services.generation())];
+  hot.count(database, shards === 1 ? slotIn(services, key) : slotOf(key), key);
+  if (shards > 1) hot.countShard({ database, shard: shardOfKey(key, shards), shards });
 }
 
 function mayShare(call: PipelinedCall, first: PipelinedCall): boolean {
@@ -164,7 +174,7 @@ function begin(first: PipelinedCall, count: number): Group {
   for (let call = first.next; call !== undefined && group.length < count; call = call.next) {
     call.stage = 'running';
     // The request itself counts only for one command.
-    if (hasLeader) services.hot.noteConsistent(services, call.keys[0] as Buffer);
+    if (hasLeader) noteConsistent(call);
     else services.hot.note(services.database, first.slot as number, call.keys[0] as Buffer);
     group.push(call);
   }
