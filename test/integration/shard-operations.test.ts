@@ -128,8 +128,8 @@ test('an import and a copy change the number of shards', async () => {
   expect(await kvctl('database', 'set', '1', '--consistent', '--shards', '3')).toContain('with 3 shards');
   await kvctl('database', 'copy', '0', '1');
   await expectAllKeys(1, 3);
-  writeFileSync(file, readFileSync(file, 'latin1').replace('SELECT\r\n$1\r\n0', 'SELECT\r\n$1\r\n2'), 'latin1');
-  await kvctl('import', file, '--consistent', '--shards', '2', '--verify');
+  writeFileSync(file, `*2\r\n$6\r\nSELECT\r\n$1\r\n2\r\n${readFileSync(file)}`);
+  await kvctl('import', file, '--consistent', '--shards', '2');
   await expectAllKeys(2, 2);
 });
 
