@@ -76,11 +76,12 @@ async function joinUnderLoad(
   };
   const addNode = async (): Promise<void> => {
     const admin = cluster.client(0);
-    await cluster.start(SHAPE.nodes);
+    const started = cluster.start(SHAPE.nodes);
     await cluster.until('the new node', () =>
       admin.call('KVD.CLUSTER', 'JOIN', `n${SHAPE.nodes}`).then(Boolean, () => false),
     );
     await admin.call('KVD.CLUSTER', 'COMMIT');
+    await started;
     await cluster.untilBalanced();
   };
   await Promise.all([addNode().finally(() => (isOver = true)), ...clients.map(keepBusy)]);

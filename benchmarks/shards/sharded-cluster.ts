@@ -59,7 +59,7 @@ export class ShardedCluster {
     return client;
   }
 
-  /** A node beyond the first ones asks to join. */
+  /** A node beyond the first ones asks to join, and is ready once that is committed. */
   async start(node: number): Promise<void> {
     const { nodes, shards } = this.#shape;
     const members = Array.from({ length: nodes }, (_, each) => `n${each}=${HOST}:${this.portOf(each)}`);

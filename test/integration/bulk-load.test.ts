@@ -91,6 +91,6 @@ test('an import sorts its keys, and loads them as tables', async () => {
   await run(0, [['flushall']]);
   await json('database', 'set', '3', '--spread');
   const { bulk, written } = await json('import', exported);
-  expect([written, bulk.keys > 0]).toEqual([KEYS.length, true]);
+  expect([written, bulk.keys > 0], JSON.stringify(bulk)).toEqual([KEYS.length, true]);
   expect(await contents(3)).toEqual(before);
 });

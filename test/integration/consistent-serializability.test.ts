@@ -120,7 +120,7 @@ test.runIf(process.platform === 'linux').each([
     }
   }
   if (shards > 1) {
-    await cluster.startNode(4);
+    clients.push(cluster.startNode(4));
     await expect.poll(() => ask(1, 'KVD.CLUSTER', 'JOIN', nameOf(4))).toSatisfy(isOk);
     await expect.poll(() => ask(1, 'KVD.CLUSTER', 'COMMIT')).toSatisfy(isOk);
     await expect.poll(async () => (await statusAt(1))?.shards.voters[nameOf(4)]).toBeGreaterThan(0);
