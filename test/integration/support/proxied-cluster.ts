@@ -66,7 +66,7 @@ export class ProxiedCluster {
     const own = ['--id', nameOf(number), '--host', NODE_HOST, '--port', `${this.portOf(number)}`];
     const entry = this.numbers.includes(number)
       ? ['--initial-members', members.join(',')]
-      : ['--join', `localhost:${this.port}`, '--advertise', `localhost:${this.portOf(number)}`];
+      : ['--join', `${NODE_HOST}:${this.port}`, '--advertise', `localhost:${this.portOf(number)}`];
     const place = ['--data', join(this.#data, nameOf(number)), ...entry];
     const flags = ['--supervised', '--log-level', 'warn', '--admin-port', '0'];
     const sentinel = ['--sentinel-port', `${this.portOf(number) + SENTINEL_OFFSET}`];
