@@ -19,6 +19,8 @@ export type Explanation = {
     /** The shard of the first key, if the database has several. */
     readonly shard?: number;
   };
+  /** Set if the command has used several shards. `waitedMs`: for the locks of other transactions. */
+  readonly transaction?: { readonly shards: number[] } & Readonly<Record<'attempts' | 'rounds' | 'waitedMs', number>>;
 };
 
 export type ExplainedRequest = {
@@ -85,6 +87,7 @@ const explain = {
       us: Number(fields['us']),
       requests: listOf(fields['requests']).map(requestOf),
       ...(fields['consistent'] !== undefined && { consistent: groupOf(fields['consistent']) }),
+      ...(fields['transaction'] !== undefined && { transaction: transactionOf(fields['transaction']) }),
     };
   },
 } as const;
@@ -97,6 +100,16 @@ function groupOf(reply: unknown): NonNullable<Explanation['consistent']> {
     voters: listOf(owners).map(String),
     lag: lag === null ? null : Number(lag),
     ...(shard !== undefined && { shard: Number(shard) }),
+  };
+}
+
+function transactionOf(reply: unknown): NonNullable<Explanation['transaction']> {
+  const { shards, attempts, rounds, waitedMs } = fieldsOf(reply);
+  return {
+    shards: listOf(shards).map(Number),
+    attempts: Number(attempts),
+    rounds: Number(rounds),
+    waitedMs: Number(waitedMs),
   };
 }
 

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { LsmError } from '@kvd/lsm';
 import type { Group } from '../../../packages/node/src/consistent/group/group.ts';
+import { under } from '../../../packages/node/src/consistent/leader/receipts.ts';
 import { FIRST_LOCAL_KEY } from '../../../packages/node/src/consistent/log/log-store.ts';
 import type { Partition } from '../../../packages/node/src/consistent/log/replica-storage.ts';
 import { bufferOf } from '../../../packages/node/src/consistent/pages/binary.ts';
@@ -37,6 +38,9 @@ function unsettledShard(machines: readonly Machine[], shard: number): string | u
   const voters = machines.filter(({ id }) => statuses[0].wanted.includes(id));
   const digests = voters.map((machine) => digestOf(groupOf(machine, shard).replica.member.log.partition));
   if (digests.includes(undefined)) return 'a replica is unreadable';
+  const { partition } = groupOf(voters[0], shard).replica.member.log;
+  if (['c', 'p'].some((family) => [...under(partition, family)].length > 0))
+    return `shard ${shard} keeps a transaction`;
   examined('I48 replicas', voters.length);
   if (new Set(digests).size === 1) return undefined;
   throw new InvariantViolation('I48 equal replicas', voters.map(({ id }, i) => `${id} has ${digests[i]}`).join(', '));

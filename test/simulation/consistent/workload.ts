@@ -20,7 +20,7 @@ export interface Link {
 }
 
 interface Request {
-  readonly form: 'plain' | 'multi' | 'script' | 'discard';
+  readonly form: 'plain' | 'multi' | 'script' | 'hiding script' | 'discard';
   readonly accesses: readonly Access[];
   /** Reads after a WATCH. They are still valid if the transaction commits. */
   readonly watched?: readonly Access[];
@@ -35,9 +35,15 @@ for i, key in ipairs(KEYS) do
   replies[i] = ARGV[i] == '' and redis.call('LRANGE', key, 0, -1) or redis.call('RPUSH', key, ARGV[i])
 end
 return replies`;
+/** The same with undeclared keys. */
+const HIDING_SCRIPT = `local KEYS = { unpack(ARGV, #ARGV / 2 + 1) } ${SCRIPT}`;
+/** Their balances start at 0, and so always add up to it. */
+const ACCOUNTS = ['a', 'b', 'c', 'd', 'e'];
+const TRANSFER = `local amount = (redis.call('GET', KEYS[1]) or 0) % 7 + 1
+redis.call('DECRBY', KEYS[1], amount)
+return redis.call('INCRBY', KEYS[2], amount)`;
 
 export class Workload {
-  /** The keys of a transaction are in one shard. A pipeline crosses them. */
   shards = 1;
   readonly transactions: Transaction[] = [];
   readonly queue: QueueHistory = { pushes: new Map(), popped: [], unknownPops: 0 };
@@ -45,6 +51,7 @@ export class Workload {
   readonly errors: string[] = [];
   readonly #malformed: string[] = [];
   #remaining: readonly string[] = [];
+  #unbalanced: string | undefined;
   #values = 0;
   #clock = 0;
 
@@ -52,8 +59,12 @@ export class Workload {
   run(link: Link, form: Form, random: RandomStream): Promise<Reply> {
     const draw = (each: Request['form'], shard = this.#drawShard(random)): Request => {
       const length = each === 'plain' ? 1 : 2 + random.below(3);
-      return { form: each, accesses: Array.from({ length }, () => this.#drawAccess(random, shard)) };
+      const spans = this.shards > 1 && random.chance(0.7);
+      const accesses = Array.from({ length }, () => this.#drawAccess(random, spans ? this.#drawShard(random) : shard));
+      return { form: spans && each === 'script' && random.chance(0.5) ? 'hiding script' : each, accesses };
     };
+    if (form === 'discard' && this.shards > 1)
+      return random.chance(0.3) ? this.audit(link) : this.transfer(link, random.pick(ACCOUNTS), random.pick(ACCOUNTS));
     if (form === 'push') return this.push(link);
     if (form === 'pop') return this.pop(link, random.pick([0.005, 0.1, 1]));
     if (form === 'watch') {
@@ -61,7 +72,9 @@ export class Workload {
       return this.#watch(link, this.#drawKey(random, shard), draw('multi', shard));
     }
     if (form !== 'pipeline') return this.#send(link, [draw(form)]);
-    const forms = Array.from({ length: 4 }, () => random.pick(['plain', 'plain', 'multi', 'script'] as const));
+    const forms = Array.from({ length: this.shards > 1 ? 6 : 4 }, () =>
+      random.pick(['plain', 'plain', 'multi', 'script'] as const),
+    );
     return this.#send(
       link,
       forms.map((each) => draw(each)),
@@ -85,6 +98,19 @@ export class Workload {
     return this.#send(link, [{ form: keys.length > 1 ? 'multi' : 'plain', accesses: keys.map((key) => ({ key })) }]);
   }
 
+  async transfer(link: Link, from: string, to: string): Promise<Reply> {
+    const [reply] = await link.send([['EVAL', TRANSFER, '2', from, to]]);
+    this.#resultOf(reply);
+    return reply;
+  }
+
+  async audit(link: Link): Promise<Reply> {
+    const [reply] = await link.send([['MGET', ...ACCOUNTS]]);
+    const balances = this.#resultOf(reply) === 'ok' ? reply.map((each) => Number(each ?? 0)) : [];
+    if (balances.reduce((sum, each) => sum + each, 0) !== 0) this.#unbalanced ??= `${link.name} has seen ${balances}`;
+    return reply;
+  }
+
   async push(link: Link): Promise<Reply> {
     const element = `e${this.queue.pushes.size}`;
     this.queue.pushes.set(element, 'unknown');
@@ -94,7 +120,8 @@ export class Workload {
   }
 
   async pop(link: Link, timeoutSeconds: number): Promise<Reply> {
-    const [reply] = await link.send([['BLPOP', QUEUE, `${timeoutSeconds}`]]);
+    const others = this.shards > 1 && this.#values % 2 === 0 ? [this.keyIn(0, 'empty'), this.keyIn(1, 'empty')] : [];
+    const [reply] = await link.send([['BLPOP', ...others, QUEUE, `${timeoutSeconds}`]]);
     if (this.#resultOf(reply) === 'unknown') this.queue.unknownPops++;
     if (Array.isArray(reply)) this.queue.popped.push(textOf(reply[1]));
     return reply;
@@ -103,8 +130,8 @@ export class Workload {
   /** Reads all lists and the queue, and returns whether that has succeeded. */
   async readAll(link: Link): Promise<boolean> {
     const keys = [...new Set(this.transactions.flatMap(({ accesses }) => accesses.map(({ key }) => key)))];
-    for (const own of Map.groupBy(keys, (key) => shardOfKey(Buffer.from(key), this.shards)).values())
-      while (own.length > 0) if (!isOk(await this.read(link, own.splice(0, 32)))) return false;
+    while (keys.length > 0) if (!isOk(await this.read(link, keys.splice(0, 32)))) return false;
+    if (this.shards > 1 && !isOk(await this.audit(link))) return false;
     const [remaining] = await link.send([['LRANGE', QUEUE, '0', '-1']]);
     if (isOk(remaining)) this.#remaining = remaining.map(textOf);
     return isOk(remaining);
@@ -115,6 +142,7 @@ export class Workload {
     if (this.#malformed.length > 0) throw new InvariantViolation('I46 replies', this.#malformed[0]);
     if (mayHaveLostData) return void checkValues(this.transactions);
     checkSerializable(this.transactions);
+    if (this.#unbalanced !== undefined) throw new InvariantViolation('I46 transfers', this.#unbalanced);
     checkQueue(this.queue, this.#remaining);
   }
 
@@ -191,6 +219,7 @@ function commandsOf({ form, accesses }: Request): readonly Command[] {
   const keys = accesses.map(({ key }) => key);
   const values = accesses.map(({ value = '' }) => padded(value));
   if (form === 'script') return [['EVAL', SCRIPT, `${keys.length}`, ...keys, ...values]];
+  if (form === 'hiding script') return [['EVAL', HIDING_SCRIPT, '0', ...values, ...keys]];
   const commands = keys.map((key, i) => (values[i] === '' ? ['LRANGE', key, '0', '-1'] : ['RPUSH', key, values[i]]));
   return form === 'plain' ? commands : [['MULTI'], ...commands, [form === 'multi' ? 'EXEC' : 'DISCARD']];
 }

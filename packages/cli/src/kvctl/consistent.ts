@@ -81,7 +81,12 @@ export function databaseProblems(shards: readonly DatabaseStatus[], stats: Stats
         'check the disks of the other voters and raise fencing tokens; take what you need from that folder, then move or delete it',
     })),
   );
-  return [...outages, ...behind, ...ofReplicas, ...setAside];
+  const inDoubt = replicas.flatMap(({ shards: summary }) => summary?.inDoubt ?? []);
+  const locked = inDoubt.slice(0, 1).map((error) => ({
+    problem: `${error.replace(/^\w+ kvd: /, '')}${inDoubt.length > 1 ? `; likewise ${inDoubt.length - 1} more` : ''}`,
+    advice: 'the keys are released once that shard has a majority again',
+  }));
+  return [...outages, ...locked, ...behind, ...ofReplicas, ...setAside];
 }
 
 /** Names what would have no majority without these members. `views` may have several of each shard. */

@@ -9,7 +9,7 @@ import { parseJson } from './replies.ts';
 const SHARDS_MAX = 256;
 const NAMED_MAX = 5;
 
-export const SHARDS_HELP = `with --consistent: 1 to ${SHARDS_MAX} shards (default: 1), about four for each core that the database should ever use. The keys of one command or transaction then need a common hash tag. The number is fixed; "kvctl database copy" fills a database that has another`;
+export const SHARDS_HELP = `with --consistent: 1 to ${SHARDS_MAX} shards (default: 1), about four for each core that the database should ever use. Keys that are used together are then fastest with a common hash tag. The number is fixed; "kvctl database copy" fills a database that has another`;
 
 /** Throws CliError. */
 export function shardsFlag(flags: Flags): number | undefined {

@@ -134,9 +134,24 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
     ...Object.entries(node.counters).flatMap(([name, value]) => nodeFamilies(name, value)),
     ...Object.entries(node.engine).map(([name, value]) => engineFamily(name, value)),
     ...databaseFamilies(sources.shards?.() ?? node.consistent ?? []),
+    ...transactionFamilies(node.consistent ?? []),
     ...cacheFamilies(sources.caches?.() ?? []),
     ...clientFamilies(clients),
     ...(tls === undefined ? [] : tlsFamilies(tls)),
+  ];
+}
+
+function transactionFamilies(databases: readonly DatabaseStatus[]): readonly MetricFamily[] {
+  const counter = (name: 'transactions' | 'retries', help: string): MetricFamily =>
+    family(
+      `kvd_database_cross_shard_${name}_total`,
+      'counter',
+      help,
+      databases.map(({ database, shards }) => ({ labels: { database: `${database}` }, value: shards?.[name] ?? 0 })),
+    );
+  return [
+    counter('transactions', 'Transactions across shards that this node has coordinated.'),
+    counter('retries', 'How often they have started again, mostly after a conflict.'),
   ];
 }
 

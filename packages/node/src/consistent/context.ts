@@ -11,6 +11,7 @@ import type { List, PackedList } from '../requests/packed-list.ts';
 import type { Log, Runtime } from '../runtime/runtime.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { ConsistentShares } from '../settings/memory-shares.ts';
+import type { Forwarder } from './forwarder.ts';
 import type { LedSizes } from './leader/led-sizes.ts';
 import type { Body } from './protocol.ts';
 import type { PagedStore } from './store/paged-store.ts';
@@ -43,6 +44,8 @@ export interface LeaderCommands {
   run(store: PagedStore, execution: Execution): List<Buffer>;
   /** The keys that the command names. */
   keysOf(command: Command): readonly Buffer[];
+  /** Whether the command is meant for all keys of only this shard. */
+  isForShard(command: Command): boolean;
   /** The encoded reply for such an exception. */
   replyOfError(error: unknown): Buffer;
   /** Whether a blocked client goes on waiting after this reply. */
@@ -100,11 +103,16 @@ export interface DatabaseContext extends NodeFacilities {
   readonly shares: () => ConsistentShares;
 }
 
+/** Of the transactions across shards, at all leaders of one database on this node. */
+export type TransactionTotals = Record<'transactions' | 'retries' | 'preparedBytes', number>;
+
 export interface GroupContext extends DatabaseContext {
   readonly shard: number;
   /** The nodes that should be the voters, with the preferred leader first. `leader` is the present one. */
   readonly wanted: (leader?: string, ring?: Ring) => readonly string[];
   readonly sizes: LedSizes;
+  readonly totals: TransactionTotals;
+  readonly forwarderOf: (shard: number) => Forwarder;
   /** Shards move a few at a time. */
   readonly maySendSnapshot: () => boolean;
   readonly mayFillReplica: () => boolean;

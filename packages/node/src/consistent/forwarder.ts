@@ -95,6 +95,10 @@ export class Forwarder {
     return this.#silentMs < SILENT_MS ? this.last : undefined;
   }
 
+  get isServing(): boolean {
+    return this.leader?.announcement.isServing === true;
+  }
+
   /** The blocked clients that the leader has queued. */
   get waiting(): number {
     return [...this.#pending.values()].filter(({ state }) => state === 'waiting').length;
@@ -132,6 +136,11 @@ export class Forwarder {
   cancel(pending: Pending): void {
     pending.request = CANCEL;
     this.#resend(pending);
+  }
+
+  /** Ends a request whose effects do not matter, without results. */
+  abandon(pending: Pending): void {
+    if (pending.state !== 'done') this.#end(pending, []);
   }
 
   /** Returns false for the announcement of a deposed leader. */
@@ -219,7 +228,9 @@ export class Forwarder {
 
   #needsOffer({ bytes, isInvited, request }: Pending, { node }: KnownLeader): boolean {
     const { self, takesOffers } = this.#context;
-    return bytes >= SMALL_REQUEST_BYTES && !isInvited && request !== CANCEL && node !== self && takesOffers();
+    // A step holds locks, so it must not wait for memory.
+    const mayWait = request !== CANCEL && request.kind !== 'step';
+    return bytes >= SMALL_REQUEST_BYTES && !isInvited && mayWait && node !== self && takesOffers();
   }
 
   tick(): void {

@@ -9,6 +9,7 @@ import {
 } from '@kvd/replication/internal';
 import { ARGUMENT_OVERHEAD_BYTES, type Command, type RespProtocol } from '@kvd/redis';
 import { BUFFER, COMMAND, type List, PackedList } from '../requests/packed-list.ts';
+import { STEP, type Step } from './transactions/steps.ts';
 
 const { byte, flag, list, nodeId, number, optional, structure, text, variants, word } = fields;
 
@@ -40,9 +41,11 @@ interface RunRequest<Kind> {
   readonly transactions: readonly Transaction[];
 }
 
+export type TransactionsRequest = RunRequest<'read'> | RunRequest<'write'>;
+
 export type Request =
-  | RunRequest<'read'>
-  | RunRequest<'write'>
+  | TransactionsRequest
+  | { readonly kind: 'step'; readonly step: Step }
   | WaitRequest
   /** Ends the request with the same id. The answer has no result, unless that request has run. */
   | { readonly kind: 'cancel' }
@@ -55,11 +58,16 @@ export type Request =
 export interface Result {
   /**
    * `changed`: a watched key has changed. `aborted`: the only reply is the error. Neither has had an effect. `partial`:
-   * a piece of the only reply, and the name of the next.
+   * a piece of the only reply, and the name of the next. A `trace` follows the results of a request across shards.
+   * For a blocked client, `changed` names a key that its entry node has to try.
    */
-  readonly status: 'ok' | 'changed' | 'aborted' | 'partial';
+  readonly status: 'ok' | 'changed' | 'aborted' | 'partial' | 'trace';
   readonly replies: List<Buffer>;
 }
+
+export const CHANGED: Result = { status: 'changed', replies: [] };
+/** The error for a pipeline that cannot run as one transaction across shards. */
+export const ONE_BY_ONE = 'TRYAGAIN kvd: send these commands one by one';
 
 export interface Answer {
   readonly id: number;
@@ -186,7 +194,7 @@ const protocol = byte as fields.Field<RespProtocol>;
 const { member, message } = raftFields;
 
 export const RESULT = structure<Result>({
-  status: word(['ok', 'changed', 'aborted', 'partial']),
+  status: word(['ok', 'changed', 'aborted', 'partial', 'trace']),
   replies: PackedList.field(BUFFER),
 });
 
@@ -205,6 +213,7 @@ const request = variants<Request, 'kind'>('kind', {
   watch: { keys: list(BUFFER) },
   piece: { name: text, isWanted: flag },
   offer: { bytes: number },
+  step: { step: STEP },
 });
 const ofSession = { session: number, term: number };
 const position = { index: number, term: number };
@@ -253,6 +262,7 @@ export const ENVELOPE = structure<Envelope>({
 /** About the memory of a decoded request. It is 0 for the kinds that are always small. */
 export function bytesOfRequest(request: Request, overheadBytes = ARGUMENT_OVERHEAD_BYTES): number {
   if (request.kind === 'watch') return bytesOfAll(request.keys, overheadBytes);
+  if (request.kind === 'step') return request.step.kind === 'prepare' ? (request.step.writes?.length ?? 0) : 0;
   if (request.kind !== 'read' && request.kind !== 'write') return 0;
   let bytes = 0;
   for (let i = 0; i < request.transactions.length; i++) {

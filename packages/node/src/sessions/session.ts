@@ -74,6 +74,8 @@ export class Session {
   lastActiveMs: number;
   /** ORDERED ON: commands on different slots take effect in order too. Unless it is set, only those on different shards do. */
   isOrdered: boolean | undefined = undefined;
+  /** That of its last transaction across shards, encoded. */
+  lastTrace: Buffer | undefined = undefined;
   /** The last acknowledged write, for WAIT. */
   readonly writes = new ConnectionWrites();
   /** The client has closed the connection, or has given up waiting. No further write is started for it. */

@@ -27,6 +27,7 @@ export function globMatches(pattern: string, text: string): boolean {
 }
 
 export class Glob {
+  readonly pattern: Uint8Array;
   /** The 32-bit words of a set of states. */
   readonly #words: number;
   /** For each byte value, the states that it may lead to. */
@@ -39,6 +40,7 @@ export class Glob {
 
   constructor(pattern: Uint8Array) {
     const words = (pattern.length >>> 5) + 1;
+    this.pattern = pattern;
     this.#words = words;
     this.#entered = new Int32Array(BYTE_VALUES * words);
     this.#kept = new Int32Array(words);

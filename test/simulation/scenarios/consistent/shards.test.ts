@@ -1,27 +1,11 @@
 /** Consistent databases with several shards, on whole nodes. */
 import { expect, test } from 'vitest';
-import { groupOf, groupsOf } from '../../consistent/replicas.ts';
+import { groupOf } from '../../consistent/replicas.ts';
 import { textOf } from '../../workloads/kind.ts';
-import { DatabaseScenario, errorLike } from './database-scenario.ts';
+import { errorLike } from './database-scenario.ts';
+import { range, start } from './sharded-scenario.ts';
 
-const range = (count) => Array.from({ length: count }, (_, i) => i);
-
-async function start(settings) {
-  const scenario = await DatabaseScenario.start({ datacenters: undefined, ...settings });
-  const { cluster, workload } = scenario;
-  const key = (shard, name = 'k') => workload.keyIn(shard, name);
-  const pipeline = (commands, machine = cluster.up[0]) =>
-    scenario.finish(scenario.client(machine, (link) => link.send(commands)));
-  const say = async (...args) => (await pipeline([args]))[0];
-  const votersOf = (shard) =>
-    groupOf(cluster.up[0], shard).voters.map((id) => cluster.machines.find((machine) => machine.id === id));
-  const untilIdle = () =>
-    scenario.eventually(() => cluster.up.flatMap(groupsOf).every(({ idleUntilMs }) => idleUntilMs > 0));
-  const summary = () => cluster.up[0].databases.host(1).status.shards;
-  return { scenario, cluster, key, pipeline, say, votersOf, untilIdle, summary };
-}
-
-test('commands on the whole database reach every shard, and a transaction stays within one', async () => {
+test('commands on the whole database reach every shard', async () => {
   const { key, pipeline, say } = await start({ shards: 5 });
   const names = range(60)
     .map((i) => `k${i}`)
@@ -39,16 +23,7 @@ test('commands on the whole database reach every shard, and a transaction stays 
     names,
   ]);
   await say('FLUSHDB');
-  const [a, b] = [key(1), key(3)];
-  for (const commands of [
-    [['MSET', a, '1', b, '1']],
-    [['BLPOP', a, b, '0']],
-    [['WATCH', a], ['MULTI'], ['SET', b, '1'], ['EXEC']],
-    [['MULTI'], ['SET', a, '1'], ['DBSIZE'], ['EXEC']],
-    [['EVAL', "redis.call('set', KEYS[1], 1) redis.pcall('set', ARGV[1], 1)", '1', a, b]],
-    [['EVAL', "redis.call('set', KEYS[1], 1) return redis.call('keys', '*')", '1', a]],
-  ])
-    expect((await pipeline(commands)).at(-1), `${commands}`).toEqual(errorLike(/^CROSSSLOT/));
+  const b = key(3);
   expect([await say('DBSIZE'), await say('RANDOMKEY')]).toEqual([0, null]);
   await say('SET', b, 'v');
   expect(textOf(await say('RANDOMKEY'))).toBe(b);

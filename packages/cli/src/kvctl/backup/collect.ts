@@ -17,6 +17,7 @@ import { type MemberStatus, parseJson, textOf } from '../replies.ts';
 import { missingShards, shardNames } from '../shards.ts';
 import { bytesOf, holdsAll, isValidFile, type Manifest, type StoredCheckpoint, type StoredFile } from './manifest.ts';
 import { checkMergeable, type MemberFailure, storeCompact } from './compact.ts';
+import { whileFrozen } from './freeze.ts';
 import type { Cluster } from './mount/member-checkpoints.ts';
 import { StorageError } from './storage/object-storage.ts';
 import type { StoreWriter } from './store-writer.ts';
@@ -87,6 +88,8 @@ class Collection {
   readonly #absent = new Map<string, string>();
   /** Why members could not supply a consistent database. That does not make them absent. */
   readonly #failures: DatabaseFailure[] = [];
+  /** Why a database may have only a part of some transactions. */
+  readonly #unfrozen = new Map<number, string>();
 
   constructor(connections: MemberConnections, cluster: Cluster, writer: StoreWriter, options: CollectOptions) {
     this.#connections = connections;
@@ -105,15 +108,15 @@ class Collection {
     const databases = new Map(
       second.flatMap(({ consistent = [], shardCounts }) => consistent.map((each) => [each, shardCounts?.[each] ?? 1])),
     );
-    const beginning = Array.from(databases, ([database, count]) =>
-      this.#beginDatabase(database, count === 1 ? [] : missingShards(count, [])),
-    );
-    const ofDatabases = (await Promise.all(beginning)).flat();
+    const ofDatabases: BegunDatabase[] = [];
+    for (const [database, count] of databases) ofDatabases.push(...(await this.#beginAtOneMoment(database, count)));
     const wanted = [...first.filter(({ isInTransit, member }) => isInTransit && !this.#absent.has(member)), ...second];
     const advance = this.#options.track(workBytes(wanted, ofDatabases, isCompact));
     const copied = await (isCompact ? this.#mergeMembers(wanted, advance) : this.#copyMembers(wanted, advance));
     const present = second.filter(({ member }) => !this.#absent.has(member));
-    const checkpoints = [...copied, ...(await this.#copyDatabases(ofDatabases, advance))];
+    const checkpoints = [...copied];
+    for (const [database, begun] of Map.groupBy(ofDatabases, (each) => each.database))
+      checkpoints.push(...(await this.#copyDatabase(begun, databases.get(database) as number, advance)));
     const lacking = this.#checkDatabases(databases, checkpoints);
     const isComplete = this.#checkCoverage(present) && lacking.length === 0;
     const timeMs = Math.min(...first.map((begun) => begun.timeMs));
@@ -210,36 +213,45 @@ class Collection {
     return found;
   }
 
-  async #copyDatabases(begun: readonly BegunDatabase[], advance: Advance): Promise<readonly StoredCheckpoint[]> {
-    if (!this.#options.isCompact)
-      return (await allEnded(begun.map((each) => this.#copyDatabase(each, advance)))).flat();
-    // One at a time, since each has a cache of its own.
-    const copied: StoredCheckpoint[] = [];
-    for (const each of begun) copied.push(...(await this.#copyDatabase(each, advance)));
-    return copied;
+  async #beginAtOneMoment(database: number, count: number): Promise<readonly BegunDatabase[]> {
+    if (count === 1) return this.#beginDatabase(database, []);
+    const beginAll = (): Promise<readonly BegunDatabase[]> => this.#beginDatabase(database, missingShards(count, []));
+    const { id } = this.#cluster.members.find((each) => !this.#absent.has(each.id)) as MemberStatus;
+    const begun = await this.#connections.ask(id, (connection) => whileFrozen(connection, database, beginAll));
+    if (!(begun instanceof CliError)) return begun;
+    this.#unfrozen.set(database, `its shards could not be copied at one moment (${begun.message})`);
+    return this.#options.allowsIncomplete ? beginAll() : [];
   }
 
-  /** Tries the next voter after a failure. */
-  async #copyDatabase(begun: BegunDatabase, advance: Advance): Promise<readonly StoredCheckpoint[]> {
-    const { member, database, shards = [] } = begun;
+  /** After a failure it starts again with the other voters. */
+  async #copyDatabase(
+    begun: readonly BegunDatabase[],
+    count: number,
+    advance: Advance,
+  ): Promise<readonly StoredCheckpoint[]> {
+    const copied: (StoredCheckpoint | undefined)[] = [];
+    // Each compact copy has a cache of its own.
+    if (this.#options.isCompact) for (const each of begun) copied.push(await this.#copyReplica(each, advance));
+    else copied.push(...(await allEnded(begun.map((each) => this.#copyReplica(each, advance)))));
+    if (copied.every((each) => each !== undefined)) return copied;
+    // The announced size of the work includes only one attempt.
+    return this.#copyDatabase(
+      await this.#beginAtOneMoment((begun[0] as BegunDatabase).database, count),
+      count,
+      () => {},
+    );
+  }
+
+  async #copyReplica(begun: BegunDatabase, advance: Advance): Promise<StoredCheckpoint | undefined> {
+    const { member, database } = begun;
     const copied = await this.#connections.ask<StoredCheckpoint | MemberFailure>(member, (connection) =>
       this.#options.isCompact
         ? storeCompact([begun], { cluster: this.#cluster, writer: this.#writer, advance })
         : this.#copy(connection, begun, advance),
     );
-    if ('files' in copied) return [copied];
-    this.#failures.push({
-      database,
-      member,
-      why: copied instanceof CliError ? copied.message : copied.why,
-      isUnreadable: true,
-    });
-    const next = await this.#beginDatabase(
-      database,
-      shards.map(({ shard }) => shard),
-    );
-    // The announced size of the work includes only one attempt.
-    return this.#copyDatabases(next, () => {});
+    if ('files' in copied) return copied;
+    const why = copied instanceof CliError ? copied.message : copied.why;
+    return void this.#failures.push({ database, member, why, isUnreadable: true });
   }
 
   /** Returns what lacks a checkpoint. `databases` has the number of shards of each. Throws if there must be none. */
@@ -258,6 +270,9 @@ class Collection {
         count,
         own.flatMap(({ shards }) => shards ?? { shard: 0 }),
       );
+      const why = this.#unfrozen.get(database);
+      if (why !== undefined && missing.length % count === 0)
+        return { member: `one moment of consistent database ${database}`, why };
       if (missing.length === 0) return [];
       const member = `${count === 1 ? '' : `${shardNames(missing)} of `}consistent database ${database}`;
       return { member, why: `no voter could be backed up (${causesOf(database)})` };

@@ -6,6 +6,7 @@ import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable, jsonBytes } from '../../output.ts';
 import { type CommandContext, print } from '../context.ts';
+import { shardNames } from '../shards.ts';
 
 export async function runExplain(
   context: CommandContext,
@@ -14,7 +15,7 @@ export async function runExplain(
   args: readonly string[],
 ): Promise<number> {
   const explanation = await context.connection.kvd.explain(command, key, ...args);
-  const { reply, error, us, requests, consistent } = explanation;
+  const { reply, error, us, requests, consistent, transaction } = explanation;
   const answer = error === null ? replyText(reply, shown) : `error: ${error}`;
   const lines = formatTable([
     ['answer', answer],
@@ -29,8 +30,15 @@ export async function runExplain(
             `${consistent.voters.join(', ')}${consistent.lag === null ? '' : `; the slowest lacks ${consistent.lag} log entries`}`,
           ],
         ]),
+    ...(transaction === undefined
+      ? []
+      : [
+          ['across', shardNames(transaction.shards)],
+          ['rounds', `${transaction.rounds}${transaction.attempts > 1 ? `, in ${transaction.attempts} attempts` : ''}`],
+          ['waited', `${transaction.waitedMs} ms for locks`],
+        ]),
   ]);
-  print(context, { reply: jsonReply(reply), error, us, requests, consistent }, [
+  print(context, { reply: jsonReply(reply), error, us, requests, consistent, transaction }, [
     ...lines,
     ...requests.flatMap(requestLines),
   ]);

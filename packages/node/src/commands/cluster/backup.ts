@@ -16,6 +16,7 @@ import { KVD_VERSION } from '../server/info.ts';
 import { ALL_DATABASES } from '../access/permissions.ts';
 import { keysIn } from '../keys/flush.ts';
 import { container, family } from '../spec-builders.ts';
+import { freeze, thaw } from './backup-freeze.ts';
 import { hostOf, inNamedDatabase } from './database.ts';
 
 const FLUSH_CHECKPOINT_MS = 10_000;
@@ -180,6 +181,8 @@ export const BACKUP_COMMAND: CommandSpec = container('kvd.backup', [
   admin('end', -2, answering(end), { alone: true }),
   admin('flushed', 3, answering(openFlushed), { alone: true }),
   admin('flushes', 2, listFlushes, { alone: true }),
+  admin('freeze', 3, (call) => freeze(inNamedDatabase(call)), { alone: true }),
   admin('read', -5, answering(read)),
   admin('sum', 4, answering(sum)),
+  admin('thaw', 4, (call) => thaw(inNamedDatabase(call)), { alone: true }),
 ]);

@@ -1,5 +1,7 @@
 /** KVD.EXPLAIN: runs a command, and tells what was done for it. */
 import { collectPieces, errorOf, fieldMap, isInPieces, nameOf, NOTHING, type RespValue } from '@kvd/redis';
+import { fields } from '@kvd/replication/internal';
+import { TRACE } from '../../consistent/transactions/steps.ts';
 import { explained, type ExplainedRequest, tracedRequests } from '../../driver/explained.ts';
 import { type Call, type CommandSpec, derivedCall, keysOf } from '../command-spec.ts';
 import { resolve, type Resolved, run } from '../command-table.ts';
@@ -16,6 +18,7 @@ function explain(call: Call): void {
   const resolved = resolve(args);
   const problem = whyNot(resolved, args);
   if (problem !== undefined) return call.reply(problem);
+  call.session.lastTrace = undefined;
   const requests: ExplainedRequest[] = [];
   const startedMs = services.runtime.clock.monotonicMs();
   const tell = (reply: RespValue): void => {
@@ -56,6 +59,7 @@ function explanation(call: Call, reply: RespValue, tookUs: number, requests: rea
     error: error ?? null,
     us: tookUs,
     requests: requests.map((request) => explained(call.services, request)),
+    ...(call.session.lastTrace && { transaction: fieldMap({ ...fields.decode(TRACE, call.session.lastTrace) }) }),
     ...(status && {
       consistent: fieldMap({ ...statusFields(status), ...(status.shard !== undefined && { shard: status.shard }) }),
     }),

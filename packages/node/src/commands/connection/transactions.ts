@@ -13,11 +13,11 @@ import {
   ONE_KEY,
   type RespValue,
 } from '@kvd/redis';
-import type { Result } from '../../consistent/protocol.ts';
+import type { Request } from '../../consistent/protocol.ts';
 import { isLeftToEntry } from '../compat/old-coordinators.ts';
-import { encoded, runAtLeader, toLeader } from '../consistent/requests.ts';
+import { runAtLeader, toLeaders } from '../consistent/requests.ts';
 import { type Parts, partsOf } from './per-slot-parts.ts';
-import { commonSlot, isConsistent, onlySlotOf, slotIn, shardsOf } from '../../keyspaces/database-layout.ts';
+import { commonSlot, isConsistent, onlySlotOf, slotIn, shardOfKey, shardsOf } from '../../keyspaces/database-layout.ts';
 import { COMMAND, PackedList } from '../../requests/packed-list.ts';
 import { ORDERED_KEYS_MAX } from '../../settings/client-limits.ts';
 import { noteRead, type QueuedCommands, type WatchedKey } from '../../sessions/queued.ts';
@@ -32,7 +32,6 @@ import { isPublish } from '../pubsub/publish.ts';
 import { isScript } from '../scripts/shipping.ts';
 import { family } from '../spec-builders.ts';
 import { usesTwoDatabases } from '../keys/move.ts';
-import { shardOfKeys } from '../consistent/shards.ts';
 import { earlyCommands, orderProblem, type Queued } from './transaction-order.ts';
 
 const CHANGED = NO_ARRAY;
@@ -62,17 +61,13 @@ function watchAtLeader(call: Call, keys: readonly WatchedKey[]): void {
   const unseen = keys.filter(({ isSeen }) => !isSeen);
   // If the request fails, the keys count as changed. A client may send EXEC without reading the error.
   for (const watched of unseen) watched.isSeen = true;
-  const shard =
-    shardOfKeys(
-      keys.map(({ key }) => key),
-      shardsOf(call.services.generation()),
-    ) ?? 0;
-  toLeader(call, shard, { kind: 'watch', keys: unseen.map(({ key }) => key) }, (outcome) => {
-    if (typeof outcome === 'string') return call.reply(failure(outcome));
-    const { status, replies } = outcome[0] as Result;
-    if (status === 'aborted') return call.reply(encoded(replies.at(0) as Buffer));
-    for (const [i, watched] of unseen.entries()) watched.version = String(replies.at(i));
-    call.reply(OK);
+  const byShard = Map.groupBy(unseen, ({ key }) => shardOfKey(key, shardsOf(call.services.generation())));
+  const requests = new Map<number, Request>();
+  for (const [shard, own] of byShard) requests.set(shard, { kind: 'watch', keys: own.map(({ key }) => key) });
+  toLeaders(call, requests, (results, error) => {
+    for (const [shard, { replies }] of results)
+      for (const [i, watched] of byShard.get(shard)?.entries() ?? []) watched.version = String(replies.at(i));
+    call.reply(error ?? OK);
   });
 }
 

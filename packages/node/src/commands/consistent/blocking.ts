@@ -1,9 +1,10 @@
 /**
  * A blocking command of a consistent database, at its entry node. The client waits at the leader, which serves it within
- * the write that wakes it. The timeout runs here, so it outlasts a failover.
+ * the write that wakes it. The timeout runs here, so it outlasts a failover. A client that needs several shards waits
+ * in each, and tries the key that wakes it from here.
  */
-import { errorOf, failure, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
-import type { Outcome } from '../../consistent/forwarder.ts';
+import { type Command, errorOf, failure, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
+import type { Outcome, Pending } from '../../consistent/forwarder.ts';
 import type { Request } from '../../consistent/protocol.ts';
 import { shardOfKey, shardsOf } from '../../keyspaces/database-layout.ts';
 import { NextStep } from '../../runtime/next-step.ts';
@@ -31,12 +32,17 @@ export function block(call: Call, wait: Wait): void {
 function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
   const { session, services, protocol } = call;
   const { clock, timers } = services.runtime;
-  const shard = shardOfKey(wait.keys[0] as Buffer, shardsOf(services.generation()));
+  const shards = new Set(wait.keys.map((key) => shardOfKey(key, shardsOf(services.generation()))));
+  /** By shard. Only the wait of a single shard can have an effect. */
+  let waits = new Map<number, Pending | undefined>();
   let ending: RespValue | undefined;
+  const cancel = (): void => {
+    for (const [shard, pending] of waits)
+      if (pending !== undefined) services.consistent.group(services.database, shard)?.forwarder.cancel(pending);
+  };
   const blocked: Blocked = {
     unblock: (reply) => {
-      if (ending === undefined && pending !== undefined)
-        services.consistent.group(services.database, shard)?.forwarder.cancel(pending);
+      if (ending === undefined) cancel();
       ending ??= reply;
     },
   };
@@ -46,20 +52,39 @@ function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
     else blocked.unblock(NO_ARRAY);
   };
   const timer = new NextStep(timers, checkTime);
-  const ended = (outcome: Outcome): void => {
+  const end = (reply: RespValue | undefined): void => {
     timer.stop();
     session.blocked = undefined;
-    if (typeof outcome === 'string') return call.reply(failure(outcome));
-    const reply = outcome[0]?.replies.at(0);
     if (reply === undefined) call.reply(ending ?? NO_ARRAY);
-    else deliver(call, wait, encoded(reply));
+    else deliver(call, wait, reply);
   };
-  const attempts = wait.keys.filter(firstsOf()).map((key) => {
-    return { key, command: attemptOf(wait.again(key).args, { isFirst: false, reportTo: undefined }) };
-  });
+  const commandFor = (key: Buffer): Command => attemptOf(wait.again(key).args, { isFirst: false, reportTo: undefined });
+  const tried = (reply: RespValue): void => {
+    if (errorOf(reply) !== undefined || !isNothing(reply)) end(reply);
+    else if (ending === undefined) begin();
+    else end(undefined);
+  };
+  const ended = (outcome: Outcome): void => {
+    cancel();
+    waits = new Map();
+    if (typeof outcome === 'string') return end(failure(outcome));
+    const reply = outcome[0]?.replies.at(0);
+    if (outcome[0]?.status !== 'changed') return end(reply && encoded(reply));
+    const [commands, { isReadOnly }] = [[commandFor(reply as Buffer)], wait];
+    runAtLeader({ commands, watched: NOT_WATCHED, isReadOnly, call: derivedCall(call, { reply: tried }) });
+  };
+  const attempts = wait.keys.filter(firstsOf()).map((key) => ({ key, command: commandFor(key) }));
   const request: Request = { kind: 'wait', protocol, queue: wait.queue, attempts };
+  const begin = (): void => {
+    const own = waits;
+    for (const shard of shards)
+      own.set(
+        shard,
+        toLeader(call, shard, request, (outcome) => own === waits && ended(outcome)),
+      );
+  };
   session.blocked = blocked;
-  const pending = toLeader(call, shard, request, ended);
+  begin();
   checkTime();
 }
 

@@ -3,7 +3,7 @@ import type { Command, DataCommand, RespProtocol, RespValue, Run } from '@kvd/re
 import { bytesIn, encodeReply, failure, Refused, RespWriter, TooMuch, weightOf } from '@kvd/redis';
 import { DISK_FULL, type Execution, type LeaderCommands } from '../../consistent/context.ts';
 import type { PagedStore } from '../../consistent/store/paged-store.ts';
-import { CROSS_SHARD } from '../../consistent/store/scope.ts';
+import { ELSEWHERE } from '../../consistent/store/scope.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import { hasCode, reportBug } from '../../errors.ts';
 import { BUFFER, COMMAND, PackedList } from '../../requests/packed-list.ts';
@@ -20,7 +20,7 @@ import { deferPublish, isPublish } from '../pubsub/publish.ts';
 import { runScript, type Surroundings, WORK_BYTES_PER_STEP } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../scripts/shipping.ts';
 import { encoded, flushProblem } from './requests.ts';
-import { usesAllKeys } from './shards.ts';
+import { isForShard, usesAllKeys } from './shards.ts';
 
 const NOT_ON_KEYS = failure('ERR kvd: the command does not run on keys');
 
@@ -38,8 +38,9 @@ export function commandsAtLeader(services: () => NodeServices): LeaderCommands {
     keysOf: (command) => {
       const { args } = unwrapped(command);
       const spec = internalSpec(args) ?? resolve(args).spec;
-      return spec === undefined ? [] : keysOf(spec, args);
+      return spec === undefined || isPublish(spec) ? [] : keysOf(spec, args);
     },
+    isForShard,
     replyOfError: (error) => {
       const isBug = !(error instanceof Refused || hasCode(error));
       return encodeReply(replyOfError(isBug ? reportBug(services().runtime.log, error) : error), 2);
@@ -82,6 +83,7 @@ class LeaderTransaction implements Surroundings {
     const { args, attempt } = unwrapped(command);
     const { spec, refusal } = resolve(args);
     if (spec === undefined) {
+      if (isForShard(args)) return this.#replyTo(args.slice(1));
       if (WATCH_AFTER.equals(args[0] as Buffer)) this.#execution.keyToWatch = args[1];
       const internal = internalSpec(args);
       if (internal !== undefined) this.#cacheUse?.admit(internal, false);
@@ -100,7 +102,6 @@ class LeaderTransaction implements Surroundings {
   }
 
   runOnKeys(spec: CommandSpec, args: Command): RespValue {
-    if (this.#store.owns !== undefined && usesAllKeys(spec)) throw new TooMuch(CROSS_SHARD);
     this.#cacheUse?.admit(spec, true);
     return flushProblem(this.services, args) ?? this.#execute(spec, args, undefined);
   }
@@ -123,6 +124,7 @@ class LeaderTransaction implements Surroundings {
 
   #execute(spec: CommandSpec, args: Command, protocol: RespProtocol | undefined): RespValue {
     const { paged, flags, name } = spec;
+    if (this.#store.guard !== undefined && this.#store.access !== 'scan' && usesAllKeys(spec)) throw ELSEWHERE;
     this.#execution.addsData ||= flags.includes('denyoom');
     if (this.#execution.isDiskFull && this.#execution.addsData) throw new TooMuch(DISK_FULL);
     if (name === 'flushdb') {

@@ -11,8 +11,7 @@ import {
   spells,
 } from '@kvd/redis';
 import type { Outcome, Pending } from '../../consistent/forwarder.ts';
-import type { Request, Result, Transaction } from '../../consistent/protocol.ts';
-import { CROSS_SHARD } from '../../consistent/store/scope.ts';
+import { ONE_BY_ONE, type Request, type Result, type Transaction } from '../../consistent/protocol.ts';
 import { shardsOf } from '../../keyspaces/database-layout.ts';
 import { COMMAND, PackedList, some } from '../../requests/packed-list.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly } from '../command-spec.ts';
@@ -22,7 +21,10 @@ import { CLIENT_GONE, readFailed, STOPPING } from '../common/reply-errors.ts';
 import { argumentProblem } from '../execution/at-coordinator.ts';
 import { afterEarlierMessages } from '../pubsub/publish.ts';
 import { BODY_NEEDED, isScript, ship } from '../scripts/shipping.ts';
-import { ACROSS_SHARDS, shardOfTransaction } from './shards.ts';
+import { forShard, shardOfTransaction } from './shards.ts';
+
+/** A transaction across shards takes about as long as this many requests in a row. */
+const REQUESTS_PER_TRANSACTION = 3;
 
 export const NOT_WATCHED: Transaction['watched'] = [];
 
@@ -49,7 +51,7 @@ export function toLeader(
 ): Pending | undefined {
   const { services, session, overrides } = call;
   const group = services.consistent.group(services.database, shard);
-  const problem = shard === ACROSS_SHARDS ? failure(CROSS_SHARD) : optionProblem(call);
+  const problem = optionProblem(call);
   if (problem !== undefined || group === undefined) return void done(errorOf(problem ?? STOPPING) as string);
   const { timeoutMs } = services.config.consistency as Consistency;
   const pending = group.forwarder.request(
@@ -70,6 +72,8 @@ export interface ClientTransaction extends Transaction {
   readonly isReadOnly: boolean;
   /** Found from the keys, unless it is given. */
   shard?: number | undefined;
+  /** Set once its pipeline has failed as one transaction across shards. */
+  staysInShard?: boolean;
   /** False if none of the commands is a script. */
   readonly mayHaveScripts?: boolean;
   /** Gets the error if the whole transaction fails. */
@@ -128,6 +132,19 @@ function countInFirstShard(transactions: readonly ClientTransaction[]): number {
   return other < 0 ? transactions.length : other;
 }
 
+/** Whether they should run as one transaction across shards. Scripts run best where their keys are. */
+function areWorthJoining(transactions: readonly ClientTransaction[]): boolean {
+  const { consistent, database } = (transactions[0] as ClientTransaction).call.services;
+  let [requests, last] = [0, -1];
+  for (const each of transactions) {
+    if (each.staysInShard || hasScripts(each) || !consistent.group(database, shardOf(each))?.forwarder.isServing)
+      return false;
+    if (shardOf(each) !== last) requests++;
+    last = shardOf(each);
+  }
+  return requests > REQUESTS_PER_TRANSACTION;
+}
+
 /**
  * The transactions must be of one connection, and have no `problemOf`. The first request has at most `most` of them.
  * Each request waits for the one before, which keeps their order across shards.
@@ -137,6 +154,9 @@ export function runInOrder(transactions: readonly ClientTransaction[], most = In
   const count = Math.min(most, countInFirstShard(transactions));
   const first = transactions.length > count ? transactions.slice(0, count) : transactions;
   afterEarlierMessages(call, () => {
+    // A leader coordinates the whole request if it cannot run the first command itself.
+    if (count < Math.min(most, transactions.length) && areWorthJoining(transactions))
+      return send(transactions, transactions, shardOf(transactions[count] as ClientTransaction));
     if (!first.some(hasScripts)) return send(transactions, first);
     ship(call, { commands: { [Symbol.iterator]: () => commandsOf(first) } }, (shipped) => {
       const all = shipped(withBodies);
@@ -158,19 +178,29 @@ function hasScripts({ commands, mayHaveScripts = true }: ClientTransaction): boo
   return mayHaveScripts && some(commands, isScript);
 }
 
-function send(transactions: readonly ClientTransaction[], sent: readonly Transaction[]): void {
+function send(
+  transactions: readonly ClientTransaction[],
+  sent: readonly Transaction[],
+  shard = shardOf(transactions[0] as ClientTransaction),
+): void {
   const { call } = transactions[0] as ClientTransaction;
-  const shard = shardOf(transactions[0] as ClientTransaction);
   const kind = transactions.every((each, i) => each.isReadOnly || i >= sent.length) ? 'read' : 'write';
   toLeader(call, shard, { kind, protocol: call.protocol, transactions: sent }, (outcome) => {
     if (typeof outcome === 'string') {
-      const failed = countInFirstShard(transactions);
+      const failed = Math.max(sent.length, countInFirstShard(transactions));
       failAll(transactions.slice(0, failed), failure(outcome));
       return runRest(transactions.slice(failed));
     }
     const last = outcome.at(-1) as Result;
-    const needsBodies = last.status === 'aborted' && errorOf(encoded(last.replies.at(0) as Buffer)) === BODY_NEEDED;
-    const count = outcome.length - Number(needsBodies);
+    const error = last.status === 'aborted' ? errorOf(encoded(last.replies.at(0) as Buffer)) : undefined;
+    if (error === ONE_BY_ONE)
+      return runRest(
+        transactions.map((each) => ({ ...each, staysInShard: true })),
+        1,
+      );
+    if (last.status === 'trace') call.session.lastTrace = last.replies.at(0);
+    const needsBodies = error === BODY_NEEDED;
+    const count = outcome.length - Number(needsBodies || last.status === 'trace');
     for (let i = 0; i < count; i++) settle(transactions[i] as ClientTransaction, outcome[i] as Result, shard);
     if (count === transactions.length) return;
     // The leader would cut a longer request short again.
@@ -227,17 +257,35 @@ export function askLeader(call: Call, words: readonly string[], done: (reply: Bu
   resolve(args).spec?.consistentHandler?.(ownCall(call, args, done));
 }
 
-/** The same on one shard. */
+/** The same for a read of one shard. */
 export function askShard(
   call: Call,
   { shard, args }: { readonly shard: number; readonly args: Command },
   done: (reply: Buffer) => void,
 ): void {
-  runAtLeader({ ...transactionOf(ownCall(call, args, done), resolve(args).spec as CommandSpec), shard });
+  const commands = [shardsOf(call.services.generation()) > 1 ? forShard(args) : args];
+  runAtLeader({ ...transactionOf(ownCall(call, args, done), resolve(args).spec as CommandSpec), commands, shard });
 }
 
 function ownCall(call: Call, args: Command, done: (reply: Buffer) => void): Call {
   const reply = (value: RespValue): void =>
     errorOf(value) === undefined ? done(encodeReply(value, call.protocol)) : call.reply(value);
   return derivedCall(call, { args, reply });
+}
+
+/** Sends the requests at once. Calls `done` with their results by shard, or with the first error. */
+export function toLeaders(
+  call: Call,
+  requests: ReadonlyMap<number, Request>,
+  done: (results: ReadonlyMap<number, Result>, error: RespValue | undefined) => void,
+): void {
+  const [results, errors] = [new Map<number, Result>(), [] as RespValue[]];
+  for (const [shard, request] of requests)
+    toLeader(call, shard, request, (outcome) => {
+      if (typeof outcome === 'string') errors.push(failure(outcome));
+      else if (outcome[0]?.status === 'aborted') errors.push(encoded(outcome[0].replies.at(0) as Buffer));
+      else results.set(shard, outcome[0] as Result);
+      if (results.size + errors.length === requests.size) done(results, errors[0]);
+    });
+  if (requests.size === 0) done(results, undefined);
 }

@@ -20,7 +20,8 @@ const scan: Run<PagedStore> = (store, args) => {
 };
 
 const randomKey: Run<PagedStore> = (store) => {
-  for (let cursor = store.draw(2 ** 32); store.keyCount > 0; ) {
+  // The count may include keys that have expired in other shards.
+  for (let [cursor, laps] = [store.drawCursor(), 0]; laps < 2 && store.keyCount > 0; laps += Number(cursor === 0)) {
     const [next, keys] = store.scan(cursor, KEYS_PER_DRAW);
     if (keys.length > 0) return keys[store.draw(keys.length)] as Buffer;
     cursor = next;
@@ -33,10 +34,9 @@ const countKeys: Run<PagedStore> = (store) => {
   return store.keyCount;
 };
 
-/** One of several shards gets the command only from all-shards.ts, with a tag in place of the options. */
 const flushDatabase: Run<PagedStore> = (store, args) => {
-  if (store.owns === undefined) checkFlushOptions(args);
-  store.flush(store.owns && Number(args[1]));
+  checkFlushOptions(args);
+  store.flush();
   return OK;
 };
 

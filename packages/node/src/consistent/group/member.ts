@@ -108,6 +108,10 @@ export class Member {
     return leader && nodeOf(leader);
   }
 
+  get doubts(): readonly string[] {
+    return this.#leader?.across?.doubts ?? [];
+  }
+
   get outgoingSnapshots(): number {
     return this.#snapshots.count;
   }

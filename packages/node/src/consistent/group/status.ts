@@ -18,6 +18,11 @@ export interface ShardsSummary {
   readonly unavailable: readonly number[];
   readonly degraded: readonly number[];
   readonly moving: readonly number[];
+  /** The transactions across shards that this node has coordinated, and their repeated attempts. */
+  readonly transactions: number;
+  readonly retries: number;
+  /** The errors for keys that stay locked at this node's leaders, because another shard does not answer. */
+  readonly inDoubt: readonly string[];
   /** The number of shards by node. */
   readonly leaders: Readonly<Record<string, number>>;
   readonly voters: Readonly<Record<string, number>>;

@@ -7,7 +7,7 @@ import type { EngineStats } from '@kvd/lsm';
 import type { ByteReader } from '@kvd/replication/internal';
 import { NextStep } from '../../runtime/next-step.ts';
 import type { ConsistentShares } from '../../settings/memory-shares.ts';
-import { type DatabaseContext, TICK_MS } from '../context.ts';
+import { type DatabaseContext, TICK_MS, type TransactionTotals } from '../context.ts';
 import { Group } from '../group/group.ts';
 import type { DatabaseStatus } from '../group/status.ts';
 import { WantedVoters } from '../group/wanted-voters.ts';
@@ -30,6 +30,7 @@ export class Host {
   readonly generation: number;
   /** By shard. */
   readonly groups: readonly Group[];
+  readonly totals: TransactionTotals = { transactions: 0, retries: 0, preparedBytes: 0 };
   readonly #context: DatabaseContext;
   readonly #storage: ReplicaStorage;
   readonly #outbox: Outbox;
@@ -63,6 +64,8 @@ export class Host {
     };
     const ofAll = {
       ...{ ...context, sizes, shares: () => this.#sharesOfLeader() },
+      totals: this.totals,
+      forwarderOf: (shard: number) => (this.groups[shard] as Group).forwarder,
       maySendSnapshot: () =>
         shards === 1 || this.#sum(({ replica }) => replica.member?.outgoingSnapshots ?? 0) < MOVES_MAX.outgoing,
       mayFillReplica: () => this.#sum(({ isFilling }) => Number(isFilling)) < MOVES_MAX.incoming,
@@ -84,7 +87,14 @@ export class Host {
   }
 
   get status(): DatabaseStatus {
-    return summaryOf(this.groups.map(({ status }) => status));
+    return summaryOf(
+      this.groups.map(({ status }) => status),
+      {
+        transactions: this.totals.transactions,
+        retries: this.totals.retries,
+        inDoubt: this.groups.flatMap(({ replica }) => replica.member?.doubts ?? []),
+      },
+    );
   }
 
   get engineStats(): readonly EngineStats[] {

@@ -1,5 +1,5 @@
 /** The status of a database from those of its shards. It stays short however many there are. */
-import type { DatabaseStatus } from '../group/status.ts';
+import type { DatabaseStatus, ShardsSummary } from '../group/status.ts';
 
 /** The most urgent first. */
 const TROUBLES: readonly ((status: DatabaseStatus) => boolean)[] = [
@@ -9,7 +9,10 @@ const TROUBLES: readonly ((status: DatabaseStatus) => boolean)[] = [
   ({ isSettled }) => !isSettled,
 ];
 
-export function summaryOf(all: readonly DatabaseStatus[]): DatabaseStatus {
+export function summaryOf(
+  all: readonly DatabaseStatus[],
+  own: Pick<ShardsSummary, 'transactions' | 'retries' | 'inDoubt'>,
+): DatabaseStatus {
   const first = all[0] as DatabaseStatus;
   if (all.length === 1) return first;
   const troubled = TROUBLES.map((hasTrouble) => all.flatMap((status, shard) => (hasTrouble(status) ? shard : [])));
@@ -25,7 +28,7 @@ export function summaryOf(all: readonly DatabaseStatus[]): DatabaseStatus {
     replica: (all[unfit[0] ?? -1] ?? all.find(({ replica }) => replica !== null))?.replica ?? null,
     ...(setAside.length > 0 && { setAside }),
     shards: {
-      ...{ count: all.length, unavailable, degraded, moving },
+      ...{ count: all.length, unavailable, degraded, moving, ...own },
       leaders: tally(all.flatMap(({ leader }) => leader ?? [])),
       voters: tally(all.flatMap(({ replicas }) => replicas.flatMap(({ node, isVoter }) => (isVoter ? node : [])))),
     },

@@ -4,7 +4,7 @@
  */
 import type { Cache, Candidate } from '../../caches/cache.ts';
 import { HEADER_ADDRESS, splitAddress } from '../pages/addresses.ts';
-import { bufferOf } from '../pages/binary.ts';
+import { binaryOf, bufferOf } from '../pages/binary.ts';
 import { ALL_COUNTED, sizeOfKey } from '../pages/key-size.ts';
 import type { KeyTable } from '../pages/key-table.ts';
 import type { RecordCache } from '../pages/record-cache.ts';
@@ -48,7 +48,7 @@ export class Eviction {
     if (!this.#size?.isCounted) this.#transact(({ keys }) => keys.countMore(COUNTED_AT_ONCE));
     const { bytes } = cache.local;
     if (cache.evicts && cache.eviction === 'running' && cache.excessBytes > 0)
-      this.#transact(({ keys }) => this.#evict(cache, keys));
+      this.#transact((scope) => this.#evict(cache, scope));
     return !this.#size?.isCounted || (cache.excessBytes > 0 && cache.local.bytes < bytes);
   }
 
@@ -74,7 +74,7 @@ export class Eviction {
     [this.#cache, this.#size] = [size && cache, size];
   }
 
-  #evict(cache: Cache, keys: KeyTable): void {
+  #evict(cache: Cache, { keys, guard }: Scope): void {
     // Each shard frees its part, so that all keep their keys equally long.
     const part = (this.#size?.bytes ?? 0) / cache.local.bytes;
     let left = Math.min(FREED_BYTES_MAX, cache.excessBytes * part);
@@ -82,6 +82,7 @@ export class Eviction {
     for (const { key } of cache.victimsAmong(
       this.#sample(cache, keys, cache.sampleSize(left / part, keys.header.keyCount)),
     )) {
+      if (guard?.isLocked(binaryOf(key))) continue;
       const address = keys.addressOf(key);
       left -= sizeOfKey(address, keys.get(address));
       keys.run(() => keys.replace(address, undefined));

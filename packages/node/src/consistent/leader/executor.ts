@@ -5,7 +5,6 @@
 import { Buffer } from 'node:buffer';
 import { ColdRead, type DiskWait } from '@kvd/lsm/internal';
 import { type Command, type RespProtocol, TooMuch } from '@kvd/redis';
-import { shardOfKey } from '../../keyspaces/database-layout.ts';
 import { checkDuration, MemoryInUse } from '../../replica/transactions/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
 import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
@@ -14,11 +13,13 @@ import { DISK_FULL, type Execution, type GroupContext, randomId } from '../conte
 import type { Partition } from '../log/replica-storage.ts';
 import { splitAddress } from '../pages/addresses.ts';
 import { binaryOf } from '../pages/binary.ts';
+import type { KeyTable } from '../pages/key-table.ts';
 import { RecordCache } from '../pages/record-cache.ts';
-import { bytesOfAll, bytesOfCommands, type Result, type Transaction } from '../protocol.ts';
+import { bytesOfAll, bytesOfCommands, CHANGED, type Result, type Transaction } from '../protocol.ts';
 import { KEYS_AT_ONCE, removeSomeExpired, StillExpiring, sweep } from '../store/expiry.ts';
 import { PagedStore } from '../store/paged-store.ts';
-import type { TransactionOptions } from '../store/scope.ts';
+import { ELSEWHERE, type TransactionOptions } from '../store/scope.ts';
+import { Locked } from '../transactions/locks.ts';
 import { Eviction } from './eviction.ts';
 import { LongReplies } from './long-replies.ts';
 import type { Task } from './sessions.ts';
@@ -29,7 +30,6 @@ const WORK_BYTES_MAX = 10 * 1024 ** 3;
 /** A value is in a log entry and in the data, and both pass through the engine's own log. */
 const COPIES_ON_DISK = 4;
 const ALWAYS = (): boolean => true;
-const CHANGED: Result = { status: 'changed', replies: [] };
 
 export interface ExecutorHooks {
   /** Gets every exception that has aborted a transaction. */
@@ -50,7 +50,7 @@ export class Executor {
   spareBytes = Infinity;
   readonly #context: GroupContext;
   readonly #onError: (error: unknown) => void;
-  readonly #options: Omit<TransactionOptions, 'nowMs' | 'sweptUntilMs'> & { nowMs: number; sweptUntilMs: number };
+  readonly options: Omit<TransactionOptions, 'nowMs' | 'sweptUntilMs'> & { nowMs: number; sweptUntilMs: number };
   /** Watched keys that have not changed since. An evicted key counts as changed, so UNWATCH needs no message. */
   readonly #watched: SizedCache<{ readonly version: string; readonly exists: boolean }>;
   /** It starts at a random number, so that no version of another leader matches. */
@@ -64,7 +64,7 @@ export class Executor {
     lastMs: number,
     { onError, onLarge }: ExecutorHooks,
   ) {
-    const { config, runtime, keepAlive, shard, shards } = context;
+    const { config, runtime, keepAlive } = context;
     const { cacheBytes, transactionBytes } = context.shares();
     this.#context = context;
     this.#onError = onError;
@@ -73,14 +73,14 @@ export class Executor {
     this.longReplies = new LongReplies(engine, runtime);
     this.#watched = new SizedCache({ bytesMax: cacheBytes / 2, samples: 16 });
     this.#lastVersion = randomId(runtime);
-    this.#options = {
+    this.options = {
       nowMs: lastMs,
       sweptUntilMs: 0,
       memoryBytes: transactionBytes,
       workBytes: WORK_BYTES_MAX,
       valueBytesMax: config.maxValueBytes,
       pagesStrings: context.pagesStrings,
-      owns: shards === 1 ? undefined : (key) => shardOfKey(key, shards) === shard,
+      guard: undefined,
       draw: (count) => runtime.random.uint32() % count,
       onLarge: (bytes) => this.#running && onLarge(this.#running, bytes),
       keepAlive: () => {
@@ -91,21 +91,28 @@ export class Executor {
   }
 
   get nowMs(): number {
-    return this.#options.nowMs;
+    return this.options.nowMs;
   }
 
   /** Call it before each run of transactions. */
   readClock(monotonicMs: number): void {
     this.#startedMs = monotonicMs;
-    this.#options.nowMs = Math.max(this.nowMs, Math.floor(this.#context.nowMs()));
+    this.options.nowMs = Math.max(this.nowMs, Math.floor(this.#context.nowMs()));
   }
 
-  /** Notes the effects and messages of the transaction in the task. It may throw MemoryInUse, ColdRead or StillExpiring, without effect. */
+  adoptTime(nowMs: number): void {
+    this.options.nowMs = Math.max(this.nowMs, nowMs);
+  }
+
+  /**
+   * Notes the effects and messages of the transaction in the task. It may throw MemoryInUse, ColdRead, StillExpiring,
+   * Locked or ELSEWHERE, without effect.
+   */
   run(task: Task, transaction: Transaction, protocol: RespProtocol, diskWait?: DiskWait): Result {
     const { commands, watched, takesPieces = false } = transaction;
     const { database } = this.#context;
     const isWrite = task.kind !== 'read';
-    const isDiskFull = isWrite && !this.#hasSpaceFor(bytesOfCommands(commands));
+    const isDiskFull = isWrite && !this.hasSpaceFor(bytesOfCommands(commands));
     const execution: Execution = {
       database,
       protocol,
@@ -118,41 +125,70 @@ export class Executor {
     let store: PagedStore;
     let replies: List<Buffer>;
     try {
-      if (watched.some(this.#hasChanged, this)) return CHANGED;
+      if (watched.length > 0 && watched.some((each) => this.hasChanged(each))) return CHANGED;
       store = this.#begin();
       store.takesPieces = takesPieces;
+      if (!isWrite) store.access = task.preparesBefore === undefined ? 'read' : 'scan';
       store.mayRunAgain = diskWait !== undefined;
       this.#running = task;
       const run = (): List<Buffer> => this.#context.commands.run(store, execution);
       replies = diskWait === undefined ? run() : diskWait.run(run, ALWAYS);
+      if (store.unfinished !== undefined) this.#admitRest(store, commands.at(0) as Command);
       // The arguments do not show what a script or a COPY writes.
       const { keptBytes } = store.budget;
-      if (execution.addsData && keptBytes > SMALL_REQUEST_BYTES && !this.#hasSpaceFor(keptBytes))
+      if (execution.addsData && keptBytes > SMALL_REQUEST_BYTES && !this.hasSpaceFor(keptBytes))
         throw new TooMuch(DISK_FULL);
     } catch (error) {
       if (error instanceof StillExpiring) return this.#expireSome(error);
-      if (error instanceof ColdRead || error instanceof MemoryInUse) throw error;
-      return this.#aborted(error);
+      if (isInterruption(error)) throw error;
+      return this.aborted(error);
     } finally {
       this.#running = undefined;
     }
-    if (this.#commit(store, task) && isWrite) task.hasEffects = true;
+    if (this.commit(store, task) && isWrite) task.hasEffects = true;
     if (store.unfinished !== undefined)
       return this.longReplies.begin(store, {
         protocol,
         first: replies.at(0) as Buffer,
         diskWait: diskWait as DiskWait,
       });
-    if (execution.messages !== undefined) addMessages(task, execution.messages, this.#context.keepAlive);
-    if (execution.keyToWatch !== undefined) replies = [...replies, ...this.watch([execution.keyToWatch]).replies];
-    return { status: 'ok', replies };
+    return this.conclude(task, execution, replies);
   }
 
+  /** The rest of a long reply is read later, as of now. */
+  #admitRest(store: PagedStore, command: Command): void {
+    for (const key of this.#context.commands.keysOf(command)) store.guard?.admit(key, store.access);
+    store.guard = undefined;
+  }
+
+  /** Whether a blocked client would be served. Nothing changes. Throws Locked. */
+  wouldServe(command: Command, protocol: RespProtocol): boolean {
+    const { database, commands: handlers } = this.#context;
+    const how = { isWrite: true, isDiskFull: false, addsData: false, messages: undefined };
+    try {
+      return !handlers.isNothing(
+        handlers.run(this.#begin(), { database, protocol, commands: [command], ...how }).at(0) as Buffer,
+      );
+    } catch (error) {
+      if (error instanceof Locked) throw error;
+      return true;
+    }
+  }
+
+  /** Call it once the changes are committed. */
+  conclude(task: Task, execution: Execution, replies: List<Buffer>): Result {
+    if (execution.messages !== undefined) addMessages(task, execution.messages, this.#context.keepAlive);
+    if (execution.keyToWatch === undefined) return { status: 'ok', replies };
+    return { status: 'ok', replies: [...replies, ...this.watch([execution.keyToWatch]).replies] };
+  }
+
+  /** Throws Locked. */
   watch(keys: readonly Buffer[]): Result {
     try {
       return { status: 'ok', replies: keys.map((key) => Buffer.from(this.#versionOf(key))) };
     } catch (error) {
-      return this.#aborted(error);
+      if (error instanceof Locked) throw error;
+      return this.aborted(error);
     }
   }
 
@@ -160,7 +196,7 @@ export class Executor {
     try {
       return this.longReplies.next(name, isWanted);
     } catch (error) {
-      return this.#aborted(error);
+      return this.aborted(error);
     }
   }
 
@@ -169,17 +205,32 @@ export class Executor {
     try {
       this.#sweep();
       const { caches, database } = this.#context;
-      return this.eviction.step(caches[database]) || this.#options.sweptUntilMs <= this.nowMs;
+      return this.eviction.step(caches[database]) || this.options.sweptUntilMs <= this.nowMs;
     } catch (error) {
-      this.#aborted(error);
+      this.aborted(error);
       return false;
     }
+  }
+
+  /** Removes some expired keys. Returns true if none is left, or they cannot be read. */
+  removeExpired(): boolean {
+    try {
+      this.#sweep();
+      return this.options.sweptUntilMs > this.nowMs;
+    } catch (error) {
+      this.aborted(error);
+      return true;
+    }
+  }
+
+  sweepAgainFrom(timeMs: number): void {
+    this.options.sweptUntilMs = Math.min(this.options.sweptUntilMs, timeMs);
   }
 
   /** When the next key or field expires; 0 if that cannot be read. */
   nextDueMs(): number {
     try {
-      const [first] = this.#begin().keys.list('x', this.#options.sweptUntilMs);
+      const [first] = this.#begin().keys.list('x', this.options.sweptUntilMs);
       return first?.[0] ?? Infinity;
     } catch (error) {
       this.#onError(error);
@@ -188,8 +239,8 @@ export class Executor {
   }
 
   #sweep(): void {
-    const fromMs = this.#options.sweptUntilMs;
-    this.#options.sweptUntilMs = this.#transact((store) => sweep(store, { fromMs, most: KEYS_AT_ONCE }));
+    const fromMs = this.options.sweptUntilMs;
+    this.options.sweptUntilMs = this.#transact((store) => sweep(store, { fromMs, most: KEYS_AT_ONCE }));
   }
 
   /** Throws `waiting` again, unless the removal fails. */
@@ -199,30 +250,41 @@ export class Executor {
       if (address === undefined) this.#sweep();
       else this.#transact((store) => removeSomeExpired(store, address));
     } catch (error) {
-      return this.#aborted(error);
+      return this.aborted(error);
     }
     throw waiting;
   }
 
-  #hasSpaceFor(bytes: number): boolean {
+  hasSpaceFor(bytes: number): boolean {
     return COPIES_ON_DISK * (this.cache.pinnedBytes + bytes) < this.spareBytes;
   }
 
-  #hasChanged({ key, version }: Transaction['watched'][number]): boolean {
-    return this.#versionOf(key) !== version;
+  hasChanged({ key, version }: Transaction['watched'][number], by?: 'locked'): boolean {
+    return this.#versionOf(key, by) !== version;
   }
 
-  #versionOf(key: Buffer): string {
+  #versionOf(key: Buffer, by?: 'locked'): string {
     // If the key has expired, this removes it, which is a change.
-    const exists = this.#transact((store) => store.keys.run(() => store.typeOf(key))) !== undefined;
+    const store = by === 'locked' ? this.beginLocked(0) : this.#begin();
+    store.access = 'read';
+    const exists = store.keys.run(() => store.typeOf(key)) !== undefined;
+    this.commit(store);
     const name = binaryOf(key);
     const known = this.#watched.get(name) ?? { version: String(++this.#lastVersion), exists };
     this.#watched.set(name, known, 0);
     return known.version;
   }
 
+  /** For a transaction across shards, which has its locks and its time. */
+  beginLocked(nowMs: number): PagedStore {
+    this.adoptTime(nowMs);
+    const store = this.#begin();
+    store.guard = undefined;
+    return store;
+  }
+
   #begin(): PagedStore {
-    const store = new PagedStore(this.cache, this.#options);
+    const store = new PagedStore(this.cache, this.options);
     const isTracked = this.#context.invalidations().isWanted;
     store.cache = this.#context.caches[this.#context.database];
     if (this.#watched.size > 0 || !this.waiters.isEmpty || isTracked || store.cache) store.keys.changed = new Set();
@@ -233,20 +295,27 @@ export class Executor {
   #transact<Value>(work: (store: PagedStore) => Value): Value {
     const store = this.#begin();
     const value = work(store);
-    this.#commit(store);
+    this.commit(store);
     return value;
   }
 
   /** Adds the changes to the open batch, and returns whether there are any. A store that never gets here has no effect. */
-  #commit(store: PagedStore, task?: Task): boolean {
+  commit(store: PagedStore, task?: Pick<Task, 'name'>): boolean {
     if (store.keys.changes.changes.size === 0) return false;
     this.cache.add(store.keys.changes);
-    this.expiredKeys += store.keys.expiredKeys;
+    this.noteExpired(store.keys);
     const limited = this.#context.caches[this.#context.database];
     if (limited !== undefined) this.eviction.committed(limited, store.keys);
     this.#signal(store);
     this.#notify(store, task);
     return true;
+  }
+
+  noteExpired({ expiredKeys, expiries }: KeyTable): void {
+    this.expiredKeys += expiredKeys;
+    if (expiries === undefined) return;
+    for (const event of expiries)
+      this.expiryMessages.push(...this.#context.events().messagesOf(this.#context.database, event));
   }
 
   #signal({ keys }: PagedStore): void {
@@ -262,10 +331,9 @@ export class Executor {
   }
 
   /** Invalidations need not wait for the commit, because the reads that follow them do. */
-  #notify({ keys: { expiries, changed, isCleared } }: PagedStore, task: Task | undefined): void {
+  #notify({ keys: { expiries, changed, isCleared } }: PagedStore, task: Pick<Task, 'name'> | undefined): void {
     if (expiries === undefined) return;
     const { database } = this.#context;
-    for (const event of expiries) this.expiryMessages.push(...this.#context.events().messagesOf(database, event));
     const invalidations = this.#context.invalidations();
     if (!invalidations.isWanted) return;
     if (isCleared) return invalidations.invalidateAll();
@@ -274,10 +342,14 @@ export class Executor {
     for (const address of changed ?? []) invalidations.add({ database, key: splitAddress(address)[1], tag });
   }
 
-  #aborted(error: unknown): Result {
+  aborted(error: unknown): Result {
     this.#onError(error);
     return { status: 'aborted', replies: [this.#context.commands.replyOfError(error)] };
   }
+}
+
+function isInterruption(error: unknown): boolean {
+  return error === ELSEWHERE || error instanceof Locked || error instanceof ColdRead || error instanceof MemoryInUse;
 }
 
 function addMessages(task: Task, messages: List<Command>, keepAlive: () => void): void {

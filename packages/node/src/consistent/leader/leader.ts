@@ -11,7 +11,6 @@
  * until its last part has.
  */
 import { ColdRead, DiskWait } from '@kvd/lsm/internal';
-import type { Command } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
 import { MemoryInUse } from '../../replica/transactions/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
@@ -23,13 +22,17 @@ import { HEADER_ADDRESS, keyAddress } from '../pages/addresses.ts';
 import { bufferOf } from '../pages/binary.ts';
 import type { EffectsPart } from '../pages/effects.ts';
 import type { Header } from '../pages/records.ts';
-import type { Answer, OpenRequests, Request, Requests, Result, Transaction, WaitRequest } from '../protocol.ts';
+import type { Answer, OpenRequests, Request, Requests, Result, Transaction, TransactionsRequest } from '../protocol.ts';
 import { bytesOfAll, transferMs } from '../protocol.ts';
 import { StillExpiring } from '../store/expiry.ts';
+import { ELSEWHERE } from '../store/scope.ts';
+import { AcrossShards } from '../transactions/across-shards.ts';
+import { Locked } from '../transactions/locks.ts';
+import { type Batch, newBatch } from './batch.ts';
+import { BlockedClients } from './blocked-clients.ts';
 import { Executor } from './executor.ts';
 import { LeaderMemory } from './leader-memory.ts';
 import { type Session, Sessions, Task } from './sessions.ts';
-import type { AttemptOutcome } from './waiters.ts';
 
 /** On disk: when and in which group the last batch was made. */
 const STAMP_ADDRESS = 't';
@@ -60,37 +63,16 @@ export interface Consensus extends Partition {
   onError(error: unknown): void;
 }
 
-type TransactionsRequest = Extract<Request, { readonly transactions: unknown }>;
 /** A request that has waited for the disk keeps its DiskWait. */
 type Queued = { readonly task: Task; readonly request: Request; readonly diskWait?: DiskWait };
-
-interface Batch {
-  readonly tasks: Task[];
-  /** The messages of expired keys, by the number of tasks that come before them. */
-  readonly expiryMessages: Map<number, readonly Command[]>;
-  expiredKeys: number;
-  replyBytes: number;
-  /** The turns of the event loop for which it has waited for more requests. */
-  turns: number;
-  /** What must be committed, or confirmed, before the answers leave. */
-  index: number;
-  readId: number;
-}
-
-const newBatch = (): Batch => ({
-  tasks: [],
-  expiryMessages: new Map(),
-  expiredKeys: 0,
-  replyBytes: 0,
-  turns: 0,
-  index: 0,
-  readId: 0,
-});
 
 export class Leader {
   readonly executor: Executor;
   /** Whether this group has taken a write before. */
   readonly hasServed: boolean;
+  /** Set if the database has several shards. */
+  readonly across: AcrossShards | undefined;
+  readonly #blocked: BlockedClients;
   readonly #context: GroupContext;
   readonly #consensus: Consensus;
   readonly #sessions: Sessions;
@@ -109,6 +91,8 @@ export class Leader {
   #isSweepDue = false;
   /** Since the last tick. */
   #hasWaitedForExpiry = false;
+  /** The oldest unconfirmed batch at the last tick. */
+  #sealedAtTick: Batch | undefined;
 
   /** The engine must have applied all earlier terms. Throws what the engine does. */
   constructor(context: GroupContext, consensus: Consensus) {
@@ -126,6 +110,25 @@ export class Leader {
       this.executor.waiters.remove(task);
       this.#memory.release(task);
     });
+    const { executor } = this;
+    const hold = (task: Task, results: readonly Result[], confirmed?: () => void): void => {
+      for (const result of results) this.#counted(task, result);
+      this.#hold(task, results);
+      if (confirmed !== undefined) this.#open.confirmed.push(confirmed);
+    };
+    if (context.shards > 1)
+      this.across = new AcrossShards({
+        ...{ context, executor, hold, partition: consensus, term: consensus.term },
+        answer: (task, result) => {
+          task.results = [result];
+          task.outputBytes = task.replyBytes = bytesOfAll(result.replies);
+          this.#finish(task);
+        },
+        store: (change) => this.#open.raw.push(change),
+        reserve: (task, done) => this.#memory.reserveRun(task, done),
+      });
+    const [{ commands }, { across }] = [context, this];
+    this.#blocked = new BlockedClients({ executor, commands, across, hold, isFull: () => this.#isFull });
   }
 
   get isProposing(): boolean {
@@ -135,13 +138,16 @@ export class Leader {
   /** Whether it needs no tick until a message arrives, or a key expires. */
   get isIdle(): boolean {
     const waiting = this.#queue.length + this.#sealed.length + this.#open.tasks.length + this.#publishing;
-    return waiting + this.#pendingBytes === 0 && !this.#isSweepDue && this.#memory.isEmpty;
+    return (
+      waiting + this.#pendingBytes === 0 && !this.#isSweepDue && this.#memory.isEmpty && this.across?.isIdle !== false
+    );
   }
 
   stop(): void {
     this.executor.longReplies.stop();
     this.executor.eviction.stop();
     this.#memory.stop();
+    this.across?.stop();
   }
 
   get counts(): { readonly keys: number; readonly expiring: number } {
@@ -173,7 +179,11 @@ export class Leader {
     this.#sessions.tick((node) => this.#context.ring().member(node) !== undefined);
     this.#isSweepDue = true;
     this.#context.soon();
-    const isWaiting = this.#memory.tick() || this.#publishing > 0 || this.#hasWaitedForExpiry;
+    this.across?.tick();
+    const isStuck = this.#sealedAtTick !== undefined && this.#sealedAtTick === this.#sealed.first;
+    this.#sealedAtTick = this.#sealed.first;
+    const isWaiting =
+      this.#memory.tick() || this.#publishing > 0 || this.#hasWaitedForExpiry || (this.across?.isBusy && !isStuck);
     this.#hasWaitedForExpiry = false;
     if (!isWaiting && !(hasWritten && (this.#isFull || this.isProposing))) return;
     // Requests may wait for longer than their timeout, as long as the work that delays them goes on.
@@ -189,16 +199,15 @@ export class Leader {
     this.#sliceEndMs = startMs + SLICE_MS;
     const tasksBefore = this.#open.tasks.length;
     executor.readClock(startMs);
-    executor.waiters.serve(this.#attempt);
+    executor.waiters.serve(this.#blocked.attempt);
     const cache = this.#context.caches[this.#context.database];
     if (cache !== undefined && (cache.isBehind() || !cache.local.isCounted)) this.#isSweepDue = true;
     if (this.#isSweepDue && !this.#isFull) this.#isSweepDue = executor.sweep();
-    executor.waiters.serve(this.#attempt);
+    executor.waiters.serve(this.#blocked.attempt);
     // Requests wait while eviction is catching up.
     const isEvicting = this.#isSweepDue && cache?.isBehind() === true;
-    while (this.#queue.length > 0 && !this.#isFull && !isEvicting) {
-      const { task, request, diskWait } = this.#queue.shift() as Queued;
-      if (task.state === 'queued') this.#run(task, request, diskWait);
+    while ((this.#queue.length > 0 || this.across?.hasWork) && !this.#isFull && !isEvicting) {
+      this.#runNext();
       if (this.#overtimeMs > 0 || cache?.isBehind()) break;
     }
     this.#noteExpiries(tasksBefore);
@@ -209,7 +218,7 @@ export class Leader {
         this.#context.soon();
       else this.#seal();
     }
-    if ((this.#queue.length > 0 || this.#isSweepDue) && !this.#isFull) this.#context.soon();
+    if ((this.#queue.length > 0 || this.#isSweepDue || this.across?.hasWork) && !this.#isFull) this.#context.soon();
   }
 
   /** Releases the batches that a majority has confirmed, and sends all answers. */
@@ -223,6 +232,7 @@ export class Leader {
         this.#finish(batch.tasks[i] as Task);
       }
       this.#publishExpiries(batch, batch.tasks.length);
+      for (const confirmed of batch.confirmed) confirmed();
       if (batch.expiredKeys > 0) this.#context.events().countExpired(this.#consensus.voters(), batch.expiredKeys);
       this.#context.soon();
     }
@@ -326,21 +336,34 @@ export class Leader {
     }
   }
 
-  #run(task: Task, request: Request, diskWait: DiskWait | undefined): void {
-    const { executor } = this;
-    if (request.kind === 'cancel' || request.kind === 'offer') this.#hold(task, []);
-    else if (request.kind === 'watch') this.#hold(task, [executor.watch(request.keys)]);
-    else if (request.kind === 'piece')
-      this.#hold(task, [this.#counted(task, executor.nextPiece(request.name, request.isWanted))]);
-    else if (request.kind === 'wait') this.#runWait(task, request);
-    else this.#runTransactions(task, request, diskWait ?? new DiskWait(this.#consensus.engine));
-    executor.waiters.serve(this.#attempt);
+  /** What holds locks, or has waited for them, goes first. */
+  #runNext(): void {
+    if (this.across?.hasWork) this.across.work();
+    else this.#run(this.#queue.shift() as Queued);
+    this.executor.waiters.serve(this.#blocked.attempt);
     this.#memory.setPending(this.#pendingBytes);
   }
 
-  #runWait(task: Task, request: WaitRequest): void {
-    this.executor.waiters.add(task, request);
-    if (!request.attempts.some(({ command }) => this.#serves(task, command))) this.#answer(task);
+  #run({ task, request, diskWait }: Queued): void {
+    const { executor } = this;
+    if (task.state !== 'queued') return;
+    if (request.kind === 'cancel' || request.kind === 'offer') this.#hold(task, []);
+    else if (request.kind === 'watch') this.#watch(task, request.keys);
+    else if (request.kind === 'step') this.across?.run(task, request.step);
+    else if (request.kind === 'piece')
+      this.#hold(task, [this.#counted(task, executor.nextPiece(request.name, request.isWanted))]);
+    else if (request.kind !== 'wait')
+      this.#runTransactions(task, request, diskWait ?? new DiskWait(this.#consensus.engine));
+    else if (this.#blocked.add(task, request)) this.#answer(task);
+  }
+
+  #watch(task: Task, keys: readonly Buffer[]): void {
+    try {
+      this.#hold(task, [this.executor.watch(keys)]);
+    } catch (error) {
+      if (!(error instanceof Locked)) throw error;
+      this.across?.wait(task, error.holder, undefined, () => this.#watch(task, keys));
+    }
   }
 
   /** It answers at least the first one. The entry node sends the rest again. */
@@ -348,12 +371,13 @@ export class Leader {
     const { transactions, protocol } = request;
     let results: Result[] | undefined;
     try {
+      this.across?.admit(task, request);
       for (let i = 0; i < transactions.length; i++) {
         const result = this.#counted(task, this.executor.run(task, transactions[i] as Transaction, protocol, diskWait));
         if (results === undefined) this.#hold(task, (results = [result]));
         else results.push(result);
         if (i + 1 === transactions.length || result.status === 'aborted') return;
-        this.executor.waiters.serve(this.#attempt);
+        this.executor.waiters.serve(this.#blocked.attempt);
         if (this.#isFull || this.#overtimeMs > PIPELINE_MS) return;
         if (this.#context.caches[this.#context.database]?.isBehind()) return;
       }
@@ -363,28 +387,19 @@ export class Leader {
   }
 
   /** A task without any result runs again, once it has what it was waiting for. */
-  #interrupted(queued: Required<Queued>, error: unknown): void {
+  #interrupted(queued: Required<Queued> & { readonly request: TransactionsRequest }, error: unknown): void {
     const hasResults = queued.task.state === 'held';
     const again = (): unknown => hasResults || this.#loaded(queued);
     if (error instanceof ColdRead) queued.diskWait.whenLoaded(again);
-    else if (error instanceof StillExpiring) {
+    else if (error === ELSEWHERE) {
+      if (!hasResults) this.across?.coordinate(queued.task, queued.request);
+    } else if (error instanceof Locked) {
+      if (!hasResults) this.across?.wait(queued.task, error.holder, queued.request, () => this.#run(queued));
+    } else if (error instanceof StillExpiring) {
       this.#hasWaitedForExpiry = true;
       again();
     } else if (!(error instanceof MemoryInUse)) throw error;
     else if (!hasResults) this.#memory.reserveRun(queued.task, again);
-  }
-
-  readonly #attempt = (task: Task, command: Command): AttemptOutcome => {
-    if (this.#isFull) return 'later';
-    if (task.session.isAbsent) return 'absent';
-    return this.#serves(task, command) ? 'served' : 'nothing';
-  };
-
-  #serves(task: Task, command: Command): boolean {
-    const result = this.executor.run(task, { commands: [command], watched: [] }, (task.wait as WaitRequest).protocol);
-    if (this.#context.commands.isNothing(result.replies.at(0) as Buffer)) return false;
-    this.#hold(task, [this.#counted(task, result)]);
-    return true;
   }
 
   #counted(task: Task, result: Result): Result {
@@ -424,10 +439,10 @@ export class Leader {
   #seal(): void {
     const { cache, nowMs } = this.executor;
     const batch = this.#open;
-    if (cache.openBytes > 0 || batch.tasks.some(({ hasEffects }) => hasEffects)) {
+    if (cache.openBytes + batch.raw.length > 0 || batch.tasks.some(({ hasEffects }) => hasEffects)) {
       const stamp = fields.encode(STAMP, { nowMs, epoch: this.#consensus.epoch });
       const receipts = this.#sessions.changesFor(batch.tasks, this.#context.takesOffers());
-      const effects = cache.seal([[STAMP_ADDRESS, stamp], ...receipts]);
+      const effects = cache.seal([[STAMP_ADDRESS, stamp], ...receipts, ...batch.raw]);
       batch.index = Infinity;
       this.#proposal = { batch, parts: (effects as Iterable<EffectsPart>)[Symbol.iterator]() };
       this.#proposePart();

@@ -41,7 +41,7 @@ function summaryOf(receipts: readonly SessionReceipts[]): Buffer {
   return fields.encode(RECEIPTS, short);
 }
 
-function* under({ engine, prefix }: Partition, family: Binary): Generator<readonly [Binary, Buffer], void> {
+export function* under({ engine, prefix }: Partition, family: Binary): Generator<readonly [Binary, Buffer], void> {
   using cursor = engine.cursor({ gte: bufferOf(prefix + family), lt: bufferOf(afterPrefix(prefix + family)) });
   while (cursor.next()) yield [binaryOf(cursor.key).slice(prefix.length), cursor.value];
 }

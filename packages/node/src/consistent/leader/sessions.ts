@@ -40,6 +40,10 @@ export class Task {
   forwarded: Holding | undefined = undefined;
   memory: Holding | undefined = undefined;
   hasEffects = false;
+  /** How often it has met a lock. */
+  lockWaits = 0;
+  /** Of a scan: how many transactions the leader had prepared when it came. */
+  preparesBefore: number | undefined = undefined;
   record: { readonly addresses: readonly Binary[]; tasks: number } | undefined = undefined;
 
   constructor(session: Session, id: number, kind: Request['kind']) {

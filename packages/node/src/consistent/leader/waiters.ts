@@ -44,7 +44,7 @@ export class Waiters {
   }
 
   /** Tries the waiters of the woken keys. An attempt may wake more keys. After `later`, the next call goes on. */
-  serve(attempt: (task: Task, command: Command) => AttemptOutcome): void {
+  serve(attempt: (task: Task, command: Command, key: Binary) => AttemptOutcome): void {
     if (this.#ready.size === 0) return;
     for (const key of this.#ready) {
       this.#ready.delete(key);
@@ -52,7 +52,7 @@ export class Waiters {
       for (const [task, command] of this.#byKey.get(key) ?? []) {
         const { queue } = task.wait as WaitRequest;
         if (emptyQueues.has(queue)) continue;
-        const outcome = attempt(task, command);
+        const outcome = attempt(task, command, key);
         if (outcome === 'later') return this.wake(key);
         if (outcome === 'nothing' && queue !== undefined) emptyQueues.add(queue);
       }

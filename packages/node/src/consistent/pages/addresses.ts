@@ -72,3 +72,16 @@ function putNumber(at: number, value: number): void {
 export function splitAddress(address: Binary): readonly [number: number, key: Binary] {
   return [numberAt(address, NUMBER_AT), address.slice(REST_AT)];
 }
+
+export function splitPageAddress(address: Binary): Record<'object' | 'tree' | 'number', number> {
+  return {
+    object: numberAt(address, NUMBER_AT),
+    tree: address.charCodeAt(REST_AT),
+    number: numberAt(address, REST_AT + 1),
+  };
+}
+
+/** Undefined unless the address is of this generation. */
+export function familyIn(generation: number, address: Binary): string | undefined {
+  return numberAt(address, 1) === generation ? address[NUMBER_AT - 1] : undefined;
+}

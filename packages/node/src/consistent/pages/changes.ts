@@ -13,6 +13,11 @@ const CHANGE_BYTES = 160;
 /** For the budget: the work of passing one address in a scan. */
 const ADDRESS_WORK_BYTES = 256;
 
+/** The records before the transaction. */
+export interface Records extends Pick<RecordCache, 'get' | 'addresses'> {
+  frozen(snapshot: EngineReader): Records;
+}
+
 interface OwnChange {
   readonly address: Binary;
   /** The number of the command that may change the record in place. */
@@ -35,7 +40,7 @@ export class Changes implements Effects {
   changes = NO_CHANGES;
   readonly removedPrefixes: Binary[] = [];
   readonly budget: RequestBudget;
-  #cache: RecordCache;
+  #cache: Records;
   /** A command asks for its key's record many times in a row. */
   #lastAddress: Binary = '';
   #lastRecord: PagedRecord | undefined = undefined;
@@ -46,7 +51,7 @@ export class Changes implements Effects {
   /** Changes whose records may have grown since they were charged. */
   #uncharged: Link | undefined;
 
-  constructor(cache: RecordCache, budget: RequestBudget) {
+  constructor(cache: Records, budget: RequestBudget) {
     this.#cache = cache;
     this.budget = budget;
   }

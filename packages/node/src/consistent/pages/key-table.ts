@@ -82,6 +82,12 @@ export class KeyTable {
     this.changes.charge();
   }
 
+  /** Like `replace`, but the caller changes the pages, and only afterwards. */
+  overwrite(address: Binary, record: KeyRecord | undefined): void {
+    this.#touch(address);
+    this.changes.set(address, record);
+  }
+
   #removePages({ objectId, roots }: Readonly<KeyRecord>): void {
     // Every range delete slows the engine's reads a little, so a few pages are deleted one by one.
     if (roots.some(({ height }) => height > 1)) this.changes.removePrefix(addressIn(this.generation, 'p', objectId));

@@ -6,7 +6,7 @@ import { splitAddress } from '../pages/addresses.ts';
 import { type Binary, bufferOf } from '../pages/binary.ts';
 import { isEmptied } from '../pages/key-table.ts';
 import { PagedHash } from './hash.ts';
-import { CROSS_SHARD, type Scope } from './scope.ts';
+import type { Scope } from './scope.ts';
 
 /** The most expired fields that one transaction removes, if it can run again: some milliseconds. */
 const FIELDS_AT_ONCE = 1024;
@@ -40,9 +40,10 @@ export function liveAddress(scope: Scope, key: Buffer): Binary {
   // The engine would refuse the effects only after they were committed.
   if (key.length > KEY_BYTES_MAX)
     throw new Refused(`ERR kvd: key of ${key.length} bytes exceeds ${KEY_BYTES_MAX} bytes`);
-  if (scope.owns?.(key) === false) throw new TooMuch(CROSS_SHARD);
+  scope.guard?.admit(key, scope.access);
   const address = scope.keys.addressOf(key);
   if (scope.keys.dueMs(address) > scope.nowMs) return address;
+  scope.guard?.admit(key, 'write');
   const areFieldsDue = scope.mayRunAgain && (scope.keys.get(address)?.deadlineMs ?? Infinity) > scope.nowMs;
   if (areFieldsDue && new PagedHash(scope, address, 'hash').hasMoreExpiredThan(FIELDS_AT_ONCE))
     throw new StillExpiring(address);
@@ -51,13 +52,14 @@ export function liveAddress(scope: Scope, key: Buffer): Binary {
 }
 
 /**
- * Removes up to `most` expired keys and fields. Returns the time before which none is left. Given as `fromMs`, it lets
+ * Removes up to `most` expired keys and fields. Returns the time before which only locked ones are left. Given as `fromMs`, it lets
  * the next sweep skip the engine's tombstones.
  */
 export function sweep(scope: Scope, { fromMs, most }: { readonly fromMs: number; readonly most: number }): number {
   const { keys, nowMs } = scope;
   let left = most;
   for (const [dueMs, key] of keys.list('x', fromMs, nowMs + 1)) {
+    if (scope.guard?.isLocked(key)) continue;
     left -= keys.run(() => removeExpired(scope, keys.addressOf(bufferOf(key)), left));
     if (left <= 0) return dueMs;
   }

@@ -28,6 +28,8 @@ import { PagedSortedSet } from './sorted-set.ts';
 import { PagedStream } from './stream.ts';
 import { PagedStrings } from './strings.ts';
 
+/** A cursor of SCAN is this many times the shard, plus a hash. */
+export const CURSORS_PER_SHARD: number = 2 ** 32;
 /** A reply up to this size is made at once, so a failover cannot cut it off. */
 const FIRST_PIECE_BYTES = 8 * 1024 * 1024;
 const READ_STEP_WORK_BYTES = 32 * 1024;
@@ -68,8 +70,12 @@ export class PagedStore extends Scope implements Store {
     return this.keys.header.keyCount;
   }
 
-  flush(tag?: number): void {
-    this.keys.run(() => this.keys.clear(tag));
+  flush(): void {
+    this.keys.run(() => this.keys.clear());
+  }
+
+  drawCursor(): number {
+    return this.draw(CURSORS_PER_SHARD);
   }
 
   /** The next cursor, and the live ones among about `count` keys. Cursor 0 starts and ends a scan. */
@@ -77,7 +83,7 @@ export class PagedStore extends Scope implements Store {
     return this.keys.run(() => {
       const found: Buffer[] = [];
       let [seen, lastHash] = [0, -1];
-      for (const [hash, key] of this.keys.list('k', Math.min(cursor, 2 ** 32))) {
+      for (const [hash, key] of this.keys.list('k', Math.min(cursor, CURSORS_PER_SHARD))) {
         if (seen++ >= count && hash !== lastHash) return [hash, found];
         lastHash = hash;
         const name = bufferOf(key);

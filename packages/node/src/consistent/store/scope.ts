@@ -1,17 +1,26 @@
 /** What the collections of one transaction share: its keys, its time and its limits. */
-import { bytesIn, type Limits, refuse, valueTooLarge } from '@kvd/redis';
+import { bytesIn, type Limits, refuse, TooMuch, valueTooLarge } from '@kvd/redis';
 import { type BudgetLimits, RequestBudget } from '../../replica/transactions/request-budget.ts';
 import { tooManyChanges } from '../../replica/transactions/transaction-limits.ts';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
-import { Changes } from '../pages/changes.ts';
+import { Changes, type Records } from '../pages/changes.ts';
 import { KeyTable } from '../pages/key-table.ts';
-import type { RecordCache } from '../pages/record-cache.ts';
 
 /** The least memory that one changed or gathered element takes. */
 const ELEMENT_BYTES = 64;
 
-export const CROSS_SHARD =
-  "CROSSSLOT Keys in request don't hash to the same shard of this database; give them one hash tag, as in {user:1}:name and {user:1}:cart, or use a consistent database with one shard";
+/** Ends a run within one shard, without effect: it needs keys of others. */
+export const ELSEWHERE: TooMuch = new TooMuch('TRYAGAIN kvd: the request needs other shards');
+
+/** A `scan` promises no single moment, so it passes locks. */
+export type Access = 'read' | 'write' | 'scan';
+
+/** Keeps a run within one of several shards from the keys that it must not use. */
+export interface Guard {
+  /** Throws ELSEWHERE or Locked. */
+  admit(key: Buffer, access: Access): void;
+  isLocked(key: Binary): boolean;
+}
 
 export interface TransactionOptions extends BudgetLimits, Pick<Limits, 'valueBytesMax' | 'draw'> {
   /** In whole milliseconds, and never before that of an earlier transaction. */
@@ -20,8 +29,7 @@ export interface TransactionOptions extends BudgetLimits, Pick<Limits, 'valueByt
   readonly sweptUntilMs?: number;
   /** Whether every member can read paged strings. */
   readonly pagesStrings: () => boolean;
-  /** Set if other shards have some of the keys. */
-  readonly owns?: ((key: Buffer) => boolean) | undefined;
+  guard?: Guard | undefined;
 }
 
 export class Scope implements Limits {
@@ -32,7 +40,8 @@ export class Scope implements Limits {
   readonly changesMax: number;
   readonly draw: Limits['draw'];
   readonly pagesStrings: () => boolean;
-  readonly owns: TransactionOptions['owns'];
+  guard: Guard | undefined;
+  access: Access = 'write';
   /** True while the command may return a LongRead. */
   isLoneRead = false;
   /** Whether the transaction may be ended with StillExpiring, and run again. */
@@ -40,7 +49,7 @@ export class Scope implements Limits {
   sweptUntilMs: number;
   readonly seeksQuickly = true;
 
-  constructor(cache: RecordCache, options: TransactionOptions) {
+  constructor(cache: Records, options: TransactionOptions) {
     this.budget = new RequestBudget(options);
     this.keys = new KeyTable(new Changes(cache, this.budget));
     this.nowMs = options.nowMs;
@@ -49,7 +58,7 @@ export class Scope implements Limits {
     this.changesMax = Math.floor(options.memoryBytes / ELEMENT_BYTES);
     this.draw = options.draw;
     this.pagesStrings = options.pagesStrings;
-    this.owns = options.owns;
+    this.guard = options.guard;
   }
 
   mayChange(count: number): void {

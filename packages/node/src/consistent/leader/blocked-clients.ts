@@ -1,0 +1,69 @@
+/**
+ * Serves blocked clients within the write that wakes them. One that needs other shards too is only told which key to try,
+ * and its entry node does that in a request of its own.
+ */
+import type { Command } from '@kvd/redis';
+import type { LeaderCommands } from '../context.ts';
+import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
+import type { Result, WaitRequest } from '../protocol.ts';
+import { ELSEWHERE } from '../store/scope.ts';
+import type { AcrossShards } from '../transactions/across-shards.ts';
+import { Locked } from '../transactions/locks.ts';
+import type { Executor } from './executor.ts';
+import type { Task } from './sessions.ts';
+import type { AttemptOutcome } from './waiters.ts';
+
+interface Parts {
+  readonly executor: Executor;
+  readonly commands: LeaderCommands;
+  readonly across: AcrossShards | undefined;
+  readonly isFull: () => boolean;
+  readonly hold: (task: Task, results: readonly Result[]) => void;
+}
+
+export class BlockedClients {
+  readonly #parts: Parts;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** Returns true if the client now waits. */
+  add(task: Task, request: WaitRequest): boolean {
+    this.#parts.executor.waiters.add(task, request);
+    for (const { key, command } of request.attempts)
+      if (task.state === 'waiting') this.#serves(task, command, binaryOf(key));
+    return task.state === 'waiting';
+  }
+
+  readonly attempt = (task: Task, command: Command, key: Binary): AttemptOutcome => {
+    if (this.#parts.isFull()) return 'later';
+    if (task.session.isAbsent) return 'absent';
+    return this.#serves(task, command, key) ? 'served' : 'nothing';
+  };
+
+  #serves(task: Task, command: Command, key: Binary): boolean {
+    const [{ executor, commands, across, hold }, { protocol }] = [this.#parts, task.wait as WaitRequest];
+    try {
+      if (across?.waitsElsewhere(task)) {
+        if (across.owns(bufferOf(key)) && executor.wouldServe(command, protocol)) this.#sendBack(task, key);
+        return false;
+      }
+      const result = executor.run(task, { commands: [command], watched: [] }, protocol);
+      if (commands.isNothing(result.replies.at(0) as Buffer)) return false;
+      hold(task, [result]);
+      return true;
+    } catch (error) {
+      if (error === ELSEWHERE) this.#sendBack(task, key);
+      else if (error instanceof Locked) across?.wakeLater(key, error.holder);
+      else throw error;
+      return false;
+    }
+  }
+
+  /** Its pop wakes the next client. If it never pops, the tick does. */
+  #sendBack(task: Task, key: Binary): void {
+    this.#parts.hold(task, [{ status: 'changed', replies: [bufferOf(key)] }]);
+    this.#parts.across?.wakeLater(key);
+  }
+}

@@ -1,0 +1,229 @@
+/**
+ * Takes one request across shards to its end, by strict two-phase locking and two-phase commit.
+ *
+ *   lock and fetch ─► run ─► prepare ─► decide ─► answer the client, tell the participants
+ *         ▲──── misses ─┘
+ *
+ * Fetched records may be stale or uncommitted, so no reply leaves before every shard has confirmed its locks. An attempt
+ * that has lost one starts again from nothing. This shard's own writes, the decision and the receipt are one log entry.
+ */
+import { fields } from '@kvd/replication/internal';
+import { shardOfKey } from '../../keyspaces/database-layout.ts';
+import { MemoryInUse } from '../../replica/transactions/request-budget.ts';
+import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
+import { KEY_BYTES_MAX } from '../../settings/config.ts';
+import { DISK_FULL } from '../context.ts';
+import type { Task } from '../leader/sessions.ts';
+import { CHANGED, ONE_BY_ONE, type Result, type TransactionsRequest } from '../protocol.ts';
+import { Attempt } from './attempt.ts';
+import type { Decisions } from './decisions.ts';
+import { type Draft, runDraft } from './draft.ts';
+import { Overlay } from './overlay.ts';
+import type { Participant } from './participant.ts';
+import { refusal, type Shard } from './shard.ts';
+import { type AttemptId, GRANT, type Step, TRACE, type Trace } from './steps.ts';
+import { WRITES, type Writes, writesByShard } from './writes.ts';
+
+const RUNS_MAX = 1000;
+/** A script may put the time into the names of its keys, so the time stops after this many runs. */
+const TIMED_RUNS = 8;
+const ADVICE = 'send it in smaller parts, or give its keys one hash tag; nothing was done';
+
+export interface Coordination extends Shard {
+  readonly participant: Participant;
+  readonly decisions: Decisions;
+  /** By the serial of their attempt. */
+  readonly running: Map<number, Coordinator>;
+  readonly newId: () => AttemptId;
+}
+
+export class Coordinator {
+  readonly #home: Coordination;
+  readonly #task: Task;
+  readonly #request: TransactionsRequest;
+  readonly #priority: number;
+  readonly #trace: Trace = { shards: [], attempts: 0, rounds: 0, waitedMs: 0 };
+  #attempt: Attempt;
+  #isShared: boolean;
+
+  constructor(home: Coordination, task: Task, request: TransactionsRequest, priority: number) {
+    this.#home = home;
+    this.#task = task;
+    this.#request = request;
+    this.#priority = priority;
+    this.#isShared = request.kind === 'read' && this.#watched.length === 0;
+    this.#attempt = this.#newAttempt();
+  }
+
+  start(): void {
+    const [{ overlay }, { commands: handlers }] = [this.#attempt, this.#home.context];
+    const need = (key: Buffer): unknown => key.length <= KEY_BYTES_MAX && overlay.needKey(key);
+    for (const { key } of this.#watched) need(key);
+    for (const { commands } of this.#request.transactions)
+      for (const command of commands) handlers.keysOf(command).forEach(need);
+    this.#advance();
+  }
+
+  tick(): void {
+    if (this.#task.state !== 'queued') this.#abort();
+    else this.#waitsForLeader(this.#attempt.awaitedShards);
+  }
+
+  /** A transaction that watches keys is alone in its request. */
+  get #watched(): TransactionsRequest['transactions'][number]['watched'] {
+    return this.#request.transactions[0]?.watched ?? [];
+  }
+
+  /** For what it fetches, and again for its run. The last third is for the copies in messages. */
+  get #largeBytes(): number | undefined {
+    return this.#task.memory && Math.floor(this.#home.executor.options.memoryBytes / 3);
+  }
+
+  #newAttempt(): Attempt {
+    const { context, executor, steps, running, newId } = this.#home;
+    const attempt = new Attempt(newId(), new Overlay(context.shards, this.#largeBytes ?? SMALL_REQUEST_BYTES), steps);
+    attempt.nowMs = executor.nowMs;
+    running.set(attempt.id.serial, this);
+    this.#trace.attempts++;
+    return attempt;
+  }
+
+  #advance(): void {
+    const { overlay, nowMs, draws } = this.#attempt;
+    if (overlay.needs.size > 0) return this.#fetch();
+    if (++this.#attempt.runs > RUNS_MAX)
+      return this.#failed(
+        refusal(
+          `ERR kvd: a transaction across shards can make at most ${RUNS_MAX} reads that depend on each other; ${ADVICE}`,
+        ),
+      );
+    const draft = runDraft(this.#home, this.#request, { overlay, nowMs, draws, memoryBytes: this.#largeBytes });
+    overlay.readAhead();
+    if (draft.error instanceof MemoryInUse) this.#outgrown();
+    else if (overlay.needs.size > 0) this.#fetch();
+    else this.#prepare(draft);
+  }
+
+  /** The first shard may use half of the memory, so that a large record fits however many shards are asked. */
+  #fetch(): void {
+    const { id, overlay, nowMs, shards } = this.#attempt;
+    const { needs, spareBytes } = overlay;
+    if (spareBytes < 0) return this.#outgrown();
+    if (this.#waitsForLeader(needs.keys())) return;
+    const [priority, isShared, steps] = [this.#priority, this.#isShared, new Map<number, Step>()];
+    const watchedIn = Map.groupBy(shards.size === 0 ? this.#watched : [], ({ key }) => shardOfKey(key, overlay.shards));
+    for (const [shard, needed] of needs) {
+      const bytesMax = Math.floor(spareBytes / (steps.size === 0 ? Math.min(2, needs.size) : 2 * needs.size));
+      const [isFirst, watched, reads] = [!shards.has(shard), watchedIn.get(shard) ?? [], [...needed.values()]];
+      steps.set(shard, { kind: 'lock', id, priority, isShared, isFirst, nowMs, watched, reads, bytesMax });
+    }
+    this.#round(steps, (results) => this.#fetched(results));
+  }
+
+  #fetched(results: ReadonlyMap<number, Result>): void {
+    const attempt = this.#attempt;
+    let [answered, longestMs] = [0, 0];
+    for (const [shard, { replies }] of results) {
+      const { nowMs, waitedMs, hasWatchedChanged, found } = fields.decode(GRANT, replies.at(0) as Buffer);
+      if (hasWatchedChanged) return this.#giveUp(CHANGED);
+      if (attempt.runs < TIMED_RUNS) attempt.nowMs = Math.max(attempt.nowMs, nowMs);
+      attempt.overlay.add(shard, found);
+      [answered, longestMs] = [answered + found.length, Math.max(longestMs, waitedMs)];
+    }
+    this.#trace.waitedMs += longestMs;
+    if (answered === 0) this.#outgrown();
+    else this.#advance();
+  }
+
+  #prepare(draft: Draft): void {
+    const [{ context, executor }, { id, nowMs, shards }, { keys, budget }] = [this.#home, this.#attempt, draft.store];
+    const common = { nowMs, name: this.#task.name, flushTag: keys.isCleared ? id.serial : undefined };
+    const writes = draft.error === undefined ? writesByShard(keys, context.shards, common) : new Map<number, Writes>();
+    if (this.#isShared && writes.size > 0) {
+      // A read has found something expired, and has to remove it.
+      this.#isShared = false;
+      return this.#restart();
+    }
+    const addsData = draft.finished.some(({ execution }) => execution.addsData);
+    if (addsData && !executor.hasSpaceFor(budget.keptBytes)) return this.#failed(refusal(DISK_FULL));
+    const steps = new Map<number, Step>();
+    for (const shard of shards) {
+      const own = writes.get(shard);
+      if (shard !== context.shard)
+        steps.set(shard, { kind: 'prepare', id, nowMs, addsData, writes: own && fields.encode(WRITES, own, 256) });
+      context.keepAlive();
+    }
+    this.#round(steps, () => this.#decide(draft, writes));
+  }
+
+  #decide({ store, finished, error }: Draft, writes: ReadonlyMap<number, Writes>): void {
+    const { context, executor, participant, decisions, running, hold } = this.#home;
+    const [task, { id, nowMs, shards }] = [this.#task, this.#attempt];
+    if (task.state !== 'queued') return this.#abort();
+    if (shards.has(context.shard) && !participant.locks.holders.has(id.serial)) return this.#restart();
+    if (error !== undefined) return this.#failed(executor.aborted(error));
+    running.delete(id.serial);
+    executor.adoptTime(nowMs);
+    if (writes.has(context.shard)) participant.apply(writes.get(context.shard) as Writes);
+    participant.end(id, 'commit');
+    executor.noteExpired(store.keys);
+    task.hasEffects = writes.size > 0 && task.kind === 'write';
+    const results = finished.map(({ execution, replies }) => executor.conclude(task, execution, replies));
+    this.#trace.shards = [...shards];
+    results.push({ status: 'trace', replies: [fields.encode(TRACE, this.#trace)] });
+    context.totals.transactions++;
+    const decision = { id, prepared: [...writes.keys()].filter((shard) => shard !== context.shard) };
+    if (decision.prepared.length > 0) decisions.add(decision);
+    hold(task, results, () => decisions.announce(decision));
+  }
+
+  #round(steps: ReadonlyMap<number, Step>, done: (results: ReadonlyMap<number, Result>) => void): void {
+    this.#trace.rounds++;
+    this.#attempt.round(steps, (result) => this.#failed(result), done);
+  }
+
+  /** It waits without locks, so that an outage of one shard does not spread. Returns false if all shards serve. */
+  #waitsForLeader(shards: Iterable<number>): boolean {
+    const { steps } = this.#home;
+    const absent = [...shards].find((shard) => !steps.isServing(shard));
+    if (absent === undefined) return false;
+    this.#attempt.abort();
+    steps.send(absent, { kind: 'abort', id: this.#attempt.id }, (result) => this.#failed(result));
+    return true;
+  }
+
+  /** It waits for memory without locks, because the transaction that has the memory may need them. */
+  #outgrown(): void {
+    const [{ reserve, steps }, bytesMax] = [this.#home, this.#largeBytes];
+    if (bytesMax !== undefined) {
+      const most = `${Math.floor(bytesMax / 2 ** 20)} MB`;
+      return this.#failed(refusal(`ERR kvd: a transaction across shards can read at most ${most} here; ${ADVICE}`));
+    }
+    this.#abort();
+    if (this.#task.state === 'queued') reserve(this.#task, () => steps.later(() => this.#restart()));
+  }
+
+  /** Only an error ends the request. That of a pipeline must not hit its other commands. */
+  #failed(result: Result): void {
+    if (result.status !== 'aborted') this.#restart();
+    else this.#giveUp(this.#request.transactions.length > 1 ? refusal(ONE_BY_ONE) : result);
+  }
+
+  #restart(): void {
+    this.#abort();
+    if (this.#task.state !== 'queued') return;
+    this.#home.context.totals.retries++;
+    this.#attempt = this.#newAttempt();
+    this.start();
+  }
+
+  #giveUp(result: Result): void {
+    this.#abort();
+    if (this.#task.state === 'queued') this.#home.hold(this.#task, [result]);
+  }
+
+  #abort(): void {
+    this.#attempt.abort();
+    this.#home.running.delete(this.#attempt.id.serial);
+  }
+}

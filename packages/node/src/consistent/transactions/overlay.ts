@@ -1,0 +1,165 @@
+/**
+ * The records that an attempt has fetched from all shards, shown as one database in generation 0.
+ *
+ * A run goes on after it has missed something, to find all that it needs in few rounds: a key that has not been fetched
+ * looks absent, and any other miss fails its command. Such a run does not count.
+ */
+import type { Buffer } from 'node:buffer';
+import { Refused } from '@kvd/redis';
+import { shardOfKey } from '../../keyspaces/database-layout.ts';
+import {
+  familyIn,
+  HEADER_ADDRESS,
+  keyAddress,
+  pageAddress,
+  splitAddress,
+  splitPageAddress,
+} from '../pages/addresses.ts';
+import { type Binary, bufferOf } from '../pages/binary.ts';
+import type { Records } from '../pages/changes.ts';
+import type { Effects } from '../pages/effects.ts';
+import { type Header, memoryOf, type Page, type PagedRecord } from '../pages/records.ts';
+import { memoryOfFound, NUMBERS_AT_ONCE } from './reads.ts';
+import type { Found, Read } from './steps.ts';
+import { LAST_STORED_OBJECT, objectAcrossShards, placeOfObject } from './writes.ts';
+
+export const NOT_FETCHED: Refused = new Refused('TRYAGAIN kvd: the data has not been fetched from its shard yet');
+/** What a read takes beside its name and its answer. */
+const READ_BYTES = 128;
+/** Its counts are differences. */
+const HEADER: Header = {
+  kind: 'header',
+  generation: 0,
+  lastObjectId: LAST_STORED_OBJECT,
+  keyCount: 0,
+  expiringCount: 0,
+};
+
+/** A key with pages. */
+interface Paged {
+  /** The roots and branches that were fetched since the last read-ahead. */
+  readonly branches: (readonly [tree: number, Page])[];
+  /** The runs that have missed one of its pages. */
+  misses: number;
+  pageBytes: number;
+}
+
+export class Overlay implements Records {
+  /** Of all that it has, and has asked for. */
+  bytes = 0;
+  readonly shards: number;
+  /** By name; that of a record is its address. Undefined until it is fetched. */
+  readonly #found = new Map<string, Found | undefined>();
+  /** By shard and name. */
+  readonly #needs = new Map<number, Map<string, Read>>();
+  readonly #paged = new Map<number, Paged>();
+  readonly #missedObjects = new Set<number>();
+  readonly #bytesMax: number;
+
+  constructor(shards: number, bytesMax: number) {
+    this.shards = shards;
+    this.#bytesMax = bytesMax;
+  }
+
+  get spareBytes(): number {
+    return this.#bytesMax - this.bytes;
+  }
+
+  get needs(): ReadonlyMap<number, ReadonlyMap<string, Read>> {
+    return this.#needs;
+  }
+
+  get(address: Binary): PagedRecord | undefined {
+    if (address === HEADER_ADDRESS) return HEADER;
+    const found = this.#found.get(address);
+    if (found?.kind === 'record') return found.record;
+    const family = familyIn(0, address);
+    if (family === 'k') this.needKey(bufferOf(splitAddress(address)[1]));
+    if (family !== 'p') return undefined;
+    this.#missedObjects.add(splitPageAddress(address).object);
+    this.#askAbout('page', address);
+    throw NOT_FETCHED;
+  }
+
+  /** Only of the pages of one tree. */
+  *addresses(from: Binary, until: Binary, own: Effects['changes']): Generator<Binary> {
+    const { object, tree } = splitPageAddress(from);
+    for (let start = from; start < until; ) {
+      const stored = this.#numbersFrom(start).map((number) => pageAddress(0, object, tree, number));
+      const end = stored.length === NUMBERS_AT_ONCE ? (stored.at(-1) as Binary) : until;
+      const all = [...new Set([...stored, ...own.keys()])].filter((each) => each >= start && each < end);
+      yield* all.filter((each) => !own.has(each) || own.get(each)?.record !== undefined).sort();
+      start = end;
+    }
+  }
+
+  frozen(): Records {
+    return this;
+  }
+
+  needKey(key: Buffer): void {
+    this.ask(shardOfKey(key, this.shards), keyAddress(0, key), { kind: 'key', key });
+  }
+
+  /** Undefined if the answer has yet to be fetched. */
+  ask(shard: number, name: string, read: Read): Found | undefined {
+    if (this.#found.has(name) || this.spareBytes < 0) return this.#found.get(name);
+    this.#found.set(name, undefined);
+    this.#needs.set(shard, (this.#needs.get(shard) ?? new Map()).set(name, read));
+    this.bytes += READ_BYTES + name.length;
+    return undefined;
+  }
+
+  /** Takes the answers to the first of the shard's needs. */
+  add(shard: number, answers: readonly Found[]): void {
+    const needs = this.#needs.get(shard) as Map<string, Read>;
+    const names = needs.keys();
+    for (const found of answers) {
+      const name = names.next().value as string;
+      needs.delete(name);
+      this.#found.set(name, found);
+      this.bytes += memoryOfFound(found);
+      if (found.kind === 'record' && found.record !== undefined) this.#adopt(shard, name, found.record);
+    }
+    if (needs.size === 0) this.#needs.delete(shard);
+  }
+
+  /** Call it after a run. Once a key's misses have cost about as much as the next level of its trees, it asks for that. */
+  readAhead(): void {
+    let { spareBytes } = this;
+    for (const object of this.#missedObjects) {
+      const paged = this.#paged.get(object) as Paged;
+      const count = paged.branches.reduce((sum, [, { children }]) => sum + children.length, 0);
+      if (count > 4 * (++paged.misses) ** 2 || count * paged.pageBytes > spareBytes) continue;
+      spareBytes -= count * paged.pageBytes;
+      for (const [tree, { children }] of paged.branches.splice(0))
+        for (const number of children) this.#askAbout('page', pageAddress(0, object, tree, number));
+    }
+    this.#missedObjects.clear();
+  }
+
+  #adopt(shard: number, address: Binary, record: PagedRecord): void {
+    if (record.kind === 'key' && record.objectId !== 0) {
+      record.objectId = objectAcrossShards(record.objectId, shard);
+      this.#paged.set(record.objectId, { branches: [...record.roots.entries()], misses: 0, pageBytes: 0 });
+    }
+    if (record.kind !== 'page') return;
+    const { object, tree } = splitPageAddress(address);
+    const paged = this.#paged.get(object) as Paged;
+    if (record.height > 0) paged.branches.push([tree, record]);
+    else paged.pageBytes = memoryOf(record);
+  }
+
+  #numbersFrom(address: Binary): readonly number[] {
+    if (splitPageAddress(address).object > LAST_STORED_OBJECT) return [];
+    const found = this.#askAbout('numbers', address);
+    if (found?.kind !== 'numbers') throw NOT_FETCHED;
+    return found.numbers;
+  }
+
+  #askAbout(kind: 'page' | 'numbers', address: Binary): Found | undefined {
+    const page = splitPageAddress(address);
+    const [object, shard] = placeOfObject(page.object);
+    return this.ask(shard, kind === 'page' ? address : kind + address, { kind, ...page, object });
+  }
+}

@@ -1,0 +1,80 @@
+/** What coordinators and participants need from the leader of their shard, and how they reach other shards. */
+import { Buffer } from 'node:buffer';
+import type { Consistency } from '@kvd/replication';
+import { Fifo } from '../../runtime/fifo.ts';
+import type { GroupContext } from '../context.ts';
+import type { Forwarder, Pending } from '../forwarder.ts';
+import type { Executor } from '../leader/executor.ts';
+import type { Task } from '../leader/sessions.ts';
+import type { Partition } from '../log/replica-storage.ts';
+import type { RawChange } from '../pages/effects.ts';
+import type { Result } from '../protocol.ts';
+import type { Step } from './steps.ts';
+
+export const DONE: Result = { status: 'ok', replies: [] };
+
+export function refusal(error: string): Result {
+  return { status: 'aborted', replies: [Buffer.from(`-${error}\r\n`)] };
+}
+
+export interface LeaderParts {
+  readonly context: GroupContext;
+  readonly partition: Partition;
+  readonly term: number;
+  readonly executor: Executor;
+  /** Answers once a majority has confirmed this leader and its open batch, and then calls `confirmed`. */
+  readonly hold: (task: Task, results: readonly Result[], confirmed?: () => void) => void;
+  /** Answers at once, although this leader may be deposed. */
+  readonly answer: (task: Task, result: Result) => void;
+  /** Adds to the open batch. */
+  readonly store: (change: RawChange) => void;
+  /** Waits for the task's turn as a large transaction. */
+  readonly reserve: (task: Task, done: () => void) => void;
+}
+
+export interface Shard extends LeaderParts {
+  readonly steps: Steps;
+}
+
+/** Other shards answer within their own events. So all that follows an answer waits here for the leader's turn. */
+export class Steps {
+  readonly ready = new Fifo<() => void>();
+  readonly #context: GroupContext;
+  readonly #pending = new Map<Pending, Forwarder>();
+
+  constructor(context: GroupContext) {
+    this.#context = context;
+  }
+
+  later(work: () => void): void {
+    this.ready.push(work);
+    this.#context.soon();
+  }
+
+  isServing(shard: number): boolean {
+    return this.#context.forwarderOf(shard).isServing;
+  }
+
+  /** The step follows the shard's leaders. If it has none for the request timeout, the result is that error. */
+  send(shard: number, step: Step, done?: (result: Result) => void): Pending {
+    const forwarder = this.#context.forwarderOf(shard);
+    const { timeoutMs } = this.#context.config.consistency as Consistency;
+    const pending = forwarder.request({ kind: 'step', step }, timeoutMs, (outcome) => {
+      if (!this.#pending.delete(pending) || done === undefined) return;
+      this.later(() => done(typeof outcome === 'string' ? refusal(outcome) : (outcome[0] as Result)));
+    });
+    this.#pending.set(pending, forwarder);
+    return pending;
+  }
+
+  /** A copy that is under way may still arrive. */
+  abandon(pending: Pending): void {
+    const forwarder = this.#pending.get(pending);
+    this.#pending.delete(pending);
+    forwarder?.abandon(pending);
+  }
+
+  stop(): void {
+    for (const pending of this.#pending.keys()) this.abandon(pending);
+  }
+}

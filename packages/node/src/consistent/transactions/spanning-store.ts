@@ -1,0 +1,101 @@
+/** The store of a transaction across shards. It differs only in the commands that need more than the records of their keys. */
+import { Buffer } from 'node:buffer';
+import type { Glob, Store } from '@kvd/redis';
+import { shardOfKey } from '../../keyspaces/database-layout.ts';
+import { familyIn, splitAddress } from '../pages/addresses.ts';
+import { binaryOf, bufferOf } from '../pages/binary.ts';
+import { CURSORS_PER_SHARD, PagedStore } from '../store/paged-store.ts';
+import type { TransactionOptions } from '../store/scope.ts';
+import { NOT_FETCHED, type Overlay } from './overlay.ts';
+
+type ScanPage = readonly [cursor: number, keys: readonly Buffer[]];
+
+export class SpanningStore extends PagedStore {
+  readonly #overlay: Overlay;
+
+  constructor(overlay: Overlay, options: TransactionOptions) {
+    super(overlay, options);
+    this.#overlay = overlay;
+    // A shard removes its expired keys before it is locked as a whole.
+    this.sweptUntilMs = Infinity;
+  }
+
+  override get keyCount(): number {
+    return super.keyCount + (this.keys.isCleared ? 0 : this.#lockAll());
+  }
+
+  override flush(): void {
+    this.#lockAll();
+    super.flush();
+  }
+
+  override drawCursor(): number {
+    return this.draw(this.#overlay.shards) * CURSORS_PER_SHARD + super.drawCursor();
+  }
+
+  override scan(cursor: number, count: number, match?: Glob): ScanPage {
+    const end = this.#overlay.shards * CURSORS_PER_SHARD;
+    const written = Map.groupBy(this.#writtenKeys(match), (key) => shardOfKey(key, this.#overlay.shards));
+    let [found, isComplete, next]: [readonly Buffer[], boolean, number] = [[], true, cursor];
+    while (next < end && found.length < count) {
+      const [shard, from] = [Math.floor(next / CURSORS_PER_SHARD), next % CURSORS_PER_SHARD];
+      const page = this.#storedPage(next, count, match);
+      const until = page?.[0] || CURSORS_PER_SHARD;
+      const isInPage = (key: Buffer): boolean => {
+        const [hash] = splitAddress(this.keys.addressOf(key));
+        return hash >= from && hash < until;
+      };
+      found = found.concat(this.gather(page?.[1] ?? []), written.get(shard)?.filter(isInPage) ?? []);
+      isComplete &&= page !== undefined;
+      next += until - from;
+      if (until < CURSORS_PER_SHARD) break;
+    }
+    if (!isComplete) throw NOT_FETCHED;
+    return [next < end ? next : 0, found];
+  }
+
+  /** Pages stay in their shard, so a rename to another one copies them. */
+  override whole(key: Buffer): ReturnType<Store['whole']> {
+    const [whole, { shards }] = [super.whole(key), this.#overlay];
+    if (whole === undefined) return undefined;
+    const moveTo = (target: Buffer): void => {
+      if (shardOfKey(target, shards) === shardOfKey(key, shards)) return whole.moveTo(target);
+      whole.copyTo(target);
+      this.delete(key);
+    };
+    return { copyTo: whole.copyTo, moveTo };
+  }
+
+  /** Returns the number of stored keys. */
+  #lockAll(): number {
+    let keys = 0;
+    for (let shard = 0; shard < this.#overlay.shards; shard++) {
+      const found = this.#overlay.ask(shard, `count ${shard}`, { kind: 'count' });
+      keys += found?.kind === 'numbers' ? (found.numbers[0] as number) : NaN;
+    }
+    if (Number.isNaN(keys)) throw NOT_FETCHED;
+    return keys;
+  }
+
+  /** Without the keys that the transaction has changed. */
+  #storedPage(cursor: number, count: number, match: Glob | undefined): ScanPage | undefined {
+    if (this.keys.isCleared) return [0, []];
+    const pattern = match?.pattern;
+    const name = `scan ${cursor} ${count} ${pattern === undefined ? '*' : binaryOf(Buffer.from(pattern))}`;
+    const own = { cursor: cursor % CURSORS_PER_SHARD, count: Math.min(count, Number.MAX_SAFE_INTEGER), pattern };
+    const found = this.#overlay.ask(Math.floor(cursor / CURSORS_PER_SHARD), name, { kind: 'scan', ...own });
+    if (found?.kind !== 'keys') return undefined;
+    return [found.cursor, found.keys.filter((key) => !this.keys.changes.changes.has(this.keys.addressOf(key)))];
+  }
+
+  *#writtenKeys(match: Glob | undefined): Generator<Buffer> {
+    const { changes, generation } = this.keys;
+    this.passes(changes.changes.size);
+    for (const [address, { record }] of changes.changes) {
+      if (record === undefined || familyIn(generation, address) !== 'k') continue;
+      const key = bufferOf(splitAddress(address)[1]);
+      this.budget.work(match?.stepsFor(key) ?? 0);
+      if (match?.matches(key) !== false) yield key;
+    }
+  }
+}
