@@ -4,16 +4,17 @@ import { describeMachine, machineLine } from '../shared/machine.ts';
 import { measureGrowth } from './growth.ts';
 import { measureIdle } from './idle.ts';
 import { measureRequests } from './requests.ts';
+import { measureTransactions } from './transactions.ts';
 
 const HELP = `npm run bench -- shards [flags]
-  --only PARTS    of: requests, idle, growth (default: all)
+  --only PARTS    of: requests, transactions, idle, growth (default: all)
   --nodes A,B     the cluster sizes for requests (default 3,9)
   --rounds N      that count, after a warm-up (default 3)
   --megabytes N   of values, for growth (default 3000)`;
 
 const { values: flags } = parseArgs({
   options: {
-    only: { type: 'string', default: 'requests,idle,growth' },
+    only: { type: 'string', default: 'requests,transactions,idle,growth' },
     nodes: { type: 'string', default: '3,9' },
     rounds: { type: 'string', default: '3' },
     megabytes: { type: 'string', default: '3000' },
@@ -27,6 +28,7 @@ else {
   console.log(machineLine(describeMachine()));
   if (parts.includes('requests'))
     for (const nodes of flags.nodes.split(',')) console.log(await measureRequests(Number(nodes), rounds));
+  if (parts.includes('transactions')) console.log(await measureTransactions(rounds));
   if (parts.includes('idle')) console.log(await measureIdle(rounds));
   if (parts.includes('growth')) console.log(await measureGrowth(Number(flags.megabytes)));
 }

@@ -53,8 +53,8 @@ export class ShardedCluster {
   }
 
   /** It never sends a command twice. */
-  client(node: number): Redis {
-    const client = new Redis({ host: HOST, port: this.portOf(node), db: DATABASE, retryStrategy: () => null });
+  client(node: number, db: number = DATABASE): Redis {
+    const client = new Redis({ host: HOST, port: this.portOf(node), db, retryStrategy: () => null });
     this.#clients.push(client.on('error', () => {}));
     return client;
   }

@@ -6,6 +6,7 @@ import type { TestMutant } from './ring-mutants.ts';
 const SRC = 'packages/node/src/consistent';
 const test = 'test/simulation/scenarios/consistent/safety.test.ts';
 const shardsTest = 'test/simulation/scenarios/consistent/shards.test.ts';
+const commitTest = 'test/simulation/scenarios/consistent/two-phase-commit.test.ts';
 
 function editsOf(raftMutant: string): readonly Edit[] {
   return (RAFT_MUTANTS.find(({ name }) => name === raftMutant) as TestMutant).edits;
@@ -120,5 +121,61 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
     ],
     test: shardsTest,
     only: 'keeps its order',
+  },
+  {
+    name: 'commit-prepared-aborts-alone',
+    bug: 'TWO-PHASE COMMIT: a prepared shard aborts by itself',
+    edits: [
+      {
+        file: `${SRC}/transactions/participant.ts`,
+        find: 'if (part.prepared === undefined) return this.#release(part);',
+        replace: 'if (true) return this.#release(part);',
+      },
+    ],
+    test: commitTest,
+    only: 'hears nothing',
+  },
+  {
+    name: 'commit-lock-forgotten-in-failover',
+    bug: 'TWO-PHASE COMMIT: a new leader does not lock the keys of a prepared transaction',
+    edits: [{ file: `${SRC}/transactions/participant.ts`, find: 'this.locks.grant(part, names);', replace: '' }],
+    test: commitTest,
+    only: 'outlasts',
+  },
+  {
+    name: 'commit-lock-not-in-snapshot',
+    bug: 'TWO-PHASE COMMIT: a snapshot lacks the prepared transactions',
+    edits: [
+      { file: `${SRC}/transactions/participant.ts`, find: "PREPARED_FAMILY = 'p'", replace: "PREPARED_FAMILY = 'y'" },
+    ],
+    test: commitTest,
+    only: 'outlasts',
+  },
+  {
+    name: 'commit-read-not-confirmed',
+    bug: 'TWO-PHASE COMMIT: a shard that was only read is not confirmed',
+    edits: [
+      {
+        file: `${SRC}/transactions/coordinator.ts`,
+        find: 'if (shard !== context.shard)',
+        replace: 'if (shard !== context.shard && own)',
+      },
+    ],
+    test: commitTest,
+    only: 'only read',
+  },
+  {
+    name: 'commit-late-hits-later-attempt',
+    bug: 'TWO-PHASE COMMIT: a late commit hits a later attempt',
+    edits: [{ file: `${SRC}/transactions/across-shards.ts`, find: 'serial: ++serial', replace: 'serial' }],
+    test: commitTest,
+    only: 'late commit',
+  },
+  {
+    name: 'commit-decision-dropped-early',
+    bug: 'TWO-PHASE COMMIT: a decision is dropped before all participants have it',
+    edits: [{ file: `${SRC}/transactions/decisions.ts`, find: '--left === 0', replace: '--left >= 0' }],
+    test: commitTest,
+    only: 'decision stays',
   },
 ];

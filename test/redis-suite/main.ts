@@ -25,6 +25,7 @@ Runs Redis's own test suite against one kvd node. It needs tclsh (apt-get instal
                  all units, the page is written from it, also after a run with --only
   --port N       port of the node, and the next one for its peers (default: free ones)
   --consistent   runs in a consistent database. More tests may pass there, and no page is written
+  --shards N     with --consistent: that database has this many shards
   --verbose      tells of each test that does not pass, also where a reason is known
 
 Ends with 1 when a test fails that is not in test/redis-suite/expected.ts, or one passes that is.`;
@@ -45,6 +46,7 @@ function readFlags() {
         results: { type: 'string' },
         port: { type: 'string' },
         consistent: { type: 'boolean', default: false },
+        shards: { type: 'string', default: '1' },
         verbose: { type: 'boolean', default: false },
         help: { type: 'boolean', default: false },
       },
@@ -54,7 +56,7 @@ function readFlags() {
   }
 }
 
-const { suite, only, results, port: givenPort, consistent, verbose, help } = readFlags();
+const { suite, only, results, port: givenPort, consistent, shards, verbose, help } = readFlags();
 if (help) {
   console.log(HELP);
   process.exit(0);
@@ -85,7 +87,7 @@ const node = new Program([
     '1',
     // The suite works in database 9.
     ...(consistent
-      ? ['--consistent-databases', '9', '--single-slot-databases', '0-8,10-15']
+      ? ['--consistent-databases', '9', '--shards', shards, '--single-slot-databases', '0-8,10-15']
       : ['--single-slot-databases', '0-15']),
     '--data',
     data,

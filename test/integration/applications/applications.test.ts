@@ -14,7 +14,7 @@ import { jobQueues } from './job-queues.ts';
 import { webApplications } from './web.ts';
 
 const applications = [...webApplications, ...jobQueues];
-const CONSISTENT = 8;
+const [CONSISTENT, SHARDED] = [8, 9];
 let cluster: DevCluster;
 
 beforeAll(async () => {
@@ -32,6 +32,9 @@ beforeAll(async () => {
     await vi.waitUntil(async () => (await healthy()) === 3, { timeout: 120_000 });
     client.close();
   }
+  expect(await cluster.kvctl(1, 'database', 'set', `${SHARDED}`, '--consistent', '--shards', '16')).toMatchObject({
+    code: 0,
+  });
   const { code, output } = await cluster.kvctl(2, 'database', 'set', '6', '--single-slot');
   expect([code, output]).toEqual([
     0,
@@ -54,11 +57,14 @@ test('kvctl lists the layouts', async () => {
 
 for (const application of applications) {
   const { name, does, needs, run } = application;
-  test.for([application.database ?? 0, CONSISTENT])(`${name} in database %i: ${does}`, async (database, { skip }) => {
-    if (!isInstalled(application)) skip(`install Debian's ${needs.debian}`);
-    const [url, otherUrl] = [0, 1].map((node) => `redis://127.0.0.1:${cluster.port + node}/${database}`);
-    if (database === CONSISTENT) execFileSync('redis-cli', ['-u', url, 'FLUSHDB']);
-    await using programs = new Programs();
-    await run({ url, otherUrl }, programs);
-  });
+  test.for([application.database ?? 0, CONSISTENT, SHARDED])(
+    `${name} in database %i: ${does}`,
+    async (database, { skip }) => {
+      if (!isInstalled(application)) skip(`install Debian's ${needs.debian}`);
+      const [url, otherUrl] = [0, 1].map((node) => `redis://127.0.0.1:${cluster.port + node}/${database}`);
+      if (database >= CONSISTENT) execFileSync('redis-cli', ['-u', url, 'FLUSHDB']);
+      await using programs = new Programs();
+      await run({ url, otherUrl }, programs);
+    },
+  );
 }

@@ -31,4 +31,5 @@ export async function startSingleNode(
 export const KINDS = [
   ['spread', {}],
   ['consistent', { consistentDatabases: '0' }],
+  ['sharded', { consistentDatabases: '0', shards: 16 }],
 ] as const;

@@ -83,7 +83,10 @@ export class ServiceTap {
         others.set(database, known);
         return known;
       },
-      flush: (databases, done) => this.#flush(tapped, databases, done),
+      flush: (databases, done, ...layout) =>
+        layout[0] === undefined
+          ? this.#flush(tapped, databases, done)
+          : tapped.services.flush(databases, done, ...layout),
     });
   }
 

@@ -145,7 +145,6 @@ export interface HintContext {
   readonly needsPassword: boolean;
   /** The value of `--consistent-databases`. */
   readonly consistent?: string | undefined;
-  readonly shards?: number | undefined;
   /** True if the cluster has run before. */
   readonly isRestart?: boolean;
 }
@@ -186,13 +185,9 @@ export function nextSteps(nodes: readonly PlannedNode[], context: HintContext): 
 }
 
 /** `kvctl`: the program with the address of a node. */
-function redisCodeLines(kvctl: string, { consistent = '', shards = 1, isRestart }: HintContext): readonly string[] {
+function redisCodeLines(kvctl: string, { consistent = '', isRestart }: HintContext): readonly string[] {
   const lead = 'Redis code with MULTI, scripts or job queues runs unchanged in a consistent database';
   const [database] = /\d+/.exec(consistent) ?? [];
-  if (database !== undefined && !isRestart && shards > 1)
-    return [
-      `Database ${database} is consistent, with ${shards} shards: keys that are used together need a common hash tag, as in {user:1}:name.`,
-    ];
   if (database !== undefined && !isRestart)
     return [`${lead}: ${database === '0' ? 'the default database is one' : `end its URL in /${database}`}.`];
   return [

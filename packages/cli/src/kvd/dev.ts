@@ -155,7 +155,6 @@ function announceReady(
     kvctl,
     needsPassword,
     consistent,
-    shards: settings.shards,
     isRestart,
   };
   terminal.out('kvd ready');

@@ -29,6 +29,7 @@ import { Waiters } from './waiters.ts';
 const WORK_BYTES_MAX = 10 * 1024 ** 3;
 /** A value is in a log entry and in the data, and both pass through the engine's own log. */
 const COPIES_ON_DISK = 4;
+const LOOK_AHEAD_MS = 5000;
 const ALWAYS = (): boolean => true;
 
 export interface ExecutorHooks {
@@ -55,6 +56,8 @@ export class Executor {
   readonly #watched: SizedCache<{ readonly version: string; readonly exists: boolean }>;
   /** It starts at a random number, so that no version of another leader matches. */
   #lastVersion: number;
+  /** The expiry index has nothing before this time, so most sweeps need no cursor. */
+  #dueMs = 0;
   #startedMs = 0;
   #running: Task | undefined;
 
@@ -223,24 +226,27 @@ export class Executor {
     }
   }
 
-  sweepAgainFrom(timeMs: number): void {
-    this.options.sweptUntilMs = Math.min(this.options.sweptUntilMs, timeMs);
-  }
-
-  /** When the next key or field expires; 0 if that cannot be read. */
+  /** When the next key or field may expire; 0 if that cannot be read. */
   nextDueMs(): number {
     try {
-      const [first] = this.#begin().keys.list('x', this.options.sweptUntilMs);
-      return first?.[0] ?? Infinity;
+      if (this.#dueMs <= this.nowMs + LOOK_AHEAD_MS) this.#findDue(Infinity);
+      return this.#dueMs;
     } catch (error) {
       this.#onError(error);
       return 0;
     }
   }
 
+  #findDue(untilMs: number): void {
+    const [first] = this.#begin().keys.list('x', this.#dueMs, Math.min(untilMs, Number.MAX_SAFE_INTEGER));
+    this.#dueMs = first?.[0] ?? untilMs;
+  }
+
   #sweep(): void {
-    const fromMs = this.options.sweptUntilMs;
+    const [fromMs, { nowMs }] = [this.#dueMs, this];
+    if (fromMs > nowMs) return void (this.options.sweptUntilMs = nowMs + 1);
     this.options.sweptUntilMs = this.#transact((store) => sweep(store, { fromMs, most: KEYS_AT_ONCE }));
+    this.#findDue(nowMs + LOOK_AHEAD_MS);
   }
 
   /** Throws `waiting` again, unless the removal fails. */
@@ -303,6 +309,7 @@ export class Executor {
   commit(store: PagedStore, task?: Pick<Task, 'name'>): boolean {
     if (store.keys.changes.changes.size === 0) return false;
     this.cache.add(store.keys.changes);
+    if (store.keys.earliestDueMs !== undefined) this.#dueMs = Math.min(this.#dueMs, store.keys.earliestDueMs);
     this.noteExpired(store.keys);
     const limited = this.#context.caches[this.#context.database];
     if (limited !== undefined) this.eviction.committed(limited, store.keys);

@@ -35,6 +35,8 @@ export class KeyTable {
   /** If set, it collects the events of expired keys and fields. */
   expiries: KeyEvent[] | undefined = undefined;
   expiredKeys = 0;
+  /** Of the entries that it has added to the expiry index. */
+  earliestDueMs: number | undefined = undefined;
   isCleared = false;
   generation: number;
   /** The keys whose hash is below this count towards the size. */
@@ -250,12 +252,16 @@ export class KeyTable {
       if (added !== 0) this.#editHeader().keyCount += added;
       if (this.#countedUntil > 0) this.#resize(address, before.bytes);
       const dueMs = this.dueMs(address, record);
-      if (dueMs === before.dueMs) continue;
-      const [, key] = splitAddress(address);
-      if (before.dueMs !== Infinity) this.changes.set(addressIn(this.generation, 'x', before.dueMs, key), undefined);
-      if (dueMs !== Infinity) this.changes.set(addressIn(this.generation, 'x', dueMs, key), INDEX_ENTRY);
+      if (dueMs !== before.dueMs) this.#reindex(splitAddress(address)[1], before.dueMs, dueMs);
     }
     this.changes.charge();
+  }
+
+  #reindex(key: Binary, beforeMs: number, dueMs: number): void {
+    if (beforeMs !== Infinity) this.changes.set(addressIn(this.generation, 'x', beforeMs, key), undefined);
+    if (dueMs === Infinity) return;
+    this.changes.set(addressIn(this.generation, 'x', dueMs, key), INDEX_ENTRY);
+    this.earliestDueMs = Math.min(dueMs, this.earliestDueMs ?? Infinity);
   }
 }
 

@@ -29,8 +29,6 @@ const INQUIRY_MS = 1000;
 
 class Part extends Holder {
   prepared: { readonly writes: Buffer; readonly addresses: readonly Binary[] } | undefined = undefined;
-  /** Sweeps pass over its keys, and have to go back here afterwards. */
-  sweptUntilMs = 0;
   silentMs = 0;
   isInquiring = false;
   /** Its lock step that waits. */
@@ -53,7 +51,6 @@ export class Participant {
     const { context, executor, answer } = this.#shard;
     const part = this.locks.holders.get(step.id.serial) ?? (step.isFirst ? new Part(step) : undefined);
     if (part === undefined) return answer(task, CHANGED);
-    if (step.isFirst) part.sweptUntilMs = executor.options.sweptUntilMs;
     part.task = task;
     this.locks.holders.set(step.id.serial, part);
     const keys = step.reads.flatMap((read) => (read.kind === 'key' ? binaryOf(read.key) : []));
@@ -112,7 +109,6 @@ export class Participant {
     store.budget.lift();
     applyWrites(store.keys, writes);
     executor.commit(store, writes);
-    executor.sweepAgainFrom(writes.nowMs);
   }
 
   tick(): void {
@@ -192,10 +188,9 @@ export class Participant {
   }
 
   #release(part: Part): void {
-    const { executor, steps, store } = this.#shard;
+    const { steps, store } = this.#shard;
     if (!this.locks.remove(part)) return;
     this.#answer(part, CHANGED);
-    executor.sweepAgainFrom(part.sweptUntilMs);
     for (const resume of part.waiting.splice(0)) steps.later(resume);
     if (part.prepared === undefined) return;
     for (const address of part.prepared.addresses) store([address, undefined]);
