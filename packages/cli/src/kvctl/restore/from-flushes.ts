@@ -47,7 +47,7 @@ export async function listFlushes(context: CommandContext, only: number | undefi
     })),
     rows.length === 0
       ? [printable(whyNone(survey))]
-      : formatTable([['FLUSH', 'DATABASE', 'TIME', 'KEYS', 'KEPT UNTIL', 'STATE'], ...rows]),
+      : formatTable([['FLUSH', 'DATABASE', 'TIME', 'KEYS (ABOUT)', 'KEPT UNTIL', 'STATE'], ...rows]),
   );
   return EXIT_CODES.ok;
 }

@@ -14,6 +14,7 @@ const RETRY_FOR_MS = 60_000;
 /** A large key may take longer than RETRY_FOR_MS for one attempt. */
 const ATTEMPTS_MIN = 5;
 const BACKOFF_MS_MAX = 1000;
+const LANES = 16;
 
 /** Whether the command that failed with this error may have taken effect, or may still do so. */
 export function isUncertain(error: unknown): boolean {
@@ -36,6 +37,9 @@ export class ClusterClient {
   /** The given node, and then the other members. */
   #nodes: readonly ConnectionTarget[];
   #current = 0;
+  /** The last work in each lane of `alone`. */
+  readonly #lanes: Promise<unknown>[] = [];
+  #nextLane = 0;
 
   private constructor(target: ConnectionTarget) {
     this.#nodes = [target];
@@ -87,6 +91,14 @@ export class ClusterClient {
     }
   }
 
+  /** Runs `work` once, on a channel that nobody else uses meanwhile. WATCH needs that. */
+  alone(database: number, work: (channel: Channel) => Promise<void>): Promise<void> {
+    const lane = this.#nextLane++ % LANES;
+    const done = Promise.resolve(this.#lanes[lane]).then(async () => work(await this.#channel(database, `${database} ${lane}`)));
+    this.#lanes[lane] = done.catch(() => {});
+    return done;
+  }
+
   /** For an idempotent command. Throws CliError. */
   command(database: number, command: Command): Promise<unknown> {
     return this.read(database, (channel) => channel.send(command));
@@ -117,8 +129,8 @@ export class ClusterClient {
     this.#channels.close();
   }
 
-  #channel(database: number): Promise<Channel> {
-    return this.#channels.get(database, async () => {
+  #channel(database: number, name = `${database}`): Promise<Channel> {
+    return this.#channels.get(name, async () => {
       const index = this.#current;
       try {
         const channel = await Channel.open({ ...(this.#nodes[index] as ConnectionTarget), database });

@@ -3,6 +3,8 @@ import { hash } from 'node:crypto';
 import { cappedExpiry, type Element, type KeyData } from './key-data.ts';
 import { comparableOf } from './streams.ts';
 
+const NOTHING = Buffer.alloc(0);
+
 /** The sum of the elements' hashes, which does not depend on their order. A list item's hash includes its index. */
 export class Fingerprint {
   readonly type: KeyData['type'];
@@ -20,7 +22,10 @@ export class Fingerprint {
   add(elements: Iterable<Element>): this {
     for (const element of elements) {
       const comparable = this.type === 'stream' ? comparableOf(element) : element;
-      const { name, value, score = 0, expiresAtMs = Infinity } = comparable;
+      const { score = 0, expiresAtMs = Infinity } = comparable;
+      // Elements from a backup have their stored form in the parts that the type does not use.
+      const name = this.type === 'list' ? NOTHING : comparable.name;
+      const value = this.type === 'set' || this.type === 'zset' ? NOTHING : comparable.value;
       if (expiresAtMs <= this.#horizonMs) continue;
       const index = this.type === 'list' ? this.count : 0;
       const head = Buffer.from(`${index} ${score} ${cappedExpiry(expiresAtMs)} ${name.length} `, 'latin1');

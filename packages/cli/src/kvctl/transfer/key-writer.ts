@@ -10,6 +10,7 @@ import type { Channel, Command } from './channel.ts';
 import { type ClusterClient, DATABASES, isUncertain } from './cluster-client.ts';
 import { readKey } from './cluster-reader.ts';
 import { Fingerprint } from './fingerprint.ts';
+import { ChangedMeanwhile, GrowingKey } from './growing-key.ts';
 import { cappedExpiry, type Element, isUnreadable, type KeyData } from './key-data.ts';
 import { isBeginningOf, PART_BYTES, setInParts, trySet, VALUE_BYTES_MAX } from './large-strings.ts';
 import { findMarker, markersOf, unlessForbidden } from './loading-marker.ts';
@@ -25,8 +26,6 @@ export interface WriteOptions {
 
 export type WriteOutcome = 'written' | 'kept' | 'expired' | { readonly reason: string };
 
-const NOTHING = Buffer.alloc(0);
-
 /** Throws CliError if the cluster stays unavailable. */
 export async function writeKey(client: ClusterClient, data: KeyData, options: WriteOptions): Promise<WriteOutcome> {
   if (data.database >= DATABASES) return { reason: `kvd has only the databases 0 to ${DATABASES - 1}` };
@@ -34,10 +33,16 @@ export async function writeKey(client: ClusterClient, data: KeyData, options: Wr
   try {
     return await client.run(data.database, (channel) => writer.attempt(channel));
   } catch (error) {
+    if (error instanceof ChangedMeanwhile)
+      return { reason: `another client or run changed it while it was written, so it may be incomplete; ${wayOut(markersOf(data.key)[0])}` };
     if (!(error instanceof ErrorReply || isUnreadable(error))) throw error;
     for (const key of writer.leftovers) await client.command(data.database, ['DEL', key]);
     return { reason: error.message };
   }
+}
+
+function wayOut(marker: string | undefined): string {
+  return `delete it to load it again, or delete ${marker} to accept it`;
 }
 
 class KeyWriter {
@@ -47,6 +52,8 @@ class KeyWriter {
   readonly #data: KeyData;
   readonly #options: WriteOptions;
   #mustKeep: boolean;
+  /** Empty if the key was absent: whatever it holds by now is a client's. */
+  #removal: readonly Command[] = [];
 
   constructor(client: ClusterClient, data: KeyData, options: WriteOptions) {
     this.#client = client;
@@ -60,7 +67,8 @@ class KeyWriter {
     const chunks = chunksOf(storable(this.#data));
     const [first, second] = [chunks.next().value, chunks.next().value] as (Element[] | undefined)[];
     if (first === undefined || (this.#data.expiresAtMs ?? Infinity) <= Date.now()) return 'expired';
-    const { type } = this.#data;
+    const { key, type } = this.#data;
+    this.#removal = [['DEL', key]];
     // With several commands, a retry could not tell its own earlier write from an existing key.
     const hasSeveral = second !== undefined || after.length > 0 || type === 'stream';
     let kept = hasSeveral ? await this.#whyKept(channel) : undefined;
@@ -83,11 +91,11 @@ class KeyWriter {
     if (!this.#mustKeep) return undefined;
     const { key } = this.#data;
     const [exists, marker] = await Promise.all([channel.send(['EXISTS', key]), findMarker(channel, key)]);
+    if (exists === 0) this.#removal = [];
     if (exists !== 0 && marker === undefined) return 'kept';
     this.#mustKeep = exists !== 0 && !(await holdsFirstElements(this.#client, this.#data));
     if (!this.#mustKeep) return undefined;
-    const way = `delete it to load it again, or delete ${marker} to accept it`;
-    return { reason: `an interrupted run left it incomplete, and it has changed since, so it was kept; ${way}` };
+    return { reason: `an interrupted run left it incomplete, and it has changed since, so it was kept; ${wayOut(marker)}` };
   }
 
   /** Returns false if the key exists and must be kept. */
@@ -96,7 +104,7 @@ class KeyWriter {
     const atMs = String(cappedExpiry(expiresAtMs ?? 0));
     if (type === 'stream') {
       const expiry = expiresAtMs === undefined ? [] : [['PEXPIREAT', key, atMs]];
-      await channel.transaction([['DEL', key], ...commandsToAdd(key, type, elements), ...expiry]);
+      await channel.transaction([...this.#removal, ...commandsToAdd(key, type, elements), ...expiry]);
       return true;
     }
     const payload = buildDumpPayload(type, elements);
@@ -123,11 +131,11 @@ class KeyWriter {
   }
 
   #writeChunks(channel: Channel, parts: readonly Iterable<Element[]>[]): Promise<void> {
-    const { key, type } = this.#data;
+    const growing = new GrowingKey(this.#data);
     return this.#whileMarked(channel, async (changed) => {
-      await channel.send(['DEL', key]);
+      await channel.sendAll(this.#removal);
       changed();
-      for (const chunks of parts) for (const chunk of chunks) await channel.sendAll(commandsToAdd(key, type, chunk));
+      for (const chunks of parts) for (const chunk of chunks) await this.#client.alone(this.#data.database, (own) => growing.add(own, chunk));
     });
   }
 
@@ -165,11 +173,7 @@ async function holdsFirstElements(client: ClusterClient, data: KeyData): Promise
     const [[found], [wanted]] = [(await stored.pages().next()).value as [Element], [...data.elements()] as [Element]];
     return isBeginningOf(found.value, wanted.value);
   }
-  const contentOf = ({ name, value, score = 0 }: Element): Element => ({
-    name: type === 'list' ? NOTHING : name,
-    value: type === 'set' || type === 'zset' ? NOTHING : value,
-    score,
-  });
+  const contentOf = ({ name, value, score = 0 }: Element): Element => ({ name, value, score });
   const [found, expected] = [new Fingerprint(stored, 0), new Fingerprint(data, 0)];
   for await (const page of stored.pages())
     found.add(page.filter((element) => type !== 'stream' || !isCounters(element)).map(contentOf));

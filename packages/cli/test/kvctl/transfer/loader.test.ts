@@ -156,6 +156,28 @@ it('a password is accepted by a cluster that has none', async () => {
   expect((await kvctl('--password', 'unused', 'export')).exitCode).toBe(0);
 });
 
+it('two runs at once do not both append to a list', async () => {
+  await Promise.all([load([list(3000)], 'keep'), load([list(3000)], 'keep')]);
+  expect(await channel.send(['LLEN', 'list'])).toBe(3000);
+});
+
+it('a field that a client writes between two chunks stays, and the key is reported', async () => {
+  const items = list(3000, (i) => i === 1600 && channel.send(['HSET', 'list', 'item-2999', 'mine']));
+  const elements = () => items.elements().map(({ value }) => ({ name: value, value }));
+  expect(await load([{ ...items, type: 'hash', elements }], 'keep')).toMatchObject({
+    failures: [{ reason: expect.stringContaining('another client') }],
+  });
+  expect(String(await channel.send(['HGET', 'list', 'item-2999']))).toBe('mine');
+});
+
+it('a restore finds unchanged keys of each type equal', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvd-equal-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  await channel.sendAll(['RPUSH l a b', 'ZADD z 1 a', 'SADD s a', 'HSET h f v', 'XADD x * f v', 'INCR n'].map((line) => line.split(' ')));
+  await kvctl('backup', directory);
+  expect(String((await kvctl('restore', directory, '--dry-run')).output).match(/ equal$/gm)).toHaveLength(6);
+});
+
 it('a key that is added twice is not written by both at once', async () => {
   await load([list(1100), list(1100)], 'replace');
   expect(await channel.send(['LLEN', 'list'])).toBe(1100);
@@ -167,7 +189,7 @@ it('a list whose reply is lost is written again from its start, and named as unc
     const server = connect(node.port, '127.0.0.1');
     client.on('error', () => {}).pipe(server);
     server.on('data', (reply) => {
-      if (String(reply) !== ':1000\r\n' || cuts++ > 0) return void client.write(reply);
+      if (!String(reply).includes(':1000\r\n') || cuts++ > 0) return void client.write(reply);
       for (const socket of [client, server]) socket.destroy();
     });
   });
