@@ -31,6 +31,8 @@ export class ConsistentDatabases {
   readonly #heard = new Set<string>();
   #closing: Promise<void> = Promise.resolve();
   #isRunning = false;
+  /** Each resolves when a flush has its checkpoint. A change of the layout must not close the engine before. */
+  readonly #keeping = new Set<PromiseWithResolvers<void>>();
 
   constructor(dependencies: DatabasesDependencies) {
     this.#deps = dependencies;
@@ -92,6 +94,7 @@ export class ConsistentDatabases {
 
   stop(): Promise<void> {
     this.#isRunning = false;
+    for (const { resolve } of this.#keeping) resolve();
     for (const database of this.#hosts.keys()) this.#close(database, 'LOADING', 'the node is stopping');
     return this.#closing;
   }
@@ -153,15 +156,26 @@ export class ConsistentDatabases {
       isSuspect: () => this.#isSuspect(),
       leftBehindBy: this.#deps.leftBehindBy,
     };
-    const context = { ...facilities, self, database, generation, shards: shardsOf(generation), log, shares };
+    const keepFlushed = facilities.keepFlushed && this.#keepFlushed;
+    const context = { ...facilities, self, database, generation, shards: shardsOf(generation), log, shares, keepFlushed };
     this.#hosts.set(database, new Host(context, network, this.#closing));
   }
+
+  readonly #keepFlushed: NodeFacilities['keepFlushed'] = (pages, done) => {
+    const kept = Promise.withResolvers<void>();
+    this.#keeping.add(kept);
+    this.#deps.facilities.keepFlushed?.(pages, () => {
+      this.#keeping.delete(kept);
+      kept.resolve();
+      done();
+    });
+  };
 
   #close(database: number, prefix: string, why: string): void {
     const host = this.#hosts.get(database);
     if (host === undefined) return;
     this.#hosts.delete(database);
-    const closed = host.close(prefix, why);
+    const closed = host.close(prefix, why, Promise.all(Array.from(this.#keeping, ({ promise }) => promise)));
     this.#closing = this.#closing.then(() => closed);
   }
 

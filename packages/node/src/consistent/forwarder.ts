@@ -8,6 +8,7 @@
  * A large request is offered first, so that it takes the leader's memory only when its turn has come.
  */
 import { nodeOf } from '@kvd/replication/internal';
+import { shardOfKey } from '../keyspaces/database-layout.ts';
 import { SMALL_REQUEST_BYTES } from '../requests/memory-account.ts';
 import { type GroupContext, randomId, TICK_MS } from './context.ts';
 import {
@@ -99,9 +100,12 @@ export class Forwarder {
     return this.leader?.announcement.isServing === true;
   }
 
-  /** The blocked clients that the leader has queued. */
+  /** The blocked clients that the leader has queued. One that waits in several shards counts in that of its first key. */
   get waiting(): number {
-    return [...this.#pending.values()].filter(({ state }) => state === 'waiting').length;
+    const { shard, shards } = this.#context;
+    const countsHere = ({ state, request }: Pending): boolean =>
+      state === 'waiting' && request.kind === 'wait' && shardOfKey(request.attempts[0]?.key as Buffer, shards) === shard;
+    return [...this.#pending.values()].filter(countsHere).length;
   }
 
   get isIdle(): boolean {

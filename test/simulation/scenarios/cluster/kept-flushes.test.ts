@@ -172,6 +172,14 @@ it('a member with a new disk does not claim that it held nothing', async () => {
   expect(notesOf(machine).filter(({ isFit }) => isFit)).toEqual([]);
 });
 
+it('a change of the layout waits for the checkpoint of a flush', async () => {
+  const machines = await start({ shards: 2 });
+  await fill(1);
+  expect([await send(1, 'FLUSHDB'), await send(1, 'KVD.DATABASE', 'SET', '1', 'SPREAD')].join()).toMatch(/OK.*OK/);
+  await scenario.wait(1000);
+  expect(new Set(machines.flatMap(keptOn).map(({ shard }) => shard))).toEqual(new Set([0, 1]));
+});
+
 it('a consistent database keeps the writes that share a log entry with its flushes', async () => {
   const [first] = await start();
   const commands = [['SET', 'a', '1'], ['FLUSHDB'], ['SET', 'b', '1'], ['FLUSHDB'], ['SET', 'c', '1']];

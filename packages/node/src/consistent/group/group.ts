@@ -184,10 +184,10 @@ export class Group {
   }
 
   /** Requests in flight get an error with this prefix and text. */
-  close(prefix: string, why: string): Promise<void> {
+  close(prefix: string, why: string, released: Promise<unknown>): Promise<void> {
     this.#isClosed = true;
     this.forwarder.stop(prefix, why);
-    return this.replica.close();
+    return this.replica.close(released);
   }
 
   #dispatch(from: string, { epoch, body }: Envelope): void {

@@ -234,10 +234,10 @@ export class LocalReplica implements StorageUser {
     else if ((this.#incoming?.silentMs ?? 0) > SNAPSHOT_SILENCE_MS) this.#step(() => this.#dropSpare());
   }
 
-  async close(): Promise<void> {
+  async close(released: Promise<unknown>): Promise<void> {
     this.#isClosed = true;
     this.#stopMember();
-    await this.#steps;
+    await Promise.all([this.#steps, released]);
     this.#acknowledgement?.stop();
     await this.#closeFolders();
   }

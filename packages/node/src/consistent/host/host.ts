@@ -124,10 +124,10 @@ export class Host {
     for (const group of this.groups) group.disconnected(node);
   }
 
-  /** Requests in flight get an error with this prefix and text. */
-  async close(prefix: string, why: string): Promise<void> {
+  /** Requests in flight get an error with this prefix and text. The storage stays open until `released`. */
+  async close(prefix: string, why: string, released: Promise<unknown>): Promise<void> {
     this.#ticks.stop();
-    await Promise.all(this.groups.map((group) => group.close(prefix, why)));
+    await Promise.all(this.groups.map((group) => group.close(prefix, why, released)));
   }
 
   #tick(): void {
