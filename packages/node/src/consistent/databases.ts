@@ -157,7 +157,16 @@ export class ConsistentDatabases {
       leftBehindBy: this.#deps.leftBehindBy,
     };
     const keepFlushed = facilities.keepFlushed && this.#keepFlushed;
-    const context = { ...facilities, self, database, generation, shards: shardsOf(generation), log, shares, keepFlushed };
+    const context = {
+      ...facilities,
+      self,
+      database,
+      generation,
+      shards: shardsOf(generation),
+      log,
+      shares,
+      keepFlushed,
+    };
     this.#hosts.set(database, new Host(context, network, this.#closing));
   }
 

@@ -104,7 +104,9 @@ export class Forwarder {
   get waiting(): number {
     const { shard, shards } = this.#context;
     const countsHere = ({ state, request }: Pending): boolean =>
-      state === 'waiting' && request.kind === 'wait' && shardOfKey(request.attempts[0]?.key as Buffer, shards) === shard;
+      state === 'waiting' &&
+      request.kind === 'wait' &&
+      shardOfKey(request.attempts[0]?.key as Buffer, shards) === shard;
     return [...this.#pending.values()].filter(countsHere).length;
   }
 

@@ -94,7 +94,9 @@ export class ClusterClient {
   /** Runs `work` once, on a channel that nobody else uses meanwhile. WATCH needs that. */
   alone(database: number, work: (channel: Channel) => Promise<void>): Promise<void> {
     const lane = this.#nextLane++ % LANES;
-    const done = Promise.resolve(this.#lanes[lane]).then(async () => work(await this.#channel(database, `${database} ${lane}`)));
+    const done = Promise.resolve(this.#lanes[lane]).then(async () =>
+      work(await this.#channel(database, `${database} ${lane}`)),
+    );
     this.#lanes[lane] = done.catch(() => {});
     return done;
   }

@@ -32,7 +32,9 @@ export class GrowingKey {
       const size = await this.#watch(channel).catch(unlessForbidden);
       if (size === undefined) return void (await channel.sendAll(commands));
       if (size > this.#size || size < this.#size - this.#expiring) throw new ChangedMeanwhile();
-      replies = (await channel.sendAll([['MULTI'], ...commands, this.#sizeCommand, ['EXEC']])).at(-1) as unknown[] | null;
+      replies = (await channel.sendAll([['MULTI'], ...commands, this.#sizeCommand, ['EXEC']])).at(-1) as
+        | unknown[]
+        | null;
     }
     for (const reply of replies) if (reply instanceof Error) throw reply;
     this.#size = replies.at(-1) as number;

@@ -34,7 +34,9 @@ export async function writeKey(client: ClusterClient, data: KeyData, options: Wr
     return await client.run(data.database, (channel) => writer.attempt(channel));
   } catch (error) {
     if (error instanceof ChangedMeanwhile)
-      return { reason: `another client or run changed it while it was written, so it may be incomplete; ${wayOut(markersOf(data.key)[0])}` };
+      return {
+        reason: `another client or run changed it while it was written, so it may be incomplete; ${wayOut(markersOf(data.key)[0])}`,
+      };
     if (!(error instanceof ErrorReply || isUnreadable(error))) throw error;
     for (const key of writer.leftovers) await client.command(data.database, ['DEL', key]);
     return { reason: error.message };
@@ -95,7 +97,9 @@ class KeyWriter {
     if (exists !== 0 && marker === undefined) return 'kept';
     this.#mustKeep = exists !== 0 && !(await holdsFirstElements(this.#client, this.#data));
     if (!this.#mustKeep) return undefined;
-    return { reason: `an interrupted run left it incomplete, and it has changed since, so it was kept; ${wayOut(marker)}` };
+    return {
+      reason: `an interrupted run left it incomplete, and it has changed since, so it was kept; ${wayOut(marker)}`,
+    };
   }
 
   /** Returns false if the key exists and must be kept. */
@@ -135,7 +139,8 @@ class KeyWriter {
     return this.#whileMarked(channel, async (changed) => {
       await channel.sendAll(this.#removal);
       changed();
-      for (const chunks of parts) for (const chunk of chunks) await this.#client.alone(this.#data.database, (own) => growing.add(own, chunk));
+      for (const chunks of parts)
+        for (const chunk of chunks) await this.#client.alone(this.#data.database, (own) => growing.add(own, chunk));
     });
   }
 

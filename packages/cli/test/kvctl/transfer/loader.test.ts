@@ -173,9 +173,11 @@ it('a field that a client writes between two chunks stays, and the key is report
 it('a restore finds unchanged keys of each type equal', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'kvd-equal-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
-  await channel.sendAll(['RPUSH l a b', 'ZADD z 1 a', 'SADD s a', 'HSET h f v', 'XADD x * f v', 'INCR n'].map((line) => line.split(' ')));
+  await channel.sendAll(
+    ['RPUSH l a b', 'ZADD z 1 a', 'SADD s a', 'HSET h f v', 'XADD x * f v', 'INCR n'].map((line) => line.split(' ')),
+  );
   await kvctl('backup', directory);
-  expect(String((await kvctl('restore', directory, '--dry-run')).output).match(/ equal$/gm)).toHaveLength(6);
+  expect(String((await kvctl('restore', directory, '--dry-run')).output).match(/\bequal\b/g)).toHaveLength(6);
 });
 
 it('a key that is added twice is not written by both at once', async () => {

@@ -25,6 +25,8 @@ import { type AttemptId, GRANT, type Step, TRACE, type Trace } from './steps.ts'
 import { WRITES, type Writes, writesByShard } from './writes.ts';
 
 const RUNS_MAX = 1000;
+/** A pipeline that needs many pages runs faster where they are. */
+const PIPELINE_RUNS_MAX = 3;
 /** A script may put the time into the names of its keys, so the time stops after this many runs. */
 const TIMED_RUNS = 8;
 const ADVICE = 'send it in smaller parts, or give its keys one hash tag; nothing was done';
@@ -91,7 +93,7 @@ export class Coordinator {
   #advance(): void {
     const { overlay, nowMs, draws } = this.#attempt;
     if (overlay.needs.size > 0) return this.#fetch();
-    if (++this.#attempt.runs > RUNS_MAX)
+    if (++this.#attempt.runs > (this.#request.transactions.length > 1 ? PIPELINE_RUNS_MAX : RUNS_MAX))
       return this.#failed(
         refusal(
           `ERR kvd: a transaction across shards can make at most ${RUNS_MAX} reads that depend on each other; ${ADVICE}`,
@@ -164,7 +166,7 @@ export class Coordinator {
     if (error !== undefined) return this.#failed(executor.aborted(error));
     running.delete(id.serial);
     executor.adoptTime(nowMs);
-    if (writes.has(context.shard)) participant.apply(writes.get(context.shard) as Writes);
+    if (writes.has(context.shard)) participant.apply(id, writes.get(context.shard) as Writes);
     participant.end(id, 'commit');
     executor.noteExpired(store.keys);
     task.hasEffects = writes.size > 0 && task.kind === 'write';

@@ -98,15 +98,17 @@ export class Participant {
   end(id: AttemptId, fate: 'commit' | 'abort'): void {
     const part = this.locks.holders.get(id.serial);
     if (part === undefined) return;
-    if (part.prepared !== undefined && fate === 'commit') this.apply(fields.decode(WRITES, part.prepared.writes));
+    if (part.prepared !== undefined && fate === 'commit') this.apply(id, fields.decode(WRITES, part.prepared.writes));
     this.#release(part);
   }
 
   /** The keys must be locked. Throws what the engine does. */
-  apply(writes: Writes): void {
-    const { executor } = this.#shard;
+  apply({ shard }: AttemptId, writes: Writes): void {
+    const { context, executor } = this.#shard;
     const store = executor.beginLocked(writes.nowMs);
     store.budget.lift();
+    // Tracking clients hear of a flush once, from its coordinator.
+    if (writes.flushTag !== undefined && shard !== context.shard) store.keys.expiries = undefined;
     applyWrites(store.keys, writes);
     executor.commit(store, writes);
   }
@@ -155,10 +157,10 @@ export class Participant {
   }
 
   #read(step: LockStep, waitedMs: number): Result {
-    const { executor } = this.#shard;
+    const { context, executor } = this.#shard;
     try {
       const hasWatchedChanged = step.watched.some((each) => executor.hasChanged(each, 'locked'));
-      const found = readAll(executor.beginLocked(step.nowMs), step);
+      const found = readAll(executor.beginLocked(step.nowMs), step, context.caches[context.database]);
       return {
         status: 'ok',
         replies: [fields.encode(GRANT, { nowMs: executor.nowMs, waitedMs, hasWatchedChanged, found }, 256)],
