@@ -83,6 +83,7 @@ export const caches: readonly Example[] = [
   {
     library: 'redis',
     does: '`createClient` with `clientSideCache`',
+    note: 'It needs `RESP: 3`',
     async run({ port }) {
       const clientSideCache = { ttl: 0, maxEntries: 0, evictPolicy: 'LRU' } as const;
       const client = createClient({ url: `redis://127.0.0.1:${port}`, RESP: 3, clientSideCache });
