@@ -1,6 +1,51 @@
 /**
  * All checkers, each named by its invariant and what it counts (examined.ts), with the seeds that give it work. The faults of
  * one seed may excuse everything, so a checker fails only if it has examined nothing in many of its seeds.
+ *
+ *   name           invariant
+ *   I1             An acknowledged write is on at least W disks.
+ *   I2, I3         No dot is reused, and no value appears that nobody wrote.
+ *   I4, I5         An acknowledged write is present or superseded, and a superseded one is gone.
+ *   I7             A causal session never sees less than before.
+ *   I8, I29        Strict reads see earlier strict writes, and strict keys are linearizable. Final reads match the
+ *                  owners.
+ *   I9             A write that was reported as failed is nowhere.
+ *   I11, I12, I13  Replicas and leaves converge, anti-entropy falls silent, hints drain, and no replica regresses.
+ *   I14, I15       All nodes agree on the ring, and hold only their own slots.
+ *   I16, I28       Increments and appends apply once, and a replaced value never returns.
+ *   I17, I18, I19  Live members are seen as alive, resources are released, and a healed majority answers.
+ *   I20            The tables of a level do not overlap.
+ *   I22, I23, I24  Expiry, `SCAN` and flushes keep their guarantees.
+ *   I25, I26, I27  Keyspace tables converge, `lww` keeps the latest write, and conditions hold at the coordinator.
+ *   I30            While `kvctl status` succeeds, no acknowledged write depends on a single disk.
+ *   I31            Deleted keys stay deleted, and `INFO` and `DBSIZE` do not scan.
+ *   I32            A key's only client gets the same replies as from Redis.
+ *   I33            Collections keep their adds, removes, sums and atomic writes. Counts, positions and existence agree
+ *                  with the elements, also for a key created with two types.
+ *   I34            Acknowledged appends survive pauses. This is opt-in (`--workloads appends`): see docs/consistency.md
+ *                  "Known gaps".
+ *   I35            Under pauses and slow nodes, no job is popped twice and no value is swapped twice.
+ *   I36            New disks in an existing cluster report no key as absent.
+ *   I37, I38       Under pauses and slow nodes, a pipeline on one slot takes effect in order, and `MGET` and `EXISTS`
+ *                  never see half of a transaction, `MSET` or `DEL`. Their clients send bytes through a real connection
+ *                  (`--workloads pipelines`).
+ *   I39, I40       A script runs once, or not at all if it fails. A strict script sees earlier writes to keys that it
+ *                  has not declared (`--workloads scripts`; `script-queues` checks I35 with scripts).
+ *   I41, I42, I43  No client stays blocked on a key that has an element. A pushed element is delivered or still stored,
+ *                  unless a pop had an unknown outcome, and a client that has left gets none. Under pauses and slow
+ *                  nodes, no element is delivered twice without a failover (`--workloads blocked-clients`).
+ *   I44, I45       An acknowledged stream entry is stored once, under its unique ID, and a consumer group gets it at
+ *                  least once (`--workloads streams`).
+ *   I46            Transactions are strictly serializable: as in Elle's list-append test, their dependencies and
+ *                  real-time order form no cycle. No write is lost, repeated or seen in part.
+ *   I47            A queue delivers an element at most once, and loses at most one for each pop with an open outcome.
+ *   I48            After the faults, all nodes know one leader, the voters are the wanted ones, and their applied
+ *                  states are equal.
+ *   I49            A term has one leader.
+ *   I50            A key that was announced as evicted does not return.
+ *   I51            A key that the policy protects stays, and so do the keys of other databases.
+ *   I52            At rest the cache is within its limit. Its size equals a new count after a restart.
+ *   P              Durable data survives every restart.
  */
 import { areHarmless } from './final/appends.ts';
 import type { Settings } from './swarm.ts';

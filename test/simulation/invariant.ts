@@ -1,4 +1,4 @@
-/** A promise that was broken: which one (docs/testing.md lists the invariants), how, and for which key. */
+/** A promise that was broken: which one (checker-scopes.ts lists the invariants), how, and for which key. */
 export class InvariantViolation extends Error {
   override readonly name = 'InvariantViolation';
   readonly invariant: string;

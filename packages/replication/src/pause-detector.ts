@@ -1,4 +1,8 @@
-/** Decides whether this process was paused: a timer is then late. Each user has its own timer and threshold. */
+/**
+ * Decides whether this process was paused: a timer is then late. Each user has its own timer and threshold,
+ * so an idle node does not wake for the shortest threshold. Connections and leaders count silence in their own
+ * heartbeats, so they need no detector.
+ */
 import type { Millis } from './effects.ts';
 
 export class PauseDetector {

@@ -1,6 +1,54 @@
 /**
  * A ring as bytes: docs/reference/formats.md "Ring". Canonical, and checked on the way in as on the way out. A ring that nothing is changed in is of
  * format 1, as it always was: the id of a cluster comes from the bytes of its first ring.
+ *
+ * Integers are little-endian.
+ *
+ *   offset   size  field
+ *   0        4     magic `KVDR`
+ *   4        2     format: 1 or 2
+ *   6        2     replicas, 1 to 16
+ *   8        8     epoch, from 1
+ *   16       2     number of members, 1 to 1000
+ *   18       2     number of runs, 1 to 16384
+ *   20             members, ordered by id (UTF-16 code units)
+ *                  runs of slots, from slot 0; neighbours differ
+ *                  format 2: the change
+ *   end − 4  4     CRC of everything before
+ *
+ *   size         field of a member
+ *   2            permanent number, from 1
+ *   2 + 2        client port, peer port
+ *   8            weight: a double above 0, at most 1000
+ *   3 × (1 + n)  id, host, zone: length and UTF-8; only the zone may be empty
+ *   8 + 1        format 2: voting directory number, or 0; 1 if lost, else 0
+ *
+ *   size    field of a run
+ *   2       number of slots; all runs total 16384
+ *   1 + 2r  replica set: r, then distinct indexes into the members, primary first
+ *   1       format 2: phase: 0 stable, 1 filling, 2 leaving
+ *   1 + 2q  format 2, phase 1 or 2: the next or the previous replica set
+ *
+ *   size   field of the change
+ *   2      highest member number ever used
+ *   1      state: 0 none (nothing follows), 1 staged, 2 moving, 3 paused
+ *   2      target replicas
+ *   2      throttle in MiB/s, or 0
+ *   2 + n  count and members before the change
+ *   2 + n  count and members after it
+ *   2 + n  count and runs after it, indexing those members; none while staged
+ *
+ * Format 3 combines the rings of data centres:
+ *
+ *   offset   size   field
+ *   0        4      magic `KVDR`
+ *   4        2      format: 3
+ *   6        2      number of data centres
+ *   8        8      epoch, shared by all rings
+ *   16       1 + n  for each data centre, ordered by name: its name
+ *            1      its state: 0 stable, 1 planned, 2 coming, 3 filling, 4 joining, 5 dropped, 6 leaving, 7 left
+ *            4 + r  length and its ring, in format 1 or 2
+ *   end − 4  4      CRC
  */
 import { Buffer } from 'node:buffer';
 import { crc32 } from 'node:zlib';

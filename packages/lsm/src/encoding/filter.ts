@@ -3,6 +3,9 @@
  * block"). A key is hashed once, however many filters are asked. The probe reads the bits that filter-builder.ts has set.
  *
  * A filter that cannot be read answers "maybe", never "no": it only ever costs a read.
+ *
+ * The filter has m bits and k hashes. Let h be MurmurHash3 x86 32 of the user key with seed 0, t = h × 0x9e3779b1 mod
+ * 2^32, and s = t xor (t >>> 15). The key sets the bits (h + i·s + i(i−1)(i−2)/6) mod 2^32 mod m, for 0 ≤ i < k.
  */
 import { Buffer } from 'node:buffer';
 

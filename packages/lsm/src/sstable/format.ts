@@ -1,9 +1,31 @@
 /**
- * Constants and fixed structures of tables: what writer and reader share. docs/reference/formats.md "Tables" is normative.
+ * Constants and fixed structures of tables: what writer and reader share. docs/reference/formats.md "Tables".
  *
  *   data block* | filter block? | range-delete block? | reference block? | properties block | index partition* | top index? | footer
  *
  * Each block is followed by a trailer, and nothing lies between them.
+ *
+ * The index has one entry per data block. Its key is at or after the block's last key and before the next block's
+ * first; a shortened key has the trailer `1fffffffffffff04`. Its value is the handle, as two varints. An optional byte
+ * 1 follows if the block holds a single large entry. The key is then that entry's own, so that a seek can skip the
+ * block. Older readers ignore this byte.
+ *
+ * Later formats keep the footer's size and the positions of its format, CRC and magic. Corruption has these results:
+ *
+ *   a missing file; a size or salt that differs from the MANIFEST; a bad footer
+ *       opening the table fails: kind `missing`, `size`, `salt` or `footer`
+ *   a bad top-level index, range-delete block or properties block
+ *       opening the table fails: kind `block` or `properties`
+ *   a bad filter
+ *       the table is read without it
+ *   a bad reference block
+ *       no blob value in its range of ids is collected until the table is rewritten
+ *   a bad data block or index partition
+ *       reads that need it fail with kind `block`; a compaction keeps its inputs
+ *   an unknown format, incompatible feature, codec or entry kind
+ *       `LSM_INCOMPATIBLE_FORMAT`
+ *   a failed or short read
+ *       `LSM_IO`
  */
 import { Buffer } from 'node:buffer';
 import { crc32 } from '../encoding/checksum.ts';

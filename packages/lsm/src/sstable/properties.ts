@@ -3,6 +3,23 @@
  * (docs/reference/formats.md "Properties block").
  *
  *   count varint | (name length varint | name | value length varint | value)*
+ *
+ *   `kvd.entries`, `kvd.deletes`, `kvd.merges`, `kvd.data-blocks`
+ *       u64 counts
+ *   `kvd.key-bytes`, `kvd.value-bytes`
+ *       u64, uncompressed
+ *   `kvd.smallest-sequence`, `kvd.largest-sequence`
+ *       u64
+ *   `kvd.smallest`, `kvd.largest`
+ *       internal keys, as in the MANIFEST
+ *   `kvd.range-deletes`, `kvd.range-delete-block`
+ *       if that block exists: its entry count (u64); its handle (two varints)
+ *   `kvd.references`
+ *       if the table has blob references, five varints: the size of their records, the least and greatest id, and the
+ *       handle of the reference block. That block has the ids in ascending order, each as a varint of its distance from
+ *       the one before.
+ *   `kvd.blob-bytes`
+ *       for each data block with references, two varints: its offset, and the size of their records
  */
 import { Buffer } from 'node:buffer';
 import { readUInt64LE, readVarint, sized, varints, writeUInt64LE } from '../encoding/encoding.ts';

@@ -5,6 +5,13 @@
  *   field  tag varint | length varint | bytes
  *
  * A reader refuses a tag below 64 that it does not know, and skips one from 64 on.
+ *
+ * Within an edit, removals come before additions. In a table's largest key, the exclusive end of a range delete has the
+ * trailer `1fffffffffffff03`. An ingested table's sequences and keys use its global sequence.
+ *
+ * Optional u64 properties are `kvd.deletes`, `kvd.range-deletes`, `kvd.data-bytes` (uncompressed) and `kvd.superseded`
+ * (entries kept only for snapshots). `kvd.damage` quarantines a corrupted table, and holds the kind of corruption, a
+ * space and a message. `kvd.references` is as in the table. Unknown properties are kept.
  */
 import { Buffer } from 'node:buffer';
 import type { BlobMeta } from '../blob/blob-format.ts';

@@ -9,6 +9,14 @@
  *
  * Each record names its log and its place in it, under the checksum: what an older log or another place left behind is
  * never taken for a record.
+ *
+ * The header has the same layout in every format. Three kinds of record have no batch:
+ *
+ * - A marker only carries "durable up to". It is written within 50 ms of a sync that no later record reports.
+ * - A seal ends a log that has a successor. Nothing in the successor is acknowledged as durable, and its "durable up
+ *   to" stays 0, until the seal is synced.
+ * - A clean shutdown record ends the log of a closed engine. A MANIFEST edit then records the log's final length as
+ *   durable.
  */
 import { Buffer } from 'node:buffer';
 import { crc32 } from '../encoding/checksum.ts';

@@ -2,6 +2,27 @@
  * Reads one log and judges its end as a torn tail or as corruption. The records up to the first bad one are what may be
  * replayed; what is found behind it is never replayed, but it bears witness: a record there that says "durable up to D"
  * turns a bad record below D from a torn tail into damage.
+ *
+ * Let X be the offset of the first bad record, or 0 for a bad header. Let D be the greatest durable length claimed by
+ * any valid record of the log (including those after X), by the MANIFEST, or by the next log's header. Once a later log
+ * has been synced, D is the final length in that header.
+ *
+ *   X < D
+ *       `LSM_CORRUPTION`, kind `wal-middle`; the engine does not open
+ *   X ≥ D
+ *       a torn tail: the log ends at X, and later records are discarded
+ *   garbage after a seal at the expected position
+ *       ignored
+ *   no seal where the next log's header expects it
+ *       later logs are discarded, unless X < D
+ *   an unknown kind, format or incompatible feature with a valid CRC
+ *       `LSM_INCOMPATIBLE_FORMAT`
+ *   a referenced log is missing
+ *       `LSM_CORRUPTION`, kind `missing`
+ *   an empty, unreferenced log
+ *       skipped
+ *   decreasing sequences
+ *       `LSM_CORRUPTION`, kind `wal-order`
  */
 import type { Buffer } from 'node:buffer';
 import { readUInt64LE } from '../encoding/encoding.ts';

@@ -11,6 +11,10 @@
  *
  * No condition is assumed to still hold: a lost link, even for a moment, resets all three. While all is well, the check
  * only reads a few numbers.
+ *
+ * A pause of this node, or a replicated write that it rejects, also calls for a new comparison. A coordinator that
+ * bypasses a reachable but slow primary notifies it before answering the client (`background-machines.ts`), so that the
+ * primary pre-reads too.
  */
 import { preferenceList, type Ring, SLOT_COUNT } from '@kvd/ring';
 import type { RingChanged } from './placement.ts';

@@ -9,6 +9,54 @@
  * connection closes, and it announces them all again on the next one. Handlers learn when notices may have been lost.
  *
  * A topic is a latin1 string whose first character is its kind (docs/reference/protocol.md "Notices").
+ * A topic without a value is not announced.
+ *
+ *   `c` channel, `p` pattern, `s` shard channel
+ *       value: the number of subscribers
+ *       notice: channel, message
+ *   `k`, database u8, key
+ *       value: 1
+ *       notice without arguments: the key was written
+ *   `q`, length of the queue's name, space, name, database u8, key
+ *       value: the hybrid time since which the node's first client waits
+ *   `t`
+ *       value: 1 if the node has tracking clients
+ *       notice: pairs of (database u8 and a changed key; the record's context, the name of the leader's
+ *       task, or nothing). Without arguments, any key may have changed.
+ *   `e`, the flags of `notify-keyspace-events`
+ *       value: the hybrid time of their `CONFIG SET`; the latest wins
+ *   `u`, a client ID
+ *       notice: the undeclared keys that a script of that tracking client has read
+ *   `m`
+ *       notice: the commands of a script, as lines for `MONITOR` without their time
+ *   `x`, a number
+ *       notice without arguments: so many keys have expired in a consistent database of which the receiver has a
+ *       replica
+ *   `A`, database
+ *       notice: for each key that was read, the first two u32 of its MurmurHash3, seeded with the
+ *       database
+ *   `P`, database, space, key
+ *       value: how many commands of the node write that key in steps; it is not evicted meanwhile
+ *   `L`, database, space, name
+ *       value: of a database with a size limit: the node's `bytes` in its number of `slots`; its `hits`, `misses` and
+ *       `evictions`; 1 if it is `behind` or `full`
+ *   `S`
+ *       value: the node's Sentinel port
+ *   `R`
+ *       notice: the host of a client that a Sentinel port has sent to the receiver
+ *   `r`, hybrid time, space, node
+ *       notice: the reply of an attempt
+ *   `?`, hybrid time, space, node
+ *       notice without arguments: that node asks for a report; version 4 ignores it
+ *   `!`, and the rest of the `?` topic
+ *       notice: the JSON of `KVD.STATS MEMBER id`
+ *   `i`, then entry node, incarnation, request number and index of the message, separated by spaces
+ *       As the first topic, it identifies a message of a transaction. A node delivers one notice
+ *       with that ID.
+ *
+ * A node ignores topics of an unknown kind. A `commands` operation may contain `PUBLISH` and `SPUBLISH`, which the
+ * coordinator sends. One of protocol 4 replies to them with an error, and appends those of scripts to the result as
+ * values that are not applied; the entry node then sends them.
  */
 import { Buffer } from 'node:buffer';
 import type { Message, Notice, NotifyMessage, NotifyReplyMessage } from '@kvd/replication';

@@ -4,6 +4,11 @@
  *
  * An owner that is in sync is asked for a table (`exchange-table`). Any other peer, and one of an older release, is asked
  * for records: `exchange-keys` without keys.
+ *
+ * A key for which the receiver already has an entry is merged, not ingested. Records are merged one by one if the table
+ * is small, a collection has over 2048 elements or 2 MiB, the receiver has old or many records in the range, the source
+ * is not in sync, or any member runs an older release. A slot is the unit of progress: after a crash, a partly fetched
+ * one is recounted and fetched again.
  */
 import { slotOfAddress } from '../records/address.ts';
 import type { Millis } from '../effects.ts';

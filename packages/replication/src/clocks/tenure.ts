@@ -20,6 +20,9 @@
  * table's era. This table is pure: the node stores `encode(slot)` in the same batch as what the change goes with (the
  * first dot of a new tenure; the drop), and the era, synced, before the first dot after `retireAll`. docs/reference/formats.md
  * "Node-local area".
+ *
+ * A node remembers up to 512 former tenures per slot. If a record names one that it has forgotten, it starts a new
+ * tenure. Forgetting therefore costs an extra actor, but never a write.
  */
 import { Buffer } from 'node:buffer';
 import { SLOT_MAX } from '../records/address.ts';

@@ -9,6 +9,12 @@
  * A request that its entry node has given to a second coordinator may be in the sums of both. The reader finds its id in both
  * deltas and counts it once. So neither may forget it while the other remembers it; an id that no other delta shows is kept among the
  * latest only, because a request that may still be repeated is still in flight.
+ *
+ * A request id is the first 8 bytes (lanes big-endian) of MurmurHash3 x86 128, seed 0, of `entry SP incarnation SP n`
+ * or of the client's token. An id in several deltas counts only in the first by dot. Repeated requests are those that a
+ * client named or another coordinator may have run. A delta keeps the last 64 ids of each kind, or more while requests
+ * are in flight or another coordinator may be active. Recent ids are dropped 120 s after the last increment. An id that
+ * another delta also holds stays, unless the coordinator subtracts that request from its own sum.
  */
 import { Buffer } from 'node:buffer';
 import { asBuffer, ByteReader, ByteWriter, arrayFor } from '../wire/encoding.ts';

@@ -7,6 +7,18 @@
  * Integers are big-endian, so that memcmp orders by slot first: a slot is one run of keys. Within it, each family of
  * each keyspace's generation is one run too. In an escaped string 0x00 becomes 0x00 0xFF; 0x00 0x01 ends it: order is
  * kept, and no key is a prefix of another.
+ *
+ * Slot 0xFFFF is the node-local area. State of a whole slot has the keyspace 0xFFFF and the generation 0xFFFFFFFF.
+ *
+ *   family  contents                                          rest of the key
+ *   1       records                                           escaped key, subkey
+ *   2       incoming records of a transfer                    the same
+ *   3       hints                                             escaped key, escaped subkey, target id
+ *   4       leaves of data format 1: four u32 little-endian   group (N), u8
+ *   5       slot state                                        ASCII name
+ *   6       collection summary                                escaped key
+ *   7       sorted-set index                                  escaped key, score (8 bytes), member
+ *   16      node state                                        ASCII name
  */
 import { Buffer } from 'node:buffer';
 import { asBuffer, viewOf, writeUint32, scratchOf } from '../wire/encoding.ts';

@@ -7,6 +7,23 @@
  * A dot is an index into the context and how far its counter is below the context's: a dot that its context does not
  * cover cannot be written. All that replicas must agree on is in the header, which is what anti-entropy hashes; whether
  * expired bytes were stripped is each replica's own affair, and is told in the body.
+ *
+ * In type 1, the version vector `removed` follows the context. Values ascend by dot, and fixed integers are big-endian.
+ *
+ *   size             field of a value header
+ *   varint + varint  dot: the actor's index in the context, and the counter's distance below the context's
+ *   1                flags: 1 tombstone, 2 deadlines, 4 extensions, 8 delta (never with 1), 16 element, 32 collection
+ *                    header (8, 16 and 32 exclude each other); others are rejected
+ *   8                hybrid time: milliseconds × 2048 + logical step
+ *   4 + varint       CRC and length of the value; absent for a tombstone
+ *                    with flag 2, never on a tombstone: varint count ≥ 1, then ascending by dot: dot, varint Unix
+ *                    milliseconds (2^53 − 1 is never)
+ *                    with flag 4: varint length ≥ 1, then (tag varint, length varint, bytes) with ascending tags
+ *
+ * A body is the value's bytes, and is empty for a tombstone. With deadlines, one byte comes first: 0 if the bytes
+ * follow, or 1 if they were stripped after expiry. All concurrent deadlines are kept and the latest applies, so that
+ * merging is order-independent. Unknown extensions are carried unchanged. Context entries that a dot refers to are
+ * never pruned.
  */
 import { Buffer } from 'node:buffer';
 import { crc32 } from '../wire/checksum.ts';

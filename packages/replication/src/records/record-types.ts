@@ -1,4 +1,20 @@
-/** A record and its values. record.ts has the rules for writing and merging them. */
+/**
+ * A record and its values. record.ts has the rules for writing and merging them.
+ *
+ * In a collection:
+ *
+ * - The key record's value is the collection header: the type byte, then as u32 the first word of the request's
+ *   MurmurHash3. Its deadline is the key's.
+ * - `removed` covers the dots of elements that were deleted with the whole collection. Deleting or overwriting the key
+ *   adds the context that the writer had seen, and merging joins it. Without a live header, everything in the key's
+ *   context is removed.
+ * - An element's value (flag 16) wins against a concurrent tombstone.
+ * - Deleting a collection of up to 256 elements also writes a tombstone for each element that was a counter, with what
+ *   it has absorbed.
+ * - A score is decimal text, `inf` or `-inf`, and may be a counter.
+ * - A list position is a u48 and 8 unique bytes. Further such pairs are appended to insert between neighbours.
+ *   Positions sort bytewise.
+ */
 import type { Dot } from '../clocks/dot.ts';
 import type { HybridTime } from '../clocks/hybrid-clock.ts';
 import type { VersionVector } from '../clocks/version-vector.ts';

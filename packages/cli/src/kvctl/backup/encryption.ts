@@ -6,6 +6,14 @@
  * is in the manifest, which shows a truncation.
  *
  *   chunk   nonce 12 | ciphertext, 16 KiB but for the last | tag 16
+ *
+ * A chunk's nonce is random, and its associated data is its index from 0, in decimal. HKDF-SHA-256 derives 32 bytes
+ * from the key for each use, with the salt `kvd backup`:
+ *
+ *   info                           use
+ *   `file SHA-256`, `manifest ID`  the key of that file or manifest
+ *   `name SHA-256`                 in hex, the file's name in place of its checksum
+ *   `id`                           its first 8 bytes in hex are `keyId`
  */
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
 import { type ByteRange, type Chunks, inPieces } from './storage/object-storage.ts';

@@ -1,4 +1,18 @@
-/** A manifest says which files make up the checkpoints of one backup. On disk: docs/reference/formats.md "Backups". */
+/**
+ * A manifest says which files make up the checkpoints of one backup. On disk: docs/reference/formats.md "Backups".
+ *
+ * A manifest is written after all its files are synced. It is JSON with `format`, `backup`, and `sha256`, the checksum
+ * of `backup` as compact JSON. A member may have two checkpoints.
+ *
+ * `format` is 3 if a checkpoint has `shards`, 2 if the manifest has one of these fields, and otherwise 1.
+ *
+ *   field                         meaning
+ *   `object`, of a file           Its name in `files/`, if that is not `sha256`.
+ *   `mergedMembers`, in `backup`  The backup is compact. One checkpoint has the keyspace table and the merged records
+ *                                 and hints of these members, all as records.
+ *   `keyId`                       The backup is encrypted. `backup` is its JSON as one chunk, in base64, and `sha256`
+ *                                 covers `keyId` followed by `backup` as JSON.
+ */
 import { hash as hashOf } from 'node:crypto';
 import { DATA_FORMAT, type StoredShard } from '@kvd/node/backup';
 import { CliError } from '../../errors.ts';

@@ -1,4 +1,4 @@
-/** The campaigns by name. Sizes are such that each fits its part of CI on two cores; docs/testing.md has what that was. */
+/** The campaigns by name. Sizes are such that each fits its part of CI on two cores. */
 import { CorruptionSweep } from '../corruption-sweep.ts';
 import { CI_SETTINGS, CrashExplorer, CrashViolation, DEEP_SETTINGS } from '../crash-explorer.ts';
 import { FaultExplorer } from '../fault-explorer.ts';

@@ -1,4 +1,33 @@
-/** KVD.BACKUP: lets `kvctl backup` copy a checkpoint of this member. docs/reference/commands.md "KVD.BACKUP". */
+/**
+ * KVD.BACKUP: lets `kvctl backup` copy a checkpoint of this member. docs/reference/commands.md "KVD.BACKUP".
+ *
+ *   `KVD.BACKUP BEGIN`
+ *       Makes a checkpoint of this member. JSON: its `number` and `name`, its `files` with `name` and `sizeBytes`, and
+ *       `member clusterId version format timeMs keys`. `isInTransit` is true if it may have hints or slots that are
+ *       moving away, and `leastCopies` is the smallest W. `consistent` lists the databases that it does not include,
+ *       and `shardCounts` has their numbers of shards.
+ *   `KVD.BACKUP DATABASE n [shard …]`
+ *       Makes a checkpoint of this member's replica of a consistent database, once that has every acknowledged write.
+ *       JSON: `number name files member version format database`. If the database has several shards, name the wanted
+ *       ones. `shards` then has the `shard` and key `prefix` of those that the checkpoint holds.
+ *   `KVD.BACKUP FREEZE n`, `KVD.BACKUP THAW n number`
+ *       Delay the writes of all shards of a database, for at most 15 s. `FREEZE` returns the number, and `THAW` fails
+ *       if the freeze has not lasted.
+ *   `KVD.BACKUP FLUSHES`
+ *       The flushes that this member keeps. JSON: `keepFlushedMs leastCopies`, and `flushes` with `id database
+ *       generation timeMs keys isEmpty isFit members`. One with a checkpoint has a `folder`, and one of a consistent
+ *       database a `pagedGeneration`. With several shards, each has an entry with its `shard` and `prefix`. It waits up
+ *       to 10 s for checkpoints that are being made.
+ *   `KVD.BACKUP FLUSHED id`
+ *       Opens the checkpoint of a kept flush, or with `id/shard` of one shard. JSON: `number name files format`. Until
+ *       the connection ends it, only a full disk removes it.
+ *   `KVD.BACKUP SUM number file`
+ *       The file's SHA-256, in hex.
+ *   `KVD.BACKUP READ number file offset [length]`
+ *       Up to `length` bytes of the file, and at most 1 MiB. Other connections give the `name` instead of the number.
+ *   `KVD.BACKUP END [COMPLETE]`
+ *       Removes the connection's checkpoints. `COMPLETE` records the time for the metric of the last backup.
+ */
 import type { Consistency } from '@kvd/replication';
 import { integerOf, OK, optionName, Refused, type RespValue, SYNTAX } from '@kvd/redis';
 import { mayLackWrites, readHealth } from '../../maintenance/bootstrap/rebuild-progress.ts';

@@ -3,6 +3,10 @@
  *
  * One key is read from R replicas. Several keys of a slot are read in one transaction at its coordinator, so that they
  * show one moment. The same holds for one element of a collection, and for several.
+ *
+ * A read of one element fetches the collection header too, and repairs nothing. It goes to the coordinator instead with
+ * R + W ≤ N, in strict mode, in a causal session, while keys are watched, across data centres, if too few owners
+ * answer, or if the key has another type.
  */
 import { Buffer } from 'node:buffer';
 import { type Consistency, KEY_TYPES, type KeyType, type ReadOutcome } from '@kvd/replication';

@@ -1,4 +1,46 @@
-/** Commands that only nodes send, inside a `commands` operation: docs/reference/protocol.md "Internal commands". */
+/**
+ * Commands that only nodes send, inside a `commands` operation: docs/reference/protocol.md "Internal commands".
+ *
+ *   `pipelined`
+ *       As the last command, limits the operation to 1000 written records and 5000 visited elements. It has no reply.
+ *   `read-records KEY …`
+ *       Replies with the encoded record of each key, or an empty string. In strict mode the records of strings are also
+ *       replicated.
+ *   `first-attempt TOPIC COMMAND …`, `next-attempt TOPIC COMMAND …`
+ *       An attempt of a blocking command, before and after the client began to wait. Unless `TOPIC` is empty, the
+ *       coordinator sends the reply as a notice before it replicates the write.
+ *   `last-ids KEY …`
+ *       Returns the last ID of each stream, for `$` in a blocking `XREAD`.
+ *   `seen-live KEY CONTEXT …`
+ *       Names live values that the entry node has read. A later `DEL` that finds nothing deletes with that context.
+ *   `removal-step PROGRESS COMMAND …`
+ *       Runs one step of a large removal. Replies with the number of removed elements and, unless all is done, the next
+ *       progress. The first progress is empty.
+ *   `next-piece NAME [DROP]`
+ *       Replies with the next piece of a long reply, or drops the rest.
+ *   `evict KEY`
+ *       Deletes the key if the policy of its database allows that, and replies 1 or 0. Version 6.
+ *   `run-script DIGEST BODY MODE SEED USER NUMKEYS KEY … ARG …`
+ *       Runs a script. `BODY` is empty at first; a coordinator that lacks the script rejects the operation, and gets it
+ *       again with the body. For a tracking client (version 6), its node and its ID follow `SEED`, each after a space.
+ *       An entry node with monitors (version 6) adds its name as a fourth word; the two before it may be empty. `MODE`
+ *       is `ro` or empty. For `FCALL` (version 5), a space and the function's name follow, and `DIGEST` and `BODY` are
+ *       those of its library. `USER` is the creation time and the name, or empty for the default user.
+ *   `copy-to KEY DEADLINE PAYLOAD ABSTTL [REPLACE]`
+ *       Writes the target of a `COPY` to another database. It works like `RESTORE`, but replies 1, or 0 if the key is
+ *       kept. Version 5.
+ *   `move-to KEY DEADLINE PAYLOAD ABSTTL`
+ *       Like `copy-to`, for the target of a `MOVE`. Version 6.
+ *   `key-checksum KEY`
+ *       Replies with the CRC-64 of the key's `DUMP`. Version 6.
+ *   `move-from KEY CRC`, `move-undo KEY CRC`
+ *       Delete the source, or the target, of a `MOVE`. They fail if the key's `DUMP` has another CRC-64. Version 6.
+ *   `watch-after KEY`
+ *       In a consistent database, appends to the replies the version that a `WATCH` right after the transaction gets.
+ *       Version 6.
+ *   `reply-error TEXT`
+ *       Replies with the error, in place of a script that cannot run.
+ */
 import { Buffer } from 'node:buffer';
 import {
   dump,

@@ -7,6 +7,8 @@
  * The delete is an ordinary write at the slot's coordinator: any write command deletes a collection that it finds
  * empty, unless other owners may hold more (replica/transactions/transaction.ts). An entry stays until the header is gone or the
  * collection has elements again.
+ *
+ * With several data centres the delete waits for the stable time, because another one may have extended a field's life.
  */
 import { Buffer } from 'node:buffer';
 import { WriteBatch } from '@kvd/lsm';

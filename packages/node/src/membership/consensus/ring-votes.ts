@@ -4,6 +4,9 @@
  * A node that has lost its disk could vote a second time, for something else. So its directory has a number, and a ring
  * names the directories with which its members vote. A joining node brings its number. The first rings name no
  * directories: then the directory must be the node's first one.
+ *
+ * A founding member may vote once it has heard from all others that it had no earlier directory. If it still cannot
+ * reach all of them 8 s after a majority could, it waits until a ring names its directory.
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';

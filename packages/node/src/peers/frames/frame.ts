@@ -1,5 +1,5 @@
 /**
- * The bytes of a frame: docs/reference/protocol.md "Frames" is normative. All integers are big-endian.
+ * The bytes of a frame: docs/reference/protocol.md "Frames". All integers are big-endian.
  *
  *     0        4       6      7       8          12       16       20
  *     | crc32  | magic | type | flags | length   | stream | credit | payload …
@@ -9,6 +9,17 @@
  *
  * A message longer than CHUNK_BYTES travels as several frames of one stream, its parts; each part's payload begins with its
  * index and the length of the whole message, so that a lost, repeated or foreign part is detected at once.
+ *
+ * Each message gets the next stream number of its connection, wrapping from 2^32 − 1 to 1. This number is unrelated to
+ * the stream inside a message.
+ *
+ * Compression needs capability 2, and is used between data centres when it saves an eighth. All frames of the message
+ * have the flag. Together they hold the original length (u32, 256 bytes to 2 MiB) and one zstd frame.
+ *
+ * A ping has 8 arbitrary bytes, which the pong echoes. With capability 1, the pong adds two f64 values in Unix
+ * milliseconds: the sender's wall clock, and its agreed cluster time or 0. A node also pings when the connection opens
+ * and when its clock jumps ahead. A ping of eight zero bytes announces work that blocks the sender until its next
+ * reply, and needs no pong.
  */
 import { Buffer } from 'node:buffer';
 import { crc32 } from '@kvd/lsm/internal';

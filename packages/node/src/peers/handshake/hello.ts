@@ -1,8 +1,44 @@
 /**
- * The bytes of a hello and of a refusal: docs/reference/protocol.md "Handshake" is normative. All integers are big-endian.
+ * The bytes of a hello and of a refusal: docs/reference/protocol.md "Handshake". All integers are big-endian.
  *
  * These bytes can never change: they are how two versions find out that they differ. What comes later goes into the
  * extensions, of which unknown ones are skipped.
+ *
+ *   offset  size   field
+ *   0       4      magic `kvdp`
+ *   4       2      lowest protocol version
+ *   6       2      highest protocol version; the lower of the two maxima is used
+ *   8       16     cluster id
+ *   24      4      cluster generation
+ *   28      8      sender's incarnation, at most 2^53 − 1
+ *   36      4      capabilities offered: 1 time, 2 compression, 4 notices, 8 scripts. Those that both offer apply. 16
+ *                  asks for the generation in a refusal.
+ *   40      4      capabilities required
+ *   44      16     random nonce
+ *   60      1      auth: 0 none, 1 shared secret
+ *   61      1 + n  sender's id, 1 to 32 characters of `[A-Za-z0-9._-]`
+ *           1 + m  intended receiver's id
+ *           2 + p  proof: 32 bytes in an answer with auth 1, otherwise empty
+ *           2 + e  extensions: type u8, length u16, bytes. Unknown ones are skipped.
+ *
+ * A refusal is a u8 code and a UTF-8 reason of up to 1024 bytes. Both ends log it once, and the refused node keeps
+ * dialling.
+ *
+ *   code  reason
+ *   1     no readable hello
+ *   2     no common protocol version
+ *   3     another cluster
+ *   4     another cluster generation
+ *   5     not the intended node
+ *   6     the sender has the receiver's id
+ *   7     a later incarnation of the sender is connected
+ *   8     a required capability is missing
+ *   9     authentication mismatch or wrong proof
+ *   10    too busy (reserved)
+ *   11    the hello was a probe, and the sender belongs to this cluster
+ *
+ * A node with a consistent database offers capability 16. If the intended receiver refuses it with code 4, it appends a
+ * zero byte, its own generation as a u32, and a proof if it has a secret.
  */
 import { Buffer } from 'node:buffer';
 import { NodeError } from '../../errors.ts';

@@ -3,6 +3,9 @@
  *
  *   live + 1 u32 (0: to be counted) | stored u32 | flags u8 | length of seen u32 | seen | removed
  *   | with stream elements: entries + 1 u32 (0: to be counted)
+ *
+ * A key of the score index holds the score as a big-endian double with the sign bit flipped, or all bits if negative.
+ * Its value is the score's dot: the actor, then the counter in decimal.
  */
 import { Buffer } from 'node:buffer';
 import { KEY_TYPES, type Reruns, VersionVector } from '@kvd/replication';

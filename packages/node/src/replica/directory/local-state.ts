@@ -15,6 +15,70 @@
  *   must then name the new number in a ring first (decision 0022).
  * - Anything that makes a copy out of sync is recorded with the copy (membership/replica-states.ts), so it survives both a
  *   refused start and a clean restart.
+ *
+ * These are the entries of the area. Fixed integers are big-endian unless marked LE.
+ *
+ *   `identity`
+ *       format u8 = 1; cluster id, 16 bytes (MurmurHash3 x86 128, seed 0, of the first ring, as four u32 LE); cluster
+ *       generation u32; node id
+ *   `boot`
+ *       format u8 = 1; incarnation u64; era u64 (0: the next start begins one); u8 0 (data format 1 wrote 1 for "all
+ *       replicas possibly stale")
+ *   `lease`
+ *       format u8 = 1; highest counter u64 and highest hybrid time u64 that may have been issued. A restart begins
+ *       above both.
+ *   `ring`, `votes`, `keyspaces`
+ *       the ring, ring votes and keyspace table
+ *   `last-backup`
+ *       milliseconds since 1970, in decimal: when the node last took part in a complete backup
+ *   `flushed/`, id, and with several shards `/` and the shard
+ *       a kept flush as JSON. Its `folder` N names the engine checkpoint `flushed/N/` in the data directory.
+ *   `replaced`
+ *       empty; present if another node has taken this node's name
+ *   `directory`
+ *       random directory number u64 (0: votes may be lost, draw a new one); u8: 0 undecided, 1 the node's first
+ *       directory, 2 a later one. Absent means 0, 0.
+ *   `copies`
+ *       format u8 = 1; ascending runs of first slot u16, last slot u16, state u8 (1 possibly stale, 2 missing, 3 to be
+ *       dropped, 4 missing but fetched from one owner in sync). Other slots are in sync. If unreadable, all are
+ *       missing.
+ *   `cluster-version`
+ *       u8: the lowest peer protocol version among the members; absent until it differs from the lowest that the node
+ *       speaks
+ *   `member/` id
+ *       the member's latest known incarnation u64, and that start's random id u32 (absent in data format 1)
+ *   `hinted/` target, slot u16
+ *       empty; written in the batch of each hint, and removed when the slot has none left
+ *   `database/` u16
+ *       empty; the database has been used. Database 0 has no marker.
+ *   `swept/` database u16
+ *       generation u32 before which nothing is left
+ *   `sums/`
+ *       see records/slot-sums.ts
+ *   `due/` database u16, generation u32, Unix milliseconds u64, slot u16, address from offset 8
+ *       the expiry index; u8: 1 the key expires, 0 only a sibling
+ *   `over/`, as `due/` with a hybrid time
+ *       u8 0; a deleted or expired record, to be removed once that time is stable
+ *   `gone/`, as `due/`
+ *       a key with removed elements to clean up
+ *   `emptied/`, as `due/`
+ *       a key whose header may have outlived its last element, with the time of the next check
+ *   `counted`
+ *       the last engine key included in the key counts and expiry index; empty means all. Absent in data format 1,
+ *       which is converted at startup.
+ *   `recount`
+ *       a 2048-byte bitmap of slots whose sums must be recomputed, least significant bit first
+ *   `awaits-cluster`
+ *       empty; the directory was created with `--cluster-state existing`, and no member with data has been heard
+ *   `stable`
+ *       three hybrid times u64 LE: the latest reported or heard as stable; the time up to which deletes may be
+ *       forgotten; and, optionally, the time before which an old copy may hold deleted data (0: none)
+ *   `stripped`
+ *       KiB of stripped values that may still be in tables, u32 LE
+ *
+ * Some entries must share a batch. `identity` is written with the first `ring`, and each later ring with the `copies`
+ * that follow from it. A tenure is written with its first dot. Sums, index entries and markers are written with their
+ * record or hint. A hint without its marker would never be delivered.
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';

@@ -9,6 +9,10 @@
  *   pending    4 | length, group | ID
  *
  * The decoders throw FormatError NODE_BAD_RDB for malformed bytes.
+ *
+ * A span is an actor, two IDs and Unix milliseconds. The group has had that actor's entries above the first ID and up
+ * to the second. Of concurrent counters, the highest version counts. Of concurrent values of a group, those with the
+ * latest `CREATE` or `SETID` count, and their spans are joined.
  */
 import { Buffer } from 'node:buffer';
 import { STREAM_ENTRY } from '@kvd/replication';
