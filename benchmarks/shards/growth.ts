@@ -9,10 +9,10 @@ import { ShardedCluster, sum } from './sharded-cluster.ts';
 
 const SHAPE = { nodes: 6, shards: 32 };
 const REPLICAS = 3;
-const VALUE_BYTES = 10_000;
-const CLIENTS = 96;
+const VALUE_BYTES = 100_000;
+const CLIENTS = 48;
 /** Each client's pause between its requests during the join. */
-const PAUSE_MS = 300;
+const PAUSE_MS = 1000;
 const REST_MS = 30_000;
 
 /** Incompressible, and known without a copy. */
