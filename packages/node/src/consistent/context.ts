@@ -11,7 +11,7 @@ import type { List, PackedList } from '../requests/packed-list.ts';
 import type { Log, Runtime } from '../runtime/runtime.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { ConsistentShares } from '../settings/memory-shares.ts';
-import type { Forwarder } from './forwarder.ts';
+import type { ShardRoute } from './pending.ts';
 import type { LedSizes } from './leader/led-sizes.ts';
 import type { Body } from './protocol.ts';
 import type { PagedStore } from './store/paged-store.ts';
@@ -112,7 +112,7 @@ export interface GroupContext extends DatabaseContext {
   readonly wanted: (leader?: string, ring?: Ring) => readonly string[];
   readonly sizes: LedSizes;
   readonly totals: TransactionTotals;
-  readonly forwarderOf: (shard: number) => Forwarder;
+  readonly forwarderOf: (shard: number) => ShardRoute;
   /** Shards move a few at a time. */
   readonly maySendSnapshot: () => boolean;
   readonly mayFillReplica: () => boolean;

@@ -11,19 +11,11 @@ import { nodeOf } from '@kvd/replication/internal';
 import { shardOfKey } from '../keyspaces/database-layout.ts';
 import { SMALL_REQUEST_BYTES } from '../requests/memory-account.ts';
 import { type GroupContext, randomId, TICK_MS } from './context.ts';
-import {
-  type Announcement,
-  type Answers,
-  bytesOfRequest,
-  type Request,
-  type Requests,
-  type Result,
-  transferMs,
-} from './protocol.ts';
+import { type KnownLeader, type Outcome, Pending, type ShardRoute } from './pending.ts';
+import { type Announcement, type Answers, type Request, type Requests, transferMs } from './protocol.ts';
 
 /** A leader that is silent for this long gets no more requests, so that they can be refused with certainty. */
 const SILENT_MS = 1800;
-const FIRST_RESEND_MS = 1000;
 const LIST_INTERVAL_MS = 500;
 /** The leader keeps the results of about this many answered requests. */
 const LIST_AFTER = 128;
@@ -32,43 +24,7 @@ const LEADERS_MAX = 3;
 const GIVEN_UP = `ERR kvd: ${LEADERS_MAX} leaders in a row have failed while they had this request, so it is not sent again; check their logs; nothing was done`;
 const CANCEL: Request = { kind: 'cancel' };
 
-/** The text of an error reply, or the results. */
-export type Outcome = string | readonly Result[];
-
-export class Pending {
-  readonly id: number;
-  readonly timeoutMs: number;
-  readonly done: (outcome: Outcome) => void;
-  readonly bytes: number;
-  request: Request;
-  state: 'unsent' | 'offered' | 'sent' | 'waiting' | 'done' = 'unsent';
-  /** The leader has accepted its offer. */
-  isInvited = false;
-  /** The leaders that have had it, and were replaced before they answered. */
-  failedLeaders = 0;
-  /** The term in which it was sent last. */
-  sentInTerm: number | undefined = undefined;
-  mayHaveRun = false;
-  /** For how long the database has made no progress during this request. */
-  stalledMs = 0;
-  sentForMs = 0;
-  resendAfterMs = FIRST_RESEND_MS;
-
-  constructor(id: number, request: Request, timeoutMs: number, done: (outcome: Outcome) => void) {
-    this.id = id;
-    this.request = request;
-    this.bytes = bytesOfRequest(request);
-    this.timeoutMs = timeoutMs;
-    this.done = done;
-  }
-}
-
-export interface KnownLeader {
-  readonly node: string;
-  readonly announcement: Announcement;
-}
-
-export class Forwarder {
+export class Forwarder implements ShardRoute {
   /** The last leader that was heard. */
   last: KnownLeader | undefined;
   /** The log up to here has every write that this node has acknowledged. */

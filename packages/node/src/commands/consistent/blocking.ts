@@ -4,7 +4,7 @@
  * in each, and tries the key that wakes it from here.
  */
 import { type Command, errorOf, failure, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
-import type { Outcome, Pending } from '../../consistent/forwarder.ts';
+import type { Outcome, Pending } from '../../consistent/pending.ts';
 import type { Request } from '../../consistent/protocol.ts';
 import { shardOfKey, shardsOf } from '../../keyspaces/database-layout.ts';
 import { NextStep } from '../../runtime/next-step.ts';

@@ -10,7 +10,7 @@ import {
   type RestOfReply,
   spells,
 } from '@kvd/redis';
-import type { Outcome, Pending } from '../../consistent/forwarder.ts';
+import type { Outcome, Pending } from '../../consistent/pending.ts';
 import { ONE_BY_ONE, type Request, type Result, type Transaction } from '../../consistent/protocol.ts';
 import { shardsOf } from '../../keyspaces/database-layout.ts';
 import { COMMAND, PackedList, some } from '../../requests/packed-list.ts';

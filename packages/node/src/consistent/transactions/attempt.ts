@@ -1,5 +1,5 @@
 /** One attempt of a transaction at its coordinator: its rounds of steps, and the shards that may hold its locks. */
-import type { Pending } from '../forwarder.ts';
+import type { Pending } from '../pending.ts';
 import type { Result } from '../protocol.ts';
 import type { Overlay } from './overlay.ts';
 import type { Steps } from './shard.ts';

@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import type { Consistency } from '@kvd/replication';
 import { Fifo } from '../../runtime/fifo.ts';
 import type { GroupContext } from '../context.ts';
-import type { Forwarder, Pending } from '../forwarder.ts';
+import type { Pending, ShardRoute } from '../pending.ts';
 import type { Executor } from '../leader/executor.ts';
 import type { Task } from '../leader/sessions.ts';
 import type { Partition } from '../log/replica-storage.ts';
@@ -40,7 +40,7 @@ export interface Shard extends LeaderParts {
 export class Steps {
   readonly ready = new Fifo<() => void>();
   readonly #context: GroupContext;
-  readonly #pending = new Map<Pending, Forwarder>();
+  readonly #pending = new Map<Pending, ShardRoute>();
 
   constructor(context: GroupContext) {
     this.#context = context;
