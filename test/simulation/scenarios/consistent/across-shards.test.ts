@@ -92,6 +92,18 @@ test('blocked clients wait silently in several shards, and are served in turn', 
   ]);
 });
 
+test.each(['XREAD BLOCK 0 STREAMS a b $ $', 'XREADGROUP GROUP g c BLOCK 0 STREAMS a b > >'])(
+  '%s is woken',
+  async (line) => {
+    const { scenario, cluster, say } = await start({ shards: 2, nodes: 1, n: 1, r: 1, w: 1 });
+    for (const name of 'ab') await say('XGROUP', 'CREATE', name, 'g', '$', 'MKSTREAM');
+    const waiting = scenario.client(cluster.up[0], (link) => link.send([words(line)]));
+    await scenario.wait(300);
+    await say('XADD', 'b', '1-1', 'f', 'v');
+    expect(textOf(await scenario.finish(waiting))).toBe('b,1-1,f,v');
+  },
+);
+
 test('clients that compete for two accounts all get on', async () => {
   const { scenario, cluster } = await start({ shards: 3 });
   const clients = range(18).map((i) =>

@@ -70,7 +70,8 @@ function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
     if (typeof outcome === 'string') return end(failure(outcome));
     const reply = outcome[0]?.replies.at(0);
     if (outcome[0]?.status !== 'changed') return end(reply && encoded(reply));
-    const [commands, { isReadOnly }] = [[commandFor(reply as Buffer)], wait];
+    if (ending !== undefined) return end(undefined);
+    const [commands, { isReadOnly }] = [[commandFor(wait.keys.find((key) => reply?.equals(key)) as Buffer)], wait];
     runAtLeader({ commands, watched: NOT_WATCHED, isReadOnly, call: derivedCall(call, { reply: tried }) });
   };
   const attempts = wait.keys.filter(firstsOf()).map((key) => ({ key, command: commandFor(key) }));

@@ -127,7 +127,7 @@ function shardOf(transaction: ClientTransaction): number {
 /** How many of the transactions come before the first of another shard. */
 function countInFirstShard(transactions: readonly ClientTransaction[]): number {
   const first = transactions[0] as ClientTransaction;
-  if (transactions.length === 1 || shardsOf(first.call.services.generation()) === 1) return transactions.length;
+  if (shardsOf(first.call.services.generation()) === 1) return transactions.length;
   const other = transactions.findIndex((each) => shardOf(each) !== shardOf(first));
   return other < 0 ? transactions.length : other;
 }
@@ -149,24 +149,34 @@ function areWorthJoining(transactions: readonly ClientTransaction[]): boolean {
  * The transactions must be of one connection, and have no `problemOf`. The first request has at most `most` of them.
  * Each request waits for the one before, which keeps their order across shards.
  */
-export function runInOrder(transactions: readonly ClientTransaction[], most = Infinity, withBodies = false): void {
-  const { call } = transactions[0] as ClientTransaction;
-  const count = Math.min(most, countInFirstShard(transactions));
+export function runInOrder(transactions: readonly ClientTransaction[], most?: number, withBodies?: boolean): void {
+  afterEarlierMessages((transactions[0] as ClientTransaction).call, () => sendFirst(transactions, most, withBodies));
+}
+
+function sendFirst(transactions: readonly ClientTransaction[], most = transactions.length, withBodies = false): void {
+  const count = transactions.length === 1 ? 1 : Math.min(most, countInFirstShard(transactions));
+  // A leader coordinates the whole request if it cannot run the first command itself.
+  if (count < most && count < transactions.length && areWorthJoining(transactions))
+    return send(transactions, transactions, shardOf(transactions[count] as ClientTransaction));
   const first = transactions.length > count ? transactions.slice(0, count) : transactions;
-  afterEarlierMessages(call, () => {
-    // A leader coordinates the whole request if it cannot run the first command itself.
-    if (count < Math.min(most, transactions.length) && areWorthJoining(transactions))
-      return send(transactions, transactions, shardOf(transactions[count] as ClientTransaction));
-    if (!first.some(hasScripts)) return send(transactions, first);
-    ship(call, { commands: { [Symbol.iterator]: () => commandsOf(first) } }, (shipped) => {
-      const all = shipped(withBodies);
-      const sent = first.map(({ commands: { length }, watched, takesPieces }) => {
-        const commands = new PackedList(COMMAND);
-        while (commands.length < length) commands.push(all.next().value as Command);
-        return { commands, watched, takesPieces };
-      });
-      send(transactions, sent);
+  if (first.some(hasScripts)) sendScripts(transactions, first, withBodies);
+  else send(transactions, first, shardOf(first[0] as ClientTransaction));
+}
+
+function sendScripts(
+  transactions: readonly ClientTransaction[],
+  first: readonly ClientTransaction[],
+  withBodies: boolean,
+): void {
+  const head = first[0] as ClientTransaction;
+  ship(head.call, { commands: { [Symbol.iterator]: () => commandsOf(first) } }, (shipped) => {
+    const all = shipped(withBodies);
+    const sent = first.map(({ commands: { length }, watched, takesPieces }) => {
+      const commands = new PackedList(COMMAND);
+      while (commands.length < length) commands.push(all.next().value as Command);
+      return { commands, watched, takesPieces };
     });
+    send(transactions, sent, shardOf(head));
   });
 }
 
@@ -178,13 +188,10 @@ function hasScripts({ commands, mayHaveScripts = true }: ClientTransaction): boo
   return mayHaveScripts && some(commands, isScript);
 }
 
-function send(
-  transactions: readonly ClientTransaction[],
-  sent: readonly Transaction[],
-  shard = shardOf(transactions[0] as ClientTransaction),
-): void {
+function send(transactions: readonly ClientTransaction[], sent: readonly Transaction[], shard: number): void {
   const { call } = transactions[0] as ClientTransaction;
-  const kind = transactions.every((each, i) => each.isReadOnly || i >= sent.length) ? 'read' : 'write';
+  let kind: 'read' | 'write' = 'read';
+  for (let i = 0; i < sent.length; i++) if (!transactions[i]?.isReadOnly) kind = 'write';
   toLeader(call, shard, { kind, protocol: call.protocol, transactions: sent }, (outcome) => {
     if (typeof outcome === 'string') {
       const failed = Math.max(sent.length, countInFirstShard(transactions));

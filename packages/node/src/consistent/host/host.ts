@@ -15,8 +15,9 @@ import { LedSizes } from '../leader/led-sizes.ts';
 import { FolderStorage } from '../log/folder-storage.ts';
 import type { ReplicaStorage } from '../log/replica-storage.ts';
 import { SharedStorage } from '../log/shared-storage.ts';
+import { ENVELOPE } from '../protocol.ts';
 import { encodeLeaderships, HEARTBEAT_TICKS, Heartbeats } from './heartbeats.ts';
-import { type Network, Outbox, readEnvelopes } from './outbox.ts';
+import { type Network, Outbox } from './outbox.ts';
 import { summaryOf } from './summary.ts';
 
 /** After this long, the remaining shards wait for the next turn of the event loop. */
@@ -113,7 +114,10 @@ export class Host {
 
   /** Throws ReplicationError if the message is malformed. */
   receive(from: string, reader: ByteReader): void {
-    for (const [shard, envelope] of readEnvelopes(reader, this.groups.length)) {
+    while (reader.remaining > 0) {
+      const shard = this.groups.length > 1 ? reader.uint8() : 0;
+      const envelope = ENVELOPE.read(reader);
+      if (this.groups.length === 1) reader.end();
       if (envelope.body.type === 'host-heartbeat') this.#heartbeats.receive(from, envelope.body.led);
       else this.groups[shard]?.receive(from, envelope);
     }
@@ -176,7 +180,8 @@ export class Host {
   }
 
   readonly #endTurn = (): void => {
-    const [due, { clock }] = [this.#due, this.#context.runtime];
+    const due = this.#due;
+    const { clock } = this.#context.runtime;
     const endMs = due.length > 1 ? clock.monotonicMs() + TURN_MS : Infinity;
     this.#due = [];
     do due.shift()?.endTurn();

@@ -3,7 +3,7 @@
  *
  *   database u8 | generation | one envelope; or with several shards, any number of (shard u8 | envelope)
  */
-import { type ByteReader, ByteWriter } from '@kvd/replication/internal';
+import { ByteWriter } from '@kvd/replication/internal';
 import type { Payload } from '../../peers/consistent-message.ts';
 import type { DatabaseContext } from '../context.ts';
 import { ENVELOPE, type Envelope, sizeHintOf } from '../protocol.ts';
@@ -21,15 +21,6 @@ export interface Network {
   isSuspect(): boolean;
   /** A peer that went on without this node after `kvctl cluster force`. This node is suspect then. */
   leftBehindBy(): string | undefined;
-}
-
-/** The reader must be past the generation. Throws ReplicationError. */
-export function readEnvelopes(reader: ByteReader, shards: number): readonly (readonly [shard: number, Envelope])[] {
-  const envelopes: [number, Envelope][] = [];
-  do envelopes.push([shards > 1 ? reader.uint8() : 0, ENVELOPE.read(reader)]);
-  while (shards > 1 && reader.remaining > 0);
-  reader.end();
-  return envelopes;
 }
 
 export class Outbox {

@@ -243,7 +243,8 @@ export class Executor {
   }
 
   #sweep(): void {
-    const [fromMs, { nowMs }] = [this.#dueMs, this];
+    const fromMs = this.#dueMs;
+    const { nowMs } = this;
     if (fromMs > nowMs) return void (this.options.sweptUntilMs = nowMs + 1);
     this.options.sweptUntilMs = this.#transact((store) => sweep(store, { fromMs, most: KEYS_AT_ONCE }));
     this.#findDue(nowMs + LOOK_AHEAD_MS);

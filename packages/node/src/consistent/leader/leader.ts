@@ -232,7 +232,7 @@ export class Leader {
         this.#finish(batch.tasks[i] as Task);
       }
       this.#publishExpiries(batch, batch.tasks.length);
-      for (const confirmed of batch.confirmed) confirmed();
+      while (batch.confirmed.length > 0) batch.confirmed.shift()?.();
       if (batch.expiredKeys > 0) this.#context.events().countExpired(this.#consensus.voters(), batch.expiredKeys);
       this.#context.soon();
     }
