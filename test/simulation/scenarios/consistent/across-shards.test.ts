@@ -104,6 +104,12 @@ test.each(['XREAD BLOCK 0 STREAMS a b $ $', 'XREADGROUP GROUP g c BLOCK 0 STREAM
   },
 );
 
+test('WATCH notices a key that a transaction has created and deleted', async () => {
+  const { pipeline } = await start({ shards: 2, nodes: 1, n: 1, r: 1, w: 1 });
+  const script = "redis.call('mset', 'a', 1, 'b', 1) redis.call('del', 'a')";
+  expect((await pipeline([['WATCH', 'a'], ['EVAL', script, '0'], ...multi('GET b')])).at(-1)).toBeNull();
+});
+
 test('clients that compete for two accounts all get on', async () => {
   const { scenario, cluster } = await start({ shards: 3 });
   const clients = range(18).map((i) =>

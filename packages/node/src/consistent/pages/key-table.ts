@@ -88,6 +88,8 @@ export class KeyTable {
   overwrite(address: Binary, record: KeyRecord | undefined): void {
     this.#touch(address);
     this.changes.set(address, record);
+    // It may have been created and deleted again.
+    this.changed?.add(address);
   }
 
   #removePages({ objectId, roots }: Readonly<KeyRecord>): void {

@@ -96,7 +96,7 @@ export class Coordinator {
     if (++this.#attempt.runs > (this.#request.transactions.length > 1 ? PIPELINE_RUNS_MAX : RUNS_MAX))
       return this.#failed(
         refusal(
-          `ERR kvd: a transaction across shards can make at most ${RUNS_MAX} reads that depend on each other; ${ADVICE}`,
+          `ERR kvd: a transaction across shards can fetch further keys or pages at most ${RUNS_MAX} times; pass a script's keys in KEYS, ${ADVICE}`,
         ),
       );
     const draft = runDraft(this.#home, this.#request, { overlay, nowMs, draws, memoryBytes: this.#largeBytes });
