@@ -14,8 +14,8 @@ interface Patch {
 /** `hash = rotl((hash ^ the word at string + left + offset) * 0x2c1b3c6d, 15)`, with the hash on the stack. */
 const mixWord = (offset: string): string => `2001 2003 6a 2800${offset} 73 41edf8ece002 6c 410f 77`;
 const HASH_BY_WORDS = [
-  // if (left > 32) do { left -= 16
-  '2003 4120 4b 0440 0340 2003 4110 6b 2103',
+  // if (left > 1024) do { left -= 16
+  '2003 418008 4b 0440 0340 2003 4110 6b 2103',
   `2004 ${['00', '04', '08', '0c'].map(mixWord).join(' ')} 2104`,
   // } while (left > 32)
   '2003 4120 4b 0d00 0b 0b',
@@ -26,7 +26,8 @@ const PATCHES: readonly Patch[] = [
   // and creating n of them takes n² comparisons. The number of skipped bytes changes from `length >> 5` to 0.
   { name: 'luaS_newlstr', find: '2002 4105 76 2205 4b', replace: '4100 2205 4b' },
   // Lua's loop takes a step for each byte, and `s = s .. x` hashes all of `s` each time. A new loop before it hashes 16
-  // bytes in a step, and leaves it at most the first 32.
+  // bytes in a step, and leaves it at most the first 32. Strings of up to 1 KiB keep Redis's hash, and so their order
+  // as keys of a table.
   {
     name: 'the loop of luaS_newlstr',
     find: '417f 73 2107 2002 2103 0340',
