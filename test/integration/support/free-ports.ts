@@ -4,6 +4,8 @@ export const SENTINEL_OFFSET = 19_000;
 const OFFSETS = [0, 10_000, SENTINEL_OFFSET, 20_000];
 /** With all offsets below 32768, from where on Linux gives ports to outgoing connections: none takes one before it is used. */
 const FIRST_PORT = 10_000;
+/** `fetch` refuses it. */
+const BAD_PORT = 10_080;
 const BLOCK_PORTS = 8;
 /** Workers of vitest with blocks of their own, and how many each has. */
 const WORKERS = 8;
@@ -18,7 +20,7 @@ export async function freeBasePort(count: number): Promise<number> {
     const base = FIRST_PORT + BLOCK_PORTS * (WORKERS * (block++ % BLOCKS) + worker);
     const ports = Array.from({ length: count }, (_, index) => OFFSETS.map((offset) => base + index + offset)).flat();
     const free = await Promise.all(ports.map(isFree));
-    if (free.every(Boolean)) return base;
+    if (base !== BAD_PORT && free.every(Boolean)) return base;
   }
   throw new Error('no free ports');
 }
