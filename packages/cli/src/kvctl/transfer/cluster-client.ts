@@ -92,7 +92,7 @@ export class ClusterClient {
   }
 
   /** Runs `work` once, on a channel that nobody else uses meanwhile. WATCH needs that. */
-  alone(database: number, work: (channel: Channel) => Promise<void>): Promise<void> {
+  alone<Result>(database: number, work: (channel: Channel) => Promise<Result>): Promise<Result> {
     const lane = this.#nextLane++ % LANES;
     const done = Promise.resolve(this.#lanes[lane]).then(async () =>
       work(await this.#channel(database, `${database} ${lane}`)),

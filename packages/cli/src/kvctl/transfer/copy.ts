@@ -77,7 +77,7 @@ function copyKey(client: ClusterClient, name: KeyName, to: number, job: Job): Pr
     for await (const page of stored.pages()) {
       const { value } = page[0] as Element;
       if (type !== 'string') await channel.sendAll(commandsToAdd(key, type, page));
-      else if (!(await trySet(channel, key, value))) await setInParts(channel, key, value, () => job.advance(0));
+      else if (!(await trySet(channel, key, value))) await setInParts(channel, key, value);
       job.advance(0);
     }
     if (expiresAtMs !== undefined) await channel.send(['PEXPIREAT', key, String(expiresAtMs)]);

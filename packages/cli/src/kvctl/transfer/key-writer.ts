@@ -1,7 +1,7 @@
 /**
  * Writes one key to kvd. A key that fits into one chunk is written atomically. A larger one is deleted and then built
  * chunk by chunk, while a marker key says that it is incomplete. Every attempt starts from the beginning, so a retry
- * never appends twice.
+ * never appends twice. If existing keys are to be kept, it deletes only a key that holds nothing but its own chunks.
  */
 import { chunksOf, commandsToAdd } from '@kvd/node/internal';
 import { buildDumpPayload, StringTooLarge } from '@kvd/node/rdb';
@@ -10,9 +10,9 @@ import type { Channel, Command } from './channel.ts';
 import { type ClusterClient, DATABASES, isUncertain } from './cluster-client.ts';
 import { readKey } from './cluster-reader.ts';
 import { Fingerprint } from './fingerprint.ts';
-import { ChangedMeanwhile, GrowingKey } from './growing-key.ts';
+import { ChangedMeanwhile, GuardedKey } from './guarded-key.ts';
 import { cappedExpiry, type Element, isUnreadable, type KeyData } from './key-data.ts';
-import { isBeginningOf, PART_BYTES, setInParts, trySet, VALUE_BYTES_MAX } from './large-strings.ts';
+import { makeRoomFor, PART_BYTES, stringBatches, trySet, VALUE_BYTES_MAX } from './large-strings.ts';
 import { findMarker, markersOf, unlessForbidden } from './loading-marker.ts';
 import { isCounters } from './streams.ts';
 
@@ -31,14 +31,17 @@ export async function writeKey(client: ClusterClient, data: KeyData, options: Wr
   if (data.database >= DATABASES) return { reason: `kvd has only the databases 0 to ${DATABASES - 1}` };
   const writer = new KeyWriter(client, data, options);
   try {
-    return await client.run(data.database, (channel) => writer.attempt(channel));
+    const outcome = await client.run(data.database, (channel) => writer.attempt(channel));
+    if (outcome === 'written') await writer.finish();
+    if (outcome === 'expired') await writer.cleanUp();
+    return outcome;
   } catch (error) {
     if (error instanceof ChangedMeanwhile)
       return {
         reason: `another client or run changed it while it was written, so it may be incomplete; ${wayOut(markersOf(data.key)[0])}`,
       };
     if (!(error instanceof ErrorReply || isUnreadable(error))) throw error;
-    for (const key of writer.leftovers) await client.command(data.database, ['DEL', key]);
+    await writer.cleanUp();
     return { reason: error.message };
   }
 }
@@ -48,14 +51,16 @@ function wayOut(marker: string | undefined): string {
 }
 
 class KeyWriter {
-  /** What to delete after a refusal: the markers, and the key once it holds only some of its chunks. */
-  leftovers: Command = [];
   readonly #client: ClusterClient;
   readonly #data: KeyData;
   readonly #options: WriteOptions;
-  #mustKeep: boolean;
-  /** Empty if the key was absent: whatever it holds by now is a client's. */
-  #removal: readonly Command[] = [];
+  readonly #mustKeep: boolean;
+  /** An earlier attempt has found the key absent, so what exists now may be its write. */
+  #hasBegun = false;
+  /** The key may hold only some of its chunks. */
+  #isPartial = false;
+  /** The markers to delete at the end. */
+  #markers: readonly string[] = [];
 
   constructor(client: ClusterClient, data: KeyData, options: WriteOptions) {
     this.#client = client;
@@ -69,91 +74,136 @@ class KeyWriter {
     const chunks = chunksOf(storable(this.#data));
     const [first, second] = [chunks.next().value, chunks.next().value] as (Element[] | undefined)[];
     if (first === undefined || (this.#data.expiresAtMs ?? Infinity) <= Date.now()) return 'expired';
-    const { key, type } = this.#data;
-    this.#removal = [['DEL', key]];
+    const { type } = this.#data;
     // With several commands, a retry could not tell its own earlier write from an existing key.
     const hasSeveral = second !== undefined || after.length > 0 || type === 'stream';
-    let kept = hasSeveral ? await this.#whyKept(channel) : undefined;
+    const kept = hasSeveral ? await this.#whyKept(channel) : undefined;
     if (kept !== undefined) return kept;
+    if (type === 'string') return this.#writeString(channel, (first[0] as Element).value);
     try {
-      if (type === 'string') kept = await this.#writeString(channel, (first[0] as Element).value);
-      else if (second !== undefined) await this.#writeChunks(channel, [[first, second], chunks]);
-      else if (!(await this.#writeAtomically(channel, first))) kept = 'kept';
+      if (second !== undefined) return await this.#writeChunks(channel, [[first, second], chunks]);
+      return await (type === 'stream' ? this.#writeStream(channel, first) : this.#restore(channel, first));
     } catch (error) {
-      if (type !== 'string' && isUncertain(error)) onUncertain?.();
+      if (isUncertain(error)) onUncertain?.();
       throw error;
     }
-    if (kept !== undefined) return kept;
-    for (const command of after) await channel.send(command);
-    return 'written';
   }
 
-  /** Undefined if the key may be replaced from now on, as one may that holds only what an interrupted run has written. */
+  /** The key is complete and may be in use, so a failure here repeats only one command. */
+  async finish(): Promise<void> {
+    this.#isPartial = false;
+    for (const command of [...this.#markers.map((marker) => ['DEL', marker]), ...(this.#options.after ?? [])])
+      await this.#client.run(this.#data.database, (channel) => channel.send(command));
+  }
+
+  /** After a refusal, or an expiry between two attempts. A key that a client has changed stays, with its marker. */
+  async cleanUp(): Promise<void> {
+    const { database, key } = this.#data;
+    const remove = async (channel: Channel): Promise<unknown> =>
+      this.#mustKeep ? this.#removeOwn() : channel.send(['DEL', key]);
+    if (this.#isPartial && (await this.#client.read(database, remove)) === false) return;
+    for (const marker of this.#markers) await this.#client.command(database, ['DEL', marker]);
+  }
+
+  /** Undefined if the key may be written. It deletes what an interrupted run or attempt has left. */
   async #whyKept(channel: Channel): Promise<WriteOutcome | undefined> {
     if (!this.#mustKeep) return undefined;
     const { key } = this.#data;
     const [exists, marker] = await Promise.all([channel.send(['EXISTS', key]), findMarker(channel, key)]);
-    if (exists === 0) this.#removal = [];
-    if (exists !== 0 && marker === undefined) return 'kept';
-    this.#mustKeep = exists !== 0 && !(await holdsFirstElements(this.#client, this.#data));
-    if (!this.#mustKeep) return undefined;
+    const mayBeOwn = marker !== undefined || this.#hasBegun;
+    if (exists === 0 || (mayBeOwn && (await this.#removeOwn()))) return void (this.#hasBegun = true);
+    if (this.#isPartial) throw new ChangedMeanwhile();
+    if (marker === undefined) return 'kept';
     return {
       reason: `an interrupted run left it incomplete, and it has changed since, so it was kept; ${wayOut(marker)}`,
     };
   }
 
-  /** Returns false if the key exists and must be kept. */
-  async #writeAtomically(channel: Channel, elements: readonly Element[]): Promise<boolean> {
-    const { key, type, expiresAtMs } = this.#data;
-    const atMs = String(cappedExpiry(expiresAtMs ?? 0));
-    if (type === 'stream') {
-      const expiry = expiresAtMs === undefined ? [] : [['PEXPIREAT', key, atMs]];
-      await channel.transaction([...this.#removal, ...commandsToAdd(key, type, elements), ...expiry]);
-      return true;
-    }
-    const payload = buildDumpPayload(type, elements);
-    if (payload.length > VALUE_BYTES_MAX) throw new StringTooLarge(payload.length, VALUE_BYTES_MAX);
+  /** Returns false if the key holds anything but its first elements. */
+  async #removeOwn(): Promise<boolean> {
     try {
-      await channel.send(['RESTORE', key, atMs, payload, 'ABSTTL', ...(this.#mustKeep ? [] : ['REPLACE'])]);
+      await this.#guarded().remove(() => holdsFirstElements(this.#client, this.#data));
       return true;
     } catch (error) {
-      if (error instanceof ErrorReply && error.message.startsWith('BUSYKEY')) return false;
+      if (error instanceof ChangedMeanwhile) return false;
       throw error;
     }
   }
 
-  /** Returns why the key was kept, if it was. */
-  async #writeString(channel: Channel, value: Buffer): Promise<WriteOutcome | undefined> {
+  #guarded(): GuardedKey {
+    return new GuardedKey(this.#client, this.#data);
+  }
+
+  get #expiry(): readonly Command[] {
+    const { key, expiresAtMs } = this.#data;
+    return expiresAtMs === undefined ? [] : [['PEXPIREAT', key, String(cappedExpiry(expiresAtMs))]];
+  }
+
+  async #writeStream(channel: Channel, elements: readonly Element[]): Promise<WriteOutcome> {
+    const { key } = this.#data;
+    const commands = [...commandsToAdd(key, 'stream', elements), ...this.#expiry];
+    try {
+      await (this.#mustKeep ? this.#guarded().grow(commands) : channel.transaction([['DEL', key], ...commands]));
+      return 'written';
+    } catch (error) {
+      if (error instanceof ChangedMeanwhile) return 'kept';
+      throw error;
+    }
+  }
+
+  async #restore(channel: Channel, elements: readonly Element[]): Promise<WriteOutcome> {
+    const { key, type, expiresAtMs } = this.#data;
+    const [atMs, payload] = [String(cappedExpiry(expiresAtMs ?? 0)), buildDumpPayload(type, elements)];
+    if (payload.length > VALUE_BYTES_MAX) throw new StringTooLarge(payload.length, VALUE_BYTES_MAX);
+    try {
+      await channel.send(['RESTORE', key, atMs, payload, 'ABSTTL', ...(this.#mustKeep ? [] : ['REPLACE'])]);
+      return 'written';
+    } catch (error) {
+      if (error instanceof ErrorReply && error.message.startsWith('BUSYKEY')) return 'kept';
+      throw error;
+    }
+  }
+
+  async #writeString(channel: Channel, value: Buffer): Promise<WriteOutcome> {
     const { key, expiresAtMs } = this.#data;
     const expiry = expiresAtMs === undefined ? [] : ['PXAT', String(cappedExpiry(expiresAtMs))];
     const isSet = await trySet(channel, key, value, this.#mustKeep ? ['NX', ...expiry] : expiry);
-    if (isSet) return undefined;
+    if (isSet) return 'written';
     // An existing key may be the incomplete one of an interrupted run.
     const kept = isSet === false && value.length <= PART_BYTES ? 'kept' : await this.#whyKept(channel);
-    if (kept === undefined) await this.#whileMarked(channel, (changed) => setInParts(channel, key, value, changed));
-    return kept;
+    if (kept !== undefined) return kept;
+    const guarded = await this.#begin(channel, () => makeRoomFor(channel, key, value));
+    for (const batch of stringBatches(key, value)) await guarded.grow(batch);
+    return this.#end(guarded);
   }
 
-  #writeChunks(channel: Channel, parts: readonly Iterable<Element[]>[]): Promise<void> {
-    const growing = new GrowingKey(this.#data);
-    return this.#whileMarked(channel, async (changed) => {
-      await channel.sendAll(this.#removal);
-      changed();
-      for (const chunks of parts)
-        for (const chunk of chunks) await this.#client.alone(this.#data.database, (own) => growing.add(own, chunk));
-    });
+  async #writeChunks(channel: Channel, parts: readonly Iterable<Element[]>[]): Promise<WriteOutcome> {
+    const { key, type } = this.#data;
+    const guarded = await this.#begin(channel, () => channel.send(['DEL', key]));
+    for (const chunks of parts)
+      for (const chunk of chunks)
+        await guarded.grow(
+          commandsToAdd(key, type, chunk),
+          chunk.filter(({ expiresAtMs }) => expiresAtMs !== undefined).length,
+        );
+    return this.#end(guarded);
   }
 
-  async #whileMarked(channel: Channel, write: (changed: () => void) => Promise<void>): Promise<void> {
-    const { key, expiresAtMs } = this.#data;
-    const markers = markersOf(key);
-    const reply = await channel.send(['SET', markers[0], key, 'NX']).catch(unlessForbidden);
+  /** Marks the key as incomplete. */
+  async #begin(channel: Channel, removeExisting: () => Promise<unknown>): Promise<GuardedKey> {
+    const markers = markersOf(this.#data.key);
+    const reply = await channel.send(['SET', markers[0], this.#data.key, 'NX']).catch(unlessForbidden);
     // The marker of an earlier run stays as long as its key does.
-    if (reply) this.leftovers = [markers[0]];
-    await write(() => void (this.leftovers = [key, ...markers]));
-    if (expiresAtMs !== undefined) await channel.send(['PEXPIREAT', key, String(cappedExpiry(expiresAtMs))]);
-    if (reply !== undefined) await channel.sendAll(markers.map((marker) => ['DEL', marker]));
-    this.leftovers = [];
+    if (reply) this.#markers = [markers[0]];
+    if (!this.#mustKeep) await removeExisting();
+    if (reply !== undefined) this.#markers = markers;
+    this.#isPartial = true;
+    return this.#guarded();
+  }
+
+  async #end(guarded: GuardedKey): Promise<WriteOutcome> {
+    if (this.#expiry.length > 0) await guarded.grow(this.#expiry);
+    return 'written';
   }
 }
 
@@ -176,15 +226,15 @@ async function holdsFirstElements(client: ClusterClient, data: KeyData): Promise
   const { type } = data;
   if (type === 'string') {
     const [[found], [wanted]] = [(await stored.pages().next()).value as [Element], [...data.elements()] as [Element]];
-    return isBeginningOf(found.value, wanted.value);
+    return found.value.equals(wanted.value.subarray(0, found.value.length));
   }
   const contentOf = ({ name, value, score = 0 }: Element): Element => ({ name, value, score });
   const [found, expected] = [new Fingerprint(stored, 0), new Fingerprint(data, 0)];
   for await (const page of stored.pages())
     found.add(page.filter((element) => type !== 'stream' || !isCounters(element)).map(contentOf));
-  for (const element of storable(data)) {
-    if (expected.count === found.count) break;
+  for (const element of found.count === 0 ? [] : storable(data)) {
     expected.add([contentOf(element)]);
+    if (expected.count === found.count) break;
   }
   return expected.sum === found.sum;
 }

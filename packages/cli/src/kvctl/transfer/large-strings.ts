@@ -7,7 +7,7 @@ import { batchesOf } from './key-data.ts';
 /** A node closes the connection on a longer argument. */
 export const VALUE_BYTES_MAX: number = 64 * 1024 * 1024;
 export const PART_BYTES: number = 64 * 1024;
-const PARTS_AT_ONCE = 64;
+const PARTS_AT_ONCE = 16;
 
 /** Returns whether SET was applied, or undefined if the value is too large for it. */
 export async function trySet(
@@ -24,20 +24,22 @@ export async function trySet(
   }
 }
 
-/** Replaces the key. A database that cannot hold the string refuses before `onChanged`, and keeps the old key. */
-export async function setInParts(channel: Channel, key: Buffer, value: Buffer, onChanged: () => void): Promise<void> {
-  const commands = [...stringCommands(key, value, PART_BYTES)];
-  await channel.send(commands[0] as Command).catch((error: unknown) => {
-    if (!(error instanceof ErrorReply && error.message.startsWith('WRONGTYPE'))) throw error;
-  });
-  onChanged();
-  await channel.send(['DEL', key]);
-  for (const batch of batchesOf(commands, PARTS_AT_ONCE)) await channel.sendAll(batch);
+/** Each batch makes the string longer, so a client's write to a part that is still missing shows in the length. */
+export function stringBatches(key: Buffer, value: Buffer): Iterable<readonly Command[]> {
+  const [lastByte, ...parts] = stringCommands(key, value, PART_BYTES);
+  return batchesOf(value.at(-1) === 0 ? [...parts, lastByte as Command] : parts, PARTS_AT_ONCE);
 }
 
-/** Whether an interrupted `setInParts` of the value can have left this string. */
-export function isBeginningOf(stored: Buffer, value: Buffer): boolean {
-  if (stored.length !== value.length) return false;
-  for (let i = 0; i < stored.length; i++) if (stored[i] !== 0 && stored[i] !== value[i]) return false;
-  return true;
+/** Deletes the key, unless the database cannot hold the string that is to replace it. */
+export async function makeRoomFor(channel: Channel, key: Buffer, value: Buffer): Promise<void> {
+  const [lastByte] = stringCommands(key, value, PART_BYTES);
+  await channel.send(lastByte as Command).catch((error: unknown) => {
+    if (!(error instanceof ErrorReply && error.message.startsWith('WRONGTYPE'))) throw error;
+  });
+  await channel.send(['DEL', key]);
+}
+
+export async function setInParts(channel: Channel, key: Buffer, value: Buffer): Promise<void> {
+  await makeRoomFor(channel, key, value);
+  for (const batch of stringBatches(key, value)) await channel.sendAll(batch);
 }

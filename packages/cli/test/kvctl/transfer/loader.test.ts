@@ -185,20 +185,58 @@ it('a key that is added twice is not written by both at once', async () => {
   expect(await channel.send(['LLEN', 'list'])).toBe(1100);
 });
 
-it('a list whose reply is lost is written again from its start, and named as uncertain', async () => {
-  let cuts = 0;
+/** Returns the port of a proxy that runs `meanwhile` in place of the first matching reply, and then sends or drops it. */
+async function intercept(pattern: RegExp, then: 'send' | 'drop', meanwhile = async (): Promise<unknown> => 0) {
+  let matches = 0;
   const proxy = createServer((client) => {
     const server = connect(node.port, '127.0.0.1');
     client.on('error', () => {}).pipe(server);
-    server.on('data', (reply) => {
-      if (!String(reply).includes(':1000\r\n') || cuts++ > 0) return void client.write(reply);
-      for (const socket of [client, server]) socket.destroy();
+    server.on('data', async (reply) => {
+      if (pattern.test(String(reply)) && matches++ === 0) {
+        server.pause();
+        await meanwhile();
+        if (then === 'drop') for (const socket of [client, server]) socket.destroy();
+        server.resume();
+      }
+      client.write(reply);
     });
   });
   await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
-  const report = await load([list(1100)], 'keep', (proxy.address() as { port: number }).port).finally(() =>
-    proxy.close(),
-  );
+  onTestFinished(() => void proxy.close());
+  return (proxy.address() as { port: number }).port;
+}
+
+it.each(['RPUSH list mine', 'LSET list 7 mine'])('a retry keeps the effect of %s', async (line) => {
+  const port = await intercept(/:1000\r/, 'drop', () => channel.send(line.split(' ')));
+  expect(await load([list(1100)], 'keep', port)).toMatchObject({ written: 0, failed: 1 });
+  expect(await channel.send(['LPOS', 'list', 'mine'])).toBeGreaterThan(0);
+});
+
+it('a write just after a half-written key was compared is kept', async () => {
+  await loadHalf(list(1600));
+  const port = await intercept(/item-998\r/, 'send', () => channel.send(['LSET', 'list', '7', 'mine']));
+  expect(await load([list(1600)], 'keep', port)).toMatchObject({ written: 0, failed: 1 });
+  expect(await channel.send(['LPOS', 'list', 'mine'])).toBe(7);
+});
+
+it.each([
+  ['SET list mine', 0, 0],
+  ['SETRANGE list 60000000 mine', 60_000_000, 0],
+  ['SETRANGE list 5 mine', 5, 1],
+])('a string that is written in parts keeps the effect of %s', async (line, offset, written) => {
+  await kvctl('database', 'set', '2', '--consistent');
+  const other = await Channel.open(at(node.port));
+  onTestFinished(() => other.close());
+  await other.send(['SELECT', '2']);
+  const value = Buffer.alloc(70_000_000).fill('a', 0, 3_000_000).fill('b', 60_000_000, 60_001_000);
+  const data: KeyData = { ...list(0), database: 2, type: 'string', elements: () => [{ name: Buffer.alloc(0), value }] };
+  const port = await intercept(/:\d{7,}\r\n$/, 'send', () => other.send(line.split(' ')));
+  expect(await load([data], 'keep', port)).toMatchObject({ written, failed: 1 - written });
+  expect(String(await other.send(['GETRANGE', 'list', `${offset}`, `${offset + 3}`]))).toBe('mine');
+});
+
+it('a list whose reply is lost is written again from its start, and named as uncertain', async () => {
+  const report = await load([list(1100)], 'keep', await intercept(/:1000\r/, 'drop'));
   expect(report).toMatchObject({ written: 1, uncertain: [{ key: Buffer.from('list') }] });
   expect(await channel.send(['LLEN', 'list'])).toBe(1100);
 });
