@@ -60,6 +60,8 @@ export interface ConnectionOwner {
   opened(connection: PeerConnection, peer: AcceptedPeer): void;
   /** The peer has announced long work. */
   busy(connection: PeerConnection): void;
+  /** Whether a message of this type is delivered in a spent turn too. */
+  isUrgent(connection: PeerConnection, type: number): boolean;
   /** `payload` belongs to the receiver. */
   message(connection: PeerConnection, type: number, payload: Buffer): void;
   closed(connection: PeerConnection, reason: CloseReason): void;
@@ -290,7 +292,8 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     if (this.#state === 'handshake')
       throw new NodeError('NODE_BAD_FRAME', 'a message came before the handshake was done');
     if (this.#state !== 'open') return;
-    if (this.#unread.length === 0 && !this.#owner.budget.isTaken) return this.#owner.message(this, type, payload);
+    if (this.#unread.length === 0 && (!this.#owner.budget.isTaken || this.#owner.isUrgent(this, type)))
+      return this.#owner.message(this, type, payload);
     this.#unread.push({ type, payload });
     if (this.#unread.length > 1) return;
     this.#socket?.pause();
@@ -300,7 +303,10 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   #readOn(): void {
     if (this.#unread.length === 0) return;
     do this.#readOne();
-    while (this.#unread.length > 0 && !this.#owner.budget.isSpent);
+    while (
+      this.#unread[0] !== undefined &&
+      (!this.#owner.budget.isSpent || this.#owner.isUrgent(this, this.#unread[0].type))
+    );
     if (this.#unread.length > 0) this.#owner.budget.later(() => this.#readOn());
     else if (this.#state === 'open') this.#socket?.resume();
   }

@@ -412,6 +412,14 @@ export class Transport implements ConnectionOwner {
     this.#setup.onReachable(peer.id);
   }
 
+  /**
+   * Consistent databases work and send in every turn, outside the budget. If their messages waited for it, a busy node
+   * would read fewer than its peers write, and Raft would take the growing delay for a failure.
+   */
+  isUrgent(connection: PeerConnection, type: number): boolean {
+    return type === codecOf((connection.peer as AcceptedPeer).version).typeOf(CONSISTENT);
+  }
+
   message(connection: PeerConnection, type: number, payload: Buffer): void {
     const peer = connection.peer as AcceptedPeer;
     const decoded = this.#decode(connection, type, payload);

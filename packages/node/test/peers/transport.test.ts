@@ -97,6 +97,26 @@ describe('when a turn of the event loop is spent', () => {
     expect(b.received).toHaveLength(21);
   });
 
+  test('messages of consistent databases wait only for those before them', () => {
+    const { cluster, a, b } = pair();
+    const perTurn: number[] = [];
+    let inTurn = 0;
+    b.onMessage = () => {
+      if (inTurn++ > 0) return;
+      cluster.time.defer(() => {
+        perTurn.push(inTurn);
+        inTurn = 0;
+      });
+    };
+    cluster.workedMs = 5;
+    for (let i = 0; i < 20; i++) {
+      if (i === 10) a.transport.send('b', fetch(1));
+      a.transport.sendConsistent('b', { sizeHint: 1, write: (writer) => writer.uint8(i) });
+    }
+    cluster.time.advance(1);
+    expect(perTurn).toEqual([10, 11]);
+  });
+
   test('an answer that has come counts, although its node ends before it is looked at', () => {
     const { cluster, a, b } = pair();
     const order: string[] = [];

@@ -55,6 +55,7 @@ export function refusedByAll<Member extends PeerAddress>({
     const patience = runtime.timers.set(patienceMs, () => finish(refusal));
     const owner: ConnectionOwner = {
       budget: new TurnBudget(runtime),
+      isUrgent: () => false,
       now: () => runtime.clock.monotonicMs(),
       reading: () => ({ wallMs: runtime.clock.wallMs(), agreedMs: 0 }),
       timeReported: () => {},
