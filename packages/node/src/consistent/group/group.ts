@@ -154,7 +154,7 @@ export class Group {
 
   busy(node: string): void {
     this.forwarder.busy(node);
-    this.#enter(() => this.replica.member?.busy(node));
+    this.replica.member?.busy(node);
   }
 
   /** Keeps it from idling for a moment, after something has changed that it does not watch. */

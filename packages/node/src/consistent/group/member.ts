@@ -176,8 +176,9 @@ export class Member {
     this.#run((now) => this.#raft.peerDisconnected(node, now));
   }
 
+  /** It only moves timeouts, so there is nothing to settle. */
   busy(node: string): void {
-    this.#run((now) => this.#raft.peerBusy(node, now));
+    if (!this.clock.isStopped) this.#raft.peerBusy(node, this.clock.nowMs);
   }
 
   endTurn(): void {

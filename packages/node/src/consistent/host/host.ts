@@ -5,6 +5,7 @@
 import type { Buffer } from 'node:buffer';
 import type { EngineStats } from '@kvd/lsm';
 import type { ByteReader } from '@kvd/replication/internal';
+import type { Ring } from '@kvd/ring';
 import { NextStep } from '../../runtime/next-step.ts';
 import type { ConsistentShares } from '../../settings/memory-shares.ts';
 import { type DatabaseContext, TICK_MS, type TransactionTotals } from '../context.ts';
@@ -47,6 +48,7 @@ export class Host {
   #led: Buffer | undefined;
   /** What idle shards rely on not to change. */
   #surroundings: readonly unknown[] = [];
+  #placement: { readonly ring: Ring; readonly text: string } | undefined;
 
   /** It touches the disk only after `earlier`, which closes the previous generation. */
   constructor(context: DatabaseContext, network: Network, earlier: Promise<void>) {
@@ -152,7 +154,7 @@ export class Host {
     const { ring, caches, database, nowMs } = this.#context;
     const cache = caches[database];
     const isFull = this.#storage.guards.some(({ space }) => space.spareBytes <= 0);
-    const surroundings = [ring(), isFull, cache, cache?.limit, cache?.isConfirmed];
+    const surroundings = [this.#placementIn(ring()), isFull, cache, cache?.limit, cache?.isConfirmed];
     const mustEvict = cache?.evicts === true && cache.eviction === 'running' && cache.excessBytes > 0;
     if (mustEvict || surroundings.some((each, i) => each !== this.#surroundings[i])) this.#wakeAll();
     this.#surroundings = surroundings;
@@ -160,6 +162,16 @@ export class Host {
     if (this.#tickCount % REFRESH_TICKS === 0)
       this.groups[(this.#tickCount / REFRESH_TICKS) % this.groups.length]?.wake();
     return nowMs();
+  }
+
+  /** What shards use of a ring. A change of members has many epochs, and most of them move only slots. */
+  #placementIn(ring: Ring): string {
+    if (this.#placement?.ring !== ring)
+      this.#placement = {
+        ring,
+        text: JSON.stringify([ring.members, this.groups.map((group) => group.votersIn(ring))]),
+      };
+    return this.#placement.text;
   }
 
   #wakeAll(): void {
