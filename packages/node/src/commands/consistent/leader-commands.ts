@@ -152,7 +152,10 @@ class LeaderTransaction implements Surroundings {
   #runScript(command: Command): RespValue {
     const { lua } = this.services;
     const before = lua.stepsTaken;
-    const reply = runScript(decodeShipped(this.services, command), this);
+    const call = decodeShipped(this.services, command);
+    // The first key has chosen this shard. If the second is elsewhere, a run here would most likely be wasted.
+    if (call.keys[1]?.length) this.#store.guard?.admit(call.keys[1], 'scan');
+    const reply = runScript(call, this);
     this.#store.budget.work((lua.stepsTaken - before) * WORK_BYTES_PER_STEP);
     return reply;
   }
