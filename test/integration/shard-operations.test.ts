@@ -95,6 +95,27 @@ test('both cores of a joining node have their shards when the watch ends', async
   expect(JSON.parse(await kvctl('ring', '--json')).runs.some(({ from }) => from % 1024 !== 0)).toBe(true);
 }, 120_000);
 
+test('a lighter member gives up shards and leaderships, and gets them back', async () => {
+  const client = connect();
+  const shareAt = async (weight) => {
+    await kvctl('cluster', 'weight', 'node-1', weight);
+    await kvctl('cluster', 'commit');
+    await kvctl('cluster', 'watch');
+    const misled = async () => (await shardsIn(client)).filter(({ leader, wanted }) => leader !== wanted[0]);
+    await expect.poll(misled).toEqual([]);
+    await expectAllKeys(0, SHARDS);
+    const shards = await shardsIn(client);
+    return [shards.flatMap(votersOf), shards.map(({ leader }) => leader)].map(
+      (all) => all.filter((id) => id === 'node-1').length,
+    );
+  };
+  const [light, normal] = [await shareAt('0.3'), await shareAt('1')];
+  expect(
+    light.map((count, i) => count < normal[i] && count > 0),
+    `${light} and ${normal}`,
+  ).toEqual([true, true]);
+});
+
 test('notifications and invalidations come from all shards', async () => {
   const [writer, reader, listener] = [connect(), connect(0, 2), connect(0, 2)];
   const heard = { '__keyevent@0__:set': [], '__redis__:invalidate': [] };

@@ -9,6 +9,7 @@ import { startSingleNode } from '../../../../../test/integration/support/single-
 import { Channel } from '../../../src/kvctl/transfer/channel.ts';
 import type { KeyData } from '../../../src/kvctl/transfer/key-data.ts';
 import { Loader } from '../../../src/kvctl/transfer/loader.ts';
+import { markersOf } from '../../../src/kvctl/transfer/loading-marker.ts';
 import { runAlone } from '../run-kvctl.ts';
 
 let node: Awaited<ReturnType<typeof startSingleNode>>;
@@ -213,10 +214,13 @@ it.each(['RPUSH list mine', 'LSET list 7 mine'])('a retry keeps the effect of %s
 });
 
 it('a write just after a half-written key was compared is kept', async () => {
-  await loadHalf(list(1600));
-  const port = await intercept(/item-998\r/, 'send', () => channel.send(['LSET', 'list', '7', 'mine']));
+  await channel.sendAll([
+    ['RPUSH', 'list', 'item-0'],
+    ['SET', markersOf(Buffer.from('list'))[0], 'list'],
+  ]);
+  const port = await intercept(/item-0\r/, 'send', () => channel.send(['LSET', 'list', '0', 'mine']));
   expect(await load([list(1600)], 'keep', port)).toMatchObject({ written: 0, failed: 1 });
-  expect(await channel.send(['LPOS', 'list', 'mine'])).toBe(7);
+  expect(await channel.send(['LPOS', 'list', 'mine'])).toBe(0);
 });
 
 it.each([
