@@ -125,12 +125,12 @@ test('clients that compete for two accounts all get on', async () => {
 
 test('above its limit a transaction writes nothing, and a pipeline runs command by command', async () => {
   const { key, pipeline, say } = await start({ shards: 2, nodes: 1, n: 1, r: 1, w: 1 });
-  const names = range(400).map((i) => key(i % 2, i));
+  const names = range(220).map((i) => key(i % 2, i));
   await say('SET', 'large', 'v'.repeat(100_000));
   await pipeline(names.map((name) => ['COPY', 'large', name]));
-  expect([await say('EXISTS', ...names.slice(0, 300)), await say('DEL', ...names)]).toEqual([
-    300,
-    errorLike(/across shards can read at most 32 MB/),
+  expect([await say('EXISTS', ...names.slice(0, 180)), await say('DEL', ...names)]).toEqual([
+    180,
+    errorLike(/across shards can read at most 19 MB/),
   ]);
   expect(await pipeline(names.map((name) => ['DEL', name]))).toEqual(names.map(() => 1));
 });

@@ -76,9 +76,9 @@ export class Coordinator {
     return this.#request.transactions[0]?.watched ?? [];
   }
 
-  /** For what it fetches, and again for its run. The last third is for the copies in messages. */
+  /** For what it fetches, and again for its run. The rest is for copies in messages, and for this node's part in other transactions. */
   get #largeBytes(): number | undefined {
-    return this.#task.memory && Math.floor(this.#home.executor.options.memoryBytes / 3);
+    return this.#task.memory && Math.floor(this.#home.executor.options.memoryBytes / 5);
   }
 
   #newAttempt(): Attempt {
@@ -99,6 +99,7 @@ export class Coordinator {
           `ERR kvd: a transaction across shards can fetch further keys or pages at most ${RUNS_MAX} times; pass a script's keys in KEYS, ${ADVICE}`,
         ),
       );
+    this.#relieveMemory();
     const draft = runDraft(this.#home, this.#request, { overlay, nowMs, draws, memoryBytes: this.#largeBytes });
     overlay.readAhead();
     if (draft.error instanceof MemoryInUse) this.#outgrown();
@@ -154,6 +155,7 @@ export class Coordinator {
       if (shard !== context.shard)
         steps.set(shard, { kind: 'prepare', id, nowMs, addsData, writes: own && fields.encode(WRITES, own, 256) });
       context.keepAlive();
+      this.#relieveMemory();
     }
     this.#round(steps, () => this.#decide(draft, writes));
   }
@@ -177,6 +179,10 @@ export class Coordinator {
     const decision = { id, prepared: [...writes.keys()].filter((shard) => shard !== context.shard) };
     if (decision.prepared.length > 0) decisions.add(decision);
     hold(task, results, () => decisions.announce(decision));
+  }
+
+  #relieveMemory(): void {
+    if (this.#task.memory !== undefined) this.#home.context.runtime.relieveMemory?.();
   }
 
   #round(steps: ReadonlyMap<number, Step>, done: (results: ReadonlyMap<number, Result>) => void): void {

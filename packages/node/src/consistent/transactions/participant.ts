@@ -17,7 +17,7 @@ import { type Binary, binaryOf, binaryOfNumber, numberAt } from '../pages/binary
 import { STEP_BYTES } from '../pages/effects.ts';
 import { CHANGED, type Result } from '../protocol.ts';
 import { Holder, Locks } from './locks.ts';
-import { readAll } from './reads.ts';
+import { memoryOfFound, readAll } from './reads.ts';
 import { DONE, refusal, type Shard } from './shard.ts';
 import { ATTEMPT_ID, type AttemptId, GRANT, LEASE_MS, LEASED, type LockStep, type PrepareStep } from './steps.ts';
 import { applyWrites, WRITES, type Writes } from './writes.ts';
@@ -132,7 +132,7 @@ export class Participant {
 
   get #holdsTooMuch(): boolean {
     const { context, executor } = this.#shard;
-    return context.totals.preparedBytes > executor.options.memoryBytes / 3;
+    return context.totals.preparedBytes > executor.options.memoryBytes / 5;
   }
 
   #restore(pieces: readonly (readonly [Binary, Buffer])[]): void {
@@ -161,9 +161,11 @@ export class Participant {
     try {
       const hasWatchedChanged = step.watched.some((each) => executor.hasChanged(each, 'locked'));
       const found = readAll(executor.beginLocked(step.nowMs), step, context.caches[context.database]);
+      const sizeHint = found.reduce((sum, each) => sum + memoryOfFound(each), 64);
+      if (sizeHint > SMALL_REQUEST_BYTES / 4) context.runtime.relieveMemory?.();
       return {
         status: 'ok',
-        replies: [fields.encode(GRANT, { nowMs: executor.nowMs, waitedMs, hasWatchedChanged, found }, 256)],
+        replies: [fields.encode(GRANT, { nowMs: executor.nowMs, waitedMs, hasWatchedChanged, found }, sizeHint)],
       };
     } catch (error) {
       return executor.aborted(error);
