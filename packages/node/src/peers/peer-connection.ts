@@ -60,8 +60,8 @@ export interface ConnectionOwner {
   opened(connection: PeerConnection, peer: AcceptedPeer): void;
   /** The peer has announced long work. */
   busy(connection: PeerConnection): void;
-  /** Whether a message of this type is delivered in a spent turn too. */
-  isUrgent(connection: PeerConnection, type: number): boolean;
+  /** Whether the message is delivered in a spent turn too. */
+  isUrgent(connection: PeerConnection, type: number, payload: Buffer): boolean;
   /** `payload` belongs to the receiver. */
   message(connection: PeerConnection, type: number, payload: Buffer): void;
   closed(connection: PeerConnection, reason: CloseReason): void;
@@ -292,7 +292,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     if (this.#state === 'handshake')
       throw new NodeError('NODE_BAD_FRAME', 'a message came before the handshake was done');
     if (this.#state !== 'open') return;
-    if (this.#unread.length === 0 && (!this.#owner.budget.isTaken || this.#owner.isUrgent(this, type)))
+    if (this.#unread.length === 0 && (!this.#owner.budget.isTaken || this.#owner.isUrgent(this, type, payload)))
       return this.#owner.message(this, type, payload);
     this.#unread.push({ type, payload });
     if (this.#unread.length > 1) return;
@@ -305,7 +305,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     do this.#readOne();
     while (
       this.#unread[0] !== undefined &&
-      (!this.#owner.budget.isSpent || this.#owner.isUrgent(this, this.#unread[0].type))
+      (!this.#owner.budget.isSpent || this.#owner.isUrgent(this, this.#unread[0].type, this.#unread[0].payload))
     );
     if (this.#unread.length > 0) this.#owner.budget.later(() => this.#readOn());
     else if (this.#state === 'open') this.#socket?.resume();

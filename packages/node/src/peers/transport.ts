@@ -414,10 +414,14 @@ export class Transport implements ConnectionOwner {
 
   /**
    * Consistent databases work and send in every turn, outside the budget. If their messages waited for it, a busy node
-   * would read fewer than its peers write, and Raft would take the growing delay for a failure.
+   * would read fewer than its peers write, and Raft would take the growing delay for a failure. Long ones do wait,
+   * because they would fill the memory.
    */
-  isUrgent(connection: PeerConnection, type: number): boolean {
-    return type === codecOf((connection.peer as AcceptedPeer).version).typeOf(CONSISTENT);
+  isUrgent(connection: PeerConnection, type: number, payload: Buffer): boolean {
+    return (
+      payload.length <= CHUNK_BYTES / 2 &&
+      type === codecOf((connection.peer as AcceptedPeer).version).typeOf(CONSISTENT)
+    );
   }
 
   message(connection: PeerConnection, type: number, payload: Buffer): void {
