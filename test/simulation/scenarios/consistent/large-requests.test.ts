@@ -64,11 +64,11 @@ describe('a large transaction', () => {
     void begin(scenario, a, writing(12));
     await scenario.eventually(() => memberOf(a).log.isTorn);
     await scenario.finish(memberOf(a).log.durable());
-    expect([memberOf(a).log.isTorn, groupOf(a).engineAt(0)]).toEqual([true, undefined]);
+    expect([memberOf(a).log.isTorn, groupOf(a).partitionAt(0)]).toEqual([true, undefined]);
     scenario.kill(...scenario.voters);
     await scenario.restart(a);
     await scenario.eventually(() => memberOf(a) !== undefined);
-    expect(groupOf(a).engineAt(0)).toBeUndefined();
+    expect(groupOf(a).partitionAt(0)).toBeUndefined();
     await scenario.verify();
     expect(await scenario.command(a, 'DBSIZE')).toBe(13);
   });
