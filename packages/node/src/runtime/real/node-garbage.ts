@@ -33,6 +33,7 @@ export class NodeGarbage {
   readonly #budgetBytes: number;
   readonly #youngBuffers = new Growth();
   readonly #outsideHeap = new Growth();
+  readonly #heap = new Growth();
   #workedMs = 0;
   #relievedMs = 0;
 
@@ -40,15 +41,15 @@ export class NodeGarbage {
     this.#budgetBytes = budgetBytes;
   }
 
-  /** Call it within a turn that allocates much. */
+  /** Call it within a turn that allocates much. The heap counts too then: it has the pages of earlier large strings. */
   relieve(): void {
     const nowMs = performance.now();
-    this.worked(nowMs - this.#relievedMs);
+    this.worked(nowMs - this.#relievedMs, true);
     this.#relievedMs = nowMs;
   }
 
   /** Does nothing unless Node.js runs with `--expose-gc`. */
-  worked(busyMs: number): void {
+  worked(busyMs: number, countsHeap = false): void {
     this.#workedMs += busyMs;
     if (this.#workedMs < WORK_MS || globalThis.gc === undefined) return;
     this.#workedMs = 0;
@@ -57,13 +58,16 @@ export class NodeGarbage {
     if (resident < YOUNG.from * budget) return;
     const { external_memory: buffers, total_physical_size: heap } = getHeapStatistics();
     const { from, growth } = resident < NEAR_MARGIN.from * budget ? ALL : NEAR_MARGIN;
-    const isFull = this.#outsideHeap.to(resident - heap) >= growth * budget && resident >= from * budget;
+    const [outside, inside] = [this.#outsideHeap.to(resident - heap), this.#heap.to(heap)];
+    const isFull = outside + (countsHeap ? inside : 0) >= growth * budget && resident >= from * budget;
     if (isFull) globalThis.gc();
     else if (this.#youngBuffers.to(buffers) < YOUNG.growth * budget) return;
     // After a full collection, this one waits for the thread that frees the buffers. It is late on a busy machine.
     globalThis.gc({ type: 'minor' });
     const left = getHeapStatistics();
     this.#youngBuffers.reset(left.external_memory);
-    if (isFull) this.#outsideHeap.reset(process.memoryUsage.rss() - left.total_physical_size);
+    if (!isFull) return;
+    this.#heap.reset(left.total_physical_size);
+    this.#outsideHeap.reset(process.memoryUsage.rss() - left.total_physical_size);
   }
 }
