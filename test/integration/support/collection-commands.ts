@@ -132,9 +132,11 @@ const SORTED_SETS: readonly Make[] = [
   (g) => ['ZRANGESTORE', key(g, 'z'), key(g, 'z'), small(g), small(g), ...some(g, ['REV'])],
   (g) => unordered(['ZRANDMEMBER', key(g, 'z'), '100', ...some(g, ['WITHSCORES'])]),
   (g) => unordered(['ZSCAN', key(g, 'z'), '0', 'COUNT', '100']),
-  // Redis 7 scans these small sets from one end, whatever their scores are.
-  (g) => [g.pick(['ZRANGEBYLEX', 'ZREVRANGEBYLEX']), key(g, 'z'), nameBound(g), nameBound(g)],
-  (g) => [g.pick(['ZLEXCOUNT', 'ZREMRANGEBYLEX']), key(g, 'z'), nameBound(g), nameBound(g)],
+  // Redis 7 scans these small sets from one end, whatever their scores are. After a SORT its answer would be random,
+  // because the set is a skip list then.
+  (g) => ['ZUNIONSTORE', '{t}mixed', '1', key(g, 'z')],
+  (g) => [g.pick(['ZRANGEBYLEX', 'ZREVRANGEBYLEX']), '{t}mixed', nameBound(g), nameBound(g)],
+  (g) => [g.pick(['ZLEXCOUNT', 'ZREMRANGEBYLEX']), '{t}mixed', nameBound(g), nameBound(g)],
   // Of one score each.
   (g) => ['ZADD', '{t}lex', ...names(g).flatMap((member) => ['0', member])],
   (g) => [g.pick(['ZRANGEBYLEX', 'ZREVRANGEBYLEX']), '{t}lex', nameBound(g), nameBound(g), ...limit(g)],
