@@ -133,3 +133,24 @@ test('the shards share one size limit', async () => {
   expect(await say('DBSIZE')).toSatisfy((keys) => keys > 50 && keys <= 61);
   await untilIdle();
 });
+
+// Seed 34 with 16 shards.
+test('a disk image that one shard recognizes gets no vote in the others', async () => {
+  const { scenario, cluster, key, untilIdle } = await start({ shards: 2, nodes: 3 });
+  await untilIdle();
+  const a = cluster.up.find((machine) => groupOf(machine, 1).leadership);
+  const [b, c] = cluster.up.filter((machine) => machine !== a);
+  const image = b.disk.image();
+  for (const _ of range(3)) {
+    await scenario.append(a, key(0));
+    await scenario.wait(1000);
+  }
+  scenario.drops = ({ to }) => to === c;
+  expect(await scenario.append(a, key(1))).toBe(1);
+  scenario.kill(a);
+  await scenario.restart(b, image);
+  scenario.drops = () => false;
+  await scenario.wait(4000);
+  expect(await scenario.read(c, key(1))).toEqual(errorLike(/^CLUSTERDOWN/));
+  await scenario.verify();
+});

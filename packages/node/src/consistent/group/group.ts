@@ -30,6 +30,8 @@ export interface SharedParts {
   readonly storage: ReplicaStorage;
   /** Closes the previous generation. */
   readonly earlier: Promise<void>;
+  /** The group has found the shared engine outdated. */
+  readonly onOutdated: (group: Group) => void;
   /** Asks for `endTurn`. */
   readonly soon: (group: Group) => void;
 }
@@ -70,6 +72,7 @@ export class Group {
         this.#survey.reset();
       },
       onIdle: () => this.#followLeader(),
+      onOutdated: () => shared.onOutdated(this),
       onTrouble: () => this.wake(),
     };
     this.replica = new LocalReplica(context, hooks, shared);

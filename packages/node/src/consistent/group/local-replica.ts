@@ -31,6 +31,8 @@ const UNKNOWN_EPOCH = 1;
 export interface ReplicaHooks extends Pick<MemberSetup, 'enter' | 'onSteppedDown'> {
   readonly onEpoch: () => void;
   readonly onIdle: () => void;
+  /** The log lacks entries that this node has acknowledged, so the disk has gone back in time. */
+  readonly onOutdated: () => void;
   /** The condition has changed, perhaps outside any event. */
   readonly onTrouble: () => void;
 }
@@ -54,6 +56,8 @@ export class LocalReplica implements StorageUser {
   #acknowledgement: NextStep | undefined;
   /** A member of this node whose log contradicts the group's. */
   #diverged: { readonly id: MemberId; readonly whose: DataLoser } | undefined;
+  /** Whether the replica was on the disk when the node started, or has been made since. */
+  #origin: 'disk' | 'outdated disk' | 'made' = 'disk';
   #isCorrupted = false;
   #hasFailedForSpace = false;
   #isOversized = false;
@@ -130,6 +134,14 @@ export class LocalReplica implements StorageUser {
   learnEpoch(epoch: number): void {
     this.#raiseEpoch(epoch);
     this.#reload();
+  }
+
+  /** Another shard of the same engine has lost writes. This one may have too, although no voter in reach can tell. */
+  distrustDisk(): void {
+    if (this.#origin !== 'disk') return;
+    this.#origin = 'outdated disk';
+    this.#reload();
+    this.#hooks.onTrouble();
   }
 
   /** Creates or removes the replica, as the leader wants. */
@@ -343,7 +355,8 @@ export class LocalReplica implements StorageUser {
   }
 
   #withDivergence(identity: ReplicaIdentity): ReplicaIdentity {
-    if (this.#idOf(identity) !== this.#diverged?.id) return identity;
+    if (this.#idOf(identity) !== this.#diverged?.id)
+      return this.#origin === 'outdated disk' ? { ...identity, directoryNumber: 0 } : identity;
     return { ...identity, directoryNumber: 0, ...(this.#diverged.whose === 'leader' && { hasLostWrites: true }) };
   }
 
@@ -399,6 +412,7 @@ export class LocalReplica implements StorageUser {
         else this.#context.log('error', 'database-writes-lost');
         this.#diverged = { id, whose };
         this.#reload();
+        if (whose === 'own') this.#hooks.onOutdated();
       },
     });
     this.member.start();
@@ -417,6 +431,7 @@ export class LocalReplica implements StorageUser {
 
   #newIdentity(epoch: number): ReplicaIdentity {
     const { runtime, directoryNumber } = this.#context;
+    this.#origin = 'made';
     return { folder: this.#identity?.folder ?? 'a', epoch, disk: randomId(runtime).toString(36), directoryNumber };
   }
 

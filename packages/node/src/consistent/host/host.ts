@@ -60,6 +60,9 @@ export class Host {
     const [voters, sizes] = [new WantedVoters(context), new LedSizes(shards)];
     const shared = {
       ...{ network, earlier, storage: this.#storage, outbox: this.#outbox, heartbeats: this.#heartbeats },
+      onOutdated: (finder: Group): void => {
+        for (const group of this.groups) if (group !== finder) group.replica.distrustDisk();
+      },
       soon: (group: Group): void => {
         this.#due.push(group);
         this.#endTurnSoon();
