@@ -99,7 +99,7 @@ export class Coordinator {
           `ERR kvd: a transaction across shards can fetch further keys or pages at most ${RUNS_MAX} times; pass a script's keys in KEYS, ${ADVICE}`,
         ),
       );
-    this.#relieveMemory();
+    if (this.#task.memory !== undefined) this.#home.context.runtime.relieveMemory?.();
     const draft = runDraft(this.#home, this.#request, { overlay, nowMs, draws, memoryBytes: this.#largeBytes });
     overlay.readAhead();
     if (draft.error instanceof MemoryInUse) this.#outgrown();
@@ -155,7 +155,6 @@ export class Coordinator {
       if (shard !== context.shard)
         steps.set(shard, { kind: 'prepare', id, nowMs, addsData, writes: own && fields.encode(WRITES, own, 256) });
       context.keepAlive();
-      this.#relieveMemory();
     }
     this.#round(steps, () => this.#decide(draft, writes));
   }
@@ -179,10 +178,6 @@ export class Coordinator {
     const decision = { id, prepared: [...writes.keys()].filter((shard) => shard !== context.shard) };
     if (decision.prepared.length > 0) decisions.add(decision);
     hold(task, results, () => decisions.announce(decision));
-  }
-
-  #relieveMemory(): void {
-    if (this.#task.memory !== undefined) this.#home.context.runtime.relieveMemory?.();
   }
 
   #round(steps: ReadonlyMap<number, Step>, done: (results: ReadonlyMap<number, Result>) => void): void {

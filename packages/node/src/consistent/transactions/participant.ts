@@ -162,7 +162,6 @@ export class Participant {
       const hasWatchedChanged = step.watched.some((each) => executor.hasChanged(each, 'locked'));
       const found = readAll(executor.beginLocked(step.nowMs), step, context.caches[context.database]);
       const sizeHint = found.reduce((sum, each) => sum + memoryOfFound(each), 64);
-      if (sizeHint > SMALL_REQUEST_BYTES / 4) context.runtime.relieveMemory?.();
       return {
         status: 'ok',
         replies: [fields.encode(GRANT, { nowMs: executor.nowMs, waitedMs, hasWatchedChanged, found }, sizeHint)],
