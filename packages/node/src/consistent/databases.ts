@@ -167,8 +167,12 @@ export class ConsistentDatabases {
       shares,
       keepFlushed,
     };
-    this.#hosts.set(database, new Host(context, network, this.#closing));
+    this.#hosts.set(database, new Host(context, { network, earlier: this.#closing, onOutdated: this.#distrustDisk }));
   }
+
+  readonly #distrustDisk = (finder: Group): void => {
+    for (const group of this.groups) if (group !== finder) group.replica.distrustDisk();
+  };
 
   readonly #keepFlushed: NodeFacilities['keepFlushed'] = (pages, done) => {
     const kept = Promise.withResolvers<void>();

@@ -145,6 +145,60 @@ test('a voter remembers through a restart that another had more than its image',
   await scenario.verify();
 });
 
+test('an image that one database recognizes gets no vote in another', async () => {
+  const scenario = await DatabaseScenario.start();
+  const [a, b, c] = scenario.voters;
+  expect(await scenario.command(a, 'KVD.DATABASE', 'SET', '2', 'CONSISTENT')).toEqual(OK);
+  await scenario.wait(5000);
+  const image = b.disk.image();
+  for (const count of [1, 2, 3]) {
+    const replies = scenario.client(a, (link) => link.send(['SELECT 2', 'INCR n'].map((line) => line.split(' '))));
+    expect(await scenario.finish(replies)).toEqual([OK, count]);
+    await scenario.wait(1000);
+  }
+  scenario.kill(c);
+  expect(await scenario.append(a, 'x')).toBe(1);
+  scenario.kill(a);
+  // The other database holds its election first.
+  scenario.drops = ({ to }) => to !== undefined;
+  await scenario.restart(b, image);
+  await scenario.restart(c);
+  await scenario.wait(3000);
+  scenario.drops = () => false;
+  await scenario.wait(3000);
+  expect(await scenario.read(c, 'x')).toEqual(errorLike(/^CLUSTERDOWN/));
+  await scenario.verify();
+});
+
+// Seed 217 with three shards.
+test.each([0, 300, 600])('a voter that was away elects the longer log, %i ms after an image returns', async (ms) => {
+  const scenario = await DatabaseScenario.start();
+  const [a, b, c] = scenario.voters;
+  scenario.kill(c);
+  const image = b.disk.image();
+  expect(await scenario.append(a, 'x')).toBe(1);
+  scenario.kill(a);
+  scenario.drops = ({ from, to }) => from !== c && to !== c;
+  await scenario.restart(b, image);
+  await scenario.wait(ms);
+  await scenario.restart(c);
+  await scenario.wait(200);
+  await scenario.restart(a);
+  expect(await scenario.append(c, 'x')).toBe(2);
+  await scenario.verify();
+});
+
+test('a voter with a longer log that cannot win only delays the election', async () => {
+  const scenario = await DatabaseScenario.start();
+  const [a, b, c] = scenario.voters;
+  scenario.kill(b, c);
+  void scenario.beginAppend(a, 'uncommitted');
+  scenario.drops = ({ from, type }) => from === a && type !== 'report';
+  await scenario.boot();
+  expect(await scenario.append(b, 'x')).toBe(1);
+  await scenario.verify();
+});
+
 test('a voter sets its replica aside if a disk that nobody could recognize has undone its writes', async () => {
   const scenario = await DatabaseScenario.start();
   const [a, b, c] = scenario.voters;

@@ -11,8 +11,9 @@ import { Forwarder } from '../forwarder.ts';
 import { type Heartbeats, type Leadership, SILENCE_MS } from '../host/heartbeats.ts';
 import type { Network, Outbox } from '../host/outbox.ts';
 import type { Partition, ReplicaStorage } from '../log/replica-storage.ts';
-import type { Announcement, Body, Envelope } from '../protocol.ts';
+import type { Announcement, Body, Envelope, Report } from '../protocol.ts';
 import { LocalReplica } from './local-replica.ts';
+import { LongestLog } from './longest-log.ts';
 import { Routes } from './routes.ts';
 import { type DatabaseStatus, type Outage, outageOf, statusOf } from './status.ts';
 import { Survey } from './survey.ts';
@@ -30,7 +31,7 @@ export interface SharedParts {
   readonly storage: ReplicaStorage;
   /** Closes the previous generation. */
   readonly earlier: Promise<void>;
-  /** The group has found the shared engine outdated. */
+  /** The group has found the disk outdated. */
   readonly onOutdated: (group: Group) => void;
   /** Asks for `endTurn`. */
   readonly soon: (group: Group) => void;
@@ -47,6 +48,7 @@ export class Group {
   readonly #shared: SharedParts;
   readonly #routes: Routes;
   readonly #survey: Survey;
+  readonly #longestLog = new LongestLog();
   /** Messages from this node to itself. */
   #local: Envelope[] = [];
   #isInEvent = false;
@@ -69,7 +71,7 @@ export class Group {
       onSteppedDown: () => this.forwarder.lost(context.self),
       onEpoch: () => {
         this.forwarder.reset();
-        this.#survey.reset();
+        this.#endSurvey();
       },
       onIdle: () => this.#followLeader(),
       onOutdated: () => shared.onOutdated(this),
@@ -173,7 +175,8 @@ export class Group {
       this.#routes.tick();
       this.replica.tick();
       this.forwarder.tick();
-      if (this.forwarder.leader === undefined) this.#survey.tick(this.replica.epoch === 0);
+      this.#longestLog.tick();
+      if (this.forwarder.leader === undefined) this.#survey.tick(this.forwarder.last === undefined);
     });
   }
 
@@ -206,14 +209,25 @@ export class Group {
     else if (body.type === 'disk-full') replica.diskFull(from);
     else if (body.type === 'chunk') replica.receiveChunk(from, body);
     else if (body.type === 'recover') this.#survey.permitRecovery(body.mayBeEmpty);
-    else if (body.type !== 'report' || body.round === 0) replica.member?.receive(from, body);
-    else if (this.#survey.reported(from, body, epoch === 0)) replica.found();
+    else if (body.type === 'report' && body.round > 0) this.#surveyed(from, body);
+    else if (body.type !== 'raft' || !this.#longestLog.opposes(body.message, replica))
+      replica.member?.receive(from, body);
   }
 
   #announced(from: string, announcement: Announcement): void {
     if (!this.forwarder.announced(from, announcement)) return;
-    this.#survey.reset();
+    this.#endSurvey();
     this.#followLeader();
+  }
+
+  #surveyed(from: string, report: Report): void {
+    if (this.forwarder.leader === undefined) this.#longestLog.reported(report);
+    if (this.#survey.reported(from, report, this.replica.epoch === 0)) this.replica.found();
+  }
+
+  #endSurvey(): void {
+    this.#survey.reset();
+    this.#longestLog.reset();
   }
 
   #followLeader(): void {

@@ -118,6 +118,13 @@ export class LocalReplica implements StorageUser {
     return [...this.#fullForMs.keys()].sort();
   }
 
+  get stored(): StoredReplica | undefined {
+    if (this.#log === undefined || this.#identity === undefined) return undefined;
+    const { lastIndex: index, lastChange } = this.#log;
+    const epoch = Math.min(this.#identity.epoch, this.epoch);
+    return { index, term: this.#log.termAt(index), epoch, voters: lastChange.membership.voters };
+  }
+
   diskFull(node: string): void {
     this.#fullForMs.set(node, DISK_FULL.validMs);
     this.member?.receive(node, { type: 'disk-full' });
@@ -128,7 +135,7 @@ export class LocalReplica implements StorageUser {
     // A survey must not take a replica that cannot be opened for an empty one.
     if (!(round === 0 ? this.#canFollow : this.#isKnown)) return undefined;
     const [ringEpoch, { condition }] = [this.#context.ring().epoch, this];
-    return { type: 'report', round, ringEpoch, member: this.member?.id, stored: this.#stored, condition };
+    return { type: 'report', round, ringEpoch, member: this.member?.id, stored: this.stored, condition };
   }
 
   learnEpoch(epoch: number): void {
@@ -136,7 +143,7 @@ export class LocalReplica implements StorageUser {
     this.#reload();
   }
 
-  /** Another shard of the same engine has lost writes. This one may have too, although no voter in reach can tell. */
+  /** Another replica on this disk has lost writes. This one may have too, although no voter in reach can tell. */
   distrustDisk(): void {
     if (this.#origin !== 'disk') return;
     this.#origin = 'outdated disk';
@@ -162,7 +169,7 @@ export class LocalReplica implements StorageUser {
       return this.#step(() => this.#create(this.epoch).finally(() => (this.#isCreating = false)));
     }
     if (!announcement.isSettled || members.some(({ member }) => nodeOf(member) === self)) return;
-    const isDelayed = this.member !== undefined && comparePositions(announcement, this.#stored as StoredReplica) < 0;
+    const isDelayed = this.member !== undefined && comparePositions(announcement, this.stored as StoredReplica) < 0;
     const isUseful = isWanted ? this.member !== undefined && !isUnfit : !announcement.isServing;
     if (!isDelayed && !isUseful) this.#step(() => this.#remove());
   }
@@ -265,13 +272,6 @@ export class LocalReplica implements StorageUser {
 
   get #spare(): Folder {
     return this.#identity?.folder === 'a' ? 'b' : 'a';
-  }
-
-  get #stored(): StoredReplica | undefined {
-    if (this.#log === undefined || this.#identity === undefined) return undefined;
-    const { lastIndex: index, lastChange } = this.#log;
-    const epoch = Math.min(this.#identity.epoch, this.epoch);
-    return { index, term: this.#log.termAt(index), epoch, voters: lastChange.membership.voters };
   }
 
   /**

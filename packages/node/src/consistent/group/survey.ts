@@ -67,13 +67,13 @@ export class Survey {
     this.#previous = undefined;
   }
 
-  /** Call it while no leader is known. */
-  tick(isNew: boolean): void {
+  /** Call it while no leader is known. `isStarting`: this process has known none yet. */
+  tick(isStarting: boolean): void {
     this.#permittedMs -= TICK_MS;
     this.#ageMs += TICK_MS;
     if (this.#ageMs < ROUND_MS) {
-      // Nodes learn of a new database at different moments.
-      if (isNew) for (const id of this.#missing) this.#context.send(id, { type: 'survey', round: this.#round });
+      // Nodes connect, and learn of a new database, at different moments.
+      if (isStarting) for (const id of this.#missing) this.#context.send(id, { type: 'survey', round: this.#round });
       return;
     }
     if (this.#ageMs < Infinity) this.silent = this.#missing;

@@ -9,7 +9,7 @@ import type { Ring } from '@kvd/ring';
 import { NextStep } from '../../runtime/next-step.ts';
 import type { ConsistentShares } from '../../settings/memory-shares.ts';
 import { type DatabaseContext, TICK_MS, type TransactionTotals } from '../context.ts';
-import { Group } from '../group/group.ts';
+import { Group, type SharedParts } from '../group/group.ts';
 import type { DatabaseStatus } from '../group/status.ts';
 import { WantedVoters } from '../group/wanted-voters.ts';
 import { LedSizes } from '../leader/led-sizes.ts';
@@ -18,7 +18,7 @@ import type { ReplicaStorage } from '../log/replica-storage.ts';
 import { SharedStorage } from '../log/shared-storage.ts';
 import { ENVELOPE } from '../protocol.ts';
 import { encodeLeaderships, HEARTBEAT_TICKS, Heartbeats } from './heartbeats.ts';
-import { type Network, Outbox } from './outbox.ts';
+import { Outbox } from './outbox.ts';
 import { summaryOf } from './summary.ts';
 
 /** After this long, the remaining shards wait for the next turn of the event loop. */
@@ -51,18 +51,18 @@ export class Host {
   #placement: { readonly ring: Ring; readonly text: string } | undefined;
 
   /** It touches the disk only after `earlier`, which closes the previous generation. */
-  constructor(context: DatabaseContext, network: Network, earlier: Promise<void>) {
+  constructor(context: DatabaseContext, ofNode: Pick<SharedParts, 'network' | 'earlier' | 'onOutdated'>) {
     const { shards, log, runtime } = context;
     this.generation = context.generation;
     this.#context = context;
     this.#storage = shards === 1 ? new FolderStorage(context) : new SharedStorage(context);
-    this.#outbox = new Outbox(context, network, { onQueued: () => this.#endTurnSoon(), onLost: () => this.#wakeAll() });
+    this.#outbox = new Outbox(context, ofNode.network, {
+      onQueued: () => this.#endTurnSoon(),
+      onLost: () => this.#wakeAll(),
+    });
     const [voters, sizes] = [new WantedVoters(context), new LedSizes(shards)];
     const shared = {
-      ...{ network, earlier, storage: this.#storage, outbox: this.#outbox, heartbeats: this.#heartbeats },
-      onOutdated: (finder: Group): void => {
-        for (const group of this.groups) if (group !== finder) group.replica.distrustDisk();
-      },
+      ...{ ...ofNode, storage: this.#storage, outbox: this.#outbox, heartbeats: this.#heartbeats },
       soon: (group: Group): void => {
         this.#due.push(group);
         this.#endTurnSoon();
