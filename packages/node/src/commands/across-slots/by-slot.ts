@@ -13,6 +13,8 @@ import type { NodeServices } from '../../driver/services.ts';
 const GROUP_KEYS_MAX = 1000;
 /** A command with more keys starts in a turn of its own. */
 const KEYS_PER_TURN = 16;
+/** What a key weighs beside its bytes. It bounds the keys in flight, whose groups would time out behind each other. */
+const KEY_WEIGHT_BYTES = 2048;
 
 export interface BySlot {
   /** Arguments per key. */
@@ -41,14 +43,16 @@ export function runBySlot(call: Call, { width, isWrite, runGroup, take, result }
     if (positions.length > KEYS_PER_TURN) services.budget.later(start);
     else start();
   };
-  groupKeys(services, (args.length - 1) / width, keyAt, (groups) =>
+  const count = (args.length - 1) / width;
+  const bytes = bytesIn(args) + count * KEY_WEIGHT_BYTES;
+  groupKeys(services, count, keyAt, (groups) =>
     scatter<boolean>(
       services.budget,
       groups.length,
       (i, settled) => runFrom(groups[i] as number[], 0, false, settled),
       (_, failed) => call.reply(failed ?? result()),
       // Repeating a group of several commands would take the first replies twice.
-      { mayRepeat: !isWrite && groups.every(({ length }) => length <= GROUP_KEYS_MAX), bytes: bytesIn(args) },
+      { mayRepeat: !isWrite && groups.every(({ length }) => length <= GROUP_KEYS_MAX), bytes },
     ),
   );
 }
