@@ -38,22 +38,27 @@ port.on('message', ({ id, job }: WorkerRequest) => {
 async function reply(id: number, job: Job): Promise<void> {
   port?.postMessage(await answer(id, job));
   cancelled.delete(id);
-  void setImmediate().then(collectIfGrown);
+  void setImmediate().then(job.type === 'flush' && job.arenaBytes >= GROWTH_BYTES ? collect : collectIfGrown);
 }
 
 /**
- * The arena of a large batch is freed only once this thread has collected its handle, and V8 does not count shared
- * memory when it schedules that. Nor does it count the blocks that snappy returns. It needs `--expose-gc`.
+ * An arena is freed only once this thread has collected its handle, and V8 does not count shared memory when it
+ * schedules that. It needs `--expose-gc`.
  */
-function collectIfGrown(): void {
+function collect(): void {
   if (globalThis.gc === undefined) return;
-  const residentBytes = process.memoryUsage.rss();
-  leastResidentBytes = Math.min(leastResidentBytes, residentBytes);
-  if (residentBytes < leastResidentBytes + GROWTH_BYTES) return;
   globalThis.gc();
   // This one waits until the buffers are freed.
   globalThis.gc({ type: 'minor' });
   leastResidentBytes = process.memoryUsage.rss();
+}
+
+/** Nor does V8 count the blocks that snappy returns. */
+function collectIfGrown(): void {
+  if (globalThis.gc === undefined) return;
+  const residentBytes = process.memoryUsage.rss();
+  leastResidentBytes = Math.min(leastResidentBytes, residentBytes);
+  if (residentBytes >= leastResidentBytes + GROWTH_BYTES) collect();
 }
 
 async function answer(id: number, job: Job): Promise<WorkerReply> {

@@ -270,7 +270,11 @@ export class BatchReader {
    */
   next(): boolean {
     const at = this.#cursor.at;
-    if (at >= this.source.length) return false;
+    if (at >= this.source.length) {
+      // A reader that is kept for reuse must not keep a large batch in memory.
+      this.source = EMPTY;
+      return false;
+    }
     this.kind = this.source[at] as number;
     if (this.kind > KIND_RANGE_DELETE && this.kind !== KIND_ADDITION) throw unknownKind(this.kind, at);
     this.#cursor.at = at + 1;

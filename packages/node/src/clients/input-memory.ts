@@ -63,9 +63,12 @@ export class InputMemory {
     const bytes = this.#neededBytes;
     this.#granted.release();
     this.#buffered.release();
-    if (this.#hasTurn || this.#account.admits('arguments', COPIES * bytes)) return this.#granted.set(bytes);
+    const { shareBytes } = this.#account;
+    if (this.#hasTurn || this.#account.admits('arguments', COPIES * bytes)) {
+      this.#hasTurn ||= bytes >= shareBytes;
+      return this.#granted.set(bytes);
+    }
     this.#granted.reserve(COPIES * bytes, () => {
-      const { shareBytes } = this.#account;
       this.#granted.set(0);
       this.#hasTurn = this.#account.bytesIn('arguments') < shareBytes;
       // With the whole share of the stage, it is the only request that grows beyond the limit.

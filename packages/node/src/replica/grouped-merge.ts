@@ -80,6 +80,7 @@ export class GroupedMerge {
     }
     if (refusal !== '') batch.rollback();
     if (this.#next > first) this.#commit(batch, first, this.#next);
+    batch.clear();
     // Refuse only after the commit: the slot's in-memory state is read again, and must include this batch.
     if (refusal !== '') this.#refuse(this.#next++, refusal);
   }

@@ -77,6 +77,8 @@ export class ReplicaMerge {
       this.#isOvertaken = false;
       this.#writer = writer;
       const refusal = this.#putItem(batch, address, record, hintFor);
+      // Its closure would keep the message in memory.
+      this.#writer = undefined;
       if (this.#isOvertaken) overtaken.push(address);
       return refusal;
     };
@@ -222,7 +224,10 @@ export class ReplicaMerge {
   #mergeInto(batch: WriteBatch, address: Uint8Array, incoming: Uint8Array): void {
     this.#store.counters.merges++;
     const stored = this.#store.held(address, true, TRANSIENT);
-    if (this.#supersedes(incoming, stored) && this.#replace(batch, address, stored)) return;
+    const isReplaced = this.#supersedes(incoming, stored) && this.#replace(batch, address, stored);
+    this.#incoming.release();
+    this.#held.release();
+    if (isReplaced) return;
     const held = stored && retained(stored);
     if (held?.equals(incoming)) {
       this.#store.counters.mergesWithoutChange++;

@@ -118,13 +118,14 @@ export interface ConsistentShares {
 
 /** The shares of each of `count` consistent databases. */
 export function consistentShares(maxMemoryBytes: number, count: number): ConsistentShares {
-  const share = (parts: number) => Math.floor(((maxMemoryBytes / 128) * parts) / count);
+  const share = (parts: number, ofBytes = maxMemoryBytes) => Math.floor(((ofBytes / 128) * parts) / count);
+  const memtableBytes = Math.min(share(2), share(4, maxMemoryBytes - MEMTABLE_FROM_BYTES));
   return {
     cacheBytes: share(4),
     pendingBytes: Math.min(PENDING_BYTES_MAX, share(2)),
     transactionBytes: count * share(24),
     engine: {
-      memtableSizeBytes: Math.max(MEBIBYTE, Math.min(MEMTABLE_BYTES_MAX, share(2))),
+      memtableSizeBytes: Math.max(MEBIBYTE, Math.min(MEMTABLE_BYTES_MAX, memtableBytes)),
       sealedMemtablesMax: 3,
       blockCacheSizeBytes: share(2),
       openTablesSizeBytes: share(3),
@@ -140,7 +141,8 @@ export function consistentShares(maxMemoryBytes: number, count: number): Consist
  */
 export function heapFlags(maxMemoryBytes: number, v8Version = ''): readonly string[] {
   const heapMebibytes = Math.floor(memoryShares(maxMemoryBytes).heapBytes / MEBIBYTE);
-  const semiSpaceMebibytes = Math.floor((maxMemoryBytes / 128 / MEBIBYTE) * SEMI_SPACE);
+  // V8 would round it up to a power of two.
+  const semiSpaceMebibytes = 2 ** Math.floor(Math.log2((maxMemoryBytes / 128 / MEBIBYTE) * SEMI_SPACE));
   return [
     `--max-old-space-size=${Math.floor((heapMebibytes / HEAP) * HEAP_LIMIT)}`,
     `--initial-old-space-size=${Math.floor((heapMebibytes * 3) / 4)}`,

@@ -1,4 +1,7 @@
 /** Many states in few batches must come to the same as one after the other, refusals and the sums of slots included. */
+import { setImmediate } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import type { RefusedItem, ReplicaItem } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
 import fc from 'fast-check';
@@ -80,4 +83,26 @@ it('so does a coordinator (200 clients that wrote 100 KB each were told TRYAGAIN
   expect(told.at(-1)?.events).toEqual(['merged']);
   node.settle();
   for (const { events } of told) expect(events).toEqual(['merged', 'stored']);
+});
+
+it('keeps no copy of a large message once it is stored', async () => {
+  setFlagsFromString('--expose-gc');
+  const node = await LocalNode.start({ members: 3 });
+  const copies = [];
+  const commit = node.engine.commit.bind(node.engine);
+  node.engine.commit = (batch, ...rest) => {
+    copies.push(new WeakRef(batch.payload().buffer));
+    commit(batch, ...rest);
+  };
+  const receive = (): void => {
+    const record = written('v'.repeat(5_000_000), { member: 3, counter: 1 });
+    copies.push(new WeakRef(record.buffer));
+    node.replica.merges.replicate('', replicateOf(addressOf('a'), record), () => {});
+  };
+  receive();
+  node.settle();
+  await setImmediate();
+  runInNewContext('gc')();
+  expect(copies.map((copy) => copy.deref()?.byteLength)).toEqual([undefined, undefined]);
+  expect(node.replica.read(addressOf('a')).length).toBeGreaterThan(5_000_000);
 });

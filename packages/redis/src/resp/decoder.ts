@@ -104,7 +104,9 @@ export class RespDecoder {
 
   /** Replaces the memory: what has been handed out stays where it is. Doubling keeps the copying linear. */
   #move(left: number, more: number): void {
-    const size = Math.max(left + more, 2 * left);
+    // An argument keeps its whole buffer alive, so that ends soon after it.
+    const neededBytes = left < this.#bulkLength ? this.#bulkLength + 2 + more : Infinity;
+    const size = Math.max(left + more, Math.min(2 * left, neededBytes));
     const isShort = size <= SLAB_BYTES / 4;
     if (isShort && slab.used + size > slab.bytes.length) slab = { bytes: Buffer.allocUnsafeSlow(SLAB_BYTES), used: 0 };
     const held = isShort ? slab.bytes : Buffer.allocUnsafe(size);

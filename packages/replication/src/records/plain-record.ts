@@ -95,6 +95,11 @@ export class PlainRecord {
     return size;
   }
 
+  /** Ends the view. Its record may be part of a large message, which it would keep in memory. */
+  release(): void {
+    this.bytes = NOTHING;
+  }
+
   /** Makes this the view of a key without a record, for `overwritten`. */
   readAbsent(): void {
     this.bytes = NOTHING;

@@ -113,6 +113,8 @@ export class RecordKeeper {
     if (this.#new.read(state) && (before === undefined || this.#old.read(before)))
       this.putPlain(batch, address, before && this.#old, this.#new, known);
     else this.#putDecoded(batch, address, before, state, known);
+    this.#new.release();
+    this.#old.release();
   }
 
   #store(batch: WriteBatch, address: Uint8Array, before: Uint8Array | undefined, state: Uint8Array): void {
