@@ -75,6 +75,8 @@ export class CommandPlans {
     if (!replicas.isOwner) return void this.#out.refuse(request, NO_OWNER);
     if (undeclared.hasLine(slot) && this.#look(request).hasScripts && undeclared.waits(request, header))
       return undefined;
+    if (undeclared.isSuspended(request) && this.#look(request).hasScripts)
+      return void undeclared.takeOver(request, header);
     const suspect = collectionSync.mayBeBehind(slot) ? this.#look(request) : undefined;
     const behind =
       suspect === undefined
@@ -142,6 +144,7 @@ export class CommandPlans {
   #replan(request: Received, header: RequestHeader, waitedMs: number): void {
     const isLate = waitedMs >= Math.min(COMPARE_WITHIN_MS, header.remainingMs);
     const refusal = this.#deps.refusal() ?? (isLate ? SCRIPTS_WAITING : undefined);
+    if (isLate) this.undeclared.suspend(request);
     if (refusal === undefined) this.#out.resume(request, afterWait(header, waitedMs), []);
     else this.#out.refuse(request, refusal);
   }

@@ -11,19 +11,22 @@
  *
  * Fetching thousands of keys would take too long. So a run is stopped once it has touched many, and the whole slot is
  * compared instead. If the owners have equal copies, as they usually do, the next run may touch any key.
+ *
+ * A long script uses up its time in the first round. Its entry node sends it again, and it goes on with what was found.
  */
 import type { RequestHeader } from '@kvd/replication';
 import { textOf } from '../../replica/collections/order-cache.ts';
 import { type LookedAt, type Received, isReadOnly, type Scope } from '../../requests/stages.ts';
 
 const ROUNDS_MAX = 16;
+const SUSPENDED_MAX = 64;
 
 /** A request with scripts, from its first round to its outcome. */
 interface Search {
   readonly header: RequestHeader;
   readonly begunMs: number;
   /** The addresses of the undeclared keys that were found so far. */
-  readonly found: Uint8Array[];
+  found: Uint8Array[];
   rounds: number;
   /** True if the last run has touched a key that may be stale. */
   isDiscarded: boolean;
@@ -44,6 +47,8 @@ export class UndeclaredKeys {
   readonly #searches = new Map<Received, Search>();
   /** By slot. The first write of a line runs, and the others wait. */
   readonly #lines = new Map<number, Received[]>();
+  /** By the request's key, oldest first. Another script that takes one over only compares more than it needs. */
+  readonly #suspended = new Map<string, Pick<Search, 'found' | 'slot'>>();
 
   constructor(dependencies: UndeclaredKeysDependencies) {
     this.#deps = dependencies;
@@ -93,6 +98,31 @@ export class UndeclaredKeys {
   runsAgain(write: Received): boolean {
     const search = this.#searches.get(write);
     if (search === undefined || !search.isDiscarded || ++search.rounds > ROUNDS_MAX) return false;
+    this.#nextRound(write, search);
+    return true;
+  }
+
+  /** Call it before the write is refused for lack of time. */
+  suspend(write: Received): void {
+    const search = this.#searches.get(write);
+    if (search === undefined || search.rounds === 1) return;
+    if (this.#suspended.size === SUSPENDED_MAX) this.#suspended.delete(this.#suspended.keys().next().value as string);
+    const { found, slot } = search;
+    this.#suspended.set(textOf(write.address), slot === 'untried' ? { found, slot } : { found: [], slot: 'due' });
+  }
+
+  isSuspended(write: Received): boolean {
+    return this.#suspended.size > 0 && this.#suspended.has(textOf(write.address));
+  }
+
+  /** The write is planned again, with what the suspended search has found. */
+  takeOver(write: Received, header: RequestHeader): void {
+    const search = Object.assign(this.#searchOf(write, header), this.#suspended.get(textOf(write.address)));
+    this.#suspended.delete(textOf(write.address));
+    this.#nextRound(write, search);
+  }
+
+  #nextRound(write: Received, search: Search): void {
     const { slot } = write;
     search.isDiscarded = false;
     if (!isReadOnly(write.operation) && !this.#lines.has(slot)) this.#lines.set(slot, [write]);
@@ -103,7 +133,6 @@ export class UndeclaredKeys {
         search.slot = isEqual ? 'equal' : 'unequal';
         replan();
       });
-    return true;
   }
 
   /** Call it when the write has run, or has ended. */
