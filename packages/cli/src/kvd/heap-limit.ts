@@ -10,8 +10,8 @@ import { heapFlags } from '@kvd/node/memory-shares';
  * pool has room for 16 disk reads beside the syncs. Variables that the user has set take precedence.
  */
 export function processVariables(maxMemoryBytes: number): Readonly<Record<string, string>> {
-  // A small budget cannot spare what the frames and log entries of large requests would leave behind.
-  const threshold = maxMemoryBytes < 512 * 1024 * 1024 ? '90112' : '327680';
+  // A small budget cannot spare what the pages, frames and log entries of large requests would leave behind.
+  const threshold = maxMemoryBytes < 512 * 1024 * 1024 ? '61440' : '327680';
   return { MALLOC_MMAP_THRESHOLD_: threshold, MALLOC_ARENA_MAX: '2', UV_THREADPOOL_SIZE: '20' };
 }
 

@@ -221,14 +221,14 @@ test('decoders that share memory and names keep their commands apart', () => {
   expect(received.filter(Boolean).map((command) => command.map(String))).toEqual(sent);
 });
 
-test('a long argument keeps little more than its own bytes in memory', () => {
+test.each([1_100_000, 1_400_000])('an argument of %i bytes keeps little more than that in memory', (size) => {
   const decoder = new RespDecoder();
-  const request = Buffer.from(`*1\r\n$1100000\r\n${'v'.repeat(1_100_000)}\r\n`);
+  const request = Buffer.from(`*1\r\n$${size}\r\n${'v'.repeat(size)}\r\n`);
   let command: readonly Buffer[] | undefined;
   for (let at = 0; command === undefined; at += 65_536) {
     decoder.push(request.subarray(at, at + 65_536));
     command = decoder.next();
   }
-  expect(command[0].length).toBe(1_100_000);
-  expect(command[0].buffer.byteLength).toBeLessThan(1_200_000);
+  expect(command[0].length).toBe(size);
+  expect(command[0].buffer.byteLength).toBeLessThan(size + 100_000);
 });
