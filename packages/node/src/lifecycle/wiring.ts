@@ -41,6 +41,7 @@ import { MemberVersions } from '../peers/member-versions.ts';
 import { KnownIncarnations } from '../membership/known-incarnations.ts';
 import { LocalReplicaStore } from '../maintenance/anti-entropy/local-replica-store.ts';
 import { hasWrittenNothing, type LocalState, saveLocalState } from '../replica/directory/local-state.ts';
+import { TRANSPORT_DEFAULTS } from '../peers/options.ts';
 import { RecordKeeper } from '../replica/records/record-keeper.ts';
 import { RecordRules } from '../replica/records/record-rules.ts';
 import { type ClusterFacts, Summaries } from '../replica/collections/summaries.ts';
@@ -239,6 +240,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       account: memory,
       maxValueBytes: config.maxValueBytes,
       backlogBytes: () => flushingBytes(engine) + (running.transport?.unsentBytes() ?? 0),
+      unsentReplyBytes: () => running.transport?.unsentReplyBytes() ?? 0,
       lostOwner: (slot) => placement.near.row(slot).find((id) => running.transport?.reachable(id) === false),
     }),
   });
@@ -401,6 +403,9 @@ function makeTransport(
     cluster: { id: identity.clusterId, generation: identity.generation },
     runtime,
     budget,
+    options: {
+      queueBytesMax: Math.max(TRANSPORT_DEFAULTS.queueBytesMax, memoryShares(config.maxMemoryBytes).accountBytes),
+    },
     peerSecret: config.peerSecret,
     isFar: (node) => placement.near !== placement.ring && placement.near.member(node) === undefined,
     isSameHost: (node) => placement.ring.cores.get(config.id)?.includes(node) === true,

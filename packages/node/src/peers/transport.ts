@@ -328,6 +328,13 @@ export class Transport implements ConnectionOwner {
     return bytes;
   }
 
+  /** The most bytes of replies that wait for any one node. */
+  unsentReplyBytes(): number {
+    let bytes = 0;
+    for (const connection of this.#accepted.values()) bytes = Math.max(bytes, connection.queuedBytes);
+    return bytes;
+  }
+
   /** Asks all peers for their time now, and not at the next heartbeat. */
   askTime(): void {
     for (const connection of this.#connections) if (connection.isOpen) connection.ping(this.now());

@@ -10,6 +10,7 @@ export interface CoordinatorMemoryDependencies {
   readonly maxValueBytes: number;
   /** What answered writes still hold: memtables that await their flush, and messages to slower owners. */
   readonly backlogBytes: () => number;
+  readonly unsentReplyBytes: () => number;
   /** An owner of the slot that cannot be reached, if there is one. */
   readonly lostOwner: (slot: number) => string | undefined;
 }
@@ -29,6 +30,8 @@ export class CoordinatorMemory {
     const lost = sending?.repeated && bytes > cautiousBytes ? lostOwner(slot) : undefined;
     if (lost !== undefined) throw tooLargeAfterDeath(lost, cautiousBytes);
     if (!account.admits('changes', bytes)) throw new MemoryInUse();
+    // The transport would drop a reply beyond the account's limit, although its write has happened.
+    if (this.#deps.unsentReplyBytes() >= account.limitBytes / 2) throw new MemoryInUse();
     if (bytes >= account.shareBytes && this.#deps.backlogBytes() >= account.shareBytes / 2) throw new MemoryInUse();
   }
 

@@ -595,7 +595,7 @@ describe('a slow peer', () => {
     for (let stream = 1; stream <= 100; stream++) {
       if (a.transport.send('b', fetch(stream, { bytes, remainingMs: 60_000 }))) sent++;
     }
-    expect(sent).toBe(Math.ceil((64 * 1024 * 1024) / 1_000_100));
+    expect(sent).toBe(Math.ceil((64 * 1024 * 1024) / 1_000_100) + 1);
     expect(a.transport.counters).toMatchObject({ droppedOverflow: 100 - sent, sent });
     cluster.time.advance(500);
     cluster.network.heal('a', 'b');

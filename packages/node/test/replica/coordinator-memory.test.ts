@@ -11,6 +11,7 @@ it('only a very large request waits until earlier writes are flushed and sent', 
     account: new MemoryAccount(64 * MIB, { defer() {} }),
     maxValueBytes: MIB,
     backlogBytes: () => backlogBytes,
+    unsentReplyBytes: () => 0,
     lostOwner: () => undefined,
   });
   const taking = (bytes) => () => memory.check({ slot: 0 }, bytes, Infinity);
@@ -18,4 +19,13 @@ it('only a very large request waits until earlier writes are flushed and sent', 
   expect(taking(2 * MIB)).not.toThrow();
   backlogBytes = MIB;
   expect(taking(20 * MIB)).not.toThrow();
+});
+
+it('any large request waits while replies pile up', () => {
+  const memory = new CoordinatorMemory({
+    account: new MemoryAccount(64 * MIB, { defer() {} }),
+    maxValueBytes: MIB,
+    unsentReplyBytes: () => 40 * MIB,
+  });
+  expect(() => memory.check({ slot: 0 }, 2 * MIB, Infinity)).toThrow(MemoryInUse);
 });

@@ -312,6 +312,7 @@ export class LocalNode {
         account: new MemoryAccount(Infinity, { defer() {} }),
         maxValueBytes,
         backlogBytes: () => 0,
+        unsentReplyBytes: () => 0,
         lostOwner: () => undefined,
       }),
       areRepeatable: () => false,

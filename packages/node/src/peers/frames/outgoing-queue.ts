@@ -46,11 +46,11 @@ export class OutgoingQueue {
 
   /**
    * Queues a message, to be sent by `deadline` (monotonic ms). Returns false if the queue has already reached its
-   * bound. So one message of any size may exceed the bound, and short messages cannot keep a long one out. `payload`
-   * must not change. `flags` are set on all its frames.
+   * bound, not counting its longest message. So short messages cannot keep a long one out, nor one long message the
+   * others. `payload` must not change. `flags` are set on all its frames.
    */
   push(type: number, payload: MessageBytes, deadline: number, flags = 0): boolean {
-    if (this.bytes >= this.#bytesMax) return false;
+    if (this.bytes >= this.#bytesMax && this.bytes - this.#longestBytes() >= this.#bytesMax) return false;
     this.bytes += payload.length;
     const entry: QueuedMessage = { type, flags, stream: this.#nextStream(), payload, deadline, partsSent: 0 };
     if (payload.length > CHUNK_BYTES) this.#long.push(entry);
@@ -79,6 +79,13 @@ export class OutgoingQueue {
     this.#write(target, shorts);
     empty(this.#picked);
     return target;
+  }
+
+  #longestBytes(): number {
+    return this.#long.reduce(
+      (most, { payload, partsSent }) => Math.max(most, payload.length - partsSent * CHUNK_BYTES),
+      0,
+    );
   }
 
   #nextStream(): number {

@@ -30,6 +30,12 @@ test('a message above the bound is not kept out by short ones that wait', () => 
   expect([push(10), push(500), push(1)]).toEqual([true, true, false]);
 });
 
+test('one long message above the bound keeps no others out', () => {
+  const queue = new OutgoingQueue({ bytesMax: 2 * CHUNK_BYTES });
+  const push = (bytes: number) => queue.push(1, Buffer.alloc(bytes), FOREVER);
+  expect([push(3 * CHUNK_BYTES), push(10), push(2 * CHUNK_BYTES), push(10)]).toEqual([true, true, true, false]);
+});
+
 test('a message that has waited past its deadline is dropped and counted', () => {
   const queue = new OutgoingQueue({ bytesMax: 10 * CHUNK_BYTES });
   queue.push(1, Buffer.alloc(5), 100);
