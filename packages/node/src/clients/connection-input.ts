@@ -82,7 +82,8 @@ export class ConnectionInput {
     const neededBytes = takenBytes + (this.hasMore ? this.#decoder.declaredBytes : 0);
     const isCounted = Math.max(heldBytes, neededBytes) >= COUNTED_BYTES_MIN || this.memory.heldBytes > 0;
     // A client that only watches keys may do so for long, and must not keep others from their turn.
-    const hasMemory = !isCounted || this.memory.update(heldBytes, neededBytes === 0 ? 0 : neededBytes + watchedBytes);
+    const hasMemory =
+      !isCounted || this.memory.update(heldBytes, neededBytes === 0 ? 0 : neededBytes + watchedBytes, queued?.bytes);
     const before = this.flow;
     this.flow = !hasMemory || (wanted === 'reading-ahead' && this.isAheadFull) ? 'paused' : wanted;
     if (this.flow === before) return;

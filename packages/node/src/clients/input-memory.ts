@@ -33,14 +33,18 @@ export class InputMemory {
     return this.#granted.isWaiting;
   }
 
-  /** `neededBytes`: the commands that were taken, with the declared size of an incomplete one. Returns false while it waits. */
-  update(heldBytes: number, neededBytes: number): boolean {
+  /**
+   * `neededBytes`: the commands that were taken, with the declared size of an incomplete one. `queuedBytes` of them are
+   * in an open MULTI. Returns false while it waits.
+   */
+  update(heldBytes: number, neededBytes: number, queuedBytes = 0): boolean {
     const before = this.#neededBytes;
     const isLarge = neededBytes > SMALL_REQUEST_BYTES;
     this.#gauge.change(this.heldBytes, heldBytes);
     this.heldBytes = heldBytes;
     this.#neededBytes = neededBytes;
-    if (neededBytes < before) this.#hasTurn = false;
+    // Each QUEUED reply frees a little, although the transaction still grows.
+    if (neededBytes < before && queuedBytes <= SMALL_REQUEST_BYTES) this.#hasTurn = false;
     if (isLarge && !this.isWaiting) {
       if (neededBytes > this.#granted.bytes) this.#grow();
       else if (neededBytes < before) this.#granted.set(neededBytes);
