@@ -5,14 +5,23 @@
  * Only the latest leader's answers count. An earlier one may have answered a write that had no effect there, while the
  * resent write takes effect at its successor.
  *
- * A large request is offered first, so that it takes the leader's memory only when its turn has come.
+ * A large request is offered first, so that it takes the leader's memory only when its turn has come. A large answer
+ * counts as open while this node's replies fill its memory, so that the leader does not make the next one yet.
  */
 import { nodeOf } from '@kvd/replication/internal';
 import { shardOfKey } from '../keyspaces/database-layout.ts';
 import { SMALL_REQUEST_BYTES } from '../requests/memory-account.ts';
 import { type GroupContext, randomId, TICK_MS } from './context.ts';
 import { type KnownLeader, type Outcome, Pending, type ShardRoute } from './pending.ts';
-import { type Announcement, type Answers, type Request, type Requests, transferMs } from './protocol.ts';
+import {
+  type Announcement,
+  type Answers,
+  bytesOfAll,
+  type Request,
+  type Requests,
+  type Result,
+  transferMs,
+} from './protocol.ts';
 
 /** A leader that is silent for this long gets no more requests, so that they can be refused with certainty. */
 const SILENT_MS = 1800;
@@ -34,6 +43,8 @@ export class Forwarder implements ShardRoute {
   readonly #session: number;
   #pending = new Map<number, Pending>();
   #unsent: Pending[] = [];
+  /** By request. The time is limited, because a reply may be queued behind a request that waits for the leader's memory. */
+  readonly #keptOpenMs = new Map<number, number>();
   #nextId = 0;
   #silentMs = Infinity;
   #unavailableMs = 0;
@@ -67,7 +78,7 @@ export class Forwarder implements ShardRoute {
   }
 
   get isIdle(): boolean {
-    return this.#pending.size + this.#endedSinceList === 0;
+    return this.#pending.size + this.#keptOpenMs.size + this.#endedSinceList === 0;
   }
 
   /** No ticks follow for now. The leader will take this session for absent, so the next request has to show otherwise. */
@@ -153,6 +164,7 @@ export class Forwarder implements ShardRoute {
       if (results !== undefined) {
         this.#progressMs = Math.max(this.#progressMs, TICK_MS);
         this.#end(pending, results.length === 0 && pending.failedLeaders >= LEADERS_MAX ? GIVEN_UP : results);
+        if (this.#areRepliesFull) this.#keepOpen(id, results);
       } else if (pending.state === 'offered') {
         this.#resend(pending);
         pending.isInvited = true;
@@ -160,6 +172,15 @@ export class Forwarder implements ShardRoute {
         [pending.state, pending.stalledMs] = ['waiting', 0];
       }
     }
+  }
+
+  get #areRepliesFull(): boolean {
+    return !this.#context.memory.fits('replies', 0);
+  }
+
+  #keepOpen(id: number, results: readonly Result[]): void {
+    const bytes = results.reduce((sum, { replies }) => sum + bytesOfAll(replies), 0);
+    if (bytes >= this.#context.memory.shareBytes) this.#keptOpenMs.set(id, transferMs(bytes));
   }
 
   flush(): void {
@@ -212,6 +233,9 @@ export class Forwarder implements ShardRoute {
       }
     }
     this.#unsent = this.#unsent.filter(({ state }) => state === 'unsent');
+    for (const [id, leftMs] of this.#keptOpenMs)
+      if (leftMs > 0 && this.#areRepliesFull) this.#keptOpenMs.set(id, leftMs - TICK_MS);
+      else this.#endedSinceList += Number(this.#keptOpenMs.delete(id));
     if (this.#endedSinceList > 0 || this.#unlistedMs >= LIST_INTERVAL_MS) this.#listOpen();
     this.flush();
   }
@@ -232,7 +256,7 @@ export class Forwarder implements ShardRoute {
   #listOpen(): void {
     const { leader } = this;
     if (leader === undefined) return;
-    const [{ term }, ids] = [leader.announcement, [...this.#pending.keys()]];
+    const [{ term }, ids] = [leader.announcement, [...this.#pending.keys(), ...this.#keptOpenMs.keys()]];
     if (!this.#context.send(leader.node, { type: 'open', session: this.#session, term, nextId: this.#nextId, ids }))
       return;
     this.#unlistedMs = 0;
