@@ -154,7 +154,8 @@ export function heapFlags(maxMemoryBytes: number, v8Version = ''): readonly stri
     '--no-parallel-scavenge',
     '--no-allocation-site-pretenuring',
     '--v8-pool-size=1',
-    // For runtime/real/node-garbage.ts.
+    // For runtime/real/node-garbage.ts and node-allocator.ts.
     '--expose-gc',
+    '--disable-warning=ExperimentalWarning',
   ];
 }

@@ -34,6 +34,7 @@ describe('the shares of a node’s memory', () => {
       '--no-allocation-site-pretenuring',
       '--v8-pool-size=1',
       '--expose-gc',
+      '--disable-warning=ExperimentalWarning',
     ]);
   });
 });

@@ -4,6 +4,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
+import { trimAllocator } from './node-allocator.ts';
 
 /** Reading the process's memory is a system call, so it is done once for this much work. */
 const WORK_MS = 5;
@@ -13,7 +14,7 @@ const WORK_MS = 5;
  */
 const YOUNG = { from: 0.55, growth: 1 / 48 };
 const ALL = { from: 0.85, growth: 1 / 16 };
-const NEAR_MARGIN = { from: 1.08, growth: 1 / 40 };
+const NEAR_MARGIN = { from: 1.04, growth: 1 / 40 };
 
 /** By how much a size has risen above its least value since `reset`. */
 class Growth {
@@ -57,9 +58,10 @@ export class NodeGarbage {
     const resident = process.memoryUsage.rss();
     if (resident < YOUNG.from * budget) return;
     const { external_memory: buffers, total_physical_size: heap } = getHeapStatistics();
-    const { from, growth } = resident < NEAR_MARGIN.from * budget ? ALL : NEAR_MARGIN;
+    const isNearMargin = resident >= NEAR_MARGIN.from * budget;
+    const { from, growth } = isNearMargin ? NEAR_MARGIN : ALL;
     const [outside, inside] = [this.#outsideHeap.to(resident - heap), this.#heap.to(heap)];
-    const isFull = outside + (countsHeap ? inside : 0) >= growth * budget && resident >= from * budget;
+    const isFull = outside + (countsHeap || isNearMargin ? inside : 0) >= growth * budget && resident >= from * budget;
     if (isFull) globalThis.gc();
     else if (this.#youngBuffers.to(buffers) < YOUNG.growth * budget) return;
     // After a full collection, this one waits for the thread that frees the buffers. It is late on a busy machine.
@@ -67,6 +69,7 @@ export class NodeGarbage {
     const left = getHeapStatistics();
     this.#youngBuffers.reset(left.external_memory);
     if (!isFull) return;
+    trimAllocator();
     this.#heap.reset(left.total_physical_size);
     this.#outsideHeap.reset(process.memoryUsage.rss() - left.total_physical_size);
   }
