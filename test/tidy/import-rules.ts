@@ -37,6 +37,7 @@ export const SEAMS: readonly string[] = [
   'packages/node/src/runtime/real/node-random.ts',
   'packages/node/src/runtime/real/node-timers.ts',
   'packages/node/src/runtime/real/node-event-loop.ts',
+  'packages/node/src/runtime/real/node-allocator.ts',
   'packages/node/src/runtime/real/node-garbage.ts',
   'packages/node/src/runtime/real/real-runtime.ts',
 ];
