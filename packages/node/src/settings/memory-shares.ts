@@ -42,7 +42,8 @@ const LARGE_REQUESTS = 2;
 const ACCOUNT = 16;
 /** The share for values that were read and are being compared. */
 const READS = 8;
-const AWAITING = 16;
+/** It counts records. Each keeps its request in memory too, which is as large. */
+const AWAITING = 8;
 /** Heap bytes per record that is being changed, with room for the rest of the heap. */
 const CHANGE_BYTES = 5 * 1024;
 /** More changes in one write would block other clients for too long. */
