@@ -112,3 +112,16 @@ test('more clients than open files: those beyond are told so, and the node goes 
   expect(`${written}`).toBe('+OK\r\n');
   first.close();
 });
+
+test('twelve clients watch 60 000 keys each, and nine of them send EXEC at once, with the least memory', async () => {
+  const small = await DevCluster.start(3, ['--max-memory-bytes', '384MiB', '--restart-delay', '1h']);
+  onTestFinished(() => small.stop());
+  const groups = Array.from({ length: 60 }, (_, i) => Array.from({ length: 1000 }, (_, j) => `{a}${i}:${j}`));
+  const watchers = Array.from({ length: 12 }, (_, i) => client(small.port + (i % 3)));
+  for (const keys of groups) await watchers[0].mset(keys.flatMap((key) => [key, 'v']));
+  for (const keys of groups) await Promise.all(watchers.map((each) => each.watch(keys)));
+  const exec = (watcher, i) => watcher.multi().set(`{a}${i}`, 'v').exec();
+  expect(await Promise.all(watchers.slice(0, 9).map(exec))).toEqual(Array(9).fill([[null, 'OK']]));
+  await watchers[0].set('{a}59:999', 'changed');
+  expect(await exec(watchers[9], 9)).toBeNull();
+}, 240_000);

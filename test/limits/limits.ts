@@ -159,6 +159,16 @@ export const LIMITS: readonly Limit[] = [
     sharedError: /^TRYAGAIN\w* kvd: waiting requests use a quarter of --max-memory-bytes/,
   },
   {
+    name: 'KiB of watched keys',
+    only: 'default',
+    size: (memoryBytes) => Math.min(memoryBytes / 32, 60 * MIB) / KIB,
+    request: (size, key) => [
+      ...times(size / 100, (i) => ['WATCH', ...times(25, (j) => `${key}${i}:${j}`.padEnd(4 * KIB))]),
+      ...multi([['SET', key, 'v']]),
+    ],
+    error: /^ERR kvd: the watched keys exceed/,
+  },
+  {
     name: 'MiB of the reply to MGET',
     // A consistent database has one limit on the replies of any read.
     only: 'default',

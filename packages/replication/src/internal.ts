@@ -6,7 +6,7 @@ export { addressOfKey, transientKey } from './records/address.ts';
 export { mayExpire, timeOfWrite } from './records/operation.ts';
 export { asBuffer, ByteReader, ByteWriter, uint32At, viewOf, writeUint32, writeUint64 } from './wire/encoding.ts';
 export { PlainRecord } from './records/plain-record.ts';
-export { compactCommands } from './wire/command-list.ts';
+export { compactCommands, compactSeenKeys } from './wire/compact-lists.ts';
 export { valueBytesOf } from './wire/message-size.ts';
 export { OVERRUN_STEP_MS } from './coordinator/waits.ts';
 export { PreReads } from './coordinator/writes/pre-reads.ts';

@@ -60,14 +60,15 @@ export class CommandScheduler implements CommandOwner {
 
   take(args: Command, bytes: number): void {
     const { services, session, replies } = this.#context;
-    const { clients, queued } = session;
+    const { clients, queued, watchedBytes } = session;
     const nowMs = (session.lastActiveMs = this.nowMs ??= this.#readClock());
     clients.commandsProcessed++;
     clients.rates.look(nowMs, clients);
     // Do this now, not when the command starts: a later SELECT must not affect it.
     const resolved = resolveFor(services, session, args, bytes);
-    // EXEC has taken over the arguments that were queued.
-    const requestBytes = bytes + (session.queued === undefined ? (queued?.bytes ?? 0) : 0);
+    // EXEC has taken over the arguments that were queued, and the watched keys.
+    const endsTransaction = queued !== undefined && session.queued === undefined;
+    const requestBytes = bytes + (endsTransaction ? queued.bytes + watchedBytes : 0);
     const command = new RunningCommand(this, session.servicesOf(services), args, resolved, requestBytes);
     replies.add(command);
     clients.admission.start(command, this.load, nowMs);

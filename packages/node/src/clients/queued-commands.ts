@@ -2,13 +2,13 @@
  * MULTI: the commands of a connection up to EXEC are queued and run as one. Each is handled when it is taken, because
  * pipelined commands arrive faster than they run.
  */
-import { Buffer } from 'node:buffer';
 import { type Command, errorOf, failure, nameOf, REQUEST_BYTES_MAX, type RespValue, simple } from '@kvd/redis';
 import { onlyKeyOf, takesKeys } from '../commands/command-spec.ts';
 import { commandChain } from '../commands/command-table.ts';
 import { resolve, type Resolved } from '../commands/dispatch.ts';
 import { TOO_MANY_REQUESTS } from '../commands/common/reply-errors.ts';
-import { execSpec, watchSpec, whyNotInside } from '../commands/connection/transactions.ts';
+import { execSpec, whyNotInside } from '../commands/connection/transactions.ts';
+import { watchSpec } from '../commands/connection/watch.ts';
 import { withoutOwnDatabase } from '../commands/keys/copy.ts';
 import { isScript, storeEarly } from '../commands/scripts/shipping.ts';
 import { whyNotWhileSubscribed } from '../commands/pubsub/pubsub.ts';
@@ -17,7 +17,8 @@ import { showToMonitors } from '../commands/server/monitor.ts';
 import type { NodeServices } from '../driver/services.ts';
 import { changesRights, whyNotPermitted } from '../commands/access/authorization.ts';
 import { COMMAND, PackedList } from '../requests/packed-list.ts';
-import { type QueuedCommands, type WatchedKey, watchName } from '../sessions/queued.ts';
+import type { QueuedCommands } from '../sessions/queued.ts';
+import { WatchedKey, watchName } from '../sessions/watched-key.ts';
 import type { Session } from '../sessions/session.ts';
 import { MANY_ARGUMENTS } from '../settings/client-limits.ts';
 
@@ -125,17 +126,7 @@ function watchedKeys(session: Session, keys: readonly Buffer[]): readonly Watche
     const name = watchName(database, key);
     const known = watched.get(name);
     if (known !== undefined) return known;
-    // Copy the key: a view would keep the whole receive buffer in memory.
-    const each = {
-      key: Buffer.from(key),
-      database,
-      hasBegun: false,
-      isSeen: false,
-      generation: 0,
-      sinceMs: 0,
-      context: undefined,
-      untilMs: 0,
-    };
+    const each = new WatchedKey(name);
     watched.set(name, each);
     session.watchedBytes += key.length + WATCHED_KEY_BYTES;
     return each;

@@ -8,7 +8,8 @@ import type { Tracker } from '../messaging/tracking/tracker.ts';
 import type { NodeServices } from '../driver/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import { ConnectionWrites } from './connection-writes.ts';
-import type { QueuedCommands, WatchedKey } from './queued.ts';
+import type { QueuedCommands } from './queued.ts';
+import type { WatchedKey } from './watched-key.ts';
 import { ClientRegistry } from './client-registry.ts';
 
 /** Keyspaces whose consistency a connection remembers. */

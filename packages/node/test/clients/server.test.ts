@@ -462,6 +462,17 @@ describe('MULTI', () => {
     expect(requests.bytes).toBe(0);
   });
 
+  test('watched keys count until their EXEC is answered', () => {
+    const client = new Client().send(`WATCH ${Array.from({ length: 1000 }, (_, i) => `{a}${i}`).join(' ')}\r\n`);
+    const { bytes } = services.memory;
+    services.hold = true;
+    client.send('MULTI\r\nSET {a} 1\r\nEXEC\r\n');
+    expect(services.memory.bytes).toBeGreaterThan(bytes);
+    services.requests.shift().finish();
+    expect(client.take()).toMatch(/\*1\r\n\+OK\r\n$/);
+    expect(services.memory.bytes).toBe(0);
+  });
+
   test('clients that only watch many keys do not delay a large request', () => {
     const bulk = (i) => `$4194304\r\n${String(i).padStart(4194304)}\r\n`;
     const client = new Client();

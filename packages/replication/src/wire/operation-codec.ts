@@ -1,5 +1,5 @@
 /** Operations and their outcomes in bytes. docs/reference/protocol.md "Messages", "Operations". Variants and words are only ever appended. */
-import { commandList } from './command-list.ts';
+import { commandList, seenKeyList } from './compact-lists.ts';
 import {
   byte,
   bytes,
@@ -123,7 +123,7 @@ export const operation: Field<WriteOperation> = variants<WriteOperation, 'type'>
     commands: commandList,
     protocol: byte,
     isReadOnly: flag,
-    watched: list(structure({ address: bytes, context: optional(bytes) })),
+    watched: seenKeyList,
   },
 });
 

@@ -12,7 +12,7 @@ import { errorOf, failure, type RespValue, valueTooLarge } from '@kvd/redis';
 import { textOf } from '../../messaging/broker.ts';
 import type { RequestOptions } from '../../requests/request.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
-import { noteRead, type WatchedKey, watchName } from '../../sessions/queued.ts';
+import { type WatchedKey, watchName } from '../../sessions/watched-key.ts';
 import type { Call } from '../command-spec.ts';
 import { bytesOfReply, isNull } from './encoded-replies.ts';
 import { CLIENT_GONE, keyTooLarge, NOT_HERE_YET, readFailed, replyOfError, writeFailed } from './reply-errors.ts';
@@ -149,8 +149,7 @@ export function readRecord(call: Call, consistency: Consistency, key: Buffer, se
 }
 
 export function noteIfWatched(call: Call, key: Buffer, record: Uint8Array | undefined): void {
-  const watched = watchOf(call, key);
-  if (watched !== undefined) noteRead(watched, record ? decodeRecordContext(record) : VersionVector.EMPTY);
+  watchOf(call, key)?.noteRead(record ? decodeRecordContext(record) : VersionVector.EMPTY);
 }
 
 /** The key's entry, if the connection watches it. */

@@ -1,6 +1,5 @@
-/** MULTI EXEC DISCARD WATCH UNWATCH: commands on keys of one slot, run at its coordinator as one, and written as one. */
-import { decodeRecord, encodeAddress, shownUntilMs, VersionVector } from '@kvd/replication';
-import { compactCommands } from '@kvd/replication/internal';
+/** MULTI EXEC DISCARD: commands on keys of one slot, run at its coordinator as one, and written as one. */
+import { compactCommands, compactSeenKeys } from '@kvd/replication/internal';
 import {
   type Command,
   errorOf,
@@ -10,31 +9,31 @@ import {
   notAvailable,
   NOTHING,
   OK,
-  ONE_KEY,
   type RespValue,
 } from '@kvd/redis';
-import type { Request } from '../../consistent/protocol.ts';
 import { isLeftToEntry } from '../compat/old-coordinators.ts';
-import { runAtLeader, toLeaders } from '../consistent/requests.ts';
+import { runAtLeader } from '../consistent/requests.ts';
 import { type Parts, partsOf } from './per-slot-parts.ts';
-import { commonSlot, isConsistent, onlySlotOf, slotIn, shardOfKey, shardsOf } from '../../keyspaces/database-layout.ts';
+import { commonSlot, isConsistent, onlySlotOf, slotIn } from '../../keyspaces/database-layout.ts';
 import { COMMAND, PackedList } from '../../requests/packed-list.ts';
 import { ORDERED_KEYS_MAX } from '../../settings/client-limits.ts';
-import { noteRead, type QueuedCommands, type WatchedKey } from '../../sessions/queued.ts';
+import type { QueuedCommands } from '../../sessions/queued.ts';
+import type { WatchedKey } from '../../sessions/watched-key.ts';
 import { whyNotPermitted } from '../access/authorization.ts';
 import { argumentProblem, runThere } from '../execution/at-coordinator.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
 import { resolve, run } from '../command-table.ts';
-import { consistencyOf, keyProblem, sendRead } from '../common/records.ts';
-import { CROSS_SLOT, readFailed } from '../common/reply-errors.ts';
+import { keyProblem } from '../common/records.ts';
+import { CROSS_SLOT } from '../common/reply-errors.ts';
 import { scatter } from '../common/scatter.ts';
 import { isPublish } from '../pubsub/publish.ts';
 import { isScript } from '../scripts/shipping.ts';
-import { family } from '../spec-builders.ts';
 import { usesTwoDatabases } from '../keys/move.ts';
 import { earlyCommands, orderProblem, type Queued } from './transaction-order.ts';
+import { isAnyGone, seenKeys, transactional, WATCH_COMMANDS, watchedProblem } from './watch.ts';
 
 const CHANGED = NO_ARRAY;
+const OTHER_DATABASE = failure('ERR kvd: a watched key is not in the database of the transaction');
 const BROKEN = failure('EXECABORT Transaction discarded because of previous errors.');
 const AFTER_NEW_RIGHTS = failure(
   'ERR kvd: a transaction cannot use keys after a login or a change of its own user; send that before MULTI or after EXEC',
@@ -49,61 +48,6 @@ function multi({ session, overrides, reply }: Call): void {
 function discard({ session, reply }: Call): void {
   if (session.queued === undefined) return reply(failure('ERR DISCARD without MULTI'));
   session.forgetTransaction();
-  reply(OK);
-}
-
-/** The spec for a WATCH of these keys. Any later command may change them. */
-export function watchSpec(keys: readonly WatchedKey[]): CommandSpec {
-  return { ...WATCH, handler: (call) => watch(call, keys), consistentHandler: (call) => watchAtLeader(call, keys) };
-}
-
-function watchAtLeader(call: Call, keys: readonly WatchedKey[]): void {
-  const unseen = keys.filter(({ isSeen }) => !isSeen);
-  // If the request fails, the keys count as changed. A client may send EXEC without reading the error.
-  for (const watched of unseen) watched.isSeen = true;
-  const byShard = Map.groupBy(unseen, ({ key }) => shardOfKey(key, shardsOf(call.services.generation())));
-  const requests = new Map<number, Request>();
-  for (const [shard, own] of byShard) requests.set(shard, { kind: 'watch', keys: own.map(({ key }) => key) });
-  toLeaders(call, requests, (results, error) => {
-    for (const [shard, { replies }] of results)
-      for (const [i, watched] of byShard.get(shard)?.entries() ?? []) watched.version = String(replies.at(i));
-    call.reply(error ?? OK);
-  });
-}
-
-function watch(call: Call, keys: readonly WatchedKey[]): void {
-  const { services } = call;
-  scatter<true>(
-    services.budget,
-    keys.length,
-    (i, settled) => {
-      const watched = keys[i] as WatchedKey;
-      // As in Redis, a key that is watched already stays as it was first seen.
-      if (watched.isSeen) return settled(true);
-      watched.hasBegun = true;
-      watched.generation = services.generation();
-      watched.sinceMs = services.nowMs();
-      const problem = keyProblem(watched.key);
-      if (problem !== undefined) return settled(undefined, problem);
-      const consistency = consistencyOf(call, watched.key);
-      if ('refusal' in consistency) return settled(undefined, consistency.refusal);
-      sendRead(call, watched.key, consistency, (outcome) => {
-        if (outcome.status !== 'ok') return settled(undefined, readFailed(outcome));
-        const record = outcome.record && decodeRecord(outcome.record);
-        const untilMs = record === undefined ? 0 : shownUntilMs(record);
-        noteRead(watched, record?.context ?? VersionVector.EMPTY);
-        watched.untilMs = untilMs > services.nowMs() ? untilMs : 0;
-        watched.isSeen = true;
-        settled(true);
-      });
-    },
-    (_, failed) => call.reply(failed ?? OK),
-    { mayRepeat: true },
-  );
-}
-
-function unwatch({ session, reply }: Call): void {
-  session.forgetWatched();
   reply(OK);
 }
 
@@ -199,31 +143,23 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
   const keyed = queued.filter((each) => each.keys.length > 0);
   // A script that declares no keys may use those of the transaction's slot.
   const there = queued.filter((each) => each.keys.length > 0 || isScript(each.args));
-  const keys = [...there.flatMap((each) => each.keys), ...watched.map(({ key }) => key)];
+  if (isAnyGone(call, watched)) return call.reply(CHANGED);
+  const keys = there.flatMap((each) => each.keys);
   const { services } = call;
-  const { database } = services;
-  const generation = services.generation();
-  const nowMs = services.nowMs();
-  const isGone = ({ untilMs, ...key }: WatchedKey) =>
-    untilMs > 0 && (key.generation !== generation || untilMs <= nowMs);
-  if (watched.some(isGone)) return call.reply(CHANGED);
-  // The key may have been deleted since, with no tombstone left to show it.
-  if (watched.some(({ sinceMs }) => sinceMs < services.collectedUntilMs())) return call.reply(CHANGED);
+  if (keys.length === 0 && watched[0] !== undefined) keys.push(watched[0].key);
   // In a single-slot database any key leads to the coordinator.
-  if (keys.length === 0 && there.length > 0 && onlySlotOf(database, generation) !== undefined) keys.push(NOTHING);
+  if (keys.length === 0 && there.length > 0 && onlySlotOf(services.database, services.generation()) !== undefined)
+    keys.push(NOTHING);
   if (keys.length === 0) return callHere(call, queued, new Map());
   const slot = slotIn(services, keys[0] as Buffer);
+  const refusal = watchedProblem(call, watched, slot);
+  if (refusal !== undefined) return call.reply(refusal);
   if (keys.some((key) => slotIn(services, key) !== slot)) {
     if (services.config.transactions === 'per-slot' && watched.length === 0) return execPerSlot(call, queued, keyed);
-    const other = watched.find(({ key }) => slotIn(services, key) !== slot);
-    if (other !== undefined) return call.reply(watchedElsewhere(other.key));
     const maySplit = watched.length === 0 && keyed.every((each) => partsIn(services, each) !== undefined);
     return call.reply(maySplit ? SEVERAL_SLOTS : CROSS_SLOT);
   }
-  const seen = watched.map(({ key, context }) => {
-    const place = { slot, keyspace: database, generation, subkey: NOTHING };
-    return { address: encodeAddress({ ...place, key }), context: context?.encode() };
-  });
+  const seen = compactSeenKeys(seenKeys(call, watched, slot));
   const isRead = there.every(({ spec }) => isReadOnly(spec));
   const sent = isRead || publishesHere ? there : withMessages(call, queued, there);
   const commands = compactCommands(commandsOf(sent));
@@ -266,7 +202,7 @@ function execAtLeader(
   const sent = publishesHere ? there : withMessages(call, queued, there);
   runAtLeader({
     commands: new PackedList(COMMAND, commandsOf(sent)),
-    watched: watched.map(({ key, version = '' }) => ({ key, version })),
+    watched: watched.map(({ key, version }) => ({ key, version })),
     isReadOnly: sent.every(({ spec }) => isReadOnly(spec)),
     call,
     done: (replies) => {
@@ -329,12 +265,6 @@ const SEVERAL_SLOTS = failure(
   `${errorOf(CROSS_SLOT)}; or send no MULTI (in redis-py: pipeline(transaction=False)); nodes started with --transactions per-slot make one transaction for each slot`,
 );
 
-function watchedElsewhere(key: Buffer): RespValue {
-  return failure(`CROSSSLOT Keys in request don't hash to the same slot: ${key} is watched; UNWATCH forgets it`);
-}
-
-const OTHER_DATABASE = failure('ERR kvd: a watched key is not in the database of the transaction');
-
 /** Runs the commands without keys on this node, one by one, after those with keys. Then answers all in their order. */
 function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, RespValue>): void {
   const { services } = call;
@@ -364,22 +294,13 @@ function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, Re
   goOn();
 }
 
-const transactional = family({ group: 'transactions', flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'] });
-
 const EXEC = transactional('exec', 1, ({ reply }) => reply(failure('ERR EXEC without MULTI')), {
   flags: ['noscript', 'loading', 'stale'],
-});
-
-const WATCH = transactional('watch', -2, ({ reply }) => reply(failure('ERR WATCH inside MULTI is not allowed')), {
-  ...ONE_KEY,
-  lastKey: -1,
-  keyFlags: ['RO'],
 });
 
 export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
   transactional('multi', 1, multi),
   EXEC,
   transactional('discard', 1, discard),
-  WATCH,
-  transactional('unwatch', 1, unwatch),
+  ...WATCH_COMMANDS,
 ];

@@ -12,7 +12,6 @@ import { commonSlot, isConsistent } from '../../keyspaces/database-layout.ts';
 import { hasScripts, PIPELINED } from '../../requests/internal-operations.ts';
 import type { RequestOptions } from '../../requests/request.ts';
 import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
-import { noteRead } from '../../sessions/queued.ts';
 import { MANY_ARGUMENTS } from '../../settings/client-limits.ts';
 import { TIMEOUT_MS_MAX } from '../../settings/config.ts';
 import { leaderArgumentsMax, writtenBytesMax } from '../../settings/transaction-sizes.ts';
@@ -177,8 +176,7 @@ function send(call: Call, request: CommandsThere, done: OnReplies, tries = 1): v
     }
     if (!isRead) settleWrite(call, key, consistency, outcome);
     if (outcome.result.value === undefined) return done(undefined);
-    const read = isRead ? watchOf(call, key) : undefined;
-    if (read !== undefined) noteRead(read, VersionVector.decode(outcome.context));
+    if (isRead) watchOf(call, key)?.noteRead(VersionVector.decode(outcome.context));
     const results = publishLeftMessages(call, sequenceResults(outcome.result));
     if (results.length === request.commands.length) return done(results.map(replyOf), outcome.context);
     const reply = replyInPieces(call, key, consistency, results);

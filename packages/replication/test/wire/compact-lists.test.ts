@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { commandList, compactCommands } from '../../src/wire/command-list.ts';
+import { commandList, compactCommands, compactSeenKeys, seenKeyList } from '../../src/wire/compact-lists.ts';
 import { decode, encode } from '../../src/wire/fields.ts';
 
 const commandsOf = (count: number) =>
@@ -22,4 +22,16 @@ test('only the first commands of a long list are kept as objects', () => {
 
 test('a long list that is cut short is refused when it is received', () => {
   expect(() => decode(commandList, encode(commandList, commandsOf(8000)).subarray(0, -3))).toThrow(/expected/);
+});
+
+test('a long list of watched keys stays the same, and only its first keys are kept as objects', () => {
+  const keys = Array.from({ length: 8000 }, (_, i) => ({
+    address: Buffer.from(`k${i}`),
+    context: i % 2 ? Buffer.of(i) : undefined,
+  }));
+  const collected = compactSeenKeys(keys);
+  for (const list of [collected, decode(seenKeyList, encode(seenKeyList, collected))]) {
+    expect([...list]).toEqual(keys);
+    expect([Object.is(list[0], list[0]), Object.is(list[7999], list[7999])]).toEqual([true, false]);
+  }
 });
