@@ -15,6 +15,8 @@ const WORK_MS = 5;
 const YOUNG = { from: 0.55, growth: 1 / 48 };
 const ALL = { from: 0.85, growth: 1 / 16 };
 const NEAR_MARGIN = { from: 1.04, growth: 1 / 40 };
+/** A collection of last resort takes several times as long, so the heap must have shrunk by much. */
+const LAST_RESORT = { from: 0.9, shrinkage: 1 / 10 };
 
 /** By how much a size has risen above its least value since `reset`. */
 class Growth {
@@ -35,6 +37,8 @@ export class NodeGarbage {
   readonly #youngBuffers = new Growth();
   readonly #outsideHeap = new Growth();
   readonly #heap = new Growth();
+  /** Since the pooled pages were last released. */
+  #heapPeakBytes = 0;
   #workedMs = 0;
   #relievedMs = 0;
 
@@ -58,6 +62,7 @@ export class NodeGarbage {
     const resident = process.memoryUsage.rss();
     if (resident < YOUNG.from * budget) return;
     const { external_memory: buffers, total_physical_size: heap } = getHeapStatistics();
+    this.#heapPeakBytes = Math.max(this.#heapPeakBytes, heap);
     const isNearMargin = resident >= NEAR_MARGIN.from * budget;
     const { from, growth } = isNearMargin ? NEAR_MARGIN : ALL;
     const [outside, inside] = [this.#outsideHeap.to(resident - heap), this.#heap.to(heap)];
@@ -70,7 +75,17 @@ export class NodeGarbage {
     this.#youngBuffers.reset(left.external_memory);
     if (!isFull) return;
     trimAllocator();
+    this.#releasePooledPages(left.total_physical_size);
     this.#heap.reset(left.total_physical_size);
     this.#outsideHeap.reset(process.memoryUsage.rss() - left.total_physical_size);
+  }
+
+  /** V8 keeps the pages of a heap that has shrunk for several seconds, and buffers cannot use them. */
+  #releasePooledPages(heapBytes: number): void {
+    const budget = this.#budgetBytes;
+    if (this.#heapPeakBytes - heapBytes < LAST_RESORT.shrinkage * budget) return;
+    if (process.memoryUsage.rss() < LAST_RESORT.from * budget) return;
+    globalThis.gc?.({ type: 'major', flavor: 'last-resort' });
+    this.#heapPeakBytes = 0;
   }
 }

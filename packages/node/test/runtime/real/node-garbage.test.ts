@@ -1,0 +1,22 @@
+import { execFileSync } from 'node:child_process';
+import { expect, test } from 'vitest';
+
+const PROGRAM = `
+  import { NodeGarbage } from '${new URL('../../../src/runtime/real/node-garbage.ts', import.meta.url)}';
+  globalThis.held = Array.from({ length: 2e6 }, (_, i) => ({ items: [i] }));
+  const before = process.memoryUsage.rss();
+  const garbage = new NodeGarbage(before);
+  garbage.worked(10);
+  globalThis.held = Buffer.alloc(Math.floor(before / 4), 1);
+  garbage.worked(10);
+  console.log(process.memoryUsage.rss() / before);
+`;
+
+test.runIf(process.platform === 'linux' && process.features.typescript)(
+  'near the budget, the pages of a heap that has shrunk make room for buffers',
+  () => {
+    const flags = ['--expose-gc', '--no-warnings', '--input-type=module'];
+    expect(Number(execFileSync(process.execPath, [...flags, '-e', PROGRAM]))).toBeLessThan(0.9);
+  },
+  30_000,
+);
