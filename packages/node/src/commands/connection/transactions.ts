@@ -167,9 +167,10 @@ function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[
   const key = keys.find(keyProblem) ?? (keys[0] as Buffer);
   runThere(call, { commands, keys: [key], isReadOnly: isRead, watched: seen }, (replies) => {
     if (replies === undefined) return call.reply(CHANGED);
-    const answered = sent.map((each, i) => [each, replies[i] as RespValue] as const);
-    const done = answered.filter(([{ spec }, reply]) => !isLeftToEntry(spec, reply));
-    callHere(call, queued, new Map(done));
+    const done = new Map<Queued, RespValue>();
+    for (const [i, each] of sent.entries())
+      if (!isLeftToEntry(each.spec, replies[i] as RespValue)) done.set(each, replies[i] as RespValue);
+    callHere(call, queued, done);
   });
 }
 
