@@ -12,7 +12,7 @@ import { fromSources } from './support/program.ts';
 import { RollingRestart } from './support/rolling-restart.ts';
 import { rootDirectory } from '../tidy/sources.ts';
 
-const RELEASE_BEFORE = '41be5441';
+const RELEASE_BEFORE = 'dc8e7c4a';
 /** An early build of 0.2.0, without scripts, streams and single-slot databases. */
 const EARLY_BUILD = 'dbfe5d2c';
 const hasHistory = spawnSync('git', ['cat-file', '-e', EARLY_BUILD], { cwd: rootDirectory }).status === 0;
@@ -85,7 +85,7 @@ test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no r
       );
   });
   await rolling.finish();
-  expect(versions).toEqual(['0.4.0 0.3.0 0.3.0', '0.4.0 0.4.0 0.3.0', '0.4.0 0.4.0 0.4.0']);
+  expect(versions).toEqual(['0.5.0 0.4.0 0.4.0', '0.5.0 0.5.0 0.4.0', '0.5.0 0.5.0 0.5.0']);
   const backup = await cluster.kvctl(1, 'backup', join(cluster.folderOf(1), '..', 'backup'));
   expect(backup).toMatchObject({ code: 0, output: expect.not.stringContaining('without') });
 });

@@ -102,10 +102,10 @@ describe('handshake with a secret', () => {
     const { proof, unproven } = splitProof(answer);
     expect(withProof(unproven, proof)).toEqual(answer);
     expect(proof.toString('hex')).toMatchInlineSnapshot(
-      `"8e84a5ce4389cdb24dd32751fc79c0e1b21de129e0e37d5e0ba6f103605d762c"`,
+      `"a2a660684f8a59b191d17c1032aa26236a7553de6466e58125390304bc90a67f"`,
     );
     expect(proofOf(dialler.receive(TYPE_HELLO, answer)).toString('hex')).toMatchInlineSnapshot(
-      `"28410ffd2bd51711e630b6e216a461b92cd876b5a8724bec5977f599687c3832"`,
+      `"fdf0e588cdf781f7bb443a3730fcfdd01607fb28ec6fd2d5774c1b3d37eb0df5"`,
     );
   });
 });
