@@ -3,7 +3,7 @@ import type { Engine } from '@kvd/lsm';
 import { type Consistency, DATABASES, hashOfCluster, SLOT_MAX, wallMsOf } from '@kvd/replication';
 import { TransferThrottle } from '@kvd/replication/internal';
 import type { Ring } from '@kvd/ring';
-import { commandsAtLeader } from '../commands/consistent/leader-commands.ts';
+import { CommandsAtLeader } from '../commands/consistent/leader-commands.ts';
 import { TICK_MS } from '../consistent/context.ts';
 import { ConsistentDatabases } from '../consistent/databases.ts';
 import { OFFERS_VERSION, PAGED_STRINGS_VERSION } from '../consistent/protocol.ts';
@@ -286,7 +286,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   running.consistent = new ConsistentDatabases({
     facilities: {
       ...{ config, runtime, clusterId: identity.clusterId.toString('hex'), directoryNumber: votes.directory },
-      commands: commandsAtLeader(host.services),
+      commands: new CommandsAtLeader(host.services),
       fileTransfer,
       memory,
       caches,

@@ -6,7 +6,7 @@ import type { PagedStore } from '../../consistent/store/paged-store.ts';
 import { ELSEWHERE } from '../../consistent/store/scope.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import { hasCode, reportBug } from '../../errors.ts';
-import { BUFFER, COMMAND, PackedList } from '../../requests/packed-list.ts';
+import { BUFFER, COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
 import { outputBytesMax } from '../../settings/transaction-sizes.ts';
 import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
 import { isNothing } from '../common/encoded-replies.ts';
@@ -24,30 +24,44 @@ import { isForShard, usesAllKeys } from './shards.ts';
 
 const NOT_ON_KEYS = failure('ERR kvd: the command does not run on keys');
 
-export function commandsAtLeader(services: () => NodeServices): LeaderCommands {
-  const [writer, messageLists] = [new RespWriter(), new MessageLists(services)];
-  return {
-    run: (store, execution) => {
-      const transaction = new LeaderTransaction(store, services().inDatabase(execution.database), execution);
-      const { commands } = execution;
-      if (commands.length === 1) return [transaction.answer(commands.at(0) as Command, writer)];
-      const replies = new PackedList(BUFFER);
-      for (const command of commands) replies.push(transaction.answer(command, writer));
-      return replies;
-    },
-    keysOf: (command) => {
-      const { args } = unwrapped(command);
-      const spec = internalSpec(args) ?? resolve(args).spec;
-      return spec === undefined || isPublish(spec) ? [] : keysOf(spec, args);
-    },
-    isForShard,
-    replyOfError: (error) => {
-      const isBug = !(error instanceof Refused || hasCode(error));
-      return encodeReply(replyOfError(isBug ? reportBug(services().runtime.log, error) : error), 2);
-    },
-    isNothing: (reply) => isNothing(encoded(reply)),
-    publish: (messages, id, done) => messageLists.publish(messages, id, done),
-  };
+export class CommandsAtLeader implements LeaderCommands {
+  readonly isForShard = isForShard;
+  readonly #services: () => NodeServices;
+  readonly #writer = new RespWriter();
+  readonly #messageLists: MessageLists;
+
+  constructor(services: () => NodeServices) {
+    this.#services = services;
+    this.#messageLists = new MessageLists(services);
+  }
+
+  run(store: PagedStore, execution: Execution): List<Buffer> {
+    const transaction = new LeaderTransaction(store, this.#services().inDatabase(execution.database), execution);
+    const { commands } = execution;
+    if (commands.length === 1) return [transaction.answer(commands.at(0) as Command, this.#writer)];
+    const replies = new PackedList(BUFFER);
+    for (const command of commands) replies.push(transaction.answer(command, this.#writer));
+    return replies;
+  }
+
+  keysOf(command: Command): readonly Buffer[] {
+    const { args } = unwrapped(command);
+    const spec = internalSpec(args) ?? resolve(args).spec;
+    return spec === undefined || isPublish(spec) ? [] : keysOf(spec, args);
+  }
+
+  replyOfError(error: unknown): Buffer {
+    const isBug = !(error instanceof Refused || hasCode(error));
+    return encodeReply(replyOfError(isBug ? reportBug(this.#services().runtime.log, error) : error), 2);
+  }
+
+  isNothing(reply: Buffer): boolean {
+    return isNothing(encoded(reply));
+  }
+
+  publish(messages: List<Command>, id: string, done: () => void): void {
+    this.#messageLists.publish(messages, id, done);
+  }
 }
 
 class LeaderTransaction implements Surroundings {
