@@ -60,6 +60,7 @@ const SLOW = [
   'test/simulation/scenarios/consistent/large-requests.test.ts',
   'test/simulation/scenarios/consistent/members.test.ts',
   'test/simulation/scenarios/consistent/across-shards.test.ts',
+  'test/simulation/scenarios/consistent/one-moment.test.ts',
   'test/simulation/scenarios/consistent/two-phase-commit.test.ts',
 ];
 /** It replaces a built-in module, which needs Vite's module runner and a process of its own. */

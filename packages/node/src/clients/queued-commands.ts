@@ -2,7 +2,7 @@
  * MULTI: the commands of a connection up to EXEC are queued and run as one. Each is handled when it is taken, because
  * pipelined commands arrive faster than they run.
  */
-import { type Command, errorOf, failure, nameOf, REQUEST_BYTES_MAX, type RespValue, simple } from '@kvd/redis';
+import { type Command, errorOf, failure, nameOf, NOTHING, REQUEST_BYTES_MAX, type RespValue, simple } from '@kvd/redis';
 import { onlyKeyOf, takesKeys } from '../commands/command-spec.ts';
 import { commandChain } from '../commands/command-table.ts';
 import { resolve, type Resolved } from '../commands/dispatch.ts';
@@ -31,6 +31,8 @@ const TOO_MANY_ARGUMENTS = failure(
 const KEY_BY_KEY: ReadonlySet<string> = new Set(['mget', 'mset', 'del', 'unlink', 'exists', 'touch']);
 /** Approximate memory overhead of a watched key, beyond its bytes. */
 const WATCHED_KEY_BYTES = 400;
+/** Stands for the keys of a refused WATCH. No key has this name, so it is never seen, and counts as changed. */
+const REFUSED_WATCH = 'refused';
 /** These commands run at once and are not queued. */
 const ABOUT_IT: ReadonlySet<string> = new Set(['multi', 'discard', 'watch', 'reset', 'quit']);
 
@@ -61,16 +63,7 @@ export function resolveFor(services: NodeServices, session: Session, args: Comma
     const why = (errorOf(resolved.refusal) ?? '').replace(/^ERR /, '');
     return { ...resolved, refusal: failure(`EXECABORT Transaction discarded because of: ${why}`) };
   }
-  if (resolved.name === 'watch' && resolved.spec !== undefined && queued === undefined) {
-    const keys = args.slice(1);
-    const problem = whyTooMuch(
-      session,
-      session.watchedBytes + bytes + keys.length * WATCHED_KEY_BYTES,
-      TOO_MANY_WATCHED,
-    );
-    if (problem !== undefined) return { spec: undefined, name: resolved.name, refusal: problem };
-    return { ...resolved, spec: watchSpec(watchedKeys(session, keys)) };
-  }
+  if (resolved.name === 'watch' && queued === undefined) return resolveWatch(session, args, bytes, resolved);
   if (queued === undefined) return resolved;
   if (resolved.spec === undefined) abandon(session, queued);
   if (resolved.spec === undefined || ABOUT_IT.has(nameOf(args[0] as Buffer))) return resolved;
@@ -118,6 +111,17 @@ function authorized(services: NodeServices, session: Session, args: Command, res
 function whyTooMuch({ clients: { requests } }: Session, bytes: number, tooLong = TOO_LONG): RespValue | undefined {
   if (bytes > REQUEST_BYTES_MAX) return tooLong;
   return requests.isFull && requests.isTooLarge(bytes) ? TOO_MANY_REQUESTS : undefined;
+}
+
+/** A WATCH that exceeds a limit makes the next EXEC fail. As in Redis, a malformed or forbidden one has no effect. */
+function resolveWatch(session: Session, args: Command, bytes: number, { spec, name, refusal }: Resolved): Resolved {
+  if (spec === undefined && refusal !== TOO_MANY_ARGUMENTS) return { spec, name, refusal };
+  const keys = args.slice(1);
+  const neededBytes = session.watchedBytes + bytes + keys.length * WATCHED_KEY_BYTES;
+  const problem = refusal ?? whyTooMuch(session, neededBytes, TOO_MANY_WATCHED);
+  if (problem === undefined) return { spec: watchSpec(watchedKeys(session, keys)), name, refusal: undefined };
+  session.watched.set(REFUSED_WATCH, new WatchedKey(watchName(session.database, NOTHING)));
+  return { spec: undefined, name, refusal: problem };
 }
 
 function watchedKeys(session: Session, keys: readonly Buffer[]): readonly WatchedKey[] {

@@ -66,6 +66,8 @@ export interface Wait extends Pick<Waiter, 'queue'> {
   readonly first: readonly Attempt[];
   /** The attempt after a write to the key. */
   again(key: Buffer): Attempt;
+  /** The command for such an attempt on all keys at once. */
+  againOnAll(): readonly Buffer[];
   /** The command that puts back what this reply has taken. Absent if a lost reply loses nothing. */
   undo?(reply: Buffer): readonly Buffer[];
 }

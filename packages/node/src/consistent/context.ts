@@ -13,6 +13,7 @@ import type { NodeConfig } from '../settings/config.ts';
 import type { ConsistentShares } from '../settings/memory-shares.ts';
 import type { ShardRoute } from './pending.ts';
 import type { LedSizes } from './leader/led-sizes.ts';
+import type { Watches } from './leader/watches.ts';
 import type { Body } from './protocol.ts';
 import type { PagedStore } from './store/paged-store.ts';
 
@@ -83,6 +84,8 @@ export interface NodeFacilities {
   readonly takesOffers: () => boolean;
   /** Whether all members can read paged strings. */
   readonly pagesStrings: () => boolean;
+  /** Whether all members can lock watched keys without fetching them. */
+  readonly locksWatched: () => boolean;
   readonly events: () => KeyspaceEvents;
   readonly invalidations: () => Invalidations;
   readonly ring: () => Ring;
@@ -111,6 +114,7 @@ export interface GroupContext extends DatabaseContext {
   /** The nodes that should be the voters, with the preferred leader first. `leader` is the present one. */
   readonly wanted: (leader?: string, ring?: Ring) => readonly string[];
   readonly sizes: LedSizes;
+  readonly watches: Watches;
   readonly totals: TransactionTotals;
   readonly forwarderOf: (shard: number) => ShardRoute;
   /** Shards move a few at a time. */

@@ -16,6 +16,9 @@ const { byte, flag, list, nodeId, number, optional, structure, text, variants, w
 /** The first version of the peer protocol that has the request `offer`. */
 export const OFFERS_VERSION = 6;
 export const PAGED_STRINGS_VERSION = 6;
+export const WATCHED_LOCKS_VERSION = 7;
+/** The first version in which a blocked client's next attempt may have several keys. */
+export const WHOLE_ATTEMPTS_VERSION = 7;
 
 export interface Transaction {
   readonly commands: List<Command>;
@@ -30,7 +33,7 @@ export interface WaitRequest {
   readonly protocol: RespProtocol;
   /** Clients in one queue compete for the same elements. */
   readonly queue: string | undefined;
-  /** What to run after a change of each key, until one finds something. */
+  /** What to run after a change of each key, until one finds something. An empty command stands for the first one. */
   readonly attempts: readonly { readonly key: Buffer; readonly command: Command }[];
 }
 
@@ -59,7 +62,7 @@ export interface Result {
   /**
    * `changed`: a watched key has changed. `aborted`: the only reply is the error. Neither has had an effect. `partial`:
    * a piece of the only reply, and the name of the next. A `trace` follows the results of a request across shards.
-   * For a blocked client, `changed` names a key that its entry node has to try.
+   * For a blocked client, `changed` names the key that has woken it, and its entry node has to make the attempt.
    */
   readonly status: 'ok' | 'changed' | 'aborted' | 'partial' | 'trace';
   readonly replies: List<Buffer>;

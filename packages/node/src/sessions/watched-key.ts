@@ -14,7 +14,7 @@ export class WatchedKey {
   readonly name: string;
   /** WATCH has started to read it. Earlier writes of the connection are done by then. */
   hasBegun = false;
-  /** WATCH has looked at it. Where that failed the key is not watched. */
+  /** WATCH has looked at it. Where that has failed, the key counts as changed. */
   isSeen = false;
   generation = 0;
   /** When WATCH started to read it, in milliseconds since 1970. */

@@ -124,6 +124,7 @@ function waitOf(pop: Pop, spec: CommandSpec, { args, services }: Call): Wait {
     ...{ timeoutMs, keys, queue: pop.type, isReadOnly: false },
     first: runs.map(attempt),
     again: (key) => attempt([key]),
+    againOnAll: () => args,
     ...(isLeft !== undefined && { undo: (reply: Buffer) => undoOf(pop, isLeft, reply) }),
   };
 }
@@ -138,8 +139,10 @@ function blocking(name: string, arity: number, pop: Pop, own: Partial<CommandSpe
       return pop.run(store, args);
     },
     // As in Redis, a waiting client ignores a value of another type.
-    runAgain: (store, args) =>
-      store.typeOf(pop.sources(args)[0] as Buffer) === pop.type ? pop.run(store, args) : NO_ARRAY,
+    runAgain: (store, args) => {
+      const key = pop.sources(args).find((each) => store.typeOf(each) === pop.type);
+      return key === undefined ? NO_ARRAY : pop.run(store, pop.narrowed(args, [key]));
+    },
     mayBlock: () => true,
     waitOf: (call) => waitOf(pop, spec, call),
     handler: (call) => new BlockedCommand(call, waitOf(pop, spec, call)).start(),

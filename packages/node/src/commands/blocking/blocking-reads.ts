@@ -15,9 +15,12 @@ function mayBlock(args: readonly Buffer[]): boolean {
 
 /** As in Redis, XREAD keeps waiting when its key is no stream any more, and XREADGROUP does not. */
 const runAgain: Run = (transaction, args) => {
-  const { keys, member } = parseStreamRead(args);
-  const keepsWaiting = member === undefined && transaction.typeOf(keys[0] as Buffer) !== 'stream';
-  return keepsWaiting ? NO_ARRAY : xread(transaction, args, true);
+  const { keys, firstIdAt, member } = parseStreamRead(args);
+  const isRead = keys.map((key) => member !== undefined || transaction.typeOf(key) === 'stream');
+  if (!isRead.includes(true)) return NO_ARRAY;
+  const firstKeyAt = firstIdAt - keys.length;
+  const narrowed = args.filter((_, i) => i < firstKeyAt || isRead[(i - firstKeyAt) % keys.length]);
+  return xread(transaction, narrowed, true);
 };
 
 /** No write signals that a key has expired, so the client tries again when the key's TTL ends. */
@@ -50,6 +53,7 @@ function waitOf(spec: CommandSpec, args: readonly Buffer[]): Wait {
     isReadOnly: isReadOnly(spec),
     endsWithKey: member !== undefined,
     first: [{ args, keys, ...(ids.some((id) => isSign(id, '$')) && member === undefined && { beside }) }],
+    againOnAll: () => args.slice(0, firstIdAt).concat(ids),
     again: (key) => {
       const id = ids[keys.indexOf(key)] as Buffer;
       return {

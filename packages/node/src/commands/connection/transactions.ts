@@ -132,8 +132,9 @@ export function execSpec(
   };
 }
 
-function exec(call: Call, queued: readonly Queued[], asked: readonly WatchedKey[], publishesHere: boolean): void {
-  const watched = asked.filter(({ isSeen }) => isSeen);
+function exec(call: Call, queued: readonly Queued[], watched: readonly WatchedKey[], publishesHere: boolean): void {
+  // A client may send EXEC without reading the error of its WATCH.
+  if (watched.some(({ isSeen }) => !isSeen)) return call.reply(CHANGED);
   if (watched.some((key) => key.database !== call.services.database)) return call.reply(OTHER_DATABASE);
   const problem = orderProblem(queued, watched.length > 0);
   if (problem !== undefined) return call.reply(problem);

@@ -20,14 +20,15 @@ export function watchSpec(keys: readonly WatchedKey[]): CommandSpec {
 
 function watchAtLeader(call: Call, keys: readonly WatchedKey[]): void {
   const unseen = keys.filter(({ isSeen }) => !isSeen);
-  // If the request fails, the keys count as changed. A client may send EXEC without reading the error.
-  for (const watched of unseen) watched.isSeen = true;
   const byShard = Map.groupBy(unseen, ({ key }) => shardOfKey(key, shardsOf(call.services.generation())));
   const requests = new Map<number, Request>();
   for (const [shard, own] of byShard) requests.set(shard, { kind: 'watch', keys: own.map(({ key }) => key) });
   toLeaders(call, requests, (results, error) => {
     for (const [shard, { replies }] of results)
-      for (const [i, watched] of byShard.get(shard)?.entries() ?? []) watched.version = String(replies.at(i));
+      for (const [i, watched] of byShard.get(shard)?.entries() ?? []) {
+        watched.version = String(replies.at(i));
+        watched.isSeen = true;
+      }
     call.reply(error ?? OK);
   });
 }

@@ -1,11 +1,13 @@
 /**
  * A blocking command of a consistent database, at its entry node. The client waits at the leader, which serves it within
  * the write that wakes it. The timeout runs here, so it outlasts a failover. A client that needs several shards waits
- * in each, and tries the key that wakes it from here.
+ * in each, and makes its attempts from here.
+ *
+ * An attempt runs the command on all its keys, because the key that wakes the client may not be the one that it prefers.
  */
 import { type Command, errorOf, failure, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
 import type { Outcome, Pending } from '../../consistent/pending.ts';
-import type { Request } from '../../consistent/protocol.ts';
+import { type Request, type WaitRequest, WHOLE_ATTEMPTS_VERSION } from '../../consistent/protocol.ts';
 import { shardOfKey, shardsOf } from '../../keyspaces/database-layout.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import type { Blocked } from '../../sessions/session.ts';
@@ -58,7 +60,7 @@ function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
     if (reply === undefined) call.reply(ending ?? NO_ARRAY);
     else deliver(call, wait, reply);
   };
-  const commandFor = (key: Buffer): Command => attemptOf(wait.again(key).args, { isFirst: false, reportTo: undefined });
+  const onAll = services.versions.lowest >= WHOLE_ATTEMPTS_VERSION ? nextAttempt(wait.againOnAll()) : undefined;
   const tried = (reply: RespValue): void => {
     if (errorOf(reply) !== undefined || !isNothing(reply)) end(reply);
     else if (ending === undefined) begin();
@@ -71,10 +73,13 @@ function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
     const reply = outcome[0]?.replies.at(0);
     if (outcome[0]?.status !== 'changed') return end(reply && encoded(reply));
     if (ending !== undefined) return end(undefined);
-    const [commands, { isReadOnly }] = [[commandFor(wait.keys.find((key) => reply?.equals(key)) as Buffer)], wait];
+    const [commands, { isReadOnly }] = [
+      [onAll ?? (attempts.find(({ key }) => reply?.equals(key))?.command as Command)],
+      wait,
+    ];
     runAtLeader({ commands, watched: NOT_WATCHED, isReadOnly, call: derivedCall(call, { reply: tried }) });
   };
-  const attempts = wait.keys.filter(firstsOf()).map((key) => ({ key, command: commandFor(key) }));
+  const attempts = attemptsOf(wait, shards.size === 1 ? onAll : undefined);
   const request: Request = { kind: 'wait', protocol, queue: wait.queue, attempts };
   const begin = (): void => {
     const own = waits;
@@ -87,6 +92,17 @@ function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
   session.blocked = blocked;
   begin();
   checkTime();
+}
+
+function nextAttempt(args: Command): Command {
+  return attemptOf(args, { isFirst: false, reportTo: undefined });
+}
+
+/** Without a command for all keys, each key gets one of its own. */
+function attemptsOf(wait: Wait, onAll: Command | undefined): WaitRequest['attempts'] {
+  const keys = wait.keys.filter(firstsOf());
+  if (onAll === undefined) return keys.map((key) => ({ key, command: nextAttempt(wait.again(key).args) }));
+  return keys.map((key, i) => ({ key, command: i === 0 ? onAll : [] }));
 }
 
 /** An element goes back if its client has gone or lost its rights meanwhile. */

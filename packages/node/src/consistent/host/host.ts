@@ -8,11 +8,12 @@ import type { ByteReader } from '@kvd/replication/internal';
 import type { Ring } from '@kvd/ring';
 import { NextStep } from '../../runtime/next-step.ts';
 import type { ConsistentShares } from '../../settings/memory-shares.ts';
-import { type DatabaseContext, TICK_MS, type TransactionTotals } from '../context.ts';
+import { type DatabaseContext, randomId, TICK_MS, type TransactionTotals } from '../context.ts';
 import { Group, type SharedParts } from '../group/group.ts';
 import type { DatabaseStatus } from '../group/status.ts';
 import { WantedVoters } from '../group/wanted-voters.ts';
 import { LedSizes } from '../leader/led-sizes.ts';
+import { Watches } from '../leader/watches.ts';
 import { FolderStorage } from '../log/folder-storage.ts';
 import type { ReplicaStorage } from '../log/replica-storage.ts';
 import { SharedStorage } from '../log/shared-storage.ts';
@@ -70,6 +71,7 @@ export class Host {
     };
     const ofAll = {
       ...{ ...context, sizes, shares: () => this.#sharesOfLeader() },
+      watches: new Watches(randomId(runtime), () => this.#watchBytes),
       totals: this.totals,
       forwarderOf: (shard: number) => (this.groups[shard] as Group).forwarder,
       maySendSnapshot: () =>
@@ -209,10 +211,20 @@ export class Host {
 
   /** The memory is divided among the shards that this node leads while another is down. */
   #sharesOfLeader(): ConsistentShares {
-    const { shares, shards, ring, self } = this.#context;
-    const [all, led] = [shares(), Math.ceil(shards / Math.max(1, ring().near(self).members.length - 1))];
+    const [all, led] = [this.#context.shares(), this.#ledShardsMax];
     const part = (bytes: number): number => Math.max(Math.min(bytes, LEADER_BYTES_MIN), Math.floor(bytes / led));
     return { ...all, cacheBytes: part(all.cacheBytes), pendingBytes: part(all.pendingBytes) };
+  }
+
+  /** The shards that this node leads while another member is down. */
+  get #ledShardsMax(): number {
+    const { shards, ring, self } = this.#context;
+    return Math.ceil(shards / Math.max(1, ring().near(self).members.length - 1));
+  }
+
+  /** Watched keys may take half as much memory as the caches of all leaders. */
+  get #watchBytes(): number {
+    return (this.#sharesOfLeader().cacheBytes * this.#ledShardsMax) / 2;
   }
 
   #sum(countOf: (group: Group) => number): number {

@@ -1,6 +1,6 @@
 /**
- * Serves blocked clients within the write that wakes them. One that needs other shards too is only told which key to try,
- * and its entry node does that in a request of its own.
+ * Serves blocked clients within the write that wakes them. One that needs other shards too is only woken, and its
+ * entry node makes the attempt in a request of its own. So does one whose keys are always locked.
  */
 import type { Command } from '@kvd/redis';
 import type { LeaderCommands } from '../context.ts';
@@ -32,7 +32,7 @@ export class BlockedClients {
   add(task: Task, request: WaitRequest): boolean {
     this.#parts.executor.waiters.add(task, request);
     for (const { key, command } of request.attempts)
-      if (task.state === 'waiting') this.#serves(task, command, binaryOf(key));
+      if (task.state === 'waiting' && command.length > 0) this.#serves(task, command, binaryOf(key));
     return task.state === 'waiting';
   }
 
@@ -43,22 +43,32 @@ export class BlockedClients {
   };
 
   #serves(task: Task, command: Command, key: Binary): boolean {
-    const [{ executor, commands, across, hold }, { protocol }] = [this.#parts, task.wait as WaitRequest];
+    const { across } = this.#parts;
+    if (across?.owns(bufferOf(key)) === false) return false;
     try {
-      if (across?.waitsElsewhere(task)) {
-        if (across.owns(bufferOf(key)) && executor.wouldServe(command, protocol)) this.#sendBack(task, key);
-        return false;
-      }
-      const result = executor.run(task, { commands: [command], watched: [] }, protocol);
-      if (commands.isNothing(result.replies.at(0) as Buffer)) return false;
-      hold(task, [result]);
-      return true;
+      const isServed = this.#try(task, command, key);
+      task.lockWaits = 0;
+      return isServed;
     } catch (error) {
-      if (error === ELSEWHERE) this.#sendBack(task, key);
-      else if (error instanceof Locked) across?.wakeLater(key, error.holder);
-      else throw error;
+      if (error !== ELSEWHERE && !(error instanceof Locked)) throw error;
+      const mayWait = error instanceof Locked && (error.holder.doubt !== undefined || !task.countLockWait());
+      if (mayWait) across?.wakeLater(key, error.holder);
+      else this.#sendBack(task, key);
       return false;
     }
+  }
+
+  /** Returns true if the client is served. Throws ELSEWHERE or Locked. */
+  #try(task: Task, command: Command, key: Binary): boolean {
+    const [{ executor, commands, across, hold }, { protocol }] = [this.#parts, task.wait as WaitRequest];
+    if (across?.waitsElsewhere(task)) {
+      if (executor.wouldServe(command, protocol)) this.#sendBack(task, key);
+      return false;
+    }
+    const result = executor.run(task, { commands: [command], watched: [] }, protocol);
+    if (commands.isNothing(result.replies.at(0) as Buffer)) return false;
+    hold(task, [result]);
+    return true;
   }
 
   /** Its pop wakes the next client. If it never pops, the tick does. */

@@ -8,8 +8,7 @@ import { type Command, type RespProtocol, TooMuch } from '@kvd/redis';
 import { checkDuration, MemoryInUse } from '../../replica/transactions/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
 import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
-import { SizedCache } from '../../runtime/sized-cache.ts';
-import { DISK_FULL, type Execution, type GroupContext, randomId } from '../context.ts';
+import { DISK_FULL, type Execution, type GroupContext } from '../context.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import { splitAddress } from '../pages/addresses.ts';
 import { binaryOf } from '../pages/binary.ts';
@@ -52,10 +51,6 @@ export class Executor {
   readonly #context: GroupContext;
   readonly #onError: (error: unknown) => void;
   readonly options: Omit<TransactionOptions, 'nowMs' | 'sweptUntilMs'> & { nowMs: number; sweptUntilMs: number };
-  /** Watched keys that have not changed since. An evicted key counts as changed, so UNWATCH needs no message. */
-  readonly #watched: SizedCache<{ readonly version: string; readonly exists: boolean }>;
-  /** It starts at a random number, so that no version of another leader matches. */
-  #lastVersion: number;
   /** The expiry index has nothing before this time, so most sweeps need no cursor. */
   #dueMs = 0;
   #startedMs = 0;
@@ -74,8 +69,6 @@ export class Executor {
     this.cache = new RecordCache(engine, cacheBytes, { prefix, keepAlive });
     this.eviction = new Eviction(this.cache, context.sizes, (work) => this.#transact(work));
     this.longReplies = new LongReplies(engine, runtime);
-    this.#watched = new SizedCache({ bytesMax: cacheBytes / 2, samples: 16 });
-    this.#lastVersion = randomId(runtime);
     this.options = {
       nowMs: lastMs,
       sweptUntilMs: 0,
@@ -185,14 +178,28 @@ export class Executor {
     return { status: 'ok', replies: [...replies, ...this.watch([execution.keyToWatch]).replies] };
   }
 
-  /** Throws Locked. */
-  watch(keys: readonly Buffer[]): Result {
+  /**
+   * Watches the keys that have no entry in `versions` yet, and adds theirs. Throws Locked. The next call then goes on at
+   * the locked key, because there may never be a moment at which all of them are free.
+   */
+  watch(keys: readonly Buffer[], versions: Buffer[] = []): Result {
     try {
-      return { status: 'ok', replies: keys.map((key) => Buffer.from(this.#versionOf(key))) };
+      while (versions.length < keys.length) {
+        const key = keys[versions.length] as Buffer;
+        versions.push(this.addWatch(key, this.#exists(key)));
+      }
+      return { status: 'ok', replies: versions };
     } catch (error) {
       if (error instanceof Locked) throw error;
       return this.aborted(error);
+    } finally {
+      this.#context.watches.dropOldest();
     }
+  }
+
+  /** Returns the key's version. It is safe for a locked key too, but then the lock holder's write counts as a change. */
+  addWatch(key: Buffer, exists = true): Buffer {
+    return Buffer.from(this.#context.watches.add(binaryOf(key), this.#context.shard, exists));
   }
 
   nextPiece(name: string, isWanted: boolean): Result {
@@ -267,19 +274,22 @@ export class Executor {
   }
 
   hasChanged({ key, version }: Transaction['watched'][number], by?: 'locked'): boolean {
-    return this.#versionOf(key, by) !== version;
+    this.#exists(key, by);
+    return this.#context.watches.versionOf(binaryOf(key)) !== version;
   }
 
-  #versionOf(key: Buffer, by?: 'locked'): string {
-    // If the key has expired, this removes it, which is a change.
+  /** If the key has expired, this removes it, which is a change. */
+  #exists(key: Buffer, by?: 'locked'): boolean {
     const store = by === 'locked' ? this.beginLocked(0) : this.#begin();
     store.access = 'read';
     const exists = store.keys.run(() => store.typeOf(key)) !== undefined;
     this.commit(store);
-    const name = binaryOf(key);
-    const known = this.#watched.get(name) ?? { version: String(++this.#lastVersion), exists };
-    this.#watched.set(name, known, 0);
-    return known.version;
+    return exists;
+  }
+
+  /** A store for reading locked keys as of another time than the shard's. It must not be committed. */
+  viewAt(nowMs: number): PagedStore {
+    return new PagedStore(this.cache, { ...this.options, nowMs, sweptUntilMs: this.#dueMs, guard: undefined });
   }
 
   /** For a transaction across shards, which has its locks and its time. */
@@ -294,7 +304,8 @@ export class Executor {
     const store = new PagedStore(this.cache, this.options);
     const isTracked = this.#context.invalidations().isWanted;
     store.cache = this.#context.caches[this.#context.database];
-    if (this.#watched.size > 0 || !this.waiters.isEmpty || isTracked || store.cache) store.keys.changed = new Set();
+    if (!this.#context.watches.isEmpty || !this.waiters.isEmpty || isTracked || store.cache)
+      store.keys.changed = new Set();
     if (isTracked || this.#context.events().isOn) store.keys.expiries = [];
     return store;
   }
@@ -330,11 +341,11 @@ export class Executor {
     if (keys.changed === undefined) return;
     for (const address of keys.changed) {
       const [, key] = splitAddress(address);
-      this.#watched.delete(key);
+      this.#context.watches.changed(key);
       this.waiters.wake(key);
     }
     if (!keys.isCleared) return;
-    this.#watched.deleteWhere((_, { exists }) => exists);
+    this.#context.watches.flushed(this.#context.shard);
     this.waiters.wakeAll();
   }
 

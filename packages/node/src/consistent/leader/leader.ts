@@ -102,6 +102,7 @@ export class Leader {
     this.#context = context;
     this.#consensus = consensus;
     this.#pendingBytesMax = context.shares().pendingBytes;
+    context.watches.forget(context.shard);
     this.hasServed = stamp?.epoch === epoch;
     this.#memory = new LeaderMemory(context, consensus.failedPredecessor);
     const onLarge = (task: Task, bytes: number): void => this.#memory.check(task, bytes);
@@ -357,12 +358,14 @@ export class Leader {
     else if (this.#blocked.add(task, request)) this.#answer(task);
   }
 
-  #watch(task: Task, keys: readonly Buffer[]): void {
+  #watch(task: Task, keys: readonly Buffer[], versions: Buffer[] = []): void {
     try {
-      this.#hold(task, [this.executor.watch(keys)]);
+      this.#hold(task, [this.executor.watch(keys, versions)]);
     } catch (error) {
       if (!(error instanceof Locked)) throw error;
-      this.across?.wait(task, error.holder, undefined, () => this.#watch(task, keys));
+      const isStarving = task.countLockWait();
+      if (isStarving) versions.push(this.executor.addWatch(keys[versions.length] as Buffer));
+      this.across?.wait(task, error.holder, undefined, () => this.#watch(task, keys, versions));
     }
   }
 

@@ -16,6 +16,7 @@ import { Receipts } from './receipts.ts';
 const ABSENT_MS = 2000;
 /** Far longer than a message is under way, or than a new member is unknown to this node. */
 const OBSOLETE_MS = 3_600_000;
+const LOCK_WAITS_MAX = 16;
 const NONE: readonly never[] = [];
 
 /** A request at the leader. */
@@ -50,6 +51,11 @@ export class Task {
     this.session = session;
     this.id = id;
     this.kind = kind;
+  }
+
+  /** Counts one more wait for a lock. Returns true if the task has waited so often that it needs another way. */
+  countLockWait(): boolean {
+    return ++this.lockWaits > LOCK_WAITS_MAX;
   }
 
   /** Unique in the cluster. */

@@ -17,7 +17,8 @@ export class Waiters {
     task.wait = wait;
     for (const attempt of wait.attempts) {
       const key = binaryOf(attempt.key);
-      this.#byKey.set(key, (this.#byKey.get(key) ?? new Map()).set(task, attempt.command));
+      const command = attempt.command.length > 0 ? attempt.command : wait.attempts[0]?.command;
+      this.#byKey.set(key, (this.#byKey.get(key) ?? new Map()).set(task, command));
     }
   }
 

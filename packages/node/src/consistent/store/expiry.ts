@@ -12,6 +12,11 @@ import type { Scope } from './scope.ts';
 const FIELDS_AT_ONCE = 1024;
 /** The same for expired keys. */
 export const KEYS_AT_ONCE = 256;
+/** A count looks only this far for the next deadline, because the index may have many tombstones. */
+const COUNT_AHEAD_MS = 1000;
+
+/** Stands for "no deadline" where Infinity cannot be encoded. */
+export const NEVER_MS: number = Number.MAX_SAFE_INTEGER;
 
 /** Too much has expired at once. Remove some of it, and run the transaction again later. */
 export class StillExpiring extends TooMuch {
@@ -64,6 +69,27 @@ export function sweep(scope: Scope, { fromMs, most }: { readonly fromMs: number;
     if (left <= 0) return dueMs;
   }
   return nowMs + 1;
+}
+
+/** How many keys have expired and are not removed yet, and a time before which no other one does. It changes nothing. */
+export function countExpired(scope: Scope): readonly [count: number, validUntilMs: number] {
+  const { keys, nowMs, sweptUntilMs } = scope;
+  if (sweptUntilMs > nowMs) return [0, Math.min(sweptUntilMs, NEVER_MS)];
+  let [count, validUntilMs] = [0, nowMs + COUNT_AHEAD_MS];
+  for (const [dueMs, key] of keys.list('x', sweptUntilMs, validUntilMs)) {
+    if (dueMs > nowMs) return [count, Math.min(dueMs, validUntilMs)];
+    if (isAllExpired(scope, keys.addressOf(bufferOf(key)))) count++;
+    // The index has only the first deadline of this hash.
+    else validUntilMs = nowMs + 1;
+  }
+  return [count, validUntilMs];
+}
+
+/** Whether nothing is left of a key that is due. */
+function isAllExpired(scope: Scope, address: Binary): boolean {
+  if ((scope.keys.get(address)?.deadlineMs ?? Infinity) <= scope.nowMs) return true;
+  const hash = new PagedHash(scope, address, 'hash');
+  return hash.hasMoreExpiredThan(hash.size - 1);
 }
 
 function removeExpired(scope: Scope, address: Binary, most: number): number {

@@ -11,8 +11,6 @@ import { Participant } from './participant.ts';
 import { DONE, type LeaderParts, refusal, Steps } from './shard.ts';
 import type { Fate, Step } from './steps.ts';
 
-/** A request within the shard that has waited this often takes locks too, so that it cannot starve. */
-const WAITS_MAX = 16;
 /** Priorities are times, with this many values for each millisecond. The last eight bits are the shard. */
 const PRIORITIES_PER_MS = 2048;
 
@@ -105,10 +103,10 @@ export class AcrossShards {
     if (holder !== undefined) throw new Locked(holder);
   }
 
-  /** `request` is given if it may be coordinated. */
+  /** `request` is given if it may be coordinated. After many waits it then takes locks too, so that it cannot starve. */
   wait(task: Task, holder: Holder, request: TransactionsRequest | undefined, again: () => void): void {
     if (holder.doubt !== undefined) this.#home.hold(task, [refusal(holder.doubt)]);
-    else if (request !== undefined && task.preparesBefore === undefined && ++task.lockWaits > WAITS_MAX)
+    else if (request !== undefined && task.preparesBefore === undefined && task.countLockWait())
       this.coordinate(task, { ...request, transactions: [request.transactions[0] as Transaction] });
     else holder.waiting.unshift(() => task.state === 'queued' && again());
   }

@@ -1,6 +1,7 @@
 /** One attempt of a transaction at its coordinator: its rounds of steps, and the shards that may hold its locks. */
 import type { Pending } from '../pending.ts';
 import type { Result } from '../protocol.ts';
+import type { AttemptTime } from './attempt-time.ts';
 import type { Overlay } from './overlay.ts';
 import type { Steps } from './shard.ts';
 import type { AttemptId, Step } from './steps.ts';
@@ -10,15 +11,15 @@ export class Attempt {
   readonly overlay: Overlay;
   readonly shards = new Set<number>();
   readonly draws: number[] = [];
-  nowMs = 0;
-  runs = 0;
+  readonly time: AttemptTime;
   readonly #steps: Steps;
   /** By shard. */
   readonly #awaited = new Map<number, Pending>();
 
-  constructor(id: AttemptId, overlay: Overlay, steps: Steps) {
+  constructor(id: AttemptId, overlay: Overlay, time: AttemptTime, steps: Steps) {
     this.id = id;
     this.overlay = overlay;
+    this.time = time;
     this.#steps = steps;
   }
 

@@ -6,6 +6,9 @@
  *
  * Fetched records may be stale or uncommitted, so no reply leaves before every shard has confirmed its locks. An attempt
  * that has lost one starts again from nothing. This shard's own writes, the decision and the receipt are one log entry.
+ *
+ * An attempt has one time (attempt-time.ts), and all that it has seen must be valid then: its records, its counts and
+ * scans, and its watched keys.
  */
 import { fields } from '@kvd/replication/internal';
 import { shardOfKey } from '../../keyspaces/database-layout.ts';
@@ -16,6 +19,7 @@ import { DISK_FULL } from '../context.ts';
 import type { Task } from '../leader/sessions.ts';
 import { CHANGED, ONE_BY_ONE, type Result, type TransactionsRequest } from '../protocol.ts';
 import { Attempt } from './attempt.ts';
+import { AttemptTime } from './attempt-time.ts';
 import type { Decisions } from './decisions.ts';
 import { type Draft, runDraft } from './draft.ts';
 import { Overlay } from './overlay.ts';
@@ -27,8 +31,6 @@ import { WRITES, type Writes, writesByShard } from './writes.ts';
 const RUNS_MAX = 1000;
 /** A pipeline that needs many pages runs faster where they are. */
 const PIPELINE_RUNS_MAX = 3;
-/** A script may put the time into the names of its keys, so the time stops after this many runs. */
-const TIMED_RUNS = 8;
 const ADVICE = 'send it in smaller parts, or give its keys one hash tag; nothing was done';
 
 export interface Coordination extends Shard {
@@ -58,9 +60,11 @@ export class Coordinator {
   }
 
   start(): void {
-    const [{ overlay }, { commands: handlers }] = [this.#attempt, this.#home.context];
+    const [{ overlay }, { commands: handlers, locksWatched }] = [this.#attempt, this.#home.context];
     const need = (key: Buffer): unknown => key.length <= KEY_BYTES_MAX && overlay.needKey(key);
-    for (const { key } of this.#watched) need(key);
+    for (const { key } of this.#watched)
+      if (locksWatched()) overlay.needWatched(key);
+      else need(key);
     for (const { commands } of this.#request.transactions)
       for (const command of commands) handlers.keysOf(command).forEach(need);
     this.#advance();
@@ -83,17 +87,21 @@ export class Coordinator {
 
   #newAttempt(): Attempt {
     const { context, executor, steps, running, newId } = this.#home;
-    const attempt = new Attempt(newId(), new Overlay(context.shards, this.#largeBytes ?? SMALL_REQUEST_BYTES), steps);
-    attempt.nowMs = executor.nowMs;
+    const overlay = new Overlay(context.shards, this.#largeBytes ?? SMALL_REQUEST_BYTES);
+    const time = new AttemptTime({ nowMs: executor.nowMs, monotonicMs: context.runtime.clock.monotonicMs() });
+    const attempt = new Attempt(newId(), overlay, time, steps);
     running.set(attempt.id.serial, this);
     this.#trace.attempts++;
     return attempt;
   }
 
   #advance(): void {
-    const { overlay, nowMs, draws } = this.#attempt;
+    const { overlay, time, draws } = this.#attempt;
+    const { nowMs } = time;
+    if (nowMs >= overlay.watchedUntilMs) return this.#atItsTime(() => this.#giveUp(CHANGED));
+    overlay.advanceTo(nowMs);
     if (overlay.needs.size > 0) return this.#fetch();
-    if (++this.#attempt.runs > (this.#request.transactions.length > 1 ? PIPELINE_RUNS_MAX : RUNS_MAX))
+    if (++time.runs > (this.#request.transactions.length > 1 ? PIPELINE_RUNS_MAX : RUNS_MAX))
       return this.#failed(
         refusal(
           `ERR kvd: a transaction across shards can fetch further keys or pages at most ${RUNS_MAX} times; pass a script's keys in KEYS, ${ADVICE}`,
@@ -104,13 +112,31 @@ export class Coordinator {
     overlay.readAhead();
     if (draft.error instanceof MemoryInUse) this.#outgrown();
     else if (overlay.needs.size > 0) this.#fetch();
-    else this.#prepare(draft);
+    else if (time.isBehind && draft.error === undefined) this.#beginPass();
+    else this.#atItsTime(() => this.#prepare(draft));
+  }
+
+  #beginPass(): void {
+    this.#attempt.time.beginPass(this.#home.context.runtime.clock.monotonicMs());
+    this.#after(0, () => this.#advance());
+  }
+
+  /** The shards adopt the attempt's time. If that were ahead of their clocks, other keys would expire early. */
+  #atItsTime(work: () => void): void {
+    const aheadMs = this.#attempt.time.aheadMs(this.#home.executor.nowMs);
+    if (aheadMs > 0) this.#after(aheadMs, work);
+    else work();
+  }
+
+  #after(delayMs: number, work: () => void): void {
+    const [{ steps, running }, { id }] = [this.#home, this.#attempt];
+    steps.after(delayMs, () => running.has(id.serial) && work());
   }
 
   /** The first shard may use half of the memory, so that a large record fits however many shards are asked. */
   #fetch(): void {
-    const { id, overlay, nowMs, shards } = this.#attempt;
-    const { needs, spareBytes } = overlay;
+    const { id, overlay, time, shards } = this.#attempt;
+    const [{ needs, spareBytes }, { nowMs }] = [overlay, time];
     if (spareBytes < 0) return this.#outgrown();
     if (this.#waitsForLeader(needs.keys())) return;
     const [priority, isShared, steps] = [this.#priority, this.#isShared, new Map<number, Step>()];
@@ -129,7 +155,7 @@ export class Coordinator {
     for (const [shard, { replies }] of results) {
       const { nowMs, waitedMs, hasWatchedChanged, found } = fields.decode(GRANT, replies.at(0) as Buffer);
       if (hasWatchedChanged) return this.#giveUp(CHANGED);
-      if (attempt.runs < TIMED_RUNS) attempt.nowMs = Math.max(attempt.nowMs, nowMs);
+      attempt.time.noteGrant(nowMs);
       attempt.overlay.add(shard, found);
       [answered, longestMs] = [answered + found.length, Math.max(longestMs, waitedMs)];
     }
@@ -139,7 +165,7 @@ export class Coordinator {
   }
 
   #prepare(draft: Draft): void {
-    const [{ context, executor }, { id, nowMs, shards }, { keys, budget }] = [this.#home, this.#attempt, draft.store];
+    const [{ context, executor }, { id, shards }, { keys, budget, nowMs }] = [this.#home, this.#attempt, draft.store];
     const common = { nowMs, name: this.#task.name, flushTag: keys.isCleared ? id.serial : undefined };
     const writes = draft.error === undefined ? writesByShard(keys, context.shards, common) : new Map<number, Writes>();
     if (this.#isShared && writes.size > 0) {
@@ -161,12 +187,12 @@ export class Coordinator {
 
   #decide({ store, finished, error }: Draft, writes: ReadonlyMap<number, Writes>): void {
     const { context, executor, participant, decisions, running, hold } = this.#home;
-    const [task, { id, nowMs, shards }] = [this.#task, this.#attempt];
+    const [task, { id, shards }] = [this.#task, this.#attempt];
     if (task.state !== 'queued') return this.#abort();
     if (shards.has(context.shard) && !participant.locks.holders.has(id.serial)) return this.#restart();
     if (error !== undefined) return this.#failed(executor.aborted(error));
     running.delete(id.serial);
-    executor.adoptTime(nowMs);
+    executor.adoptTime(store.nowMs);
     if (writes.has(context.shard)) participant.apply(id, writes.get(context.shard) as Writes);
     participant.end(id, 'commit');
     executor.noteExpired(store.keys);

@@ -44,14 +44,25 @@ interface Paged {
   pageBytes: number;
 }
 
+/** The fetched count and scans of one shard. Unlike records, they depend on the time. */
+interface Survey {
+  /** By name. */
+  readonly reads: Map<string, Read>;
+  validUntilMs: number;
+}
+
 export class Overlay implements Records {
   /** Of all that it has, and has asked for. */
   bytes = 0;
+  /** When the first of the watched keys expires, which counts as a change. */
+  watchedUntilMs = Infinity;
   readonly shards: number;
   /** By name; that of a record is its address. Undefined until it is fetched. */
   readonly #found = new Map<string, Found | undefined>();
   /** By shard and name. */
   readonly #needs = new Map<number, Map<string, Read>>();
+  /** By shard. */
+  readonly #surveys = new Map<number, Survey>();
   readonly #paged = new Map<number, Paged>();
   readonly #missedObjects = new Set<number>();
   readonly #bytesMax: number;
@@ -101,11 +112,29 @@ export class Overlay implements Records {
     this.ask(shardOfKey(key, this.shards), keyAddress(0, key), { kind: 'key', key });
   }
 
+  needWatched(key: Buffer): void {
+    const shard = shardOfKey(key, this.shards);
+    this.ask(shard, `watched ${shard}`, { kind: 'watched' });
+    this.bytes += READ_BYTES + key.length;
+  }
+
+  /** Asks again for the counts and scans of each shard in which a key has expired since they were fetched. */
+  advanceTo(nowMs: number): void {
+    for (const [shard, { reads, validUntilMs }] of this.#surveys) {
+      if (nowMs < validUntilMs) continue;
+      this.#surveys.delete(shard);
+      for (const name of reads.keys()) this.bytes -= memoryOfFound(this.#found.get(name) as Found);
+      // The count goes first again, so that no scan is older than it.
+      const others = this.#needs.get(shard) ?? [];
+      this.#needs.delete(shard);
+      for (const [name, read] of [...reads, ...others]) this.#need(shard, name, read);
+    }
+  }
+
   /** Undefined if the answer has yet to be fetched. */
   ask(shard: number, name: string, read: Read): Found | undefined {
     if (this.#found.has(name) || this.spareBytes < 0) return this.#found.get(name);
-    this.#found.set(name, undefined);
-    this.#needs.set(shard, (this.#needs.get(shard) ?? new Map()).set(name, read));
+    this.#need(shard, name, read);
     this.bytes += READ_BYTES + name.length;
     return undefined;
   }
@@ -116,6 +145,7 @@ export class Overlay implements Records {
     const names = needs.keys();
     for (const found of answers) {
       const name = names.next().value as string;
+      if (found.kind !== 'record') this.#noteValidity(shard, name, found);
       needs.delete(name);
       this.#found.set(name, found);
       this.bytes += memoryOfFound(found);
@@ -136,6 +166,22 @@ export class Overlay implements Records {
         for (const number of children) this.#askAbout('page', pageAddress(0, object, tree, number));
     }
     this.#missedObjects.clear();
+  }
+
+  #need(shard: number, name: string, read: Read): void {
+    this.#found.set(name, undefined);
+    this.#needs.set(shard, (this.#needs.get(shard) ?? new Map()).set(name, read));
+  }
+
+  #noteValidity(shard: number, name: string, found: Found): void {
+    const read = this.#needs.get(shard)?.get(name) as Read;
+    const numbers = found.kind === 'numbers' ? found.numbers : [];
+    if (read.kind === 'watched') this.watchedUntilMs = Math.min(this.watchedUntilMs, ...numbers);
+    if (read.kind !== 'count' && read.kind !== 'scan') return;
+    const survey = this.#surveys.get(shard) ?? { reads: new Map(), validUntilMs: Infinity };
+    survey.reads.set(name, read);
+    survey.validUntilMs = numbers[2] ?? survey.validUntilMs;
+    this.#surveys.set(shard, survey);
   }
 
   #adopt(shard: number, address: Binary, record: PagedRecord): void {

@@ -29,6 +29,8 @@ const INQUIRY_MS = 1000;
 
 class Part extends Holder {
   prepared: { readonly writes: Buffer; readonly addresses: readonly Binary[] } | undefined = undefined;
+  /** When it got its latest lock. Nothing that it has locked has changed since. */
+  lockedAtMs = 0;
   silentMs = 0;
   isInquiring = false;
   /** Its lock step that waits. */
@@ -54,6 +56,7 @@ export class Participant {
     part.task = task;
     this.locks.holders.set(step.id.serial, part);
     const keys = step.reads.flatMap((read) => (read.kind === 'key' ? binaryOf(read.key) : []));
+    for (const { key } of step.watched) keys.push(binaryOf(key));
     const isWhole = step.reads.some(({ kind }) => kind === 'count' || kind === 'scan');
     const sinceMs = executor.nowMs;
     const attempt = (): void => {
@@ -63,9 +66,10 @@ export class Participant {
       if (blocker !== undefined) return void blocker.waiting.push(attempt);
       for (const victim of victims) this.#release(victim);
       if (part.whole === 'wanted' && !executor.removeExpired()) return this.#shard.steps.later(attempt);
+      if (part.whole !== 'held' && (isWhole || keys.length > 0)) part.lockedAtMs = executor.nowMs;
       this.locks.grant(part, keys);
       context.keepAlive();
-      this.#answer(part, this.#read(step, executor.nowMs - sinceMs));
+      this.#answer(part, this.#read(part, step, executor.nowMs - sinceMs));
     };
     attempt();
   }
@@ -156,15 +160,15 @@ export class Participant {
     this.#shard.context.memory.add('buffered', bytes);
   }
 
-  #read(step: LockStep, waitedMs: number): Result {
+  #read({ lockedAtMs }: Part, step: LockStep, waitedMs: number): Result {
     const { context, executor } = this.#shard;
     try {
       const hasWatchedChanged = step.watched.some((each) => executor.hasChanged(each, 'locked'));
-      const found = readAll(executor.beginLocked(step.nowMs), step, context.caches[context.database]);
+      const found = readAll(executor.viewAt(Math.max(step.nowMs, lockedAtMs)), step, context.caches[context.database]);
       const sizeHint = found.reduce((sum, each) => sum + memoryOfFound(each), 64);
       return {
         status: 'ok',
-        replies: [fields.encode(GRANT, { nowMs: executor.nowMs, waitedMs, hasWatchedChanged, found }, sizeHint)],
+        replies: [fields.encode(GRANT, { nowMs: lockedAtMs, waitedMs, hasWatchedChanged, found }, sizeHint)],
       };
     } catch (error) {
       return executor.aborted(error);

@@ -4,6 +4,7 @@ import type { Cache } from '../../caches/cache.ts';
 import { pageAddress, splitPageAddress } from '../pages/addresses.ts';
 import { memoryOf } from '../pages/records.ts';
 import { bytesOfAll } from '../protocol.ts';
+import { countExpired, NEVER_MS } from '../store/expiry.ts';
 import type { PagedStore } from '../store/paged-store.ts';
 import type { Found, LockStep, Read } from './steps.ts';
 
@@ -16,11 +17,15 @@ export function memoryOfFound(found: Found): number {
 }
 
 /** Throws TooMuch, or what the engine does. */
-export function readAll(store: PagedStore, { reads, bytesMax }: LockStep, cache: Cache | undefined): readonly Found[] {
+export function readAll(
+  store: PagedStore,
+  { reads, watched, bytesMax }: LockStep,
+  cache: Cache | undefined,
+): readonly Found[] {
   const all: Found[] = [];
   let bytes = 0;
   for (const read of reads) {
-    const found = readOne(store, read);
+    const found = readOne(store, read, watched);
     if ((bytes += memoryOfFound(found)) > bytesMax) break;
     if (read.kind === 'key' && found.kind === 'record' && found.record !== undefined) cache?.noteRead(read.key);
     all.push(found);
@@ -28,10 +33,14 @@ export function readAll(store: PagedStore, { reads, bytesMax }: LockStep, cache:
   return all;
 }
 
-function readOne(store: PagedStore, read: Read): Found {
+function readOne(store: PagedStore, read: Read, watched: LockStep['watched']): Found {
   const { keys } = store;
   if (read.kind === 'key') return { kind: 'record', record: keys.get(keys.addressOf(read.key)) };
-  if (read.kind === 'count') return { kind: 'numbers', numbers: [store.keyCount] };
+  if (read.kind === 'count') return { kind: 'numbers', numbers: [store.keyCount, ...countExpired(store)] };
+  if (read.kind === 'watched') {
+    const dueMs = watched.reduce((first, { key }) => Math.min(first, keys.dueMs(keys.addressOf(key))), NEVER_MS);
+    return { kind: 'numbers', numbers: [dueMs] };
+  }
   if (read.kind === 'scan') {
     const [cursor, names] = store.scan(read.cursor, read.count, read.pattern && new Glob(read.pattern));
     // The scan has removed the expired keys, which the other reads must still see.

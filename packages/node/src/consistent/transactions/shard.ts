@@ -2,6 +2,7 @@
 import { Buffer } from 'node:buffer';
 import type { Consistency } from '@kvd/replication';
 import { Fifo } from '../../runtime/fifo.ts';
+import type { TimerHandle } from '../../runtime/runtime.ts';
 import type { GroupContext } from '../context.ts';
 import type { Pending, ShardRoute } from '../pending.ts';
 import type { Executor } from '../leader/executor.ts';
@@ -41,6 +42,7 @@ export class Steps {
   readonly ready = new Fifo<() => void>();
   readonly #context: GroupContext;
   readonly #pending = new Map<Pending, ShardRoute>();
+  readonly #timers = new Set<TimerHandle>();
 
   constructor(context: GroupContext) {
     this.#context = context;
@@ -49,6 +51,15 @@ export class Steps {
   later(work: () => void): void {
     this.ready.push(work);
     this.#context.soon();
+  }
+
+  /** Like `later`, once the delay has passed. */
+  after(delayMs: number, work: () => void): void {
+    const timer = this.#context.runtime.timers.set(delayMs, () => {
+      this.#timers.delete(timer);
+      this.later(work);
+    });
+    this.#timers.add(timer);
   }
 
   isServing(shard: number): boolean {
@@ -76,5 +87,6 @@ export class Steps {
 
   stop(): void {
     for (const pending of this.#pending.keys()) this.abandon(pending);
+    for (const timer of this.#timers) this.#context.runtime.timers.clear(timer);
   }
 }

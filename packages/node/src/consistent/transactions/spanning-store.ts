@@ -16,12 +16,15 @@ export class SpanningStore extends PagedStore {
   constructor(overlay: Overlay, options: TransactionOptions) {
     super(overlay, options);
     this.#overlay = overlay;
-    // A shard removes its expired keys before it is locked as a whole.
+    // The shards leave expired keys out of their counts and scans.
     this.sweptUntilMs = Infinity;
   }
 
   override get keyCount(): number {
-    return super.keyCount + (this.keys.isCleared ? 0 : this.#lockAll());
+    if (this.keys.isCleared) return super.keyCount;
+    // A key that this transaction has found expired is missing from both counts.
+    const foundExpired = this.keys.expiries?.filter(({ name }) => name !== 'hexpired').length ?? 0;
+    return super.keyCount + this.#lockAll() + foundExpired;
   }
 
   override flush(): void {
@@ -66,15 +69,19 @@ export class SpanningStore extends PagedStore {
     return { copyTo: whole.copyTo, moveTo };
   }
 
-  /** Returns the number of stored keys. */
+  /** Returns the number of live keys before this transaction. */
   #lockAll(): number {
     let keys = 0;
-    for (let shard = 0; shard < this.#overlay.shards; shard++) {
-      const found = this.#overlay.ask(shard, `count ${shard}`, { kind: 'count' });
-      keys += found?.kind === 'numbers' ? (found.numbers[0] as number) : NaN;
-    }
+    for (let shard = 0; shard < this.#overlay.shards; shard++) keys += this.#liveKeysIn(shard);
     if (Number.isNaN(keys)) throw NOT_FETCHED;
     return keys;
+  }
+
+  /** NaN until the count is fetched. */
+  #liveKeysIn(shard: number): number {
+    const found = this.#overlay.ask(shard, `count ${shard}`, { kind: 'count' });
+    const [stored = NaN, expired = 0] = found?.kind === 'numbers' ? found.numbers : [];
+    return stored - expired;
   }
 
   /** Without the keys that the transaction has changed. */
@@ -83,7 +90,10 @@ export class SpanningStore extends PagedStore {
     const pattern = match?.pattern;
     const name = `scan ${cursor} ${count} ${pattern === undefined ? '*' : binaryOf(Buffer.from(pattern))}`;
     const own = { cursor: cursor % CURSORS_PER_SHARD, count: Math.min(count, Number.MAX_SAFE_INTEGER), pattern };
-    const found = this.#overlay.ask(Math.floor(cursor / CURSORS_PER_SHARD), name, { kind: 'scan', ...own });
+    const shard = Math.floor(cursor / CURSORS_PER_SHARD);
+    // The count says for how long the scan is valid.
+    this.#liveKeysIn(shard);
+    const found = this.#overlay.ask(shard, name, { kind: 'scan', ...own });
     if (found?.kind !== 'keys') return undefined;
     return [found.cursor, found.keys.filter((key) => !this.keys.changes.changes.has(this.keys.addressOf(key)))];
   }

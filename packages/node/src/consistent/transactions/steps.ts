@@ -31,7 +31,13 @@ export type Read =
   | ({ readonly kind: 'page' } & PageName)
   /** Some of the page numbers in use, from this one on. */
   | ({ readonly kind: 'numbers' } & PageName)
+  /**
+   * Answered with the number of stored keys, how many of them have expired, and when the next one may. Until then, the
+   * shard's counts and scans stay valid. Version 6 sends only the first number.
+   */
   | { readonly kind: 'count' }
+  /** Locks the step's watched keys without fetching them. Answered with the time when the first one expires. Version 7. */
+  | { readonly kind: 'watched' }
   | {
       readonly kind: 'scan';
       readonly cursor: number;
@@ -39,7 +45,7 @@ export type Read =
       readonly pattern: Uint8Array | undefined;
     };
 
-/** `numbers` answers `count` too. */
+/** `numbers` answers `count` and `watched` too. */
 export type Found =
   | { readonly kind: 'record'; readonly record: PagedRecord | undefined }
   | { readonly kind: 'numbers'; readonly numbers: readonly number[] }
@@ -53,6 +59,7 @@ export interface LockStep {
   readonly isShared: boolean;
   /** False if the attempt must still have its earlier locks in this shard. */
   readonly isFirst: boolean;
+  /** The reads are answered as of this time, or that of the grant if it is later. */
   readonly nowMs: number;
   readonly watched: readonly { readonly key: Buffer; readonly version: string }[];
   readonly reads: readonly Read[];
@@ -61,6 +68,7 @@ export interface LockStep {
 }
 
 export interface Grant {
+  /** When the attempt got its latest lock in this shard. */
   readonly nowMs: number;
   readonly waitedMs: number;
   readonly hasWatchedChanged: boolean;
@@ -128,6 +136,7 @@ export const STEP = variants<Step, 'kind'>('kind', {
         numbers: PAGE_NAME,
         count: {},
         scan: { cursor: number, count: number, pattern: optional(fields.bytes) },
+        watched: {},
       }),
     ),
     bytesMax: number,
