@@ -7,6 +7,7 @@ import { SEEDED_COLLECTION_MUTANTS } from './collection-mutants.ts';
 import type { Edit } from './edit.ts';
 import { QUEUE_MUTANTS } from './queue-mutants.ts';
 import { RECOVERY_MUTANTS } from './recovery-mutants.ts';
+import { REPLAY_MUTANTS } from './replay-mutants.ts';
 
 export interface Mutant {
   readonly name: string;
@@ -28,6 +29,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...RECOVERY_MUTANTS,
   ...SCRIPT_MUTANTS,
   ...QUEUE_MUTANTS,
+  ...REPLAY_MUTANTS,
   {
     name: 'fsync-error-ignored',
     bug: 'B5: a sync that failed is taken for one that succeeded, and the write is acknowledged',

@@ -45,6 +45,8 @@
  *   I50            A key that was announced as evicted does not return.
  *   I51            A key that the policy protects stays, and so do the keys of other databases.
  *   I52            At rest the cache is within its limit. Its size equals a new count after a restart.
+ *   I53            Every reply of the shards equals that of a single store, which runs the same requests one by one at
+ *                  their times (`--replay`).
  *   P              Durable data survives every restart.
  */
 import { areHarmless } from './final/appends.ts';
@@ -58,6 +60,7 @@ export const IDLE_SEEDS_MAX = 10;
 const OPERATIONS_PER_WORKLOAD = 100;
 
 const isConsistent: Scope = ({ consistent }) => consistent === true;
+const isReplay: Scope = ({ replay }) => replay === true;
 const always: Scope = () => true;
 /** For a check that a seed draws only at its end. checkers.test.ts still requires it. */
 const never: Scope = () => false;
@@ -160,6 +163,9 @@ export const CHECKERS = {
   'I50 evicted keys': ({ evicts }) => evicts === true,
   'I51 keys that must stay': ({ evicts }) => evicts === true,
   'I52 sizes': ({ evicts }) => evicts === true,
+  'I53 replies': isReplay,
+  'I53 watches': isReplay,
+  'I53 woken clients': isReplay,
   'P records after a restart': running('registers'),
 } satisfies Record<string, Scope>;
 
@@ -168,7 +174,8 @@ export type Checker = keyof typeof CHECKERS;
 /** For each checker that the seed should give work, how much the seed counts: at most 1. */
 export function weightsOf(settings: Settings, operations: number): Record<string, number> {
   const weight = Math.min(1, operations / (OPERATIONS_PER_WORKLOAD * settings.workloads.length || 1));
-  const applies = (scope: Scope): boolean => (settings.consistent ? scope === isConsistent : scope(settings));
+  const ofConsistent = settings.replay ? isReplay : isConsistent;
+  const applies = (scope: Scope): boolean => (settings.consistent ? scope === ofConsistent : scope(settings));
   return Object.fromEntries(
     Object.entries(CHECKERS).flatMap(([name, scope]) => (applies(scope) ? [[name, weight]] : [])),
   );

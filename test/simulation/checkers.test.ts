@@ -26,6 +26,7 @@ const RUNS = [
   { operations: 100, workloads: 'registers', evicts: true },
   { operations: 70, workloads: `registers keyspaces${' flushes'.repeat(15)}` },
   { operations: 30, workloads: '', consistent: true },
+  { operations: 120, workloads: '', replay: true },
   {
     operations: 20,
     workloads: 'registers deletions',

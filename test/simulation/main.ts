@@ -50,7 +50,8 @@ const HELP = `npm run sim -- [flags]
   --same-members       nobody joins or leaves
   --datacenters N      the nodes are in so many data centres, 40 ms apart
   --consistent         the clients use a consistent database, which must be strictly serializable
-  --shards N           with --consistent: the database has this many shards
+  --shards N           with --consistent or --replay: the database has this many shards
+  --replay             clients send all kinds of commands to 16 shards, which must answer as a single store does
   --rerun P            percent of passing seeds that are run twice to compare the hashes (10)
   --report FILE        where the report of many seeds goes (sim-report.json)
   --stop-at-failure    do not go on after a broken invariant`;
@@ -78,6 +79,7 @@ const world = {
   ...(values.blobs ? { blobs: true } : {}),
   ...(values['small-tables'] ? { smallTables: true } : {}),
   ...(values.consistent ? { consistent: true } : {}),
+  ...(values.replay ? { replay: true } : {}),
   ...(values.shards === undefined ? {} : { shards: Number(values.shards) }),
   ...(values['same-members'] ? { changesRing: false } : {}),
   ...(values.datacenters === undefined ? {} : { datacenters: whole('datacenters', 1, 4) }),
@@ -163,19 +165,21 @@ function replayArguments(seed: number): string {
     replacesDisks = false,
     forgetsDeletes = false,
     consistent = false,
+    replay,
     coldReads,
     smallTables,
     blobs,
     evicts,
     ...named
   } = world;
-  const flags = Object.entries(named).map(([name, value]) => `--${name} ${value}`);
+  const flags = Object.entries(named).map(([name, value]) => `--${name} ${String(value) || "''"}`);
   if (!changesRing) flags.push('--same-members');
   if (coldReads) flags.push('--cold-reads');
   if (evicts) flags.push('--evicts');
   if (blobs) flags.push('--blobs');
   if (smallTables) flags.push('--small-tables');
   if (consistent) flags.push('--consistent');
+  if (replay) flags.push('--replay');
   if (replacesDisks) flags.push('--replace-disks');
   if (forgetsDeletes) flags.push('--forget-deletes');
   return [`--seed ${seed}`, ...flags].join(' ');
@@ -266,6 +270,7 @@ function readFlags() {
         'same-members': { type: 'boolean', default: false },
         datacenters: { type: 'string' },
         consistent: { type: 'boolean', default: false },
+        replay: { type: 'boolean', default: false },
         shards: { type: 'string' },
         rerun: { type: 'string', default: '10' },
         report: { type: 'string', default: 'sim-report.json' },

@@ -47,7 +47,7 @@ export function drawSchedule(seed: number, overrides: SettingsOverrides = {}): S
   const settings = drawSettings(random.stream('settings'), overrides);
   const faults = drawFaults(random.stream('faults'), settings);
   const changes = drawRingChanges(random.stream('ring changes'), settings, faults.length);
-  const bursts = settings.consistent ? drawBursts(random.stream('bursts'), faults) : [];
+  const bursts = settings.consistent && !settings.replay ? drawBursts(random.stream('bursts'), faults) : [];
   return {
     version: 1,
     seed,

@@ -8,6 +8,9 @@ import { Clients } from './clients.ts';
 import { Cluster, type Machine, machinesOf } from './world/cluster.ts';
 import { installMessageTap } from './consistent/message-tap.ts';
 import { SeedChecks } from './consistent/seed-checks.ts';
+import { withLink } from './consistent/simulated-link.ts';
+import { READ_ALL, SETUP } from './replay/commands.ts';
+import { withReplayClient } from './workloads/replay.ts';
 import { CacheLoad } from './cache-load.ts';
 import { DATABASE } from './consistent/workload.ts';
 import type { DrillWorld } from './drills/drill.ts';
@@ -195,6 +198,7 @@ class Simulation {
     try {
       await this.#boot();
       await checks.settle();
+      if (this.#schedule.settings.replay) return await this.#replayPhases(checks);
       await this.#chaos();
       await this.#serveAsCore((core) => checks.serve(core));
       checks.startOperator();
@@ -204,6 +208,25 @@ class Simulation {
       if (!this.#random.chance(0.3)) return;
       await this.#restartAll();
       await checks.verify();
+    } finally {
+      uninstall();
+    }
+  }
+
+  async #replayPhases(checks: SeedChecks): Promise<void> {
+    const [cluster, { replay }] = [this.#cluster, this.#history];
+    const uninstall = replay.moments.install();
+    try {
+      await checks.withConnection('the scripts are loaded', (setup) => withLink(setup, (link) => link.send(SETUP)));
+      await this.#chaos();
+      await this.#healAll();
+      await checks.settle();
+      await checks.withConnection('the last read', (setup) =>
+        withReplayClient({ ...setup, replay, cluster, chance: 0 }, (client) =>
+          client.send([{ commands: [['EVAL', READ_ALL, '0']] }]),
+        ),
+      );
+      replay.check(cluster.up[0].node.services.inDatabase(DATABASE));
     } finally {
       uninstall();
     }

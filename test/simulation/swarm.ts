@@ -60,6 +60,8 @@ export interface Settings {
   readonly distanceMs?: number;
   /** Database 1 is consistent, and the clients use it instead of `workloads`. */
   readonly consistent?: boolean;
+  /** Its clients send all kinds of commands, which replay/serial-replay.ts checks. */
+  readonly replay?: boolean;
   readonly shards?: number;
   /** Reads miss the caches, and wait for the disk off the main thread. */
   readonly coldReads?: boolean;
@@ -88,6 +90,7 @@ export interface SettingsOverrides {
   /** The nodes are in so many data centres, 40 ms apart. */
   readonly datacenters?: number;
   readonly consistent?: boolean;
+  readonly replay?: boolean;
   readonly shards?: number;
   /** Reads miss the caches, and wait for the disk off the main thread. */
   readonly coldReads?: boolean;
@@ -138,6 +141,7 @@ export function drawSettings(random: RandomStream, overrides: SettingsOverrides 
       engine: { ...warm.engine, memtableSizeBytes: 16_384, blockCacheSizeBytes: 8192 },
     };
   }
+  if (overrides.replay) return drawReplay(random, overrides);
   if (overrides.consistent) return drawConsistent(random, overrides);
   const nodes = overrides.nodes ?? random.pick([1, 2, 3, 3, 3, 4, 5, 5, 5, 5, 6, 7, 9]);
   const n = Math.min(nodes, random.pick([1, 2, 3, 3, 3, 3, 4, 5]));
@@ -209,6 +213,22 @@ function drawConsistent(random: RandomStream, overrides: SettingsOverrides): Set
     ...{ gossipIntervalMs: 1000, meanBetweenFaultsMs: random.pick([500, 1000, 1500]) },
     ...{ antiEntropyIntervalMs: 20_000, deleteGraceMs: undefined, disksLostMax: n === 5 ? 2 : 1 },
     ...(datacenters > 1 && { datacenters, distanceMs: 40, areSparesApart: random.chance(SPARES_APART) }),
+  };
+}
+
+/** These faults change leaders and delay messages, but every client still gets its replies, and the clocks stay right. */
+const REPLAY_FAULTS =
+  'partition partition-one-way partition-pair slow-host connection-resets duplication reordering pause slow-disk'.split(
+    ' ',
+  );
+
+/** Many requests in a short time, so that they conflict. Half of the seeds have no faults, and excuse nothing. */
+function drawReplay(random: RandomStream, overrides: SettingsOverrides): Settings {
+  const { nodes = 3, shards = 16, operations = 120, faults = random.chance(0.5) ? REPLAY_FAULTS : [] } = overrides;
+  const operationsPerSecond = faults.length > 0 ? 15 : 30;
+  return {
+    ...drawConsistent(random, { nodes, shards, faults, changesRing: false }),
+    ...{ replay: true, operationsPerSecond, chaosEndMs: (1000 * operations) / operationsPerSecond, timeoutMs: 2000 },
   };
 }
 

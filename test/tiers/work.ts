@@ -29,6 +29,9 @@ export const SIMULATIONS: readonly SeedRange[] = [
   { script: 'sim', flags: ['--consistent', '--shards', '16'], seeds: 100 },
   { script: 'sim', flags: ['--consistent', '--shards', '16', '--nodes', '9'], seeds: 10 },
   { script: 'sim', flags: ['--consistent', '--shards', '3', '--evicts', '--blobs'], seeds: 10 },
+  // Shards give the replies of a single store, for every command.
+  { script: 'sim', flags: ['--replay'], seeds: 100 },
+  { script: 'sim', flags: ['--replay', '--shards', '2'], seeds: 20 },
   // Workers compete for jobs and values while nodes pause.
   {
     script: 'sim',

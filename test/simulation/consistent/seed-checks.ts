@@ -18,7 +18,7 @@ import type { Cluster, Machine } from '../world/cluster.ts';
 import { EVENT, type Scheduler } from '../world/scheduler.ts';
 import { Leaders } from './message-tap.ts';
 import { describeReplicas, groupOf, groupsOf, unsettled } from './replicas.ts';
-import { withLink } from './simulated-link.ts';
+import { type LinkSetup, withLink } from './simulated-link.ts';
 import { DATABASE, type Link, type Workload } from './workload.ts';
 
 const LOOK_EVERY_MS = 250;
@@ -109,6 +109,16 @@ export class SeedChecks {
     await this.settle();
     await this.#retry('the last reads', cluster.up.at(-1), (link) => workload.readAll(link));
     workload.check({ mayHaveLostData: this.#mayHaveLostData });
+  }
+
+  /** Lets time pass until the work on a new connection has ended. */
+  async withConnection(phase: string, work: (setup: LinkSetup) => Promise<unknown>): Promise<void> {
+    const [machine] = this.#world.cluster.up;
+    const ended = work({ socket: this.#world.clients.open(machine), machine, later: this.#later });
+    let hasEnded = false;
+    void Promise.allSettled([ended]).then(() => (hasEnded = true));
+    await this.#poll(phase, () => hasEnded);
+    await ended;
   }
 
   #diskLost({ id, disk }: Machine): void {

@@ -6,6 +6,7 @@
  * have happened twice: then it has two dots.
  */
 import { Workload } from '../consistent/workload.ts';
+import { SerialReplay } from '../replay/serial-replay.ts';
 import {
   type Consistency,
   type DottedRecord,
@@ -97,6 +98,7 @@ export class History {
   /** What clients saw of the keys that are only used strictly, by key. */
   readonly registers: Map<string, RegisterCall[]> = new Map();
   readonly consistent = new Workload();
+  readonly replay = new SerialReplay();
   /** The replies about keys that nobody else uses. `text` describes one that Redis would not have given. */
   readonly ownReplies: { readonly key: string; readonly atMs: number; readonly text: string | undefined }[] = [];
   /** The races of workloads/pipelines.ts. `text` says what was seen out of order or half written, if anything was. */

@@ -14,6 +14,7 @@ import { NUMBER_KINDS, POP_KINDS, SCRIPT_QUEUE_KINDS, SWAP_KINDS } from './claim
 import { COLLECTION_KINDS, MIXED_COLLECTION_KINDS } from './collections.ts';
 import { CONDITION_KINDS } from './conditions.ts';
 import { CONSISTENT_KINDS } from './consistent.ts';
+import { REPLAY_KINDS } from './replay.ts';
 import { COUNTER_KINDS } from './counters.ts';
 import { DATABASE_KINDS, FLUSH_KINDS } from './databases.ts';
 import { DELETION_KINDS } from './deletions.ts';
@@ -68,7 +69,9 @@ export const WORKLOADS: Readonly<Record<string, readonly WorkloadKind[]>> = {
 /** What must have been done, and be known to all members, before the work of that name begins. */
 export const PREPARATIONS: Readonly<Record<string, readonly string[]>> = { latest: LATEST_PREPARATION };
 
-const KINDS = new Map([...Object.values(WORKLOADS), CONSISTENT_KINDS].flat().map((kind) => [kind.name, kind]));
+const KINDS = new Map(
+  [...Object.values(WORKLOADS), CONSISTENT_KINDS, REPLAY_KINDS].flat().map((kind) => [kind.name, kind]),
+);
 
 export function workloadKind(name: string): WorkloadKind {
   const kind = KINDS.get(name);
@@ -78,7 +81,8 @@ export function workloadKind(name: string): WorkloadKind {
 
 /** Each client does the seed's mix, at times of its own. */
 export function drawOperations(random: RandomStream, settings: Settings): Operation[] {
-  const kinds = settings.consistent ? CONSISTENT_KINDS : settings.workloads.flatMap((name) => WORKLOADS[name] ?? []);
+  const ofConsistent = settings.replay ? REPLAY_KINDS : CONSISTENT_KINDS;
+  const kinds = settings.consistent ? ofConsistent : settings.workloads.flatMap((name) => WORKLOADS[name] ?? []);
   const names = new DrawnNames(random, settings);
   const operations: Operation[] = [];
   const meanMs = (1000 * settings.clients) / settings.operationsPerSecond;

@@ -1,0 +1,42 @@
+/** Bugs with which the shards answer differently from one store. The serial replay finds them. */
+import type { Mutant } from './mutants.ts';
+
+const TRANSACTIONS = 'packages/node/src/consistent/transactions';
+const REPLAY = { foundBy: ['I53'], flags: ['--replay', '--faults', ''] };
+
+export const REPLAY_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'replay-expired-watch',
+    bug: 'SHARDS: EXEC runs although a watched key has expired since it was locked',
+    edits: [{ file: `${TRANSACTIONS}/coordinator.ts`, find: 'nowMs >= overlay.watchedUntilMs', replace: 'false' }],
+    ...REPLAY,
+    seed: 1,
+  },
+  {
+    name: 'replay-stale-scan',
+    bug: 'SHARDS: counts and scans are kept when the time of their transaction advances',
+    edits: [{ file: `${TRANSACTIONS}/coordinator.ts`, find: 'overlay.advanceTo(nowMs);', replace: '' }],
+    ...REPLAY,
+    seed: 1,
+  },
+  {
+    name: 'replay-reads-the-future',
+    bug: 'SHARDS: a script reads what was written after its time',
+    edits: [{ file: `${TRANSACTIONS}/coordinator.ts`, find: 'time.isBehind', replace: 'false' }],
+    ...REPLAY,
+    seed: 1,
+  },
+  {
+    name: 'replay-pop-skips-first-key',
+    bug: 'SHARDS: a blocked client tries only the key that has woken it',
+    edits: [
+      {
+        file: 'packages/node/src/commands/consistent/blocking.ts',
+        find: 'services.versions.lowest >= WHOLE_ATTEMPTS_VERSION',
+        replace: 'shards.size === 1',
+      },
+    ],
+    ...REPLAY,
+    seed: 1,
+  },
+];

@@ -1,0 +1,114 @@
+/**
+ * Finds out when each request has taken effect. That is all that the replay takes from the nodes: the commands and the
+ * replies are those of the clients.
+ */
+import { crc32 } from 'node:zlib';
+import { CommandsAtLeader } from '../../../packages/node/src/commands/consistent/leader-commands.ts';
+import { Forwarder } from '../../../packages/node/src/consistent/forwarder.ts';
+import { Executor } from '../../../packages/node/src/consistent/leader/executor.ts';
+import { Leader } from '../../../packages/node/src/consistent/leader/leader.ts';
+import { Sessions } from '../../../packages/node/src/consistent/leader/sessions.ts';
+import { PagedStore } from '../../../packages/node/src/consistent/store/paged-store.ts';
+import type { Session } from '../../../packages/node/src/sessions/session.ts';
+import { RandomStream } from '../world/random.ts';
+
+/** One run of a transaction at a leader. */
+export interface Moment {
+  /** The time that its commands have seen. */
+  readonly nowMs: number;
+  /** Counts the runs of all nodes. */
+  readonly number: number;
+}
+
+interface Run extends Moment {
+  readonly term: number;
+  readonly replies: Buffer;
+}
+
+/** Longer than any seed, so that no request ends with an open outcome. */
+const TIMEOUT_MS = 1_000_000;
+
+export class Moments {
+  /** By connection. Each has a timeout of its own, by which its requests are recognized. */
+  readonly #answered = new Map<number, Moment[]>();
+  /** By the name of the task. */
+  readonly #runs = new Map<string, Run[]>();
+
+  /** The returned list gets the moment of each transaction that succeeds for the connection. */
+  follow(session: Session): Moment[] {
+    const [timeoutMs, moments] = [TIMEOUT_MS + this.#answered.size, []];
+    session.overrides = { timeoutMs };
+    this.#answered.set(timeoutMs, moments);
+    return moments;
+  }
+
+  /** Returns a function that removes the taps. */
+  install(): () => void {
+    const [ofExecution, termOfSession] = [new WeakMap(), new WeakMap()];
+    let [number, term] = [0, 0];
+    const removals = [
+      tap(CommandsAtLeader, 'run', (real, _, { nowMs }, execution) => {
+        ofExecution.set(execution, { nowMs, number: number++ });
+        return real();
+      }),
+      // A leader looks up the session only for a message of its own term.
+      tap(Leader, 'receive', (real, _, __, message) => {
+        term = message.term;
+        real();
+      }),
+      tap(Sessions, 'of', (real) => {
+        const session = real();
+        termOfSession.set(session, term);
+        return session;
+      }),
+      tap(Executor, 'conclude', (real, _, { name, session }, execution, replies) => {
+        const run = { ...ofExecution.get(execution), term: termOfSession.get(session), replies: joined(replies) };
+        this.#runs.set(name, [...(this.#runs.get(name) ?? []), run]);
+        return real();
+      }),
+      tap(Forwarder, 'request', (real, forwarder, request, timeoutMs, done) => {
+        const moments = this.#answered.get(timeoutMs);
+        if (moments === undefined || request.kind === 'watch') return real();
+        const pending = real(request, timeoutMs, (outcome) => {
+          const results = typeof outcome === 'string' ? [] : outcome.filter(({ status }) => status === 'ok');
+          moments.push(...this.#runsBehind(results, forwarder.nameOf(pending), forwarder.last.announcement.term));
+          done(outcome);
+        });
+        return pending;
+      }),
+      // Commands such as SPOP must draw the same numbers in the replay.
+      tap(PagedStore, 'execute', (real, store, _, args) => {
+        const random = new RandomStream(store.nowMs, crc32(args.at(-1)), 0);
+        store.draw = (count) => random.below(count);
+        return real();
+      }),
+    ];
+    return () => {
+      for (const remove of removals) remove();
+    };
+  }
+
+  /** A request may have run at several leaders. The last one counts, because the others have left no receipt. */
+  #runsBehind(results, name: string, answeredInTerm: number): readonly Run[] {
+    const all = (this.#runs.get(name) ?? []).filter(({ term }) => term <= answeredInTerm);
+    const lastTerm = Math.max(...all.map(({ term }) => term));
+    const runs = all.filter(({ term }) => term === lastTerm);
+    const first = runs.findIndex((_, at) =>
+      results.every(({ replies }, i) => runs[at + i]?.replies.equals(joined(replies))),
+    );
+    return first < 0 ? [] : runs.slice(first, first + results.length);
+  }
+}
+
+function joined(replies: Iterable<Buffer>): Buffer {
+  return Buffer.concat([...replies]);
+}
+
+/** `around` gets the real method, the object and the arguments. The real method takes those arguments by default. */
+function tap({ prototype }, name: string, around): () => void {
+  const method = prototype[name];
+  prototype[name] = function (...args) {
+    return around((...others) => method.apply(this, others.length > 0 ? others : args), this, ...args);
+  };
+  return () => (prototype[name] = method);
+}

@@ -1,0 +1,73 @@
+/** The reference of the serial replay: one store without shards, locks or a log, which runs one request at a time. */
+import { CommandsAtLeader } from '../../../packages/node/src/commands/consistent/leader-commands.ts';
+import { ship } from '../../../packages/node/src/commands/scripts/shipping.ts';
+import { splitAddress } from '../../../packages/node/src/consistent/pages/addresses.ts';
+import { RecordCache } from '../../../packages/node/src/consistent/pages/record-cache.ts';
+import { removeAllExpired } from '../../../packages/node/src/consistent/store/expiry.ts';
+import { PagedStore } from '../../../packages/node/src/consistent/store/paged-store.ts';
+import type { NodeServices } from '../../../packages/node/src/driver/services.ts';
+import { Session } from '../../../packages/node/src/sessions/session.ts';
+import type { Reply } from '../workloads/kind.ts';
+import { repliesIn } from '../world/encoded-reply.ts';
+import { type Command, RUN_ALL } from './commands.ts';
+
+/** Nothing is ever applied, so the cache keeps all records. */
+const EMPTY_ENGINE = { getSync: () => undefined, cursor: () => ({ next: () => false, [Symbol.dispose]: () => {} }) };
+const UNLIMITED = { memoryBytes: 2 ** 32, workBytes: Infinity, pagesStrings: () => true };
+
+export class SingleStore {
+  readonly #services: NodeServices;
+  readonly #commands: CommandsAtLeader;
+  readonly #records = new RecordCache(EMPTY_ENGINE, 2 ** 20);
+  readonly #changes = new Map<string, number>();
+  #nowMs = 0;
+
+  /** The services supply the settings and the interpreter for scripts. */
+  constructor(services: NodeServices) {
+    this.#services = services;
+    this.#commands = new CommandsAtLeader(() => services);
+  }
+
+  /** Moves the time on, and removes what has expired. */
+  advanceTo(nowMs: number): void {
+    this.#nowMs = nowMs;
+    this.#transact(removeAllExpired);
+  }
+
+  /** Runs the commands as one transaction. */
+  run(given: readonly Command[]): readonly Reply[] {
+    const [services, plain] = [this.#services, given.map((each) => withBody(each).map((word) => Buffer.from(word)))];
+    const execution = { database: services.database, protocol: 2, isWrite: true };
+    ship({ services, session: new Session() }, { commands: plain, seed: 0 }, (shipped) => {
+      execution.commands = [...shipped(true)];
+    });
+    return repliesIn(Buffer.concat([...this.#transact((store) => this.#commands.run(store, execution))])).replies;
+  }
+
+  /** How often the keys have changed so far. */
+  changesOf(keys: readonly string[]): number {
+    return keys.reduce((sum, key) => sum + (this.#changes.get(key) ?? 0), 0);
+  }
+
+  #begin(): PagedStore {
+    const valueBytesMax = this.#services.config.maxValueBytes;
+    return new PagedStore(this.#records, { ...UNLIMITED, valueBytesMax, nowMs: this.#nowMs });
+  }
+
+  #transact<Value>(work: (store: PagedStore) => Value): Value {
+    const store = this.#begin();
+    store.keys.changed = new Set();
+    const value = work(store);
+    const flushed = store.keys.isCleared ? this.#begin().keys.list('k', 0) : [];
+    for (const [, key] of [...flushed, ...Array.from(store.keys.changed, splitAddress)])
+      this.#changes.set(key, this.changesOf([key]) + 1);
+    this.#records.add(store.keys.changes);
+    return value;
+  }
+}
+
+/** Every stored script and function is RUN_ALL. */
+function withBody(command: Command): Command {
+  const match = /^(?:EVALSHA|FCALL)(_RO)?$/.exec(String(command[0]));
+  return match === null ? command : [`EVAL${match[1] ?? ''}`, RUN_ALL, ...command.slice(2)];
+}
