@@ -54,6 +54,7 @@ const SLOW = [
   'test/simulation/scenarios/cluster/slow-member.test.ts',
   'test/simulation/scenarios/commands/streams.test.ts',
   'test/simulation/scenarios/commands/tracking.test.ts',
+  'test/simulation/scenarios/commands/uneven-caches.test.ts',
   'test/simulation/scenarios/consistent/disks.test.ts',
   'test/simulation/scenarios/consistent/failover.test.ts',
   'test/simulation/scenarios/consistent/full-disks.test.ts',

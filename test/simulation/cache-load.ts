@@ -61,7 +61,7 @@ export class CacheLoad {
     if (mayHaveLost) return;
     const caches = () => cluster.machines.map(({ node }) => node.services.caches[CACHE]);
     const isAtRest = (cache) =>
-      cache.local.share === 0 || (cache.local.isCounted && (cache.excessBytes === 0 || cache.isFullHere));
+      cache.local.share === 0 || (cache.local.isCounted && (cache.overflowBytes === 0 || cache.isFull));
     await until(
       'I52 the cache returns to its limit',
       () => cluster.machines.every(({ isUp }) => isUp) && caches().every(isAtRest),

@@ -78,7 +78,7 @@ export interface KeyUsage {
 
 export interface Store extends KeyReader, Limits {
   /** Absent if the uses of keys are not tracked. */
-  readonly cache?: { usageOf(key: Buffer): KeyUsage } | undefined;
+  readonly cache?: { usageOf(key: Buffer): KeyUsage; noteUse(key: Buffer): void } | undefined;
   readonly write: KeyWriter;
   /** The time from which a TTL counts. */
   livesFromMs(): number;

@@ -14,6 +14,8 @@ const BUCKET_WORDS = 16;
 const TICK_MS = 10;
 const COUNTER = { first: 5, max: 255, logFactor: 10, decayMs: 60_000 };
 const UNKNOWN = -1;
+/** The stored counter of a new key whose first use has not been reported yet. */
+const UNUSED = 0;
 
 /** Two independent 32-bit hashes. */
 export type KeyHash = readonly [number, number, ...number[]];
@@ -34,12 +36,21 @@ export class AccessTable {
     let at = this.#find(hash);
     let counter = COUNTER.first;
     if (at === UNKNOWN) at = this.#leastValuable(hash, now, keepsFrequent);
-    else {
+    else if (((this.#words[at] as number) & 0xff) !== UNUSED) {
       counter = this.#counterAt(at, now);
       const odds = Math.max(0, counter - COUNTER.first) * COUNTER.logFactor + 1;
       if (counter < COUNTER.max && this.#runtime.random.uint32() % odds === 0) counter++;
     }
     this.#words[at] = (hash[1] << 8) | counter;
+    this.#words[at + 1] = now;
+  }
+
+  /** Sets the time of the last use, without counting one. */
+  refresh(hash: KeyHash, keepsFrequent: boolean): void {
+    const [now, known] = [this.#now(), this.#find(hash)];
+    const at = known === UNKNOWN ? this.#leastValuable(hash, now, keepsFrequent) : known;
+    const isUnused = known === UNKNOWN || ((this.#words[at] as number) & 0xff) === UNUSED;
+    this.#words[at] = (hash[1] << 8) | (isUnused ? UNUSED : this.#counterAt(at, now));
     this.#words[at + 1] = now;
   }
 
@@ -84,6 +95,7 @@ export class AccessTable {
     const nowMs = now * TICK_MS;
     const minutes =
       Math.floor(nowMs / COUNTER.decayMs) - Math.floor((nowMs - this.#idleMsAt(at, now)) / COUNTER.decayMs);
-    return Math.max(0, ((this.#words[at] as number) & 0xff) - minutes);
+    const word = this.#words[at] as number;
+    return word === 0 ? 0 : Math.max(0, (word & 0xff || COUNTER.first) - minutes);
   }
 }

@@ -1,15 +1,15 @@
 /**
- * What the members tell each other about their caches (docs/reference/protocol.md "Notices"). A read goes to the owners of its
- * key, because any of them may evict it. Sizes, counters and states go to all members.
+ * What the members tell each other about their caches (docs/reference/protocol.md "Notices"). A use goes to the members
+ * that may evict its key. Counters and states go to all members.
  */
 import { Buffer } from 'node:buffer';
-import { type Ring, SLOT_COUNT } from '@kvd/ring';
+import { SLOT_COUNT } from '@kvd/ring';
 import type { SizeLimit } from '../keyspaces/size-limits.ts';
 import type { Broker } from '../messaging/broker.ts';
 import type { Cache, Caches } from './cache.ts';
 
 /** On the wire: the kinds of topic, and the names of the announced numbers. */
-const READS = 'A';
+const USES = 'A';
 const NUMBER = 'L';
 const NAMES = ['bytes', 'slots', 'hits', 'misses', 'evictions', 'behind', 'full'] as const;
 const HASH_BYTES = 8;
@@ -28,7 +28,7 @@ export class CacheReports {
   constructor(broker: Broker, caches: Caches) {
     this.#broker = broker;
     broker.handle(NUMBER, {});
-    broker.handle(READS, {
+    broker.handle(USES, {
       received: (topic, args) => {
         const [cache, hashes] = [caches[Number(topic.slice(1))], Buffer.concat(args)];
         for (let at = 0; at + HASH_BYTES <= hashes.length; at += HASH_BYTES)
@@ -37,17 +37,17 @@ export class CacheReports {
     });
   }
 
-  sendReads(cache: Cache, ring: Ring): void {
+  sendUses(cache: Cache): void {
     const byOwner = new Map<string, number[]>();
-    for (const { slot, hash } of cache.unsentReads.splice(0))
-      for (const owner of ring.row(slot)) {
+    for (const { members, hash } of cache.unsentUses.splice(0))
+      for (const owner of members) {
         if (!byOwner.has(owner)) byOwner.set(owner, []);
         byOwner.get(owner)?.push(hash[0], hash[1]);
       }
     for (const [owner, words] of byOwner) {
       const hashes = Buffer.allocUnsafe(4 * words.length);
       for (const [i, word] of words.entries()) hashes.writeInt32BE(word | 0, 4 * i);
-      this.#broker.send(owner, [READS + cache.database], [hashes]);
+      this.#broker.send(owner, [USES + cache.database], [hashes]);
     }
   }
 
@@ -55,7 +55,7 @@ export class CacheReports {
   exchangeState(cache: Cache): void {
     const { database, others } = cache;
     this.#announce(database, 'behind', Number(cache.isBehind()));
-    this.#announce(database, 'full', Number(cache.isFullHere));
+    this.#announce(database, 'full', Number(cache.isFull));
     others.isBehind = this.#ofOthers(database, 'behind') > 0;
     others.isFull = this.#ofOthers(database, 'full') > 0;
   }
@@ -72,7 +72,8 @@ export class CacheReports {
     const [{ database, limit, local }, own] = [cache, numbersOf(cache)];
     const sum = (name: keyof typeof own): number => own[name] + this.#ofOthers(database, name);
     const isOwnBest = own.slots === SLOT_COUNT || sum('slots') === 0;
-    const bytes = Math.round(isOwnBest ? local.bytes / (local.share || 1) : (sum('bytes') * SLOT_COUNT) / sum('slots'));
+    const estimate = isOwnBest ? local.bytes / (local.share || 1) : (sum('bytes') * SLOT_COUNT) / sum('slots');
+    const bytes = Math.round(local.isCounted ? (cache.totalBytes ?? estimate) : estimate);
     return { database, ...limit, bytes, hits: sum('hits'), misses: sum('misses'), evictions: sum('evictions') };
   }
 

@@ -7,7 +7,8 @@ import { AccessTable } from '../caches/access-table.ts';
 import { Cache, NOTHING_HERE } from '../caches/cache.ts';
 import { CacheReports, type CacheStatus } from '../caches/cache-reports.ts';
 import { PinnedKeys } from '../caches/pinned-keys.ts';
-import { isConsistent, slotIn } from '../keyspaces/database-layout.ts';
+import { SIZE_REPORTS_VERSION, SizeReports } from '../caches/size-reports.ts';
+import { isConsistent, shardOfKey, shardsOf, slotIn } from '../keyspaces/database-layout.ts';
 import { NO_LIMIT, sizeLimitOf } from '../keyspaces/size-limits.ts';
 import { Evictor } from '../maintenance/eviction/evictor.ts';
 import type { Broker } from '../messaging/broker.ts';
@@ -35,6 +36,7 @@ export class NodeCaches {
   readonly #parts: NodeParts;
   readonly #services: NodeServices;
   readonly #reports: CacheReports;
+  readonly #sizes: SizeReports;
   readonly #pinned: PinnedKeys;
   readonly #evictors = new Map<number, Evictor>();
   readonly #ticks: NextStep;
@@ -43,12 +45,22 @@ export class NodeCaches {
   #delayed: DelayedWrite[] = [];
   #isReleasing = false;
   #announcedMs = -Infinity;
+  #exchangedMs = -Infinity;
   #tickMs = Infinity;
 
   constructor(parts: NodeParts, broker: Broker, services: NodeServices) {
     this.#parts = parts;
     this.#services = services;
     this.#reports = new CacheReports(broker, parts.caches);
+    this.#sizes = new SizeReports({
+      broker,
+      clock: parts.runtime.clock,
+      generationOf: (database) => services.inDatabase(database).generation(),
+      onReport: (database) => {
+        const cache = parts.caches[database];
+        if (cache?.isFull) this.#exchange(cache);
+      },
+    });
     this.#pinned = new PinnedKeys(broker);
     this.#ticks = new NextStep(parts.runtime.timers, () => this.#tick());
   }
@@ -57,6 +69,7 @@ export class NodeCaches {
     this.#parts.keyspaces.onChange(() => this.#follow());
     this.#parts.placement.onChange(() => {
       for (const { meter } of this.#evictors.values()) meter.ringChanged();
+      for (const cache of this.#active) this.#exchange(cache);
     });
     this.#follow();
   }
@@ -95,6 +108,7 @@ export class NodeCaches {
       caches[database] = limit === NO_LIMIT ? undefined : cache;
       if (limit === NO_LIMIT) this.#reports.withdraw(database);
       this.#renewEvictor(cache);
+      this.#exchange(cache);
     }
     this.#active = caches.filter((cache) => cache !== undefined);
     if (this.#active.length > 0) this.#tickWithin(0);
@@ -104,8 +118,20 @@ export class NodeCaches {
   #newCache(database: number): Cache {
     const [{ runtime, config }, place] = [this.#parts, this.#services.inDatabase(database)];
     this.#accesses ??= new AccessTable(runtime, evictionShares(config.maxMemoryBytes).accessBytes);
-    const slotOf = (key: Uint8Array): number | undefined => (isConsistent(place) ? undefined : slotIn(place, key));
-    return new Cache({ database, runtime, accesses: this.#accesses, pinned: this.#pinned, slotOf });
+    return new Cache({
+      ...{ database, runtime, accesses: this.#accesses, pinned: this.#pinned },
+      nowMs: () => place.nowMs(),
+      evictorsOf: (key) => evictorsOf(place, key),
+      exchange: (cache) => this.#exchange(cache),
+    });
+  }
+
+  #exchange(cache: Cache): void {
+    if (this.#ticks.isStopped || this.#parts.caches[cache.database] !== cache) return;
+    const hasReports = this.#services.versions.lowest >= SIZE_REPORTS_VERSION;
+    this.#reports.sendUses(cache);
+    cache.setElsewhere(hasReports ? this.#sizes.elsewhere(cache) : undefined);
+    if (hasReports) this.#sizes.sendIfDue(cache, this.#parts.placement.ring);
   }
 
   /** A consistent database has none, because its leader evicts. */
@@ -148,9 +174,14 @@ export class NodeCaches {
     const [nowMs, isConfirmed] = [this.#nowMs, this.#knowsLatestLimits()];
     this.#tickMs = Infinity;
     if (nowMs - this.#announcedMs >= ANNOUNCE_MS) this.#announcedMs = nowMs;
+    const isRegular = nowMs - this.#exchangedMs >= TICK_MS - BUSY_TICK_MS;
+    if (isRegular) this.#exchangedMs = nowMs;
     for (const cache of this.#active) {
       cache.isConfirmed = isConfirmed;
-      this.#reports.sendReads(cache, this.#parts.placement.ring);
+      if (isRegular) {
+        cache.tick();
+        this.#exchange(cache);
+      } else this.#reports.sendUses(cache);
       this.#evictors.get(cache.database)?.evict();
       this.#reports.exchangeState(cache);
       if (this.#announcedMs === nowMs) this.#reports.announceNumbers(cache);
@@ -185,6 +216,14 @@ function evictionShares(maxMemoryBytes: number): { readonly accessBytes: number;
     accessBytes: Math.min(1024 * MEBIBYTE, maxMemoryBytes / 32),
     poolBytes: Math.min(64 * MEBIBYTE, maxMemoryBytes / 64),
   };
+}
+
+/** Any owner of a key may evict it, but in a consistent database only the leader of its shard does. */
+function evictorsOf(services: NodeServices, key: Uint8Array): readonly string[] | undefined {
+  if (!isConsistent(services)) return services.ring().row(slotIn(services, key));
+  const shard = shardOfKey(key, shardsOf(services.generation()));
+  const leader = services.consistent.host(services.database)?.groups[shard]?.forwarder.leader?.node;
+  return leader === undefined || leader === services.config.id ? undefined : [leader];
 }
 
 function isAnyBehind(cache: Cache): boolean {

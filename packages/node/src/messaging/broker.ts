@@ -33,13 +33,15 @@
  *       notice without arguments: so many keys have expired in a consistent database of which the receiver has a
  *       replica
  *   `A`, database
- *       notice: for each key that was read, the first two u32 of its MurmurHash3, seeded with the
+ *       notice: for each key that was used, the first two u32 of its MurmurHash3, seeded with the
  *       database
  *   `P`, database, space, key
- *       value: how many commands of the node write that key in steps; it is not evicted meanwhile
+ *       value: how many commands of the node write that key in steps; it is neither evicted nor refused meanwhile
  *   `L`, database, space, name
  *       value: of a database with a size limit: the node's `bytes` in its number of `slots`; its `hits`, `misses` and
  *       `evictions`; 1 if it is `behind` or `full`
+ *   `Z`, database, space, node
+ *       notice: that node's sizes in a database with a size limit (caches/size-reports.ts); version 7
  *   `S`
  *       value: the node's Sentinel port
  *   `R`

@@ -12,6 +12,7 @@ import {
   type CommandsOperation,
   databaseOfAddress,
   datacenterOf,
+  decodeAddress,
   decodeBundle,
   decodeRecord,
   decodeRecordContext,
@@ -122,10 +123,13 @@ export class WriteRunner {
     const refusal = this.#refusalOf(request, request.slot);
     if (refusal !== undefined) return refusal;
     if (operation.type === 'commands') return this.#runCommands(request, operation, batch);
-    const full = this.#deps.caches[databaseOfAddress(request.address)]?.refusal();
+    const cache = this.#deps.caches[databaseOfAddress(request.address)];
+    const full = cache?.refusal();
     // A repeated write may have taken effect already.
     if (full !== undefined && addsData(operation) && !request.sending?.repeated)
       return { refused: 'rejected', detail: full };
+    if (cache !== undefined && !isDel(operation) && operation.type !== 'merge')
+      cache.noteUse(decodeAddress(request.address).key);
     try {
       return this.#runOperation(request, batch);
     } catch (error) {

@@ -2,7 +2,7 @@
 import { Refused } from '../errors.ts';
 import { readInt64 } from '../resp/decimal.ts';
 import { NOTHING } from '../resp/value.ts';
-import type { DataCommand, Run } from '../command.ts';
+import { type DataCommand, type Run, runFamily } from '../command.ts';
 import { expiryTime, TIME_UNITS, type TimeUnit } from '../arguments/expiry-options.ts';
 import { countOf, nameOf, optionName } from '../arguments/arguments.ts';
 import { NEVER_MS } from '../store.ts';
@@ -76,14 +76,15 @@ function show({ fromNow, inSeconds }: TimeUnit): Run {
   };
 }
 
-const { adds: writes, fastReads: reads } = collectionSpecs('hash');
+const { fastReads: reads } = collectionSpecs('hash');
+const writes = runFamily({ group: 'hash', flags: ['write', 'fast'], keyFlags: ['RW', 'update'] });
 
 export const FIELD_EXPIRY_COMMANDS: readonly DataCommand[] = [
   writes('hexpire', -6, expire(TIME_UNITS.EX)),
   writes('hpexpire', -6, expire(TIME_UNITS.PX)),
   writes('hexpireat', -6, expire(TIME_UNITS.EXAT)),
   writes('hpexpireat', -6, expire(TIME_UNITS.PXAT)),
-  writes('hpersist', -5, persist, { flags: ['write', 'fast'] }),
+  writes('hpersist', -5, persist),
   reads('httl', -5, show(TIME_UNITS.EX)),
   reads('hpttl', -5, show(TIME_UNITS.PX)),
   reads('hexpiretime', -5, show(TIME_UNITS.EXAT)),

@@ -97,6 +97,7 @@ function lookUp(store: Store, pattern: Buffer, element: Buffer): Buffer | undefi
   const [key, field] = isField ? [text.slice(0, arrow), text.slice(arrow + 2)] : [text, ''];
   const name = Buffer.from(key.slice(0, star) + element.toString('latin1') + key.slice(star + 1), 'latin1');
   const type = store.typeOf(name);
+  if (type !== undefined) store.cache?.noteUse(name);
   if (type !== (isField ? 'hash' : 'string')) return undefined;
   const value = isField ? store.collection(name, 'hash').get(Buffer.from(field, 'latin1')) : store.peek(name);
   return value ? Buffer.from(value.buffer, value.byteOffset, value.length) : undefined;

@@ -1,34 +1,7 @@
 /** Size limits on whole nodes. Keys begin with u: see key-names.ts. */
 import { describe, expect, test } from 'vitest';
 import { textOf } from '../../workloads/kind.ts';
-import { DatabaseScenario } from '../consistent/database-scenario.ts';
-
-/** With its key, a value counts about 1000 bytes. */
-const VALUE = 'v'.repeat(930);
-const names = (prefix, count) => Array.from({ length: count }, (_, i) => `u${prefix}${i}`);
-const sets = (keys, options = '') => keys.map((key) => `SET ${key} ${VALUE}${options}`);
-
-async function start(database) {
-  const scenario = await DatabaseScenario.start({ nodes: 3, n: 3, r: 2, w: 2, mode: 'sloppy', datacenters: undefined });
-  const { machines } = scenario.cluster;
-  await scenario.wait(3000);
-  const open = async (lines, machine = scenario.cluster.up[0], protocol = 2) => {
-    const socket = scenario.open(machine);
-    Object.assign(socket.session, { database, protocol });
-    socket.send(...lines.map((line) => line.split(' ')));
-    await scenario.until(() => socket.received.length >= lines.length);
-    return socket.received;
-  };
-  const say = async (...lines) => textOf((await open(lines)).at(-1));
-  const size = async () => {
-    await scenario.wait(1500);
-    return Number(/used_memory_dataset:(\d+)/.exec(await say('INFO memory'))[1]);
-  };
-  const count = async (keys) => Number(await say(`EXISTS ${keys.join(' ')}`));
-  const limit = async (bytes, policy) =>
-    expect(await say(`CONFIG SET maxmemory ${bytes} maxmemory-policy ${policy}`)).toContain('OK');
-  return { scenario, machines, open, say, size, count, limit };
-}
+import { names, sets, start } from './cache-scenario.ts';
 
 describe.each([
   ['spread', 2],
@@ -90,6 +63,41 @@ describe.each([
     expect(await say('INCR ub')).toBe('1');
   });
 
+  test('in a full database a script can catch the error, and its flags count', async () => {
+    const { scenario, open, say, limit } = await start(database);
+    const body = "return redis.pcall('set', KEYS[1], 1).err and 'full' or 'stored'";
+    const run = (head) => ['EVAL', head + body, '1', 'ub'];
+    const register = (name, flags) =>
+      `redis.register_function{function_name='${name}', flags={${flags}}, callback=function(KEYS) ${body} end}`;
+    await say(['FUNCTION', 'LOAD', `#!lua name=l\n${register('Allowed', "'allow-oom'")} ${register('plain', '')}`]);
+    await say(...sets(['u{ub}a', 'u{ub}b']));
+    await limit(1500, 'noeviction');
+    await scenario.wait(1000);
+    expect(await say(run(''))).toBe('full');
+    expect(await say('MULTI', run("redis.call('del', KEYS[1]) "), run(''), 'EXEC')).toBe('stored,full');
+    expect(await say(run('#!lua flags=allow-oom\n'))).toBe('stored');
+    expect(await say(run('#!lua\n'))).toContain('OOM');
+    expect(await say('FCALL allowed 1 ub')).toBe('stored');
+    expect(await say('FCALL plain 1 ub')).toContain('OOM');
+    expect(await say(['EVAL', "#!lua flags=no-writes\nreturn redis.call('get', KEYS[1])", '1', 'ub'])).toBe('1');
+    expect(textOf(await open(['GET ub', 'DEL u{ub}a', run('')]))).toBe('1,1,stored');
+  });
+
+  test('a command that was accepted is not refused when the database becomes full', async () => {
+    const { scenario, machines, say, limit } = await start(database);
+    await limit(2000, 'noeviction');
+    await scenario.wait(1000);
+    const worker = scenario.open(machines[1]);
+    worker.session.database = database;
+    worker.send(['BRPOPLPUSH', 'u{q}jobs', 'u{q}taken', '0']);
+    await scenario.wait(500);
+    const push = `RPUSH u{q}jobs ${names('', 2500).join(' ')}`;
+    expect(await say(push)).toMatch(/^(2500|2499)$/);
+    await scenario.wait(500);
+    expect(textOf(worker.received)).toMatch(/^u\d+$/);
+    expect(await say(push)).toContain('OOM');
+  });
+
   test('the running size equals a new count, and returns to zero', async () => {
     const { scenario, say, size, limit } = await start(database);
     const many = (count) => Array.from({ length: count }, (_, i) => `${i} ${i}${'m'.repeat(i % 90)}`).join(' ');
@@ -126,6 +134,9 @@ describe.each([
     expect(await say('OBJECT IDLETIME ua')).toBe('0');
     await limit(0, 'allkeys-lfu');
     expect(await say('OBJECT FREQ ua')).toBe('6');
+    await say('SET u{s}1 1', 'SADD u{s}ids 1', 'HSET u{s}new f v', 'SORT u{s}ids GET u{s}*');
+    await scenario.wait(200);
+    expect([await say('OBJECT FREQ u{s}1'), await say('OBJECT FREQ u{s}new')]).toEqual(['6', '5']);
   });
 });
 

@@ -100,15 +100,19 @@ class LeaderTransaction implements Surroundings {
       if (isForShard(args)) return this.#replyTo(args.slice(1));
       if (WATCH_AFTER.equals(args[0] as Buffer)) this.#execution.keyToWatch = args[1];
       const internal = internalSpec(args);
-      if (internal !== undefined) this.#cacheUse?.admit(internal, false);
+      if (internal !== undefined) this.#cacheUse?.admit(internal, args);
       return internal === undefined
         ? refusal
         : this.#execute({ ...internal, paged: internal as DataCommand }, args, undefined);
     }
     if (isPublish(spec)) return deferPublish(args, this);
     if (attempt !== undefined) return this.#run(spec, { run: spec.runAgain } as DataCommand, args);
-    this.#cacheUse?.admit(spec, false);
+    this.#cacheUse?.admit(spec, args);
     return this.#execute(spec, args, isReadOnly(spec) ? this.protocol : undefined);
+  }
+
+  get quotaRefusal(): string | undefined {
+    return this.#cacheUse?.refusal;
   }
 
   canRun(spec: CommandSpec): boolean {
@@ -116,7 +120,6 @@ class LeaderTransaction implements Surroundings {
   }
 
   runOnKeys(spec: CommandSpec, args: Command): RespValue {
-    this.#cacheUse?.admit(spec, true);
     return flushProblem(this.services, args) ?? this.#execute(spec, args, undefined);
   }
 
@@ -146,7 +149,9 @@ class LeaderTransaction implements Surroundings {
       runtime.log('warn', 'flush', { command: 'FLUSHDB', database, keys: this.#store.keyCount });
     }
     if (this.#cacheUse !== undefined) this.#noteReads(this.#cacheUse, spec, args);
-    return paged === undefined ? NOT_ON_KEYS : this.#run(spec, paged, args, protocol);
+    const reply = paged === undefined ? NOT_ON_KEYS : this.#run(spec, paged, args, protocol);
+    this.#cacheUse?.noteWrite(spec, args);
+    return reply;
   }
 
   #noteReads(cacheUse: CacheUse, spec: CommandSpec, args: Command): void {

@@ -15,7 +15,7 @@ import {
   TYPE_OF_GROUP,
 } from '@kvd/redis';
 import type { NodeServices } from '../../driver/services.ts';
-import { PIPELINED } from '../../requests/internal-operations.ts';
+import { isOfPipeline, PIPELINED } from '../../requests/internal-operations.ts';
 import type { LookedAt } from '../../requests/stages.ts';
 import type { OpenRead, OpenReads } from '../../replica/transactions/open-reads.ts';
 import type { UnfinishedCommands } from '../../replica/replica-contract.ts';
@@ -59,6 +59,9 @@ export function commandsAtCoordinator(
     const cacheUse = cache && new CacheUse(cache, transaction, transaction.records.isRepeated);
     const publisher = { services: own, publishLater, cacheUse };
     const replyToScript = operation.commands.some(isShipped) ? scriptsOn(transaction, protocol, publisher) : undefined;
+    // An earlier command of the pipeline may make room for the script, so they are sent again one by one.
+    if (replyToScript && cacheUse?.refusal !== undefined && isOfPipeline(operation))
+      throw new TooMuch(cacheUse.refusal);
     for (const command of operation.commands) {
       const args = argumentsOf(command);
       if (spells(args[0] as Buffer, NEXT_PIECE)) return nextPiece(openReads, args);
@@ -95,11 +98,10 @@ function scriptsOn(
   if (transaction.records.isRepeated) throw new Refused('another node may have run the script', true);
   transaction.records.hasScripts = true;
   const { services, publishLater } = publisher;
-  const runOnKeys: Surroundings['runOnKeys'] = (spec, args) => {
-    publisher.cacheUse?.admit(spec, true);
-    return runSpec(transaction, publisher, { spec, args, run: spec.run as Run<ReplicatedStore> }) as RespValue;
-  };
-  const surroundings = { services, protocol, nowMs: transaction.nowMs, runOnKeys, publishLater };
+  const runOnKeys: Surroundings['runOnKeys'] = (spec, args) =>
+    runSpec(transaction, publisher, { spec, args, run: spec.run as Run<ReplicatedStore> }) as RespValue;
+  const quotaRefusal = publisher.cacheUse?.refusal;
+  const surroundings = { services, protocol, nowMs: transaction.nowMs, quotaRefusal, runOnKeys, publishLater };
   let countedSteps = services.lua.stepsTaken;
   return (command) => {
     // Each script has its own limit on steps. This limits how many long ones a request may have.
@@ -144,7 +146,8 @@ function replyTo(transaction: ReplicatedStore, command: readonly Buffer[], publi
   const { args, progress, attempt } = unwrapped(command);
   const spec = internalSpec(args) ?? resolve(args).spec;
   if (spec?.run === undefined) return resolve(args).refusal ?? failure('ERR kvd: the command does not run on keys');
-  publisher.cacheUse?.admit(spec, false);
+  // As in Redis, a client that is already blocked is served even if the database has become full.
+  if (attempt?.isFirst !== false) publisher.cacheUse?.admit(spec, args);
   const { removal } = spec;
   const run = (attempt?.isFirst === false && spec.runAgain) || spec.run;
   if (progress === undefined || removal === undefined) return runSpec(transaction, publisher, { spec, args, run });
@@ -170,6 +173,7 @@ function runSpec(
       publisher.cacheUse?.noteReads(spec, args);
       return each(transaction, args);
     }) as RespValue;
+  publisher.cacheUse?.noteWrite(spec, args);
   return hasEvents(publisher, spec) ? runWithEvents(publisher, args, { run, execute, clientReply }) : execute(run);
 }
 

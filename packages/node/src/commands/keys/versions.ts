@@ -33,6 +33,7 @@ import type { NodeServices } from '../../driver/services.ts';
 import { openContext, sealContext } from '../../sessions/context-token.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { keyProblem, operate, readRecord, sizeProblem, withConsistency } from '../common/records.ts';
+import { noteLookup } from '../execution/cache-use.ts';
 import { family } from '../spec-builders.ts';
 
 const NOTHING_SEEN = VersionVector.EMPTY.encode();
@@ -40,6 +41,8 @@ const NOTHING_SEEN = VersionVector.EMPTY.encode();
 function kvdGet(call: Call): void {
   replyFromRecord(call, (record, key) => {
     const values = record === undefined ? [] : siblings(record, call.services.nowMs());
+    const cache = call.services.caches[call.services.database];
+    if (cache !== undefined) noteLookup(cache, call, key, values.length > 0);
     if (values.some(({ collection }) => collection === 'mark')) return failure(WRONG_TYPE);
     const shown = values.map((value) => value.bytes);
     if (shown.reduce((sum, bytes) => sum + bytes.length, 0) > REPLY_BYTES_MAX) return replyTooLarge(REPLY_BYTES_MAX);

@@ -1,6 +1,16 @@
 /** Runs a script on this node, and decides what becomes of each command that it calls. */
 import type { Machine, RespProtocol, RespValue, ScriptHost } from '@kvd/redis';
-import { failure, Interpreter, NOT_AN_INTEGER, notAvailable, OK, readInt64, simple, wrongArity } from '@kvd/redis';
+import {
+  failure,
+  Interpreter,
+  NOT_AN_INTEGER,
+  notAvailable,
+  OK,
+  readInt64,
+  simple,
+  TooMuch,
+  wrongArity,
+} from '@kvd/redis';
 import type { NodeServices } from '../../driver/services.ts';
 import { textOf } from '../../messaging/broker.ts';
 import type { LogLevel } from '../../runtime/runtime.ts';
@@ -17,6 +27,7 @@ import { REDIS_VERSION } from '../server/info.ts';
 import { MonitoredScript } from '../server/monitor.ts';
 import { timeReply } from '../server/server.ts';
 import { flagsOf, identityOf, withinLimits } from './bodies.ts';
+import { catalogOf } from './libraries.ts';
 import { askNode, isAboutNode, stepsOf } from './node-commands.ts';
 import { type ScriptCall, WRITE_FLAG } from './shipping.ts';
 
@@ -27,6 +38,8 @@ export interface Surroundings {
   readonly protocol: RespProtocol;
   /** Time stands still during a script. */
   readonly nowMs: number;
+  /** The error for commands that add data, if the database is full. */
+  readonly quotaRefusal?: string | undefined;
   /** Whether `runOnKeys` takes the command. Absent: if it has a `run`. */
   canRun?(spec: CommandSpec): boolean;
   /** Runs a command on the keys of a slot. An exception ends the script. */
@@ -106,6 +119,7 @@ class Host implements ScriptHost {
   /** The keys that were read for a tracking client, as latin1. */
   readonly #reads = new Set<string>();
   #readBytes = 0;
+  #hasWritten = false;
 
   constructor(call: ScriptCall, surroundings: Surroundings, isReadOnly: boolean) {
     if (call.monitoredAt !== undefined) this.monitored = new MonitoredScript(surroundings.services, call.monitoredAt);
@@ -132,9 +146,26 @@ class Host implements ScriptHost {
     const keys = keysOf(spec, args);
     let problem = argumentProblem(this.#surroundings, args);
     for (const key of keys) problem ??= keyProblem(key);
+    problem ??= this.#quotaProblem(spec);
     if (problem !== undefined) return problem;
     if (this.#call.reader !== undefined && isReadOnly(spec)) for (const key of keys) this.#noteRead(key);
     return this.#surroundings.runOnKeys(spec, args, keys);
+  }
+
+  /**
+   * As in Redis, a script goes on once it has written, so workers can drain a full queue. A script that declares flags
+   * cannot catch the error, because Redis would not have started it. Throws TooMuch.
+   */
+  #quotaProblem({ flags }: CommandSpec): RespValue | undefined {
+    const { quotaRefusal, services } = this.#surroundings;
+    if (quotaRefusal === undefined || this.#hasWritten) return undefined;
+    if (flags.includes('denyoom')) {
+      const declared = declaredFlags(services, this.#call);
+      if (declared === undefined) return failure(quotaRefusal);
+      if (!declared.includes('allow-oom')) throw new TooMuch(quotaRefusal);
+    }
+    this.#hasWritten = flags.includes('write');
+    return undefined;
   }
 
   #noteRead(key: Buffer): void {
@@ -186,6 +217,12 @@ class Host implements ScriptHost {
       ? { reason: 'command', object: resolve(args).name }
       : permissions.denialOf(args, this.#surroundings.services.database);
   }
+}
+
+/** The flags of a function, or those in a shebang. Undefined for a script without a shebang. */
+function declaredFlags(services: NodeServices, { script, functionName }: ScriptCall): readonly string[] | undefined {
+  if (functionName === undefined) return flagsOf(script.body);
+  return catalogOf(services.keyspaces()).functions.get(functionName.toLowerCase())?.flags ?? [];
 }
 
 /** `name` is that of the command, if only its subcommand or its number of arguments is wrong. */

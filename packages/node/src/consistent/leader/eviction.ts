@@ -2,7 +2,7 @@
  * Keeps a consistent database within its size limit. The size is part of the replicated header, so a new leader knows it.
  * An eviction is a transaction of the leader, like an expiry.
  */
-import type { Cache, Candidate } from '../../caches/cache.ts';
+import type { Cache } from '../../caches/cache.ts';
 import { HEADER_ADDRESS, splitAddress } from '../pages/addresses.ts';
 import { binaryOf, bufferOf } from '../pages/binary.ts';
 import { ALL_COUNTED, sizeOfKey } from '../pages/key-size.ts';
@@ -10,25 +10,29 @@ import type { KeyTable } from '../pages/key-table.ts';
 import type { RecordCache } from '../pages/record-cache.ts';
 import type { Header } from '../pages/records.ts';
 import type { Scope } from '../store/scope.ts';
+import { KeySampler } from './key-sampler.ts';
 import type { LedSizes, ShardSize } from './led-sizes.ts';
 
 const COUNTED_AT_ONCE = 256;
 const FREED_BYTES_MAX = 4 * 1024 * 1024;
-/** If fewer than one in this many keys have a deadline, those are drawn from the expiry index. */
-const RARE = 4;
 
 export class Eviction {
   readonly #records: RecordCache;
   readonly #transact: (work: (scope: Scope) => void) => void;
-  /** Where the next sample begins: among the keys by their hash, and in the expiry index. */
-  readonly #next = { k: 0, x: 0 };
+  readonly #sampler = new KeySampler();
+  readonly #shard: number;
   readonly #sizes: LedSizes;
   #cache: Cache | undefined;
   #size: ShardSize | undefined;
 
-  constructor(records: RecordCache, sizes: LedSizes, transact: (work: (scope: Scope) => void) => void) {
+  constructor(
+    records: RecordCache,
+    { sizes, shard }: { readonly sizes: LedSizes; readonly shard: number },
+    transact: (work: (scope: Scope) => void) => void,
+  ) {
     this.#records = records;
     this.#sizes = sizes;
+    this.#shard = shard;
     this.#transact = transact;
   }
 
@@ -46,10 +50,12 @@ export class Eviction {
     }
     this.#report(cache, header);
     if (!this.#size?.isCounted) this.#transact(({ keys }) => keys.countMore(COUNTED_AT_ONCE));
-    const { bytes } = cache.local;
+    let hasAdvanced = false;
     if (cache.evicts && cache.eviction === 'running' && cache.excessBytes > 0)
-      this.#transact((scope) => this.#evict(cache, scope));
-    return !this.#size?.isCounted || (cache.excessBytes > 0 && cache.local.bytes < bytes);
+      this.#transact((scope) => {
+        hasAdvanced = this.#evict(cache, scope);
+      });
+    return !this.#size?.isCounted || (cache.excessBytes > 0 && hasAdvanced);
   }
 
   /** Call it with each transaction that has changed something. */
@@ -57,7 +63,7 @@ export class Eviction {
     const header = keys.changes.changes.get(HEADER_ADDRESS)?.record;
     if (header !== undefined) this.#report(cache, header as Header);
     for (const address of keys.changed ?? [])
-      if (keys.changes.changes.get(address)?.record !== undefined) cache.noteUse(bufferOf(splitAddress(address)[1]));
+      if (keys.changes.changes.get(address)?.record !== undefined) cache.noteChange(bufferOf(splitAddress(address)[1]));
   }
 
   #report(cache: Cache, header: Readonly<Header> | undefined): void {
@@ -70,41 +76,31 @@ export class Eviction {
   }
 
   #setSize(cache: Cache, size: ShardSize | undefined): void {
-    this.#sizes.change(cache, { before: this.#size, after: size });
+    if (size === undefined) cache.bar.remove(this);
+    else if (cache !== this.#cache) cache.bar.add(this);
+    this.#sizes.change(cache, this.#shard, size);
     [this.#cache, this.#size] = [size && cache, size];
   }
 
-  #evict(cache: Cache, { keys, guard }: Scope): void {
+  /** Returns true if it has evicted a key, or should look further for one. */
+  #evict(cache: Cache, { keys, guard }: Scope): boolean {
     // Each shard frees its part, so that all keep their keys equally long.
-    const part = (this.#size?.bytes ?? 0) / cache.local.bytes;
-    let left = Math.min(FREED_BYTES_MAX, cache.excessBytes * part);
-    if (left <= 0) return;
-    for (const { key } of cache.victimsAmong(
-      this.#sample(cache, keys, cache.sampleSize(left / part, keys.header.keyCount)),
-    )) {
-      if (guard?.isLocked(binaryOf(key))) continue;
+    const part = Math.max(1, this.#size?.bytes ?? 0) / Math.max(1, cache.local.bytes);
+    const wantedBytes = Math.min(FREED_BYTES_MAX, cache.excessBytes * part);
+    const count = cache.sampleSize(wantedBytes / part, keys.header.keyCount);
+    const victims = cache.victimsAmong(this, this.#sampler.sample(keys, count, cache.needsDeadline));
+    if (victims === undefined) return false;
+    let freedBytes = 0;
+    for (const { key } of victims) {
       const address = keys.addressOf(key);
-      left -= sizeOfKey(address, keys.get(address));
+      const record = keys.get(address);
+      if (guard?.isLocked(binaryOf(key)) || (cache.needsDeadline && record?.deadlineMs === undefined)) continue;
+      freedBytes += sizeOfKey(address, record);
       keys.run(() => keys.replace(address, undefined));
       keys.expiries?.push({ flag: 'e', name: 'evicted', key });
       cache.counters.evictions++;
-      if (left <= 0) return;
+      if (freedBytes >= wantedBytes) break;
     }
-  }
-
-  #sample({ needsDeadline }: Cache, keys: KeyTable, count: number): readonly Candidate[] {
-    const { keyCount, expiringCount } = keys.header;
-    const family = needsDeadline && expiringCount * RARE < keyCount ? 'x' : 'k';
-    const [start, found] = [this.#next[family], [] as Candidate[]];
-    let seen = 0;
-    for (const part of [keys.list(family, start), keys.list(family, 0, start)])
-      for (const [number, name] of part) {
-        const key = bufferOf(name);
-        const deadlineMs = needsDeadline ? keys.get(keys.addressOf(key))?.deadlineMs : Infinity;
-        if (deadlineMs !== undefined) found.push({ key, deadlineMs });
-        this.#next[family] = number + 1;
-        if (found.length === count || ++seen === RARE * count) return found;
-      }
-    return found;
+    return freedBytes > 0 || this.#sampler.isWithinLap;
   }
 }

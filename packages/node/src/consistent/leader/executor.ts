@@ -67,7 +67,7 @@ export class Executor {
     this.#context = context;
     this.#onError = onError;
     this.cache = new RecordCache(engine, cacheBytes, { prefix, keepAlive });
-    this.eviction = new Eviction(this.cache, context.sizes, (work) => this.#transact(work));
+    this.eviction = new Eviction(this.cache, context, (work) => this.#transact(work));
     this.longReplies = new LongReplies(engine, runtime);
     this.options = {
       nowMs: lastMs,

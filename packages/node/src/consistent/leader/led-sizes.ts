@@ -1,5 +1,5 @@
-/** Sums the sizes of the shards that this node leads. Together they have their share of the database's limit. */
-import type { Cache } from '../../caches/cache.ts';
+/** Sums the sizes of the shards that this node leads. */
+import type { Cache, RangeSize } from '../../caches/cache.ts';
 
 export interface ShardSize {
   readonly bytes: number;
@@ -9,20 +9,32 @@ export interface ShardSize {
 
 export class LedSizes {
   readonly #shards: number;
+  readonly #byShard = new Map<number, ShardSize>();
   readonly #sums = { shards: 0, bytes: 0, counted: 0, expiring: 0 };
+  readonly #ranges = (): readonly RangeSize[] =>
+    Array.from(this.#byShard, ([shard, { bytes }]) => ({ from: shard, to: shard, bytes }));
 
   constructor(shards: number) {
     this.#shards = shards;
   }
 
   /** Replaces one shard's part, and updates the cache. Undefined stands for a shard that is not led here. */
-  change(cache: Cache, { before, after }: Record<'before' | 'after', ShardSize | undefined>): void {
+  change(cache: Cache, shard: number, after: ShardSize | undefined): void {
+    const before = this.#byShard.get(shard);
+    if (after === undefined) this.#byShard.delete(shard);
+    else this.#byShard.set(shard, after);
     if (before !== undefined) this.#add(before, -1);
     if (after !== undefined) this.#add(after, 1);
     const { shards, bytes, counted, expiring } = this.#sums;
-    cache.local = { bytes, share: shards / this.#shards, isCounted: shards > 0 && counted === shards };
+    cache.local = {
+      bytes,
+      share: shards / this.#shards,
+      isCounted: shards > 0 && counted === shards,
+      ranges: this.#ranges,
+    };
     if (cache.needsDeadline && expiring === 0) cache.eviction = 'exhausted';
     else cache.eviction = cache.isConfirmed ? 'running' : 'paused';
+    cache.resized();
   }
 
   #add({ bytes, isCounted, expiring }: ShardSize, sign: 1 | -1): void {

@@ -161,10 +161,10 @@ export class Participant {
   }
 
   #read({ lockedAtMs }: Part, step: LockStep, waitedMs: number): Result {
-    const { context, executor } = this.#shard;
+    const { executor } = this.#shard;
     try {
       const hasWatchedChanged = step.watched.some((each) => executor.hasChanged(each, 'locked'));
-      const found = readAll(executor.viewAt(Math.max(step.nowMs, lockedAtMs)), step, context.caches[context.database]);
+      const found = readAll(executor.viewAt(Math.max(step.nowMs, lockedAtMs)), step);
       const sizeHint = found.reduce((sum, each) => sum + memoryOfFound(each), 64);
       return {
         status: 'ok',

@@ -1,6 +1,5 @@
 /** A participant's answers to the reads of a coordinator. They change nothing. */
 import { Glob } from '@kvd/redis';
-import type { Cache } from '../../caches/cache.ts';
 import { pageAddress, splitPageAddress } from '../pages/addresses.ts';
 import { memoryOf } from '../pages/records.ts';
 import { bytesOfAll } from '../protocol.ts';
@@ -17,17 +16,12 @@ export function memoryOfFound(found: Found): number {
 }
 
 /** Throws TooMuch, or what the engine does. */
-export function readAll(
-  store: PagedStore,
-  { reads, watched, bytesMax }: LockStep,
-  cache: Cache | undefined,
-): readonly Found[] {
+export function readAll(store: PagedStore, { reads, watched, bytesMax }: LockStep): readonly Found[] {
   const all: Found[] = [];
   let bytes = 0;
   for (const read of reads) {
     const found = readOne(store, read, watched);
     if ((bytes += memoryOfFound(found)) > bytesMax) break;
-    if (read.kind === 'key' && found.kind === 'record' && found.record !== undefined) cache?.noteRead(read.key);
     all.push(found);
   }
   return all;

@@ -1,5 +1,5 @@
 /**
- * Keeps this node's part of an always-writable database within its share of the limit.
+ * Evicts keys of this node's part of an always-writable database while the database exceeds its limit.
  *
  *   over the limit ─► sample keys ─► choose victims ─► an ordinary write deletes each at its coordinator ─► again
  *
@@ -16,7 +16,7 @@ import {
   slotOfAddress,
   storageKey,
 } from '@kvd/replication';
-import type { Cache, Candidate } from '../../caches/cache.ts';
+import type { Cache, Candidate, Sample } from '../../caches/cache.ts';
 import { addressIn } from '../../keyspaces/database-layout.ts';
 import { AT_ONCE } from '../../replica/collections/summaries.ts';
 import type { ExpiryIndex } from '../../replica/records/expiry-index.ts';
@@ -77,6 +77,7 @@ export class Evictor implements SizeObserver {
     this.generation = generation;
     this.meter = new SizeMeter(dependencies);
     this.#counting = new BackgroundJob({ timers: runtime.timers, background }, () => this.#count());
+    cache.bar.add(this);
     this.#count();
   }
 
@@ -86,14 +87,17 @@ export class Evictor implements SizeObserver {
 
   stop(): void {
     this.#counting.stop();
+    this.#cache.bar.remove(this);
+    this.#cache.unsweptBytes = 0;
   }
 
   changed(address: Uint8Array, bytesBefore: number, bytes: number, untilMs: number): void {
     this.meter.changed(address, bytesBefore, bytes);
+    this.#cache.resized();
     if (isElement(address)) return;
     const { key } = decodeAddress(address);
     this.#pool?.changed(key, untilMs);
-    if (bytes > 0) this.#cache.noteUse(key);
+    if (bytes > 0) this.#cache.noteChange(key);
   }
 
   recount(slot: number): void {
@@ -107,10 +111,11 @@ export class Evictor implements SizeObserver {
     const pool = this.#currentPool();
     if (this.#isInRound || runtime.clock.monotonicMs() < this.#nextRoundMs) return;
     cache.eviction = cache.isConfirmed && !isStale() ? 'running' : 'paused';
-    if (cache.excessBytes === 0) return;
+    cache.unsweptBytes = 0;
+    if (cache.overflowBytes === 0) return;
     this.#guarded(() => {
-      const unsweptBytes = this.#sweep();
-      const bytes = cache.excessBytes - unsweptBytes;
+      cache.unsweptBytes = this.#sweep();
+      const bytes = cache.excessBytes - cache.unsweptBytes;
       if (pool === undefined || bytes <= 0) return;
       if (cache.needsDeadline && pool.eligible() === 0) cache.eviction = 'exhausted';
       if (cache.eviction === 'running') this.#startRound(pool, bytes);
@@ -163,10 +168,9 @@ export class Evictor implements SizeObserver {
     const place = { database, generation: () => generation };
     const located = ({ key }: Candidate): Victim => ({ key, address: addressIn(place, key) });
     const sample = pool.sample(cache.sampleSize(bytes, keys));
-    const victims = cache.victimsAmong(sample).map(located);
-    // Only protected keys are left, and their writers must not wait for this node.
-    if (victims.length === 0 && sample.length > 0) cache.eviction = 'paused';
-    if (victims.length === 0) return;
+    const victims = cache.victimsAmong(this, sample)?.map(located);
+    if (victims === undefined) return;
+    if (victims.length === 0) return this.#foundNone(sample);
     this.#isInRound = true;
     const send = (): void => this.#guarded(() => this.#delete(this.#enoughOf(victims, bytes)));
     if (!engine.isDiskSlow) return send();
@@ -174,6 +178,16 @@ export class Evictor implements SizeObserver {
       victims.map(({ address }) => storageKey(address, FAMILY.records)),
       send,
     );
+  }
+
+  #foundNone({ candidates }: Sample): void {
+    if (candidates.length === 0) return;
+    // If only protected keys are left, their writers must not wait for this node.
+    if (candidates.every(({ key }) => this.#cache.isProtected(key))) this.#cache.eviction = 'paused';
+    else {
+      this.#lastRoundMs = -Infinity;
+      this.#deps.onUrgent();
+    }
   }
 
   #enoughOf(victims: readonly Victim[], wantedBytes: number): readonly Victim[] {

@@ -3,6 +3,7 @@
  *
  * If all such keys fit, writes keep the pool complete. That matters because a small cache has far more tombstones than
  * keys. Otherwise a key leaves the pool when it is drawn, and a walk that goes round the slots brings in others.
+ * Within a slot, the walk goes by name. So if a slot has many keys, an incomplete pool is no fair sample.
  */
 import { Buffer } from 'node:buffer';
 import type { Cursor } from '@kvd/lsm';
@@ -20,7 +21,8 @@ import {
   storageKey,
 } from '@kvd/replication';
 import { SLOT_COUNT } from '@kvd/ring';
-import type { Candidate } from '../../caches/cache.ts';
+import type { Sample } from '../../caches/cache.ts';
+import { LapSample } from '../../caches/lap-sample.ts';
 import { textOf } from '../../messaging/broker.ts';
 import { type LocalDatabase, recordsIn } from './size-meter.ts';
 
@@ -28,6 +30,8 @@ import { type LocalDatabase, recordsIn } from './size-meter.ts';
 const ENTRY_BYTES = 112;
 /** The work of one walk, in records: some milliseconds. */
 const WALK = { records: 4096, bytesPerRecord: 1024, recordsPerSeek: 8 };
+/** A slot is crowded if it has more than this many keys, and more than this share of all. */
+const CROWDED = { keys: 256, share: 1 / 256 };
 
 interface Entry {
   readonly name: string;
@@ -52,6 +56,8 @@ export class KeyPool {
   /** Where the walk goes on. */
   #slot: number;
   #from: Buffer | undefined;
+  /** It exists once the walk has met a crowded slot, where its laps begin. */
+  #lap: { readonly slot: number; readonly sample: LapSample } | undefined;
 
   constructor(local: LocalDatabase, options: KeyPoolOptions) {
     this.#local = local;
@@ -71,12 +77,14 @@ export class KeyPool {
   }
 
   /** Up to `count` different keys. Throws what the engine throws. */
-  sample(count: number): readonly Candidate[] {
+  sample(count: number): Sample {
     const [entries, eligible] = [this.#entries, this.eligible()];
     if (entries.length < eligible) this.#walk(eligible);
     this.#fitsAll = eligible * this.#bytes <= this.options.bytesMax() * entries.length;
     // The best of very few keys would be a poor choice.
-    if (entries.length < Math.min(count, eligible / 2) && this.#hasSpace) return [];
+    if (entries.length < Math.min(count, eligible / 2) && this.#hasSpace)
+      return { candidates: [], reference: undefined };
+    const lap = entries.length < eligible ? this.#lap : undefined;
     const drawn: Entry[] = [];
     while (drawn.length < Math.min(count, entries.length)) {
       const entry = entries[drawn.length + this.options.draw(entries.length - drawn.length)] as Entry;
@@ -84,7 +92,8 @@ export class KeyPool {
       drawn.push(entry);
     }
     if (!this.#fitsAll) for (const entry of drawn) this.#remove(entry);
-    return drawn.map(({ name, untilMs }) => ({ key: Buffer.from(name, 'latin1'), deadlineMs: untilMs }));
+    const candidates = drawn.map(({ name, untilMs }) => ({ key: Buffer.from(name, 'latin1'), deadlineMs: untilMs }));
+    return { candidates, reference: lap === undefined ? candidates : lap.sample.last };
   }
 
   get #hasSpace(): boolean {
@@ -98,9 +107,11 @@ export class KeyPool {
       const [slot, from] = [this.#slot, this.#from];
       // After an error, the walk goes on with the next slot.
       [this.#slot, this.#from] = [(slot + 1) % SLOT_COUNT, undefined];
-      if (!placement.holds(slot) || this.eligible(slot, slot) === 0) continue;
+      const keys = placement.holds(slot) ? this.eligible(slot, slot) : 0;
+      if (from === undefined) this.#enter(slot, keys > Math.max(CROWDED.keys, eligible * CROWDED.share));
+      if (keys === 0) continue;
       using cursor = engine.cursor(recordsIn(this.#local, slot, from));
-      for (left -= WALK.recordsPerSeek; cursor.next(); left -= this.#visit(cursor)) {
+      for (left -= WALK.recordsPerSeek; cursor.next(); left -= this.#visit(cursor, eligible)) {
         if (left > 0 && this.#hasSpace) continue;
         [this.#slot, this.#from] = [slot, cursor.key];
         return;
@@ -108,8 +119,17 @@ export class KeyPool {
     }
   }
 
+  #enter(slot: number, isCrowded: boolean): void {
+    if (this.#lap?.slot === slot) this.#lap.sample.endLap();
+    else if (isCrowded) this.#lap ??= { slot, sample: new LapSample() };
+  }
+
+  #isEligible(untilMs: number): boolean {
+    return untilMs > 0 && (untilMs < FOREVER_MS || !this.options.needsDeadline);
+  }
+
   /** Returns the work that it took. */
-  #visit(cursor: Cursor): number {
+  #visit(cursor: Cursor, eligible: number): number {
     const address = addressOfStorageKey(cursor.key, FAMILY.records);
     if (isElement(address)) {
       cursor.seek(prefixEnd(storageKey(keyAddressOf(address), FAMILY.records)) as Buffer);
@@ -118,13 +138,17 @@ export class KeyPool {
     // A record that large is hardly ever a tombstone, so it need not be read.
     const record = cursor.isValueLoaded || this.options.needsDeadline ? cursor.valueView : undefined;
     const untilMs = record === undefined ? FOREVER_MS : shownUntilMs(decodeTrustedRecord(record));
-    if (untilMs > 0) this.#set(textOf(decodeAddress(address).key), untilMs, true);
+    if (this.#isEligible(untilMs)) {
+      const { key } = decodeAddress(address);
+      this.#set(textOf(key), untilMs, true);
+      if (this.#lap?.sample.wants(eligible)) this.#lap.sample.add({ key: Buffer.from(key), deadlineMs: untilMs });
+    }
     return 1 + (record?.length ?? 0) / WALK.bytesPerRecord;
   }
 
   #set(name: string, untilMs: number, mayAdd: boolean): void {
     const known = this.#byName.get(name);
-    const isEligible = untilMs > 0 && (untilMs < FOREVER_MS || !this.options.needsDeadline);
+    const isEligible = this.#isEligible(untilMs);
     if (known !== undefined) {
       if (isEligible) known.untilMs = untilMs;
       else this.#remove(known);

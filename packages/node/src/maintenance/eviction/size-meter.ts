@@ -14,7 +14,7 @@ import {
   storageKey,
 } from '@kvd/replication';
 import { SLOT_COUNT } from '@kvd/ring';
-import type { LocalSize } from '../../caches/cache.ts';
+import type { LocalSize, RangeSize } from '../../caches/cache.ts';
 import { onlySlotOf } from '../../keyspaces/database-layout.ts';
 import type { ReplicaParts } from '../../replica/dependencies.ts';
 
@@ -62,6 +62,17 @@ export class SizeMeter implements LocalSize {
 
   get meanElementBytes(): number {
     return this.#elements.bytes / Math.max(1, this.#elements.count);
+  }
+
+  /** The sizes by the runs of the ring, whose slots have the same owners. */
+  ranges(): readonly RangeSize[] {
+    const { placement } = this.#local;
+    const held = placement.ring.runs().filter(({ from }) => this.share > 0 && placement.holds(from));
+    return held.map(({ from, to }) => {
+      let bytes = 0;
+      for (let slot = from; slot <= to; slot++) bytes += this.#bySlot[slot] as number;
+      return { from, to, bytes };
+    });
   }
 
   ringChanged(): void {
