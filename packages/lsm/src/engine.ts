@@ -19,6 +19,7 @@ import { loadExtensions } from './extensions.ts';
 import { ingestTables } from './writes/ingestion.ts';
 import { lostRanges, mend } from './checks/mending.ts';
 import { GARBAGE_SHARE_MAX } from './blob/collector.ts';
+import { IdleReclaimer } from './blob/idle-reclaimer.ts';
 import { verifyAll, type VerifyOptions, type VerifyReport } from './checks/verification.ts';
 import { featuresOf } from './version/features.ts';
 import type { Version } from './version/version.ts';
@@ -94,11 +95,17 @@ export class Engine implements AsyncDisposable {
   readonly #ownTasks: WorkerRunner | undefined;
   readonly #cursors = new Set<Cursor>();
   readonly #batch = new WriteBatch();
+  readonly #reclaimer: IdleReclaimer;
   #closing: Promise<void> | undefined;
 
   private constructor(parts: EngineParts, ownTasks: WorkerRunner | undefined) {
     this.#parts = parts;
     this.#ownTasks = ownTasks;
+    this.#reclaimer = new IdleReclaimer({
+      parts: () => this.#parts,
+      flush: () => this.flush(),
+      compactRange: (range) => this.compactRange(range),
+    });
     parts.resumption?.start((whole) => void (this.#parts = whole));
     parts.lock.watch?.(() => this.checkDirectory());
   }
@@ -535,6 +542,7 @@ export class Engine implements AsyncDisposable {
     const wasFull = health.status === 'full';
     this.#parts.patientWrites.refuse(engineClosed());
     health.close();
+    this.#reclaimer.stop();
     this.#parts.prefetcher.finishAll();
     if (resumption !== undefined) await resumption.stop();
     const { background, logs, stall, versions, tables, lock, remover } = this.#parts;

@@ -26,6 +26,8 @@ export class Machine {
   #process = { isDead: false };
   /** Jobs of the living process that asked for more file numbers: where a codec that compresses less follows. */
   jobsShortOfOutputs = 0;
+  /** The callbacks of idle timers, which run only when a test calls them. */
+  readonly idleTimers: (() => void)[] = [];
   readonly logged: string[] = [];
   /** Is to call `run` when the job may begin. */
   onJob: ((job: Job, run: () => void) => void) | undefined;
@@ -47,7 +49,10 @@ export class Machine {
     const process = { isDead: false };
     this.#process = process;
     const fileSystem = this.#fileSystemOf(process);
-    const timers = timersOf(process, () => this.skippedMs);
+    const timers = {
+      ...timersOf(process, () => this.skippedMs),
+      setIdleTimer: (_: number, callback: () => void) => void this.idleTimers.push(callback),
+    };
     const runner = slowCompactions(new InlineRunner({ fileSystem, timers }), timers, this.#turns);
     const tasks = this.#counted(runner);
     const log = (line: string) => void this.logged.push(line);

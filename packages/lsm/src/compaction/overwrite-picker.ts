@@ -9,7 +9,7 @@ import { withCuts } from './garbage-picker.ts';
 import { type CompactionPlan, LEVEL0_INPUTS_MAX, nextTable, type PickerOptions, planOf, sizeOf } from './picker.ts';
 
 /** The share of the data that the levels above the deepest may hide. */
-const HIDDEN_SHARE = { usual: 1 / 8, shortOfSpace: 1 / 64 };
+export const HIDDEN_SHARE = { usual: 1 / 8, shortOfSpace: 1 / 64 };
 
 /** No table may be in quarantine. */
 export function pickOverwrites(

@@ -96,6 +96,13 @@ export class ReadPath {
     return (lookup.value ?? lookup.reference ?? lookup.operands) !== undefined;
   }
 
+  /** The blob value that a read of the key would use, if there is one. */
+  referenceOf(userKey: Buffer, sequence: number): BlobReference | undefined {
+    const lookup = new Lookup(userKey, sequence, filterHash(userKey), false);
+    this.#find(lookup, undefined);
+    return lookup.reference;
+  }
+
   /** Bytes that tables and blob files use for the keys from `gte` up to `lt`, to within a block at each end of each. */
   approximateSize(gte: Buffer, lt: Buffer): number {
     let bytes = 0;

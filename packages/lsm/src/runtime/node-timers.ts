@@ -7,6 +7,7 @@ const RESOLVED = Promise.resolve();
 export const nodeTimers: Timers = {
   monotonicMs: () => performance.now(),
   setTimer: (delayMs, callback): TimerHandle => setTimeout(callback, delayMs),
+  setIdleTimer: (delayMs, callback): TimerHandle => setTimeout(callback, delayMs).unref(),
   clearTimer: (handle) => clearTimeout(handle as NodeJS.Timeout),
   defer: (callback) => void setImmediate(callback),
   microtask: (callback) => void RESOLVED.then(callback),

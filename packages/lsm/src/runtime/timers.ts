@@ -2,6 +2,8 @@
 export interface Timers {
   monotonicMs(): number;
   setTimer(delayMs: number, callback: () => void): TimerHandle;
+  /** A timer that does not keep the process alive. Without it, an idle engine reclaims no space. */
+  setIdleTimer?(delayMs: number, callback: () => void): TimerHandle;
   clearTimer(handle: TimerHandle): void;
   /** Runs `callback` after the current turn of the event loop (setImmediate). */
   defer(callback: () => void): void;

@@ -10,7 +10,7 @@ import { nodeTimers } from '../../src/runtime/node-timers.ts';
 import { salvage } from '../../src/salvage/salvage.ts';
 import { InlineRunner } from '../../src/task-runner/inline-runner.ts';
 import { SeededRandom } from '../../src/testing/seeded-random.ts';
-import { DIRECTORY, Machine } from '../machine.ts';
+import { DIRECTORY, Machine, turns } from '../machine.ts';
 
 const KEYS = 400;
 const VALUE_BYTES = 5000;
@@ -170,6 +170,57 @@ describe('garbage', () => {
     expect(wrongKeys(engine, (i) => (i < 250 ? valueFor(i) : undefined))).toEqual([]);
     expect((await engine.verify()).problems).toEqual([]);
     expect(blobBytes(disk) / (250 * VALUE_BYTES)).toBeLessThan(1.3);
+  });
+});
+
+describe('an idle engine', () => {
+  async function idle({ machine, engine }) {
+    for (let checks = 0; checks < 4; checks++) {
+      await engine.put('last seen', String(checks));
+      machine.idleTimers.pop()();
+      while (machine.idleTimers.length === 0) await turns(1);
+      await engine.settled();
+    }
+    await new Promise((resolve) => partsOf(engine).remover.whenIdle(resolve));
+    return machine.disk
+      .readdir(DIRECTORY)
+      .reduce((sum, name) => sum + (machine.disk.size(`${DIRECTORY}/${name}`) ?? 0), 0);
+  }
+  const deleteAll = (engine) => Promise.all(all.map((i) => engine.delete(keyOf(i))));
+
+  test.each([
+    ['deleted', deleteAll],
+    ['overwritten', (engine) => Promise.all(all.map((i) => engine.put(keyOf(i), 'small')))],
+    ['deleted as a range', (engine) => engine.deleteRange('key', 'kez')],
+  ])('frees values that were %s, once no snapshot needs them', async (_, remove) => {
+    const store = await filled();
+    const [snapshot, { flushes }] = [store.engine.snapshot(), store.engine.stats().background];
+    await remove(store.engine);
+    await idle(store);
+    expect(store.engine.stats().background.flushes).toBe(flushes);
+    expect(wrongKeys(store.engine, valueFor, { snapshot })).toEqual([]);
+    snapshot[Symbol.dispose]();
+    await idle(store);
+    expect(blobBytes(store.disk)).toBe(0);
+  });
+
+  test('frees one huge value among many, after its delete was flushed', async () => {
+    const store = await filled({ tableSizeBytes: 4 * 1024 * 1024 });
+    await store.engine.put('key 0200 huge', Buffer.alloc(2 * LIVE_BYTES));
+    await store.engine.compactRange();
+    await store.engine.delete('key 0200 huge');
+    await settle(store.engine);
+    await idle(store);
+    expect(blobBytes(store.disk)).toBeLessThan(1.1 * LIVE_BYTES);
+    expect(wrongKeys(store.engine)).toEqual([]);
+  });
+
+  test('frees values that are only in the log', async () => {
+    const machine = new Machine();
+    const engine = await machine.open({ memtableSizeBytes: 4 * LIVE_BYTES });
+    for (const i of all) await engine.put(keyOf(i), valueFor(i));
+    await deleteAll(engine);
+    expect(await idle({ machine, engine })).toBeLessThan(0.6 * LIVE_BYTES);
   });
 });
 
