@@ -2,6 +2,7 @@
 export * from './arguments/arguments.ts';
 export * from './arguments/expiry-options.ts';
 export * from './arguments/glob.ts';
+export { inSetOrder } from './collections/compact-order.ts';
 export * from './collections/element-scan.ts';
 export * from './collections/ranks.ts';
 export * from './command.ts';

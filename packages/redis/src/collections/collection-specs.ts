@@ -6,6 +6,7 @@ import type { CommandGroup, DataCommand, Run, Steps } from '../command.ts';
 import { COUNTED_KEYS, lookupFamily, runFamily } from '../command.ts';
 import { checkedKeys, lastCount, optionName } from '../arguments/arguments.ts';
 import { inSlices } from '../long-read.ts';
+import { inCompactOrder } from './compact-order.ts';
 
 /** Each argument after the key is one item to add or remove. The reply is the sum over all steps. */
 export const oneByOne = (): Steps => ({ from: 2, width: 1, total: 'sum' });
@@ -32,7 +33,8 @@ export function collectionSpecs<Type extends 'hash' | 'set' | 'zset' | 'list'>(t
   const readAll = (name: string, shape: 'map' | 'array' | 'set', reply: (element: Element) => readonly RespValue[]) =>
     reads(name, 2, (store, args) => {
       const collection = store.collection(args[1] as Buffer, type) as Hash;
-      return inSlices(collection, { shape, reply, items: () => collection.members(), count: collection.certainSize });
+      const items = (): Iterable<Element> => inCompactOrder(collection, collection.members());
+      return inSlices(collection, { shape, reply, items, count: collection.certainSize });
     });
 
   /** HDEL, SREM and ZREM. */

@@ -7,6 +7,7 @@ import type { Run } from '../command.ts';
 import { int64Of, optionName } from '../arguments/arguments.ts';
 import { checkedPattern, Glob } from '../arguments/glob.ts';
 import type { Members } from '../store.ts';
+import { inCompactOrder } from './compact-order.ts';
 
 const COUNT_DEFAULT = 10;
 
@@ -54,7 +55,8 @@ export function scanElements<Value>(
   if (collection.size === 0) return ['0', []];
   const { count, match, hasValues } = readScanOptions(args, collection.type);
   function* page(): Generator<undefined, RespValue> {
-    const [next, elements] = yield* collection.scan(Number(cursor), count, match);
+    const [next, found] = yield* collection.scan(Number(cursor), count, match);
+    const elements = cursor === '0' && next === '0' ? [...inCompactOrder(collection, found)] : found;
     return [next, elements.flatMap(({ name, value }) => (show && hasValues ? [name, show(value)] : [name]))];
   }
   return inTurns(collection, page());

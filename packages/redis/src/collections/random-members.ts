@@ -6,6 +6,7 @@ import type { Member, Members } from '../store.ts';
 import type { Run } from '../command.ts';
 import { int64Of, optionName } from '../arguments/arguments.ts';
 import { double } from '../sorted-sets/scores.ts';
+import { COMPACT_ELEMENTS_MAX, inCompactOrder } from './compact-order.ts';
 
 /** The most elements drawn in a transaction, where all replies stay in memory until it ends. */
 const DRAWN_MAX = 65_536;
@@ -28,9 +29,9 @@ export function* drawnFrom(collection: Members, count: number): Generator<Member
 
 /** Yields undefined for an element that was skipped. Up to `few` elements are looked up one by one. */
 function* drawn(collection: Members, count: number, few = FEW): Generator<Member | undefined> {
-  if (count > few) return yield* sampled(collection, count);
   const { size } = collection;
-  if (count >= size) return yield* collection.members();
+  if (count >= size && size <= Math.max(few, COMPACT_ELEMENTS_MAX.set)) return yield* allOf(collection);
+  if (count > few) return yield* sampled(collection, count);
   const all = size <= SMALL && Math.abs(count) > MANY ? allIfSmall(collection.members()) : undefined;
   const at = (rank: number): Member | undefined => (all === undefined ? collection.memberAt(rank) : all[rank]);
   // Expired elements keep their positions for a while, so the last positions may be empty.
@@ -64,6 +65,14 @@ function* drawn(collection: Members, count: number, few = FEW): Generator<Member
   const names = new Set([...elements.values()].map(({ name }) => name.toString('latin1')));
   if (names.size < count) return yield* sampled(collection, count);
   yield* [...elements].sort(([left], [right]) => left - right).map(([, element]) => element);
+}
+
+/** Redis returns a whole sorted set from the highest score down. */
+function allOf(collection: Members): Iterable<Member> {
+  const elements = inCompactOrder(collection, collection.members());
+  return collection.type === 'zset' && collection.size <= COMPACT_ELEMENTS_MAX.zset
+    ? [...elements].reverse()
+    : elements;
 }
 
 /**

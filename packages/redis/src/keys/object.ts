@@ -1,4 +1,5 @@
 /** OBJECT: reports how Redis would store a value, and how the key has been used. */
+import { COMPACT_ELEMENTS_MAX } from '../collections/compact-order.ts';
 import { notAvailable } from '../errors.ts';
 import { readInt64 } from '../resp/decimal.ts';
 import { failure, type RespValue } from '../resp/value.ts';
@@ -14,10 +15,8 @@ const NO_POLICY = {
   FREQ: 'An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.',
 } as const;
 
-/** Redis uses a compact encoding for collections up to this size. */
-const COMPACT_ELEMENTS_MAX = { hash: 512, zset: 128 } as const;
+/** A longer name or value ends the compact encoding. */
 const COMPACT_BYTES_MAX = 64;
-const INTEGERS_MAX = 512;
 
 /** For a subcommand that is followed by its key. The reply is null if the key does not exist. */
 function ofKey(reply: (store: Store, key: Buffer, args: readonly Buffer[]) => ReturnType<Run>): Run {
@@ -40,7 +39,7 @@ function encodingOf(store: Store, key: Buffer): RespValue {
 }
 
 function isOfIntegers(set: Members): boolean {
-  if (set.size > INTEGERS_MAX) return false;
+  if (set.size > COMPACT_ELEMENTS_MAX.set) return false;
   for (const { name } of set.members()) if (readInt64(name) === undefined) return false;
   return true;
 }

@@ -4,6 +4,7 @@ import { NOTHING, setOf } from '../resp/value.ts';
 import type { Element, Hash, Store } from '../store.ts';
 import { allAfterKey, COUNTED_KEYS, type DataCommand, type Lookup, type Run } from '../command.ts';
 import { collectionSpecs, oneByOne } from '../collections/collection-specs.ts';
+import { inSetOrder } from '../collections/compact-order.ts';
 import { drawnFrom, randomElements } from '../collections/random-members.ts';
 import { checkedKeys, countOf, firstsOf, lastCount } from '../arguments/arguments.ts';
 import { scanElements } from '../collections/element-scan.ts';
@@ -53,7 +54,7 @@ const smove: Run = (store, args) => {
 const sscan: Run = (store, args) => scanElements(setAt(store, args[1]), args);
 
 export function union(sets: readonly (readonly Buffer[])[]): readonly Buffer[] {
-  return sets.flat().filter(firstsOf());
+  return inSetOrder(sets.flat().filter(firstsOf()));
 }
 
 /** The resulting members of the sets. */
@@ -86,7 +87,7 @@ function stored(combine: Combine): Run {
 }
 
 function combined(combine: Combine): Run {
-  return (store, args) => setOf(store.gather(combine(store, args.slice(1))));
+  return (store, args) => setOf(inSetOrder(store.gather(combine(store, args.slice(1)))));
 }
 
 /** SINTERCARD numkeys key … [LIMIT limit]. Throws Refused. */

@@ -5,7 +5,16 @@
  */
 import { Buffer } from 'node:buffer';
 import type { RespValue } from '@kvd/redis';
-import { errorOf, failure, firstsOf, readCardinality, REPLY_BYTES_MAX, setOf, TOO_LARGE_TO_COLLECT } from '@kvd/redis';
+import {
+  errorOf,
+  failure,
+  firstsOf,
+  inSetOrder,
+  readCardinality,
+  REPLY_BYTES_MAX,
+  setOf,
+  TOO_LARGE_TO_COLLECT,
+} from '@kvd/redis';
 import { GATHERED_MAX, TOO_MANY_TO_GATHER } from '../../replica/transactions/transaction-limits.ts';
 import { runOneThere } from '../execution/at-coordinator.ts';
 import type { Call } from '../command-spec.ts';
@@ -46,7 +55,7 @@ function scan(call: Call, key: Buffer, others: readonly Buffer[], { isIntersecti
     read(call, ['SSCAN', key, from, 'COUNT', PAGE_MEMBERS], (reply, failed) => {
       if (reply === undefined) return call.reply(failed as RespValue);
       const [cursor, ...page] = bulkStrings(reply) as [Buffer, ...Buffer[]];
-      // Members come in name order, but a scan may start again.
+      // The pages of a longer scan come in name order, but a scan may start again.
       const members = page.filter((member) => last === undefined || Buffer.compare(member, last) > 0);
       last = members.at(-1) ?? last;
       ask(cursor, members, 0);
@@ -71,7 +80,7 @@ function scan(call: Call, key: Buffer, others: readonly Buffer[], { isIntersecti
       if (bytes > REPLY_BYTES_MAX) return call.reply(TOO_LARGE_TO_COLLECT);
     }
     if (String(cursor) !== '0' && count < (countLimit ?? Infinity)) call.services.budget.later(() => nextPage(cursor));
-    else call.reply(countLimit === undefined ? setOf(kept) : Math.min(count, countLimit));
+    else call.reply(countLimit === undefined ? setOf(inSetOrder(kept)) : Math.min(count, countLimit));
   };
   nextPage('0');
 }
