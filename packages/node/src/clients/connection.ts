@@ -33,6 +33,8 @@ const LINGER_LOOKS = 40;
  * once.
  */
 const GIVEN_UP_MS = 100;
+/** At a failover, ioredis ends its side, and reads replies for two more seconds before it uses another connection. */
+const FAILOVER_MS = 1900;
 
 const HTTP_REFUSAL = failure('ERR kvd: this port speaks the Redis protocol (RESP), not HTTP; try redis-cli or kvctl');
 
@@ -44,6 +46,7 @@ export interface ConnectionOwner {
   flushLater(connection: Connection): void;
   /** The client has authenticated, or is no longer authenticated. */
   authenticationChanged(connection: Connection): void;
+  mayFailOver(session: Session): boolean;
   closed(connection: Connection): void;
 }
 
@@ -215,7 +218,13 @@ export class Connection {
     const quietMs = services.runtime.clock.monotonicMs() - this.#receivedMs;
     // Commands that have not started are refused: the client may have written their keys over another connection since.
     const isUnanswered = this.scheduler.unanswered > 0 || this.#gate.awaitsAdmission;
-    if ((isUnanswered && quietMs >= GIVEN_UP_MS) || session.blocked !== undefined) session.isClientGone = true;
+    const giveUp = (): void => void (session.isClientGone = true);
+    if (session.blocked !== undefined) giveUp();
+    else if (isUnanswered && quietMs >= GIVEN_UP_MS) {
+      if (quietMs < FAILOVER_MS && this.#owner.mayFailOver(session))
+        services.runtime.timers.set(FAILOVER_MS - quietMs, giveUp);
+      else giveUp();
+    }
     session.blocked?.unblock(NO_ARRAY);
     // Hundreds of clients may leave at once.
     if (services.budget.isSpent) this.turn.wait();

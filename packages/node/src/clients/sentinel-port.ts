@@ -14,11 +14,12 @@ import { DATABASES } from '@kvd/replication';
 import { type Master, mastersOf } from '../commands/sentinel/masters.ts';
 import { CHECK_MS, MasterEvents, publishTo, SentinelEvents } from '../commands/sentinel/events.ts';
 import type { NodeServices } from '../driver/services.ts';
-import type { SentinelState } from '../messaging/sentinel-state.ts';
+import { isIoredis, type SentinelState } from '../messaging/sentinel-state.ts';
 import { hostOf } from '../runtime/address.ts';
 import type { Listener, Socket, TimerHandle } from '../runtime/runtime.ts';
 import type { ClientRegistry } from '../sessions/client-registry.ts';
 import type { Session } from '../sessions/session.ts';
+import { FailoverDetectors } from './failover-detectors.ts';
 
 /** How long a database must be down. In this time a lost link can return, and the other nodes can choose another master. */
 const CUT_OFF_MS = 2000;
@@ -62,6 +63,11 @@ export class SentinelPort {
     this.#close();
   }
 
+  /** Whether the client may be an ioredis that follows Sentinel's events. */
+  mayFailOver(session: Session): boolean {
+    return isIoredis(session) && this.#state.wasReferred(hostOf(session.address));
+  }
+
   get #isCutOff(): boolean {
     return this.#cutOff.size === DATABASES;
   }
@@ -95,13 +101,15 @@ export class SentinelPort {
   #watch(): void {
     if (this.#timer !== undefined || this.#isStopped) return;
     const services = this.#services;
-    const publish = publishTo(this.#state.events);
+    const detectors = new FailoverDetectors(services, this.#clients, this.#state);
+    const publish = publishTo(this.#state.events, { except: (topic) => detectors.subscribersOf(topic) });
     const masterEvents = new MasterEvents(services, publish);
     const sentinelEvents = new SentinelEvents(services, this.#state, publish);
     const check = (): void => {
       this.#timer = services.runtime.timers.set(CHECK_MS, check);
       const masters = mastersOf(services);
       masterEvents.check(masters);
+      detectors.check(masters);
       sentinelEvents.check(masters);
       this.#checkCutOff(masters);
       this.#openOrClose();

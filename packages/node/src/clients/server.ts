@@ -210,6 +210,10 @@ export class RespServer implements ConnectionOwner {
     if (!session.authenticated) this.#addUnauthenticated(connection);
   }
 
+  mayFailOver(session: Session): boolean {
+    return this.#sentinelPort?.mayFailOver(session) === true;
+  }
+
   #addUnauthenticated(connection: Connection): void {
     const timer = this.services.runtime.timers.set(AUTHENTICATION_MS, () => connection.destroy());
     this.#unauthenticated.set(connection, timer);

@@ -45,7 +45,10 @@
  *   `S`
  *       value: the node's Sentinel port
  *   `R`
- *       notice: the host of a client that a Sentinel port has sent to the receiver
+ *       notice: the host of a client that a Sentinel port has sent to the receiver; for ioredis also the master's
+ *       name, which version 6 ignores
+ *   `N`, a master's name, space, host
+ *       value: 1 while an ioredis client of that host may be using the node for that name; version 7
  *   `r`, hybrid time, space, node
  *       notice: the reply of an attempt
  *   `?`, hybrid time, space, node

@@ -136,14 +136,14 @@ export class Subscriptions {
   }
 
   /** Gives the channel and the message to the subscribers of this node. */
-  deliver(topic: string, args: readonly Uint8Array[]): void {
+  deliver(topic: string, args: readonly Uint8Array[], except?: ReadonlySet<Subscriber>): void {
     const subscribers = this.#subscribers.get(topic);
     if (subscribers === undefined) return;
     const head = topic.startsWith(PATTERN)
       ? ['pmessage', Buffer.from(topic.slice(1), 'latin1')]
       : [topic.startsWith(CHANNEL) ? 'message' : 'smessage'];
     const message: RespValue = { kind: 'push', items: [...head, ...args] };
-    for (const subscriber of subscribers) subscriber.push(message, topic);
+    for (const subscriber of subscribers) if (!except?.has(subscriber)) subscriber.push(message, topic);
   }
 }
 

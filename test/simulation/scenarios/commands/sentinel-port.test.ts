@@ -36,7 +36,7 @@ async function start(nodes) {
       },
     );
     await scenario.eventually(() => client.isClosed || client.received.length >= lines.length);
-    return client;
+    return Object.defineProperty(client, 'socket', { value: socket });
   };
   const ask = async (machine, line) => (await open(machine, SENTINEL, [line])).received[0];
   return { scenario, machines: scenario.cluster.machines, open, ask };
@@ -103,4 +103,51 @@ test('most nodes without most voters keep the clients of always-writable databas
   expect(clients.map(({ isClosed }) => isClosed)).toEqual([false, true]);
   expect(await ask(leader, 'SENTINEL MASTER db0')).toContain('flags,master');
   expect(await ask(leader, 'SENTINEL MASTER mymaster')).toContain('IDONTKNOW');
+});
+
+const IOREDIS = 'CLIENT SETINFO LIB-NAME ioredis';
+
+test.each(['db0', 'db1'])('ioredis on %s hears of a switch only when its own node is lost', async (name) => {
+  const { scenario, machines, open } = await start(3);
+  const connect = async (sentinel) => {
+    const { received } = await open(sentinel, SENTINEL, [IOREDIS, `SENTINEL GET-MASTER-ADDR-BY-NAME ${name}`]);
+    const master = machines.find(({ host }) => received[1] === `${host},${CLIENT}`);
+    await open(master, CLIENT, [IOREDIS]);
+    return master;
+  };
+  const heardDuring = async (event) => {
+    const detectors = [];
+    for (const machine of scenario.cluster.up)
+      detectors.push(await open(machine, SENTINEL, [IOREDIS, 'SUBSCRIBE +switch-master']));
+    await scenario.wait(300);
+    await event();
+    await scenario.wait(12_000);
+    return detectors.flatMap(({ received }) => received.slice(2));
+  };
+  const first = await connect(machines[0]);
+  const other = machines.find((machine) => machine !== first);
+  expect(await heardDuring(() => scenario.kill(other))).toEqual([]);
+  expect(await heardDuring(() => scenario.restart(other))).toEqual([]);
+  expect(await heardDuring(() => scenario.kill(first))).toContainEqual(
+    expect.stringContaining(`${name} ${first.host} `),
+  );
+  const second = await connect(other);
+  expect(await heardDuring(() => scenario.restart(first))).toEqual([]);
+  expect(await heardDuring(() => second.process.pause())).toContainEqual(
+    expect.stringContaining(`${name} ${second.host} `),
+  );
+});
+
+test('ioredis gets no TRYAGAIN for commands that wait on a busy node when it fails over', async () => {
+  const { scenario, machines, open, ask } = await start(3);
+  await ask(machines[0], 'SENTINEL MASTERS');
+  const client = await open(machines[0], CLIENT, [IOREDIS]);
+  for (const { disk } of machines) disk.stall(700);
+  for (let i = 0; i < 2; i++) {
+    client.socket.write(encodeCommand(['INCR', 'ucounter']));
+    await scenario.wait(200);
+  }
+  client.socket.end();
+  await scenario.wait(2000);
+  expect(client.received.slice(1)).toEqual(['1', '2']);
 });

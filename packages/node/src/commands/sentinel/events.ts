@@ -2,11 +2,11 @@
 import { Buffer } from 'node:buffer';
 import type { NodeServices } from '../../driver/services.ts';
 import type { SentinelState } from '../../messaging/sentinel-state.ts';
-import type { Subscriptions } from '../../messaging/subscriptions.ts';
+import type { Subscriber, Subscriptions } from '../../messaging/subscriptions.ts';
 import { type Master, mastersOf, otherSentinels } from './masters.ts';
 
 export const CHECK_MS = 100;
-const SWITCH_MASTER = '+switch-master';
+export const SWITCH_MASTER = '+switch-master';
 /** node-redis listens to this one only. */
 const DOWN = '+sdown';
 
@@ -63,15 +63,21 @@ export class SentinelEvents {
   }
 }
 
-function addressOf({ host, port }: Pick<Master, 'host' | 'port'>): string {
+export function addressOf({ host, port }: Pick<Master, 'host' | 'port'>): string {
   return `${host} ${port}`;
 }
 
+interface Audience {
+  readonly accepts?: (topic: string) => boolean;
+  readonly except?: (topic: string) => ReadonlySet<Subscriber>;
+}
+
 /** Publishes to this node's subscribers of the topics that `accepts` returns true for. */
-export function publishTo(subscriptions: Subscriptions, accepts: (topic: string) => boolean = () => true): Publish {
+export function publishTo(subscriptions: Subscriptions, { accepts = () => true, except }: Audience): Publish {
   return (channel, message) => {
     const args = [Buffer.from(channel), Buffer.from(message)] as const;
-    for (const topic of subscriptions.topicsOf(args[0]).filter(accepts)) subscriptions.deliver(topic, args);
+    for (const topic of subscriptions.topicsOf(args[0]).filter(accepts))
+      subscriptions.deliver(topic, args, except?.(topic));
   };
 }
 
@@ -87,7 +93,7 @@ export function watchMasters(services: NodeServices, names: readonly string[]): 
   if (config.clientPortSentinel === 'no' || WATCHED.has(subscriptions)) return;
   if (!names.some((name) => name.includes('+')) || !isWanted()) return;
   WATCHED.add(subscriptions);
-  const events = new MasterEvents(services, publishTo(subscriptions, accepts));
+  const events = new MasterEvents(services, publishTo(subscriptions, { accepts }));
   const check = (): void => {
     if (!isWanted()) return void WATCHED.delete(subscriptions);
     events.check(mastersOf(services));

@@ -3,7 +3,7 @@
  * hop, and avoids failed nodes. Nodes with the same view choose alike.
  */
 import { DATABASES } from '@kvd/replication';
-import type { Member } from '@kvd/ring';
+import type { Member, Ring } from '@kvd/ring';
 import type { NodeServices } from '../../driver/services.ts';
 import { SLOT_OF_DATABASE } from '../../keyspaces/database-layout.ts';
 import { takesWrites } from '../../maintenance/bootstrap/rebuild-progress.ts';
@@ -39,13 +39,18 @@ export function mastersOf(services: NodeServices): readonly Master[] {
   return [...masters, ...named.map(([name, database]) => ({ ...(masters[database] as Master), name }))];
 }
 
+/** The members of the ring that are up, take writes, and are not leaving. */
+export function usableMembers(services: NodeServices, { members, change }: Ring = services.ring()): readonly Member[] {
+  const up = services.members().filter(({ id, state }) => state === 'alive' && isReachable(services, id));
+  const staying = change === undefined || change.state === 'staged' ? members : change.members;
+  return staying.filter(({ id }) => up.some((each) => each.id === id && takesWrites(each.health)));
+}
+
 function mastersByDatabase(services: NodeServices): readonly Master[] {
   const { id: self } = services.config;
   const ring = services.ring();
   const near = ring.near(self);
-  const up = services.members().filter(({ id, state }) => state === 'alive' && isReachable(services, id));
-  const staying = near.change === undefined || near.change.state === 'staged' ? near.members : near.change.members;
-  const usable = staying.filter(({ id }) => up.some((each) => each.id === id && takesWrites(each.health)));
+  const usable = usableMembers(services, near);
   const lacksQuorum = !reachesQuorum(services, near.members);
   return Array.from({ length: DATABASES }, (_, database) => {
     const groups = services.consistent.host(database)?.groups ?? [];

@@ -5,7 +5,6 @@
 import { failure, fieldMap, NO_ARRAY, Refused, type RespValue, simple } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
 import { SILENCE_MS } from '../../peers/peer-connection.ts';
-import { hostOf } from '../../runtime/address.ts';
 import { SENTINEL_NAME_LENGTH_MAX } from '../../settings/config.ts';
 import { clusterIdOf } from '../cluster/cluster-id.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
@@ -36,17 +35,17 @@ function namedMaster(call: Call): Master {
 }
 
 /** A master must know which clients can find another node, in case it is cut off (clients/sentinel-port.ts). */
-function refer({ services, session }: Call, masters: readonly Master[]): void {
+function refer({ services, session }: Call, masters: readonly Master[], name?: string): void {
   const { cores } = services.ring();
   // The shared port of a node leads to any of its cores.
   const members = new Set(masters.flatMap(({ id, isDown }) => (isDown ? [] : [id, ...(cores.get(id) ?? [])])));
-  for (const member of members) session.sentinel?.refer(hostOf(session.address), member);
+  for (const member of members) session.sentinel?.refer(session, member, name);
 }
 
 function address(call: Call): void {
   const master = findMaster(call);
   if (master === undefined || master.isDown) return call.reply(NO_ARRAY);
-  refer(call, [master]);
+  refer(call, [master], master.name);
   call.reply([master.host, String(master.port)]);
 }
 
