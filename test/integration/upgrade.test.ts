@@ -63,14 +63,32 @@ async function useFeatures({ cluster, say }, tag, [first, second, third]) {
   expect(await inConsistent.exec()).toEqual([null, 1]);
   await expect.poll(() => messages).toEqual(['added', 'set', 'added']);
   expect([await say(first, 'FUNCTION FLUSH'), await say(second, 'FUNCTION LIST')]).toEqual(['OK', []]);
+  await subscriber.unsubscribe();
+  for (const database of [1, 2]) await useSeveralKeys(database, tag, [publisher, subscriber]);
   publisher.destroy();
   subscriber.destroy();
+}
+
+/** Watches, scans and blocked clients use other messages once all members are upgraded. */
+async function useSeveralKeys(database, tag, [producer, worker]) {
+  const [a, b, c] = [...'abc'].map((name) => `${tag}:${name}`);
+  await Promise.all([producer.select(database), worker.select(database)]);
+  await producer.watch([a, b]);
+  await worker.set(b, 'changed');
+  await expect(producer.multi().set(c, 'v').exec()).rejects.toThrow(/watched/);
+  const popped = worker.brPop([a, c], 0);
+  expect(await producer.keys(`${tag}:*`)).toEqual([b]);
+  // A change of leader fails a watch.
+  const push = () => producer.watch(b).then(() => producer.multi().del(b).lPush(c, 'job').exec());
+  await expect.poll(push).toEqual([1, 1]);
+  expect(await popped).toEqual({ key: c, element: 'job' });
 }
 
 test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no request fails', async () => {
   const started = await startCluster(RELEASE_BEFORE, ['--consistent-databases', '1']);
   const { cluster } = started;
-  const rolling = await RollingRestart.start(cluster, [0, 1]);
+  await cluster.until(1, 'database', 'set', '2', '--consistent', '--shards', '4');
+  const rolling = await RollingRestart.start(cluster, [0, 1, 2]);
   const versions = [];
   cluster.installation = fromSources;
   await rolling.roll(async () => {

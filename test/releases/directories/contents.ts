@@ -200,13 +200,46 @@ const CONSISTENT: Contents = {
   keys: [],
 };
 
-/** Collections came with data format 2; streams, users and single-slot databases with 4; consistent ones and functions with 5. */
+/** It goes to a blob file. */
+const BLOB = LARGE.repeat(4);
+const inShards = (command: string): string => (command === 'SELECT 4' ? 'SELECT 5' : command);
+
+/** Database 5 has the keys of database 4 in shards. Databases 6 and 7 have size limits, and 7 has a paged string. */
+const SHARDS_AND_CACHES: Contents = {
+  writes: [
+    ...['KVD.DATABASE SET 5 CONSISTENT SHARDS 4', ...CONSISTENT.writes.slice(2).map(inShards), `SET blob ${BLOB}`],
+    ...['KVD.DATABASE LIMIT 6 MAXBYTES 9000000 POLICY allkeys-lru', 'SELECT 6', 'SET cached v'],
+    ...['KVD.DATABASE SET 7 CONSISTENT', 'KVD.DATABASE LIMIT 7 MAXBYTES 80000000 POLICY volatile-ttl', 'SELECT 7'],
+    ...['SETRANGE paged 20000000 end', `SET blob ${BLOB}`, 'SELECT 0'],
+  ],
+  laterWrites: [...CONSISTENT.laterWrites.map(inShards), 'SELECT 7', 'SETBIT paged 9 1'],
+  reads: [
+    ...CONSISTENT.reads.map(([command, reply]): Read => [inShards(command), reply]),
+    ['GET blob', BLOB],
+    ['SELECT 6', 'OK'],
+    ['GET cached', 'v'],
+    ['CONFIG GET maxmemory', ['maxmemory', '9000000']],
+    ['SELECT 7', 'OK'],
+    ['CONFIG GET maxmemory-policy', ['maxmemory-policy', 'volatile-ttl']],
+    ['MGET blob', [BLOB]],
+    ['GETRANGE paged 20000000 -1', 'end'],
+    ['BITPOS paged 1', 9],
+    ['SELECT 0', 'OK'],
+  ],
+  keys: ['blob'],
+};
+
+/**
+ * Collections came with data format 2; streams, users and single-slot databases with 4; consistent ones and functions
+ * with 5; shards, size limits, blob files and paged strings with 6.
+ */
 export function contentsOf(dataFormat: number): Contents {
   const parts = [
     STRINGS,
     ...(dataFormat >= 2 ? [COLLECTIONS] : []),
     ...(dataFormat >= 4 ? [APPLICATIONS] : []),
     ...(dataFormat >= 5 ? [CONSISTENT] : []),
+    ...(dataFormat >= 6 ? [SHARDS_AND_CACHES] : []),
   ];
   return {
     writes: parts.flatMap(({ writes }) => writes),
