@@ -18,6 +18,8 @@ export interface Limit {
   readonly sharedError?: RegExp;
   /** The manual gives a round figure, so a request above it may succeed too. */
   readonly isRound?: boolean;
+  /** The bytes for which the node may use the machine's free memory, beyond its budget. */
+  readonly unbudgetedBytes?: (size: number, kind: Kind) => number;
 }
 
 const [KIB, MIB] = [1024, 1024 ** 2];
@@ -26,6 +28,7 @@ const FILLER = Buffer.alloc(80 * MIB, 'a value that compresses well, ');
 const VALUE = bytes(MIB - 200);
 const LIBRARY = "#!lua name=large\nredis.register_function('one', function() return 1 end)";
 const TOO_MANY_ARGUMENTS = /Protocol error: (invalid multibulk length|the request exceeds)|at most \d+ arguments/;
+const TOO_MANY_WAITING = /^TRYAGAIN\w* kvd: waiting requests use a quarter of --max-memory-bytes/;
 const TOO_MUCH_MEMORY = /^ERR kvd: a command or transaction can use at most \d+ MB/;
 
 function bytes(length: number): Buffer {
@@ -63,7 +66,12 @@ const requestArguments = (memoryBytes: number, kind: Kind): number =>
     kind === 'consistent' ? memoryBytes / 1280 : Math.max(66 * MIB, memoryBytes / 2 - 128 * MIB) / (ARGUMENT_BYTES + 7),
   );
 const queuedArguments = (): number => (65 * MIB) / (ARGUMENT_BYTES + 4);
-const writtenBytes = (memoryBytes: number): number => Math.min(memoryBytes / 16 + MIB, 256 * MIB);
+/** What the budget provides for. The trial above this size is still within it. */
+const assuredMebibytes = (memoryBytes: number): number => Math.floor(Math.min(64, memoryBytes / 16 / MIB) / 1.1);
+const mebibytesIn =
+  (only: Kind) =>
+  (size: number, kind: Kind): number =>
+    kind === only ? size * MIB : 0;
 
 export const LIMITS: readonly Limit[] = [
   {
@@ -125,12 +133,20 @@ export const LIMITS: readonly Limit[] = [
     size: () => 65,
     request: (size, key) => [['MSET', ...times(size, (i) => [key + i, VALUE]).flat()]],
     error: /Protocol error: the request exceeds/,
+    unbudgetedBytes: mebibytesIn('default'),
   },
   {
     name: 'MiB of a MULTI',
-    size: (memoryBytes, kind) => (kind === 'consistent' ? 65 : Math.min(65, writtenBytes(memoryBytes) / MIB)),
+    size: () => 65,
     request: (size, key) => multi(times(size, (i) => ['SET', key + i, VALUE])),
-    error: /^ERR kvd: (the commands of a transaction exceed|a command or transaction can write at most)/,
+    error: /^ERR kvd: the commands of a transaction exceed/,
+    unbudgetedBytes: mebibytesIn('default'),
+  },
+  {
+    name: 'MiB of a MULTI within the budget',
+    only: 'default',
+    size: assuredMebibytes,
+    request: (size, key) => multi(times(size, (i) => ['SET', key + i, VALUE])),
   },
   {
     name: 'arguments of a MULTI',
@@ -156,17 +172,19 @@ export const LIMITS: readonly Limit[] = [
     ],
     error: /^ERR kvd: (the watched keys exceed|a command or transaction can use at most)/,
     // They are held until their client goes on, so clients that waited for each other's would wait for ever.
-    sharedError: /^TRYAGAIN\w* kvd: waiting requests use a quarter of --max-memory-bytes/,
+    sharedError: TOO_MANY_WAITING,
   },
   {
     name: 'KiB of watched keys',
     only: 'default',
-    size: (memoryBytes) => Math.min(memoryBytes / 32, 60 * MIB) / KIB,
+    size: () => 60 * KIB,
     request: (size, key) => [
       ...times(size / 100, (i) => ['WATCH', ...times(25, (j) => `${key}${i}:${j}`.padEnd(4 * KIB))]),
       ...multi([['SET', key, 'v']]),
     ],
     error: /^ERR kvd: the watched keys exceed/,
+    sharedError: TOO_MANY_WAITING,
+    unbudgetedBytes: (size) => 2 * size * KIB,
   },
   {
     name: 'MiB of the reply to MGET',
@@ -290,31 +308,37 @@ export const LIMITS: readonly Limit[] = [
   {
     name: 'MiB that a script writes',
     size: (memoryBytes, kind) =>
-      (kind === 'consistent' ? transactionBytes(memoryBytes) : writtenBytes(memoryBytes)) / MIB,
+      (kind === 'consistent' ? transactionBytes(memoryBytes) : atomicRecords(memoryBytes) * 4 * KIB) / MIB,
     // Values that it replaced would count towards its memory.
     prepare: (size, key) => times(size + 1, (i) => ['DEL', key + i]),
     request: (size, key) => loop(size, key, "redis.call('set', KEYS[1] .. i, v)"),
-    error: /^ERR kvd: a command or transaction can (use|write) at most \d+ MB/,
+    error: TOO_MUCH_MEMORY,
+    unbudgetedBytes: mebibytesIn('default'),
   },
   {
     name: 'MiB of the replies of a write',
     size: (memoryBytes, kind) =>
-      (kind === 'consistent' ? Math.min(memoryBytes / 16, 192 * MIB) : atomicRecords(memoryBytes) * 2 * KIB) / MIB,
+      (kind === 'consistent'
+        ? Math.min(transactionBytes(memoryBytes), 256 * MIB)
+        : atomicRecords(memoryBytes) * 2 * KIB) / MIB,
     prepare: (_, key) => [['SET', key, VALUE]],
     request: (size, key) => multi([['INCR', `${key}n`], ...times(size, () => ['GET', key])]),
     error: /^ERR kvd: .*(can use at most|repl)/,
+    unbudgetedBytes: mebibytesIn('consistent'),
   },
   {
     name: 'MiB of the replies of a read',
     only: 'consistent',
-    size: (memoryBytes) => Math.min(transactionBytes(memoryBytes), 192 * MIB) / MIB,
+    size: (memoryBytes) => Math.min(transactionBytes(memoryBytes), 256 * MIB) / MIB,
     prepare: (_, key) => [['SET', key, VALUE]],
     request: (size, key) => multi(times(size, () => ['GET', key])),
     error: /^ERR kvd: .*(can use at most|replies)/,
+    // A client of the leader's own node may get more than a message holds.
+    isRound: true,
   },
   {
     name: 'messages of a script',
-    size: (memoryBytes, kind) => (kind === 'consistent' ? 400_000 : 3.5 * atomicRecords(memoryBytes)),
+    size: () => 400_000,
     request: (size, key) => loop(size, key, "redis.call('publish', 'c', 'x')"),
     error: TOO_MUCH_MEMORY,
     isRound: true,

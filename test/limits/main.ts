@@ -14,6 +14,7 @@ const MIB = 1024 ** 2;
 const NODES = [1, 2, 3];
 /** docs/reference/configuration.md "Memory". */
 const MARGIN = 1.2;
+const COPIES = 5;
 const SCRIPT_MEMORY_BYTES = 64 * MIB;
 const TIMEOUT_MS = 600_000;
 /** The clients of a consistent trial use these in turn, so that they meet both in one database and in one node. */
@@ -105,9 +106,11 @@ async function run(cluster: DevCluster, { limit, kind, memoryBytes, factor, clie
   await sleep(500);
   const peaks = pids.map(peakBytes);
   const [peak, hasScript] = [Math.max(...peaks.map(Number)), limit.request(1, '', kind)[0]?.[0] === 'EVAL'];
+  const freeBytes = COPIES * (limit.unbudgetedBytes?.(size, kind) ?? 0);
   if (peaks.includes(undefined))
     problems.add(`a node has ended: ${cluster.program.lines.find((line) => /FATAL|Error/.test(line))}`);
-  else if (peak > MARGIN * memoryBytes + (hasScript ? SCRIPT_MEMORY_BYTES : 0)) problems.add('too much memory');
+  else if (peak > MARGIN * memoryBytes + (hasScript ? SCRIPT_MEMORY_BYTES : 0) + freeBytes)
+    problems.add('too much memory');
   else for (const pid of pids) writeFileSync(`/proc/${pid}/clear_refs`, '5');
   const what = `${memoryBytes / MIB} MiB, ${kind}, ${clients} × ${size} ${limit.name}`;
   const figures = `${seconds.toFixed(1).padStart(6)} s ${Math.round(peak / MIB)

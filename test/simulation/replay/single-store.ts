@@ -37,7 +37,7 @@ export class SingleStore {
   /** Runs the commands as one transaction. */
   run(given: readonly Command[]): readonly Reply[] {
     const [services, plain] = [this.#services, given.map((each) => withBody(each).map((word) => Buffer.from(word)))];
-    const execution = { database: services.database, protocol: 2, isWrite: true };
+    const execution = { database: services.database, protocol: 2, isWrite: true, outputBytesMax: Infinity };
     ship({ services, session: new Session() }, { commands: plain, seed: 0 }, (shipped) => {
       execution.commands = [...shipped(true)];
     });

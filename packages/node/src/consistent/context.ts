@@ -26,6 +26,8 @@ export interface Execution {
   readonly commands: List<Command>;
   /** The replies and messages of a write are also stored, as its receipt. */
   readonly isWrite: boolean;
+  /** The limit on the replies and messages. */
+  readonly outputBytesMax: number;
   /** Commands that add data are refused. */
   readonly isDiskFull: boolean;
   /** Set by the first such command. */

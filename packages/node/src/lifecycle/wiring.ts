@@ -24,7 +24,8 @@ import { KeyspaceRegistry } from '../keyspaces/registry.ts';
 import { currentLimit } from '../keyspaces/transfer-limit.ts';
 import { MemoryAccount } from '../requests/memory-account.ts';
 import { memoryShares } from '../settings/memory-shares.ts';
-import { writtenBytesMax } from '../settings/transaction-sizes.ts';
+import { tooManyBytes } from '../replica/transactions/request-budget.ts';
+import { assuredWrittenBytes } from '../settings/transaction-sizes.ts';
 import type { NodeParts } from '../driver/node-parts.ts';
 import { ClusterState } from '../membership/cluster-state.ts';
 import { ReplicaStates } from '../membership/replica-states.ts';
@@ -205,7 +206,9 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   hints.load();
   const rules = new RecordRules(keyspaces);
   const openReads = new OpenReads(runtime);
-  const memory = new MemoryAccount(memoryShares(config.maxMemoryBytes).accountBytes, timers);
+  const cores = (): number => 1 + (host.services().ring().cores.get(config.id)?.length ?? 0);
+  const spareBytes = (): number => runtime.spareMemoryBytes?.(cores()) ?? 0;
+  const memory = new MemoryAccount(memoryShares(config.maxMemoryBytes).accountBytes, timers, spareBytes);
   const scheduling = { timers, budget, background };
   const shard = {
     ...known,
@@ -235,7 +238,9 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     probe: (name) => runtime.probe?.(name),
     maxValueBytes: config.maxValueBytes,
     changesMax: memoryShares(config.maxMemoryBytes).changesMax,
-    writtenBytesMax: writtenBytesMax(config),
+    checkWritten: (bytes) => {
+      if (!memory.affords(bytes, assuredWrittenBytes(config))) throw tooManyBytes(assuredWrittenBytes(config));
+    },
     memory: new CoordinatorMemory({
       account: memory,
       maxValueBytes: config.maxValueBytes,

@@ -39,8 +39,8 @@ export interface ReplicaDependencies extends ReplicaParts {
   readonly maxValueBytes: number;
   /** Records that one request may write. */
   readonly changesMax: number;
-  /** The bytes of values that one request may write. */
-  readonly writtenBytesMax: number;
+  /** Throws TooMuch if one request may not write values of this size. */
+  readonly checkWritten: (bytes: number) => void;
   readonly caches: Caches;
   readonly memory: CoordinatorMemory;
 }

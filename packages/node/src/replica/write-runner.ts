@@ -267,10 +267,10 @@ export class WriteRunner {
       this.#deps.budget.keepAlive();
       checkDuration(clock.monotonicMs() - (startedMs ??= clock.monotonicMs()));
     };
-    const { memory, writtenBytesMax: writtenBytes } = this.#deps;
+    const { memory, checkWritten } = this.#deps;
     const onLarge = (bytes: number): void => memory.check(received, bytes, memoryBytes);
     const limits =
-      operation.type === 'commands' ? { memoryBytes, workBytes, writtenBytes, keepAlive, onLarge } : UNLIMITED;
+      operation.type === 'commands' ? { memoryBytes, workBytes, checkWritten, keepAlive, onLarge } : UNLIMITED;
     const own = this.#store;
     return new ReplicatedStore(
       {

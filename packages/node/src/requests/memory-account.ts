@@ -23,6 +23,9 @@ export type Stage = (typeof STAGES)[number];
 /** A request that holds less never waits for the account. The limits on running commands bound all of them together. */
 export const SMALL_REQUEST_BYTES = 1024 * 1024;
 
+/** A transaction's bytes are copied about this often after it has run: for the log, the engine and the other nodes. */
+const LATER_COPIES = 5;
+
 function byStage<Value>(make: () => Value): Record<Stage, Value> {
   return { buffered: make(), arguments: make(), forwarded: make(), changes: make(), replies: make() };
 }
@@ -37,15 +40,18 @@ export class MemoryAccount {
   /** The requests that wait for memory. */
   waiting = 0;
   readonly #timers: Pick<Timers, 'defer'>;
+  readonly #spareBytes: () => number;
   readonly #held = byStage(() => 0);
   /** In arrival order, each with the bytes that it needs. */
   readonly #queues = byStage(() => new Map<() => void, number>());
   #isResumeDue = false;
 
-  constructor(limitBytes: number, timers: Pick<Timers, 'defer'>) {
+  /** `spareBytes` returns how much more memory the process can get. */
+  constructor(limitBytes: number, timers: Pick<Timers, 'defer'>, spareBytes: () => number = () => 0) {
     this.limitBytes = limitBytes;
     this.shareBytes = limitBytes / 4;
     this.#timers = timers;
+    this.#spareBytes = spareBytes;
   }
 
   bytesIn(stage: Stage): number {
@@ -70,6 +76,14 @@ export class MemoryAccount {
   /** Whether a new request may take the bytes now. It does not overtake those that wait. */
   admits(stage: Stage, bytes: number): boolean {
     return !this.isAwaited(stage) && this.fits(stage, bytes);
+  }
+
+  /**
+   * Whether a transaction may store or send this many bytes. The budget provides for `assuredBytes`. More is allowed
+   * while the machine or container has the memory for all copies.
+   */
+  affords(bytes: number, assuredBytes: number): boolean {
+    return bytes <= assuredBytes || LATER_COPIES * bytes <= this.#spareBytes();
   }
 
   /** Calls `resume` once, in a later event, when the bytes fit. It must add them before it returns. */

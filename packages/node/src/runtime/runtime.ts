@@ -198,6 +198,8 @@ export interface Runtime {
   readonly workedMs?: () => number;
   /** Called about every millisecond of a long turn. It may collect garbage. */
   readonly relieveMemory?: () => void;
+  /** How much more memory the process can get, if its node has this many processes. Absent: none beyond its budget. */
+  readonly spareMemoryBytes?: (processes: number) => number;
   /**
    * The recent share of time in which this process had work but got no CPU: 0 to 1.
    * @deprecated A node does not read it. Time without a CPU counts as load, through `idleMs`.

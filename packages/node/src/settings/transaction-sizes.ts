@@ -2,21 +2,18 @@
 
 const MEBIBYTE = 1024 * 1024;
 
-/**
- * The replies and messages of a batch become one value of the engine, and its answers one message. Both hold 256 MiB,
- * which these two limits must not exceed together.
- */
+/** The most changes and replies that wait for their commit at a leader. */
 export const PENDING_BYTES_MAX = 48 * MEBIBYTE;
-const OUTPUT_BYTES_MAX = 192 * MEBIBYTE;
+/** The replies to one request travel in one message between nodes, which holds this much. */
+export const ANSWER_BYTES_MAX = 256 * MEBIBYTE;
 
-/** The limit on the replies and messages of one transaction of a consistent database. Those of a write are also stored. */
-export function outputBytesMax({ maxMemoryBytes, maxValueBytes }: MemorySettings, isWrite: boolean): number {
-  if (!isWrite) return OUTPUT_BYTES_MAX;
-  return Math.min(OUTPUT_BYTES_MAX, Math.max(maxMemoryBytes / 16, maxValueBytes + MEBIBYTE));
+/** What the budget provides for the replies and messages of a write to a consistent database, which are stored with it. */
+export function assuredReceiptBytes({ maxMemoryBytes, maxValueBytes }: MemorySettings): number {
+  return Math.max(maxMemoryBytes / 16, maxValueBytes + MEBIBYTE);
 }
 
-/** The limit on the values that one transaction of another database writes. They are in memory about seven times. */
-export function writtenBytesMax({ maxMemoryBytes, maxValueBytes }: MemorySettings): number {
+/** What it provides for the values that one transaction of another database writes. They are in memory about seven times. */
+export function assuredWrittenBytes({ maxMemoryBytes, maxValueBytes }: MemorySettings): number {
   return Math.max(maxMemoryBytes / 16, 2 * maxValueBytes) + MEBIBYTE;
 }
 

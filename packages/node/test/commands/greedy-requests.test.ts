@@ -9,7 +9,8 @@ type Words = readonly (string | number)[];
 
 const LARGE = 'a'.repeat(1_000_000);
 const MEMORY = /^-ERR kvd: a command or transaction can use at most 128 MB/;
-const WRITTEN = /^-ERR kvd: a command or transaction can write at most 33 MB/;
+/** The lower limit applies on a machine that is short of memory. */
+const WRITTEN = /^-ERR kvd: a command or transaction can (use at most 128|write at most 33) MB/;
 const WORK = /^-ERR kvd: this command or transaction would keep other clients waiting/;
 const COLLECTED = /-ERR kvd: a command that combines sets or reads inside MULTI can load at most 64 MB/;
 

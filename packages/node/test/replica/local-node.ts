@@ -306,7 +306,7 @@ export class LocalNode {
       settled: stable,
       maxValueBytes,
       changesMax,
-      writtenBytesMax: Infinity,
+      checkWritten: () => {},
       caches: [],
       memory: new CoordinatorMemory({
         account: new MemoryAccount(Infinity, { defer() {} }),

@@ -131,14 +131,17 @@ describe('a large transaction', () => {
     expect(await scenario.command(a, ...writing(2))).toBe(1);
   });
 
-  test('has a limit on the replies that are stored with it', async () => {
+  test('has a limit on the replies that are stored with it, unless the machine has the memory', async () => {
     const scenario = await DatabaseScenario.start();
     const [a] = scenario.voters;
     await scenario.command(a, ...writing(1));
     const gets = Array(34).fill(['GET', 'blob1']);
     const reply = await scenario.finish(begin(scenario, a, ['MULTI'], ['INCR', 'runs'], ...gets, ['EXEC']));
     expect(reply).toEqual(errorLike(/^ERR kvd: the replies and messages .* at most 32 MB/));
-    expect(await scenario.command(a, 'INCR', 'runs')).toBe(2);
+    a.runtime.spareMemoryBytes = () => 200 * MEBIBYTE;
+    setFreeSpace(scenario, 2 ** 39);
+    await scenario.wait(1000);
+    expect((await scenario.finish(begin(scenario, a, ['MULTI'], ['INCR', 'runs'], ...gets, ['EXEC'])))[0]).toBe(2);
   });
 
   test('of many commands and messages keeps their order', async () => {
@@ -219,6 +222,41 @@ describe("while other requests hold the node's memory", () => {
   });
 });
 
+describe('a large request to the default database that 0.3.0 has answered', () => {
+  const times = (count, make) => Array.from({ length: count }, (_, i) => make(i));
+  const multi = (commands) => [['MULTI'], ...commands, ['EXEC']];
+
+  async function connect() {
+    const scenario = await DatabaseScenario.start({ nodes: 1, n: 1, r: 1, w: 1 });
+    const { process, node, runtime } = scenario.machine(0);
+    const socket = new ClientSocket({ process, services: node.services, clients: new ClientRegistry() });
+    const send = async (commands) => {
+      const count = socket.received.length + commands.length;
+      socket.send(...commands);
+      await scenario.eventually(() => socket.received.length === count);
+      return socket.received.at(-1);
+    };
+    return { runtime, send };
+  }
+
+  test.each([
+    ['values', () => multi(times(36, (i) => ['HSET', 'u{t}', `${i}`, 'v'.repeat(1e6)]))],
+    ['watched keys', () => [['WATCH', ...times(300, (i) => `u{t}${i}`.padEnd(60_000))], ...multi([['HLEN', 'u{t}']])]],
+  ])('is refused for its %s only if the machine is short of memory', async (_, commands) => {
+    const { runtime, send } = await connect();
+    runtime.spareMemoryBytes = () => 160 * MEBIBYTE;
+    expect(await send(commands())).toEqual(errorLike(/too little free memory.* nothing was done$/));
+    runtime.spareMemoryBytes = () => 190 * MEBIBYTE;
+    expect(await send(commands())).toSatisfy(Array.isArray);
+  });
+
+  test('is not refused for the number of its messages', async () => {
+    const { send } = await connect();
+    const script = "for i = 1, 130000 do redis.call('publish', 'c', 'x') end return 1";
+    expect(await send([['EVAL', script, '1', 'u{t}']])).toBe(1);
+  });
+});
+
 describe('a request under which a leader has died', () => {
   test('cannot take the memory of the successor, wherever it is sent again, until the node is back', async () => {
     const scenario = await DatabaseScenario.start();
@@ -229,11 +267,13 @@ describe('a request under which a leader has died', () => {
     scenario.kill(a);
     const refusal = errorLike(new RegExp(`^ERR kvd: ${a.id} has just failed.* nothing was done$`));
     expect(await scenario.finish(reply)).toEqual(refusal);
-    expect(await scenario.command(c, ...writing(30))).toEqual(refusal);
-    await scenario.verify();
     setFreeSpace(scenario, 2 ** 39);
-    await scenario.wait(1000);
-    expect(await scenario.command(c, ...writing(30))).toBe(1);
+    const sentAgain = begin(scenario, c, writing(30));
+    await scenario.wait(20_000);
+    expect(await scenario.command(c, 'EXISTS', 'runs')).toBe(0);
+    await scenario.restart(a);
+    setFreeSpace(scenario, 2 ** 39);
+    expect(await scenario.finish(sentAgain)).toBe(1);
   });
 
   test('is not held back after a handover', async () => {

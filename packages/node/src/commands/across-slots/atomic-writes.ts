@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import { type Consistency, decodeRecordContext, encodeSeen, isLive, seenIn } from '@kvd/replication';
 import { bytesIn, errorOf, firstsOf, type RespValue } from '@kvd/redis';
-import { writtenBytesMax } from '../../settings/transaction-sizes.ts';
+import { assuredWrittenBytes } from '../../settings/transaction-sizes.ts';
 import type { Call } from '../command-spec.ts';
 import { READ_RECORDS, recordsIn, SEEN_LIVE } from '../execution/internal-commands.ts';
 import { scatter, type Settled } from '../common/scatter.ts';
@@ -19,7 +19,7 @@ export function writeAtomically(call: Call, keys: readonly Buffer[], writeOne: W
   const consistency = consistencyOf(call, keys[0]);
   if ('refusal' in consistency) return call.reply(consistency.refusal);
   const separately = (): void => writeSeparately(call, consistency, keys, writeOne);
-  const isTooLarge = bytesIn(args) > writtenBytesMax(services.config);
+  const isTooLarge = !services.memory.affords(bytesIn(args), assuredWrittenBytes(services.config));
   if (isTooLarge || areOneKey(keys) || spansDatacenters(services, consistency)) return separately();
   const recover = orElse(separately, consistency.mode === 'sloppy');
   const { causal } = session;

@@ -7,7 +7,7 @@ import { splitResults } from '../pubsub/transaction-messages.ts';
 
 /** Publishes the messages that follow the results of a script, and returns the replies. */
 export function publishLeftMessages(call: Call, results: readonly SequenceResult[]): readonly SequenceResult[] {
-  const { replies, messages } = splitResults(results);
+  const { replies, messages = [] } = splitResults(results);
   for (const message of messages) publishAtEntry(call, message);
   return replies;
 }

@@ -5,7 +5,8 @@ import { failure, OK, ONE_KEY, type RespValue } from '@kvd/redis';
 import type { Request } from '../../consistent/protocol.ts';
 import { shardOfKey, shardsOf, slotIn } from '../../keyspaces/database-layout.ts';
 import type { WatchedKey } from '../../sessions/watched-key.ts';
-import { writtenBytesMax } from '../../settings/transaction-sizes.ts';
+import { SHORT_OF_MEMORY } from '../../replica/transactions/request-budget.ts';
+import { assuredWrittenBytes } from '../../settings/transaction-sizes.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { consistencyOf, keyProblem, sendRead } from '../common/records.ts';
 import { readFailed } from '../common/reply-errors.ts';
@@ -84,18 +85,17 @@ export function watchedProblem(
   watched: readonly WatchedKey[],
   slot: number,
 ): RespValue | undefined {
-  const bytesMax = Math.floor(writtenBytesMax(services.config) / 2);
   let bytes = 0;
   for (const { key } of watched) {
     if (slotIn(services, key) !== slot)
       return failure(`CROSSSLOT Keys in request don't hash to the same slot: ${key} is watched; UNWATCH forgets it`);
     bytes += key.length;
-    if (bytes > bytesMax)
-      return failure(
-        `ERR kvd: the watched keys exceed ${bytesMax} bytes; watch fewer, or raise max-memory-bytes; nothing was done`,
-      );
   }
-  return undefined;
+  const assuredBytes = assuredWrittenBytes(services.config);
+  if (services.memory.affords(2 * bytes, assuredBytes)) return undefined;
+  return failure(
+    `ERR kvd: the watched keys exceed ${Math.floor(assuredBytes / 2)} bytes, which is the limit of a transaction ${SHORT_OF_MEMORY}; nothing was done`,
+  );
 }
 
 export function* seenKeys({ services }: Call, watched: readonly WatchedKey[], slot: number): Generator<SeenKey, void> {

@@ -7,7 +7,8 @@ import { ELSEWHERE } from '../../consistent/store/scope.ts';
 import type { NodeServices } from '../../driver/services.ts';
 import { hasCode, reportBug } from '../../errors.ts';
 import { BUFFER, COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
-import { outputBytesMax } from '../../settings/transaction-sizes.ts';
+import { SHORT_OF_MEMORY } from '../../replica/transactions/request-budget.ts';
+import { assuredReceiptBytes } from '../../settings/transaction-sizes.ts';
 import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
 import { isNothing } from '../common/encoded-replies.ts';
 import { replyOfError } from '../common/reply-errors.ts';
@@ -62,6 +63,12 @@ export class CommandsAtLeader implements LeaderCommands {
   publish(messages: List<Command>, id: string, done: () => void): void {
     this.#messageLists.publish(messages, id, done);
   }
+}
+
+function tooMuchOutput(bytesMax: number, advice: string): TooMuch {
+  return new TooMuch(
+    `ERR kvd: the replies and messages of a command or transaction can have at most ${Math.floor(bytesMax / 2 ** 20)} MB ${advice}; nothing was done`,
+  );
 }
 
 class LeaderTransaction implements Surroundings {
@@ -131,12 +138,13 @@ class LeaderTransaction implements Surroundings {
 
   /** Counts a reply or a message. Throws TooMuch. */
   countOutput(bytes: number): void {
-    const bytesMax = outputBytesMax(this.services.config, this.#execution.isWrite);
+    const { config, memory } = this.services;
+    const { isWrite, outputBytesMax } = this.#execution;
     this.#outputBytes += bytes;
-    if (this.#outputBytes <= bytesMax) return this.#store.budget.keep(bytes);
-    throw new TooMuch(
-      `ERR kvd: the replies and messages of a command or transaction can have at most ${Math.floor(bytesMax / 2 ** 20)} MB here; send it in smaller parts; nothing was done`,
-    );
+    if (this.#outputBytes > outputBytesMax) throw tooMuchOutput(outputBytesMax, 'here; send it in smaller parts');
+    if (isWrite && !memory.affords(this.#outputBytes, assuredReceiptBytes(config)))
+      throw tooMuchOutput(assuredReceiptBytes(config), SHORT_OF_MEMORY);
+    this.#store.budget.keep(bytes);
   }
 
   #execute(spec: CommandSpec, args: Command, protocol: RespProtocol | undefined): RespValue {

@@ -7,14 +7,23 @@ import { Buffer } from 'node:buffer';
 import type { CommandsOperation, Consistency, SeenKey, SequenceResult, WriteOutcome } from '@kvd/replication';
 import { sequenceResults, VersionVector } from '@kvd/replication';
 import { compactCommands, valueBytesOf } from '@kvd/replication/internal';
-import { bytesIn, failure, type Read, type RespProtocol, type RespValue, spells, valueTooLarge } from '@kvd/redis';
+import {
+  bytesIn,
+  failure,
+  type Read,
+  type RespProtocol,
+  type RespValue,
+  spells,
+  type Steps,
+  valueTooLarge,
+} from '@kvd/redis';
 import { commonSlot, isConsistent } from '../../keyspaces/database-layout.ts';
 import { hasScripts, PIPELINED } from '../../requests/internal-operations.ts';
 import type { RequestOptions } from '../../requests/request.ts';
 import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
 import { MANY_ARGUMENTS } from '../../settings/client-limits.ts';
 import { TIMEOUT_MS_MAX } from '../../settings/config.ts';
-import { leaderArgumentsMax, writtenBytesMax } from '../../settings/transaction-sizes.ts';
+import { assuredWrittenBytes, leaderArgumentsMax } from '../../settings/transaction-sizes.ts';
 import { MEMORY_IN_USE, tooManyBytes } from '../../replica/transactions/request-budget.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
 import { publishLeftMessages } from '../compat/old-coordinators.ts';
@@ -47,16 +56,27 @@ export function atCoordinator(spec: CommandSpec): CommandSpec {
     const keys = keysOf(spec, call.args);
     // The command reports an invalid number of keys before it looks at the store.
     if (keys.length === 0) return call.reply(replyFrom(undefined as never, spec.run as Read, call.args));
-    const bytesMax = writtenBytesMax(call.services.config);
-    const isLong = spec.steps !== undefined && (call.args.length > ARGUMENTS_AT_ONCE || bytesIn(call.args) > bytesMax);
+    const assuredBytes = assuredWrittenBytes(call.services.config);
+    const isLong =
+      spec.steps !== undefined && (call.args.length > ARGUMENTS_AT_ONCE || bytesIn(call.args) > assuredBytes);
     const steps = isLong ? spec.steps?.(call.args) : undefined;
-    if (steps !== undefined && needsSteps(call.args, steps, bytesMax)) return stepwise(call, keys, steps, runInSteps);
+    if (steps !== undefined && needsSteps(call.args, steps, assuredBytes)) return addLarge(call, keys, steps);
     const request = { commands: [call.args], keys, isReadOnly: isRead, takesPieces: true };
     runThere(mayNeedSteps ? stepsIfTooMuch(call, spec, keys) : call, request, (replies) =>
       call.reply(replies?.[0] as RespValue),
     );
   };
   return { ...spec, handler };
+}
+
+/** Adds many elements in steps. A few large ones are added atomically if there is the memory for that. */
+function addLarge(call: Call, keys: readonly Buffer[], steps: Steps): void {
+  const { args, services } = call;
+  const inSteps = (): void => stepwise(call, keys, steps, runInSteps);
+  if (needsSteps(args, steps) || !services.memory.affords(bytesIn(args), 0)) return inSteps();
+  runOneThere(call, { commands: [args], keys, isReadOnly: false }, (reply) =>
+    isTooMuch(reply) ? inSteps() : call.reply(reply),
+  );
 }
 
 /** The call for the atomic attempt at a removal. If that is refused for its size, the command runs in steps. */
@@ -164,9 +184,10 @@ function send(call: Call, request: CommandsThere, done: OnReplies, tries = 1): v
   if ('refusal' in consistency) return call.reply(consistency.refusal);
   const commands = request.isPipelined ? [...request.commands, PIPELINE_END] : request.commands;
   const operation: CommandsOperation = { type: 'commands', commands, protocol, isReadOnly: isRead, watched };
-  const [bytes, bytesMax] = [valueBytesOf(operation), writtenBytesMax(call.services.config)];
+  const [bytes, assuredBytes] = [valueBytesOf(operation), assuredWrittenBytes(call.services.config)];
   // The coordinator would refuse it only after it has taken that much memory there. A lone RESTORE needs its checks.
-  if (!isRead && commands.length > 1 && bytes > bytesMax) return call.reply(failure(tooManyBytes(bytesMax).message));
+  if (!isRead && commands.length > 1 && !call.services.memory.affords(bytes, assuredBytes))
+    return call.reply(failure(tooManyBytes(assuredBytes).message));
   const settled = (outcome: WriteOutcome): void => {
     if (outcome.status !== 'ok') {
       if (isRejected(outcome) && outcome.detail === MEMORY_IN_USE && tries < MEMORY_TRIES_MAX)

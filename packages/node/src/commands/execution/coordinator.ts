@@ -30,8 +30,7 @@ import { removeSome } from './large-removals.ts';
 import { isRepeatable } from '../../retries/repeatable-commands.ts';
 import { internalSpec, NEXT_PIECE, unwrapped } from './internal-commands.ts';
 import { deferPublish, isPublish, isPublishCommand } from '../pubsub/publish.ts';
-import { MESSAGE_BYTES } from '../pubsub/message-lists.ts';
-import { resultOfMessage } from '../pubsub/transaction-messages.ts';
+import { RESULT_BYTES, resultOfMessage } from '../pubsub/transaction-messages.ts';
 import { runScript, type Surroundings, WORK_BYTES_PER_STEP } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../scripts/shipping.ts';
 import { addressOfKey } from '@kvd/replication/internal';
@@ -47,11 +46,14 @@ export function commandsAtCoordinator(
   const writer = new RespWriter();
   return (transaction, operation) => {
     const protocol = operation.protocol === 3 ? 3 : 2;
-    transaction.budget.keep(ARGUMENT_OVERHEAD_BYTES * operation.commands.reduce((sum, { length }) => sum + length, 0));
+    transaction.budget.keepOverhead(
+      ARGUMENT_OVERHEAD_BYTES * operation.commands.reduce((sum, { length }) => sum + length, 0),
+    );
     const replies: SequenceResult[] = [];
     const published: SequenceResult[] = [];
     const publishLater = (args: readonly Buffer[]): void => {
-      transaction.budget.keep(MESSAGE_BYTES + 2 * bytesIn(args));
+      transaction.budget.keepOverhead(RESULT_BYTES);
+      transaction.budget.keep(2 * bytesIn(args));
       published.push(resultOfMessage(args));
     };
     const own = services().inDatabase(transaction.database);

@@ -9,7 +9,7 @@ import { publish } from './publish.ts';
 
 const SLICE_BYTES = 1024 * 1024;
 /** What a message takes in memory on its way to the subscribers, beside its bytes. */
-export const MESSAGE_BYTES = 1024;
+const MESSAGE_BYTES = 1024;
 
 interface Unpublished {
   readonly messages: Iterator<Command>;

@@ -18,27 +18,31 @@ import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import { operationEvents } from '../notifications/operation-events.ts';
 import { isPublishCommand, publish } from './publish.ts';
 
+/** What the result for a message takes in the heap, beside its bytes. */
+export const RESULT_BYTES = 160;
+
 /** A PUBLISH follows the replies of its request as a result that is not `applied`. So a receipt includes it. */
 export function resultOfMessage(command: Command): SequenceResult {
   return { applied: false, value: encodeReply(command, 2) };
 }
 
-export function splitResults(
-  results: readonly SequenceResult[],
-  keepAlive?: () => void,
-): Required<Pick<Queued, 'replies' | 'messages'>> {
+/** The messages are undefined if there are none. They are decoded one at a time, and can be iterated only once. */
+export function splitResults(results: readonly SequenceResult[]): {
+  readonly replies: readonly SequenceResult[];
+  readonly messages: Iterable<Command> | undefined;
+} {
   const end = results.findLastIndex((result) => 'rejected' in result || result.applied) + 1;
-  if (end === results.length) return { replies: results, messages: [] };
+  if (end === results.length) return { replies: results, messages: undefined };
   const encoded = results.slice(end) as readonly { readonly value: Uint8Array }[];
-  const messages = encoded.map(({ value }, i) => {
-    if (i % 256 === 255) keepAlive?.();
-    return bulkStrings(bytesOfReply({ kind: 'encoded', bytes: value }));
-  });
-  return { replies: results.slice(0, end), messages };
+  return { replies: results.slice(0, end), messages: decoded(encoded) };
+}
+
+function* decoded(results: readonly { readonly value: Uint8Array }[]): Generator<Command, void> {
+  for (const { value } of results) yield bulkStrings(bytesOfReply({ kind: 'encoded', bytes: value }));
 }
 
 interface Queued {
-  readonly messages: readonly Command[];
+  readonly messages: Iterable<Command> | undefined;
   /** Set if the write's result also holds the messages. */
   readonly replies?: readonly SequenceResult[];
   deadline?: number;
@@ -57,7 +61,7 @@ export class TransactionMessages implements WriteMessages {
 
   ran(write: RunningWrite): void {
     const queued = this.#messagesOf(write);
-    if (queued === undefined || queued.messages.length === 0) return;
+    if (queued?.messages === undefined) return;
     const { slot } = write;
     queued.deadline = write.batch.deadline;
     this.#queues.set(slot, (this.#queues.get(slot) ?? new Map()).set(write.received, queued));
@@ -65,11 +69,11 @@ export class TransactionMessages implements WriteMessages {
 
   #messagesOf({ operation, address, effect }: RunningWrite): Queued | undefined {
     const { result, keyExisted = false, ranAtMs = 0 } = effect;
-    const { events, budget } = this.#services();
+    const { events } = this.#services();
     if (operation.type === 'commands') {
       const mayPublish =
         (events.isOn && !operation.isReadOnly) || hasScripts(operation) || operation.commands.some(isPublishCommand);
-      return mayPublish && result.value ? splitResults(sequenceResults(result), budget.keepAlive) : undefined;
+      return mayPublish && result.value ? splitResults(sequenceResults(result)) : undefined;
     }
     if (!events.isOn || operation.type === 'merge') return undefined;
     const { key, keyspace } = decodeAddress(address);
@@ -78,7 +82,8 @@ export class TransactionMessages implements WriteMessages {
       operation.type === 'sequence'
         ? operationEvents(operation.operations, sequenceResults(result), context)
         : operationEvents([operation], [result], context);
-    return { messages: made.flatMap((event) => events.messagesOf(keyspace, event)) };
+    const messages = made.flatMap((event) => events.messagesOf(keyspace, event));
+    return messages.length === 0 ? undefined : { messages };
   }
 
   afterWrites(slot: number, publish: () => void): void {
@@ -97,7 +102,7 @@ export class TransactionMessages implements WriteMessages {
     if (outcome.status === 'ok') {
       const result = queued.replies ? { ...outcome.result, value: encodeResults(queued.replies) } : outcome.result;
       const done = this.#inTime(queued, () => reply({ ...outcome, result }));
-      queued.release = () => this.#publish(write, queued.messages, done);
+      queued.release = () => this.#publish(write, queued.messages ?? [], done);
     } else {
       queue.delete(write);
       reply(outcome);
@@ -124,13 +129,14 @@ export class TransactionMessages implements WriteMessages {
     return once;
   }
 
-  #publish(write: Received, messages: readonly Command[], done: () => void): void {
+  #publish(write: Received, messages: Iterable<Command>, done: () => void): void {
     const { entry, incarnation, n } = requestIdOf(write);
     const services = this.#services();
     const sentTo = new Set<string>();
-    for (const [i, command] of messages.entries()) {
+    let i = 0;
+    for (const command of messages) {
       if (i % 64 === 63) services.budget.keepAlive();
-      publish(services, command, { sentTo, id: `${entry} ${incarnation} ${n} ${i}` });
+      publish(services, command, { sentTo, id: `${entry} ${incarnation} ${n} ${i++}` });
     }
     services.subscriptions.whenDelivered(sentTo, done);
   }

@@ -8,6 +8,7 @@ import { type Command, type RespProtocol, TooMuch } from '@kvd/redis';
 import { checkDuration, MemoryInUse } from '../../replica/transactions/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
 import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
+import { ANSWER_BYTES_MAX, PENDING_BYTES_MAX } from '../../settings/transaction-sizes.ts';
 import { DISK_FULL, type Execution, type GroupContext } from '../context.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import { splitAddress } from '../pages/addresses.ts';
@@ -114,6 +115,7 @@ export class Executor {
       protocol,
       commands,
       isWrite,
+      outputBytesMax: this.#outputBytesMax(task),
       isDiskFull,
       addsData: false,
       messages: undefined,
@@ -151,6 +153,13 @@ export class Executor {
     return this.conclude(task, execution, replies);
   }
 
+  #outputBytesMax({ kind, session, replyBytes }: Task): number {
+    const { self, takesOffers } = this.#context;
+    if (kind === 'read' && session.node === self) return Infinity;
+    // Beside a member of 0.3.0, all receipts of a batch are one value of the engine, which holds as much as a message.
+    return ANSWER_BYTES_MAX - (takesOffers() ? replyBytes : PENDING_BYTES_MAX);
+  }
+
   /** The rest of a long reply is read later, as of now. */
   #admitRest(store: PagedStore, command: Command): void {
     for (const key of this.#context.commands.keysOf(command)) store.guard?.admit(key, store.access);
@@ -160,7 +169,13 @@ export class Executor {
   /** Whether a blocked client would be served. Nothing changes. Throws Locked. */
   wouldServe(command: Command, protocol: RespProtocol): boolean {
     const { database, commands: handlers } = this.#context;
-    const how = { isWrite: true, isDiskFull: false, addsData: false, messages: undefined };
+    const how = {
+      isWrite: true,
+      outputBytesMax: ANSWER_BYTES_MAX,
+      isDiskFull: false,
+      addsData: false,
+      messages: undefined,
+    };
     try {
       return !handlers.isNothing(
         handlers.run(this.#begin(), { database, protocol, commands: [command], ...how }).at(0) as Buffer,

@@ -17,6 +17,8 @@ export class LeaderMemory {
   readonly #pending: Holding;
   /** The tasks that hold memory or wait for it. */
   readonly #tasks = new Set<Task>();
+  /** Large transactions that wait until the failed predecessor is back, in case a client resends what has ended it. */
+  readonly #postponed = new Map<Task, () => void>();
   #resumed = 0;
   #stuckMs = 0;
   #isStopped = false;
@@ -41,7 +43,11 @@ export class LeaderMemory {
   check(task: Task, bytes: number): void {
     const cautiousBytes = bytesAfterDeath(this.#transactionBytes, this.#context.config.maxValueBytes);
     const failed = bytes > cautiousBytes ? this.#failedPredecessor() : undefined;
-    if (failed !== undefined) throw tooLargeAfterDeath(failed, cautiousBytes);
+    if (failed !== undefined) {
+      if (task.id < task.session.firstNewId || task.kind === 'wait') throw tooLargeAfterDeath(failed, cautiousBytes);
+      this.#postponed.set(task, () => {});
+      throw new MemoryInUse();
+    }
     // A blocked client is served within the write that wakes it.
     const hasTurn = task.memory !== undefined || task.kind === 'wait';
     if (!hasTurn && !this.#context.memory.admits('changes', bytes)) throw new MemoryInUse();
@@ -54,7 +60,10 @@ export class LeaderMemory {
   }
 
   reserveRun(task: Task, done: () => void): void {
-    this.#holdingOf(task).reserve(this.#transactionBytes, done);
+    const holding = this.#holdingOf(task);
+    if (!this.#postponed.has(task)) return holding.reserve(this.#transactionBytes, done);
+    holding.release();
+    this.#postponed.set(task, () => this.reserveRun(task, done));
   }
 
   /** A large answer counts until its entry node has it. */
@@ -63,6 +72,7 @@ export class LeaderMemory {
   }
 
   release(task: Task): void {
+    this.#postponed.delete(task);
     if (this.#tasks.size === 0 || !this.#tasks.delete(task)) return;
     task.forwarded?.release();
     task.memory?.release();
@@ -71,7 +81,12 @@ export class LeaderMemory {
 
   /** Returns true while a task waits for memory that is likely to come. */
   tick(): boolean {
-    let isWaiting = false;
+    for (const [task, resume] of this.#postponed) {
+      if (this.#failedPredecessor() !== undefined) break;
+      this.#postponed.delete(task);
+      resume();
+    }
+    let isWaiting = this.#postponed.size > 0;
     for (const task of this.#tasks) {
       // An absent node neither sends what it has offered, nor acknowledges an answer.
       if (task.session.isAbsent && (task.kind === 'offer' || task.state === 'done')) this.release(task);

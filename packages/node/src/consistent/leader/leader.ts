@@ -238,7 +238,7 @@ export class Leader {
       this.#context.soon();
     }
     for (const session of this.#sessions.byId.values())
-      if (session.unsent.length > 0) this.#send(session, commitIndex, session.unsent.splice(0));
+      while (session.unsent.length > 0) this.#send(session, commitIndex, session.takeAnswers());
     if (this.isProposing && this.#consensus.takesMore()) this.#context.soon();
     this.#memory.setPending(this.#pendingBytes);
   }

@@ -6,6 +6,7 @@
 import type { Command } from '@kvd/redis';
 import type { Holding } from '../../requests/memory-account.ts';
 import type { List } from '../../requests/packed-list.ts';
+import { ANSWER_BYTES_MAX } from '../../settings/transaction-sizes.ts';
 import { TICK_MS } from '../context.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import type { Binary } from '../pages/binary.ts';
@@ -72,6 +73,8 @@ export class Session {
   silentMs = Infinity;
   obsoleteMs = 0;
   nextId = 0;
+  /** The requests below this id were open when the entry node heard of this leader. Its predecessor may have had them. */
+  firstNewId = Infinity;
   open: ReadonlySet<number> = new Set();
 
   constructor(node: string, id: number) {
@@ -82,6 +85,16 @@ export class Session {
   /** Its blocked clients are passed over. */
   get isAbsent(): boolean {
     return this.silentMs > ABSENT_MS;
+  }
+
+  /** Removes and returns as many unsent answers as one message holds. */
+  takeAnswers(): readonly Answer[] {
+    let [count, bytes] = [0, 0];
+    for (; count < this.unsent.length; count++) {
+      bytes += this.unsent[count]?.replyBytes ?? 0;
+      if (count > 0 && bytes > ANSWER_BYTES_MAX) break;
+    }
+    return this.unsent.splice(0, count);
   }
 
   isClosed(id: number): boolean {
@@ -147,6 +160,7 @@ export class Sessions {
     if (nextId < session.nextId) return;
     session.open = new Set(ids.filter((id) => !session.isClosed(id)));
     session.nextId = nextId;
+    session.firstNewId = Math.min(session.firstNewId, nextId);
     for (const task of session.tasks.values()) if (session.isClosed(task.id)) this.close(task);
     // An old Map with many deletions keeps its former values alive until a major garbage collection.
     session.tasks = new Map(session.tasks);

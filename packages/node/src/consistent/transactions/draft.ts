@@ -1,6 +1,7 @@
 /** One run of a request's commands on an overlay. It has no effect until the coordinator commits it. */
 import type { Execution } from '../context.ts';
-import type { Result, TransactionsRequest } from '../protocol.ts';
+import { ANSWER_BYTES_MAX } from '../../settings/transaction-sizes.ts';
+import { bytesOfAll, type Result, type TransactionsRequest } from '../protocol.ts';
 import { MemoryInUse } from '../../replica/transactions/request-budget.ts';
 import type { TransactionOptions } from '../store/scope.ts';
 import type { Overlay } from './overlay.ts';
@@ -46,17 +47,21 @@ export function runDraft(
   store.cache = caches[database];
   store.keys.expiries = [];
   try {
+    let outputBytesMax = ANSWER_BYTES_MAX;
     const finished = transactions.map(({ commands }) => {
       const execution = {
         database,
         protocol,
         commands,
         isWrite,
+        outputBytesMax,
         isDiskFull: false,
         addsData: false,
         messages: undefined,
       };
-      return { execution, replies: handlers.run(store, execution) };
+      const replies = handlers.run(store, execution);
+      outputBytesMax -= bytesOfAll(replies);
+      return { execution, replies };
     });
     return { store, finished, error: undefined };
   } catch (error) {

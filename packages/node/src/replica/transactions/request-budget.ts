@@ -19,8 +19,8 @@ const CALL_BYTES = 4096;
 export interface BudgetLimits {
   readonly memoryBytes: number;
   readonly workBytes: number;
-  /** The limit on the values that are written as one. */
-  readonly writtenBytes?: number;
+  /** Gets the size of the values that are written as one, whenever it changes. It may throw TooMuch. */
+  readonly checkWritten?: (bytes: number) => void;
   /** Called after each fraction of a millisecond of work. */
   readonly keepAlive?: (() => void) | undefined;
   /** Gets the memory of a request that is no longer small, whenever it changes. It may throw TooMuch. */
@@ -64,9 +64,13 @@ export function checkDuration(elapsedMs: number): void {
 
 export const UNLIMITED: BudgetLimits = { memoryBytes: Infinity, workBytes: Infinity };
 
+/** Follows a limit that applies only if `MemoryAccount.affords` no more. */
+export const SHORT_OF_MEMORY =
+  'while the machine or container has too little free memory for more; send it in smaller parts, or give the node more memory';
+
 export function tooManyBytes(writtenBytes: number): TooMuch {
   return new TooMuch(
-    `ERR kvd: a command or transaction can write at most ${Math.floor(writtenBytes / MEBIBYTE)} MB here; send it in smaller parts, or raise max-memory-bytes; nothing was done`,
+    `ERR kvd: a command or transaction can write at most ${Math.floor(writtenBytes / MEBIBYTE)} MB ${SHORT_OF_MEMORY}; nothing was done`,
   );
 }
 
@@ -74,6 +78,7 @@ export class RequestBudget {
   #limits: BudgetLimits;
   keptBytes = 0;
   #writtenBytes = 0;
+  #overheadBytes = 0;
   #commandBytes = 0;
   #workBytes = 0;
   /** The work since `keepAlive` was last called. */
@@ -92,10 +97,15 @@ export class RequestBudget {
 
   /** Like `keep`, for a value that is to be written. */
   write(bytes: number): void {
-    const { writtenBytes = Infinity } = this.#limits;
     this.#writtenBytes += bytes;
-    if (this.#writtenBytes <= writtenBytes) return this.keep(bytes);
-    throw tooManyBytes(writtenBytes);
+    this.#limits.checkWritten?.(this.#writtenBytes);
+    this.keep(bytes);
+  }
+
+  /** Counts the objects around arguments and messages. They may take as much as the data, and do not reduce its limit. */
+  keepOverhead(bytes: number): void {
+    this.#overheadBytes += bytes;
+    this.#checkMemory();
   }
 
   /** Counts memory that is needed until the current command ends, and the work of filling it. */
@@ -133,8 +143,10 @@ export class RequestBudget {
 
   #checkMemory(): void {
     const { memoryBytes, onLarge } = this.#limits;
-    const bytes = this.keptBytes + this.#commandBytes;
-    if (bytes <= memoryBytes) return bytes > SMALL_REQUEST_BYTES ? onLarge?.(bytes) : undefined;
+    const dataBytes = this.keptBytes + this.#commandBytes;
+    const bytes = dataBytes + this.#overheadBytes;
+    if (dataBytes <= memoryBytes && this.#overheadBytes <= memoryBytes)
+      return bytes > SMALL_REQUEST_BYTES ? onLarge?.(bytes) : undefined;
     const most = `${Math.floor(memoryBytes / MEBIBYTE)} MB`;
     throw new TooMuch(
       `ERR kvd: a command or transaction can use at most ${most} here for its reads, writes and replies; send it in smaller parts, or raise max-memory-bytes; nothing was done`,

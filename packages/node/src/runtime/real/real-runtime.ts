@@ -7,6 +7,7 @@ import { nodeMac } from '../node-mac.ts';
 import { type HandedConnections, NodeNetwork } from './node-network.ts';
 import { NodeTls, type TlsSettings } from './node-tls.ts';
 import { NodeRandom, NodeSecrets } from './node-random.ts';
+import { NodeSpareMemory } from './node-spare-memory.ts';
 
 export interface RealRuntimeOptions {
   /** The least level that is logged. */
@@ -40,6 +41,7 @@ export function createRealRuntime(options: RealRuntimeOptions): RealRuntime {
   const tls = options.tls && new NodeTls(options.tls, { clock, log });
   const network = new NodeNetwork(options.handed, tls);
   const fileSystem = new NodeFileSystem();
+  const spareMemory = new NodeSpareMemory();
   const tasks = new WorkerRunner({ heapBytesMax: options.threadHeapBytes ?? 0 });
   return {
     clock,
@@ -53,6 +55,7 @@ export function createRealRuntime(options: RealRuntimeOptions): RealRuntime {
     fileSystem,
     tasks,
     processUsage: () => processUsage(tasks.memoryBytes),
+    spareMemoryBytes: (processes) => spareMemory.bytes(processes),
     openFilesMax: fileSystem.openFilesMax(),
     log,
   };
