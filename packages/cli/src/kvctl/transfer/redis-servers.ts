@@ -168,7 +168,7 @@ const SOURCE_ADVICE: readonly (readonly [RegExp, string])[] = [
   [/^(?:NOAUTH|WRONGPASS)/, 'give the password in the URL of --from, or in REDISCLI_AUTH'],
   [
     /^NOPERM/,
-    'the user needs "~* +@read +@connection +@transaction +info +time +function|list +cluster|slots +role +psync +replconf"',
+    'the user needs "~* +@read +@connection +@transaction -@admin +info +time +function|list +cluster|slots +role +psync +replconf"',
   ],
   [/self.signed|unable to (?:verify|get)/, '--from-cacert names the authority that signed its certificate'],
   [/certificate required/, '--from-cert and --from-key name a client certificate'],
