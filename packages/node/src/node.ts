@@ -48,6 +48,7 @@ import {
 } from './lifecycle/node-context.ts';
 import { FirstStarts, refuseTwin } from './lifecycle/first-start.ts';
 import { DISK_RETRY_MS, isDiskFull, openDirectory, shareFiles } from './lifecycle/open-directory.ts';
+import { FirstLeaders } from './lifecycle/first-leaders.ts';
 import { awaitCallers, hearOthers, learnRing } from './lifecycle/startup-waits.ts';
 import { keepAlive, buildParts, forgetCopies, type Host } from './lifecycle/wiring.ts';
 
@@ -98,6 +99,7 @@ export class KvdNode {
   readonly #access: Access;
   #startedMs = 0;
   #files: FileShares = { tables: DEFAULTS.openTablesMax, clients: CONNECTIONS_MAX };
+  #firstLeaders: FirstLeaders | undefined;
   #phase: Phase = 'starting';
 
   /** Throws NodeError NODE_BAD_CONFIG. */
@@ -140,6 +142,11 @@ export class KvdNode {
     if (this.#running.clusterState?.isWaiting) return AWAITING_CLUSTER;
     if (copies === undefined || copies.answer(0, SLOT_MAX)) return undefined;
     return `being rebuilt, ${Math.floor(copies.progress.share * 100)} %; do not stop another node`;
+  }
+
+  /** Why a node that has just started cannot serve a consistent database yet. `undefined` once waiting does not help. */
+  get awaitedDatabase(): string | undefined {
+    return this.#phase === 'ready' ? this.#firstLeaders?.awaited() : undefined;
   }
 
   /** True while the node serves and none of its replicas lacks data. */
@@ -343,6 +350,7 @@ export class KvdNode {
     throwIfStopped(this.#context);
     await server.startSentinel(sentinel);
     throwIfStopped(this.#context);
+    this.#firstLeaders = new FirstLeaders(this.#context);
     this.#phase = 'ready';
     if (this.#outgrownBy !== undefined) return this.#beginAgain(first, engine);
   }

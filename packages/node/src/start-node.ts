@@ -12,7 +12,7 @@ import { createRealRuntime } from './runtime/real/real-runtime.ts';
 import { PauseWatch } from './stats/pause-watch.ts';
 import type { AdminDependencies, ConsoleHandler } from './admin/admin-server.ts';
 import type { HttpListener } from './runtime/real/node-http.ts';
-import type { Log } from './runtime/runtime.ts';
+import type { Log, Runtime } from './runtime/runtime.ts';
 
 /**
  * Small buffers are slices of a pool buffer, which lives as long as any slice. With Node's default size of 64 KiB, a
@@ -50,6 +50,7 @@ export interface StartOptions {
 
 /** How long other members are still served normally after the last client. */
 const OTHERS_MS = 150;
+const POLL_MS = 20;
 
 /**
  * Starts a node of this process. One that is to join a cluster waits until it is taken in. Rejects with NodeError (NODE_BAD_CONFIG, NODE_PORT_IN_USE, NODE_WRONG_DIRECTORY, …) or
@@ -106,6 +107,7 @@ export async function startNode(
     await close();
     throw error;
   }
+  await untilDatabasesServe(node, runtime, stopped);
   const { id, host, port, peerPort, adminPort } = resolved;
   runtime.log('info', 'node-ready', { id, host, port, peerPort, adminPort });
   return {
@@ -129,6 +131,18 @@ export async function startNode(
       runtime.log('info', 'node-stopped', { id });
     },
   };
+}
+
+/** The node already has clients, so it is left to the caller to stop it in order. */
+async function untilDatabasesServe(
+  node: KvdNode,
+  { timers }: Pick<Runtime, 'timers'>,
+  stopped: StartOptions['stopped'],
+): Promise<void> {
+  let hasEnded = false;
+  for (const end of [stopped, node.failed, node.left]) void end?.then(() => (hasEnded = true));
+  while (!hasEnded && node.awaitedDatabase !== undefined)
+    await new Promise<void>((resolve) => void timers.set(POLL_MS, resolve));
 }
 
 /** Loads the admin modules on demand; a simulated node never needs them. */

@@ -16,6 +16,8 @@ export interface NodeState {
   readonly failure: Error | undefined;
   /** Why a started node is not ready: its copies are being rebuilt. `undefined` if they are not. */
   readonly filling: string | undefined;
+  /** Why a node that has just started cannot serve a consistent database yet. */
+  readonly awaitedDatabase: string | undefined;
 }
 
 const METHODS: readonly string[] = ['GET', 'HEAD'];
@@ -41,8 +43,8 @@ function failed({ failure }: NodeState): HttpAnswer | undefined {
 
 function readiness(node: NodeState): HttpAnswer {
   if (node.phase !== 'ready') return text(503, node.phase);
-  const { filling } = node;
-  return filling === undefined ? text(200, 'ready') : text(503, filling);
+  const obstacle = node.filling ?? node.awaitedDatabase;
+  return obstacle === undefined ? text(200, 'ready') : text(503, obstacle);
 }
 
 function text(status: number, body: string): HttpAnswer {

@@ -1,0 +1,34 @@
+/**
+ * A node that has just started is not ready until its consistent databases serve. It does not wait while a member is
+ * absent, because the nodes of a cluster may be started one by one. So the last node to start waits for the cluster.
+ */
+import type { NodeContext } from './node-context.ts';
+
+/** A database that stays down must not keep the node's other databases from clients. */
+const WAIT_MS_MAX = 30_000;
+
+export class FirstLeaders {
+  readonly #node: NodeContext;
+  #untilMs: number;
+
+  constructor(node: NodeContext) {
+    this.#node = node;
+    this.#untilMs = node.runtime.clock.monotonicMs() + WAIT_MS_MAX;
+  }
+
+  /** What the node waits for. Once all databases have served, a later election does not count. */
+  awaited(): string | undefined {
+    const { services, transport, consistent } = this.#node.running;
+    if (!services || !transport || !consistent || this.#node.runtime.clock.monotonicMs() >= this.#untilMs)
+      return undefined;
+    const problems = consistent.numbers.flatMap(
+      (database) =>
+        consistent.host(database)?.groups.flatMap(({ status }) => status.problem ?? []) ??
+        `consistent database ${database} is starting`,
+    );
+    if (problems.length === 0) this.#untilMs = -Infinity;
+    if (services.ring().members.some(({ id }) => !transport.reachable(id) && transport.hasFailed(id))) return undefined;
+    // Waiting does not help a database that needs an operator.
+    return problems.find((problem) => !problem.includes('kvctl '));
+  }
+}
