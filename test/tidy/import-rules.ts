@@ -152,6 +152,7 @@ const CLI_FILE_READERS = [
   'kvd/certs.ts',
   'kvctl/backup/key-file.ts',
   'kvctl/backup/storage/directory-storage.ts',
+  'kvctl/backup/storage/s3-settings.ts',
   'kvctl/tls-files.ts',
   'kvctl/transfer/import-file.ts',
   'kvctl/transfer/bulk/key-sorter.ts',

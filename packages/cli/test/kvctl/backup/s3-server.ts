@@ -13,7 +13,7 @@ export const errorXml = (Code) => xml({ Error: xml({ Code, Message: 'as the test
 
 /** Until the test ends, this process and its children use only this server, and none of the machine's AWS settings. */
 export function useS3At(port: number): void {
-  for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) vi.stubEnv(name, undefined);
+  for (const name of Object.keys(process.env)) if (/^AWS_|_proxy$/i.test(name)) vi.stubEnv(name, undefined);
   const settings = {
     AWS_ENDPOINT_URL: `http://127.0.0.1:${port}`,
     AWS_ACCESS_KEY_ID: 'test',
@@ -27,7 +27,7 @@ export function useS3At(port: number): void {
 }
 
 export class S3Server {
-  readonly objects = new Map<string, { bytes: Buffer; timeMs: number }>();
+  readonly objects = new Map<string, { bytes: Buffer; timeMs: number; StorageClass?: string }>();
   /** The parts, by key. */
   readonly uploads = new Map<string, Buffer[]>();
   nowMs = 1e12;
@@ -86,8 +86,10 @@ export class S3Server {
     const keys = all.filter((key) => key.startsWith(query.get('prefix')) && key > after);
     const entries = keys.slice(0, PAGE).map((Key) => {
       if (query.has('uploads')) return xml({ Upload: xml({ Key, UploadId: 'id' }) });
-      const { bytes, timeMs } = this.objects.get(Key);
-      return xml({ Contents: xml({ Key, Size: bytes.length, LastModified: new Date(timeMs).toISOString() }) });
+      const { bytes, timeMs, StorageClass = 'STANDARD' } = this.objects.get(Key);
+      return xml({
+        Contents: xml({ Key, StorageClass, Size: bytes.length, LastModified: new Date(timeMs).toISOString() }),
+      });
     });
     const next = keys.length > PAGE && { NextContinuationToken: keys[PAGE - 1], NextKeyMarker: keys[PAGE - 1] };
     return xml({ Result: xml({ IsTruncated: keys.length > PAGE, ...next }) + entries.join('') });

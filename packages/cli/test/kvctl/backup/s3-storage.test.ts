@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { beforeEach, expect, test, vi } from 'vitest';
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { parseS3Location } from '../../../src/kvctl/backup/storage/s3-location.ts';
 import { S3Storage } from '../../../src/kvctl/backup/storage/s3-storage.ts';
 import { runAlone } from '../run-kvctl.ts';
@@ -54,6 +54,32 @@ test('a download that breaks off is repeated', async () => {
     (_, response) => void response.writeHead(206, { 'Content-Length': 3 }).write('m', () => response.destroy()),
   );
   expect(String(await storage.read('files/a', { offset: 1, length: 3 }))).toBe('mal');
+});
+
+test('aborted downloads are repeated even if each outlasts the period of retries', async () => {
+  await storage.create('files/a', SMALL);
+  const now = vi.spyOn(performance, 'now');
+  onTestFinished(() => now.mockRestore());
+  for (const minutes of [1, 2])
+    s3.next(/GET/, (_, response) => {
+      now.mockReturnValue(minutes * 60_000);
+      response.destroy();
+    });
+  expect(await storage.read('files/a')).toEqual(SMALL);
+});
+
+test('a download without a length that ends early does not pass for a short file', async () => {
+  await storage.create('files/a', SMALL);
+  s3.next(/GET/, (_, { socket }) => void socket.end('HTTP/1.0 206 OK\r\nContent-Range: bytes 1-3/5\r\n\r\nm'));
+  expect(String(await storage.read('files/a', { offset: 1, length: 3 }))).toBe('mal');
+});
+
+test.each([
+  ['InvalidObjectState', 'is archived'],
+  ['KMS.DisabledException', 'kms:Decrypt'],
+])('%s comes with the way out', async (code, advice) => {
+  s3.next(/GET/, () => [403, errorXml(code)]);
+  await expect(storage.read('files/a')).rejects.toThrow(advice);
 });
 
 test('create recognizes its own object after a lost reply, and replaces no other', async () => {

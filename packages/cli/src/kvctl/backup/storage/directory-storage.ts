@@ -1,4 +1,4 @@
-/** Backups in a directory. One run at a time changes it: the holder of the directory's lock. */
+/** Backups in a directory. One run at a time adds or removes them: the holder of the directory's lock. */
 import { randomUUID } from 'node:crypto';
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { open, rename } from 'node:fs/promises';
@@ -52,7 +52,11 @@ export class DirectoryStorage implements ObjectStorage {
       await using file = await open(temporary, 'wx', 0o600);
       for await (const chunk of chunks) await file.writeFile(chunk);
       await file.sync();
-      await rename(temporary, join(this.directory, path));
+      await rename(temporary, join(this.directory, path)).catch((error: NodeJS.ErrnoException) => {
+        // Holds and marks are written without the lock, so a run that has just taken it may have removed the file.
+        if (error.code !== 'ENOENT' || !Array.isArray(chunks)) throw error;
+        return this.write(path, chunks);
+      });
     } finally {
       rmSync(temporary, { force: true });
     }
@@ -100,7 +104,13 @@ export class DirectoryStorage implements ObjectStorage {
       usableFiles: () => this.list('files'),
       hasOtherRuns: async () => false,
       protect: (_, publish) => publish(),
-      sweep: (names) => this.remove('files', names).then(() => names),
+      sweep: async (names, referenced) => {
+        // A hold is written without the lock.
+        const needed = await referenced();
+        const unneeded = names.filter((name) => !needed.has(name));
+        await this.remove('files', unneeded);
+        return unneeded;
+      },
       [Symbol.asyncDispose]: () => lock.release(),
     };
   }

@@ -4,6 +4,8 @@ export interface StoredObject {
   readonly sizeBytes: number;
   /** By the clock of the storage. */
   readonly modifiedMs: number;
+  /** Set if its storage class cannot be read without a request to restore it. */
+  readonly isArchived?: boolean;
 }
 
 export interface ByteRange {
@@ -28,7 +30,7 @@ export interface ObjectStorage extends Disposable {
   create(path: string, bytes: Buffer): Promise<boolean>;
   /** Ignores names that do not exist. */
   remove(folder: string, names: readonly string[]): Promise<void>;
-  /** Must be held for every change. Cleans up after runs that were killed. Throws CliError. */
+  /** Must be held to add or remove files and manifests. Cleans up after runs that were killed. Throws CliError. */
   guard(): Promise<WriteGuard>;
 }
 

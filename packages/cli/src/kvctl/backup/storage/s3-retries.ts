@@ -6,26 +6,44 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { StorageError } from './object-storage.ts';
 
 const RETRY_PERIOD_MS = 20_000;
+/** On a busy machine or a stalled connection, a single attempt can outlast the period. */
+const ATTEMPTS_MIN = 5;
 const DELAY_MS_MIN = 100;
 const DELAY_MS_MAX = 4000;
 const TRANSIENT = /^(?:RequestTimeout|RequestTimeTooSkewed|ConditionalRequestConflict|OperationAborted|BadDigest)$/;
+const EXPIRED = /^(?:ExpiredToken|ExpiredTokenException|TokenRefreshRequired)$/;
 /** Failures without a reply that a retry cannot help. */
 const MISCONFIGURED = /ProviderError|TypeError|certificate/;
 const ADVICE: readonly (readonly [problem: RegExp, advice: string])[] = [
   [/NoSuchBucket/, 'create the bucket first'],
+  [
+    /InvalidObjectState/,
+    'the object is archived; restore it in S3 first, and keep lifecycle rules from archiving backups',
+  ],
+  [
+    /\bkms\b/i,
+    "check that the bucket's KMS key is enabled, and that these credentials have kms:Decrypt and kms:GenerateDataKey",
+  ],
+  [/ExpiredToken|TokenRefresh/, 'renew the credentials, or use a profile or role that renews them'],
+  [/proxy/, 'check HTTPS_PROXY, HTTP_PROXY and NO_PROXY'],
   [/ProviderError|AccessKey|Signature|Token/, 'check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE'],
   [/AccessDenied/, 'check the permissions of these credentials on the bucket'],
-  [/certificate/, 'NODE_EXTRA_CA_CERTS names a file with more authorities to trust'],
-  [/^/, 'check the server, AWS_ENDPOINT_URL and AWS_REGION, and run it again'],
+  [/certificate/, 'AWS_CA_BUNDLE names a file with more authorities to trust'],
+  [/^/, 'check the server, AWS_ENDPOINT_URL, AWS_REGION and any proxy, and run it again'],
 ];
 
 export class S3Retries {
   readonly #attemptsMax: number = Number(process.env['AWS_MAX_ATTEMPTS']) || Infinity;
-  /** Then requests get one attempt, so that the clean-up after an outage does not wait all over again. */
+  /** Then removals get one attempt, so that the clean-up after an outage does not wait all over again. */
   #hasGivenUp = false;
+  readonly #renewCredentials: () => void;
+
+  constructor(renewCredentials: () => void) {
+    this.#renewCredentials = renewCredentials;
+  }
 
   /** `request` must be safe to repeat. `what` completes "cannot …". Rejects with StorageError. */
-  async run<Result>(what: string, request: () => Promise<Result>): Promise<Result> {
+  async run<Result>(what: string, request: () => Promise<Result>, kind?: 'removal'): Promise<Result> {
     let deadlineMs: number | undefined;
     for (let attempt = 1; ; attempt++) {
       try {
@@ -35,9 +53,11 @@ export class S3Retries {
       } catch (error) {
         if (!isTransient(error as Error)) throw explain(what, error as Error);
         deadlineMs ??= performance.now() + RETRY_PERIOD_MS;
-        this.#hasGivenUp ||= attempt >= this.#attemptsMax || performance.now() > deadlineMs;
-        if (this.#hasGivenUp) throw explain(what, error as Error);
+        const isExhausted = attempt >= this.#attemptsMax || (attempt >= ATTEMPTS_MIN && performance.now() > deadlineMs);
+        this.#hasGivenUp ||= isExhausted;
+        if (isExhausted || (kind === 'removal' && this.#hasGivenUp)) throw explain(what, error as Error);
         await sleep((0.5 + Math.random() / 2) * Math.min(DELAY_MS_MAX, DELAY_MS_MIN * 2 ** (attempt - 1)));
+        if (EXPIRED.test((error as Error).name)) this.#renewCredentials();
       }
     }
   }
@@ -48,14 +68,19 @@ export function statusOf(error: unknown): number {
   return (error as { readonly $metadata?: { readonly httpStatusCode?: number } }).$metadata?.httpStatusCode ?? 0;
 }
 
-function isTransient(error: Error): boolean {
+function isTransient(error: NodeJS.ErrnoException): boolean {
+  // A reply of any status can break off.
+  if (error.code === 'ECONNRESET' || EXPIRED.test(error.name)) return true;
   const status = statusOf(error);
   if (status < 300) return !MISCONFIGURED.test(String(error));
   return (status >= 500 && status !== 501) || status === 408 || status === 429 || TRANSIENT.test(error.name);
 }
 
 function explain(what: string, cause: NodeJS.ErrnoException): StorageError {
-  const problem = `${cause.name === 'Error' ? '' : `${cause.name}: `}${cause.message.split('\n')[0] || cause.code}`;
+  const problem =
+    statusOf(cause) === 407
+      ? 'the proxy has refused the login'
+      : `${cause.name === 'Error' ? '' : `${cause.name}: `}${cause.message.split('\n')[0] || cause.code}`;
   const advice = ADVICE.find(([pattern]) => pattern.test(problem))?.[1];
   return new StorageError('STORAGE_FAILED', `cannot ${what} (${problem}); ${advice}`, { cause });
 }

@@ -1,7 +1,7 @@
-/** Backups below a prefix in an S3 bucket. The library finds server, region and credentials in the standard AWS settings. */
+/** Backups below a prefix in an S3 bucket. */
 import { hash } from 'node:crypto';
 import { Readable } from 'node:stream';
-import { type CompletedPart, S3 } from '@aws-sdk/client-s3';
+import { type CompletedPart, S3, type S3ClientConfig } from '@aws-sdk/client-s3';
 import { type Bucket, BucketGuard } from './bucket-guard.ts';
 import {
   type ByteRange,
@@ -11,39 +11,35 @@ import {
   type StoredObject,
   type WriteGuard,
 } from './object-storage.ts';
+import { S3Agent } from './s3-agent.ts';
 import type { S3Location } from './s3-location.ts';
 import { S3Retries, statusOf } from './s3-retries.ts';
+import { FRESH_FILES, s3Settings } from './s3-settings.ts';
 
 /** S3 requires at least 5 MiB of each part but the last. */
 const PART_BYTES = 8 * 2 ** 20;
 const PARTS_MAX = 10_000;
 const REMOVALS_AT_ONCE = 16;
 const IDLE_TIMEOUT_MS = 30_000;
+const ARCHIVE_CLASSES: readonly unknown[] = ['GLACIER', 'DEEP_ARCHIVE'];
 
 export class S3Storage implements ObjectStorage, Bucket {
-  readonly #client: S3;
+  #client: S3;
   readonly #location: S3Location;
-  readonly #retries = new S3Retries();
+  readonly #retries: S3Retries;
 
-  private constructor(client: S3, location: S3Location) {
-    this.#client = client;
+  private constructor(settings: S3ClientConfig, location: S3Location) {
+    this.#client = new S3(settings);
     this.#location = location;
+    // A new client looks for its credentials again.
+    this.#retries = new S3Retries(() => {
+      this.#client = new S3(settings);
+    });
   }
 
+  /** Throws CliError. */
   static async open(location: S3Location): Promise<S3Storage> {
-    const { config } = new S3({});
-    const client = new S3({
-      region: await config.region().catch(() => process.env['AWS_DEFAULT_REGION'] || 'us-east-1'),
-      followRegionRedirects: true,
-      // Other servers rarely have a host name for each bucket.
-      forcePathStyle: (await config.serviceConfiguredEndpoint?.()) !== undefined,
-      // Not all servers know the newer checksums. Uploads have Content-MD5, and backups have checksums of their own.
-      requestChecksumCalculation: 'WHEN_REQUIRED',
-      responseChecksumValidation: 'WHEN_REQUIRED',
-      maxAttempts: 1,
-      requestHandler: { connectionTimeout: IDLE_TIMEOUT_MS, socketTimeout: IDLE_TIMEOUT_MS },
-    });
-    return new S3Storage(client, location);
+    return new S3Storage(await clientConfig(), location);
   }
 
   async exists(): Promise<boolean> {
@@ -59,9 +55,14 @@ export class S3Storage implements ObjectStorage, Bucket {
         const page = await this.#client.listObjectsV2({ Bucket, Prefix, Delimiter: '/', ContinuationToken: token });
         // A list that is mistaken for complete would make a prune remove files that are needed.
         const next = required(page.IsTruncated) ? required(page.NextContinuationToken) : undefined;
-        for (const { Key = Prefix, Size: sizeBytes = 0, LastModified } of page.Contents ?? [])
+        for (const { Key = Prefix, Size: sizeBytes = 0, LastModified, StorageClass } of page.Contents ?? [])
           if (Key !== Prefix)
-            objects.push({ name: Key.slice(Prefix.length), sizeBytes, modifiedMs: Number(LastModified) });
+            objects.push({
+              name: Key.slice(Prefix.length),
+              sizeBytes,
+              modifiedMs: Number(LastModified),
+              isArchived: ARCHIVE_CLASSES.includes(StorageClass),
+            });
         return next;
       });
     } while (token !== undefined);
@@ -72,8 +73,12 @@ export class S3Storage implements ObjectStorage, Bucket {
     const Range = range && `bytes=${range.offset}-${range.offset + range.length - 1}`;
     return this.#retries.run(`read ${path}`, async () => {
       try {
-        const { Body } = await this.#client.getObject({ ...this.#at(path), Range });
-        return Buffer.concat(await (Body as Readable).toArray());
+        const { Body, ContentRange = '' } = await this.#client.getObject({ ...this.#at(path), Range });
+        const bytes = Buffer.concat(await (Body as Readable).toArray());
+        // A body without a length ends quietly when its connection closes, and would pass for a corrupt file.
+        const [first = 0, last = -1] = ContentRange.match(/\d+/g)?.map(Number) ?? [];
+        if (bytes.length <= last - first) throw new Error('the download was aborted');
+        return bytes;
       } catch (error) {
         if ((error as Error).name === 'NoSuchKey') return undefined;
         if (statusOf(error) === 416) return Buffer.alloc(0);
@@ -108,7 +113,11 @@ export class S3Storage implements ObjectStorage, Bucket {
   async remove(folder: string, names: readonly string[]): Promise<void> {
     const remove = async (name: string): Promise<void> => {
       const path = `${folder}/${name}`;
-      await this.#retries.run(`remove ${path}`, () => this.#client.deleteObject(this.#at(path)).catch(unlessMissing));
+      await this.#retries.run(
+        `remove ${path}`,
+        () => this.#client.deleteObject(this.#at(path)).catch(unlessMissing),
+        'removal',
+      );
     };
     await Readable.from(names).forEach(remove, { concurrency: REMOVALS_AT_ONCE });
   }
@@ -138,12 +147,12 @@ export class S3Storage implements ObjectStorage, Bucket {
   }
 
   async #writeParts(path: string, chunks: Chunks, sizeBytes: number): Promise<void> {
-    const [client, object] = [this.#client, this.#at(path)];
+    const object = this.#at(path);
     const run = (request: () => Promise<string | undefined>): Promise<string> =>
       this.#retries.run(`write ${path}`, async () => required(await request()));
     const upload = {
       ...object,
-      UploadId: await run(async () => (await client.createMultipartUpload(object)).UploadId),
+      UploadId: await run(async () => (await this.#client.createMultipartUpload(object)).UploadId),
     };
     try {
       const Parts: CompletedPart[] = [];
@@ -151,15 +160,15 @@ export class S3Storage implements ObjectStorage, Bucket {
         const request = { ...upload, ...bodyOf(part), PartNumber: Parts.length + 1 };
         Parts.push({
           PartNumber: request.PartNumber,
-          ETag: await run(async () => (await client.uploadPart(request)).ETag),
+          ETag: await run(async () => (await this.#client.uploadPart(request)).ETag),
         });
       }
       await run(async () => {
-        const reply = await client
+        const reply = await this.#client
           .completeMultipartUpload({ ...upload, MultipartUpload: { Parts } })
           .catch(unlessMissing);
         // The upload is gone if an attempt whose reply was lost has completed it.
-        return (reply ?? (await client.headObject(object))).ETag;
+        return (reply ?? (await this.#client.headObject(object))).ETag;
       });
     } catch (error) {
       // If this fails too, a later run aborts it.
@@ -169,14 +178,43 @@ export class S3Storage implements ObjectStorage, Bucket {
   }
 
   async #abort(path: string, UploadId: string | undefined): Promise<void> {
-    await this.#retries.run(`abort the upload of ${path}`, () =>
-      this.#client.abortMultipartUpload({ ...this.#at(path), UploadId }).catch(unlessMissing),
+    await this.#retries.run(
+      `abort the upload of ${path}`,
+      () => this.#client.abortMultipartUpload({ ...this.#at(path), UploadId }).catch(unlessMissing),
+      'removal',
     );
   }
 
   #at(path: string): { readonly Bucket: string; readonly Key: string } {
     return { Bucket: this.#location.bucket, Key: this.#location.prefix + path };
   }
+}
+
+/** The library finds server, region and credentials. Clients that are made from one result share their connections. */
+async function clientConfig(): Promise<S3ClientConfig> {
+  const { style, authorities } = await s3Settings();
+  const { config } = new S3({});
+  const endpoint = await config.serviceConfiguredEndpoint?.();
+  const agent = new S3Agent(authorities);
+  return {
+    ...FRESH_FILES,
+    region: await config.region().catch(() => process.env['AWS_DEFAULT_REGION'] || 'us-east-1'),
+    followRegionRedirects: true,
+    // Other servers rarely have a host name for each bucket.
+    forcePathStyle: style === 'auto' ? endpoint !== undefined : style === 'path',
+    // Not all servers know the newer checksums. Uploads have Content-MD5, and backups have checksums of their own.
+    requestChecksumCalculation: 'WHEN_REQUIRED',
+    responseChecksumValidation: 'WHEN_REQUIRED',
+    // With this header, the agent for plain HTTP would send the head of a request to its proxy twice.
+    ...(endpoint?.startsWith('http:') && { expectContinueHeader: false }),
+    maxAttempts: 1,
+    requestHandler: {
+      connectionTimeout: IDLE_TIMEOUT_MS,
+      socketTimeout: IDLE_TIMEOUT_MS,
+      httpAgent: agent,
+      httpsAgent: agent,
+    },
+  };
 }
 
 function bodyOf(bytes: Buffer): { readonly Body: Buffer; readonly ContentMD5: string } {
