@@ -3,6 +3,7 @@ export { clusterIdOf } from './commands/cluster/cluster-id.ts';
 export { chunksOf, commandsToAdd, Glob, libraryOfCode, stringCommands, textOfScore } from '@kvd/redis/rdb';
 export { FORMAT_FILE, parseFormat } from './replica/directory/directory-format.ts';
 export { LOADING_PREFIX, loadingMarkerOf } from './keyspaces/loading-markers.ts';
+export { isStagedKey, stagedKeyOf } from './keyspaces/staged-keys.ts';
 export { SLOT_COUNT, slotOf } from '@kvd/ring';
 export { shardsOf } from './keyspaces/database-layout.ts';
 export { type FlushNote, nameOfNote } from './backup/flush-notes.ts';

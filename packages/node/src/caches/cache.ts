@@ -9,6 +9,7 @@
 import type { KeyUsage } from '@kvd/redis';
 import { murmur3 } from '@kvd/replication';
 import { LOADING_PREFIX } from '../keyspaces/loading-markers.ts';
+import { isStagedKey } from '../keyspaces/staged-keys.ts';
 import { NO_LIMIT, type SizeLimit } from '../keyspaces/size-limits.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { AccessTable, KeyHash } from './access-table.ts';
@@ -247,7 +248,9 @@ export class Cache {
   }
 
   isProtected(key: Buffer): boolean {
-    return key.toString('latin1', 0, LOADING_PREFIX.length) === LOADING_PREFIX || this.isPinned(key);
+    return (
+      key.toString('latin1', 0, LOADING_PREFIX.length) === LOADING_PREFIX || isStagedKey(key) || this.isPinned(key)
+    );
   }
 
   /**

@@ -9,6 +9,7 @@ import { atEntry, lookUpAtEntry } from './execution/at-entry.ts';
 import { REMOVALS } from './execution/large-removals.ts';
 import { delBySlot, existsBySlot, mgetBySlot, msetBySlot } from './across-slots/many-keys.ts';
 import { allKeys, inOneSlotOr, overKeys } from './across-slots/over-keys.ts';
+import { withStagedRenames } from './execution/staged-renames.ts';
 import { withLargeRestores } from './execution/large-restores.ts';
 import { container } from './spec-builders.ts';
 import { trimmingInSteps } from './execution/large-trims.ts';
@@ -37,6 +38,7 @@ const SPECIAL: readonly (readonly [names: readonly string[], route: Route])[] = 
   [['sdiff'], filtering({ isIntersection: false })],
   [['sintercard'], withFields({ handler: inOneSlotOr(COUNTED_KEYS.findKeys, sintercardAcrossSlots) })],
   [['copy'], withCopyToDatabase],
+  [['rename'], withStagedRenames],
   [['restore'], withLargeRestores],
   [['xadd', 'xtrim'], trimmingInSteps],
   [['xread', 'xreadgroup'], blockingRead],

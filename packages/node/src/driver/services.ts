@@ -224,4 +224,7 @@ export interface NodeServices extends Omit<Messaging, 'broker'> {
 }
 
 /** The requests on one key. */
-export type KeyRequests = Pick<NodeServices, 'read' | 'write'>;
+export type KeyRequests = Pick<NodeServices, 'read' | 'write'> & {
+  /** Set if writes go on after the client has disconnected. */
+  readonly outlivesClient?: boolean;
+};

@@ -1,10 +1,17 @@
 /** Compares the keys that a restore skips or replaces with the cluster's, and remembers the names that matter most. */
-import type { StoredKey } from '@kvd/node/backup';
 import { CliError } from '../../errors.ts';
 import type { ClusterClient } from '../transfer/cluster-client.ts';
 import { readKey } from '../transfer/cluster-reader.ts';
 import { Fingerprint } from '../transfer/fingerprint.ts';
-import { type Element, heldBytesOf, isUnreadable, type KeyData, type KeyName } from '../transfer/key-data.ts';
+import {
+  type Element,
+  heldBytesOf,
+  idOf,
+  isUnreadable,
+  type KeyData,
+  type KeyName,
+  withoutSiblings,
+} from '../transfer/key-data.ts';
 import { TaskWindow } from '../transfer/task-window.ts';
 
 const NAMED_MAX = 1000;
@@ -16,7 +23,6 @@ export interface ExistingKey extends KeyName {
   readonly difference: string | undefined;
 }
 
-type Compared = KeyData & Partial<Pick<StoredKey, 'laterSiblings'>>;
 type Comparison = readonly [rank: (typeof RANKS)[number], difference?: string];
 
 interface Side {
@@ -46,7 +52,7 @@ export class ExistingKeys {
   }
 
   /** Notes the key if the cluster has it. Resolves when the next may be added. Throws CliError if the cluster stays unavailable. */
-  add(stored: Compared): Promise<void> {
+  add(stored: KeyData): Promise<void> {
     return this.#window.add(() => this.#note(stored), heldBytesOf(stored));
   }
 
@@ -55,7 +61,19 @@ export class ExistingKeys {
     return this.#window.drain();
   }
 
-  async #note(stored: Compared): Promise<void> {
+  /** Takes back the named keys that could not be replaced after all. */
+  forget(failed: readonly KeyName[]): void {
+    const ids = new Set(failed.map(idOf));
+    for (const keys of this.#ranked) {
+      for (const key of keys.filter((each) => ids.has(idOf(each)))) {
+        keys.splice(keys.indexOf(key), 1);
+        this.count--;
+        if (key.difference !== undefined) this.different--;
+      }
+    }
+  }
+
+  async #note(stored: KeyData): Promise<void> {
     const comparison = await this.#compare(stored).catch((error: unknown): Comparison => {
       const isOfKey = isUnreadable(error) || (error instanceof CliError && error.code === 'CLI_COMMAND_FAILED');
       if (isOfKey) return ['contents', `not compared: ${(error as Error).message}`];
@@ -69,7 +87,7 @@ export class ExistingKeys {
     if (keys.length < NAMED_MAX) keys.push({ database: stored.database, key: Buffer.from(stored.key), difference });
   }
 
-  async #compare(stored: Compared): Promise<Comparison | undefined> {
+  async #compare(stored: KeyData): Promise<Comparison | undefined> {
     const live = await readKey(this.#client, stored);
     if (live === undefined) return undefined;
     const nowMs = Date.now();
@@ -79,7 +97,7 @@ export class ExistingKeys {
       print.add(page);
       if (live.type === 'string') number = numberIn(page);
     }
-    return this.#describe({ print, number }, sideOf(stored, nowMs));
+    return this.#describe({ print, number }, sideOf(withoutSiblings(stored), nowMs));
   }
 
   #describe(live: Side, stored: Side): Comparison {
@@ -95,13 +113,9 @@ export class ExistingKeys {
   }
 }
 
-/** Of siblings, the one that GET returned counts. */
-function sideOf(stored: Compared, nowMs: number): Side {
-  const [{ type }, winner] = [stored, stored.laterSiblings?.at(-1)];
-  const elements = (): Iterable<Element> =>
-    winner === undefined ? stored.elements() : [{ name: winner.name, value: winner.value }];
-  const print = new Fingerprint({ type, expiresAtMs: (winner ?? stored).expiresAtMs }, nowMs).add(elements());
-  return { print, number: type === 'string' ? numberIn(elements()) : undefined };
+function sideOf(stored: KeyData, nowMs: number): Side {
+  const print = new Fingerprint(stored, nowMs).add(stored.elements());
+  return { print, number: stored.type === 'string' ? numberIn(stored.elements()) : undefined };
 }
 
 function numberIn([first]: Iterable<Element>): string | undefined {

@@ -6,12 +6,13 @@ import type { StoredKey } from '@kvd/node/backup';
 import type { ConnectionTarget } from '../connection.ts';
 import type { Command } from '../transfer/channel.ts';
 import type { ClusterClient } from '../transfer/cluster-client.ts';
-import { heldBytesOf, idOf, type KeyData, type KeyName } from '../transfer/key-data.ts';
+import { hasExpired, heldBytesOf, idOf, type KeyData, type KeyName } from '../transfer/key-data.ts';
 import { Loader, type LoadReport } from '../transfer/loader.ts';
 import { markersOf, unlessForbidden } from '../transfer/loading-marker.ts';
 import type { ExistingKeys } from './existing-keys.ts';
 
 const COMPARED_AHEAD = { keys: 256, bytes: 16 * 2 ** 20 } as const;
+const ONLY_A_PART = 'only a part of it was saved, so the existing key was kept; delete that to restore the part';
 const NO_COMMANDS: readonly Command[] = [];
 
 export interface Loading {
@@ -76,12 +77,18 @@ async function loadReplacing(
       await loader.add(stored, commandsAfter(stored, incomplete));
       continue;
     }
+    if (incomplete.has(idOf(stored)) && (await loader.client.command(stored.database, ['EXISTS', stored.key]))) {
+      loader.fail({ ...stored, reason: ONLY_A_PART });
+      continue;
+    }
     if (!hasExpired(stored)) await existing.add(stored);
     batchBytes += heldBytesOf(stored);
     if (batch.push(stored) >= COMPARED_AHEAD.keys || batchBytes >= COMPARED_AHEAD.bytes) await writeBatch();
   }
   await writeBatch();
-  return loader.finish();
+  const report = await loader.finish();
+  existing.forget(report.failures);
+  return report;
 }
 
 /** Only compares. */
@@ -105,18 +112,7 @@ async function mayHaveKeys(client: ClusterClient, database: number): Promise<boo
   return (await client.read(database, (channel) => channel.send(['DBSIZE']).catch(unlessForbidden))) !== 0;
 }
 
-function hasExpired({ expiresAtMs }: StoredKey): boolean {
-  return expiresAtMs !== undefined && expiresAtMs <= Date.now();
-}
-
 function commandsAfter(stored: StoredKey, incomplete: ReadonlySet<string>): readonly Command[] {
-  const { key, laterSiblings } = stored;
-  if (laterSiblings.length === 0 && incomplete.size === 0) return NO_COMMANDS;
-  // A sibling that has expired since is written too, so that it hides the older ones as it did.
-  const lifetime = (atMs: number | undefined): readonly string[] =>
-    atMs === undefined ? [] : ['PX', `${Math.max(1, atMs - Date.now())}`];
-  return [
-    ...laterSiblings.map(({ value, expiresAtMs }) => ['KVD.PUT', key, value, ...lifetime(expiresAtMs)]),
-    ...(incomplete.has(idOf(stored)) ? [['SET', markersOf(key)[0], key]] : []),
-  ];
+  const isIncomplete = incomplete.size > 0 && incomplete.has(idOf(stored));
+  return isIncomplete ? [['SET', markersOf(stored.key)[0], stored.key]] : NO_COMMANDS;
 }

@@ -1,6 +1,6 @@
 /** The keys of a source that a restore has asked for. Once they were iterated, it knows what is wrong with them. */
 import type { BackupReader, StoredKey } from '@kvd/node/backup';
-import { Glob } from '@kvd/node/internal';
+import { Glob, isStagedKey } from '@kvd/node/internal';
 import { shown } from '../../byte-text.ts';
 import { ALL_DATABASES } from '../transfer/cluster-client.ts';
 import { isMarker, markersOf } from '../transfer/loading-marker.ts';
@@ -36,6 +36,7 @@ export class SelectedKeys implements Iterable<StoredKey> {
   *[Symbol.iterator](): Generator<StoredKey> {
     for (const reader of this.#source.readers) {
       for (const stored of needsScan(this.#selection) ? this.#scan(reader) : this.#seek(reader)) {
+        if (isStagedKey(stored.key)) continue;
         if (isLoadingMarker(stored.key)) {
           this.#noteMarker(stored);
           continue;

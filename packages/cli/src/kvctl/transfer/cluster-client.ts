@@ -22,6 +22,12 @@ export function isUncertain(error: unknown): boolean {
   return error.message.startsWith('UNCERTAIN');
 }
 
+/** Returns the error if the cluster does not take this command, so that others may work in its place. Throws any other. */
+export function asRefusal(error: unknown): ErrorReply {
+  if (error instanceof ErrorReply && /^(?:ERR|NOPERM) /.test(error.message)) return error;
+  throw error;
+}
+
 /** Failures of sockets are plain Errors. Subclasses come from the work itself. */
 function isLostConnection(error: unknown): boolean {
   return error instanceof Error && error.constructor === Error;

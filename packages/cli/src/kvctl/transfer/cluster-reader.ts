@@ -1,4 +1,5 @@
 /** Reads the keys of a kvd cluster, a large collection page by page. Each request is retried on its own. */
+import { isStagedKey } from '@kvd/node/internal';
 import { CliError } from '../../errors.ts';
 import type { ClusterClient } from './cluster-client.ts';
 import type { Element, KeyData, KeyName } from './key-data.ts';
@@ -18,7 +19,7 @@ type Pages = StoredKey['pages'];
 
 const PAGE_KEYS = 500;
 
-/** Yields each key that exists throughout at least once. */
+/** Yields each key that exists throughout at least once, except staged keys. */
 export async function* scanCluster(
   client: ClusterClient,
   databases: Iterable<number>,
@@ -29,7 +30,8 @@ export async function* scanCluster(
     let cursor = '0';
     do {
       const [next, keys] = (await client.command(database, ['SCAN', cursor, ...options])) as [Buffer, Buffer[]];
-      if (keys.length > 0) yield keys.map((key) => ({ database, key }));
+      const names = keys.filter((key) => !isStagedKey(key)).map((key) => ({ database, key }));
+      if (names.length > 0) yield names;
       cursor = String(next);
     } while (cursor !== '0');
   }

@@ -10,6 +10,12 @@ import { unlessForbidden } from './loading-marker.ts';
 
 const SIZE_COMMANDS = { string: 'STRLEN', hash: 'HLEN', set: 'SCARD', zset: 'ZCARD', list: 'LLEN', stream: 'XLEN' };
 
+/** Commands that add to a key in one transaction. */
+export interface Batch {
+  readonly commands: readonly Command[];
+  readonly expiringFields?: number;
+}
+
 export class ChangedMeanwhile extends Error {}
 
 export class GuardedKey {

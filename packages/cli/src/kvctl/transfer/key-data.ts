@@ -14,6 +14,8 @@ export interface KeyData extends KeyName {
   readonly expiresAtMs: number | undefined;
   /** May be called again, to retry. */
   elements(): Iterable<Element>;
+  /** The other siblings of a string, by age. The element and `expiresAtMs` are then those of the oldest one. */
+  readonly laterSiblings?: readonly Element[];
 }
 
 /** A key that was not transferred, or that differs. */
@@ -33,6 +35,26 @@ const EXPIRY_MS_MAX = 2 ** 53 - 2;
 /** For maps of keys. */
 export function idOf({ database, key }: KeyName): string {
   return `${database}:${key.toString('latin1')}`;
+}
+
+/** A string lives for as long as any of its siblings. */
+export function hasExpired({
+  expiresAtMs,
+  laterSiblings = [],
+}: Pick<KeyData, 'expiresAtMs' | 'laterSiblings'>): boolean {
+  return (
+    expiresAtMs !== undefined &&
+    expiresAtMs <= Date.now() &&
+    laterSiblings.every((each) => hasExpired({ expiresAtMs: each.expiresAtMs }))
+  );
+}
+
+/** The key with only the value that GET returns. */
+export function withoutSiblings(data: KeyData): KeyData {
+  const winner = data.laterSiblings?.at(-1);
+  if (winner === undefined) return data;
+  const { expiresAtMs, ...element } = winner;
+  return { ...data, expiresAtMs, elements: () => [element], laterSiblings: [] };
 }
 
 export function cappedExpiry(atMs: number): number {

@@ -1,7 +1,8 @@
 /**
- * Writes one key to kvd. A key that fits into one chunk is written atomically. A larger one is deleted and then built
- * chunk by chunk, while a marker key says that it is incomplete. Every attempt starts from the beginning, so a retry
- * never appends twice. If existing keys are to be kept, it deletes only a key that holds nothing but its own chunks.
+ * Writes one key to kvd. A key that fits into one chunk is written atomically. A larger one that is new is built chunk
+ * by chunk, while a marker key says that it is incomplete, and one that exists goes to replacement.ts. Every attempt starts
+ * from the beginning, so a retry never appends twice. If existing keys are to be kept, it deletes only a key that holds
+ * nothing but its own chunks.
  */
 import { chunksOf, commandsToAdd } from '@kvd/node/internal';
 import { buildDumpPayload, StringTooLarge } from '@kvd/node/rdb';
@@ -10,10 +11,12 @@ import type { Channel, Command } from './channel.ts';
 import { type ClusterClient, DATABASES, isUncertain } from './cluster-client.ts';
 import { readKey } from './cluster-reader.ts';
 import { Fingerprint } from './fingerprint.ts';
-import { ChangedMeanwhile, GuardedKey } from './guarded-key.ts';
-import { cappedExpiry, type Element, isUnreadable, type KeyData } from './key-data.ts';
+import { type Batch, ChangedMeanwhile, GuardedKey } from './guarded-key.ts';
+import { cappedExpiry, type Element, hasExpired, isUnreadable, type KeyData, withoutSiblings } from './key-data.ts';
 import { makeRoomFor, PART_BYTES, stringBatches, trySet, VALUE_BYTES_MAX } from './large-strings.ts';
 import { findMarker, markersOf, unlessForbidden } from './loading-marker.ts';
+import { replaceKey } from './replacement.ts';
+import { holdsSiblings, writeSiblings } from './siblings.ts';
 import { isCounters } from './streams.ts';
 
 export interface WriteOptions {
@@ -52,7 +55,7 @@ function wayOut(marker: string | undefined): string {
 
 class KeyWriter {
   readonly #client: ClusterClient;
-  readonly #data: KeyData;
+  #data: KeyData;
   readonly #options: WriteOptions;
   readonly #mustKeep: boolean;
   /** An earlier attempt has found the key absent, so what exists now may be its write. */
@@ -71,9 +74,13 @@ class KeyWriter {
 
   async attempt(channel: Channel): Promise<WriteOutcome> {
     const { after = [], onUncertain } = this.#options;
-    const chunks = chunksOf(storable(this.#data));
-    const [first, second] = [chunks.next().value, chunks.next().value] as (Element[] | undefined)[];
-    if (first === undefined || (this.#data.expiresAtMs ?? Infinity) <= Date.now()) return 'expired';
+    if (this.#data.laterSiblings?.length && !hasExpired(this.#data)) {
+      if (await holdsSiblings(channel, this.#data.key))
+        return (await writeSiblings(channel, this.#data, this.#mustKeep)) ? 'written' : 'kept';
+      this.#data = withoutSiblings(this.#data);
+    }
+    const [first, second] = chunksOf(storable(this.#data));
+    if (first === undefined || hasExpired(this.#data)) return 'expired';
     const { type } = this.#data;
     // With several commands, a retry could not tell its own earlier write from an existing key.
     const hasSeveral = second !== undefined || after.length > 0 || type === 'stream';
@@ -81,8 +88,11 @@ class KeyWriter {
     if (kept !== undefined) return kept;
     if (type === 'string') return this.#writeString(channel, (first[0] as Element).value);
     try {
-      if (second !== undefined) return await this.#writeChunks(channel, [[first, second], chunks]);
-      return await (type === 'stream' ? this.#writeStream(channel, first) : this.#restore(channel, first));
+      if (second === undefined && type !== 'stream') return await this.#restore(channel, first);
+      const replaced = await this.#replaceExisting(channel);
+      if (replaced !== undefined) return replaced;
+      if (second === undefined) return await this.#writeStream(channel, first);
+      return await this.#build(channel, () => channel.send(['DEL', this.#data.key]));
     } catch (error) {
       if (isUncertain(error)) onUncertain?.();
       throw error;
@@ -172,25 +182,22 @@ class KeyWriter {
     // An existing key may be the incomplete one of an interrupted run.
     const kept = isSet === false && value.length <= PART_BYTES ? 'kept' : await this.#whyKept(channel);
     if (kept !== undefined) return kept;
-    const guarded = await this.#begin(channel, () => makeRoomFor(channel, key, value));
-    for (const batch of stringBatches(key, value)) await guarded.grow(batch);
-    return this.#end(guarded);
+    return (await this.#replaceExisting(channel)) ?? this.#build(channel, () => makeRoomFor(channel, key, value));
   }
 
-  async #writeChunks(channel: Channel, parts: readonly Iterable<Element[]>[]): Promise<WriteOutcome> {
-    const { key, type } = this.#data;
-    const guarded = await this.#begin(channel, () => channel.send(['DEL', key]));
-    for (const chunks of parts)
-      for (const chunk of chunks)
-        await guarded.grow(
-          commandsToAdd(key, type, chunk),
-          chunk.filter(({ expiresAtMs }) => expiresAtMs !== undefined).length,
-        );
-    return this.#end(guarded);
+  /** Undefined if the key has to be written in place. */
+  async #replaceExisting(channel: Channel): Promise<WriteOutcome | undefined> {
+    const data = this.#data;
+    if (this.#mustKeep || this.#isPartial) return undefined;
+    if ((await channel.send(['EXISTS', data.key]).catch(unlessForbidden)) === 0) return undefined;
+    const value = { ...data, elements: () => storable(data) };
+    const outcome = await replaceKey(this.#client, value, (key) => batchesToBuild(key, data));
+    if (outcome === 'written' && (await findMarker(channel, data.key))) this.#markers = markersOf(data.key);
+    return outcome === 'unavailable' ? undefined : outcome;
   }
 
-  /** Marks the key as incomplete. */
-  async #begin(channel: Channel, removeExisting: () => Promise<unknown>): Promise<GuardedKey> {
+  /** Marks the key as incomplete, and writes it in place. */
+  async #build(channel: Channel, removeExisting: () => Promise<unknown>): Promise<WriteOutcome> {
     const markers = markersOf(this.#data.key);
     const reply = await channel.send(['SET', markers[0], this.#data.key, 'NX']).catch(unlessForbidden);
     // The marker of an earlier run stays as long as its key does.
@@ -198,12 +205,19 @@ class KeyWriter {
     if (!this.#mustKeep) await removeExisting();
     if (reply !== undefined) this.#markers = markers;
     this.#isPartial = true;
-    return this.#guarded();
-  }
-
-  async #end(guarded: GuardedKey): Promise<WriteOutcome> {
+    const guarded = this.#guarded();
+    for (const { commands, expiringFields } of batchesToBuild(this.#data.key, this.#data))
+      await guarded.grow(commands, expiringFields);
     if (this.#expiry.length > 0) await guarded.grow(this.#expiry);
     return 'written';
+  }
+}
+
+function* batchesToBuild(key: Buffer, data: KeyData): Generator<Batch> {
+  for (const chunk of chunksOf(storable(data))) {
+    const expiringFields = chunk.filter(({ expiresAtMs }) => expiresAtMs !== undefined).length;
+    if (data.type !== 'string') yield { commands: commandsToAdd(key, data.type, chunk), expiringFields };
+    else for (const commands of stringBatches(key, (chunk[0] as Element).value)) yield { commands };
   }
 }
 

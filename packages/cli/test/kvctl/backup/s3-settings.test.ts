@@ -1,4 +1,5 @@
 /** The AWS settings that the library does not read by itself. Names below `localhost` stand for remote hosts. */
+import dns from 'node:dns';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -45,6 +46,9 @@ async function upload(settings = {}, times = 1) {
 
 beforeEach(async () => {
   seen = [];
+  const { lookup } = dns;
+  const resolver = vi.spyOn(dns, 'lookup').mockImplementation((_, ...rest) => lookup('127.0.0.1', ...rest));
+  onTestFinished(() => resolver.mockRestore());
   port = await listen(createTlsServer({ cert, key }));
   const proxy = createServer().on('connect', ({ url }, client) => {
     seen.push(`tunnel to ${url.split(':')[0]}`);
@@ -64,7 +68,9 @@ test('requests go through the proxy, unless NO_PROXY names the server', async ()
   expect(await upload({ HTTPS_PROXY: `127.0.0.1:${proxyPort}` })).toContain('tunnel to s3.localhost');
   const plain = { AWS_ENDPOINT_URL: `http://s3.localhost:${port}`, http_proxy: `http://127.0.0.1:${proxyPort}` };
   expect(await upload(plain, 2)).toEqual(Array(2).fill(`http://s3.localhost:${port}/bucket/a`));
-  await expect(upload({ NO_PROXY: 'other,.localhost' })).rejects.toThrow('cannot write');
+  expect(await upload({ AWS_ENDPOINT_URL: `https://s3.localhost:${port}`, NO_PROXY: 'other,.localhost' })).toEqual([
+    '/bucket/a',
+  ]);
 });
 
 test('AWS_CA_BUNDLE or the profile names the authorities', async () => {

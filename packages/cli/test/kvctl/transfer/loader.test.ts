@@ -127,6 +127,10 @@ it.each(['spread', 'single-slot'])('every tool names a half-written key of a %s 
   }
   expect(await load([list(1600)], 'keep')).toMatchObject({ written: 1 });
   expect((await kvctl('status')).exitCode).toBe(0);
+  // The saved part does not replace the whole key.
+  expect([(await kvctl('restore', directory, '--replace')).exitCode, await channel.send(['LLEN', 'list'])]).toEqual([
+    1, 1600,
+  ]);
 });
 
 it('a key that release 0.2.0 left half written is finished', async () => {

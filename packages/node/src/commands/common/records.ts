@@ -76,7 +76,8 @@ export function sendWrite(
   const { causal, isClientGone, tracker } = call.session;
   const done =
     tracker?.options.noLoop && operation.type === 'put' ? notingOwn(call, key, operation, onOutcome) : onOutcome;
-  if (isClientGone && !(operation.type === 'commands' && operation.isReadOnly)) done(CLIENT_GONE);
+  if (isClientGone && !call.via?.outlivesClient && !(operation.type === 'commands' && operation.isReadOnly))
+    done(CLIENT_GONE);
   else if (causal === undefined) (call.via ?? call.services).write(key, operation, consistency, done, options);
   else causal.write(call, key, operation, consistency, done, options);
 }

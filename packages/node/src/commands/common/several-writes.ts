@@ -24,15 +24,18 @@ export function withoutResend(reply: RespValue): RespValue {
   return failure(`${error.replace(RESEND_PREFIX, 'UNCERTAIN ')}; the command may be partly done`);
 }
 
-/** The call for a command that writes step by step. Once a step is done, a later one that certainly failed is retried. */
-export function withSteps(call: Call): Call {
+/**
+ * The call for a command that writes step by step. Once a step is done, a later one that certainly failed is retried.
+ * The steps end when the client disconnects, unless `outlivesClient` is set.
+ */
+export function withSteps(call: Call, { outlivesClient = false }: { readonly outlivesClient?: boolean } = {}): Call {
   const { services, session, via = services } = call;
   const { clock, timers } = services.runtime;
   let hasBegun = false;
   const write: KeyRequests['write'] = (key, operation, consistency, done, options) => {
     let untilMs: number | undefined;
     const attempt = (delayMs: number): void => {
-      if (session.isClientGone) return done(CLIENT_GONE);
+      if (session.isClientGone && !outlivesClient) return done(CLIENT_GONE);
       const settled = (outcome: WriteOutcome): void => {
         untilMs ??= clock.monotonicMs() + RETRY_FOR_MS;
         const mayPass = outcome.status === 'failed' && !FINAL_REASONS.has(outcome.reason);
@@ -48,5 +51,5 @@ export function withSteps(call: Call): Call {
     attempt(FIRST_DELAY_MS);
   };
   const reply = (value: RespValue): void => call.reply(hasBegun ? withoutResend(value) : value);
-  return derivedCall(call, { via: { read: via.read.bind(via), write }, reply });
+  return derivedCall(call, { via: { read: via.read.bind(via), write, outlivesClient }, reply });
 }

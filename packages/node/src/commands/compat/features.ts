@@ -13,6 +13,7 @@ export const FEATURES = {
   move: { name: 'MOVE', version: 6 },
   manyArguments: { name: 'commands with more than 262144 arguments', version: 6 },
   bulkLoads: { name: 'bulk loads', version: 6 },
+  safeReplacements: { name: 'replacements of large keys and siblings', version: 7 },
   tracking: { name: 'client-side caching', version: 5 },
   notifications: { name: 'keyspace notifications', version: 5 },
   streams: { name: 'streams', version: 4 },

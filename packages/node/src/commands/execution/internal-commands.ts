@@ -38,6 +38,11 @@
  *   `watch-after KEY`
  *       In a consistent database, appends to the replies the version that a `WATCH` right after the transaction gets.
  *       Version 6.
+ *   `copy-page TARGET SOURCE FROM`
+ *       Copies a page of a staged key's elements, and replies with the next `FROM`. That is empty for the first page,
+ *       which replaces the target, and after the last one. A size limit does not refuse it. Version 7.
+ *   `put-siblings KEY MODE DEADLINE VALUE [DEADLINE VALUE …]`
+ *       Runs `KVD.LOAD SIBLINGS`. Version 7.
  *   `reply-error TEXT`
  *       Replies with the error, in place of a script that cannot run.
  */
@@ -61,6 +66,7 @@ import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { REMOVAL_STEP } from './large-removals.ts';
 import type { ReplicatedStore } from '../../replica/store/replicated-store.ts';
+import { copyPage } from '../../replica/store/contents.ts';
 import { declaredKeys, REPLY_ERROR, SHIPPED_COUNT_AT } from '../scripts/shipping.ts';
 
 /** Gives the next piece of a long reply, or drops the rest. */
@@ -84,6 +90,9 @@ export const MOVE_UNDO = 'move-undo';
 export const KEY_CHECKSUM: Buffer = Buffer.from('key-checksum');
 /** `watch-after key` asks the leader of a consistent database for the version that the transaction leaves behind. */
 export const WATCH_AFTER: Buffer = Buffer.from('watch-after');
+
+export const COPY_PAGE: Buffer = Buffer.from('copy-page');
+export const PUT_SIBLINGS: Buffer = Buffer.from('put-siblings');
 
 const WHOLE_KEY = { ...ONE_KEY, flags: ['write'], group: 'generic' } as const;
 const INTERNAL = { arity: -2, flags: [], group: 'kvd', firstKey: 1, lastKey: -1, elementsOf: noElements } as const;
@@ -130,7 +139,25 @@ const deleteMoved: Run = (store, args) => {
   return Number(store.delete(args[1] as Buffer));
 };
 
+const copyStagedPage: Run<ReplicatedStore> = (store, args) => {
+  const [, target, source, from] = args as readonly [Buffer, Buffer, Buffer, Buffer];
+  return copyPage(store, { source, target, from });
+};
+
+const putSiblings: Run<ReplicatedStore> = (store, args) => {
+  const key = args[1] as Buffer;
+  if (spells(args[2] as Buffer, 'nx') && store.typeOf(key) !== undefined) return 0;
+  for (let i = 3; i < args.length; i += 2) {
+    const [deadline, value] = [Number(String(args[i])), args[i + 1] as Buffer];
+    const supersedes = i === 3 ? 'held' : 'nothing';
+    store.change(key, { type: 'put', value, supersedes, ...(deadline > 0 && { deadline }) });
+  }
+  return 1;
+};
+
 const SPECS: readonly CommandSpec[] = [
+  { ...WHOLE_KEY, name: String(COPY_PAGE), arity: 4, lastKey: 2, run: copyStagedPage },
+  { ...WHOLE_KEY, name: String(PUT_SIBLINGS), arity: -5, flags: ['write', 'denyoom'], run: putSiblings },
   internal(EVICT, evict, { flags: ['write'] }),
   { ...WHOLE_KEY, name: String(MOVE_TO), arity: 5, flags: ['write', 'denyoom'], run: copyTo },
   { ...WHOLE_KEY, name: String(KEY_CHECKSUM), arity: 2, flags: [], run: storedChecksum },

@@ -1,7 +1,7 @@
 /**
  * RESTORE of a collection that is too large for one write. It is built in steps by the entry node, which checks the whole payload first.
  * Each step watches the key, so OK means that the key holds the payload and nothing else. A key that is left incomplete
- * keeps its loading marker.
+ * keeps its loading marker. An existing key stays as it is until its new value is complete in a staged key.
  */
 import { Buffer } from 'node:buffer';
 import { elementAddress, KEY_TYPES } from '@kvd/replication';
@@ -13,7 +13,6 @@ import {
   elementOfItem,
   errorOf,
   failure,
-  OK,
   readRestoreOptions,
   redisValueOf,
   Refused,
@@ -21,14 +20,15 @@ import {
   restoreDeadline,
 } from '@kvd/redis';
 import { addressIn } from '../../keyspaces/database-layout.ts';
-import { loadingMarkerOf } from '../../keyspaces/loading-markers.ts';
-import type { KeyRequests } from '../../driver/services.ts';
+import { stagedKeyOf } from '../../keyspaces/staged-keys.ts';
+import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 import { fitsEngine } from '../../replica/records/known-address.ts';
 import { NAME_TOO_LONG } from '../../replica/transactions/transaction-limits.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
 import { replyOfError } from '../common/reply-errors.ts';
 import { withSteps } from '../common/several-writes.ts';
-import { runOneThere, runThere } from './at-coordinator.ts';
+import { INTERFERED, mayRenameInSteps, renameInSteps, runOnKey, whileMarked } from './staged-renames.ts';
+import { runThere } from './at-coordinator.ts';
 import { withKeyPinned } from './cache-use.ts';
 import { isTooMuch } from './in-steps.ts';
 import { MARK_BYTES } from '../../replica/store/list-positions.ts';
@@ -38,10 +38,20 @@ import { checked, storedElements } from '../../replica/store/restored-values.ts'
 type Arguments = readonly [name: Buffer, key: Buffer, ttl: Buffer, payload: Buffer];
 type Step = readonly (readonly (string | Buffer)[])[];
 
+interface Target {
+  readonly key: Buffer;
+  readonly deadlineMs: number | undefined;
+  readonly replaces: boolean;
+  /** Ends the error of a step after the first. */
+  readonly consequence: string;
+}
+
 const CHECKED_AT_ONCE = 2048;
 const ANY_MARK = Buffer.alloc(MARK_BYTES, 1);
 const EMPTY_STREAM = [elementOfItem({ kind: 'counters', lastId: 0n, added: 0n, maxDeletedId: 0n })];
-const INTERFERED = 'ERR kvd: another client wrote the key during RESTORE';
+/** A staged key expires if its entry node dies. */
+const STAGED_FOR_MS = 3_600_000;
+const UNCHANGED = 'the key is unchanged';
 const PARTIAL = 'the key may hold only a part of the payload, so send RESTORE again with REPLACE';
 
 /** The coordinator checks the options and the checksum before it finds a payload too large. */
@@ -72,7 +82,7 @@ function inSlices(call: Call, work: Iterator<undefined>): void {
 /** Yields after each element that it has checked. Throws Refused. */
 function* restoreInSteps(call: Call): Generator<undefined> {
   const { services, args } = call;
-  const [, key, , payload] = args as Arguments;
+  const [, key, ttl, payload] = args as Arguments;
   const { maxValueBytes } = services.config;
   const address = addressIn(services, key);
   const value = redisValueOf(payload, maxValueBytes);
@@ -81,28 +91,47 @@ function* restoreInSteps(call: Call): Generator<undefined> {
     if (!fitsEngine(elementAddress(address, KEY_TYPES.indexOf(value.type), name))) throw new Refused(NAME_TOO_LONG);
     yield;
   }
-  whileMarked(call, key, (done) => runSteps(withSteps(call), address, stepsOf(call, value), done));
+  const options = readRestoreOptions(args);
+  const deadlineMs = restoreDeadline(ttl, options, services.livesFromMs());
+  const target = { key, deadlineMs, replaces: options.replaces, consequence: PARTIAL };
+  const inPlace = (): void => whileMarked(call, key, (done) => build(call, value, target, done));
+  if (!options.replaces || !mayRenameInSteps(call)) return inPlace();
+  runThere(call, { commands: [[Buffer.from('EXISTS'), key]], keys: [key], isReadOnly: true }, ([count = null] = []) =>
+    numberAt(bytesOfReply(count)).value === 0 ? inPlace() : replace(call, value, target, inPlace),
+  );
 }
 
-/** Replies OK once `work` has called back. If the marker cannot be deleted then, the key is complete all the same. */
-function whileMarked(call: Call, key: Buffer, work: (done: () => void) => void): void {
-  const marker = Buffer.from(loadingMarkerOf(key));
-  const run = (name: string, rest: readonly Buffer[], done: (reply: RespValue) => void): void =>
-    runOneThere(call, { commands: [[Buffer.from(name), marker, ...rest]], keys: [marker], isReadOnly: false }, done);
-  run('SET', [key], (reply) => {
-    if (errorOf(reply) === undefined) work(() => run('DEL', [], () => call.reply(OK)));
-    else call.reply(reply);
-  });
+/** Calls `onExpired` in place of a reply if the deadline has passed before the value is complete. */
+function replace(call: Call, value: RedisValue, { key, deadlineMs }: Target, onExpired: () => void): void {
+  const { services } = call;
+  const staged = stagedKeyOf(key, () => services.runtime.random.uint32());
+  const cleanUp = withSteps(call, { outlivesClient: true });
+  const discard = (error: RespValue): void => runOnKey(cleanUp, [Buffer.from('DEL'), staged], () => call.reply(error));
+  const renamed = (reply: RespValue): void => (errorOf(reply)?.startsWith('OOM') ? discard(reply) : call.reply(reply));
+  const target = { key: staged, deadlineMs: services.nowMs() + STAGED_FOR_MS, replaces: false, consequence: UNCHANGED };
+  const expiry = deadlineMs === undefined ? ['PERSIST', staged] : ['PEXPIREAT', staged, `${deadlineMs}`];
+  build(derivedCall(call, { reply: discard }), value, target, () =>
+    runOnKey(call, commandOf(expiry), (reply) => {
+      if (errorOf(reply) !== undefined) discard(reply);
+      else if (services.nowMs() >= (deadlineMs ?? Infinity)) onExpired();
+      else renameInSteps(derivedCall(call, { reply: renamed }), { staged, key });
+    }),
+  );
+}
+
+function commandOf(args: Step[number]): readonly Buffer[] {
+  return args.map((arg) => (typeof arg === 'string' ? Buffer.from(arg) : arg));
 }
 
 /** The first step is a small RESTORE, which decides about an existing key. */
-function* stepsOf({ args, services }: Call, { type, elements }: RedisValue): Generator<Step> {
-  const [, key, ttl] = args as Arguments;
-  const options = readRestoreOptions(args);
-  const deadlineMs = restoreDeadline(ttl, options, services.livesFromMs());
+function* stepsOf(
+  { services }: Call,
+  { type, elements }: RedisValue,
+  { key, deadlineMs, replaces }: Target,
+): Generator<Step> {
   const chunks = chunksOf(elements());
   const first = type === 'stream' ? EMPTY_STREAM : (chunks.next().value as RdbElement[]);
-  const flags = options.replaces ? ['ABSTTL', 'REPLACE'] : ['ABSTTL'];
+  const flags = replaces ? ['ABSTTL', 'REPLACE'] : ['ABSTTL'];
   yield [['RESTORE', key, `${deadlineMs ?? 0}`, buildDumpPayload(type, first), ...flags]];
   // A step that arrives after the deadline would create the key anew, without one.
   const expiry = deadlineMs === undefined ? [] : [['PEXPIREAT', key, `${deadlineMs}`]];
@@ -112,30 +141,19 @@ function* stepsOf({ args, services }: Call, { type, elements }: RedisValue): Gen
   }
 }
 
-function runSteps(call: Call, address: Buffer, steps: Iterator<Step>, onComplete: () => void): void {
-  const requests = call.via ?? call.services;
-  const keys = [call.args[1] as Buffer];
-  let context: Uint8Array | undefined;
-  const via: KeyRequests = {
-    read: requests.read.bind(requests),
-    write: (key, operation, consistency, done, options) => {
-      const noted: typeof done = (outcome) => {
-        if (outcome.status === 'ok') context = outcome.context;
-        done(outcome);
-      };
-      requests.write(key, operation, consistency, noted, options);
-    },
-  };
-  const next = (): void => {
+function build(call: Call, value: RedisValue, target: Target, onComplete: () => void): void {
+  const [stepwise, steps] = [withSteps(call), stepsOf(call, value, target)];
+  const address = addressIn(call.services, target.key);
+  const next = (context?: Uint8Array): void => {
     const step = steps.next();
     if (step.done) return onComplete();
-    const commands = step.value.map((args) => args.map((arg) => (typeof arg === 'string' ? Buffer.from(arg) : arg)));
     const watched = context === undefined ? [] : [{ address, context }];
     const fail = (error: RespValue): void =>
-      call.reply(watched.length === 0 ? error : failure(`${errorOf(error)}; ${PARTIAL}`));
-    runThere(derivedCall(call, { via, reply: fail }), { commands, keys, isReadOnly: false, watched }, (replies) => {
+      stepwise.reply(watched.length === 0 ? error : failure(`${errorOf(error)}; ${target.consequence}`));
+    const request = { commands: step.value.map(commandOf), keys: [target.key], isReadOnly: false, watched };
+    runThere(derivedCall(stepwise, { reply: fail }), request, (replies, written) => {
       const error = replies === undefined ? failure(INTERFERED) : replies.find((each) => errorOf(each) !== undefined);
-      if (error === undefined) next();
+      if (error === undefined) next(written);
       else fail(error);
     });
   };

@@ -1,12 +1,17 @@
 /** KVD.LOAD: the bulk path of `kvctl restore`, `import` and `database copy`. docs/reference/commands.md "KVD.LOAD". */
-import { failure, integerOf, Refused, type RespValue } from '@kvd/redis';
+import { failure, integerOf, optionName, Refused, type RespValue, SYNTAX } from '@kvd/redis';
 import type { LoadOutcome } from '@kvd/replication/internal';
 import { SLOT_COUNT } from '@kvd/ring';
-import { onlySlotOf } from '../../keyspaces/database-layout.ts';
+import { isConsistent, onlySlotOf } from '../../keyspaces/database-layout.ts';
 import { type LoadPlan, PAGE_MAX } from '../../maintenance/bulk-load/load-format.ts';
 import type { CommandSpec, Handler } from '../command-spec.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
+import { sizeProblem } from '../common/records.ts';
+import { runOneThere } from '../execution/at-coordinator.ts';
+import { PUT_SIBLINGS } from '../execution/internal-commands.ts';
 import { container, family } from '../spec-builders.ts';
+
+const BAD_DEADLINE = 'ERR kvd: a deadline is a Unix time in milliseconds, or 0 for none';
 
 const plan: Handler = ({ services, reply }) => {
   requireFeature(services, FEATURES.bulkLoads);
@@ -27,6 +32,22 @@ const keys: Handler = ({ services, args, reply }) => {
   void services.bulkLoads.load(slot, page).then(replyOf).then(reply);
 };
 
+/** `SIBLINGS key NX|REPLACE deadline value [deadline value …]` writes all values of a string at once, the oldest first. */
+const siblings: Handler = (call) => {
+  const { services, args, reply } = call;
+  requireFeature(services, FEATURES.safeReplacements);
+  if (isConsistent(services)) throw new Refused(refusal('a consistent database has no siblings'));
+  if (args.length % 2 !== 0 || !['NX', 'REPLACE'].includes(optionName(args[3]))) throw new Refused(SYNTAX);
+  const key = args[2] as Buffer;
+  for (let i = 4; i < args.length; i += 2) {
+    const deadlineMs = integerOf(args[i]);
+    if (deadlineMs < 0 || deadlineMs >= Number.MAX_SAFE_INTEGER) throw new Refused(BAD_DEADLINE);
+    const problem = sizeProblem(call, key, args[i + 1] as Buffer);
+    if (problem !== undefined) return reply(problem);
+  }
+  runOneThere(call, { commands: [[PUT_SIBLINGS, ...args.slice(2)]], keys: [key], isReadOnly: false }, reply);
+};
+
 function replyOf({ status, reason, skipped }: LoadOutcome): RespValue {
   if (status === 'ok') return skipped;
   return failure(
@@ -43,4 +64,5 @@ const admin = family({ flags: ['admin', 'noscript'], categories: ['clusteradmin'
 export const LOAD_COMMAND: CommandSpec = container('kvd.load', [
   admin('keys', 4, keys, { alone: true, flags: ['write', 'denyoom', 'admin', 'noscript'] }),
   admin('plan', 2, plan),
+  admin('siblings', -6, siblings, { alone: true, flags: ['write', 'denyoom', 'admin', 'noscript'] }),
 ]);

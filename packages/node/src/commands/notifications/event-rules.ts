@@ -36,6 +36,7 @@ const always: Condition = () => () => true;
 const positive: Condition = () => (reply) => typeof reply === 'number' && reply > 0;
 const notNull: Condition = () => (reply) => typeof reply === 'string' || reply instanceof Uint8Array;
 const keyExists: Condition = (command) => () => firstExisting(command) !== undefined;
+const isLastPage: Condition = () => (reply) => reply instanceof Uint8Array && reply.length === 0;
 const hasCode =
   (code: number): Condition =>
   () =>
@@ -173,6 +174,8 @@ const ROWS: readonly Row[] = [
   ['evict', event('e', 'evicted', positive)],
   ['delifeq', several(() => [])],
   ['copy-to', event('g', 'copy_to', positive)],
+  ['copy-page', event('g', 'restore', isLastPage)],
+  ['put-siblings', event('$', 'set', positive)],
   ['move-to', event('g', 'move_to', positive)],
   ['move-from', event('g', 'move_from', positive)],
   ['move-undo', several(() => [])],

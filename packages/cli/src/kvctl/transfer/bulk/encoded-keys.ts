@@ -16,6 +16,7 @@ export interface EncodedKey extends KeyName {
 /** Undefined if the key needs ordinary commands. */
 export function encodeKey(data: KeyData, slot: number): EncodedKey | undefined {
   const { database, key, type, expiresAtMs } = data;
+  if (data.laterSiblings?.length) return undefined;
   const elements = isLoadable(type) && isAhead(expiresAtMs) ? fewElements(data) : undefined;
   if (elements === undefined || elements.length === 0) return undefined;
   const loaded = { database, key, type, expiresAtMs, elements };

@@ -199,6 +199,11 @@ export class Follower {
     const failed: KeyName[] = [];
     for (const change of changes) {
       this.check();
+      // A key whose copy has failed still has an older value, to which the commands do not apply.
+      if (this.failures.has(idOf(change))) {
+        failed.push(change);
+        continue;
+      }
       await window.add(async () => {
         const commands = change.commands.map(({ command }) => command);
         const outcome = await replay(this.#client, change, commands, { hasFieldExpiry: this.#hasFieldExpiry });
@@ -240,9 +245,10 @@ export class Follower {
     if (typeof outcome === 'object') {
       if (this.failures.size >= PROBLEMS_NAMED_MAX) this.unnamedFailures++;
       else this.failures.set(idOf(name), { database, key: Buffer.from(key), reason: outcome.reason });
+      return;
     }
     if (database >= DATABASES) return;
-    // An older value must not stay. kvd refuses even DEL for a key that it could never store.
+    // The source no longer has the key. kvd refuses even DEL for a key that it could never store.
     await this.#client.command(database, ['DEL', key]).catch((error: Error) => {
       if (!(error.cause instanceof ErrorReply && / exceeds /.test(error.message))) throw error;
     });
