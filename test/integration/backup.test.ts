@@ -284,8 +284,11 @@ test.each([
 
 test('prune keeps the latest backups whole, and removes the files that only older ones need', async () => {
   const latest = await json(0, 'backup', backups);
-  const { removed, freedBytes } = await json(0, 'backup', 'prune', backups, '--keep', '1');
-  expect([removed.length > 1, freedBytes > 10e6]).toEqual([true, true]);
+  const { removed } = await json(0, 'backup', 'prune', backups, '--keep', '1');
+  // The last backup of the cluster whose disks were wiped goes only on request.
+  const [ofLostCluster] = await json(0, 'backup', 'list', backups);
+  const { freedBytes } = await json(0, 'backup', 'prune', backups, '--id', ofLostCluster.id);
+  expect([removed.length > 0, freedBytes > 10e6]).toEqual([true, true]);
   expect(bytesIn(backups)).toBe(latest.sizeBytes);
   expect(await json(0, 'backup', 'verify', backups)).toMatchObject({ id: latest.id, isIntact: true });
 });

@@ -12,7 +12,7 @@ import { MERGE_OPERATOR } from '../replica/records/slot-sums.ts';
 import { MergedRecords } from './merged-records.ts';
 
 const TABLE_SIZE_BYTES = 7 * 2 ** 20;
-const ENGINE_OPTIONS = {
+export const ENGINE_OPTIONS = {
   ...{ readOnly: true, leakWarningMs: 0 },
   ...{ memtableSizeBytes: 2 ** 16, blockCacheSizeBytes: 2 ** 20, openTablesSizeBytes: 2 ** 22 },
 } as const;

@@ -1,13 +1,15 @@
-/** `kvctl backup DIR`, and its actions `list`, `verify` and `prune`. Each returns the exit code. */
+/** `kvctl backup DIR`, and its actions `list`, `verify`, `prune`, `pin` and `unpin`. Each returns the exit code. */
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable, printable } from '../../output.ts';
 import { formatSize } from '../../size.ts';
 import { type CommandContext, type Output, print } from '../context.ts';
+import { byCluster } from './clusters.ts';
+import { holdersOf, PIN } from './holds.ts';
 import { collectBackup, type CollectOptions } from './collect.ts';
 import { bytesOf, filesOf, holdsAll, type Manifest } from './manifest.ts';
 import { expiredBackups, type Retention } from './retention.ts';
-import type { BackupStore, SizeCheck } from './store.ts';
+import type { BackupStore, FileList } from './store.ts';
 import { StoreWriter } from './store-writer.ts';
 import { checkpointProblems, fileProblems } from './verification.ts';
 import { Steps } from './work.ts';
@@ -34,7 +36,7 @@ export async function take(context: CommandContext, store: BackupStore, options:
       ...manifest.absent.map(({ member, why }) => `without ${member}: ${why}`),
       ...incompleteKeyLines(manifest),
       `backup ${manifest.id} is ${stateOf(manifest)}: about ${manifest.keys} keys, ${formatSize(summary.sizeBytes)}, of which ${formatSize(copiedBytes)} were copied`,
-      ...(pruned === undefined ? [] : [pruned.line]),
+      ...(pruned?.lines ?? []),
     ]);
   }
   return holdsAll(manifest) ? EXIT_CODES.ok : EXIT_CODES.failed;
@@ -44,7 +46,12 @@ export async function list(output: Output, store: BackupStore): Promise<number> 
   await store.checkKey();
   const backups: (Manifest | string)[] = [];
   for (const id of await store.ids()) backups.push((await store.readableManifest(id)) ?? id);
-  const sizes = await store.sizeCheck();
+  const [files, holds] = [await store.listFiles(), await store.holds()];
+  const clusters = await byCluster(
+    store,
+    backups.filter((each) => typeof each !== 'string'),
+  );
+  const clusterOf = (manifest: Manifest): number => 1 + clusters.findIndex((each) => each.includes(manifest));
   const rows = backups.map((each) => {
     if (typeof each === 'string') return [each, '-', '-', '-', 'unreadable'];
     const { id, keys, sizeBytes, members } = summaryOf(each);
@@ -53,15 +60,22 @@ export async function list(output: Output, store: BackupStore): Promise<number> 
       `${keys}`,
       formatSize(sizeBytes),
       `${members.length} of ${members.length + each.absent.length}`,
-      hasFiles(sizes, each) ? stateOf(each) : 'damaged',
+      [hasFiles(files, each) ? stateOf(each) : 'damaged', ...holdersOf(holds, id)].join(', '),
+      ...(clusters.length > 1 ? [`${clusterOf(each)}`] : []),
     ];
   });
   const value = backups.map((each) =>
     typeof each === 'string'
       ? { id: each, isComplete: false, isReadable: false }
-      : { ...summaryOf(each), hasFiles: hasFiles(sizes, each) },
+      : {
+          ...summaryOf(each),
+          hasFiles: hasFiles(files, each),
+          cluster: clusterOf(each),
+          holds: holdersOf(holds, each.id),
+        },
   );
-  print(output, value, formatTable([['BACKUP', 'KEYS', 'SIZE', 'MEMBERS', 'STATE'], ...rows]));
+  const head = ['BACKUP', 'KEYS', 'SIZE', 'MEMBERS', 'STATE', ...(clusters.length > 1 ? ['CLUSTER'] : [])];
+  print(output, value, formatTable([head, ...rows]));
   return EXIT_CODES.ok;
 }
 
@@ -86,42 +100,92 @@ export async function verify(output: Output, store: BackupStore, id: string | un
   return holdsAll(manifest) ? EXIT_CODES.ok : EXIT_CODES.failed;
 }
 
-export async function prune(output: Output, store: BackupStore, retention: Retention): Promise<number> {
+/** Removes what the retention does not keep, or the backups that are named. */
+export async function prune(output: Output, store: BackupStore, which: Retention | string[]): Promise<number> {
   // This refuses a mistyped location before the writer creates it.
   await store.ids();
   await using writer = await StoreWriter.open(store);
-  const { result, line } = await removeExpired(writer, retention);
-  print(output, result, [line]);
+  const { result, lines } = await (Array.isArray(which)
+    ? removeUnlessHeld(writer, await known(store, which))
+    : removeExpired(writer, which));
+  print(output, result, lines);
+  return Array.isArray(which) && result.held.length > 0 ? EXIT_CODES.failed : EXIT_CODES.ok;
+}
+
+export async function pin(output: Output, store: BackupStore, named: string | undefined): Promise<number> {
+  const { id } = await store.manifest(named);
+  await store.hold(id, PIN);
+  print(output, { id, isPinned: true }, [`backup ${id} is pinned; no prune removes it until "kvctl backup unpin"`]);
   return EXIT_CODES.ok;
 }
 
-interface Pruned {
-  readonly result: { readonly removed: readonly string[]; readonly freedBytes: number };
-  readonly line: string;
+/** It also gives up the unfinished restores of the backup. */
+export async function unpin(output: Output, store: BackupStore, named: string | undefined): Promise<number> {
+  await store.checkKey();
+  const [id] = await known(store, [named ?? (await store.manifest(undefined)).id]);
+  const holds = (await store.holds()).filter((hold) => hold.id === id);
+  await store.release(holds.map(({ name }) => name));
+  const state = holds.length === 0 ? 'was not pinned' : `is no longer ${holdersOf(holds, id as string).join(' or ')}`;
+  print(output, { id, isPinned: false }, [`backup ${id} ${state}; a prune may remove it`]);
+  return EXIT_CODES.ok;
 }
 
+/** Throws CliError unless all these backups exist. Their manifests may be corrupt. */
+async function known(store: BackupStore, named: readonly string[]): Promise<readonly string[]> {
+  const ids = await store.ids();
+  for (const id of named) if (!ids.includes(id)) await store.manifest(id);
+  return named;
+}
+
+interface Pruned {
+  readonly result: {
+    readonly removed: readonly string[];
+    readonly held: readonly string[];
+    readonly freedBytes: number;
+  };
+  readonly lines: readonly string[];
+}
+
+/** The retention applies to each cluster's backups separately. */
 async function removeExpired(writer: StoreWriter, retention: Retention): Promise<Pruned> {
   const { store } = writer;
   const ids = await store.ids();
-  const sizes = await store.sizeCheck();
-  const usable: Pick<Manifest, 'id' | 'timeMs'>[] = [];
+  const files = await store.listFiles();
+  const [manifests, corrupt] = [[] as Manifest[], [] as string[]];
   for (const id of ids) {
     // A backup that needs another key or a newer kvctl may be a good one, so it stops the prune.
     const manifest = await store.listedManifest(id).catch((error: unknown): undefined => {
       if (!(error instanceof CliError) || error.code !== 'CLI_BACKUP_DAMAGED') throw error;
+      corrupt.push(id);
     });
-    if (manifest !== undefined && holdsAll(manifest) && hasFiles(sizes, manifest))
-      usable.push({ id, timeMs: manifest.timeMs });
+    if (manifest !== undefined) manifests.push(manifest);
   }
-  const removed = expiredBackups(ids, usable, retention);
+  const expired = (await byCluster(store, manifests)).flatMap((own) => {
+    const usable = own.filter((manifest) => holdsAll(manifest) && hasFiles(files, manifest));
+    return expiredBackups([...own.map(({ id }) => id), ...corrupt].sort(), usable, retention);
+  });
+  return removeUnlessHeld(writer, expired);
+}
+
+async function removeUnlessHeld(writer: StoreWriter, unwanted: readonly string[]): Promise<Pruned> {
+  const [ids, holds] = [await writer.store.ids(), await writer.store.holds()];
+  const { held = [], removed = [] } = Object.groupBy(
+    ids.filter((id) => unwanted.includes(id)),
+    (id) => (holdersOf(holds, id).length > 0 ? 'held' : 'removed'),
+  );
   const freedBytes = await writer.remove(removed);
-  const line = `removed ${removed.length} of ${ids.length} backups, and freed ${formatSize(freedBytes)}`;
-  return { result: { removed, freedBytes }, line };
+  const lines = [
+    ...held.map(
+      (id) => `kept backup ${id}, which is ${holdersOf(holds, id).join(' and ')}; "kvctl backup unpin" releases it`,
+    ),
+    `removed ${removed.length} of ${ids.length} backups, and freed ${formatSize(freedBytes)}`,
+  ];
+  return { result: { removed, held, freedBytes }, lines };
 }
 
 /** Only `verify` reads their contents. */
-function hasFiles(sizeProblemOf: SizeCheck, manifest: Manifest): boolean {
-  return filesOf(manifest).every((file) => sizeProblemOf(file) === undefined);
+function hasFiles({ sizeProblemOf, isMarkedCorrupt }: FileList, manifest: Manifest): boolean {
+  return filesOf(manifest).every((file) => sizeProblemOf(file) === undefined && !isMarkedCorrupt(file));
 }
 
 function incompleteKeyLines({ incompleteKeys = [] }: Manifest): readonly string[] {

@@ -17,6 +17,7 @@ import { type MemberStatus, parseJson, textOf } from '../replies.ts';
 import { missingShards, shardNames } from '../shards.ts';
 import { bytesOf, holdsAll, isValidFile, type Manifest, type StoredCheckpoint, type StoredFile } from './manifest.ts';
 import { checkMergeable, type MemberFailure, storeCompact } from './compact.ts';
+import { readOrigins } from './clusters.ts';
 import { whileFrozen } from './freeze.ts';
 import type { Cluster } from './mount/member-checkpoints.ts';
 import { StorageError } from './storage/object-storage.ts';
@@ -315,11 +316,15 @@ class Collection {
     const [problem] = await checkpointProblems(this.#writer.store, checkpoint, advance, (file) =>
       this.#writer.isKnownGood(file),
     );
-    if (problem === undefined) return checkpoint;
-    // A remote file is reused unread, so the fault may be in the store and not on the member.
+    if (problem === undefined)
+      return database === undefined
+        ? { ...checkpoint, origins: await readOrigins(this.#writer.store, [checkpoint]) }
+        : checkpoint;
+    // The fault may be in the store and not on the member.
     const unchecked = { ...checkpoint, files: files.filter((file) => !this.#writer.isKnownGood(file)) };
     const [inStore] = await fileProblems(this.#writer.store, { checkpoints: [unchecked] }, () => {});
-    if (inStore !== undefined) throw new StorageError('STORAGE_CORRUPTION', `${inStore}; remove it, and run it again`);
+    if (inStore !== undefined)
+      throw new StorageError('STORAGE_CORRUPTION', `${inStore}; run it again, which stores the file anew`);
     throw new CliError('CLI_BACKUP_FAILED', problem);
   }
 }

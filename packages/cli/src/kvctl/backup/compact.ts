@@ -4,6 +4,7 @@ import { dirname } from 'node:path';
 import { DATA_FORMAT } from '@kvd/node/backup';
 import { LsmError } from '@kvd/node/engine';
 import { compactCheckpoint } from '@kvd/node/internal/compact-checkpoint';
+import { directoryNumbersOf } from '@kvd/node/internal/directory-numbers';
 import { CliError } from '../../errors.ts';
 import type { StoredCheckpoint, StoredFile } from './manifest.ts';
 import { type Cluster, type MemberCheckpoint, mountMemberCheckpoints } from './mount/member-checkpoints.ts';
@@ -43,6 +44,8 @@ export async function storeCompact(
       files.push(await writer.add({ name, sizeBytes: bytes.length, sha256: hash('sha256', bytes) }, [bytes]));
       advance(bytes.length);
     }
+    const origins = kind === 'members' ? await directoryNumbersOf(mounted.directories, mounted) : undefined;
+    return { member, version, format: DATA_FORMAT, database, shards, origins, files };
   } catch (error) {
     if (!(error instanceof LsmError)) throw error;
     const why = (StorageError.within(error) ?? error).message;
@@ -50,5 +53,4 @@ export async function storeCompact(
     if (failed !== undefined) return { member: failed.member, why };
     throw new CliError('CLI_BACKUP_FAILED', `${why}. Run it again when "kvctl status" succeeds`, { cause: error });
   }
-  return { member, version, format: DATA_FORMAT, database, shards, files };
 }

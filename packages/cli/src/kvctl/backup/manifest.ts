@@ -45,6 +45,8 @@ export interface StoredCheckpoint {
   readonly database?: number | undefined;
   /** Set if that database has several shards: those to read from this checkpoint. */
   readonly shards?: readonly StoredShard[] | undefined;
+  /** The numbers of the data directories that it was made from. Absent for a consistent database, and before 0.5.0. */
+  readonly origins?: readonly number[] | undefined;
   readonly files: readonly StoredFile[];
 }
 

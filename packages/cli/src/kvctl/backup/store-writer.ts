@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { CliError } from '../../errors.ts';
 import { bytesOf, encodeManifest, filesOf, type Manifest, OBJECT_NAME, objectOf, type StoredFile } from './manifest.ts';
 import type { Chunks, StoredObject, WriteGuard } from './storage/object-storage.ts';
-import type { BackupStore } from './store.ts';
+import { type BackupStore, CORRUPT } from './store.ts';
 
 /** The latest backup alone may be a compact one, or lack a member. */
 const RECENT_BACKUPS = 4;
@@ -21,7 +21,8 @@ export class StoreWriter implements AsyncDisposable {
   #present: ReadonlyMap<string, readonly StoredObject[]> = new Map();
   #knownGood: ReadonlySet<string> = new Set();
   /** By checksum: two members may have the same file. The second is read only if the first fails. */
-  readonly #copies = new Map<string, Promise<void>>();
+  readonly #copies = new Map<string, Promise<string>>();
+  #marks: ReadonlySet<string> = new Set();
   #copiedBytes = 0;
 
   private constructor(store: BackupStore, guard: WriteGuard, signal: AbortSignal | undefined) {
@@ -47,7 +48,7 @@ export class StoreWriter implements AsyncDisposable {
     return this.#copiedBytes;
   }
 
-  /** Whether a recent backup has the file, so that the engine has checked it. */
+  /** Whether a recent backup has the file, so that the engine has checked it, and nothing suggests a change since. */
   isKnownGood(file: StoredFile): boolean {
     return this.#knownGood.has(objectOf(file));
   }
@@ -58,25 +59,11 @@ export class StoreWriter implements AsyncDisposable {
    */
   async add(file: StoredFile, chunks: Chunks): Promise<StoredFile> {
     this.#signal?.throwIfAborted();
-    const { store } = this;
-    const { sha256 } = file;
-    const storedAs = (object: string): StoredFile => (object === sha256 ? file : { ...file, object });
-    const stem = store.encryption?.nameOf(sha256) ?? sha256;
-    const sizeBytes = store.storedSizeOf(file);
-    const copies = this.#present.get(stem)?.filter((each) => each.sizeBytes === sizeBytes) ?? [];
-    const found = copies.find(({ name }) => this.#knownGood.has(name)) ?? copies[0];
-    // A local file that has gone bad is replaced, which also repairs the earlier backups.
-    if (found !== undefined && (store.isRemote || (await store.isIntact(storedAs(found.name)))))
-      return storedAs(found.name);
-    const object = stem + this.#guard.suffix;
-    const copy = async (): Promise<void> => {
-      const plain = checked(file, chunks);
-      await store.storage.write(`files/${object}`, store.encryption?.sealFile(sha256, plain) ?? plain, sizeBytes);
-      this.#copiedBytes += file.sizeBytes;
-    };
-    this.#copies.set(sha256, this.#copies.get(sha256)?.catch(copy) ?? copy());
-    await this.#copies.get(sha256);
-    return storedAs(object);
+    const store = (): Promise<string> => this.#store(file, chunks);
+    const stored = this.#copies.get(file.sha256)?.catch(store) ?? store();
+    this.#copies.set(file.sha256, stored);
+    const object = await stored;
+    return object === file.sha256 ? file : { ...file, object };
   }
 
   /** Stores the manifest under an id that sorts after all others, even if the clock has gone back. */
@@ -94,10 +81,11 @@ export class StoreWriter implements AsyncDisposable {
     });
   }
 
-  /** Removes these backups, and every file that no other backup needs. Returns the bytes freed. */
+  /** Removes these backups unless they are held, and every file that no other backup needs. Returns the bytes freed. */
   async remove(ids: readonly string[]): Promise<number> {
     const { store } = this;
-    const files = (await store.storage.list('files')).filter(({ name }) => OBJECT_NAME.test(name));
+    const listed = await store.storage.list('files');
+    const files = listed.filter(({ name }) => OBJECT_NAME.test(name));
     // Files that no manifest has ever named may be those of a backup that is running.
     const released = (await this.#guard.hasOtherRuns())
       ? await objectsOf(ids, (id) => store.readableManifest(id))
@@ -110,6 +98,11 @@ export class StoreWriter implements AsyncDisposable {
     );
     const unneeded = files.map(({ name }) => name).filter((name) => !needed.has(name) && (released?.has(name) ?? true));
     const removed = new Set(await this.#guard.sweep(unneeded, async () => this.#neededBy(await store.ids())));
+    const left = new Set(files.flatMap(({ name }) => (removed.has(name) ? [] : name + CORRUPT)));
+    await store.storage.remove(
+      'files',
+      listed.map(({ name }) => name).filter((name) => name.endsWith(CORRUPT) && !left.has(name)),
+    );
     return bytesOf(files.filter(({ name }) => removed.has(name)));
   }
 
@@ -117,10 +110,44 @@ export class StoreWriter implements AsyncDisposable {
     await this.#guard[Symbol.asyncDispose]();
   }
 
+  /** Returns the name in `files/`. */
+  async #store(file: StoredFile, chunks: Chunks): Promise<string> {
+    const [{ store }, { sha256 }] = [this, file];
+    const stem = store.encryption?.nameOf(sha256) ?? sha256;
+    const sizeBytes = store.storedSizeOf(file);
+    const copies = this.#present.get(stem) ?? [];
+    const found = copies.find(({ name }) => this.#knownGood.has(name)) ?? copies[0];
+    // A file that has gone bad is replaced under its name, which also repairs the earlier backups.
+    const stored = { ...file, object: found?.name ?? stem + this.#guard.suffix };
+    const isTrusted = store.isRemote && this.isKnownGood(stored);
+    if (found?.sizeBytes !== sizeBytes || !(isTrusted || (await store.isIntact(stored)))) {
+      const plain = checked(file, chunks);
+      await store.storage.write(
+        `files/${stored.object}`,
+        store.encryption?.sealFile(sha256, plain) ?? plain,
+        sizeBytes,
+      );
+      this.#copiedBytes += file.sizeBytes;
+    }
+    if (this.#marks.has(stored.object + CORRUPT)) await store.mark(stored, 'intact');
+    return stored.object;
+  }
+
   async #load(): Promise<void> {
-    const recent = (await this.store.ids()).slice(-RECENT_BACKUPS);
-    this.#knownGood = await objectsOf(recent, (id) => this.store.readableManifest(id));
-    const usable = (await this.#guard.usableFiles()).filter(({ name }) => OBJECT_NAME.test(name));
+    const { store } = this;
+    const recent = (await store.ids()).slice(-RECENT_BACKUPS);
+    const checkedMs = new Map<string, number>();
+    const manifests = await store.storage.list('backups');
+    for (const id of recent) {
+      const storedMs = manifests.find(({ name }) => name === `${id}.json`)?.modifiedMs ?? 0;
+      for (const object of await objectsOf([id], () => store.readableManifest(id))) checkedMs.set(object, storedMs);
+    }
+    const listed = await this.#guard.usableFiles();
+    this.#marks = new Set(listed.map(({ name }) => name).filter((name) => name.endsWith(CORRUPT)));
+    const usable = listed.filter(({ name, isArchived }) => OBJECT_NAME.test(name) && !isArchived);
+    const isUnchanged = ({ name, modifiedMs }: StoredObject): boolean =>
+      modifiedMs <= (checkedMs.get(name) ?? -1) && !this.#marks.has(name + CORRUPT);
+    this.#knownGood = new Set(usable.filter(isUnchanged).map(({ name }) => name));
     this.#present = Map.groupBy(usable, ({ name }) => name.split('.')[0] as string);
   }
 

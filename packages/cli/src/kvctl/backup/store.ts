@@ -3,14 +3,17 @@
  * docs/reference/formats.md "Backups".
  *
  *   files/NAME          the files of checkpoints, shared by all backups
- *   backups/ID.json     the manifests
+ *   files/NAME.corrupt  says that a check has found that file corrupt
+ *   backups/ID.json     the manifests, beside which are the holds of holds.ts
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import type { BackupReader } from '@kvd/node/backup';
 import { NodeFileSystem } from '@kvd/node/engine';
 import { CliError } from '../../errors.ts';
 import { Encryption, sealedRange, sealedSize } from './encryption.ts';
+import { type Hold, holdsAmong } from './holds.ts';
 import { decodeManifest, type Manifest, objectOf, type StoredCheckpoint, type StoredFile } from './manifest.ts';
 import { CheckpointFiles, type MountedFile } from './mount/checkpoint-files.ts';
 import { RangeCache } from './mount/range-cache.ts';
@@ -19,6 +22,8 @@ import { DirectoryStorage } from './storage/directory-storage.ts';
 import { type ByteRange, type ObjectStorage, StorageError } from './storage/object-storage.ts';
 import { parseS3Location } from './storage/s3-location.ts';
 
+export const CORRUPT = '.corrupt';
+const MANIFESTS_AT_ONCE = 16;
 const READ_BYTES = 4 * 2 ** 20;
 
 /** Plain data, so that another thread can open the same store. */
@@ -28,8 +33,12 @@ export interface StoreOptions {
   readonly key?: Uint8Array | undefined;
 }
 
-/** Undefined if the file exists with the right size. */
-export type SizeCheck = (file: StoredFile) => string | undefined;
+/** What a list of the files shows. It is valid for the backups that existed before. */
+export interface FileList {
+  /** Undefined if the file exists with the right size. */
+  sizeProblemOf(file: StoredFile): string | undefined;
+  isMarkedCorrupt(file: StoredFile): boolean;
+}
 
 export class BackupStore implements AsyncDisposable {
   readonly options: StoreOptions;
@@ -82,7 +91,7 @@ export class BackupStore implements AsyncDisposable {
 
   /** For one of `ids`. Undefined if it was pruned since. Throws CliError as `decodeManifest` does. */
   async listedManifest(id: string): Promise<Manifest | undefined> {
-    const bytes = await this.storage.read(`backups/${id}.json`);
+    const bytes = await this.#manifestBytes(id);
     return bytes && decodeManifest(bytes, id, this.encryption);
   }
 
@@ -92,6 +101,36 @@ export class BackupStore implements AsyncDisposable {
       if (error instanceof CliError) return undefined;
       throw error;
     });
+  }
+
+  /** Those that are readable, oldest first. */
+  async manifests(): Promise<readonly Manifest[]> {
+    // An old manifest may be archived, or belong to another user.
+    const read = (id: string): Promise<Manifest | undefined> => this.listedManifest(id).catch(() => undefined);
+    const all = await Readable.from(await this.ids())
+      .map(read, { concurrency: MANIFESTS_AT_ONCE })
+      .toArray();
+    return all.filter((each) => each !== undefined);
+  }
+
+  async holds(): Promise<readonly Hold[]> {
+    return holdsAmong(await this.storage.list('backups'));
+  }
+
+  /** Throws CliError if a prune has come first, or the error of the storage. */
+  async hold(id: string, reason: string): Promise<void> {
+    const wasHeld = (await this.holds()).some((hold) => hold.id === id);
+    const bytes = await this.#manifestBytes(id);
+    if (bytes !== undefined) {
+      await this.storage.write(`backups/${id}.${reason}`, [bytes], bytes.length);
+      if (wasHeld || (await this.storage.read(`backups/${id}.json`)) !== undefined) return;
+      await this.storage.remove('backups', [`${id}.${reason}`]);
+    }
+    throw new CliError('CLI_BACKUP_FAILED', `a prune has just removed backup ${id}; choose another one with --id`);
+  }
+
+  async release(holds: readonly Hold['name'][]): Promise<void> {
+    await this.storage.remove('backups', holds);
   }
 
   /** A location has one key, or none: that of its oldest intact manifest. Throws CliError if this store has another. */
@@ -109,14 +148,28 @@ export class BackupStore implements AsyncDisposable {
     return this.encryption === undefined ? sizeBytes : sealedSize(sizeBytes);
   }
 
-  /** Lists the files once. The check is valid for the backups that existed before. */
-  async sizeCheck(): Promise<SizeCheck> {
+  async listFiles(): Promise<FileList> {
     const sizes = new Map((await this.storage.list('files')).map(({ name, sizeBytes }) => [name, sizeBytes]));
-    return (file) => {
-      const [found, expected] = [sizes.get(objectOf(file)), this.storedSizeOf(file)];
-      if (found === undefined) return 'is missing';
-      return found === expected ? undefined : `has ${found} bytes instead of ${expected}`;
+    return {
+      sizeProblemOf: (file) => {
+        const [found, expected] = [sizes.get(objectOf(file)), this.storedSizeOf(file)];
+        if (found === undefined) return 'is missing';
+        return found === expected ? undefined : `has ${found} bytes instead of ${expected}`;
+      },
+      isMarkedCorrupt: (file) => sizes.has(objectOf(file) + CORRUPT),
     };
+  }
+
+  /** Tells later backups and prunes what a check has found. Returns false if the location cannot be written. */
+  async mark(file: StoredFile, found: 'corrupt' | 'intact'): Promise<boolean> {
+    const [name, bytes] = [objectOf(file) + CORRUPT, Buffer.from('\n')];
+    try {
+      if (found === 'intact') await this.storage.remove('files', [name]);
+      else await this.storage.write(`files/${name}`, [bytes], bytes.length);
+      return true;
+    } catch {
+      return false;
+    }
   }
 
   /** Reads the whole file. */
@@ -156,7 +209,16 @@ export class BackupStore implements AsyncDisposable {
   }
 
   async #ids(): Promise<readonly string[]> {
-    return (await this.storage.list('backups')).flatMap(({ name }) => /^([^.].*)\.json$/.exec(name)?.[1] ?? []).sort();
+    const objects = await this.storage.list('backups');
+    const ids = objects.flatMap(({ name }) => /^([^.].*)\.json$/.exec(name)?.[1] ?? []);
+    return [...new Set([...ids, ...holdsAmong(objects).map(({ id }) => id)])].sort();
+  }
+
+  async #manifestBytes(id: string): Promise<Buffer | undefined> {
+    let bytes = await this.storage.read(`backups/${id}.json`);
+    for (const hold of bytes === undefined ? await this.holds() : [])
+      if (hold.id === id) bytes ??= await this.storage.read(`backups/${hold.name}`);
+    return bytes;
   }
 
   async #mounter(): Promise<(file: StoredFile) => MountedFile> {
@@ -180,9 +242,10 @@ export async function openRangeSource(options: StoreOptions): Promise<RangeSourc
   return async (file, offset, length) => {
     const bytes = await store.readRange(file, { offset, length });
     if (bytes !== undefined) return bytes;
+    await store.mark(file, 'corrupt');
     throw new StorageError(
       'STORAGE_CORRUPTION',
-      `files/${objectOf(file)} (${file.name}) is missing or corrupt; once it is removed, the next backup stores it again`,
+      `files/${objectOf(file)} (${file.name}) is missing or corrupt; run "kvctl backup verify", and take a new backup`,
     );
   };
 }

@@ -10,22 +10,32 @@ import type { BackupStore } from './store.ts';
 export type Advance = (bytes: number) => void;
 
 const FILES_AT_ONCE = 4;
+const NOT_MARKED =
+  ', and cannot be marked as corrupt with these credentials; delete it, or new backups may refer to it';
 
 /** One line for each file that is missing or has another size. Reads no file. */
 export async function sizeProblems(store: BackupStore, manifest: Manifest): Promise<readonly string[]> {
-  const sizeProblemOf = await store.sizeCheck();
+  const { sizeProblemOf } = await store.listFiles();
   return filesOf(manifest).flatMap((file) => linesOf(file, sizeProblemOf(file)));
 }
 
-/** One line for each file that is missing or has changed. Reads every file. */
+/** One line for each file that is missing or has changed. Reads every file, and marks those that have changed. */
 export async function fileProblems(
   store: BackupStore,
   manifest: Pick<Manifest, 'checkpoints'>,
   advance: Advance,
 ): Promise<readonly string[]> {
-  const sizeProblemOf = await store.sizeCheck();
+  const { sizeProblemOf, isMarkedCorrupt } = await store.listFiles();
+  const contentProblemOf = async (file: StoredFile): Promise<string | undefined> => {
+    if (await store.isIntact(file)) {
+      if (isMarkedCorrupt(file)) await store.mark(file, 'intact');
+      return undefined;
+    }
+    const mayBeReused = !isMarkedCorrupt(file) && !(await store.mark(file, 'corrupt')) && store.isRemote;
+    return `has a wrong checksum${mayBeReused ? NOT_MARKED : ''}`;
+  };
   const check = async (file: StoredFile): Promise<readonly string[]> => {
-    const problem = sizeProblemOf(file) ?? ((await store.isIntact(file)) ? undefined : 'has a wrong checksum');
+    const problem = sizeProblemOf(file) ?? (await contentProblemOf(file));
     advance(file.sizeBytes);
     return linesOf(file, problem);
   };

@@ -13,7 +13,9 @@ import {
   targetOf,
 } from '../context.ts';
 
-const ACTIONS = ['list', 'verify', 'prune'];
+/** Without a second argument these name a directory, as they did before 0.5.0. */
+const PIN_ACTIONS = ['pin', 'unpin'];
+const ACTIONS = ['list', 'verify', 'prune', ...PIN_ACTIONS];
 const PERIODS: readonly (readonly [period: Period, unit: string])[] = [
   ['hourly', 'hours'],
   ['daily', 'days'],
@@ -23,13 +25,18 @@ const PERIODS: readonly (readonly [period: Period, unit: string])[] = [
 const KEEP_MAX = 1_000_000;
 
 export function addBackup({ add, run, terminal, environment }: KvctlBuilder): void {
-  const backup = add('backup', 'back up the running cluster into a directory or S3; list, verify or prune backups', [
-    'kvctl backup /backups/kvd                 # copies only what the directory lacks',
-    'kvctl backup s3://bucket/kvd --key-file backup.key --every 5m --keep 12 --keep-hourly 24 --keep-daily 14',
-    'kvctl backup list /backups/kvd',
-    'kvctl backup verify /backups/kvd          # reads every byte; needs no cluster',
-    'kvctl backup prune /backups/kvd --keep 14',
-  ])
+  const backup = add(
+    'backup',
+    'back up the running cluster into a directory or S3; list, verify, pin or prune backups',
+    [
+      'kvctl backup /backups/kvd                 # copies only what the directory lacks',
+      'kvctl backup s3://bucket/kvd --key-file backup.key --every 5m --keep 12 --keep-hourly 24 --keep-daily 14',
+      'kvctl backup list /backups/kvd',
+      'kvctl backup verify /backups/kvd          # reads every byte; needs no cluster',
+      'kvctl backup prune /backups/kvd --keep 14',
+      'kvctl backup pin /backups/kvd             # no prune removes the latest backup, or that of --id',
+    ],
+  )
     .argument('[action]', `${ACTIONS.join(', ')}; without one, a backup is taken`)
     .argument('[directory]', 'where the backups are: a directory, or s3://bucket/prefix')
     .option('--allow-incomplete', 'finish even if so many nodes are absent that writes may be missing')
@@ -47,11 +54,14 @@ export function addBackup({ add, run, terminal, environment }: KvctlBuilder): vo
     checkFlags(action, flags, retention);
     const output = { json: flags['json'] === true, terminal };
     const storeOptions = await storeOptionsOf(directory, flags);
-    const { take, list, verify, prune } = await import('../backup/actions.ts');
+    const { take, list, verify, prune, pin, unpin } = await import('../backup/actions.ts');
     if (action !== 'take') {
       terminal.exitCode = await withStore(storeOptions, (store) => {
-        if (retention !== undefined) return prune(output, store, retention);
-        return action === 'list' ? list(output, store) : verify(output, store, flags['id'] as string | undefined);
+        const id = flags['id'] as string | undefined;
+        if (action === 'prune') return prune(output, store, retention ?? (id as string).split(/[\s,]+/));
+        if (action === 'list') return list(output, store);
+        if (action === 'verify') return verify(output, store, id);
+        return (action === 'pin' ? pin : unpin)(output, store, id);
       });
       return;
     }
@@ -83,10 +93,14 @@ function checkFlags(action: string, flags: Flags, retention: Retention | undefin
   const refuse = (problem: string): never => {
     throw new CliError('CLI_BAD_USAGE', problem);
   };
-  if (action !== 'verify' && flags['id'] !== undefined) refuse('--id is for "kvctl backup verify" and "kvctl restore"');
+  const hasId = flags['id'] !== undefined;
+  if (hasId && (action === 'take' || action === 'list'))
+    refuse('--id is for "kvctl backup verify", "pin", "unpin" and "prune" with a location, and for "kvctl restore"');
   if (action === 'take') return;
-  if (action === 'prune' && retention === undefined)
-    refuse('prune needs --keep NUMBER, --keep-hourly, --keep-daily, --keep-weekly or --keep-monthly');
+  if (action === 'prune' && hasId === (retention !== undefined))
+    refuse(
+      'prune needs --keep NUMBER, --keep-hourly, --keep-daily, --keep-weekly or --keep-monthly, or else --id with the backups to remove',
+    );
   if (action !== 'prune' && retention !== undefined)
     refuse(`the --keep flags are for taking and pruning backups, not for ${action}`);
   for (const flag of ['every', 'compact'])
@@ -102,7 +116,8 @@ function argumentsOf(
   if (second !== undefined && !ACTIONS.includes(action)) {
     throw new CliError('CLI_BAD_USAGE', `there is no 'kvctl backup ${first}'; ${suggestOrList(action, ACTIONS)}`);
   }
-  if (first && !ACTIONS.includes(action)) return { action: 'take', directory: first };
+  if (first && (!ACTIONS.includes(action) || (PIN_ACTIONS.includes(action) && second === undefined)))
+    return { action: 'take', directory: first };
   throw new CliError(
     'CLI_BAD_USAGE',
     `name the directory of the backups: ${`kvctl backup ${action}`.trim()} DIRECTORY`,

@@ -111,6 +111,7 @@ function optionsOf(flags: Flags, environment: Environment, keys: readonly string
     namedDatabase(flags, environment) ?? (into === undefined || flags['flushed'] === true ? undefined : 0);
   return {
     id,
+    before,
     beforeMs,
     // A key is written as the report shows it, so that a binary one can be named too.
     selection: {

@@ -1,12 +1,14 @@
 /** `kvctl restore LOCATION`: chooses a backup, and checks it before anything is written. */
 import { CliError } from '../../errors.ts';
 import { formatTime } from '../../past-time.ts';
+import { byCluster } from '../backup/clusters.ts';
 import { bytesOf, filesOf, type Manifest } from '../backup/manifest.ts';
 import type { BackupStore } from '../backup/store.ts';
 import { fileProblems, sizeProblems } from '../backup/verification.ts';
 import { Steps } from '../backup/work.ts';
 import type { CommandContext } from '../context.ts';
 import { isWhole, needsScan, type RestoreOptions } from './request.ts';
+import { RestoreHold } from './restore-hold.ts';
 import { restore } from './restore.ts';
 
 export async function restoreBackup(
@@ -14,21 +16,75 @@ export async function restoreBackup(
   store: BackupStore,
   options: RestoreOptions,
 ): Promise<number> {
-  const { beforeMs } = options;
-  const manifest = beforeMs === undefined ? await store.manifest(options.id) : await latestBefore(store, beforeMs);
+  const warn = (warning: string): void =>
+    context.terminal.err(context.json ? JSON.stringify({ warning }) : `warning: ${warning}`);
+  const hold = await RestoreHold.open(context.connection, store, options);
+  const { manifest, remarks, larger } = await choose(store, options, hold.unfinished());
   const { id, timeMs } = manifest;
-  const problem = await problemOf(context, store, manifest, options);
-  if (problem !== undefined)
-    throw new CliError(
-      'CLI_BACKUP_DAMAGED',
-      `backup ${id} ${problem}. Nothing was written; choose another backup with --id`,
+  const whyNotHeld = options.isDryRun ? undefined : await hold.take(id);
+  if (whyNotHeld !== undefined) {
+    // An earlier run has left no hold either, so this may be a backup of the half-restored cluster.
+    if (larger !== undefined)
+      throw new CliError(
+        'CLI_BAD_USAGE',
+        `the latest backup is ${id}, but ${larger.id} of another cluster has more keys. Nothing was written; choose one with --id`,
+      );
+    warn(
+      `backup ${id} cannot be protected from prunes (${whyNotHeld}); pause them, and repeat an interrupted run with --id ${id}`,
     );
-  await using reader = await store.read(manifest);
-  const remarks =
-    beforeMs === undefined
-      ? []
-      : [`the latest backup before ${formatTime(beforeMs)} is ${id}, begun at ${formatTime(timeMs)}`];
-  return await restore(context, { kind: 'backup', id, timeMs, readers: [reader], settings: reader, remarks }, options);
+  }
+  try {
+    const problem = await problemOf(context, store, manifest, options);
+    if (problem !== undefined)
+      throw new CliError(
+        'CLI_BACKUP_DAMAGED',
+        `backup ${id} ${problem}. Nothing was written; choose another backup with --id`,
+      );
+    await using reader = await store.read(manifest);
+    const onProgress = (state: RestoreHold['state']): void => {
+      hold.state = state;
+    };
+    return await restore(
+      context,
+      { kind: 'backup', id, timeMs, readers: [reader], settings: reader, remarks, onProgress },
+      options,
+    );
+  } finally {
+    await hold
+      .end()
+      .catch(({ message }: Error) =>
+        warn(`backup ${id} still counts as being restored (${message}); release it with "kvctl backup unpin"`),
+      );
+  }
+}
+
+interface Choice {
+  readonly manifest: Manifest;
+  readonly remarks: readonly string[];
+  /** The last backup of another cluster, if that has more keys and nothing but its age speaks for `manifest`. */
+  readonly larger?: Manifest;
+}
+
+async function choose(
+  store: BackupStore,
+  { id, beforeMs }: RestoreOptions,
+  unfinished: string | undefined,
+): Promise<Choice> {
+  if (unfinished !== undefined) {
+    const remark = `continuing the unfinished restore of backup ${unfinished}; --id chooses another backup`;
+    return { manifest: await store.manifest(unfinished), remarks: [remark] };
+  }
+  if (beforeMs !== undefined) {
+    const manifest = await latestBefore(store, beforeMs);
+    const remark = `the latest backup before ${formatTime(beforeMs)} is ${manifest.id}, begun at ${formatTime(manifest.timeMs)}`;
+    return { manifest, remarks: [remark] };
+  }
+  const manifest = await store.manifest(id);
+  const others = id === undefined ? (await byCluster(store, await store.manifests())).slice(0, -1) : [];
+  const larger = others.flatMap((own) => own.slice(-1)).findLast(({ keys }) => keys > manifest.keys);
+  if (larger === undefined) return { manifest, remarks: [] };
+  const remark = `backup ${larger.id} is of another cluster and has more keys, about ${larger.keys}; --id ${larger.id} restores it`;
+  return { manifest, remarks: [remark], larger };
 }
 
 async function latestBefore(store: BackupStore, beforeMs: number): Promise<Manifest> {

@@ -13,6 +13,8 @@ export interface KeySelection {
 
 export interface RestoreOptions {
   readonly id: string | undefined;
+  /** `--before` as it was typed. A time such as `20m` means another moment in each run. */
+  readonly before: string | undefined;
   readonly beforeMs: number | undefined;
   readonly selection: KeySelection;
   /** The database to write to. The selection then names the one to read. */
@@ -34,6 +36,8 @@ export interface RestoreSource {
   readonly settings?: BackupReader;
   /** Lines that say how the source was chosen, and what it may lack. */
   readonly remarks: readonly string[];
+  /** Called before the first change to the cluster, and again if no key is left to write. */
+  readonly onProgress?: (state: 'begun' | 'finished') => void;
 }
 
 export function selectsAllKeys({ keys, prefixes, patterns }: KeySelection): boolean {

@@ -35,6 +35,7 @@ export async function restore(
     const keys = into === undefined ? read : movedTo(into, read);
     const run = { source, options, layouts, selected, existing };
     if (options.isDryRun) return reportPreview(context, run, await previewKeys(keys, client, existing));
+    source.onProgress?.('begun');
     await (isLaterPart(options) ? awaitLayouts : applyLayouts)(client, layouts);
     const settings = new SettingsRestore(isLaterPart(options) ? undefined : source.settings, options);
     await settings.beforeKeys(context.connection);
@@ -44,6 +45,7 @@ export async function restore(
       incomplete: incompleteIds(source, options),
     });
     await settings.afterKeys(client);
+    if (loaded.failed + loaded.uncertain.length === 0) source.onProgress?.('finished');
     return reportRestore(context, run, { loaded, settings });
   } finally {
     client.close();

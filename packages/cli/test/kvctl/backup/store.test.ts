@@ -1,18 +1,22 @@
 import { hash, randomBytes } from 'node:crypto';
 import { beforeEach, describe, expect, test } from 'vitest';
+import { RestoreHold } from '../../../src/kvctl/restore/restore-hold.ts';
 import { filesOf } from '../../../src/kvctl/backup/manifest.ts';
 import { BackupStore } from '../../../src/kvctl/backup/store.ts';
 import { StoreWriter } from '../../../src/kvctl/backup/store-writer.ts';
 import { fileProblems } from '../../../src/kvctl/backup/verification.ts';
-import { S3Server } from './s3-server.ts';
+import { runAlone } from '../run-kvctl.ts';
+import { errorXml, S3Server } from './s3-server.ts';
 
 const open = (key?) => BackupStore.open({ location: 's3://bucket', key });
 let s3: S3Server;
 let store: BackupStore;
+let origins: number[];
 
 beforeEach(async () => {
   s3 = await S3Server.start();
   store = await open();
+  origins = [1];
 });
 
 async function backUp(...contents) {
@@ -20,7 +24,12 @@ async function backUp(...contents) {
   const files = [];
   for (const bytes of contents.map((each) => Buffer.from(each)))
     files.push(await writer.add({ name: 'table', sizeBytes: bytes.length, sha256: hash('sha256', bytes) }, [bytes]));
-  return await writer.commit({ timeMs: 0, checkpoints: [{ member: 'secret', format: 1, files }] });
+  return await writer.commit({
+    timeMs: 0,
+    isComplete: true,
+    absent: [],
+    checkpoints: [{ member: 'secret', origins, format: 1, files }],
+  });
 }
 
 async function prune(...manifests) {
@@ -80,6 +89,107 @@ describe('in a bucket', () => {
     const second = await backUp('b');
     resume();
     for (const made of [await first, second]) expect(await store.manifest(made.id)).toEqual(made);
+  });
+});
+
+const kvctl = (action, ...flags) => runAlone({}, 'backup', action, 's3://bucket', ...flags);
+const objectOf = (manifest) => s3.objects.get(`files/${filesOf(manifest)[0].object}`);
+
+describe('a corrupt object', () => {
+  test.each(['verified', 'overwritten'])('is not reused but repaired once it was %s', async (how) => {
+    const first = await backUp('a');
+    objectOf(first).bytes[0] ^= 1;
+    if (how === 'verified') expect(await problemsOf(first)).toHaveLength(1);
+    else objectOf(first).timeMs += 1000;
+    const second = await backUp('a');
+    expect(s3.keys('files/')).toHaveLength(1);
+    expect([await problemsOf(first), await problemsOf(second)]).toEqual([[], []]);
+  });
+
+  test('keeps its backup from pushing out an intact one', async () => {
+    const [good, bad] = [await backUp('a'), await backUp('b')];
+    objectOf(bad).bytes[0] ^= 1;
+    s3.next(/PUT/, () => [403, errorXml('AccessDenied')]);
+    expect(String(await problemsOf(bad))).toContain('delete it');
+    await problemsOf(bad);
+    await kvctl('prune', '--keep', '1');
+    expect(await store.ids()).toContain(good.id);
+    await kvctl('prune', '--id', bad.id);
+    expect(s3.keys()).toHaveLength(2);
+  });
+});
+
+test('an archived object is not reused', async () => {
+  objectOf(await backUp('a')).StorageClass = 'DEEP_ARCHIVE';
+  expect(objectOf(await backUp('a')).StorageClass).toBeUndefined();
+});
+
+test('retention follows a cluster through new disks, and leaves the backups of another alone', async () => {
+  const ids = [];
+  for (origins of [
+    [1, 2],
+    [2, 3],
+    [3, 4],
+    [5, 6],
+    [5, 6],
+  ])
+    ids.push((await backUp()).id);
+  await kvctl('prune', '--keep', '1');
+  expect(await store.ids()).toEqual([ids[2], ids[4]]);
+});
+
+describe('a hold', () => {
+  test('keeps a pinned backup until it is unpinned', async () => {
+    const [{ id }, latest] = [await backUp('a'), await backUp('b')];
+    await kvctl('pin', '--id', id);
+    await kvctl('prune', '--keep', '1');
+    expect((await kvctl('prune', '--id', id)).exitCode).toBe(1);
+    expect(String((await kvctl('list')).output)).toContain('complete, pinned');
+    await kvctl('unpin', '--id', id);
+    await kvctl('prune', '--keep', '1');
+    expect(await store.ids()).toEqual([latest.id]);
+  });
+
+  test('saves a backup that a prune has already chosen', async () => {
+    const old = await backUp('a');
+    const [paused, pruning] = [s3.pause(/DELETE.*backups/), prune(old)];
+    const resume = await paused;
+    await store.hold(old.id, 'pin').finally(resume);
+    await pruning;
+    expect(await problemsOf(old)).toEqual([]);
+  });
+
+  test('fails if a prune has come first', async () => {
+    const old = await backUp('a');
+    const [paused, holding] = [s3.pause(/PUT.*pin/), store.hold(old.id, 'pin').catch(String)];
+    const resume = await paused;
+    await prune(old).finally(resume);
+    expect([await holding, s3.keys()]).toEqual([expect.stringContaining('just removed'), []]);
+  });
+
+  test('leads only the same request back to its backup, for a day, and until all parts are done', async () => {
+    const run = ({ cluster = 'a', before, ...selection } = {}) =>
+      RestoreHold.open({ command: async () => `cluster_id:${cluster}` }, store, {
+        before,
+        selection: { database: 1, keys: [], prefixes: [], patterns: [], ...selection },
+      });
+    const { id } = await backUp('a');
+    const restore = async (from, state) => {
+      const hold = await run({ before: '20m', slots: { from } });
+      await hold.take(id);
+      await Object.assign(hold, { state }).end();
+    };
+    await restore(0, 'begun');
+    await expect(async () => (await run()).unfinished()).rejects.toThrow(`--id ${id}`);
+    s3.nowMs = Date.now();
+    await restore(0, 'checking');
+    await restore(1, 'finished');
+    const runs = await Promise.all(
+      [{}, { before: '20m' }, { before: '1h' }, { cluster: 'b' }, { database: 2 }].map(run),
+    );
+    expect(runs.map((each) => each.unfinished())).toEqual([id, id, undefined, undefined, undefined]);
+    await restore(0, 'finished');
+    expect(await store.holds()).toEqual([]);
   });
 });
 
