@@ -120,9 +120,9 @@ test('a key that cannot be imported stops counting once the source deletes it', 
   const redis = await startRedis(FROM_DISK);
   await redis.say('SETRANGE old 9000000 x; SET turns 1');
   const following = await follow(redis);
-  await redis.say('DEL old turns; SETRANGE turns 9000000 x');
+  await redis.say('DEL old; SETRANGE turns 9000000 x');
   expect(await following.cutOver()).toMatchObject({ code: 1, failed: 1, failures: [{ key: 'turns' }], different: 1 });
-  expect(await contentsOf(cluster.port)).toEqual({});
+  expect(await contentsOf(cluster.port)).toEqual({ '0:turns': { type: 'string', items: ['1'], expiry: -1 } });
 });
 
 test('the exit code is 1 if the source is still written, or kvd was', async () => {
