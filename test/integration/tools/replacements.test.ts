@@ -119,6 +119,7 @@ test.each([...KINDS, ['confined', {}]])(
   async (kind, settings) => {
     const { port, say } = await start(settings);
     await say(`ACL SETUSER app on >secret +@all ${kind === 'confined' ? '~k' : '~*'}`);
+    await Promise.all([say('DEL k'), say('RPUSH k old')]);
     const [oldest, ...laterSiblings] = items(3);
     const data = { type: 'string', expiresAtMs: 1, elements: () => [oldest], laterSiblings };
     const target = { port, user: 'app', password: 'secret' };

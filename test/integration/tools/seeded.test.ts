@@ -23,8 +23,6 @@ const [FIRST, LAST = FIRST] = (process.env['TOOL_SEEDS'] ?? sized({ full: '1-40'
   .map(Number);
 const ACCIDENTS = ['overwrite', 'flush', 'loss'] as const;
 const KEYS = ['a', 'b'].flatMap((prefix) => range(4).map((i) => `${prefix}:${i}`));
-/** A backup takes its checkpoints within this time, and the restore waits for its end. */
-const SHORT_LIFE_MS = 3000;
 
 // Without a cache, each kvctl spends most of its time compiling the sources.
 process.env['NODE_COMPILE_CACHE'] ??= join(tmpdir(), 'kvd-test-compile-cache');
@@ -49,6 +47,7 @@ class Run {
   readonly #random: RandomStream;
   #model: Contents = new Map();
   #soonMs = 0;
+  #backupMs = 2000;
 
   constructor(random: RandomStream, site: Site, s3: S3Server | undefined) {
     [this.#random, this.#site, this.#s3] = [random, site, s3];
@@ -60,7 +59,8 @@ class Run {
 
   async round(accident: (typeof ACCIDENTS)[number]): Promise<void> {
     const random = this.#random;
-    await this.#write(0.7, SHORT_LIFE_MS);
+    // Short deadlines should pass after the backup's checkpoints, however busy the machine is. The restore waits for them.
+    await this.#write(0.7, 1000 + 1.5 * this.#backupMs);
     const [id, saved] = [await this.#goodBackup(), new Map(this.#model)];
     const isPinned = random.chance(0.25);
     if (isPinned) await this.#must('backup', 'pin', ...this.#at, '--id', id);
@@ -101,7 +101,7 @@ class Run {
   }
 
   async #write(share: number, lifeMs: number): Promise<void> {
-    const soonMs = Date.now() + lifeMs;
+    const soonMs = Date.now() + Math.round(lifeMs);
     this.#soonMs = Math.max(this.#soonMs, soonMs);
     for (const [database, channel] of this.#site.channels.entries()) {
       for (const key of KEYS.filter(() => this.#random.chance(share))) {
@@ -122,7 +122,9 @@ class Run {
       /GET \/bucket\/files/,
       (_, response) => void response.writeHead(206, { 'Content-Length': 9 }).write('x', () => response.destroy()),
     );
+    const startedMs = Date.now();
     const { id } = await this.#must(...words, '--keep', `${1 + random.below(2)}`);
+    this.#backupMs = Date.now() - startedMs;
     if (!random.chance(0.3)) return id;
     for (const name of this.#files().filter((each) => !before.includes(each))) this.#corrupt(name);
     expect((await this.#kvctl(['backup', 'verify', ...this.#at])).code).toBe(7);

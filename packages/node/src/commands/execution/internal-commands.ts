@@ -67,6 +67,7 @@ import type { CommandSpec } from '../command-spec.ts';
 import { REMOVAL_STEP } from './large-removals.ts';
 import type { ReplicatedStore } from '../../replica/store/replicated-store.ts';
 import { copyPage } from '../../replica/store/contents.ts';
+import { putWith } from '../../replica/store/key-writer.ts';
 import { declaredKeys, REPLY_ERROR, SHIPPED_COUNT_AT } from '../scripts/shipping.ts';
 
 /** Gives the next piece of a long reply, or drops the rest. */
@@ -149,8 +150,8 @@ const putSiblings: Run<ReplicatedStore> = (store, args) => {
   if (spells(args[2] as Buffer, 'nx') && store.typeOf(key) !== undefined) return 0;
   for (let i = 3; i < args.length; i += 2) {
     const [deadline, value] = [Number(String(args[i])), args[i + 1] as Buffer];
-    const supersedes = i === 3 ? 'held' : 'nothing';
-    store.change(key, { type: 'put', value, supersedes, ...(deadline > 0 && { deadline }) });
+    const expiry = deadline > 0 ? { deadline } : {};
+    store.change(key, i === 3 ? putWith(value, expiry) : { type: 'put', value, supersedes: 'nothing', ...expiry });
   }
   return 1;
 };
