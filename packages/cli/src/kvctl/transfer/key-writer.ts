@@ -23,6 +23,8 @@ export interface WriteOptions {
   readonly existing: 'replace' | 'keep';
   /** Commands that follow the write of the key. */
   readonly after?: readonly Command[];
+  /** Set if an earlier run is known to have left a marker for the key. */
+  readonly wasMarked?: boolean;
   /** Called when an attempt on a collection may have added elements that a later attempt does not remove. */
   readonly onUncertain?: () => void;
 }
@@ -62,6 +64,8 @@ class KeyWriter {
   #hasBegun = false;
   /** The key may hold only some of its chunks. */
   #isPartial = false;
+  /** The key still has the marker of an earlier run. */
+  #isMarked = false;
   /** The markers to delete at the end. */
   #markers: readonly string[] = [];
 
@@ -74,16 +78,22 @@ class KeyWriter {
 
   async attempt(channel: Channel): Promise<WriteOutcome> {
     const { after = [], onUncertain } = this.#options;
+    // The marker may be gone by now, or hidden from this user.
+    this.#isMarked = this.#options.wasMarked === true && (await findMarker(channel, this.#data.key)) !== undefined;
     if (this.#data.laterSiblings?.length && !hasExpired(this.#data)) {
       if (await holdsSiblings(channel, this.#data.key))
         return (await writeSiblings(channel, this.#data, this.#mustKeep)) ? 'written' : 'kept';
       this.#data = withoutSiblings(this.#data);
     }
     const [first, second] = chunksOf(storable(this.#data));
-    if (first === undefined || hasExpired(this.#data)) return 'expired';
+    if (first === undefined || hasExpired(this.#data)) {
+      // A key gets its deadline last, so the part that an earlier run has left would never expire.
+      if (this.#isMarked && (await this.#removeOwn())) this.#markers = markersOf(this.#data.key);
+      return 'expired';
+    }
     const { type } = this.#data;
     // With several commands, a retry could not tell its own earlier write from an existing key.
-    const hasSeveral = second !== undefined || after.length > 0 || type === 'stream';
+    const hasSeveral = this.#isMarked || second !== undefined || after.length > 0 || type === 'stream';
     const kept = hasSeveral ? await this.#whyKept(channel) : undefined;
     if (kept !== undefined) return kept;
     if (type === 'string') return this.#writeString(channel, (first[0] as Element).value);
@@ -102,6 +112,7 @@ class KeyWriter {
   /** The key is complete and may be in use, so a failure here repeats only one command. */
   async finish(): Promise<void> {
     this.#isPartial = false;
+    if (this.#isMarked) this.#markers = markersOf(this.#data.key);
     for (const command of [...this.#markers.map((marker) => ['DEL', marker]), ...(this.#options.after ?? [])])
       await this.#client.run(this.#data.database, (channel) => channel.send(command));
   }

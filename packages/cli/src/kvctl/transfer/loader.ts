@@ -6,7 +6,7 @@ import type { Command } from './channel.ts';
 import { ClusterClient } from './cluster-client.ts';
 import { heldBytesOf, idOf, PROBLEMS_NAMED_MAX, type KeyData, type KeyName, type KeyProblem } from './key-data.ts';
 import { writeKey } from './key-writer.ts';
-import { unlessForbidden } from './loading-marker.ts';
+import { markedKeys, unlessForbidden } from './loading-marker.ts';
 import { TaskWindow } from './task-window.ts';
 
 export interface LoaderOptions {
@@ -53,6 +53,7 @@ export class Loader implements Disposable {
   readonly #uncertain = new Map<string, KeyName>();
   /** The writes in flight. A key that is added twice must not be written by two at once. */
   readonly #writing = new Map<string, Promise<void>>();
+  #marked: Promise<(name: KeyName) => boolean> | undefined;
 
   constructor(client: ClusterClient, options: LoaderOptions) {
     this.client = client;
@@ -81,13 +82,22 @@ export class Loader implements Disposable {
    * called until `finish` resolves. Throws CliError if the cluster stays unavailable.
    */
   async add(data: KeyData, after: readonly Command[] = []): Promise<void> {
-    if (after.length === 0 && (await this.#bulkPath.add(data))) return;
+    if (after.length === 0 && (await this.#addInBulk(data))) return;
     await this.#window.add(() => this.#writeInTurn(data, { after }), heldBytesOf(data));
   }
 
   /** Like `add`, but resolves once `data` is no longer needed. For callers that limit the concurrency themselves. */
   async write(data: KeyData): Promise<void> {
-    if (!(await this.#bulkPath.add(data))) await this.#writeInTurn(data, {});
+    if (!(await this.#addInBulk(data))) await this.#writeInTurn(data, {});
+  }
+
+  /** A table would leave the marker of an interrupted run behind. */
+  async #addInBulk(data: KeyData): Promise<boolean> {
+    return !(await this.#wasMarked(data)) && this.#bulkPath.add(data);
+  }
+
+  async #wasMarked(name: KeyName): Promise<boolean> {
+    return (await (this.#marked ??= this.client.run(0, markedKeys)))(name);
   }
 
   #writeInTurn(data: KeyData, write: Write): Promise<void> {
@@ -135,7 +145,8 @@ export class Loader implements Disposable {
     const mustLook = existing === 'replace' && onOutcome !== undefined;
     const existed =
       mustLook && (await this.client.run(database, (to) => to.send(['EXISTS', key]).catch(unlessForbidden)));
-    const outcome = await writeKey(this.client, data, { existing, after, onUncertain });
+    const wasMarked = await this.#wasMarked(data);
+    const outcome = await writeKey(this.client, data, { existing, after, wasMarked, onUncertain });
     if (typeof outcome !== 'string') return this.fail({ database, key, reason: outcome.reason });
     if (mayBeLoaded && outcome === 'written') onUncertain();
     this.#count(data, outcome === 'written' && existed ? 'replaced' : outcome);

@@ -34,6 +34,17 @@ export async function findMarker(channel: Channel, key: Buffer): Promise<string 
   return markers.find((_, i) => values?.[i]);
 }
 
+/** Returns a test for the keys that have a marker now. It knows none if the cluster does not list them for this user. */
+export async function markedKeys(channel: Channel): Promise<(name: KeyName) => boolean> {
+  const reply = await channel.send(['KVD.STATS', 'LOADING']).catch((error: unknown) => {
+    if (error instanceof ErrorReply) return '[]';
+    throw error;
+  });
+  const listed = JSON.parse(String(reply)) as readonly { readonly database: number; readonly marker: string }[];
+  const markers = new Set(listed.map(({ database, marker }) => `${database} ${marker}`));
+  return ({ database, key }) => markers.size > 0 && markers.has(`${database} ${loadingMarkerOf(key)}`);
+}
+
 /** A user who is confined to some keys may not use markers, and does without them. */
 export function unlessForbidden(error: unknown): undefined {
   if (error instanceof ErrorReply && error.message.startsWith('NOPERM')) return undefined;

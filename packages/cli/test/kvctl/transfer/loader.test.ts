@@ -133,6 +133,25 @@ it.each(['spread', 'single-slot'])('every tool names a half-written key of a %s 
   ]);
 });
 
+it('a run that was killed before its first chunk leaves no marker after a bulk load', async () => {
+  await channel.sendAll([
+    ['SELECT', '3'],
+    ['SET', markersOf(Buffer.from('list'))[0], 'list'],
+    ['SELECT', '0'],
+  ]);
+  expect(await load([{ ...list(600), database: 3 }], 'keep')).toMatchObject({ written: 1 });
+  expect(String(await channel.send(['KVD.STATS', 'LOADING']))).toBe('[]');
+});
+
+it.each([
+  ['expired', { ...list(1600), expiresAtMs: 1 }, ''],
+  ['shrunk', list(1), 'list'],
+])('a half-written key that has %s in the source leaves no marker', async (_, data, keys) => {
+  await loadHalf(list(1600));
+  await load([data], 'replace');
+  expect(String(await channel.send(['KEYS', '*']))).toBe(keys);
+});
+
 it('a key that release 0.2.0 left half written is finished', async () => {
   await channel.sendAll([
     ['RPUSH', 'list', 'item-0'],
