@@ -34,11 +34,14 @@ describe.each([
     await say('CONFIG SET notify-keyspace-events KA', ...sets(['ukept', 'ukept2']), ...sets(['ulate'], ' EX 900'));
     await say(...sets(['usoon'], ' EX 100'));
     const heard = await open([`PSUBSCRIBE __keyspace@${database}__:*`], machines[1]);
+    // A node's first tracking client may be told to drop all keys while the other members learn of it.
+    await open(['CLIENT TRACKING ON'], machines[2], 3);
+    await scenario.wait(500);
     const tracked = await open(['CLIENT TRACKING ON', 'GET usoon'], machines[2], 3);
     await limit(3500, 'volatile-ttl');
     await scenario.wait(2000);
     expect(heard.slice(1).map((each) => textOf(each.slice(2)))).toEqual([`__keyspace@${database}__:usoon,evicted`]);
-    expect(tracked).toHaveLength(3);
+    expect(tracked.slice(2).map(({ items }) => textOf(items))).toEqual(['invalidate,usoon']);
     await limit(1500, 'volatile-lru');
     await scenario.wait(2000);
     expect([await count(['ukept', 'ukept2']), await count(['ulate'])]).toEqual([2, 0]);
