@@ -17,6 +17,8 @@ const { byte, flag, list, nodeId, number, optional, structure, text, variants, w
 export const OFFERS_VERSION = 6;
 export const PAGED_STRINGS_VERSION = 6;
 export const WATCHED_LOCKS_VERSION = 7;
+/** The first version in which the leader answers a transaction's TIME. */
+export const LEADER_TIME_VERSION = 7;
 /** The first version in which a blocked client's next attempt may have several keys. */
 export const WHOLE_ATTEMPTS_VERSION = 7;
 

@@ -38,6 +38,14 @@ test('a script that names a chain of keys after the time finishes, and not befor
   expect(ranMs).toBeLessThanOrEqual(nowMs());
 });
 
+test('TIME in a transaction is the moment at which its commands run', async () => {
+  const { pipeline } = await start({ shards: 2 });
+  const [, , deadlineMs, [seconds, microseconds]] = (
+    await pipeline(multi('SET a 1', 'SET b 1 PX 50', 'PEXPIRETIME b', 'TIME'))
+  ).at(-1);
+  expect(seconds * 1000 + microseconds / 1000).toBe(deadlineMs - 50);
+});
+
 test('DBSIZE leaves out the keys that expire during a freeze', async () => {
   const { scenario, say, pipeline } = await start({ shards: 2, ...ALONE });
   await pipeline(multi('SET a 1 PX 500', 'HSETEX b PX 500 FIELDS 1 f v', 'HSETEX c PX 500 FIELDS 1 f v', 'HSET c g v'));

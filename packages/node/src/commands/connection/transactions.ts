@@ -14,6 +14,7 @@ import {
 import { isLeftToEntry } from '../compat/old-coordinators.ts';
 import { runAtLeader } from '../consistent/requests.ts';
 import { type Parts, partsOf } from './per-slot-parts.ts';
+import { LEADER_TIME_VERSION } from '../../consistent/protocol.ts';
 import { commonSlot, isConsistent, onlySlotOf, slotIn } from '../../keyspaces/database-layout.ts';
 import { COMMAND, PackedList } from '../../requests/packed-list.ts';
 import { ORDERED_KEYS_MAX } from '../../settings/client-limits.ts';
@@ -199,13 +200,16 @@ function execAtLeader(
   watched: readonly WatchedKey[],
   publishesHere: boolean,
 ): void {
-  const there = queued.filter(({ spec }) => spec.consistentHandler !== undefined);
-  if (there.length + watched.length === 0) return callHere(call, queued, new Map());
+  const isOnKeys = ({ spec }: Queued): boolean => spec.consistentHandler !== undefined;
+  if (watched.length === 0 && !queued.some(isOnKeys)) return callHere(call, queued, new Map());
+  // TIME must return the moment at which the other commands run.
+  const sendsTime = !publishesHere && call.services.versions.lowest >= LEADER_TIME_VERSION;
+  const there = queued.filter((each) => isOnKeys(each) || (sendsTime && each.spec.name === 'time'));
   const sent = publishesHere ? there : withMessages(call, queued, there);
   runAtLeader({
     commands: new PackedList(COMMAND, commandsOf(sent)),
     watched: watched.map(({ key, version }) => ({ key, version })),
-    isReadOnly: sent.every(({ spec }) => isReadOnly(spec)),
+    isReadOnly: sent.every(({ spec }) => isReadOnly(spec) || spec.name === 'time'),
     call,
     done: (replies) => {
       if (replies === undefined) call.reply(CHANGED);

@@ -20,6 +20,7 @@ import { MessageLists } from '../pubsub/message-lists.ts';
 import { deferPublish, isPublish } from '../pubsub/publish.ts';
 import { runScript, type Surroundings, WORK_BYTES_PER_STEP } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../scripts/shipping.ts';
+import { timeReply } from '../server/server.ts';
 import { encoded, flushProblem } from './requests.ts';
 import { isForShard, usesAllKeys } from './shards.ts';
 
@@ -113,6 +114,7 @@ class LeaderTransaction implements Surroundings {
         : this.#execute({ ...internal, paged: internal as DataCommand }, args, undefined);
     }
     if (isPublish(spec)) return deferPublish(args, this);
+    if (spec.name === 'time') return timeReply(this.nowMs);
     if (attempt !== undefined) return this.#run(spec, { run: spec.runAgain } as DataCommand, args);
     this.#cacheUse?.admit(spec, args);
     return this.#execute(spec, args, isReadOnly(spec) ? this.protocol : undefined);
