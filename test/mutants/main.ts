@@ -49,6 +49,7 @@ async function pinSeeds(): Promise<boolean> {
     'collection-mutants.ts',
     'queue-mutants.ts',
     'recovery-mutants.ts',
+    'replay-mutants.ts',
     'script-mutants.ts',
   ].map((name) => new URL(name, import.meta.url));
   let isAllFound = true;

@@ -381,7 +381,7 @@ describe('MULTI', () => {
     expect(client.send('WATCH e\r\nMULTI\r\nPING\r\nEXEC\r\n').take()).toContain('*1\r\n+PONG\r\n');
   });
 
-  test('WATCH that failed has nothing watched, and the next one looks at the key (EXEC did nothing though no key had changed)', () => {
+  test('a failed WATCH makes EXEC fail, unless another WATCH has looked at the key', () => {
     const client = new Client().send('SET d 1\r\n');
     const fail = (): void => {
       services.readFailure = { status: 'failed', reason: 'unreachable', detail: 'none' };
@@ -390,7 +390,7 @@ describe('MULTI', () => {
       services.readFailure = undefined;
     };
     fail();
-    expect(client.send('MULTI\r\nPING\r\nEXEC\r\n').take()).toContain('*1\r\n+PONG\r\n');
+    expect(client.send('MULTI\r\nPING\r\nEXEC\r\n').take()).toContain('*-1\r\n');
     fail();
     expect(client.send('WATCH d\r\nMULTI\r\nPING\r\nEXEC\r\n').take()).toContain('*1\r\n+PONG\r\n');
     fail();

@@ -15,6 +15,7 @@ import { type CommandOwner, RunningCommand } from '../../src/clients/running-com
 import { SlotQueues } from '../../src/clients/slot-queues.ts';
 import { runPipeline } from '../../src/commands/execution/pipeline.ts';
 import type { NodeServices } from '../../src/driver/services.ts';
+import { MemoryAccount } from '../../src/requests/memory-account.ts';
 import { errorOf, type RespValue } from '../../../redis/src/resp/value.ts';
 import { TurnBudget } from '../../src/runtime/turn-budget.ts';
 import { Session } from '../../src/sessions/session.ts';
@@ -145,7 +146,8 @@ export class LocalEntry {
       time.set(0, () => done(this.interceptRead({ status: 'ok', record, elements, answered: 1, degraded: false })));
     };
     const services = {
-      config: { id: 'n1', maxValueBytes: 2 ** 23, transactions: 'per-slot' },
+      memory: new MemoryAccount(64 * 1024 * 1024, { defer: setImmediate }),
+      config: { maxMemoryBytes: 512 * 1024 * 1024, id: 'n1', maxValueBytes: 2 ** 23, transactions: 'per-slot' },
       runtime: { clock: time, timers: time },
       budget: new TurnBudget({ timers: time }),
       versions: ALL_CURRENT,
