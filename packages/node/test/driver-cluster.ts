@@ -30,6 +30,7 @@ import type { Runtime } from '../src/runtime/runtime.ts';
 import { nodeMac } from '../src/runtime/node-mac.ts';
 import { Access } from '../src/settings/access.ts';
 import { BackgroundScheduler } from '../src/maintenance/scheduler.ts';
+import { MemoryAccount } from '../src/requests/memory-account.ts';
 import { TurnBudget } from '../src/runtime/turn-budget.ts';
 import { NO_CONSISTENT_DATABASES } from './fakes/no-consistent-databases.ts';
 import { ALL_CURRENT, versionsOf } from './fakes/member-versions.ts';
@@ -129,6 +130,7 @@ export class DriverNode {
       incarnations: new KnownIncarnations(local.engine),
       onAllHeard: () => local.dots.vouched(),
       caches: [],
+      memory: new MemoryAccount(2 ** 26, runtime.timers),
       transport: transport as unknown as NodeParts['transport'],
       clusterId: local.state.identity.clusterId,
       engine: local.engine,

@@ -3,6 +3,7 @@ import { applyWrite, encodeRecord, makeActor, VersionVector } from '@kvd/replica
 import { expect, it } from 'vitest';
 import { resolveFor } from '../../../src/clients/queued-commands.ts';
 import { run } from '../../../src/commands/dispatch.ts';
+import { MemoryAccount } from '../../../src/requests/memory-account.ts';
 import { Session } from '../../../src/sessions/session.ts';
 import { ALL_CURRENT } from '../../fakes/member-versions.ts';
 
@@ -15,7 +16,8 @@ function expectedBy(read: string, answers: readonly (readonly [request: number, 
   const waiting = [];
   let watched = [];
   const services = {
-    config: { maxValueBytes: 100 },
+    config: { maxValueBytes: 100, maxMemoryBytes: 2 ** 29 },
+    memory: new MemoryAccount(2 ** 26, { defer: setImmediate }),
     versions: ALL_CURRENT,
     budget: { isSpent: false },
     database: 0,
