@@ -3,10 +3,12 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createClient } from 'redis';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { runAlone } from '../../packages/cli/test/kvctl/run-kvctl.ts';
 import { blocksOfKind } from './support/documents.ts';
 import { ElasticCluster } from './support/elastic-cluster.ts';
+import { connectTo } from './support/migration.ts';
+import { startSingleNode } from './support/single-node.ts';
 
 const KINDS = [
   ['an always-writable', 0],
@@ -194,4 +196,22 @@ test('a flush that W nodes lack is restored only on request', async () => {
   const restore = ['restore', '--flushed', '--id', id, '--into', 6];
   expect(await kvctl(7, ...restore)).toMatch(/node-2: .*node-3: .*Nothing was written/);
   expect(await json(...restore, '--allow-incomplete')).toMatchObject({ written: 51 });
+});
+
+test('a live sibling is restored although the latest one had expired before the backup', async () => {
+  const node = await startSingleNode();
+  const channel = await connectTo(node.port);
+  onTestFinished(() => Promise.all([channel.close(), node.stop()]));
+  const say = (line) => channel.send(line.split(' '));
+  const run = (action, ...flags) => runAlone({}, '-p', `${node.port}`, action, join(root, 'siblings'), ...flags);
+  await say('KVD.PUT hidden lasting');
+  await say('KVD.PUT hidden short PX 1');
+  await expect.poll(() => say('GET hidden')).toBeNull();
+  await expect.poll(() => run('backup')).toMatchObject({ exitCode: 0 });
+  await say('FLUSHDB');
+  for (const flags of [[], ['--replace']]) {
+    expect(await run('restore', ...flags)).toMatchObject({ exitCode: 0 });
+    expect([await say('GET hidden'), String((await say('KVD.GET hidden'))[1])]).toEqual([null, 'lasting']);
+    await say('SET hidden other');
+  }
 });

@@ -35,6 +35,8 @@ export const NO_SIBLINGS: readonly StoredElement[] = [];
 /** A larger collection is not kept in memory, but read again when its elements are asked for. */
 const KEPT = { elements: 1000, bytes: 2 ** 20 } as const;
 const NOTHING = Buffer.alloc(0);
+/** As the latest sibling, it hides the others from GET. */
+const EXPIRED_SIBLING: StoredElement = { name: NOTHING, value: NOTHING, expiresAtMs: 1 };
 
 export interface StoredElement extends RdbElement {}
 
@@ -46,9 +48,11 @@ export interface StoredKey {
   readonly expiresAtMs: number | undefined;
   /** A string has one element. With siblings, that is the oldest. */
   elements(): Iterable<StoredElement>;
-  /** The other siblings of a string, by age. The last one is the value that GET returned. */
+  /** The other siblings of a string, by age. The last one is the value that GET returned, unless it has expired. */
   readonly laterSiblings: readonly StoredElement[];
 }
+
+type Content = Omit<StoredKey, 'database' | 'slot' | 'key'>;
 
 /** Both ends are included. */
 export type SlotRange = Readonly<Record<'from' | 'to', number>>;
@@ -123,26 +127,22 @@ export class ReplicatedKeys {
     return content && { database, slot, key, ...content };
   }
 
-  #contentOf(
-    records: MergedRecords,
-    address: Buffer,
-    header: DottedRecord,
-  ): Omit<StoredKey, 'database' | 'slot' | 'key'> | undefined {
+  /** `won` is undefined if the latest sibling has expired or is a delete. KVD.GET still returns the others then. */
+  #stringOf(header: DottedRecord, won: LiveValue | undefined): Content | undefined {
+    const losers = isCounter(header) ? [] : siblings(header, this.#timeMs).filter((each) => isLoser(each, won));
+    if (won === undefined && losers.length === 0) return undefined;
+    const [oldest, ...laterSiblings] = [
+      ...losers.sort((a, b) => a.hybridTime - b.hybridTime).map((each) => elementOf(NOTHING, each)),
+      won === undefined ? EXPIRED_SIBLING : elementOf(NOTHING, won),
+    ];
+    const { value, expiresAtMs } = oldest as StoredElement;
+    return { type: 'string', expiresAtMs, elements: () => [{ name: NOTHING, value }], laterSiblings };
+  }
+
+  #contentOf(records: MergedRecords, address: Buffer, header: DottedRecord): Content | undefined {
     const value = winner(header, this.#timeMs);
-    if (value === undefined) return undefined;
+    if (value === undefined || typeOfValue(value) === 'string') return this.#stringOf(header, value);
     const type = typeOfValue(value);
-    if (type === 'string') {
-      const losers = isCounter(header) ? [] : siblings(header, this.#timeMs).filter((each) => isLoser(each, value));
-      const [oldest, ...laterSiblings] = [...losers.sort((a, b) => a.hybridTime - b.hybridTime), value].map((each) =>
-        elementOf(NOTHING, each),
-      );
-      return {
-        type,
-        expiresAtMs: oldest?.expiresAtMs,
-        elements: () => [{ name: NOTHING, value: (oldest as StoredElement).value }],
-        laterSiblings,
-      };
-    }
     const collection = { type, expiresAtMs: deadlineMsOf(value), laterSiblings: NO_SIBLINGS };
     const portable = (stored: () => Iterable<StoredElement>) =>
       type === 'stream' ? () => elementsOfStored(stored(), stored()) : stored;
@@ -188,9 +188,9 @@ export class ReplicatedKeys {
 }
 
 /** The header of a collection that lost against a string is no value. */
-function isLoser(sibling: LiveValue, won: LiveValue): boolean {
+function isLoser(sibling: LiveValue, won: LiveValue | undefined): boolean {
   return (
-    sibling.collection === undefined && !(sibling.hybridTime === won.hybridTime && sibling.checksum === won.checksum)
+    sibling.collection === undefined && !(sibling.hybridTime === won?.hybridTime && sibling.checksum === won.checksum)
   );
 }
 
