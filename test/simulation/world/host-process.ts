@@ -37,6 +37,10 @@ export class HostProcess {
     return this.#isPaused;
   }
 
+  get hasSpareTime(): boolean {
+    return this.#isIdle && this.#isFree && this.costMs === 0;
+  }
+
   /** Runs the callback within the call, or as soon as the process gets to it, or never. */
   enter(callback: () => void, phase: Phase = 'arrived'): void {
     if (!this.alive) return;

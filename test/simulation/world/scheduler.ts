@@ -20,6 +20,8 @@ export const EVENT = {
   harness: 9,
   command: 10,
   process: 11,
+  /** It draws no random number, so an idle check that finds nothing leaves the order of all other events as it is. */
+  idle: 12,
 } as const;
 
 export type EventKind = (typeof EVENT)[keyof typeof EVENT];
@@ -81,7 +83,7 @@ export class Scheduler {
   after(delayMs: number, label: EventLabel, callback: () => void): ScheduledEvent {
     const event: QueuedEvent = {
       timeUs: this.#nowUs + Math.max(0, Math.ceil(delayMs * 1000)),
-      tie: this.#random.uint32(),
+      tie: label.kind === EVENT.idle ? 0 : this.#random.uint32(),
       order: this.#order++,
       label,
       run: callback,

@@ -78,6 +78,7 @@ export class SimulatedRuntime implements Runtime {
     };
     this.timers = {
       set: (delayMs, callback) => this.#after(delayMs, EVENT.timer, callback),
+      setIdle: (delayMs, callback) => this.#whenIdle(delayMs, callback),
       clear: (handle: TimerHandle) => scheduler.cancel(handle as ScheduledEvent),
       defer: (callback) => void this.#after(0, EVENT.defer, callback),
     };
@@ -119,6 +120,18 @@ export class SimulatedRuntime implements Runtime {
       if (!event.cancelled) callback();
     };
     const event = scheduler.after(delayMs, { node: process.node, kind }, () => process.enter(run, PHASE_OF[kind]));
+    return event;
+  }
+
+  #whenIdle(delayMs: number, callback: () => void): ScheduledEvent {
+    const { process, scheduler } = this.#options;
+    const wait = (): ScheduledEvent =>
+      scheduler.after(delayMs, { node: process.node, kind: EVENT.idle }, () => {
+        if (event.cancelled || !process.alive) return;
+        if (process.hasSpareTime) process.enter(callback);
+        else wait();
+      });
+    const event = wait();
     return event;
   }
 

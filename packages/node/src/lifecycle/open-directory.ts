@@ -145,7 +145,7 @@ function engineDependencies({ runtime, running }: NodeContext): EngineDependenci
     timers: {
       monotonicMs: () => clock.monotonicMs(),
       setTimer: (delayMs, callback) => timers.set(delayMs, named(callback)),
-      setIdleTimer: (delayMs, callback) => timers.set(delayMs, named(callback)),
+      setIdleTimer: (delayMs, callback) => (timers.setIdle ?? timers.set).call(timers, delayMs, named(callback)),
       clearTimer: (handle) => timers.clear(handle as number | object),
       defer: (callback) => timers.defer(named(callback)),
     },

@@ -24,6 +24,8 @@ export interface Timers {
    * come over the network meanwhile is delivered first: a timer that judges somebody's silence must not judge this node's own.
    */
   set(delayMs: number, callback: () => void): TimerHandle;
+  /** Like `set`, for work that may wait for as long as the process is busy. Absent: `set` is used. */
+  setIdle?(delayMs: number, callback: () => void): TimerHandle;
   /** A handle that has fired or was cleared is fine. */
   clear(handle: TimerHandle): void;
   /** Runs `callback` after what is ready in this turn of the event loop (setImmediate). */
