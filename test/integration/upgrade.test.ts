@@ -10,6 +10,7 @@ import { ElasticCluster } from './support/elastic-cluster.ts';
 import { connectTo } from './support/migration.ts';
 import { fromSources } from './support/program.ts';
 import { RollingRestart } from './support/rolling-restart.ts';
+import { sized } from '../size.ts';
 import { rootDirectory } from '../tidy/sources.ts';
 
 const RELEASE_BEFORE = 'dc8e7c4a';
@@ -95,7 +96,7 @@ test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no r
     await cluster.until(3, 'status');
     const { members } = JSON.parse((await cluster.kvctl(1, 'status', '--json')).output);
     versions.push(members.map(({ version }) => version).join(' '));
-    for (let i = 0; i < 9; i++)
+    for (let i = 0; i < sized({ full: 9, short: 3 }); i++)
       await useFeatures(
         started,
         `tag-${versions.length}-${i}`,
