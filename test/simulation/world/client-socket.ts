@@ -61,6 +61,7 @@ export class ClientSocket {
       writer: new RespWriter(),
       flushLater: (connection) => timers.defer(() => connection.flush()),
       authenticationChanged: () => {},
+      mayFailOver: () => false,
       closed: () => {},
     };
     process.enter(() => new Connection(owner, socket, this.session));
