@@ -52,6 +52,7 @@ const SLOW = [
   'test/simulation/schedule.test.ts',
   'test/simulation/scenarios/commands/scripts.test.ts',
   'test/simulation/scenarios/cluster/slow-member.test.ts',
+  'test/simulation/scenarios/commands/staged-renames.test.ts',
   'test/simulation/scenarios/commands/streams.test.ts',
   'test/simulation/scenarios/commands/tracking.test.ts',
   'test/simulation/scenarios/commands/uneven-caches.test.ts',

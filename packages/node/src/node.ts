@@ -13,6 +13,7 @@ import type { MetricSources } from './admin/metrics.ts';
 import { AWAITING_CLUSTER } from './requests/refusals.ts';
 import { type NodeConfig, resolveConfig } from './settings/config.ts';
 import { announcePort } from './commands/cluster/cluster-ports.ts';
+import { RenameRecovery } from './commands/execution/rename-recovery.ts';
 import { takeSettings } from './commands/server/config.ts';
 import { keysHere } from './commands/server/info.ts';
 import { Access } from './settings/access.ts';
@@ -334,7 +335,7 @@ export class KvdNode {
     while (!parts.clock.isKnown && this.#phase === 'starting') await pause(this.#context, CLOCK_POLL_MS);
     throwIfStopped(this.#context);
     if (this.#outgrownBy !== undefined) return this.#beginAgain(first, engine);
-    this.#running.jobs = [...this.#running.jobs, entry.nodeCaches];
+    this.#running.jobs = [...this.#running.jobs, entry.nodeCaches, new RenameRecovery(entry, engine)];
     entry.nodeCaches.start();
     parts.flushes.start();
     parts.consistent.start();

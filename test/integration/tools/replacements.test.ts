@@ -55,12 +55,31 @@ test.each(KINDS)('a failed replacement does not delete the key of a %s database'
   expect([await say('LLEN k'), await say('TTL k'), await say('KEYS *')]).toEqual(['100', '-1', 'k']);
 });
 
-test('a user who may use only that one key can still replace it', async () => {
-  const { port, say } = await start();
-  await say('ACL SETUSER app on >secret ~k +@all -@dangerous');
-  await replace({ port, user: 'app', password: 'secret' }, { elements: () => items(600) });
-  expect(await say('LLEN k')).toBe('600');
-});
+test.each(['~k +@all -@dangerous', '%W~k +@all -@dangerous -rename -pexpire -persist -restore'])(
+  'a user with the rules %s replaces the key as safely',
+  async (rules) => {
+    const { port, say } = await start();
+    await say(`ACL SETUSER app on >secret ${rules}`);
+    const target = { port, user: 'app', password: 'secret' };
+    function* interrupted() {
+      yield* items(20_000);
+      throw new RangeError('interrupted');
+    }
+    await expect(replace(target, { elements: interrupted })).rejects.toThrow('interrupted');
+    expect(await say('GET k')).toBe('old');
+    await replace(target, { elements: () => items(600) });
+    expect([await say('LLEN k'), await say('KEYS *')]).toEqual(['600', 'k']);
+    const [own, foreign] = ['k', 'other'].map((key) => stagedKeyOf(Buffer.from(key), () => 0));
+    for (const line of [
+      `RENAME ${own} other`,
+      `RENAME ${foreign} k`,
+      `PERSIST ${foreign}`,
+      'KVD.LOAD SIBLINGS other NX 0 v',
+    ])
+      expect(await say(`ACL DRYRUN app ${line}`)).toContain('no permissions');
+    expect(await say('ACL DRYRUN app KVD.LOAD SIBLINGS k NX 0 v')).toBe('OK');
+  },
+);
 
 test('three nodes replace a key that is too large for one write', async () => {
   const { port, channels } = await Site.start(3);

@@ -40,9 +40,9 @@ export function isOfKind(name: string, letter: string): boolean {
   return name.startsWith(letter, name.indexOf('/') + 1);
 }
 
-/** What is written there is not looked at value by value: by clients that compare replies with those of Redis, and as collections. */
+/** The history does not check the values of collections, of the nodes' own keys, and of keys whose replies are compared with Redis. */
 export function isLookedAtApart(name: string): boolean {
-  return isOfKind(name, 'o') || isCollection(name);
+  return isOfKind(name, 'o') || isCollection(name) || isOfKind(name, 'kvd:');
 }
 
 /** The key, or a part of it. */

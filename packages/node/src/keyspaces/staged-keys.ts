@@ -10,8 +10,8 @@ import { slotOf } from '@kvd/ring';
 const INFIX = ':kvd:staged:';
 const SUFFIX_BYTES = INFIX.length + 20;
 const CHARACTERS = Buffer.from('0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_');
-/** The longest prefix of a keyspace. */
-const START_BYTES = 256;
+/** A key has at most 64 KiB. */
+const START_BYTES = 65_535 - SUFFIX_BYTES;
 
 /** `random` returns 32 random bits. */
 export function stagedKeyOf(key: Buffer, random: () => number): Buffer {
@@ -29,4 +29,10 @@ export function stagedKeyOf(key: Buffer, random: () => number): Buffer {
 export function isStagedKey(key: Buffer): boolean {
   const at = key.length - SUFFIX_BYTES;
   return key[at] === INFIX.charCodeAt(0) && key.toString('latin1', at, at + INFIX.length) === INFIX;
+}
+
+/** The key that a staged key is built for. Undefined for any other key, and if the name may have been shortened. */
+export function targetOfStaged(key: Buffer): Buffer | undefined {
+  const length = key.length - SUFFIX_BYTES;
+  return isStagedKey(key) && length < START_BYTES ? key.subarray(0, length) : undefined;
 }

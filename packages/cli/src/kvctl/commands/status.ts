@@ -144,9 +144,7 @@ async function incompleteKeyProblems(connection: Connection): Promise<readonly P
     const which = `${key === undefined ? 'a key' : `key ${shown(key as Buffer)}`} of database ${database}`;
     problems.push({
       problem: printable(`${which} is incomplete: an import or restore has not finished writing it`),
-      advice: printable(
-        `wait for that run or repeat it, or RENAME its complete copy NAME:kvd:staged:… to it if there is one; to accept the key as it is, delete the key ${marker}`,
-      ),
+      advice: printable(`wait for that run or repeat it; to accept the key as it is, delete the key ${marker}`),
     });
   }
   const more = markers.length - NAMED_MAX;

@@ -196,7 +196,7 @@ class KeyWriter {
     return (await this.#replaceExisting(channel)) ?? this.#build(channel, () => makeRoomFor(channel, key, value));
   }
 
-  /** Undefined if the key has to be written in place. */
+  /** Undefined if there is no old value to protect. */
   async #replaceExisting(channel: Channel): Promise<WriteOutcome | undefined> {
     const data = this.#data;
     if (this.#mustKeep || this.#isPartial) return undefined;
@@ -204,7 +204,7 @@ class KeyWriter {
     const value = { ...data, elements: () => storable(data) };
     const outcome = await replaceKey(this.#client, value, (key) => batchesToBuild(key, data));
     if (outcome === 'written' && (await findMarker(channel, data.key))) this.#markers = markersOf(data.key);
-    return outcome === 'unavailable' ? undefined : outcome;
+    return outcome;
   }
 
   /** Marks the key as incomplete, and writes it in place. */

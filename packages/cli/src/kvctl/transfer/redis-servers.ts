@@ -44,7 +44,7 @@ export class RedisServers {
     await this.#channel(this.#seed, 0).catch((error: unknown) => Promise.reject(sourceError(error, this.#seed)));
     const info = String(await this.command(this.#seed, 0, ['INFO']));
     if (/^# kvd/im.test(info)) {
-      const advice = 'to copy between kvd clusters, pipe "kvctl export" into "redis-cli --pipe"';
+      const advice = 'to copy between kvd clusters, write "kvctl export" to a file, and import that';
       throw new CliError('CLI_NOT_AVAILABLE', `the source ${this.#seed.address} is kvd, not Redis; ${advice}`);
     }
     this.info = parseInfo(info);

@@ -16,12 +16,13 @@ const RESTORED_AT_ONCE = { elements: 16_000, bytes: 8 * 2 ** 20 } as const;
 /** Each batch renews the lifetime of the staged key, so that of a killed run expires. */
 const STAGED_FOR_MS = 120_000;
 const NEEDS_SPACE = 'The old value was kept, because replacing so large a key needs space for both values';
+const NOT_STAGED =
+  'The old value was kept. If a member is older than 0.5.0, finish the upgrade; or delete the key, and run it again';
 const HALF_RENAMED =
-  'ERR a node failed while it was replaced, and the database is full, so it may be incomplete; raise the size limit, and run it again';
+  'ERR a node failed while it was replaced, and the database is full, so it ends with its old value or its new one; raise the size limit, and run it again';
 const STAGED_KEY_LOST = 'ERR its new value was flushed or has expired before it was complete; run it again';
 
-/** `unavailable`: the key is unchanged, because the user lacks the rights, or a member is older than 0.5.0. */
-export type Replaced = 'written' | 'expired' | 'unavailable';
+export type Replaced = 'written' | 'expired';
 
 /** `batchesFor` returns the commands that build the value under a name. Throws what a channel does. */
 export async function replaceKey(
@@ -46,7 +47,7 @@ export async function replaceKey(
     // After any other failure of RENAME, the staged key may be the only complete value.
     if (!isRenaming || isUnavailable || reply.startsWith('OOM'))
       await client.run(database, (channel) => channel.send(['DEL', staged]).catch(asRefusal));
-    if (isUnavailable) return 'unavailable';
+    if (isUnavailable) throw new ErrorReply(`${reply}. ${NOT_STAGED}`);
     if (hasExpired(data)) return 'expired';
     if (error instanceof ChangedMeanwhile) throw new ErrorReply(STAGED_KEY_LOST);
     throw reply.startsWith('OOM') ? new ErrorReply(`${reply}. ${NEEDS_SPACE}`) : error;

@@ -2,11 +2,13 @@
 import { Buffer } from 'node:buffer';
 import { DATABASES, type KeyspaceTable, type UserEntry } from '@kvd/replication';
 import { Glob, integerOf, nameOf, readCopyOptions, readDecimal, readsKeysByPattern, unlessRefused } from '@kvd/redis';
+import { targetOfStaged } from '../../keyspaces/staged-keys.ts';
 import type { Session } from '../../sessions/session.ts';
 import { keysOf, takesKeys } from '../command-spec.ts';
 import { commandChain, commandTable, type FoundSpec } from '../command-table.ts';
 import { categoriesOf } from '../server/introspection.ts';
 import { keyFlagsAt } from '../server/key-specs.ts';
+import { equivalentsOf } from './replacement-rights.ts';
 import { counterpartOf } from './rule-names.ts';
 import type { KeyPattern, Selector, User } from './user.ts';
 
@@ -43,7 +45,9 @@ export class Permissions {
     for (const [command, own] of commandChain(args)) {
       if (command.spec.flags.includes('no_auth')) continue;
       const denials = this.#selectors.map((selector) => selector.denialOf(command, own, database));
-      if (denials.every((denial) => denial !== undefined)) return denials.reduce(moreSpecific);
+      if (!denials.every((denial) => denial !== undefined)) continue;
+      if (!equivalentsOf(command.name, own)?.every((each) => this.denialOf(each, database) === undefined))
+        return denials.reduce(moreSpecific);
     }
     return undefined;
   }
@@ -138,8 +142,9 @@ class CompiledSelector {
   /** As in Redis, a command that neither reads nor writes a key's content, such as EXISTS, needs either right. */
   #mayAccess(key: Buffer, flags: readonly string[]): boolean {
     const [reads, writes] = [flags.includes('access'), flags.some((flag) => WRITING_FLAGS.includes(flag))];
+    const name = targetOfStaged(key) ?? key;
     return this.#keys.some(
-      ({ access, glob }) => !(reads && access === 'W') && !(writes && access === 'R') && glob.matches(key),
+      ({ access, glob }) => !(reads && access === 'W') && !(writes && access === 'R') && glob.matches(name),
     );
   }
 }

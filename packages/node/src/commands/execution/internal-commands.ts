@@ -66,7 +66,7 @@ import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { REMOVAL_STEP } from './large-removals.ts';
 import type { ReplicatedStore } from '../../replica/store/replicated-store.ts';
-import { copyPage } from '../../replica/store/contents.ts';
+import { beginCopy, type CopyKeys, copyPage, resumeCopy } from '../../replica/store/staged-copy.ts';
 import { putWith } from '../../replica/store/key-writer.ts';
 import { declaredKeys, REPLY_ERROR, SHIPPED_COUNT_AT } from '../scripts/shipping.ts';
 
@@ -92,6 +92,8 @@ export const KEY_CHECKSUM: Buffer = Buffer.from('key-checksum');
 /** `watch-after key` asks the leader of a consistent database for the version that the transaction leaves behind. */
 export const WATCH_AFTER: Buffer = Buffer.from('watch-after');
 
+export const BEGIN_COPY: Buffer = Buffer.from('begin-copy');
+export const RESUME_COPY: Buffer = Buffer.from('resume-copy');
 export const COPY_PAGE: Buffer = Buffer.from('copy-page');
 export const PUT_SIBLINGS: Buffer = Buffer.from('put-siblings');
 
@@ -140,10 +142,17 @@ const deleteMoved: Run = (store, args) => {
   return Number(store.delete(args[1] as Buffer));
 };
 
-const copyStagedPage: Run<ReplicatedStore> = (store, args) => {
-  const [, target, source, from] = args as readonly [Buffer, Buffer, Buffer, Buffer];
-  return copyPage(store, { source, target, from });
-};
+/** A step of a staged copy has the arguments `target staged progress`, and perhaps one more. */
+function copyStep(
+  name: Buffer,
+  step: (store: ReplicatedStore, keys: CopyKeys, argument: Buffer) => Uint8Array | undefined,
+): CommandSpec {
+  const run: Run<ReplicatedStore> = (store, args) => {
+    const [, target, staged, progress] = args as readonly [Buffer, Buffer, Buffer, Buffer];
+    return step(store, { target, staged, progress }, args[4] ?? NOTHING) ?? NOTHING;
+  };
+  return { ...WHOLE_KEY, name: String(name), arity: -4, lastKey: 3, run };
+}
 
 const putSiblings: Run<ReplicatedStore> = (store, args) => {
   const key = args[1] as Buffer;
@@ -157,7 +166,9 @@ const putSiblings: Run<ReplicatedStore> = (store, args) => {
 };
 
 const SPECS: readonly CommandSpec[] = [
-  { ...WHOLE_KEY, name: String(COPY_PAGE), arity: 4, lastKey: 2, run: copyStagedPage },
+  copyStep(BEGIN_COPY, (store, keys) => void beginCopy(store, keys)),
+  copyStep(COPY_PAGE, copyPage),
+  copyStep(RESUME_COPY, (store, keys, keptUntil) => Buffer.from(resumeCopy(store, keys, Number(String(keptUntil))))),
   { ...WHOLE_KEY, name: String(PUT_SIBLINGS), arity: -5, flags: ['write', 'denyoom'], run: putSiblings },
   internal(EVICT, evict, { flags: ['write'] }),
   { ...WHOLE_KEY, name: String(MOVE_TO), arity: 5, flags: ['write', 'denyoom'], run: copyTo },

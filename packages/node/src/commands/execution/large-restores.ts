@@ -21,13 +21,14 @@ import {
 } from '@kvd/redis';
 import { addressIn } from '../../keyspaces/database-layout.ts';
 import { stagedKeyOf } from '../../keyspaces/staged-keys.ts';
+import { StagedRename } from '../../keyspaces/staged-rename.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 import { fitsEngine } from '../../replica/records/known-address.ts';
 import { NAME_TOO_LONG } from '../../replica/transactions/transaction-limits.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
 import { replyOfError } from '../common/reply-errors.ts';
 import { withSteps } from '../common/several-writes.ts';
-import { INTERFERED, mayRenameInSteps, renameInSteps, runOnKey, whileMarked } from './staged-renames.ts';
+import { INTERFERED, markerEntry, mayRenameInSteps, renameInSteps, runOnKey, whileStored } from './staged-renames.ts';
 import { runThere } from './at-coordinator.ts';
 import { withKeyPinned } from './cache-use.ts';
 import { isTooMuch } from './in-steps.ts';
@@ -94,7 +95,7 @@ function* restoreInSteps(call: Call): Generator<undefined> {
   const options = readRestoreOptions(args);
   const deadlineMs = restoreDeadline(ttl, options, services.livesFromMs());
   const target = { key, deadlineMs, replaces: options.replaces, consequence: PARTIAL };
-  const inPlace = (): void => whileMarked(call, key, (done) => build(call, value, target, done));
+  const inPlace = (): void => whileStored(call, [markerEntry(key)], (done) => build(call, value, target, done));
   if (!options.replaces || !mayRenameInSteps(call)) return inPlace();
   runThere(call, { commands: [[Buffer.from('EXISTS'), key]], keys: [key], isReadOnly: true }, ([count = null] = []) =>
     numberAt(bytesOfReply(count)).value === 0 ? inPlace() : replace(call, value, target, inPlace),
@@ -114,7 +115,7 @@ function replace(call: Call, value: RedisValue, { key, deadlineMs }: Target, onE
     runOnKey(call, commandOf(expiry), (reply) => {
       if (errorOf(reply) !== undefined) discard(reply);
       else if (services.nowMs() >= (deadlineMs ?? Infinity)) onExpired();
-      else renameInSteps(derivedCall(call, { reply: renamed }), { staged, key });
+      else renameInSteps(derivedCall(call, { reply: renamed }), new StagedRename({ staged, target: key }));
     }),
   );
 }

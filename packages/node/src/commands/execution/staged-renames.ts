@@ -2,14 +2,15 @@
  * RENAME of a staged key that is too large for one write. The entry node has its elements copied page by page, while a
  * loading marker says that the target is incomplete. Neither a size limit nor the loss of the client stops that.
  *
- * Invariant: the staged key is deleted only while the target holds all its elements and no others. So after any failure
- * the target is unchanged, or the same RENAME can be sent again.
+ * Invariant: before the target changes, the intent and the progress of the rename are stored. So after any failure the
+ * target is unchanged, or rename-recovery.ts copies the rest.
  */
 import { Buffer } from 'node:buffer';
 import { type Command, errorOf, failure, NOTHING, OK, type RespValue } from '@kvd/redis';
 import { addressIn } from '../../keyspaces/database-layout.ts';
 import { loadingMarkerOf } from '../../keyspaces/loading-markers.ts';
 import { isStagedKey } from '../../keyspaces/staged-keys.ts';
+import { StagedRename } from '../../keyspaces/staged-rename.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import { withSteps } from '../common/several-writes.ts';
@@ -17,16 +18,13 @@ import { FEATURES } from '../compat/features.ts';
 import { runOneThere, runThere } from './at-coordinator.ts';
 import { withKeyPinned } from './cache-use.ts';
 import { isTooMuch } from './in-steps.ts';
-import { COPY_PAGE } from './internal-commands.ts';
+import { BEGIN_COPY, COPY_PAGE } from './internal-commands.ts';
 
 export const INTERFERED = 'ERR kvd: another client wrote the key while it was restored';
 const ATTEMPTS = 3;
 const DEL = Buffer.from('DEL');
 
-interface Rename {
-  readonly staged: Buffer;
-  readonly key: Buffer;
-}
+type Entry = readonly [key: Buffer, value: Buffer];
 
 export function mayRenameInSteps({ services }: Call): boolean {
   return services.versions.refusalOf(FEATURES.safeReplacements) === undefined;
@@ -38,7 +36,7 @@ export function withStagedRenames(spec: CommandSpec): CommandSpec {
     if (!isStagedKey(staged) || staged.equals(key) || !mayRenameInSteps(call)) return spec.handler?.(call);
     const reply = (value: RespValue): void =>
       isTooMuch(value)
-        ? withKeyPinned(call, key, (pinned) => renameInSteps(pinned, { staged, key }))
+        ? withKeyPinned(call, key, (pinned) => renameInSteps(pinned, new StagedRename({ staged, target: key })))
         : call.reply(value);
     spec.handler?.(derivedCall(call, { reply }));
   };
@@ -46,16 +44,26 @@ export function withStagedRenames(spec: CommandSpec): CommandSpec {
 }
 
 /** An error that begins with OOM has left the target unchanged. */
-export function renameInSteps(call: Call, rename: Rename): void {
+export function renameInSteps(call: Call, rename: StagedRename): void {
   const steps = withSteps(call, { outlivesClient: true });
-  whileMarked(steps, rename.key, (done) => copyPages(steps, rename, done));
+  whileStored(steps, [markerEntry(rename.target), [rename.intent, rename.encode()]], (done) =>
+    runOneThere(steps, { commands: [[BEGIN_COPY, ...rename.keys]], keys: rename.keys, isReadOnly: false }, (reply) =>
+      errorOf(reply) === undefined ? copyPages(steps, rename, done) : steps.reply(reply),
+    ),
+  );
 }
 
-/** Replies OK once `work` has called back. If the marker cannot be deleted then, the key is complete all the same. */
-export function whileMarked(call: Call, key: Buffer, work: (done: () => void) => void): void {
-  const marker = Buffer.from(loadingMarkerOf(key));
-  runOnKey(call, [Buffer.from('SET'), marker, key], (reply) => {
-    if (errorOf(reply) === undefined) work(() => runOnKey(call, [DEL, marker], () => call.reply(OK)));
+export function markerEntry(key: Buffer): Entry {
+  return [Buffer.from(loadingMarkerOf(key)), key];
+}
+
+/** Keeps the entries, which share a slot, until `work` has called back. It then replies OK, even if they cannot be deleted. */
+export function whileStored(call: Call, entries: readonly Entry[], work: (done: () => void) => void): void {
+  const keys = entries.map(([key]) => key);
+  const run = (command: Command, done: (reply: RespValue) => void): void =>
+    runOneThere(call, { commands: [command], keys, isReadOnly: false }, done);
+  run([Buffer.from('MSET'), ...entries.flat()], (reply) => {
+    if (errorOf(reply) === undefined) work(() => run([DEL, ...keys], () => call.reply(OK)));
     else call.reply(reply);
   });
 }
@@ -69,20 +77,20 @@ export function runOnKey(call: Call, command: Command, done: (reply: RespValue) 
  * Starts again after a failed step, or after another client's write. The last attempt copies the remaining pages despite
  * such writes, so that a busy key does not stay truncated.
  */
-function copyPages(call: Call, { staged, key }: Rename, onComplete: () => void, attempt = 1): void {
-  const address = addressIn(call.services, key);
+function copyPages(call: Call, rename: StagedRename, onComplete: () => void, attempt = 1): void {
+  const { staged, progress, keys } = rename;
+  const address = addressIn(call.services, rename.target);
   const fail = (error: RespValue): void => {
-    if (attempt < ATTEMPTS) return copyPages(call, { staged, key }, onComplete, attempt + 1);
-    const advice = `to finish, rename the key that ends with ${staged.toString('latin1', staged.lastIndexOf(':kvd:'))} to it`;
-    call.reply(failure(`${errorOf(error)}; the key may differ from its new value; ${advice}`));
+    if (attempt < ATTEMPTS) return copyPages(call, rename, onComplete, attempt + 1);
+    call.reply(failure(`${errorOf(error)}; the cluster copies the rest of the new value by itself`));
   };
   const failing = derivedCall(call, { reply: fail });
   let isDisturbed = false;
   const step = (from: Buffer | undefined, context?: Uint8Array): void => {
     if (from === undefined && isDisturbed) return fail(failure(INTERFERED));
-    const commands = [from === undefined ? [DEL, staged] : [COPY_PAGE, key, staged, from]];
+    const commands = [from === undefined ? [DEL, staged, progress] : [COPY_PAGE, ...keys, from]];
     const watched = context === undefined || isDisturbed ? [] : [{ address, context }];
-    runThere(failing, { commands, keys: [key, staged], isReadOnly: false, watched }, ([reply] = [], written) => {
+    runThere(failing, { commands, keys, isReadOnly: false, watched }, ([reply] = [], written) => {
       if (reply === undefined) {
         isDisturbed = true;
         return attempt < ATTEMPTS ? fail(failure(INTERFERED)) : step(from);

@@ -4,6 +4,7 @@ import type { NodeServices } from '../../driver/services.ts';
 import { CHANNEL, SHARD_CHANNEL } from '../../messaging/subscriptions.ts';
 import { ClientRegistry } from '../../sessions/client-registry.ts';
 import { Session } from '../../sessions/session.ts';
+import type { Call } from '../command-spec.ts';
 import { resolve, run } from '../command-table.ts';
 
 /** These commands take longer than those on keys, and a loop of them must reach the limit on steps as soon. */
@@ -29,11 +30,19 @@ export function askNode(services: NodeServices, args: Command): RespValue {
 
 /** Runs a command without a connection. Its handler must reply within the call. */
 export function runDetached(services: NodeServices, clients: ClientRegistry<Session>, args: Command): RespValue {
+  let result: RespValue = null;
+  run(resolve(args), detachedCall(services, clients, { args, reply: (value) => void (result = value) }));
+  return result;
+}
+
+/** A call of the node itself, which has no connection. */
+export function detachedCall(
+  services: NodeServices,
+  clients: ClientRegistry<Session>,
+  { args, reply }: Pick<Call, 'args' | 'reply'>,
+): Call {
   const session = new Session({ id: 0, clients, nowMs: services.runtime.clock.monotonicMs() });
   session.authenticated = true;
   session.database = services.database;
-  let result: RespValue = null;
-  const reply = (value: RespValue): void => void (result = value);
-  run(resolve(args), { services, session, protocol: 2, args, overrides: undefined, local: false, reply });
-  return result;
+  return { services, session, protocol: 2, args, overrides: undefined, local: false, reply };
 }

@@ -1,7 +1,7 @@
 /** What a key holds, read as a whole and written as a whole: all of it is in memory. */
 import { Buffer } from 'node:buffer';
 import { deadlineMsOf, type KeyType } from '@kvd/replication';
-import { after, type Element, NO_SUCH_KEY, NOTHING, Refused, refusalOfSize, TooMuch } from '@kvd/redis';
+import { type Element, NOTHING, refusalOfSize, TooMuch } from '@kvd/redis';
 import type { StoredElement } from '../transactions/touched-order.ts';
 import { putWith } from './key-writer.ts';
 import { StoredCollection } from '../transactions/collection.ts';
@@ -10,8 +10,6 @@ import { asBuffer } from '@kvd/replication/internal';
 
 /** What each element counts besides its name and value. */
 const ELEMENT_OVERHEAD_BYTES = 32;
-
-const PAGE = { elements: 1000, bytes: 2 * 1024 * 1024 } as const;
 
 export type CopiedElement = Element<Buffer> & { readonly deadlineMs: number | undefined };
 
@@ -69,37 +67,13 @@ export function writeContent(transaction: Transaction, key: Uint8Array, content:
   addElements(transaction, key, content, deadlineMs);
 }
 
-function addElements(transaction: Transaction, key: Uint8Array, content: Content, deadlineMs?: number): void {
+export function addElements(transaction: Transaction, key: Uint8Array, content: Content, deadlineMs?: number): void {
   const collection = transaction.open(key, content.type, StoredCollection);
   for (const element of content.elements)
     collection.change(element.name, putWith(element.value, { deadline: element.deadlineMs }));
   if (deadlineMs === undefined) return;
   collection.settle();
   transaction.change(key, { type: 'expire', atMs: deadlineMs, answer: 'presence' });
-}
-
-/**
- * Copies the next elements of a collection, starting at the name `from`. The first page, for which `from` is empty,
- * replaces the target. Returns where the next page starts, or an empty name after the last one. Throws Refused.
- */
-export function copyPage(
-  transaction: Transaction,
-  { source, target, from }: Readonly<Record<'source' | 'target' | 'from', Buffer>>,
-): Uint8Array {
-  const type = transaction.typeOf(source);
-  if (type === undefined || type === 'string') throw new Refused(NO_SUCH_KEY);
-  const elements: CopiedElement[] = [];
-  let next: Uint8Array = NOTHING;
-  let bytes = 0;
-  for (const element of transaction.open(source, type, StoredCollection).elements({ from })) {
-    bytes += element.name.length + element.value.length;
-    if (elements.push(copyOf(element)) < PAGE.elements && bytes < PAGE.bytes) continue;
-    next = after(element.name);
-    break;
-  }
-  const write = from.length === 0 ? writeContent : addElements;
-  if (elements.length > 0) write(transaction, target, { type, elements }, deadlineOfKey(transaction, source));
-  return next;
 }
 
 export function deadlineOfKey(transaction: Transaction, key: Uint8Array): number | undefined {

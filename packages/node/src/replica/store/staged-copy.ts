@@ -1,0 +1,104 @@
+/**
+ * Copies a staged collection to its target, one page in each transaction. The same transaction stores the progress in a
+ * third key, so that any node can resume the copy (docs/reference/formats.md "Staged keys").
+ */
+import { Buffer } from 'node:buffer';
+import { after, NO_SUCH_KEY, NOTHING, Refused } from '@kvd/redis';
+import { deadlineMsOf } from '@kvd/replication';
+import { asBuffer } from '@kvd/replication/internal';
+import { removedIn } from '../collections/visibility.ts';
+import { StoredCollection } from '../transactions/collection.ts';
+import type { Transaction } from '../transactions/transaction.ts';
+import { addElements, type CopiedElement, copyOf, deadlineOfKey, writeContent } from './contents.ts';
+import { putWith } from './key-writer.ts';
+
+const PAGE = { elements: 1000, bytes: 2 * 1024 * 1024 } as const;
+
+export type CopyKeys = Readonly<Record<'target' | 'staged' | 'progress', Buffer>>;
+/** `dropped`: the copy never began, or a client has deleted or replaced one of its keys. */
+export type CopyState = 'copying' | 'complete' | 'dropped';
+
+interface Progress {
+  /** Changes when the target is deleted or replaced, but not when its elements change. */
+  readonly removed: string;
+  /** Where the next page starts, in Base64. It is empty before the first page, and absent after the last. */
+  readonly next: string | undefined;
+}
+
+/** Must be acknowledged before the first page. A lost coordinator could otherwise come back with a page that nobody knows of. */
+export function beginCopy(transaction: Transaction, keys: CopyKeys): void {
+  saveProgress(transaction, keys, NOTHING);
+}
+
+/**
+ * Copies the elements from the name `from` on. The first page, for which `from` is empty, replaces the target. Later
+ * pages keep what clients have written. Returns where the next page starts, unless this was the last. Throws Refused.
+ */
+export function copyPage(transaction: Transaction, keys: CopyKeys, from: Buffer): Uint8Array | undefined {
+  const { staged, target } = keys;
+  const type = transaction.typeOf(staged);
+  if (type === undefined || type === 'string') throw new Refused(NO_SUCH_KEY);
+  const elements: CopiedElement[] = [];
+  let next: Uint8Array | undefined;
+  let bytes = 0;
+  for (const element of transaction.open(staged, type, StoredCollection).elements({ from })) {
+    bytes += element.name.length + element.value.length;
+    if (elements.push(copyOf(element)) < PAGE.elements && bytes < PAGE.bytes) continue;
+    next = after(element.name);
+    break;
+  }
+  if (from.length === 0 || transaction.typeOf(target) === undefined)
+    writeContent(transaction, target, { type, elements }, deadlineOfKey(transaction, staged));
+  else {
+    const copied = transaction.open(target, type, StoredCollection);
+    addElements(transaction, target, { type, elements: elements.filter(({ name }) => !copied.has(name)) });
+  }
+  transaction.open(target, type, StoredCollection).settle();
+  saveProgress(transaction, keys, next);
+  return next;
+}
+
+/** Copies the page that the stored progress names. The staged key of a dropped copy is kept until `keptUntilMs`. */
+export function resumeCopy(transaction: Transaction, keys: CopyKeys, keptUntilMs: number): CopyState {
+  const state = advance(transaction, keys);
+  if (state === 'copying') return state;
+  transaction.delete(keys.progress);
+  const header = transaction.winnerOf(keys.staged);
+  if (state === 'complete') transaction.delete(keys.staged);
+  else if (header !== undefined && (deadlineMsOf(header) ?? Infinity) > keptUntilMs)
+    transaction.change(keys.staged, { type: 'expire', atMs: keptUntilMs, answer: 'presence' });
+  return state;
+}
+
+function advance(transaction: Transaction, keys: CopyKeys): CopyState {
+  const [progress, type] = [loadProgress(transaction, keys), transaction.typeOf(keys.staged)];
+  if (progress === undefined) return type === undefined ? 'complete' : 'dropped';
+  if (progress.next === undefined) return 'complete';
+  const isSameTarget =
+    progress.removed === removedOf(transaction, keys.target) &&
+    (progress.next === '' || transaction.typeOf(keys.target) === type);
+  if (!isSameTarget || type === undefined) return 'dropped';
+  copyPage(transaction, keys, Buffer.from(progress.next, 'base64'));
+  return 'copying';
+}
+
+function removedOf(transaction: Transaction, key: Buffer): string {
+  const record = transaction.recordOf(key);
+  return record === undefined ? '' : base64Of(removedIn(record).encode());
+}
+
+function loadProgress(transaction: Transaction, { progress }: CopyKeys): Progress | undefined {
+  const bytes = transaction.winnerOf(progress)?.bytes;
+  if (bytes === undefined) return undefined;
+  const [removed = '', next] = asBuffer(bytes).toString('latin1').split(' ');
+  return { removed, next };
+}
+
+function saveProgress(transaction: Transaction, { target, progress }: CopyKeys, next: Uint8Array | undefined): void {
+  const text = removedOf(transaction, target) + (next === undefined ? '' : ` ${base64Of(next)}`);
+  transaction.change(progress, putWith(Buffer.from(text), {}));
+}
+
+function base64Of(bytes: Uint8Array): string {
+  return asBuffer(bytes).toString('base64');
+}

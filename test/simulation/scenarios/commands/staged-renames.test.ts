@@ -1,0 +1,63 @@
+/** A key that is replaced in steps gets its whole new value, although the node that copies it dies. */
+import { stagedKeyOf } from '@kvd/node/internal';
+import { slotOf } from '@kvd/ring';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { renameInSteps } from '../../../../packages/node/src/commands/execution/staged-renames.ts';
+import { detachedCall } from '../../../../packages/node/src/commands/scripts/node-commands.ts';
+import { StagedRename } from '../../../../packages/node/src/keyspaces/staged-rename.ts';
+import { ClientRegistry } from '../../../../packages/node/src/sessions/client-registry.ts';
+import { textOf } from '../../workloads/kind.ts';
+import { Scenario } from '../scenario.ts';
+
+const FIELDS = 3500;
+const LAST = `f0${FIELDS - 1}`;
+const STAGED = String(stagedKeyOf(Buffer.from('uk'), () => 0));
+
+let scenario: Scenario;
+let [coordinator, survivor] = [];
+const say = async (line) => textOf(await scenario.send(survivor, ...line.split(' ')));
+
+beforeEach(async () => {
+  scenario = new Scenario(1, { nodes: 3, n: 3, r: 2, w: 2, mode: 'sloppy', datacenters: undefined });
+  await scenario.boot();
+  await scenario.wait(3000);
+  const owners = scenario
+    .machine(0)
+    .node.services.ring()
+    .row(slotOf(Buffer.from('uk')));
+  [coordinator, survivor] = owners.map((owner) => scenario.cluster.machines.find(({ id }) => id === owner));
+  await say('SADD uk old');
+  for (let from = 0; from < FIELDS; from += 500)
+    await say(
+      `HSET ${STAGED} ${Array.from({ length: 500 }, (_, i) => `f${`${from + i}`.padStart(5, '0')} v`).join(' ')}`,
+    );
+  // RENAME takes steps only for a key that is ten times as large.
+  const call = detachedCall(coordinator.node.services, new ClientRegistry(), { args: [], reply: () => {} });
+  coordinator.process.enter(() =>
+    renameInSteps(call, new StagedRename({ staged: Buffer.from(STAGED), target: Buffer.from('uk') })),
+  );
+  for (let tries = 0; !(await say('TYPE uk')).includes('hash'); tries++) expect(tries).toBeLessThan(1000);
+  scenario.cluster.crash(coordinator, 'keep-all', false);
+  await scenario.wait(3000);
+  expect(Number(await say('HLEN uk'))).toBeLessThan(FIELDS);
+});
+afterEach(() => scenario.end());
+
+test('another node copies the rest, and keeps what clients have written since', async () => {
+  await say(`HSET uk ${LAST} mine extra mine`);
+  await say('HDEL uk f00000 f00001');
+  const contents = async () => [await say('HLEN uk'), await say(`HGET uk ${LAST}`), await say('KEYS *')];
+  await scenario.wait(40_000);
+  expect(await contents()).toEqual([`${FIELDS - 1}`, 'mine', 'uk']);
+  scenario.cluster.start(coordinator);
+  await scenario.wait(40_000);
+  expect(await contents()).toEqual([`${FIELDS - 1}`, 'mine', 'uk']);
+});
+
+test('a key that a client has replaced since stays as it is, and the staged key expires', async () => {
+  await say('DEL uk');
+  await say('HSET uk only mine');
+  await scenario.wait(40_000);
+  expect([await say('HKEYS uk'), await say('KVD.STATS LOADING'), await say('DBSIZE')]).toEqual(['only', '[]', '2']);
+  expect(Number(await say(`TTL ${STAGED}`))).toBeGreaterThan(3000);
+});
