@@ -40,10 +40,11 @@ describe('imports', () => {
   test('the folders of the node import downwards only', () => {
     const planted = [
       toSource('packages/node/src/peers/a.ts', "import { b } from '../commands/b.ts';\n"),
-      toSource('packages/node/src/replica/c.ts', "import { d } from '../node.ts';\n"),
+      toSource('packages/node/src/always-writable/replica/c.ts', "import { d } from '../../node.ts';\n"),
+      toSource('packages/node/src/always-writable/replica/f.ts', "import { g } from '../../consistent/g.ts';\n"),
       toSource('packages/node/src/attic/e.ts', ''),
     ];
-    expect(checkLayers(planted)).toHaveLength(3);
+    expect(checkLayers(planted)).toHaveLength(4);
     expect(checkLayers(sources)).toEqual([]);
   });
 

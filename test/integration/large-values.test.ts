@@ -5,7 +5,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { Loader } from '../../packages/cli/src/kvctl/transfer/loader.ts';
+import { Loader } from '../../packages/cli/src/kvctl/transfer/writing/loader.ts';
 import { NodeError } from '../../packages/node/src/errors.ts';
 import { DevCluster, PATIENT } from './support/dev-cluster.ts';
 import { scratchDirectory, startRedis } from './support/migration.ts';

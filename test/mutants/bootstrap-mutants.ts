@@ -1,7 +1,7 @@
 /** Bugs of the bootstrap by tables. */
 import type { TestMutant } from './ring-mutants.ts';
 
-const file = 'packages/node/src/maintenance/bootstrap/page-ingestion.ts';
+const file = 'packages/node/src/always-writable/maintenance/bootstrap/page-ingestion.ts';
 const test = 'test/simulation/scenarios/cluster/bootstrap-by-tables.test.ts';
 
 export const BOOTSTRAP_MUTANTS: readonly TestMutant[] = [

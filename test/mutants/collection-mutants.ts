@@ -11,7 +11,7 @@ export const SEEDED_COLLECTION_MUTANTS: readonly Mutant[] = [
     bug: 'LLEN: a key that two nodes created with different types counts the elements of both',
     edits: [
       {
-        file: 'packages/node/src/replica/collections/summaries.ts',
+        file: 'packages/node/src/always-writable/replica/collections/summaries.ts',
         find: '    if (live === undefined || live === 0) return live;\n',
         replace: '    if (live === undefined || live >= 0) return live;\n',
       },
@@ -45,7 +45,7 @@ export const SEEDED_COLLECTION_MUTANTS: readonly Mutant[] = [
       },
       // Requests of one turn share a batch, which would hide the bug.
       {
-        file: 'packages/node/src/driver/entry.ts',
+        file: 'packages/node/src/services/entry.ts',
         find: 'this.#driver.machines.readRouter.read(read);',
         replace:
           'this.runtime.timers.set(this.runtime.random.uint32() % 4, () => this.#driver.machines.readRouter.read(read));',
@@ -66,7 +66,7 @@ export const SEEDED_COLLECTION_MUTANTS: readonly Mutant[] = [
       },
       // Requests of one turn share a batch, which would hide the bug.
       {
-        file: 'packages/node/src/driver/entry.ts',
+        file: 'packages/node/src/services/entry.ts',
         find: 'this.#driver.machines.router.write(write);',
         replace:
           'this.runtime.timers.set(this.runtime.random.uint32() % 4, () => this.#driver.machines.router.write(write));',
@@ -98,7 +98,7 @@ export const COLLECTION_MUTANTS: readonly TestMutant[] = [
     bug: 'MULTI: of what was written as one an owner keeps the first record alone',
     edits: [
       {
-        file: 'packages/node/src/replica/replica-merge.ts',
+        file: 'packages/node/src/always-writable/replica/replica-merge.ts',
         find: "      if (refused !== '') return refused;\n",
         replace: '      return refused;\n',
       },
@@ -111,7 +111,7 @@ export const COLLECTION_MUTANTS: readonly TestMutant[] = [
     bug: 'TTL: what was in a hash that has expired is there again with the next write',
     edits: [
       {
-        file: 'packages/node/src/replica/collections/visibility.ts',
+        file: 'packages/node/src/always-writable/replica/collections/visibility.ts',
         find: 'removedIn(stripExpired(header, nowMs))',
         replace: 'removedIn(header)',
       },
@@ -124,7 +124,7 @@ export const COLLECTION_MUTANTS: readonly TestMutant[] = [
     bug: 'LPOP: an element that both sides have taken away is there again, as if nobody had',
     edits: [
       {
-        file: 'packages/node/src/replica/store/list.ts',
+        file: 'packages/node/src/always-writable/replica/store/list.ts',
         find: '    this.removeAll(taken.map(({ name }) => name));\n',
         replace: '',
       },
@@ -137,7 +137,7 @@ export const COLLECTION_MUTANTS: readonly TestMutant[] = [
     bug: 'RPUSH: the element that a lost coordinator had pushed is there beside that of the one which took its place',
     edits: [
       {
-        file: 'packages/node/src/replica/transactions/working-set.ts',
+        file: 'packages/node/src/always-writable/replica/transactions/working-set.ts',
         find: 'rerun: this.isRepeated && !namesLater ? this.#rerun(key, stamp) : undefined',
         replace: 'rerun: undefined',
       },

@@ -7,7 +7,7 @@ export const DATACENTER_MUTANTS: readonly TestMutant[] = [
     bug: 'DC: a write that needs a quorum here counts what another data centre has answered',
     edits: [
       {
-        file: 'packages/node/src/quorum/writes/local-commits.ts',
+        file: 'packages/node/src/always-writable/quorum/writes/local-commits.ts',
         find: '      if (hasOthers) across.spread(received.remoteStream, address, effect.state, this.absent);\n',
         replace: `      const { near } = this.#context.placement;
       const another = near.row(slot).find((id) => id !== self) as string;
@@ -27,7 +27,7 @@ export const DATACENTER_MUTANTS: readonly TestMutant[] = [
     bug: 'DC: a node that gets a write from remote acknowledges it before the others there hold it, and dies',
     edits: [
       {
-        file: 'packages/node/src/quorum/datacenters/datacenter-gateway.ts',
+        file: 'packages/node/src/always-writable/quorum/datacenters/datacenter-gateway.ts',
         find: '    if (open === 0) return answer();\n    const { budget }',
         replace: '    answer();\n    const { budget }',
       },
@@ -40,7 +40,7 @@ export const DATACENTER_MUTANTS: readonly TestMutant[] = [
     bug: 'DC: of the writes that a whole data centre has missed, only so many are kept for it',
     edits: [
       {
-        file: 'packages/node/src/replica/records/record-store.ts',
+        file: 'packages/node/src/always-writable/replica/records/record-store.ts',
         find: '    this.counters.hintsStored++;\n',
         replace:
           "    if (target.startsWith('@') && this.#deps.hints.slotsOf(target) >= 2) return;\n    this.counters.hintsStored++;\n",

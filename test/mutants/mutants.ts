@@ -48,17 +48,17 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B19: a delivered hint takes the place of what the owner holds, instead of being merged',
     edits: [
       {
-        file: 'packages/node/src/replica/replica-merge.ts',
+        file: 'packages/node/src/always-writable/replica/replica-merge.ts',
         find: '  /** Keeps a hint for an owner',
         replace: '  #isHandoff = false;\n\n  /** Keeps a hint for an owner',
       },
       {
-        file: 'packages/node/src/replica/replica-merge.ts',
+        file: 'packages/node/src/always-writable/replica/replica-merge.ts',
         find: '      this.#isOvertaken = false;\n',
         replace: "      this.#isOvertaken = false;\n      this.#isHandoff = purpose === 'handoff';\n",
       },
       {
-        file: 'packages/node/src/replica/replica-merge.ts',
+        file: 'packages/node/src/always-writable/replica/replica-merge.ts',
         find: '    if (!isHolder) this.#checkHint(batch, address, record);\n',
         replace:
           '    if (isHolder && this.#isHandoff) this.#deps.keeper.put(batch, address, this.#store.read(address), Buffer.from(record));\n' +
@@ -99,12 +99,12 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'AE: replicas that no hint and no read brings together stay apart',
     edits: [
       {
-        file: 'packages/node/src/driver/background-machines.ts',
+        file: 'packages/node/src/always-writable/driver/background-machines.ts',
         find: '(now) => antiEntropy.tick(now)',
         replace: '() => {}',
       },
       {
-        file: 'packages/node/src/quorum/routing/peer-watch.ts',
+        file: 'packages/node/src/always-writable/quorum/routing/peer-watch.ts',
         find: '    antiEntropy.memberReturned(node, now);\n',
         replace: '',
       },
@@ -132,7 +132,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B21: a record is stored, and the change of its leaf only remembered: after a crash the tree is another',
     edits: [
       {
-        file: 'packages/node/src/replica/records/slot-sums.ts',
+        file: 'packages/node/src/always-writable/replica/records/slot-sums.ts',
         find: '    if (batch !== undefined) addLanes(batch,',
         replace: '    if (batch !== undefined && addition.readInt32LE(2 + KEYS_LANE * 4) > 0) addLanes(batch,',
       },
@@ -228,7 +228,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B30: hints that were kept before a restart are never delivered after it',
     edits: [
       {
-        file: 'packages/node/src/replica/hint-store.ts',
+        file: 'packages/node/src/always-writable/replica/hint-store.ts',
         find: "      this.#note(key.toString('latin1', MARKERS.length, end), key.readUInt16BE(end));\n",
         replace: "      if (end < 0) this.#note(key.toString('latin1', MARKERS.length, end), key.readUInt16BE(end));\n",
       },
@@ -250,7 +250,7 @@ export const MUTANTS: readonly Mutant[] = [
         replace: '    const next = wall;\n',
       },
       {
-        file: 'packages/node/src/replica/dot-issuer.ts',
+        file: 'packages/node/src/always-writable/replica/dot-issuer.ts',
         find: 'Math.max(now, after + 1)',
         replace: 'now',
       },
@@ -283,7 +283,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B29: timeouts are counted by a clock that may jump',
     edits: [
       {
-        file: 'packages/node/src/driver/driver.ts',
+        file: 'packages/node/src/always-writable/driver/driver.ts',
         find: '    return this.parts.runtime.clock.monotonicMs();\n',
         replace: '    return this.parts.runtime.clock.wallMs();\n',
       },
@@ -314,7 +314,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B18: a hint or a repair of before a flush is taken after it',
     edits: [
       {
-        file: 'packages/node/src/replica/records/known-address.ts',
+        file: 'packages/node/src/always-writable/replica/records/known-address.ts',
         find: "  return generationOfAddress(address) === generations.generationOf(database) ? '' : 'generation';\n",
         replace: "  return '';\n",
       },
@@ -370,7 +370,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B33: damaged tables are found, and nobody mends them: their keys cannot be read on that node for ever',
     edits: [
       {
-        file: 'packages/node/src/maintenance/scrub/corruption-repair.ts',
+        file: 'packages/node/src/always-writable/maintenance/scrub/corruption-repair.ts',
         find: '    if (!this.#isMending && !this.#nextRepair.isDue) this.#nextRepair.after(delayMs);\n',
         replace: '    if (delayMs >= 0) return;\n',
       },
@@ -383,7 +383,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'LOOP: INFO counts the keys by looking at each: when many clients connect, the node stands still',
     edits: [
       {
-        file: 'packages/node/src/replica/records/record-keeper.ts',
+        file: 'packages/node/src/always-writable/replica/records/record-keeper.ts',
         find: '    const { expiry, summaries } = this.stores;\n',
         replace:
           '    const { expiry, summaries, engine } = this.stores;\n    using cursor = engine.cursor();\n    while (cursor.next());\n',

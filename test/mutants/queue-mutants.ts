@@ -37,7 +37,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     bug: 'XREADGROUP: an entry that arrives with an ID below the position of the group is never delivered',
     edits: [
       {
-        file: 'packages/node/src/replica/store/streams/deliveries.ts',
+        file: 'packages/node/src/always-writable/replica/store/streams/deliveries.ts',
         find: 'if (last > after) holes.push({ writer, after, last, beforeMs });',
         replace: '',
       },

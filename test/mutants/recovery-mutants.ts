@@ -10,7 +10,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     bug: 'B18: a restored node finishes the requests that it began before it knew that it is outdated',
     edits: [
       {
-        file: 'packages/node/src/maintenance/expiry/stable-time.ts',
+        file: 'packages/node/src/always-writable/maintenance/expiry/stable-time.ts',
         find: 'return stable > this.said && !this.#deps.isNew;',
         replace: 'return stable < 0;',
       },
@@ -24,7 +24,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     bug: 'B18: a deleted value stays in a restored record into which a newer write was merged',
     edits: [
       {
-        file: 'packages/node/src/maintenance/anti-entropy/local-replica-store.ts',
+        file: 'packages/node/src/always-writable/maintenance/anti-entropy/local-replica-store.ts',
         find: 'if (left === held) continue;',
         replace: 'if (left !== undefined) continue;',
       },
@@ -52,19 +52,19 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     bug: 'LPOP: owners do not report that two coordinators have removed the same element',
     edits: [
       {
-        file: 'packages/node/src/replica/replica-merge.ts',
+        file: 'packages/node/src/always-writable/replica/replica-merge.ts',
         find: 'writer !== undefined && isConflict(',
         replace: 'writer !== undefined && !isElement(address) && isConflict(',
       },
       {
-        file: 'packages/node/src/quorum/writes/slot-leases.ts',
+        file: 'packages/node/src/always-writable/quorum/writes/slot-leases.ts',
         find: 'LEASE_VERSION = 6',
         replace: 'LEASE_VERSION = 99',
       },
       // Second owners coordinate their own clients' writes, and no lease holds them back. This makes two
       // coordinators common, and is harmless while conflicts are reported.
       {
-        file: 'packages/node/src/quorum/routing/planner.ts',
+        file: 'packages/node/src/always-writable/quorum/routing/planner.ts',
         find: 'const able = owners.toSorted((a, b) => rank(a) - rank(b));',
         replace: 'const able = owners[1] === self ? [self, ...owners.filter((node) => node !== self)] : owners;',
       },

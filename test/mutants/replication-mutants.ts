@@ -29,7 +29,7 @@ export const REPLICATION_MUTANTS: readonly TestMutant[] = [
         replace: "    return 'new';\n",
       },
       {
-        file: 'packages/node/src/retries/unread-answers.ts',
+        file: 'packages/node/src/always-writable/retries/unread-answers.ts',
         find: 'Math.max(open, this.#since(slot, nowMs))',
         replace: 'open',
       },
@@ -41,19 +41,19 @@ export const REPLICATION_MUTANTS: readonly TestMutant[] = [
     bug: 'EXEC: owners report a conflict only to the write with the earlier timestamp',
     edits: [
       {
-        file: 'packages/node/src/replica/conflicts.ts',
+        file: 'packages/node/src/always-writable/replica/conflicts.ts',
         find: '!hasChanged(held, seen, writer) &&',
         replace: `!held.values.some((value) =>
           incoming.values.every(({ hybridTime }) => hybridTime < value.hybridTime) &&
           isUnseen(value, seen, writer)) &&`,
       },
       {
-        file: 'packages/node/src/replica/conflicts.ts',
+        file: 'packages/node/src/always-writable/replica/conflicts.ts',
         find: 'return held.values.some((value) => isUnseen(value, seen, writer));',
         replace: 'return false;',
       },
     ],
-    test: 'packages/node/test/replica/conflicts.test.ts',
+    test: 'packages/node/test/always-writable/replica/conflicts.test.ts',
   },
   {
     name: 'script-runs-twice',

@@ -43,12 +43,12 @@ export const RING_MUTANTS: readonly TestMutant[] = [
     bug: 'B25: who has left a slot answers that there is nothing',
     edits: [
       {
-        file: 'packages/node/src/replica/replica.ts',
+        file: 'packages/node/src/always-writable/replica/replica.ts',
         find: "    if (placement.isOutdated(slot, ringEpoch)) return 'epoch';\n",
         replace: '',
       },
     ],
-    test: 'packages/node/test/replica/replica.test.ts',
+    test: 'packages/node/test/always-writable/replica/replica.test.ts',
   },
   {
     name: 'quorum-of-either-row',
@@ -97,12 +97,12 @@ export const RING_MUTANTS: readonly TestMutant[] = [
     bug: 'B18: a tombstone is removed while a hint holds an older value',
     edits: [
       {
-        file: 'packages/node/src/maintenance/expiry/stable-time.ts',
+        file: 'packages/node/src/always-writable/maintenance/expiry/stable-time.ts',
         find: 'isSettled && keeping().length === 0',
         replace: 'isSettled',
       },
     ],
-    test: 'packages/node/test/maintenance/expiry/stable-time.test.ts',
+    test: 'packages/node/test/always-writable/maintenance/expiry/stable-time.test.ts',
   },
   {
     name: 'tombstone-before-request',
@@ -120,8 +120,12 @@ export const RING_MUTANTS: readonly TestMutant[] = [
     name: 'tombstone-before-left-copy',
     bug: 'B18: a tombstone is removed while a former owner still has its copy',
     edits: [
-      { file: 'packages/node/src/maintenance/expiry/stable-time.ts', find: ' && copies.leaving === 0', replace: '' },
+      {
+        file: 'packages/node/src/always-writable/maintenance/expiry/stable-time.ts',
+        find: ' && copies.leaving === 0',
+        replace: '',
+      },
     ],
-    test: 'packages/node/test/maintenance/expiry/stable-time.test.ts',
+    test: 'packages/node/test/always-writable/maintenance/expiry/stable-time.test.ts',
   },
 ];

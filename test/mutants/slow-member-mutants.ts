@@ -6,7 +6,11 @@ export const SLOW_MEMBER_MUTANTS: readonly TestMutant[] = [
     name: 'slow-member-coordinates',
     bug: 'a slow primary stays the coordinator of its slots',
     edits: [
-      { file: 'packages/node/src/quorum/routing/planner.ts', find: '2 : Number(isSlow(node))', replace: '2 : 0' },
+      {
+        file: 'packages/node/src/always-writable/quorum/routing/planner.ts',
+        find: '2 : Number(isSlow(node))',
+        replace: '2 : 0',
+      },
     ],
     test: 'test/simulation/scenarios/cluster/slow-member.test.ts',
     only: 'requests stay quick while one node of 3 has a slow link',
@@ -16,7 +20,7 @@ export const SLOW_MEMBER_MUTANTS: readonly TestMutant[] = [
     bug: 'a member with a slow disk is taken for healthy',
     edits: [
       {
-        file: 'packages/node/src/quorum/replica-requests.ts',
+        file: 'packages/node/src/always-writable/quorum/replica-requests.ts',
         find: "deps.replica.settled(durability, () => deps.send(from, { kind: 'health-reply', stream }));",
         replace: "deps.send(from, { kind: 'health-reply', stream });",
       },
@@ -29,11 +33,11 @@ export const SLOW_MEMBER_MUTANTS: readonly TestMutant[] = [
     bug: 'a primary that was passed over answers from its own copy',
     edits: [
       {
-        file: 'packages/node/src/quorum/routing/fence.ts',
+        file: 'packages/node/src/always-writable/quorum/routing/fence.ts',
         find: 'const TAKEN_OVER_MS = 10_000;',
         replace: 'const TAKEN_OVER_MS = 0;',
       },
     ],
-    test: 'packages/node/test/quorum/routing/fence.test.ts',
+    test: 'packages/node/test/always-writable/quorum/routing/fence.test.ts',
   },
 ];

@@ -72,20 +72,22 @@ export function checkArrows(sources: readonly SourceFile[]): string[] {
 const LAYERS = [
   'runtime',
   'settings',
+  'resources',
   'peers',
   'stats',
   'keyspaces',
   'requests',
   'membership',
-  'retries',
   'messaging',
-  'caches',
-  'replica',
+  'eviction',
   'consistent',
+  'always-writable/retries',
+  'always-writable/replica',
+  'always-writable/maintenance',
+  'always-writable/quorum',
+  'always-writable/driver',
   'backup',
-  'maintenance',
-  'quorum',
-  'driver',
+  'services',
   'sessions',
   'commands',
   'clients',
@@ -100,15 +102,21 @@ const BACKUP_READER = `${NODE}backup/backup-reader.ts`;
 
 export function checkLayers(sources: readonly SourceFile[]): string[] {
   const layerOf = (path: string): number => {
-    const parts = path.slice(NODE.length).split('/');
-    return parts.length === 1 ? LAYERS.length : LAYERS.indexOf(parts[0] as string);
+    const name = path.slice(NODE.length);
+    return name.includes('/') ? LAYERS.findIndex((layer) => name.startsWith(`${layer}/`)) : LAYERS.length;
   };
   return sources.flatMap(({ path, imports }) => {
     if (!path.startsWith(NODE) || path === BACKUP_READER) return [];
     if (layerOf(path) < 0) return [`${path}: its folder is not listed in LAYERS`];
     const targets = imports.filter((specifier) => specifier.startsWith('.')).map((to) => resolveImport(path, to));
     const upward = targets.filter((to) => to !== GROUND && layerOf(to) > layerOf(path));
-    return upward.map((to) => `${path}: imports ${to}, which is above it`);
+    const sideways = targets.filter(
+      (to) => path.startsWith(`${NODE}always-writable/`) && to.startsWith(`${NODE}consistent/`),
+    );
+    return [
+      ...upward.map((to) => `${path}: imports ${to}, which is above it`),
+      ...sideways.map((to) => `${path}: imports ${to}, which belongs to the other kind of database`),
+    ];
   });
 }
 
@@ -154,8 +162,8 @@ const CLI_FILE_READERS = [
   'kvctl/backup/storage/directory-storage.ts',
   'kvctl/backup/storage/s3-settings.ts',
   'kvctl/tls-files.ts',
-  'kvctl/transfer/import-file.ts',
-  'kvctl/transfer/bulk/key-sorter.ts',
+  'kvctl/transfer/import/files/import-file.ts',
+  'kvctl/transfer/writing/bulk/key-sorter.ts',
   'kvd/format-check.ts',
   'kvd/cluster-state-file.ts',
   'scaling/provisioners.ts',

@@ -17,5 +17,9 @@ export {
   verifyDirectory,
   type VerifyProgress,
 } from '@kvd/lsm';
-export { type DescribedEntry, type DescribedValue, describeEntry } from './replica/directory/entry-description.ts';
+export {
+  type DescribedEntry,
+  type DescribedValue,
+  describeEntry,
+} from './always-writable/replica/directory/entry-description.ts';
 export { salvageNode } from './lifecycle/salvage.ts';

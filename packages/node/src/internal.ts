@@ -1,7 +1,7 @@
 /** What other kvd packages need from the node. Any release may change or remove these exports. */
 export { clusterIdOf } from './commands/cluster/cluster-id.ts';
 export { chunksOf, commandsToAdd, Glob, libraryOfCode, stringCommands, textOfScore } from '@kvd/redis/rdb';
-export { FORMAT_FILE, parseFormat } from './replica/directory/directory-format.ts';
+export { FORMAT_FILE, parseFormat } from './always-writable/replica/directory/directory-format.ts';
 export { LOADING_PREFIX, loadingMarkerOf } from './keyspaces/loading-markers.ts';
 export { isStagedKey, stagedKeyOf } from './keyspaces/staged-keys.ts';
 export { SLOT_COUNT, slotOf } from '@kvd/ring';
@@ -9,7 +9,7 @@ export { shardsOf } from './keyspaces/database-layout.ts';
 export { type FlushNote, nameOfNote } from './backup/flush-notes.ts';
 export type { DatabaseStatus } from './consistent/group/status.ts';
 export type { HotShard } from './stats/hot-keys.ts';
-export type { TransferProgress } from './maintenance/bootstrap/transfer-meter.ts';
+export type { TransferProgress } from './always-writable/maintenance/bootstrap/transfer-meter.ts';
 export type { ConsoleHandler, ConsoleRequest } from './admin/admin-server.ts';
 export type { MachineReport } from './commands/cluster/machine-report.ts';
 export { isLoopback } from './runtime/address.ts';
@@ -24,4 +24,4 @@ export {
   type LoadedKey,
   type LoadPlan,
   PAGE_MAX,
-} from './maintenance/bulk-load/load-format.ts';
+} from './always-writable/maintenance/bulk-load/load-format.ts';

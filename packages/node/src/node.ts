@@ -18,26 +18,26 @@ import { takeSettings } from './commands/server/config.ts';
 import { keysHere } from './commands/server/info.ts';
 import { Access } from './settings/access.ts';
 import { liveSettings } from './settings/live-settings.ts';
-import { Driver } from './driver/driver.ts';
-import { Entry } from './driver/entry.ts';
+import { Driver } from './always-writable/driver/driver.ts';
+import { Entry } from './services/entry.ts';
 import { NodeError } from './errors.ts';
-import type { NodeParts } from './driver/node-parts.ts';
-import { checkFormat } from './replica/directory/directory-format.ts';
+import type { NodeParts } from './services/node-parts.ts';
+import { checkFormat } from './always-writable/replica/directory/directory-format.ts';
 import {
   type FirstStart,
   type LocalState,
   type Outgrown,
   openLocalState,
   outgrow,
-} from './replica/directory/local-state.ts';
+} from './always-writable/replica/directory/local-state.ts';
 import { SentinelState } from './messaging/sentinel-state.ts';
 import { Applicants } from './membership/applicants.ts';
 import { dialledHost, whoIsThere } from './membership/member-addresses.ts';
 import type { Runtime, Socket } from './runtime/runtime.ts';
 import type { FileShares } from './runtime/open-files.ts';
-import { TurnBudget } from './runtime/turn-budget.ts';
+import { TurnBudget } from './resources/scheduler.ts';
 import { RespServer } from './clients/server.ts';
-import type { NodeServices } from './driver/services.ts';
+import type { NodeServices } from './services/services.ts';
 import { nodeStats } from './lifecycle/node-stats.ts';
 import {
   type NodeContext,
@@ -312,7 +312,7 @@ export class KvdNode {
       this.config.sentinelPort,
     );
     parts.stable.adopt(this.#outdatedBy);
-    const entry = new Entry(parts, driver, () => nodeStats(driver, this.#running, this.#startedMs));
+    const entry = new Entry(parts, driver, () => nodeStats(parts, driver, this.#running, this.#startedMs));
     this.#running.services = entry;
     engine.onFailure((error) => {
       if (this.#phase === 'ready' && isDiskFull(error)) this.#starting = this.#openAgain(engine, error);

@@ -5,9 +5,9 @@
 import type { Consistency, WriteOperation, WriteOutcome } from '@kvd/replication';
 import { expect, it } from 'vitest';
 import { commandsAtCoordinator } from '../src/commands/execution/coordinator.ts';
-import { OpenReads } from '../src/replica/transactions/open-reads.ts';
+import { OpenReads } from '../src/requests/open-reads.ts';
 import { DriverCluster } from './driver-cluster.ts';
-import { textOf } from './replica/local-node.ts';
+import { textOf } from './always-writable/replica/local-node.ts';
 import fc from 'fast-check';
 import { sized } from '../../../test/size.ts';
 

@@ -2,7 +2,7 @@
 import { LsmError } from '@kvd/lsm';
 import { expect, it } from 'vitest';
 import { commandsAtCoordinator } from '../src/commands/execution/coordinator.ts';
-import { OpenReads } from '../src/replica/transactions/open-reads.ts';
+import { OpenReads } from '../src/requests/open-reads.ts';
 import { ClusterClient } from './cluster-client.ts';
 import { DriverCluster } from './driver-cluster.ts';
 

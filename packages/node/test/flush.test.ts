@@ -15,8 +15,8 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ClusterClient } from './cluster-client.ts';
 import { DriverCluster } from './driver-cluster.ts';
-import { addressOf, replicateOf } from './replica/local-node.ts';
-import { written } from './replica/records.ts';
+import { addressOf, replicateOf } from './always-writable/replica/local-node.ts';
+import { written } from './always-writable/replica/records.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
 

@@ -5,7 +5,7 @@
 import { decodeRecord, type ReadOutcome, type WriteOperation, type WriteOutcome } from '@kvd/replication';
 import { describe, expect, it } from 'vitest';
 import { addressOf, DriverCluster, type Sent } from './driver-cluster.ts';
-import { type LocalNodeOptions, textOf } from './replica/local-node.ts';
+import { type LocalNodeOptions, textOf } from './always-writable/replica/local-node.ts';
 
 const NX: WriteOperation = { type: 'put', value: Buffer.from('nx'), supersedes: 'held', condition: 'absent' };
 const INCR: WriteOperation = { type: 'add', delta: 1n };

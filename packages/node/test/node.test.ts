@@ -11,7 +11,7 @@ import type { Network, Runtime } from '../src/runtime/runtime.ts';
 import type { ConsistencyOverrides } from '../src/keyspaces/consistency.ts';
 import { ManualTime } from './fakes/manual-time.ts';
 import { MemoryNetwork } from './fakes/memory-network.ts';
-import { textOf } from './replica/local-node.ts';
+import { textOf } from './always-writable/replica/local-node.ts';
 
 class World {
   readonly time = new ManualTime();

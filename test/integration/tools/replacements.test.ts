@@ -2,7 +2,7 @@
 import { stagedKeyOf } from '@kvd/node/internal';
 import { buildDumpPayload } from '@kvd/node/rdb';
 import { expect, onTestFinished, test } from 'vitest';
-import { Loader } from '../../../packages/cli/src/kvctl/transfer/loader.ts';
+import { Loader } from '../../../packages/cli/src/kvctl/transfer/writing/loader.ts';
 import { sized } from '../../size.ts';
 import { connectTo, contentsOf, range, startRedis } from '../support/migration.ts';
 import { fromSources, Program } from '../support/program.ts';

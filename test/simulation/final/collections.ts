@@ -8,7 +8,7 @@
  *   what was added to two keys by one transaction is in both, or in none
  */
 import { decodeRecord, type DottedRecord, visibleElement, VersionVector, winner } from '@kvd/replication';
-import { removedIn } from '../../../packages/node/src/replica/collections/visibility.ts';
+import { removedIn } from '../../../packages/node/src/always-writable/replica/collections/visibility.ts';
 import type { Acknowledgements } from '../observers/acknowledgements.ts';
 import type { History } from '../models/history.ts';
 import { examined } from '../observers/examined.ts';

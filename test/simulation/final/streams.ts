@@ -5,7 +5,7 @@
  *        a failed XADD adds nothing
  *   I45  the consumers of a group get every acknowledged entry at least once, as a new or as a pending entry
  */
-import { decodeEntry, KIND } from '../../../packages/node/src/replica/store/streams/stored-form.ts';
+import { decodeEntry, KIND } from '../../../packages/node/src/always-writable/replica/store/streams/stored-form.ts';
 import { textOfId } from '../../../packages/redis/src/rdb/stream-elements.ts';
 import type { Acknowledgements } from '../observers/acknowledgements.ts';
 import type { History } from '../models/history.ts';

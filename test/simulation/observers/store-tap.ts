@@ -31,7 +31,7 @@ import {
   winner,
 } from '@kvd/replication';
 import { BatchReader } from '../../../packages/lsm/src/writes/write-batch.ts';
-import { removedIn } from '../../../packages/node/src/replica/collections/visibility.ts';
+import { removedIn } from '../../../packages/node/src/always-writable/replica/collections/visibility.ts';
 import { decodeDelta, eachId } from '../../../packages/replication/src/crdt/delta.ts';
 import { latestMsOf } from '../models/forgotten.ts';
 import { HeldTable } from './held-table.ts';

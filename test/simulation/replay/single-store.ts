@@ -5,7 +5,7 @@ import { splitAddress } from '../../../packages/node/src/consistent/pages/addres
 import { RecordCache } from '../../../packages/node/src/consistent/pages/record-cache.ts';
 import { removeAllExpired } from '../../../packages/node/src/consistent/store/expiry.ts';
 import { PagedStore } from '../../../packages/node/src/consistent/store/paged-store.ts';
-import type { NodeServices } from '../../../packages/node/src/driver/services.ts';
+import type { NodeServices } from '../../../packages/node/src/services/services.ts';
 import { Session } from '../../../packages/node/src/sessions/session.ts';
 import type { Reply } from '../workloads/kind.ts';
 import { repliesIn } from '../world/encoded-reply.ts';

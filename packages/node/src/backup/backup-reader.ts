@@ -10,14 +10,14 @@ import { type DatabaseLayout, layoutOf, shardOfKey, shardsOf } from '../keyspace
 import { LOADING_PREFIX } from '../keyspaces/loading-markers.ts';
 import { loadKeyspaces } from '../keyspaces/registry.ts';
 import { NO_LIMIT, sizeLimitOf } from '../keyspaces/size-limits.ts';
-import { MERGE_OPERATOR } from '../replica/records/slot-sums.ts';
+import { MERGE_OPERATOR } from '../always-writable/replica/records/slot-sums.ts';
 import { KEY_BYTES_MAX } from '../settings/config.ts';
 import { startsWith } from './merged-records.ts';
 import { keysOfShard, type PagedCheckpoint, pagedKey, pagedKeys } from './paged-keys.ts';
 import { NO_SIBLINGS, ReplicatedKeys, type SlotRange, type StoredKey } from './replicated-keys.ts';
 
 export type { StoredElement, StoredKey } from './replicated-keys.ts';
-export { DATA_FORMAT } from '../replica/directory/directory-format.ts';
+export { DATA_FORMAT } from '../always-writable/replica/directory/directory-format.ts';
 /** The data formats of release 0.3.0, without and with consistent databases. */
 export const DIRECTORY_FORMAT = 4;
 export const CONSISTENT_FORMAT = 5;

@@ -8,7 +8,7 @@ import { directoryImage, type FileImage } from '@kvd/lsm/internal';
 import { encodeRecord, FAMILY, KeyspaceTable, storageKey } from '@kvd/replication';
 import { afterPrefix, bufferOf } from '../consistent/pages/binary.ts';
 import { loadKeyspaces, TABLE_KEY } from '../keyspaces/registry.ts';
-import { MERGE_OPERATOR } from '../replica/records/slot-sums.ts';
+import { MERGE_OPERATOR } from '../always-writable/replica/records/slot-sums.ts';
 import { MergedRecords } from './merged-records.ts';
 
 const TABLE_SIZE_BYTES = 7 * 2 ** 20;

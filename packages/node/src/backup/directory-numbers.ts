@@ -1,7 +1,7 @@
 /** Tells which data directories checkpoints come from. Each directory draws a random number when it is created. */
 import { Engine, type FileSystem } from '@kvd/lsm';
 import { DIRECTORY_KEY } from '../membership/consensus/ring-votes.ts';
-import { MERGE_OPERATOR } from '../replica/records/slot-sums.ts';
+import { MERGE_OPERATOR } from '../always-writable/replica/records/slot-sums.ts';
 import { ENGINE_OPTIONS } from './compact-checkpoint.ts';
 
 /** `directories` hold checkpoints of members. A compact checkpoint has no number. Throws as the engine does. */

@@ -17,7 +17,7 @@ import {
   slotPrefix,
   storageKey,
 } from '@kvd/replication';
-import { mayHaveHints } from '../replica/hint-store.ts';
+import { mayHaveHints } from '../always-writable/replica/hint-store.ts';
 
 /** The id before a hint's record. */
 const HINT_ID_BYTES = 8;

@@ -6,7 +6,7 @@ import { addressIn, splitAddress } from '../consistent/pages/addresses.ts';
 import { binaryOf, bufferOf } from '../consistent/pages/binary.ts';
 import { RecordCache } from '../consistent/pages/record-cache.ts';
 import { PagedStore } from '../consistent/store/paged-store.ts';
-import { UNLIMITED } from '../replica/transactions/request-budget.ts';
+import { UNLIMITED } from '../resources/request-budget.ts';
 import type { SlotRange } from './replicated-keys.ts';
 
 const CACHE_BYTES = 4 * 1024 * 1024;

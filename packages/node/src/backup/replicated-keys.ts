@@ -25,10 +25,10 @@ import {
   withoutFirstRuns,
 } from '@kvd/replication';
 import { addressIn } from '../keyspaces/database-layout.ts';
-import { scoreOf } from '../replica/collections/score-index.ts';
-import { elementValue, removedAt } from '../replica/collections/visibility.ts';
-import { PLACE_BYTES } from '../replica/records/known-address.ts';
-import { elementsOfStored } from '../replica/store/streams/conversion.ts';
+import { scoreOf } from '../always-writable/replica/collections/score-index.ts';
+import { elementValue, removedAt } from '../always-writable/replica/collections/visibility.ts';
+import { PLACE_BYTES } from '../always-writable/replica/records/known-address.ts';
+import { elementsOfStored } from '../always-writable/replica/store/streams/conversion.ts';
 import { MergedRecords, type ReadGenerations, startsWith } from './merged-records.ts';
 
 export const NO_SIBLINGS: readonly StoredElement[] = [];

@@ -8,7 +8,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Command, REQUEST_BYTES_MAX, RespDecoder, UNAUTHENTICATED_LIMITS } from '@kvd/redis';
-import type { MemoryAccount } from '../requests/memory-account.ts';
+import type { MemoryAccount } from '../resources/memory-account.ts';
 import type { Socket } from '../runtime/runtime.ts';
 import type { Session } from '../sessions/session.ts';
 import { COUNTED_BYTES_MIN, READ_AHEAD_BYTES_MAX, REQUEST_STALL_MS } from '../settings/client-limits.ts';

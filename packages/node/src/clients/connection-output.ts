@@ -6,7 +6,7 @@
  * Invariants: the socket gets WRITE_BYTES at a time, so that we can see whether the client reads. The node's gauge
  * counts all bytes that wait here, except a short reply and the rest of a write that caused no back-pressure.
  */
-import { Holding, type MemoryAccount } from '../requests/memory-account.ts';
+import { Holding, type MemoryAccount } from '../resources/memory-account.ts';
 import { Fifo } from '../runtime/fifo.ts';
 import { COUNTED_BYTES_MIN, WRITE_BYTES } from '../settings/client-limits.ts';
 import type { ByteGauge } from '../sessions/byte-gauge.ts';

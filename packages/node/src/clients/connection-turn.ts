@@ -1,5 +1,5 @@
 /** No client holds the event loop: when a turn is spent, its commands and the rest of a long reply wait for a later one. */
-import type { TurnBudget } from '../runtime/turn-budget.ts';
+import type { TurnBudget } from '../resources/scheduler.ts';
 
 export class ConnectionTurn {
   readonly #budget: TurnBudget;

@@ -11,7 +11,7 @@
 import { errorOf, failure, isHttp, NO_ARRAY, type RespValue, type RespWriter } from '@kvd/redis';
 import { hasLostAccess } from '../commands/access/authorization.ts';
 import { TOO_MANY_REQUESTS } from '../commands/common/reply-errors.ts';
-import type { NodeServices } from '../driver/services.ts';
+import type { NodeServices } from '../services/services.ts';
 import { NodeError } from '../errors.ts';
 import type { Socket } from '../runtime/runtime.ts';
 import type { Session } from '../sessions/session.ts';

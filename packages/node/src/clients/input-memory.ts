@@ -3,7 +3,7 @@
  * account has is not read until its turn comes. It then keeps the turn for as long as its request grows, so that many
  * halves of requests cannot fill the memory.
  */
-import { Holding, type MemoryAccount, SMALL_REQUEST_BYTES } from '../requests/memory-account.ts';
+import { Holding, type MemoryAccount, SMALL_REQUEST_BYTES } from '../resources/memory-account.ts';
 import type { ByteGauge } from '../sessions/byte-gauge.ts';
 
 /** A request grows beside others only while there is room for the copies that it will need on its way. */

@@ -3,7 +3,7 @@
  * come. So a read whose reply does not fit is dropped, and runs again when it is the connection's oldest command and
  * the memory is reserved. It keeps its place in its slot's queue meanwhile, so no later write overtakes it.
  */
-import { Holding } from '../requests/memory-account.ts';
+import { Holding } from '../resources/memory-account.ts';
 import { LONG_REPLY_BYTES, REFUSED_REPLY_BYTES } from '../settings/client-limits.ts';
 import type { ReplyContext } from './reply-queue.ts';
 import type { RunningCommand } from './running-command.ts';

@@ -14,7 +14,7 @@ import { isScript, storeEarly } from '../commands/scripts/shipping.ts';
 import { whyNotWhileSubscribed } from '../commands/pubsub/pubsub.ts';
 import { onOwnPort } from '../commands/sentinel/port-commands.ts';
 import { showToMonitors } from '../commands/server/monitor.ts';
-import type { NodeServices } from '../driver/services.ts';
+import type { NodeServices } from '../services/services.ts';
 import { changesRights, whyNotPermitted } from '../commands/access/authorization.ts';
 import { COMMAND, PackedList } from '../requests/packed-list.ts';
 import type { QueuedCommands } from '../sessions/queued.ts';

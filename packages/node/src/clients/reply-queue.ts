@@ -4,7 +4,7 @@
  */
 import type { RespProtocol, RespValue, RespWriter, ValueInPieces } from '@kvd/redis';
 import { isArray, LongReply, weightOf } from '@kvd/redis';
-import type { NodeServices } from '../driver/services.ts';
+import type { NodeServices } from '../services/services.ts';
 import { Fifo } from '../runtime/fifo.ts';
 import type { Session } from '../sessions/session.ts';
 import { LONG_REPLY_BYTES, OUTPUT_PAUSE_BYTES } from '../settings/client-limits.ts';

@@ -6,7 +6,7 @@ import { commonSlot, slotIn, shardOfKey, shardsOf } from '../keyspaces/database-
 import { type CommandSpec, isReadOnly, keysOf, onlyKeyOf, takesKeys } from '../commands/command-spec.ts';
 import { commandChain, type Resolved } from '../commands/command-table.ts';
 import { isScript } from '../commands/scripts/shipping.ts';
-import type { NodeServices } from '../driver/services.ts';
+import type { NodeServices } from '../services/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import type { ReplyInPieces } from './reply-in-pieces.ts';
 import { type Admitted, type Cohort, loadOf } from '../sessions/admission.ts';

@@ -12,7 +12,7 @@ import { runDetached } from '../commands/scripts/node-commands.ts';
 import { NodeError } from '../errors.ts';
 import { NextStep } from '../runtime/next-step.ts';
 import type { Listener, Socket, TimerHandle } from '../runtime/runtime.ts';
-import type { NodeServices } from '../driver/services.ts';
+import type { NodeServices } from '../services/services.ts';
 import { Session } from '../sessions/session.ts';
 import type { RingChanged } from '../membership/placement.ts';
 import type { SentinelState } from '../messaging/sentinel-state.ts';

@@ -6,11 +6,11 @@
  * command travels when it is sent alone (execution/).
  */
 import type { DataCommand, RespProtocol, RespValue, Run } from '@kvd/redis';
-import type { KeyRequests, NodeServices } from '../driver/services.ts';
+import type { KeyRequests, NodeServices } from '../services/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import type { Waiter } from '../messaging/waiting-clients.ts';
 import type { Session } from '../sessions/session.ts';
-import type { ReplicatedStore } from '../replica/store/replicated-store.ts';
+import type { ReplicatedStore } from '../always-writable/replica/store/replicated-store.ts';
 import type { Removal } from './execution/large-removals.ts';
 
 /** One command as it runs. */

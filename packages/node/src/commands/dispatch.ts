@@ -37,7 +37,7 @@ import { SCAN_COMMANDS } from './keys/scan.ts';
 import { SERVER_COMMANDS } from './server/server.ts';
 import { SLOW_LOG_COMMANDS } from './server/slow-log.ts';
 import { WAIT_COMMANDS } from './connection/wait.ts';
-import type { NodeServices } from '../driver/services.ts';
+import type { NodeServices } from '../services/services.ts';
 import { some } from '../requests/packed-list.ts';
 import type { PauseMode } from '../sessions/client-pause.ts';
 import { type CommandSpec, isReadOnly } from './command-spec.ts';

@@ -2,11 +2,11 @@
 import type { Engine, EngineOptions } from '@kvd/lsm';
 import type { Command, RespProtocol } from '@kvd/redis';
 import type { Ring } from '@kvd/ring';
-import type { Caches } from '../caches/cache.ts';
+import type { Caches } from '../eviction/cache.ts';
 import type { FileTransfer } from '../peers/file-transfer.ts';
 import type { KeyspaceEvents } from '../messaging/keyspace-events.ts';
 import type { Invalidations } from '../messaging/tracking/invalidations.ts';
-import type { MemoryAccount } from '../requests/memory-account.ts';
+import type { MemoryAccount } from '../resources/memory-account.ts';
 import type { List, PackedList } from '../requests/packed-list.ts';
 import type { Log, Runtime } from '../runtime/runtime.ts';
 import type { NodeConfig } from '../settings/config.ts';

@@ -10,7 +10,7 @@
  */
 import { nodeOf } from '@kvd/replication/internal';
 import { shardOfKey } from '../keyspaces/database-layout.ts';
-import { SMALL_REQUEST_BYTES } from '../requests/memory-account.ts';
+import { SMALL_REQUEST_BYTES } from '../resources/memory-account.ts';
 import { type GroupContext, randomId, TICK_MS } from './context.ts';
 import { type KnownLeader, type Outcome, Pending, type ShardRoute } from './pending.ts';
 import {

@@ -6,7 +6,7 @@ import { nextGeneration } from '../keyspaces/database-layout.ts';
 import { placeOf } from '../membership/applicants.ts';
 import { advertisedAddress, databasesOf, type NodeConfig, replicasOf } from '../settings/config.ts';
 import { NodeError } from '../errors.ts';
-import type { FirstStart, Outgrown, StartOfNode } from '../replica/directory/local-state.ts';
+import type { FirstStart, Outgrown, StartOfNode } from '../always-writable/replica/directory/local-state.ts';
 import { parseClientAddress, ringWithMember, waitToJoin } from './join.ts';
 import { isReplaced } from '../membership/placement.ts';
 import type { Identity } from '../membership/identity.ts';

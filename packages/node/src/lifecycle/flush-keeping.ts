@@ -5,9 +5,9 @@ import { flushIdOf, type FlushNote, putNote } from '../backup/flush-notes.ts';
 import { KeptFlushes } from '../backup/kept-flushes.ts';
 import { estimateKeys } from '../backup/paged-keys.ts';
 import type { NodeFacilities } from '../consistent/context.ts';
-import type { NodeParts } from '../driver/node-parts.ts';
+import type { NodeParts } from '../services/node-parts.ts';
 import { layoutOf } from '../keyspaces/database-layout.ts';
-import { mayLackWrites } from '../maintenance/bootstrap/rebuild-progress.ts';
+import { mayLackWrites } from '../always-writable/maintenance/bootstrap/rebuild-progress.ts';
 import { type NodeContext, reportHealth } from './node-context.ts';
 
 /** An engine refuses writes at one reserve of free space, and a consistent database at two. */

@@ -1,16 +1,16 @@
 /** The state that the steps of starting and stopping a node share, and the health that follows from it. */
 import type { Engine, EngineStats } from '@kvd/lsm';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
-import { type RebuildWatch, NOT_REBUILT } from '../maintenance/bootstrap/rebuild-progress.ts';
-import type { CorruptionRepair } from '../maintenance/scrub/corruption-repair.ts';
+import { type RebuildWatch, NOT_REBUILT } from '../always-writable/maintenance/bootstrap/rebuild-progress.ts';
+import type { CorruptionRepair } from '../always-writable/maintenance/scrub/corruption-repair.ts';
 import type { NodeConfig } from '../settings/config.ts';
-import type { Driver } from '../driver/driver.ts';
+import type { Driver } from '../always-writable/driver/driver.ts';
 import { NodeError } from '../errors.ts';
 import type { ClusterState } from '../membership/cluster-state.ts';
 import type { ReplicaStates } from '../membership/replica-states.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { RespServer } from '../clients/server.ts';
-import type { NodeServices } from '../driver/services.ts';
+import type { NodeServices } from '../services/services.ts';
 import type { Transport } from '../peers/transport.ts';
 
 const POLL_MS = 5;

@@ -1,11 +1,12 @@
 /** The statistics of a node as flat numbers, for INFO, kvctl and metrics. */
 import type { EngineStats } from '@kvd/lsm';
 import { reportHealth, type Running } from './node-context.ts';
-import type { Driver } from '../driver/driver.ts';
-import type { NodeStats } from '../driver/services.ts';
+import type { Driver } from '../always-writable/driver/driver.ts';
+import type { NodeParts } from '../services/node-parts.ts';
+import type { NodeStats } from '../services/services.ts';
 
-export function nodeStats(driver: Driver, running: Running, startedMs: number): NodeStats {
-  const { parts, machines } = driver;
+export function nodeStats(parts: NodeParts, driver: Driver, running: Running, startedMs: number): NodeStats {
+  const { machines } = driver;
   const uptimeMs = driver.now() - startedMs;
   const health = reportHealth(running);
   const stats = parts.engine.stats();

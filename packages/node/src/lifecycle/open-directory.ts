@@ -5,9 +5,9 @@ import { isCausedBy } from '../errors.ts';
 import { CONNECTIONS_MAX } from '../settings/client-limits.ts';
 import { memoryShares } from '../settings/memory-shares.ts';
 import { refuse, takeOver, unfinishedRefusal } from './salvage.ts';
-import { openNodeEngine } from '../replica/directory/node-engine.ts';
-import type { FirstStart } from '../replica/directory/local-state.ts';
-import { MERGE_OPERATOR } from '../replica/records/slot-sums.ts';
+import { openNodeEngine } from '../always-writable/replica/directory/node-engine.ts';
+import type { FirstStart } from '../always-writable/replica/directory/local-state.ts';
+import { MERGE_OPERATOR } from '../always-writable/replica/records/slot-sums.ts';
 import { type FileShares, shareOpenFiles } from '../runtime/open-files.ts';
 import { type NodeContext, pause, reportHealth, throwIfStopped } from './node-context.ts';
 

@@ -13,7 +13,7 @@
 import { Buffer } from 'node:buffer';
 import { databaseOfAddress, decodeAddress } from '@kvd/replication';
 import type { Timers } from '../runtime/runtime.ts';
-import type { TurnBudget } from '../runtime/turn-budget.ts';
+import type { TurnBudget } from '../resources/scheduler.ts';
 import { type Broker, textOf } from './broker.ts';
 
 /** The kinds of topic. On the wire. */

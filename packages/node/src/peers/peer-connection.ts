@@ -16,7 +16,7 @@ import { Buffer } from 'node:buffer';
 import { NodeError } from '../errors.ts';
 import type { ClockReading } from './agreed-clock.ts';
 import type { Socket, SocketHandlers } from '../runtime/runtime.ts';
-import type { TurnBudget } from '../runtime/turn-budget.ts';
+import type { TurnBudget } from '../resources/scheduler.ts';
 import { compressed } from './frames/compression.ts';
 import { DeferredRequests } from './deferred-requests.ts';
 import {

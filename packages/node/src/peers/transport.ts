@@ -23,7 +23,7 @@ import {
   type SocketHandlers,
   type TimerHandle,
 } from '../runtime/runtime.ts';
-import type { TurnBudget } from '../runtime/turn-budget.ts';
+import type { TurnBudget } from '../resources/scheduler.ts';
 import { ConnectionReport, TransportCounters } from './connection-report.ts';
 import { MESSAGE_BYTES_MAX, CHUNK_BYTES } from './frames/frame.ts';
 import { type AcceptedPeer, Handshake, type Identity, refuse } from './handshake/handshake.ts';

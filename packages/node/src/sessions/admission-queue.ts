@@ -1,7 +1,7 @@
 /** The connections that wait for admission (admission.ts). They are resumed first come, first served, as room appears. */
 import { NextStep } from '../runtime/next-step.ts';
 import type { Runtime } from '../runtime/runtime.ts';
-import type { TurnBudget } from '../runtime/turn-budget.ts';
+import type { TurnBudget } from '../resources/scheduler.ts';
 
 /** Room can also appear without an answer, when running commands begin to count as stalled. */
 const LOOK_EVERY_MS = 25;

@@ -24,7 +24,7 @@ import {
   type WriteOperation,
   type WriteOutcome,
 } from '@kvd/replication';
-import type { KeyRequests, NodeServices } from '../driver/services.ts';
+import type { KeyRequests, NodeServices } from '../services/services.ts';
 import type { RequestOptions } from '../requests/request.ts';
 
 /** Keys whose context a session remembers. */

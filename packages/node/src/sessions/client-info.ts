@@ -1,5 +1,5 @@
 /** A client as CLIENT LIST, CLIENT INFO and ACL LOG describe it. */
-import type { NodeServices } from '../driver/services.ts';
+import type { NodeServices } from '../services/services.ts';
 import { addressText } from '../runtime/address.ts';
 import { ClientRegistry } from './client-registry.ts';
 import { Session } from './session.ts';

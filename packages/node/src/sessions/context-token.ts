@@ -12,7 +12,7 @@
 import { Buffer } from 'node:buffer';
 import { decodeSeen, leafBytes, memberNumberOf, murmur3, type VersionVector } from '@kvd/replication';
 import { isSameSecret } from '../runtime/constant-time.ts';
-import type { NodeServices } from '../driver/services.ts';
+import type { NodeServices } from '../services/services.ts';
 
 /** This value is on the wire. */
 const TOKEN_VERSION = 1;

@@ -10,7 +10,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { murmur3 } from '@kvd/replication';
-import type { ScanPlace } from '../quorum/reads/scan-reader.ts';
+import type { ScanPlace } from '../always-writable/quorum/reads/scan-reader.ts';
 import { SizedCache } from '../runtime/sized-cache.ts';
 import { readOldCursor } from './compat/old-scan-cursor.ts';
 

@@ -5,7 +5,7 @@ import type { CausalSession } from './causal-session.ts';
 import type { SentinelState } from '../messaging/sentinel-state.ts';
 import type { Subscriber } from '../messaging/subscriptions.ts';
 import type { Tracker } from '../messaging/tracking/tracker.ts';
-import type { NodeServices } from '../driver/services.ts';
+import type { NodeServices } from '../services/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import { ConnectionWrites } from './connection-writes.ts';
 import type { QueuedCommands } from './queued.ts';

@@ -38,7 +38,7 @@ const REQUESTS = 8;
  * transit.
  */
 const LARGE_REQUESTS = 2;
-/** The limit of the account for all requests (requests/memory-account.ts). */
+/** The limit of the account for all requests (resources/memory-account.ts). */
 const ACCOUNT = 16;
 /** The share for values that were read and are being compared. */
 const READS = 8;

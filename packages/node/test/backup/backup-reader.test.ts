@@ -2,9 +2,9 @@ import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { BackupReader } from '../../src/backup/backup-reader.ts';
 import { commandsAtCoordinator } from '../../src/commands/execution/coordinator.ts';
 import { loadingMarkerOf } from '../../src/keyspaces/loading-markers.ts';
-import { OpenReads } from '../../src/replica/transactions/open-reads.ts';
+import { OpenReads } from '../../src/requests/open-reads.ts';
 import { bareServices } from '../fakes/bare-services.ts';
-import { LocalNode } from '../replica/local-node.ts';
+import { LocalNode } from '../always-writable/replica/local-node.ts';
 
 const STRINGS = 1000;
 /** More than the reader keeps in memory. */

@@ -1,7 +1,7 @@
 /** What one connection leaves waiting, over a socket that takes what the test says. */
 import { describe, expect, it } from 'vitest';
 import { ConnectionOutput } from '../../src/clients/connection-output.ts';
-import { MemoryAccount } from '../../src/requests/memory-account.ts';
+import { MemoryAccount } from '../../src/resources/memory-account.ts';
 import { WRITE_BYTES } from '../../src/settings/client-limits.ts';
 import { ByteGauge } from '../../src/sessions/byte-gauge.ts';
 import type { Socket } from '../../src/runtime/runtime.ts';

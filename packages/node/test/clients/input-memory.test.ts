@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { InputMemory } from '../../src/clients/input-memory.ts';
-import { MemoryAccount } from '../../src/requests/memory-account.ts';
+import { MemoryAccount } from '../../src/resources/memory-account.ts';
 
 const MIB = 1024 ** 2;
 

@@ -14,15 +14,15 @@ import { resolveFor } from '../../src/clients/queued-commands.ts';
 import { type CommandOwner, RunningCommand } from '../../src/clients/running-command.ts';
 import { SlotQueues } from '../../src/clients/slot-queues.ts';
 import { runPipeline } from '../../src/commands/execution/pipeline.ts';
-import type { NodeServices } from '../../src/driver/services.ts';
-import { MemoryAccount } from '../../src/requests/memory-account.ts';
+import type { NodeServices } from '../../src/services/services.ts';
+import { MemoryAccount } from '../../src/resources/memory-account.ts';
 import { errorOf, type RespValue } from '../../../redis/src/resp/value.ts';
-import { TurnBudget } from '../../src/runtime/turn-budget.ts';
+import { TurnBudget } from '../../src/resources/scheduler.ts';
 import { Session } from '../../src/sessions/session.ts';
-import { OpenReads } from '../../src/replica/transactions/open-reads.ts';
+import { OpenReads } from '../../src/requests/open-reads.ts';
 import { NO_CONSISTENT_DATABASES } from '../fakes/no-consistent-databases.ts';
 import { ALL_CURRENT } from '../fakes/member-versions.ts';
-import { addressOf, LocalNode, type LocalNodeOptions } from '../replica/local-node.ts';
+import { addressOf, LocalNode, type LocalNodeOptions } from '../always-writable/replica/local-node.ts';
 
 /** In a key of the engine, the family follows slot, database and generation. */
 const FAMILY_AT = 8;

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { Forwarder } from '../../src/consistent/forwarder.ts';
-import { MemoryAccount } from '../../src/requests/memory-account.ts';
+import { MemoryAccount } from '../../src/resources/memory-account.ts';
 
 const BYTES = 5_000_000;
 

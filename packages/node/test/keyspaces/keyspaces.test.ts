@@ -12,7 +12,7 @@ import {
 import { describe, expect, it } from 'vitest';
 import type { SpreadResult } from '../../src/keyspaces/spread.ts';
 import { addressOf, DriverCluster } from '../driver-cluster.ts';
-import { LocalNode } from '../replica/local-node.ts';
+import { LocalNode } from '../always-writable/replica/local-node.ts';
 
 const SIDES = [['n1'], ['n2', 'n3']] as const;
 

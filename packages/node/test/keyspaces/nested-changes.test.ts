@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { execute } from '../execute.ts';
 import { ClusterClient } from '../cluster-client.ts';
 import { DriverCluster } from '../driver-cluster.ts';
-import { LocalNode } from '../replica/local-node.ts';
+import { LocalNode } from '../always-writable/replica/local-node.ts';
 
 it('a database that was emptied stays so', async () => {
   const node = await LocalNode.start();

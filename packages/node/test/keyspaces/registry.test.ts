@@ -2,7 +2,7 @@ import { WriteBatch } from '@kvd/lsm';
 import { FAMILY, KeyspaceTable, localKey } from '@kvd/replication';
 import { describe, expect, it } from 'vitest';
 import { KeyspaceRegistry } from '../../src/keyspaces/registry.ts';
-import { addressOf, LocalNode } from '../replica/local-node.ts';
+import { addressOf, LocalNode } from '../always-writable/replica/local-node.ts';
 
 const set = (prefix: string) => (table: KeyspaceTable, stamp: { hybridTime: number; actor: string }) =>
   table.withSettings({ prefix: Buffer.from(prefix), settings: { rule: 'lww' }, ...stamp });

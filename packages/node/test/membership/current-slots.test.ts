@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { CurrentSlots } from '../../src/membership/current-slots.ts';
-import { ringOf } from '../replica/local-node.ts';
+import { ringOf } from '../always-writable/replica/local-node.ts';
 
 const ALL = [0, 16383] as const;
 const OTHERS = ['n2', 'n3'];

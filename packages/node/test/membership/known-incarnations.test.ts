@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { KnownIncarnations } from '../../src/membership/known-incarnations.ts';
-import { LocalNode } from '../replica/local-node.ts';
+import { LocalNode } from '../always-writable/replica/local-node.ts';
 
 describe('incarnations of others', () => {
   it('outlive a restart; only later ones count', async () => {

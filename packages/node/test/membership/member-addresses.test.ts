@@ -1,7 +1,7 @@
 /** Goal: two members are not taken to be at one address without a word. */
 import { expect, it } from 'vitest';
 import { whoIsThere } from '../../src/membership/member-addresses.ts';
-import { ringOf } from '../replica/local-node.ts';
+import { ringOf } from '../always-writable/replica/local-node.ts';
 
 const ring = ringOf(3, 3);
 

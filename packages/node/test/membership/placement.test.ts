@@ -3,7 +3,7 @@ import { WriteBatch } from '@kvd/lsm';
 import { type Member, Ring, stageMembers } from '@kvd/ring';
 import { expect, it } from 'vitest';
 import { RING_KEY } from '../../src/membership/placement.ts';
-import { LocalNode, ringOf } from '../replica/local-node.ts';
+import { LocalNode, ringOf } from '../always-writable/replica/local-node.ts';
 
 function nextRing(ring: Ring): Ring {
   return stageMembers(

@@ -4,7 +4,7 @@ import type { Ring } from '@kvd/ring';
 import { expect, it } from 'vitest';
 import { ReplicaStates, noteTakenOver } from '../../src/membership/replica-states.ts';
 import type { Placement, RingChanged } from '../../src/membership/placement.ts';
-import { LocalNode } from '../replica/local-node.ts';
+import { LocalNode } from '../always-writable/replica/local-node.ts';
 
 const SLOTS = 16_384;
 

@@ -4,7 +4,7 @@ import type { ClockReading } from '../../src/peers/agreed-clock.ts';
 import { nodeMac } from '../../src/runtime/node-mac.ts';
 import type { Socket, SocketHandlers } from '../../src/runtime/runtime.ts';
 import type { TransportOptions } from '../../src/peers/options.ts';
-import { TurnBudget } from '../../src/runtime/turn-budget.ts';
+import { TurnBudget } from '../../src/resources/scheduler.ts';
 import { Transport } from '../../src/peers/transport.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 import { MemoryNetwork, type MemoryNetworkOptions } from '../fakes/memory-network.ts';

@@ -8,7 +8,7 @@ import { Session } from '../../src/sessions/session.ts';
 import { execute } from '../execute.ts';
 import { versionsOf } from '../fakes/member-versions.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
-import { LocalNode } from '../replica/local-node.ts';
+import { LocalNode } from '../always-writable/replica/local-node.ts';
 
 const FEATURE = { name: 'time travel', version: NEW };
 

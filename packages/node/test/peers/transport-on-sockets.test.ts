@@ -6,7 +6,7 @@ import { NodeClock, NodeTimers } from '../../src/runtime/real/node-timers.ts';
 import { nodeMac } from '../../src/runtime/node-mac.ts';
 import { NodeNetwork } from '../../src/runtime/real/node-network.ts';
 import { NodeRandom, NodeSecrets } from '../../src/runtime/real/node-random.ts';
-import { TurnBudget } from '../../src/runtime/turn-budget.ts';
+import { TurnBudget } from '../../src/resources/scheduler.ts';
 import { Transport } from '../../src/peers/transport.ts';
 import { fetch, fetchReply } from './cluster.ts';
 import { pattern } from './frames.ts';

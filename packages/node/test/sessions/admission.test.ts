@@ -1,6 +1,6 @@
 /** Clients in a closed loop before a model of a cluster, in time that the test moves. */
 import { expect, test } from 'vitest';
-import { TurnBudget } from '../../src/runtime/turn-budget.ts';
+import { TurnBudget } from '../../src/resources/scheduler.ts';
 import { Admission, type Admitted, loadOf } from '../../src/sessions/admission.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 

@@ -3,7 +3,7 @@ import type { Ring } from '@kvd/ring';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { openContext, sealContext } from '../../src/sessions/context-token.ts';
-import type { NodeServices } from '../../src/driver/services.ts';
+import type { NodeServices } from '../../src/services/services.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
 
 const services: NodeServices = new MemoryServices();

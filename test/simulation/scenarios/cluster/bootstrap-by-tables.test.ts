@@ -4,7 +4,7 @@
  */
 import { decodeRecordContext, FAMILY, LOCAL_SLOT } from '@kvd/replication';
 import { expect, onTestFinished, test } from 'vitest';
-import { BootstrapTables } from '../../../../packages/node/src/maintenance/bootstrap/table-transfer.ts';
+import { BootstrapTables } from '../../../../packages/node/src/always-writable/maintenance/bootstrap/table-transfer.ts';
 import { leavesAreSums } from '../../final/replicas.ts';
 import { records } from '../../observers/store-tap.ts';
 import { textOf } from '../../workloads/kind.ts';

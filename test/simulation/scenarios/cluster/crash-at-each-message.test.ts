@@ -6,7 +6,7 @@
  */
 import type { Message } from '@kvd/replication';
 import { beforeAll, expect, test, vi } from 'vitest';
-import { Driver } from '../../../../packages/node/src/driver/driver.ts';
+import { Driver } from '../../../../packages/node/src/always-writable/driver/driver.ts';
 import type { Machine } from '../../world/cluster.ts';
 import { Scenario } from '../scenario.ts';
 import { textOf } from '../../workloads/kind.ts';

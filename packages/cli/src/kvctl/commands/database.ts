@@ -80,7 +80,7 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
     const option = mayBeEmpty ? 'EMPTY' : layout;
     return run(command, async (context) => {
       if (action === 'list') return list(context);
-      if (action === 'copy') return (await import('../transfer/copy.ts')).runCopy(context, { from, to });
+      if (action === 'copy') return (await import('../transfer/copy/copy.ts')).runCopy(context, { from, to });
       if (action !== 'set' || layout !== undefined)
         await context.connection.command(
           'KVD.DATABASE',

@@ -67,7 +67,7 @@ export function addImport({ add, terminal, environment }: KvctlBuilder): void {
       shouldVerify: (flags['verify'] ?? follows) === true,
       json: flags['json'] === true,
     } as const;
-    const { runImport } = await import('../transfer/import.ts');
+    const { runImport } = await import('../transfer/import/import.ts');
     terminal.exitCode = await runImport(options, terminal);
   });
 }
@@ -114,7 +114,7 @@ export function addExport({ add, terminal, environment }: KvctlBuilder): void {
     const json = flags['json'] === true;
     const format = (flags['format'] ?? (json ? 'ndjson' : 'resp')) === 'resp' ? 'resp' : 'ndjson';
     const database = namedDatabase(flags, environment);
-    const { runExport } = await import('../transfer/export.ts');
+    const { runExport } = await import('../transfer/export/export.ts');
     terminal.exitCode = await runExport({ target, format, database, pattern, json }, terminal);
   });
 }

@@ -1,7 +1,7 @@
 /** Compares the keys that a restore skips or replaces with the cluster's, and remembers the names that matter most. */
 import { CliError } from '../../errors.ts';
 import type { ClusterClient } from '../transfer/cluster-client.ts';
-import { readKey } from '../transfer/cluster-reader.ts';
+import { readKey } from '../transfer/reading/cluster-reader.ts';
 import { Fingerprint } from '../transfer/fingerprint.ts';
 import {
   type Element,

@@ -7,8 +7,8 @@ import type { ConnectionTarget } from '../connection.ts';
 import type { Command } from '../transfer/channel.ts';
 import type { ClusterClient } from '../transfer/cluster-client.ts';
 import { hasExpired, heldBytesOf, idOf, type KeyData, type KeyName } from '../transfer/key-data.ts';
-import { Loader, type LoadReport } from '../transfer/loader.ts';
-import { markersOf, unlessForbidden } from '../transfer/loading-marker.ts';
+import { Loader, type LoadReport } from '../transfer/writing/loader.ts';
+import { markersOf, unlessForbidden } from '../transfer/writing/loading-marker.ts';
 import type { ExistingKeys } from './existing-keys.ts';
 
 const COMPARED_AHEAD = { keys: 256, bytes: 16 * 2 ** 20 } as const;

@@ -3,7 +3,7 @@ import { shown } from '../../byte-text.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { jsonBytesAs, printable } from '../../output.ts';
 import { type Output, print } from '../context.ts';
-import type { LoadReport } from '../transfer/loader.ts';
+import type { LoadReport } from '../transfer/writing/loader.ts';
 import type { ExistingKeys } from './existing-keys.ts';
 import { layoutName } from '../shards.ts';
 import type { LayoutChange } from './layouts.ts';

@@ -3,7 +3,7 @@ import type { BackupReader, StoredKey } from '@kvd/node/backup';
 import { Glob, isStagedKey } from '@kvd/node/internal';
 import { shown } from '../../byte-text.ts';
 import { ALL_DATABASES } from '../transfer/cluster-client.ts';
-import { isMarker, markersOf } from '../transfer/loading-marker.ts';
+import { isMarker, markersOf } from '../transfer/writing/loading-marker.ts';
 import { type KeySelection, needsScan, type RestoreSource } from './request.ts';
 
 const PARTLY_LOADED = 'an import or restore had not finished writing it at that time, so it may be incomplete';

@@ -2,7 +2,7 @@
 import { CliError } from '../../errors.ts';
 import { layoutName, shardsOption } from '../shards.ts';
 import { type ClusterClient, DATABASES } from './cluster-client.ts';
-import { unlessForbidden } from './loading-marker.ts';
+import { unlessForbidden } from './writing/loading-marker.ts';
 
 export type Layout = 'consistent' | 'single-slot' | 'spread';
 

@@ -3,7 +3,7 @@ import type { RdbLibrary } from '@kvd/node/rdb';
 import { ErrorReply } from '../wire.ts';
 import type { Command } from './channel.ts';
 import type { ClusterClient } from './cluster-client.ts';
-import type { LoaderOptions } from './loader.ts';
+import type { LoaderOptions } from './writing/loader.ts';
 
 export const LIST_LIBRARIES: Command = ['FUNCTION', 'LIST', 'WITHCODE'];
 

@@ -12,7 +12,7 @@ import {
 } from '@kvd/node/rdb';
 import { CliError } from '../../errors.ts';
 import { jsonBytesAs } from '../../output.ts';
-import type { Ask } from './reply-elements.ts';
+import type { Ask } from './reading/reply-elements.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 /** ID, consumer, idle or delivery time, and deliveries. */

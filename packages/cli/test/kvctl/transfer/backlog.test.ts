@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { Backlog } from '../../../src/kvctl/transfer/follow/backlog.ts';
-import { effectsOf } from '../../../src/kvctl/transfer/follow/effects.ts';
-import { RespReader } from '../../../src/kvctl/transfer/resp-reader.ts';
+import { Backlog } from '../../../src/kvctl/transfer/import/follow/backlog.ts';
+import { effectsOf } from '../../../src/kvctl/transfer/import/follow/effects.ts';
+import { RespReader } from '../../../src/kvctl/transfer/reading/resp-reader.ts';
 
 const TABLE = new Map([
   ['mset', { isWrite: true, firstKey: 1, lastKey: -1, step: 2 }],

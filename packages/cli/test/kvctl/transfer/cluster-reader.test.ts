@@ -4,7 +4,7 @@ import { afterAll, beforeEach, expect, it } from 'vitest';
 import { itemOfElement } from '@kvd/node/rdb';
 import { startSingleNode } from '../../../../../test/integration/support/single-node.ts';
 import { ClusterClient } from '../../../src/kvctl/transfer/cluster-client.ts';
-import { readKey } from '../../../src/kvctl/transfer/cluster-reader.ts';
+import { readKey } from '../../../src/kvctl/transfer/reading/cluster-reader.ts';
 
 const node = await startSingleNode();
 let cutAfterBytes = Infinity;

@@ -1,8 +1,8 @@
 /** Unusual and invalid exports. The round trip of every type is in test/integration/import.test.ts. */
 import { expect, onTestFinished, test } from 'vitest';
 import { encodeCommand } from '../../../src/kvctl/transfer/channel.ts';
-import { checkExport, exportFormatOf } from '../../../src/kvctl/transfer/exports/export-files.ts';
-import { ImportFile } from '../../../src/kvctl/transfer/import-file.ts';
+import { checkExport, exportFormatOf } from '../../../src/kvctl/transfer/import/files/export-files.ts';
+import { ImportFile } from '../../../src/kvctl/transfer/import/files/import-file.ts';
 
 const resp = (text: string): string =>
   text

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { printReport } from '../../../src/kvctl/transfer/import-report.ts';
+import { printReport } from '../../../src/kvctl/transfer/import/import-report.ts';
 import { FakeTerminal } from '../../fake-terminal.ts';
 
 it('an uncertain key is named and fails the import, although both sides are equal for now', () => {

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { compareKeys, encodeKey } from '../../../src/kvctl/transfer/bulk/encoded-keys.ts';
-import { KeySorter } from '../../../src/kvctl/transfer/bulk/key-sorter.ts';
+import { compareKeys, encodeKey } from '../../../src/kvctl/transfer/writing/bulk/encoded-keys.ts';
+import { KeySorter } from '../../../src/kvctl/transfer/writing/bulk/key-sorter.ts';
 
 const keys = Array.from({ length: 3000 }, (_, i) => {
   const elements = () => [{ name: Buffer.alloc(0), value: Buffer.alloc(i % 500 === 0 ? 70_000 : 200, `${i} `) }];

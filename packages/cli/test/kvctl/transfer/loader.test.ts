@@ -8,8 +8,8 @@ import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 
 import { startSingleNode } from '../../../../../test/integration/support/single-node.ts';
 import { Channel } from '../../../src/kvctl/transfer/channel.ts';
 import type { KeyData } from '../../../src/kvctl/transfer/key-data.ts';
-import { Loader } from '../../../src/kvctl/transfer/loader.ts';
-import { markersOf } from '../../../src/kvctl/transfer/loading-marker.ts';
+import { Loader } from '../../../src/kvctl/transfer/writing/loader.ts';
+import { markersOf } from '../../../src/kvctl/transfer/writing/loading-marker.ts';
 import { runAlone } from '../run-kvctl.ts';
 
 let node: Awaited<ReturnType<typeof startSingleNode>>;

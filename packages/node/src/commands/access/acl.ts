@@ -7,7 +7,7 @@ import type { KeyspaceTable } from '@kvd/replication';
 import type { RespValue } from '@kvd/redis';
 import { errorOf, failure, fieldMap, integerOf, nameOf, notAvailable, OK, Refused, setOf, wrongUse } from '@kvd/redis';
 import type { TableChange } from '../../keyspaces/registry.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { resolve } from '../command-table.ts';
 import { changeAtMajority } from '../common/majority-change.ts';

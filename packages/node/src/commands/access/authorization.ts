@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { failure, nameOf, type RespValue } from '@kvd/redis';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { clientInfo } from '../../sessions/client-info.ts';
 import type { Session } from '../../sessions/session.ts';
 import { currentPermissions, describeDenial, type Permissions } from './permissions.ts';

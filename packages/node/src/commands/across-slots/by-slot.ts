@@ -7,7 +7,7 @@ import { bytesIn, errorOf, type RespValue } from '@kvd/redis';
 import { slotIn } from '../../keyspaces/database-layout.ts';
 import { type Call, derivedCall } from '../command-spec.ts';
 import { scatter, type Settled } from '../common/scatter.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 
 /** A group with more keys runs as several commands, one after the other. */
 const GROUP_KEYS_MAX = 1000;

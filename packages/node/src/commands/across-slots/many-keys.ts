@@ -1,7 +1,7 @@
 /** How MGET, MSET, DEL and EXISTS reach keys in any slots (by-slot.ts). */
 import { exists, mget, OK, REPLY_BYTES_MAX, replyTooLarge, type RespValue, wrongArity } from '@kvd/redis';
 import { encodeSeen, isLive, seenIn } from '@kvd/replication';
-import { blindPut, DELETE_HELD } from '../../replica/transactions/touched-record.ts';
+import { blindPut, DELETE_HELD } from '../../always-writable/replica/transactions/touched-record.ts';
 import type { Call } from '../command-spec.ts';
 import { keyProblem, operate, readRecord, sizeProblem } from '../common/records.ts';
 import { readAtEntry } from '../execution/at-entry.ts';

@@ -6,7 +6,7 @@ import { Buffer } from 'node:buffer';
 import type { RespValue } from '@kvd/redis';
 import { collectPieces, errorOf, isFailure, isInPieces, REPLY_BYTES_MAX, TOO_LARGE_TO_COLLECT } from '@kvd/redis';
 import { commonSlot } from '../../keyspaces/database-layout.ts';
-import { GATHERED_MAX, TOO_MANY_TO_GATHER } from '../../replica/transactions/transaction-limits.ts';
+import { GATHERED_MAX, TOO_MANY_TO_GATHER } from '../../always-writable/replica/transactions/transaction-limits.ts';
 import { REST_LOST } from '../execution/reply-pieces.ts';
 import { orElse, runOneThere, runThere } from '../execution/at-coordinator.ts';
 import type { Call, Handler } from '../command-spec.ts';

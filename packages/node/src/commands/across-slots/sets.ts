@@ -15,7 +15,7 @@ import {
   setOf,
   TOO_LARGE_TO_COLLECT,
 } from '@kvd/redis';
-import { GATHERED_MAX, TOO_MANY_TO_GATHER } from '../../replica/transactions/transaction-limits.ts';
+import { GATHERED_MAX, TOO_MANY_TO_GATHER } from '../../always-writable/replica/transactions/transaction-limits.ts';
 import { runOneThere } from '../execution/at-coordinator.ts';
 import type { Call } from '../command-spec.ts';
 import { bulkStrings, bytesOfReply, integers, numberAt } from '../common/encoded-replies.ts';

@@ -30,12 +30,12 @@
  */
 import type { Consistency } from '@kvd/replication';
 import { integerOf, OK, optionName, Refused, type RespValue, SYNTAX } from '@kvd/redis';
-import { mayLackWrites, readHealth } from '../../maintenance/bootstrap/rebuild-progress.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import { mayLackWrites, readHealth } from '../../always-writable/maintenance/bootstrap/rebuild-progress.ts';
+import type { NodeServices } from '../../services/services.ts';
 import type { FileOfCheckpoint } from '../../backup/checkpoints.ts';
 import { awaitsCheckpoint } from '../../backup/flush-notes.ts';
 import { shardsOf } from '../../keyspaces/database-layout.ts';
-import { DATA_FORMAT } from '../../replica/directory/directory-format.ts';
+import { DATA_FORMAT } from '../../always-writable/replica/directory/directory-format.ts';
 import type { Group } from '../../consistent/group/group.ts';
 import { type Call, type CommandSpec, derivedCall, type Handler } from '../command-spec.ts';
 import { whenTrue } from '../common/poll.ts';

@@ -9,7 +9,7 @@ import type { Member, Ring } from '@kvd/ring';
 import { firstSlotOfShard } from '@kvd/ring/internal';
 import type { Group } from '../../consistent/group/group.ts';
 import { shardsOf } from '../../keyspaces/database-layout.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { clusterIdOf } from './cluster-id.ts';
 import { directPortOf } from './cluster-ports.ts';
 

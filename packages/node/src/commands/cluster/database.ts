@@ -12,7 +12,7 @@ import {
   shardOfKey,
   shardsOf,
 } from '../../keyspaces/database-layout.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import type { FlushOutcome } from '../../keyspaces/flush.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
 import { numberAt } from '../common/encoded-replies.ts';

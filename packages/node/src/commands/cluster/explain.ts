@@ -2,7 +2,7 @@
 import { collectPieces, errorOf, fieldMap, isInPieces, nameOf, NOTHING, type RespValue } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
 import { TRACE } from '../../consistent/transactions/steps.ts';
-import { explained, type ExplainedRequest, tracedRequests } from '../../driver/explained.ts';
+import { explained, type ExplainedRequest, tracedRequests } from '../../services/explained.ts';
 import { type Call, type CommandSpec, derivedCall, keysOf } from '../command-spec.ts';
 import { resolve, type Resolved, run } from '../command-table.ts';
 import { REST_LOST } from '../execution/reply-pieces.ts';

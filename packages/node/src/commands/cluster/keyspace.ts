@@ -6,7 +6,7 @@ import { failure, fieldMap, mapOf, optionName, refuse, Refused, type RespValue }
 import { consistencyIn, inheritedBy } from '../../keyspaces/consistency.ts';
 import type { TableChange } from '../../keyspaces/registry.ts';
 import type { SpreadResult } from '../../keyspaces/spread.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { readOptions } from '../common/consistency-options.ts';
 import { givenTwice, internalError, SYNTAX_ERROR } from '../common/reply-errors.ts';

@@ -31,7 +31,7 @@ import {
 } from '@kvd/ring';
 import { failure, isFailure } from '@kvd/redis';
 import { type Applicant, parseApplication, placeOf } from '../../membership/applicants.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/handshake/protocol-version.ts';
 import { currentLimit, lastingLimit, setLastingLimit } from '../../keyspaces/transfer-limit.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';

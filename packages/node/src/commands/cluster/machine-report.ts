@@ -1,5 +1,5 @@
 /** The fields of KVD.STATS about the node's machine: its disk, its memory, its last backup and its console. */
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 
 export interface MachineReport {
   readonly diskFreeBytes: number | undefined;

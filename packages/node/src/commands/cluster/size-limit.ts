@@ -1,7 +1,7 @@
 /** Reads and changes the size limit of a database, for KVD.DATABASE and CONFIG. */
 import { OK, Refused } from '@kvd/redis';
-import type { CacheStatus } from '../../caches/cache-reports.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { CacheStatus } from '../../eviction/cache-reports.ts';
+import type { NodeServices } from '../../services/services.ts';
 import {
   EVICTION_POLICIES,
   readPolicy,

@@ -17,7 +17,7 @@ import type { Call } from '../command-spec.ts';
 import { bytesOfReply, isNull } from './encoded-replies.ts';
 import { CLIENT_GONE, keyTooLarge, NOT_HERE_YET, readFailed, replyOfError, writeFailed } from './reply-errors.ts';
 import type { Settled } from './scatter.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { scopeOf } from '../../keyspaces/consistency.ts';
 
 /** The command's consistency for a key, or for the default keyspace if no key is given; or the error for the client. */

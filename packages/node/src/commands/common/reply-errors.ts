@@ -6,8 +6,8 @@
 import type { ReadOutcome, WriteOutcome } from '@kvd/replication';
 import { failure, Refused, type RespValue, SYNTAX } from '@kvd/redis';
 import { hasCode } from '../../errors.ts';
-import { CROSS_SLOT as CROSS_SLOT_TEXT } from '../../replica/transactions/transaction-limits.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import { CROSS_SLOT as CROSS_SLOT_TEXT } from '../../always-writable/replica/transactions/transaction-limits.ts';
+import type { NodeServices } from '../../services/services.ts';
 
 export const SYNTAX_ERROR = failure(SYNTAX);
 export const NOT_AUTHENTICATED = failure('NOAUTH Authentication required.');

@@ -1,6 +1,6 @@
 /** Runs one command over many keys, a limited number at a time, and gives one answer. */
 import { errorOf, type RespValue } from '@kvd/redis';
-import type { TurnBudget } from '../../runtime/turn-budget.ts';
+import type { TurnBudget } from '../../resources/scheduler.ts';
 import { withoutResend } from './several-writes.ts';
 
 /** Keys of one command that are on their way at once: enough to fill a group commit, too few to flood a node. */

@@ -7,7 +7,7 @@ import type { WriteOutcome } from '@kvd/replication';
 import { errorOf, failure, type RespValue } from '@kvd/redis';
 import { type Call, derivedCall } from '../command-spec.ts';
 import { CLIENT_GONE } from './reply-errors.ts';
-import type { KeyRequests } from '../../driver/services.ts';
+import type { KeyRequests } from '../../services/services.ts';
 
 const RESEND_PREFIX = /^(?:TRYAGAIN|CLUSTERDOWN|NOREPLICAS|LOADING) /;
 /** How long a step is retried. Waiting is better than leaving the command half done. */

@@ -1,7 +1,7 @@
 /** The features that are refused while an older node is a member, because it would mishandle their requests or data. */
 import { failure, readsLastEntry, Refused, type RespValue } from '@kvd/redis';
 import type { Feature } from '../../peers/member-versions.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { resolve } from '../command-table.ts';
 
 export const FEATURES = {

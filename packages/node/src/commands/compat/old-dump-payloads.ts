@@ -6,9 +6,9 @@
 import { Buffer } from 'node:buffer';
 import { BAD_DATA, BAD_PAYLOAD, checkRestore, OK, RdbCursor, Refused, type Run, sourceOfBuffer } from '@kvd/redis';
 import { KEY_TYPES, murmur3 } from '@kvd/replication';
-import type { ReplicatedStore } from '../../replica/store/replicated-store.ts';
-import type { Content, CopiedElement } from '../../replica/store/contents.ts';
-import { restoreContent } from '../../replica/store/restored-values.ts';
+import type { ReplicatedStore } from '../../always-writable/replica/store/replicated-store.ts';
+import type { Content, CopiedElement } from '../../always-writable/replica/store/contents.ts';
+import { restoreContent } from '../../always-writable/replica/store/restored-values.ts';
 
 const MAGIC = Buffer.from('KVD\x01', 'latin1');
 const CHECK_BYTES = 4;

@@ -4,7 +4,7 @@ import { applyPreset, type Consistency, isPresetName, type PresetName, PRESETS }
 import { failure, mapOf, notAvailable, OK, optionName, type RespValue } from '@kvd/redis';
 import { CausalSession } from '../../sessions/causal-session.ts';
 import { type ConsistencyOverrides, scopeOf } from '../../keyspaces/consistency.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { readOptions } from '../common/consistency-options.ts';
 import { SYNTAX_ERROR } from '../common/reply-errors.ts';

@@ -4,7 +4,7 @@
  */
 import { int64Of, NOT_POSITIVE, Refused, type RespValue, timeoutOf } from '@kvd/redis';
 import { nodeOf } from '@kvd/replication/internal';
-import type { Copies } from '../../driver/services.ts';
+import type { Copies } from '../../services/services.ts';
 import { isConsistent } from '../../keyspaces/database-layout.ts';
 import type { Group } from '../../consistent/group/group.ts';
 import { hostOf } from '../cluster/database.ts';

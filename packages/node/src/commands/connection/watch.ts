@@ -5,7 +5,7 @@ import { failure, OK, ONE_KEY, type RespValue } from '@kvd/redis';
 import type { Request } from '../../consistent/protocol.ts';
 import { shardOfKey, shardsOf, slotIn } from '../../keyspaces/database-layout.ts';
 import type { WatchedKey } from '../../sessions/watched-key.ts';
-import { SHORT_OF_MEMORY } from '../../replica/transactions/request-budget.ts';
+import { SHORT_OF_MEMORY } from '../../resources/request-budget.ts';
 import { assuredWrittenBytes } from '../../settings/transaction-sizes.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { consistencyOf, keyProblem, sendRead } from '../common/records.ts';

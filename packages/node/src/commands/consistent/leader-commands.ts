@@ -4,10 +4,10 @@ import { bytesIn, encodeReply, failure, Refused, RespWriter, TooMuch, weightOf }
 import { DISK_FULL, type Execution, type LeaderCommands } from '../../consistent/context.ts';
 import type { PagedStore } from '../../consistent/store/paged-store.ts';
 import { ELSEWHERE } from '../../consistent/store/scope.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { hasCode, reportBug } from '../../errors.ts';
 import { BUFFER, COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
-import { SHORT_OF_MEMORY } from '../../replica/transactions/request-budget.ts';
+import { SHORT_OF_MEMORY } from '../../resources/request-budget.ts';
 import { assuredReceiptBytes } from '../../settings/transaction-sizes.ts';
 import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
 import { isNothing } from '../common/encoded-replies.ts';

@@ -7,8 +7,8 @@ import type { KeyArguments, KeyOperation, Read, RespValue, Run, Store } from '@k
 import { errorOf, refuse, resultTooLarge, TOO_LONG, valueTooLarge } from '@kvd/redis';
 import { consistencyOf, keyProblem, sendWrite, settleWrite } from '../common/records.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
-import { AS_OPERATION } from '../../replica/store/key-writer.ts';
-import type { ReplicatedStore } from '../../replica/store/replicated-store.ts';
+import { AS_OPERATION } from '../../always-writable/replica/store/key-writer.ts';
+import type { ReplicatedStore } from '../../always-writable/replica/store/replicated-store.ts';
 import { readAtEntry } from './at-entry.ts';
 
 /** Completes the spec of such a command. */

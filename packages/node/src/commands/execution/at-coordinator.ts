@@ -20,11 +20,11 @@ import {
 import { commonSlot, isConsistent } from '../../keyspaces/database-layout.ts';
 import { hasScripts, PIPELINED } from '../../requests/internal-operations.ts';
 import type { RequestOptions } from '../../requests/request.ts';
-import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
+import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { MANY_ARGUMENTS } from '../../settings/client-limits.ts';
 import { TIMEOUT_MS_MAX } from '../../settings/config.ts';
 import { assuredWrittenBytes, leaderArgumentsMax } from '../../settings/transaction-sizes.ts';
-import { MEMORY_IN_USE, tooManyBytes } from '../../replica/transactions/request-budget.ts';
+import { MEMORY_IN_USE, tooManyBytes } from '../../resources/request-budget.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
 import { publishLeftMessages } from '../compat/old-coordinators.ts';
 import { ARGUMENTS_AT_ONCE, isTooMuch, needsSteps, runInSteps, type RunStep } from './in-steps.ts';

@@ -1,6 +1,6 @@
 /** What commands do in a database with a size limit: they count as uses of their keys, and are refused when it is full. */
 import { type Command, failure, nameOf, type RespValue, type Store, TooMuch } from '@kvd/redis';
-import type { Cache } from '../../caches/cache.ts';
+import type { Cache } from '../../eviction/cache.ts';
 import { EVICT } from '../../requests/internal-operations.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
 import { resolve } from '../command-table.ts';

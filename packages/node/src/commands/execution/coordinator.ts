@@ -14,20 +14,21 @@ import {
   TooMuch,
   TYPE_OF_GROUP,
 } from '@kvd/redis';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { isOfPipeline, PIPELINED } from '../../requests/internal-operations.ts';
 import type { LookedAt } from '../../requests/stages.ts';
-import type { OpenRead, OpenReads } from '../../replica/transactions/open-reads.ts';
-import type { UnfinishedCommands } from '../../replica/replica-contract.ts';
-import { changedSince } from '../../replica/transactions/transaction-limits.ts';
-import type { ReplicatedStore } from '../../replica/store/replicated-store.ts';
+import type { OpenReads } from '../../requests/open-reads.ts';
+import type { OpenRead } from '../../always-writable/replica/replica-contract.ts';
+import type { UnfinishedCommands } from '../../always-writable/replica/replica-contract.ts';
+import { changedSince } from '../../always-writable/replica/transactions/transaction-limits.ts';
+import type { ReplicatedStore } from '../../always-writable/replica/store/replicated-store.ts';
 import { type CommandSpec, keysOf } from '../command-spec.ts';
 import { type Execution, hasEvents, type Publisher, runWithEvents } from '../notifications/command-events.ts';
 import { isNothing } from '../common/encoded-replies.ts';
 import { resolve } from '../dispatch.ts';
 import { CacheUse } from './cache-use.ts';
 import { removeSome } from './large-removals.ts';
-import { isRepeatable } from '../../retries/repeatable-commands.ts';
+import { isRepeatable } from '../../always-writable/retries/repeatable-commands.ts';
 import { internalSpec, NEXT_PIECE, unwrapped } from './internal-commands.ts';
 import { deferPublish, isPublish, isPublishCommand } from '../pubsub/publish.ts';
 import { RESULT_BYTES, resultOfMessage } from '../pubsub/transaction-messages.ts';
@@ -41,7 +42,7 @@ interface Context extends Publisher {
 
 export function commandsAtCoordinator(
   services: () => NodeServices,
-  openReads: OpenReads,
+  openReads: OpenReads<OpenRead>,
 ): (transaction: ReplicatedStore, operation: CommandsOperation) => readonly SequenceResult[] | UnfinishedCommands {
   const writer = new RespWriter();
   return (transaction, operation) => {
@@ -133,7 +134,10 @@ function inPieces(read: LongRead, { protocol, diskWait, keep }: Pieces): OpenRea
   return open;
 }
 
-function nextPiece(openReads: OpenReads, [, name, isDropped]: readonly Buffer[]): readonly SequenceResult[] | OpenRead {
+function nextPiece(
+  openReads: OpenReads<OpenRead>,
+  [, name, isDropped]: readonly Buffer[],
+): readonly SequenceResult[] | OpenRead {
   const open = openReads.take(String(name));
   if (open !== undefined && isDropped === undefined) return open;
   open?.close();

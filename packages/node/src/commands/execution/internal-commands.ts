@@ -65,9 +65,9 @@ import { EVICT, MOVE_FROM, RUN_SCRIPT } from '../../requests/internal-operations
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import type { CommandSpec } from '../command-spec.ts';
 import { REMOVAL_STEP } from './large-removals.ts';
-import type { ReplicatedStore } from '../../replica/store/replicated-store.ts';
-import { beginCopy, type CopyKeys, copyPage, resumeCopy } from '../../replica/store/staged-copy.ts';
-import { putWith } from '../../replica/store/key-writer.ts';
+import type { ReplicatedStore } from '../../always-writable/replica/store/replicated-store.ts';
+import { beginCopy, type CopyKeys, copyPage, resumeCopy } from '../../always-writable/replica/store/staged-copy.ts';
+import { putWith } from '../../always-writable/replica/store/key-writer.ts';
 import { declaredKeys, REPLY_ERROR, SHIPPED_COUNT_AT } from '../scripts/shipping.ts';
 
 /** Gives the next piece of a long reply, or drops the rest. */

@@ -9,11 +9,11 @@
 import { Buffer } from 'node:buffer';
 import type { Command, Range, RespValue } from '@kvd/redis';
 import { after, errorOf, failure, integerOf, NOTHING, OK, rangeToRemove, ranksIn } from '@kvd/redis';
-import type { StoredCollection } from '../../replica/transactions/collection.ts';
-import type { ReplicatedStore } from '../../replica/store/replicated-store.ts';
+import type { StoredCollection } from '../../always-writable/replica/transactions/collection.ts';
+import type { ReplicatedStore } from '../../always-writable/replica/store/replicated-store.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
-import type { StoredList } from '../../replica/store/list.ts';
-import { sortKeyAt, type StoredSortedSet } from '../../replica/store/members.ts';
+import type { StoredList } from '../../always-writable/replica/store/list.ts';
+import { sortKeyAt, type StoredSortedSet } from '../../always-writable/replica/store/members.ts';
 import type { RunStep, StepwiseCall } from './in-steps.ts';
 
 /** An internal command between nodes. Its arguments are the progress, empty at first, and the client's command. */

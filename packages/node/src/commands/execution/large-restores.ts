@@ -23,8 +23,8 @@ import { addressIn } from '../../keyspaces/database-layout.ts';
 import { stagedKeyOf } from '../../keyspaces/staged-keys.ts';
 import { StagedRename } from '../../keyspaces/staged-rename.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
-import { fitsEngine } from '../../replica/records/known-address.ts';
-import { NAME_TOO_LONG } from '../../replica/transactions/transaction-limits.ts';
+import { fitsEngine } from '../../always-writable/replica/records/known-address.ts';
+import { NAME_TOO_LONG } from '../../always-writable/replica/transactions/transaction-limits.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
 import { replyOfError } from '../common/reply-errors.ts';
 import { withSteps } from '../common/several-writes.ts';
@@ -32,9 +32,9 @@ import { INTERFERED, markerEntry, mayRenameInSteps, renameInSteps, runOnKey, whi
 import { runThere } from './at-coordinator.ts';
 import { withKeyPinned } from './cache-use.ts';
 import { isTooMuch } from './in-steps.ts';
-import { MARK_BYTES } from '../../replica/store/list-positions.ts';
+import { MARK_BYTES } from '../../always-writable/replica/store/list-positions.ts';
 import { isOldPayload, restoreOld } from '../compat/old-dump-payloads.ts';
-import { checked, storedElements } from '../../replica/store/restored-values.ts';
+import { checked, storedElements } from '../../always-writable/replica/store/restored-values.ts';
 
 type Arguments = readonly [name: Buffer, key: Buffer, ttl: Buffer, payload: Buffer];
 type Step = readonly (readonly (string | Buffer)[])[];

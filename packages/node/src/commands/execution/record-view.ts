@@ -10,11 +10,11 @@ import {
   withoutFirstRuns,
 } from '@kvd/replication';
 import { type ElementReader, type KeyReader, Refused, WRONG_TYPE } from '@kvd/redis';
-import { elementValue, removedAt } from '../../replica/collections/visibility.ts';
-import type { Cache } from '../../caches/cache.ts';
+import { elementValue, removedAt } from '../../always-writable/replica/collections/visibility.ts';
+import type { Cache } from '../../eviction/cache.ts';
 import { noteLookup } from './cache-use.ts';
 import type { Call } from '../command-spec.ts';
-import { scoreOf } from '../../replica/collections/score-index.ts';
+import { scoreOf } from '../../always-writable/replica/collections/score-index.ts';
 
 export type EncodedRecords = readonly (Uint8Array | undefined)[];
 

@@ -6,12 +6,12 @@
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import { type Command, errorOf, type RespValue } from '@kvd/redis';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { isConsistent, slotIn } from '../../keyspaces/database-layout.ts';
 import { loadingMarkerOf } from '../../keyspaces/loading-markers.ts';
 import { INTENT_PREFIX, StagedRename } from '../../keyspaces/staged-rename.ts';
-import { localStrings } from '../../replica/records/local-strings.ts';
-import type { CopyState } from '../../replica/store/staged-copy.ts';
+import { localStrings } from '../../always-writable/replica/records/local-strings.ts';
+import type { CopyState } from '../../always-writable/replica/store/staged-copy.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import { ClientRegistry } from '../../sessions/client-registry.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';

@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import type { CommandsOperation, Consistency, SequenceResult, WriteOutcome } from '@kvd/replication';
 import { sequenceResults } from '@kvd/replication';
 import { collectPieces, failure, type RespValue, type RestOfReply, type ValueInPieces } from '@kvd/redis';
-import { PASSED_IN_ALL, TOO_MANY_TO_PASS } from '../../replica/transactions/transaction-limits.ts';
+import { PASSED_IN_ALL, TOO_MANY_TO_PASS } from '../../always-writable/replica/transactions/transaction-limits.ts';
 import type { Call } from '../command-spec.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 import { ofReads } from '../common/records.ts';

@@ -6,7 +6,7 @@
 import { Buffer } from 'node:buffer';
 import { type Consistency, type KeyType, typeOfValue, winner } from '@kvd/replication';
 import { type Glob, MATCH_STEPS_MAX } from '@kvd/redis';
-import type { ScannedKey, ScanPlace } from '../../quorum/reads/scan-reader.ts';
+import type { ScannedKey, ScanPlace } from '../../always-writable/quorum/reads/scan-reader.ts';
 import type { Call } from '../command-spec.ts';
 import { readRecord, withConsistency } from '../common/records.ts';
 import { readFailed } from '../common/reply-errors.ts';

@@ -1,6 +1,6 @@
 /** FLUSHDB and FLUSHALL: at all members, or refused with nothing done (keyspaces/flush.ts). */
 import { errorOf, Refused, SYNTAX, failure, OK, optionName, type RespValue } from '@kvd/redis';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { isConsistent } from '../../keyspaces/database-layout.ts';
 import type { FlushOutcome } from '../../keyspaces/flush.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';

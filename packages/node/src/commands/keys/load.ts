@@ -3,7 +3,7 @@ import { failure, integerOf, optionName, Refused, type RespValue, SYNTAX } from 
 import type { LoadOutcome } from '@kvd/replication/internal';
 import { SLOT_COUNT } from '@kvd/ring';
 import { isConsistent, onlySlotOf } from '../../keyspaces/database-layout.ts';
-import { type LoadPlan, PAGE_MAX } from '../../maintenance/bulk-load/load-format.ts';
+import { type LoadPlan, PAGE_MAX } from '../../always-writable/maintenance/bulk-load/load-format.ts';
 import type { CommandSpec, Handler } from '../command-spec.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
 import { sizeProblem } from '../common/records.ts';

@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { databaseOfAddress, generationOfAddress } from '@kvd/replication';
 import { SLOT_COUNT } from '@kvd/ring';
 import { checkedPattern, failure, Glob, readScanOptions, type RespValue, type ScanOptions } from '@kvd/redis';
-import type { ScanPlace } from '../../quorum/reads/scan-reader.ts';
+import type { ScanPlace } from '../../always-writable/quorum/reads/scan-reader.ts';
 import { FIRST_PLACE, type KeyPage, walkPages } from './all-keys.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { readFailed } from '../common/reply-errors.ts';

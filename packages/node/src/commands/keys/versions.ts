@@ -29,7 +29,7 @@ import {
   TIME_UNITS,
   WRONG_TYPE,
 } from '@kvd/redis';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { openContext, sealContext } from '../../sessions/context-token.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { keyProblem, operate, readRecord, sizeProblem, withConsistency } from '../common/records.ts';

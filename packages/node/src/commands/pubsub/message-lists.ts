@@ -3,7 +3,7 @@
  * until the other nodes have the one before. So its messages are never in memory together, and no backlog overflows.
  */
 import { bytesIn, type Command } from '@kvd/redis';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import { publish } from './publish.ts';
 

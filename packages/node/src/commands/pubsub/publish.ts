@@ -1,7 +1,7 @@
 /** PUBLISH and SPUBLISH: finds the topics that a channel's message goes to. */
 import { refuse, Refused, type RespValue, spells, valueTooLarge } from '@kvd/redis';
 import { type Publishing, SHARD_CHANNEL } from '../../messaging/subscriptions.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { replyOfError } from '../common/reply-errors.ts';

@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { checkedPattern, encodeReply, failure, Glob, nameOf, type RespValue, wrongUse } from '@kvd/redis';
 import type { SubscriptionKind, Subscriptions } from '../../messaging/subscriptions.ts';
 import { bytesOfTopic, CHANNEL, PATTERN, SHARD_CHANNEL, Subscriber } from '../../messaging/subscriptions.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import type { Session } from '../../sessions/session.ts';
 import { currentPermissions } from '../access/permissions.ts';
 import type { Call, CommandSpec, Handler } from '../command-spec.ts';

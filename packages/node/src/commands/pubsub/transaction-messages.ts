@@ -13,7 +13,7 @@ import { type Command, encodeReply } from '@kvd/redis';
 import { DELIVER_MS } from '../../messaging/broker.ts';
 import { hasScripts } from '../../requests/internal-operations.ts';
 import { type Received, type WriteMessages, requestIdOf, type RunningWrite } from '../../requests/stages.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import { operationEvents } from '../notifications/operation-events.ts';
 import { isPublishCommand, publish } from './publish.ts';

@@ -1,7 +1,7 @@
 /** Checks the body of a script before a node stores it: its size, its shebang, and that it compiles. */
 import { LimitExceeded, Refused, SCRIPT_FLAGS, sha1Hex, TooMuch } from '@kvd/redis';
 import type { Script } from '../../messaging/script-cache.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import type { Call } from '../command-spec.ts';
 
 const BODY_BYTES_MAX = 1024 * 1024;

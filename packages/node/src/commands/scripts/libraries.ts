@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { BAD_LIBRARY_NAME, type FunctionInfo, Refused, sha1Hex, type Source } from '@kvd/redis';
 import type { KeyspaceTable, LibraryEntry } from '@kvd/replication';
 import { asBuffer } from '@kvd/replication/internal';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import type { Call } from '../command-spec.ts';
 import { identityOf, withinLimits } from './bodies.ts';
 

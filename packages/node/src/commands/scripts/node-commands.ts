@@ -1,6 +1,6 @@
 /** INFO, PUBSUB and LOLWUT in a script. The node that runs the script answers them with their usual handlers. */
 import type { Command, RespValue } from '@kvd/redis';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { CHANNEL, SHARD_CHANNEL } from '../../messaging/subscriptions.ts';
 import { ClientRegistry } from '../../sessions/client-registry.ts';
 import { Session } from '../../sessions/session.ts';

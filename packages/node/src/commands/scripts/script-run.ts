@@ -11,7 +11,7 @@ import {
   TooMuch,
   wrongArity,
 } from '@kvd/redis';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { textOf } from '../../messaging/broker.ts';
 import type { LogLevel } from '../../runtime/runtime.ts';
 import { detachedClientInfo } from '../../sessions/client-info.ts';

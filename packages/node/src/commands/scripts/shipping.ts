@@ -8,7 +8,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Command, int64Of, NOTHING, readInt64, Refused, type Source, spells, unlessRefused } from '@kvd/redis';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import type { Reader } from '../../messaging/tracking/invalidations.ts';
 import { RUN_SCRIPT } from '../../requests/internal-operations.ts';
 import type { Session } from '../../sessions/session.ts';

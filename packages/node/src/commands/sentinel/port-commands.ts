@@ -1,7 +1,7 @@
 /** Which commands each port has. The Sentinel port has only those of a Redis Sentinel, and no access to data. */
 import type { Buffer } from 'node:buffer';
 import { failure, nameOf, unknownCommand } from '@kvd/redis';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import type { Session } from '../../sessions/session.ts';
 import type { Handler } from '../command-spec.ts';
 import type { Resolved } from '../command-table.ts';

@@ -28,7 +28,7 @@ import { ENCODING_THRESHOLDS, type EncodingThreshold, readSize } from '../../set
 import { EVENT_FLAGS, readEventFlags, shortEventFlags } from '../../settings/event-flags.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
 import { LIVE_SETTINGS } from '../../settings/live-settings.ts';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import type { SizeLimit } from '../../keyspaces/size-limits.ts';
 import { changeLimit, limitOf, readLimitField } from '../cluster/size-limit.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';

@@ -1,10 +1,10 @@
 /** INFO: the sections of Redis that tools read, and one of kvd's own. Numbers that a node does not have are left out. */
 import { SLOT_COUNT } from '@kvd/ring';
 import { verbatim } from '@kvd/redis';
-import { readHealth } from '../../maintenance/bootstrap/rebuild-progress.ts';
+import { readHealth } from '../../always-writable/maintenance/bootstrap/rebuild-progress.ts';
 import type { DatabaseStatus } from '../../consistent/group/status.ts';
 import { layoutOf } from '../../keyspaces/database-layout.ts';
-import type { NodeServices, NodeStats } from '../../driver/services.ts';
+import type { NodeServices, NodeStats } from '../../services/services.ts';
 import { allocatedBytes, memoryParts } from '../../stats/memory-parts.ts';
 import { clusterIdOf } from '../cluster/cluster-id.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';

@@ -13,9 +13,9 @@ import {
   verbatim,
   stringView,
 } from '@kvd/redis';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import { allocatedBytes, type MemoryParts, memoryParts } from '../../stats/memory-parts.ts';
-import type { ReplicatedStore } from '../../replica/store/replicated-store.ts';
+import type { ReplicatedStore } from '../../always-writable/replica/store/replicated-store.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { atCoordinator } from '../execution/at-coordinator.ts';
 import { container, family } from '../spec-builders.ts';

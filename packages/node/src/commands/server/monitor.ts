@@ -1,6 +1,6 @@
 /** MONITOR: the commands that clients send to this node, as they are taken, and those that their scripts call. */
 import { OK, simple } from '@kvd/redis';
-import type { NodeServices } from '../../driver/services.ts';
+import type { NodeServices } from '../../services/services.ts';
 import type { Session } from '../../sessions/session.ts';
 import { mayMonitor } from '../access/authorization.ts';
 import type { CommandSpec } from '../command-spec.ts';

@@ -5,7 +5,7 @@
 import type { DataLoser, MemberId, RaftEffects, RaftMessage, SnapshotRequest } from '@kvd/replication/internal';
 import { nodeOf, Raft } from '@kvd/replication/internal';
 import { hasCode, isCausedBy } from '../../errors.ts';
-import { AFTER_DEATH_MS } from '../../replica/transactions/request-budget.ts';
+import { AFTER_DEATH_MS } from '../../resources/request-budget.ts';
 import { type GroupContext, TICK_MS } from '../context.ts';
 import { Leader } from '../leader/leader.ts';
 import { type LogStore, PIECE_BYTES, piecesOf } from '../log/log-store.ts';

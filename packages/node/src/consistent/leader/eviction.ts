@@ -2,7 +2,7 @@
  * Keeps a consistent database within its size limit. The size is part of the replicated header, so a new leader knows it.
  * An eviction is a transaction of the leader, like an expiry.
  */
-import type { Cache } from '../../caches/cache.ts';
+import type { Cache } from '../../eviction/cache.ts';
 import { HEADER_ADDRESS, splitAddress } from '../pages/addresses.ts';
 import { binaryOf, bufferOf } from '../pages/binary.ts';
 import { ALL_COUNTED, sizeOfKey } from '../pages/key-size.ts';

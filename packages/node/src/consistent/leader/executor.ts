@@ -5,8 +5,8 @@
 import { Buffer } from 'node:buffer';
 import { ColdRead, type DiskWait } from '@kvd/lsm/internal';
 import { type Command, type RespProtocol, TooMuch } from '@kvd/redis';
-import { checkDuration, MemoryInUse } from '../../replica/transactions/request-budget.ts';
-import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
+import { checkDuration, MemoryInUse } from '../../resources/request-budget.ts';
+import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
 import { ANSWER_BYTES_MAX, PENDING_BYTES_MAX } from '../../settings/transaction-sizes.ts';
 import { DISK_FULL, type Execution, type GroupContext } from '../context.ts';

@@ -2,8 +2,8 @@
  * Draws candidates for eviction from one shard. Keys are stored by their hash, so neighbours make a fair sample. If the
  * policy needs a deadline and few keys have one, it walks the expiry index instead.
  */
-import type { Candidate, Sample } from '../../caches/cache.ts';
-import { LapSample } from '../../caches/lap-sample.ts';
+import type { Candidate, Sample } from '../../eviction/cache.ts';
+import { LapSample } from '../../eviction/lap-sample.ts';
 import { addressIn, splitAddress } from '../pages/addresses.ts';
 import { type Binary, bufferOf } from '../pages/binary.ts';
 import type { KeyTable } from '../pages/key-table.ts';

@@ -2,8 +2,8 @@
  * A leader's part in the node's memory account, which all databases share. The size of a transaction is known only once
  * it runs. So one that outgrows the free memory is undone, waits for its turn, and runs again with its whole limit.
  */
-import { bytesAfterDeath, MemoryInUse, tooLargeAfterDeath } from '../../replica/transactions/request-budget.ts';
-import { Holding } from '../../requests/memory-account.ts';
+import { bytesAfterDeath, MemoryInUse, tooLargeAfterDeath } from '../../resources/request-budget.ts';
+import { Holding } from '../../resources/memory-account.ts';
 import { type GroupContext, TICK_MS } from '../context.ts';
 import type { Task } from './sessions.ts';
 

@@ -12,8 +12,8 @@
  */
 import { ColdRead, DiskWait } from '@kvd/lsm/internal';
 import { fields } from '@kvd/replication/internal';
-import { MemoryInUse } from '../../replica/transactions/request-budget.ts';
-import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
+import { MemoryInUse } from '../../resources/request-budget.ts';
+import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { type GroupContext, randomId } from '../context.ts';

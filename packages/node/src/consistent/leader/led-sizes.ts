@@ -1,5 +1,5 @@
 /** Sums the sizes of the shards that this node leads. */
-import type { Cache, RangeSize } from '../../caches/cache.ts';
+import type { Cache, RangeSize } from '../../eviction/cache.ts';
 
 export interface ShardSize {
   readonly bytes: number;

@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import type { DiskWait } from '@kvd/lsm/internal';
 import { type LongRead, type Piece, Refused, type RespProtocol } from '@kvd/redis';
-import { OpenReads } from '../../replica/transactions/open-reads.ts';
+import { OpenReads } from '../../requests/open-reads.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
 import { randomId } from '../context.ts';
 import type { Result } from '../protocol.ts';

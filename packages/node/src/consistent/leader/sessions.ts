@@ -4,7 +4,7 @@
  * the effects. So the next leader answers a resent request from its receipt, or knows that it never took effect.
  */
 import type { Command } from '@kvd/redis';
-import type { Holding } from '../../requests/memory-account.ts';
+import type { Holding } from '../../resources/memory-account.ts';
 import type { List } from '../../requests/packed-list.ts';
 import { ANSWER_BYTES_MAX } from '../../settings/transaction-sizes.ts';
 import { TICK_MS } from '../context.ts';

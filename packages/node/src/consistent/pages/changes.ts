@@ -2,7 +2,7 @@
  * The records that one transaction has changed. Each command copies a record before its first change. So a command is
  * undone by putting the earlier records back, and a transaction by dropping this object.
  */
-import type { RequestBudget } from '../../replica/transactions/request-budget.ts';
+import type { RequestBudget } from '../../resources/request-budget.ts';
 import type { Binary } from './binary.ts';
 import type { Effects } from './effects.ts';
 import type { EngineReader, RecordCache } from './record-cache.ts';

@@ -1,7 +1,7 @@
 /** What the collections of one transaction share: its keys, its time and its limits. */
 import { bytesIn, type Limits, refuse, TooMuch, valueTooLarge } from '@kvd/redis';
-import { type BudgetLimits, RequestBudget } from '../../replica/transactions/request-budget.ts';
-import { tooManyChanges } from '../../replica/transactions/transaction-limits.ts';
+import { type BudgetLimits, RequestBudget } from '../../resources/request-budget.ts';
+import { tooManyChanges } from '../../resources/request-budget.ts';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import { Changes, type Records } from '../pages/changes.ts';
 import { KeyTable } from '../pages/key-table.ts';

@@ -9,7 +9,7 @@ import {
   type ScoreEdge,
   type SortedSet,
 } from '@kvd/redis';
-import { memberAt, orderOfScore } from '../../replica/collections/score-index.ts';
+import { memberAt, orderOfScore } from '../../keyspaces/score-order.ts';
 import { afterPrefix, type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import type { Item, Tree } from '../pages/tree.ts';
 import { PagedMembers } from './collection.ts';

@@ -12,8 +12,8 @@
  */
 import { fields } from '@kvd/replication/internal';
 import { shardOfKey } from '../../keyspaces/database-layout.ts';
-import { MemoryInUse } from '../../replica/transactions/request-budget.ts';
-import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
+import { MemoryInUse } from '../../resources/request-budget.ts';
+import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { DISK_FULL } from '../context.ts';
 import type { Task } from '../leader/sessions.ts';

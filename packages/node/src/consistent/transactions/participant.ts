@@ -8,7 +8,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { fields } from '@kvd/replication/internal';
-import { SMALL_REQUEST_BYTES } from '../../requests/memory-account.ts';
+import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { BUFFER } from '../../requests/packed-list.ts';
 import { DISK_FULL, TICK_MS } from '../context.ts';
 import { under } from '../leader/receipts.ts';

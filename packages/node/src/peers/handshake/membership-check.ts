@@ -7,7 +7,7 @@
  */
 import { Buffer } from 'node:buffer';
 import type { Runtime } from '../../runtime/runtime.ts';
-import { TurnBudget } from '../../runtime/turn-budget.ts';
+import { TurnBudget } from '../../resources/scheduler.ts';
 import { Handshake, type Identity, NOBODY } from './handshake.ts';
 import { NONCE_BYTES, REFUSAL } from './hello.ts';
 import { resolveTransportOptions } from '../options.ts';

@@ -1,6 +1,6 @@
 /** The turns of the event loop: for how long each keeps everybody waiting. */
 import { performance } from 'node:perf_hooks';
-import { WORK_MS } from '../turn-budget.ts';
+import { WORK_MS } from '../../resources/scheduler.ts';
 
 export interface TurnOfLoop {
   /** For how long the loop worked, without waiting for events. */

@@ -1,6 +1,6 @@
 /** The records that a command reads depend on what it is asked, not on history or on its largest input. */
 import { beforeAll, expect, test } from 'vitest';
-import { addressOf } from '../../replica/local-node.ts';
+import { addressOf } from '../../always-writable/replica/local-node.ts';
 import { LocalEntry, series } from '../local-entry.ts';
 
 const LARGE = 2500;

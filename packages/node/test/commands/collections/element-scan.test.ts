@@ -1,6 +1,6 @@
 /** Cursors of SSCAN, HSCAN and ZSCAN work from their own bits, and a page costs what it returns. */
 import { beforeEach, expect, test } from 'vitest';
-import { cursorAt } from '../../../src/replica/store/element-cursor.ts';
+import { cursorAt } from '../../../src/always-writable/replica/store/element-cursor.ts';
 import { LocalEntry, series } from '../local-entry.ts';
 
 let entry: LocalEntry;

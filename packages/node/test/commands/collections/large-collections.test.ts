@@ -12,8 +12,8 @@ import { beforeAll, expect, test, vi } from 'vitest';
 import { MergingIterator } from '../../../../lsm/src/iterator/merging-iterator.ts';
 import { bareServices } from '../../fakes/bare-services.ts';
 import { commandsAtCoordinator } from '../../../src/commands/execution/coordinator.ts';
-import { OpenReads } from '../../../src/replica/transactions/open-reads.ts';
-import { addressOf, type Coordinated, LocalNode } from '../../replica/local-node.ts';
+import { OpenReads } from '../../../src/requests/open-reads.ts';
+import { addressOf, type Coordinated, LocalNode } from '../../always-writable/replica/local-node.ts';
 import fc from 'fast-check';
 
 const ELEMENTS = 140_000;

@@ -3,7 +3,7 @@ import { applyWrite, encodeRecord, makeActor, VersionVector } from '@kvd/replica
 import { expect, it } from 'vitest';
 import { resolveFor } from '../../../src/clients/queued-commands.ts';
 import { run } from '../../../src/commands/dispatch.ts';
-import { MemoryAccount } from '../../../src/requests/memory-account.ts';
+import { MemoryAccount } from '../../../src/resources/memory-account.ts';
 import { Session } from '../../../src/sessions/session.ts';
 import { ALL_CURRENT } from '../../fakes/member-versions.ts';
 

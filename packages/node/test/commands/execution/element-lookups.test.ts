@@ -9,7 +9,7 @@ import {
   type ReadOutcome,
 } from '@kvd/replication';
 import { beforeEach, expect, test } from 'vitest';
-import { addressOf } from '../../replica/local-node.ts';
+import { addressOf } from '../../always-writable/replica/local-node.ts';
 import { LocalEntry, type Reply } from '../local-entry.ts';
 
 const HASH = KEY_TYPES.indexOf('hash');

@@ -1,0 +1,86 @@
+/** `kvctl database copy FROM TO`: copies every key into an empty database, whatever the layouts of the two. */
+import { commandsToAdd } from '@kvd/node/internal';
+import { shown } from '../../../byte-text.ts';
+import { CliError } from '../../../errors.ts';
+import { EXIT_CODES } from '../../../exit-codes.ts';
+import { type CommandContext, print } from '../../context.ts';
+import { ClusterClient } from '../cluster-client.ts';
+import { readKey, scanCluster } from '../reading/cluster-reader.ts';
+import { Job } from '../job.ts';
+import { batchesOf, type Element, type KeyData, type KeyName } from '../key-data.ts';
+import { setInParts, trySet } from '../writing/large-strings.ts';
+import { incompleteKeyLine, isMarker } from '../writing/loading-marker.ts';
+import type { Visit } from '../source.ts';
+import { loadUnsorted } from '../writing/unsorted-load.ts';
+
+const KEYS_AT_ONCE = 64;
+const MAY_BE_DOUBLED = 'a node failed while the list was written, so it may have items twice';
+
+export async function runCopy(context: CommandContext, { from, to }: Record<'from' | 'to', number>): Promise<number> {
+  const client = await ClusterClient.open(context.target);
+  const consequence = `database ${to} has only some of the keys; empty it with FLUSHDB, and copy again`;
+  const job = new Job(context.terminal, consequence);
+  let [copied, incomplete] = [0, 0];
+  const copy = async (name: KeyName, visit: Visit): Promise<void> => {
+    const data = isMarker(name.key) ? undefined : await readSmallKey(client, name);
+    if (data !== undefined) return visit({ ...data, database: to });
+    job.advance(1);
+    if (!(await copyKey(client, name, to, job))) return;
+    if (!isMarker(name.key)) return void copied++;
+    // The marker is copied too, so the key stays marked in the target.
+    incomplete++;
+    const key = (await client.command(to, ['GET', name.key])) as Buffer;
+    if (!context.json) context.terminal.err(incompleteKeyLine({ database: from, key }));
+  };
+  try {
+    const present = await client.keyCount([to]);
+    if (present > 0) {
+      const advice = 'choose another database, or empty this one with FLUSHDB';
+      throw new CliError('CLI_NOT_AVAILABLE', `database ${to} has ${present} keys; ${advice}. Nothing was copied`);
+    }
+    const load = { client, job, existing: 'replace', keyCount: await client.keyCount([from]) } as const;
+    const { written, failures, uncertain } = await loadUnsorted(load, async (visit) => {
+      for await (const page of scanCluster(client, [from]))
+        for (const names of batchesOf(page, KEYS_AT_ONCE)) await Promise.all(names.map((name) => copy(name, visit)));
+    });
+    const [problem] = [...failures, ...uncertain.map((name) => ({ ...name, reason: MAY_BE_DOUBLED }))];
+    if (problem !== undefined)
+      throw new CliError('CLI_COMMAND_FAILED', `key ${shown(problem.key)}: ${problem.reason}; ${consequence}`);
+    copied += written;
+  } finally {
+    job.end();
+    client.close();
+  }
+  print(context, { from, to, copied, ...(incomplete > 0 && { incomplete }) }, [
+    `copied ${copied} keys from database ${from} to database ${to}`,
+  ]);
+  return incomplete === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
+}
+
+/** Undefined if the key is gone, is a stream, or has more than one page. */
+async function readSmallKey(client: ClusterClient, name: KeyName): Promise<KeyData | undefined> {
+  const stored = await readKey(client, name);
+  if (stored === undefined || stored.type === 'stream') return undefined;
+  const pages: (readonly Element[])[] = [];
+  for await (const page of stored.pages()) if (pages.push(page) > 1) return undefined;
+  const [elements] = pages;
+  return elements && { ...stored, elements: () => elements };
+}
+
+/** Returns false if the key is gone. Each attempt replaces the key, so a retry appends nothing twice. */
+function copyKey(client: ClusterClient, name: KeyName, to: number, job: Job): Promise<boolean> {
+  return client.read(to, async (channel) => {
+    const stored = await readKey(client, name);
+    if (stored?.type !== 'string') await channel.send(['DEL', name.key]);
+    if (stored === undefined) return false;
+    const { key, type, expiresAtMs } = stored;
+    for await (const page of stored.pages()) {
+      const { value } = page[0] as Element;
+      if (type !== 'string') await channel.sendAll(commandsToAdd(key, type, page));
+      else if (!(await trySet(channel, key, value))) await setInParts(channel, key, value);
+      job.advance(0);
+    }
+    if (expiresAtMs !== undefined) await channel.send(['PEXPIREAT', key, String(expiresAtMs)]);
+    return true;
+  });
+}

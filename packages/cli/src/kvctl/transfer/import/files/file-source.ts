@@ -1,0 +1,100 @@
+/** RDB files and exports as the source of an import. All are checked completely before the first key is offered. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { checkExport, exportFormatOf } from './export-files.ts';
+import { badInput, type CheckedFile, ENTRIES_PER_TURN, type FileKey, hashOf, ImportFile } from './import-file.ts';
+import { heldBytesOf, idOf, type KeyName } from '../../key-data.ts';
+import { distinctLibraries } from '../../libraries.ts';
+import { checkRdbFile } from './rdb-files.ts';
+import { type Source, type SurveyedKey, sourceKeyOf, type Visit } from '../../source.ts';
+import { TaskWindow } from '../../task-window.ts';
+
+export class FileSource implements Source {
+  readonly keyCount: number;
+  readonly libraries: Source['libraries'];
+  readonly extras: readonly string[];
+  readonly expiryErrorMs = 0;
+  readonly #files: readonly CheckedFile[];
+  /** The hashes of all keys, sorted. */
+  #hashes: Float64Array | undefined;
+
+  constructor(files: readonly CheckedFile[]) {
+    this.#files = files;
+    this.keyCount = files.reduce((sum, { keyCount }) => sum + keyCount, 0);
+    const distinct = distinctLibraries(files.flatMap(({ libraries }) => libraries));
+    this.libraries = distinct.libraries;
+    this.extras = [...new Set([...files.flatMap(({ extras }) => extras), ...distinct.extras])];
+  }
+
+  /** Throws CliError CLI_BAD_INPUT. */
+  static async open(paths: readonly string[], signal: AbortSignal): Promise<FileSource> {
+    const files: ImportFile[] = [];
+    const checked: CheckedFile[] = [];
+    try {
+      for (const path of paths) files.push(ImportFile.open(path));
+      for (const file of files) {
+        if (file.sizeBytes === 0)
+          throw badInput(`${file.name} is empty: the export found no keys, or the command that wrote it has failed`);
+        const format = exportFormatOf(file);
+        checked.push(await (format === undefined ? checkRdbFile(file, signal) : checkExport(file, format, signal)));
+      }
+      return new FileSource(checked);
+    } catch (error) {
+      for (const file of files) file.close();
+      throw error;
+    }
+  }
+
+  get isCluster(): boolean {
+    return this.#files.length > 1;
+  }
+
+  async survey(visit: (key: SurveyedKey) => void): Promise<void> {
+    let count = 0;
+    for (const { database, key, value } of this.#keys()) {
+      if (++count % ENTRIES_PER_TURN === 0) await nextTurn();
+      visit({ database, key, foreign: value.type === 'unsupported' ? value.what : undefined });
+    }
+  }
+
+  async forEach(visit: Visit, only?: readonly KeyName[]): Promise<void> {
+    const wanted = only && new Set(only.map(idOf));
+    const window = new TaskWindow();
+    let count = 0;
+    for (const entry of this.#keys()) {
+      if (++count % ENTRIES_PER_TURN === 0) await nextTurn();
+      if (wanted?.has(idOf(entry)) === false) continue;
+      const found = sourceKeyOf(entry, entry.value, entry.expiresAtMs);
+      await window.add(() => visit(found), 'reason' in found ? 0 : heldBytesOf(found));
+    }
+    await window.drain();
+  }
+
+  async lacking(names: readonly KeyName[]): Promise<readonly KeyName[]> {
+    if (this.#hashes === undefined) {
+      this.#hashes = new Float64Array(this.keyCount);
+      let count = 0;
+      for (const entry of this.#keys()) this.#hashes[count++] = hashOf(entry);
+      this.#hashes.sort();
+    }
+    const hashes = this.#hashes;
+    return names.filter((name) => !includesSorted(hashes, hashOf(name)));
+  }
+
+  close(): void {
+    for (const { file } of this.#files) file.close();
+  }
+
+  *#keys(): Generator<FileKey> {
+    for (const file of this.#files) yield* file.keys();
+  }
+}
+
+function includesSorted(values: Float64Array, value: number): boolean {
+  let [low, high] = [0, values.length];
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2);
+    if ((values[middle] as number) < value) low = middle + 1;
+    else high = middle;
+  }
+  return values[low] === value;
+}

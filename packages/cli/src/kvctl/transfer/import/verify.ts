@@ -1,0 +1,92 @@
+/** Compares a source with a kvd cluster in both directions. */
+import { StringTooLarge } from '@kvd/node/rdb';
+import { CliError } from '../../../errors.ts';
+import { ALL_DATABASES, type ClusterClient, DATABASES } from '../cluster-client.ts';
+import { readKey, scanCluster } from '../reading/cluster-reader.ts';
+import { Fingerprint } from '../fingerprint.ts';
+import { batchesOf, type KeyName, type KeyProblem, PROBLEMS_NAMED_MAX } from '../key-data.ts';
+import type { Source, SourceKey } from '../source.ts';
+
+export interface Verification {
+  /** Keys of the source. */
+  readonly compared: number;
+  readonly different: number;
+  /** The first PROBLEMS_NAMED_MAX of the keys that differ. */
+  readonly differences: readonly KeyProblem[];
+}
+
+/** The two sides are read at slightly different times, so what expires this soon counts as gone on both. */
+const EXPIRES_SOON_MS = 2000;
+const BATCH_KEYS = 500;
+
+export const ONLY_IN_KVD = 'only in kvd';
+
+/**
+ * Compares all keys, or only the named ones. `onKeys` gets the number of source keys that were just compared, and may
+ * throw to end the comparison.
+ */
+export async function verify(
+  source: Source,
+  client: ClusterClient,
+  onKeys: (count: number) => void,
+  only?: readonly KeyName[],
+): Promise<Verification> {
+  const result = { compared: 0, different: 0, differences: [] as KeyProblem[] };
+  const note = ({ database, key, reason }: KeyProblem): void => {
+    if (result.different++ < PROBLEMS_NAMED_MAX) result.differences.push({ database, key: Buffer.from(key), reason });
+  };
+  await source.forEach(async (found) => {
+    const reason = await differenceOf(found, client, source.expiryErrorMs);
+    if (reason !== undefined) note({ ...found, reason });
+    result.compared++;
+    onKeys(1);
+  }, only);
+  const storable = only?.filter(({ database }) => database < DATABASES);
+  for await (const names of storable ? batchesOf(storable, BATCH_KEYS) : scanCluster(client, ALL_DATABASES)) {
+    const extra = await source.lacking(names);
+    const horizonMs = Date.now() + EXPIRES_SOON_MS;
+    const prints = await Promise.all(extra.map((name) => storedPrint(client, name, horizonMs)));
+    for (const [i, name] of extra.entries()) if (prints[i] !== undefined) note({ ...name, reason: ONLY_IN_KVD });
+    onKeys(0);
+  }
+  return result;
+}
+
+async function differenceOf(found: SourceKey, client: ClusterClient, errorMs: number): Promise<string | undefined> {
+  if ('reason' in found) return found.reason;
+  if (found.database >= DATABASES) return 'missing in kvd';
+  for (let marginMs = EXPIRES_SOON_MS; ; marginMs *= 4) {
+    const horizonMs = Date.now() + marginMs;
+    try {
+      const expected = new Fingerprint(found, horizonMs).add(found.elements()).orGone();
+      const difference = describe(expected, await storedPrint(client, found, horizonMs), errorMs);
+      // If the comparison took longer than the margin, something may have expired in between.
+      if (difference === undefined || Date.now() < horizonMs) return difference;
+    } catch (error) {
+      const isTooLarge =
+        error instanceof StringTooLarge || (error instanceof CliError && / exceeds /.test(error.message));
+      if (isTooLarge) return error.message;
+      throw error;
+    }
+  }
+}
+
+async function storedPrint(client: ClusterClient, name: KeyName, horizonMs: number) {
+  const stored = await readKey(client, name);
+  if (stored === undefined) return undefined;
+  const print = new Fingerprint(stored, horizonMs);
+  for await (const page of stored.pages()) print.add(page);
+  return print.orGone();
+}
+
+function describe(source: Fingerprint | undefined, kvd: Fingerprint | undefined, errorMs: number): string | undefined {
+  if (source === undefined) return kvd && 'expired in the source, but not in kvd';
+  if (kvd === undefined) return 'missing in kvd';
+  if (source.type !== kvd.type) return `a ${source.type} in the source, a ${kvd.type} in kvd`;
+  if (source.count !== kvd.count) return `${source.count} elements in the source, ${kvd.count} in kvd`;
+  if (source.sum !== kvd.sum) return 'the contents differ';
+  const isSameTime =
+    source.expiresAtMs === kvd.expiresAtMs || Math.abs(source.expiresAtMs - kvd.expiresAtMs) <= errorMs;
+  const time = ({ expiresAtMs }: Fingerprint) => (expiresAtMs === Infinity ? 'never' : `at ${expiresAtMs}`);
+  return isSameTime ? undefined : `expires ${time(source)} in the source, ${time(kvd)} in kvd`;
+}

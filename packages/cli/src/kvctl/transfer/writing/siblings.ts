@@ -1,0 +1,38 @@
+/** Writes a string with its siblings. They go in one request, because GET would return an outdated one in between. */
+import { ErrorReply } from '../../wire.ts';
+import type { Channel, Command } from '../channel.ts';
+import { asRefusal } from '../cluster-client.ts';
+import { cappedExpiry, type Element, type KeyData } from '../key-data.ts';
+import { VALUE_BYTES_MAX } from './large-strings.ts';
+
+/** A consistent database refuses all commands on siblings. */
+export async function holdsSiblings(channel: Channel, key: Buffer): Promise<boolean> {
+  const reply = await channel.send(['KVD.SIBLINGS', key]).catch(asRefusal);
+  return !(reply instanceof ErrorReply && reply.message.includes('consistent database'));
+}
+
+/** Returns false if an existing key was kept. An expired sibling is written too, so that it hides the older ones as it did. */
+export async function writeSiblings(channel: Channel, data: KeyData, mustKeep: boolean): Promise<boolean> {
+  const { key, expiresAtMs, laterSiblings = [] } = data;
+  const [{ value }] = [...data.elements()] as [Element];
+  const siblings = [{ value, expiresAtMs }, ...laterSiblings];
+  if (siblings.reduce((sum, each) => sum + each.value.length, 0) <= VALUE_BYTES_MAX) {
+    const pairs = siblings.flatMap((each) => [`${cappedExpiry(each.expiresAtMs ?? 0)}`, each.value]);
+    const mode = mustKeep ? 'NX' : 'REPLACE';
+    const reply = await channel.send(['KVD.LOAD', 'SIBLINGS', key, mode, ...pairs]).catch(asRefusal);
+    if (!(reply instanceof ErrorReply)) return reply === 1;
+    if (reply.message.includes(' exceeds max-value')) throw reply;
+  }
+  // The user may not run KVD.PUT, a member is older than 0.5.0, or the siblings are too large for one write.
+  const latest = siblings.at(-1) as Element;
+  const isSet = await channel.send(['SET', key, latest.value, ...lifetimeOf(latest), ...(mustKeep ? ['NX'] : [])]);
+  if (isSet === null) return false;
+  // If KVD.PUT is refused too, that shows while the key still has its latest value.
+  await channel.send(['KVD.PUT', key, latest.value, ...lifetimeOf(latest)]);
+  await channel.sendAll(siblings.map((each, i) => [i === 0 ? 'SET' : 'KVD.PUT', key, each.value, ...lifetimeOf(each)]));
+  return true;
+}
+
+function lifetimeOf({ expiresAtMs }: { readonly expiresAtMs?: number | undefined }): Command {
+  return expiresAtMs === undefined ? [] : ['PX', `${Math.max(1, expiresAtMs - Date.now())}`];
+}

@@ -1,0 +1,116 @@
+/**
+ * Reads one page of whole slots for a node that bootstraps, in steps of the file transfer. Each step reads from
+ * one snapshot. Nothing is kept between two pages, so a crash of the source costs only the page.
+ */
+import { Buffer } from 'node:buffer';
+import { tableSizeBytesOf } from '@kvd/lsm/internal';
+import { addressOfStorageKey, FAMILY, slotOfAddress, slotPrefix, storageKey } from '@kvd/replication';
+import type { TablePage, TableRequest } from '@kvd/replication/internal';
+import { type FileTransfer, recordSource } from '../../../peers/file-transfer.ts';
+import type { JobDependencies } from '../../../resources/background.ts';
+import { PageBuilder, type PageDependencies } from './page-builder.ts';
+
+const NOTHING = Buffer.alloc(0);
+const RECORDS_PER_STEP = 2048;
+/** After this many unwanted entries in a row, a seek is quicker than going on. */
+const SKIPPED_MAX = 8;
+/** A page that is this full ends with its slot. Before a slot that was not asked for, it ends sooner. */
+const ENOUGH = { atSlot: 3 / 4, atGap: 1 / 8 };
+
+export type OutgoingPageDependencies = PageDependencies &
+  JobDependencies<'unreadable'> & { readonly fileTransfer: FileTransfer };
+
+export class OutgoingPage {
+  readonly #deps: OutgoingPageDependencies;
+  readonly #request: TableRequest;
+  readonly #done: (page: TablePage | undefined) => void;
+  readonly #builder: PageBuilder;
+  /** The prefixes of the records of each slot and database, ascending. */
+  readonly #places: readonly Buffer[];
+  #at = 0;
+  /** A step can be interrupted and taken up again anywhere but within `add`. */
+  #isAdding = false;
+
+  constructor(deps: OutgoingPageDependencies, request: TableRequest, done: (page: TablePage | undefined) => void) {
+    this.#deps = deps;
+    this.#request = request;
+    this.#done = done;
+    this.#builder = new PageBuilder(deps, Math.min(request.bytesMax, tableSizeBytesOf(deps.engine)));
+    this.#places = request.slots.flatMap((slot) => deps.databases.prefixes(slot, FAMILY.records, deps.generations));
+  }
+
+  run(): void {
+    const { engine, fileTransfer } = this.#deps;
+    const source = recordSource(
+      engine,
+      () => this.#step(),
+      () => !this.#isAdding,
+    );
+    fileTransfer.read(source, this.#done, (error) => this.#failed(error));
+  }
+
+  /** The slots before the unreadable one can still be sent. */
+  #failed(error: unknown): void {
+    this.#deps.unreadable(error);
+    const slots = this.#request.slots.slice(0, this.#slotsDone);
+    if (slots.length === 0 || slots.length === this.#request.slots.length) this.#done(undefined);
+    else new OutgoingPage(this.#deps, { ...this.#request, slots }, this.#done).run();
+  }
+
+  get #slotsDone(): number {
+    const [place, { slots }] = [this.#places[this.#at], this.#request];
+    return place === undefined ? slots.length : slots.indexOf(slotOfAddress(place));
+  }
+
+  /** Returns the page once it is complete. */
+  #step(): TablePage | undefined {
+    const [builder, { engine, background }, { after, slots }] = [this.#builder, this.#deps, this.#request];
+    const first = this.#places[this.#at];
+    if (first === undefined) return this.#finish(NOTHING);
+    const last = builder.lastKey ?? (after.length === 0 ? first : storageKey(after, FAMILY.records));
+    using cursor = engine.cursor({ gt: last, lt: slotPrefix((slots.at(-1) as number) + 1), fillCache: false });
+    for (let records = 0, skipped = 0; ; ) {
+      const key = cursor.next() ? cursor.key : undefined;
+      if (!this.#advanceTo(key)) return this.#finish(NOTHING);
+      const place = this.#places[this.#at] as Buffer;
+      if (compareToPlace(cursor.key, place) < 0) {
+        if (++skipped >= SKIPPED_MAX) cursor.seek(place);
+      } else if (builder.fill >= 1) {
+        builder.endPlace(place);
+        return this.#finish(addressOfStorageKey(builder.lastKey as Buffer, FAMILY.records));
+      } else {
+        skipped = 0;
+        // A large value has a block of its own, which is read only now.
+        void cursor.valueView;
+        this.#isAdding = true;
+        builder.add(cursor);
+        this.#isAdding = false;
+        if (++records === RECORDS_PER_STEP || background.isSliceSpent) return undefined;
+      }
+    }
+  }
+
+  /** Ends the places before the key, or all. Returns false if the page ends there. */
+  #advanceTo(key: Buffer | undefined): boolean {
+    for (let place = this.#places[this.#at] as Buffer; key === undefined || compareToPlace(key, place) > 0; ) {
+      this.#builder.endPlace(place);
+      const next = this.#places[++this.#at];
+      if (next === undefined) return false;
+      const distance = slotOfAddress(next) - slotOfAddress(place);
+      if (distance > 0 && this.#builder.fill >= (distance === 1 ? ENOUGH.atSlot : ENOUGH.atGap)) return false;
+      place = next;
+    }
+    return true;
+  }
+
+  #finish(covered: Uint8Array): TablePage {
+    return { ...this.#builder.finish(), covered, slotsDone: this.#slotsDone };
+  }
+}
+
+/** 0 if the key begins with the prefix. */
+function compareToPlace(key: Buffer, prefix: Buffer): number {
+  for (let at = 0; at < prefix.length; at++)
+    if (key[at] !== prefix[at]) return (key[at] ?? -1) - (prefix[at] as number);
+  return 0;
+}

@@ -1,0 +1,130 @@
+/**
+ * Bootstrap by tables, as anti-entropy sees it. A table that is small, or cannot be ingested, is merged record by record.
+ */
+import { Buffer } from 'node:buffer';
+import { type KeyRange, TableImage, tableSizeBytesOf } from '@kvd/lsm/internal';
+import {
+  addressOfStorageKey,
+  FAMILY,
+  keyAddressOf,
+  prefixEnd,
+  type ReplicaItem,
+  type SlotSpan,
+  slotOfAddress,
+  storageKey,
+} from '@kvd/replication';
+import { asBuffer, fields, type TablePage, type TableRequest, type TableTransfer } from '@kvd/replication/internal';
+import { badState } from '../../../errors.ts';
+import type { MemberVersions } from '../../../peers/member-versions.ts';
+import type { LocalReplicaStore } from '../anti-entropy/local-replica-store.ts';
+import { DERIVED_DATA } from './derived-data.ts';
+import { OutgoingPage, type OutgoingPageDependencies } from './outgoing-page.ts';
+import { type IngestionDependencies, PageIngestion } from './page-ingestion.ts';
+
+const FIRST_PROTOCOL_VERSION = 5;
+/** A table below this share of the usual size is not worth a file. */
+const TABLE_SHARE_MIN = 1 / 32;
+/** The store compares this much with its own records in one turn. */
+const PIECE_MAX = { records: 768, bytes: 1024 * 1024 };
+
+export interface TableTransferDependencies extends OutgoingPageDependencies, IngestionDependencies {
+  readonly store: Pick<LocalReplicaStore, 'merge' | 'mergeConfirmed'>;
+  readonly versions: Pick<MemberVersions, 'lowest'>;
+  readonly probe: (name: string) => void;
+}
+
+export class BootstrapTables implements TableTransfer {
+  readonly #deps: TableTransferDependencies;
+
+  constructor(dependencies: TableTransferDependencies) {
+    this.#deps = dependencies;
+  }
+
+  isSupported(): boolean {
+    return this.#deps.versions.lowest >= FIRST_PROTOCOL_VERSION;
+  }
+
+  read(request: TableRequest, done: (page: TablePage | undefined) => void): void {
+    new OutgoingPage(this.#deps, request, done).run();
+  }
+
+  merge(page: TablePage, done: (error?: Error) => void, spans: readonly SlotSpan[]): void {
+    this.#deps.background.noteTransfer();
+    this.#merge(page, spans).then(
+      () => done(),
+      (error: Error) => {
+        this.#deps.unreadable(error);
+        done(error);
+      },
+    );
+  }
+
+  async #merge({ table, derived, items }: TablePage, spans: readonly SlotSpan[]): Promise<void> {
+    const { engine, store, probe } = this.#deps;
+    const image = table.length === 0 ? undefined : new TableImage(asBuffer(table));
+    if (image !== undefined && table.length >= tableSizeBytesOf(engine) * TABLE_SHARE_MIN) {
+      const contested = await new PageIngestion(this.#deps, image, fields.decode(DERIVED_DATA, derived), {
+        slots: spans.map(({ slot }) => slot),
+        ranges: () => spans.flatMap((span) => this.#rangesOf(span)),
+        isWanted: () => spans.every(({ slot }) => this.#deps.copies.isMissing(slot)),
+      }).run();
+      if (contested !== undefined) {
+        probe('table-ingested');
+        return this.#whileHeld(spans, (done) => store.mergeConfirmed([...contested, ...items], done));
+      }
+    }
+    for (const piece of inPieces(recordsOf(image, items), spans))
+      await this.#whileHeld(spans, (done) => store.merge(piece.items, done, piece.spans));
+  }
+
+  /** The span's records. Its last key may have more elements here than at the source. */
+  #rangesOf({ slot, after, until }: SlotSpan): KeyRange[] {
+    const { databases, generations } = this.#deps;
+    const from = after.length === 0 ? undefined : storageKey(after, FAMILY.records, Buffer.of(0));
+    const to = until.length === 0 ? undefined : prefixEnd(storageKey(keyAddressOf(until), FAMILY.records));
+    return databases.prefixes(slot, FAMILY.records, generations).flatMap((prefix) => {
+      const end = prefixEnd(prefix) as Buffer;
+      const [gte, lt] = [from?.compare(prefix) === 1 ? from : prefix, to?.compare(end) === -1 ? to : end];
+      return gte.compare(lt) < 0 ? { gte, lt } : [];
+    });
+  }
+
+  /** Records must not arrive in a slot that this node has dropped meanwhile. */
+  #whileHeld(spans: readonly SlotSpan[], merge: (done: (error?: Error) => void) => void): Promise<void> {
+    return new Promise((resolve, reject) => {
+      if (!spans.every(({ slot }) => this.#deps.placement.holds(slot))) reject(badState('the slots have moved away'));
+      else merge((error) => (error === undefined ? resolve() : reject(error)));
+    });
+  }
+}
+
+/** All records of a page, in order. */
+export function* recordsOf(image: TableImage | undefined, items: readonly ReplicaItem[]): Generator<ReplicaItem> {
+  let next = 0;
+  for (const [key, record] of image?.entries() ?? []) {
+    const address = addressOfStorageKey(key, FAMILY.records);
+    for (let item = items[next]; item && Buffer.compare(item.address, address) < 0; item = items[++next]) yield item;
+    yield { address, record };
+  }
+  yield* items.slice(next);
+}
+
+/** Cuts the records into pieces, each with the part of the spans that it covers. */
+function* inPieces(
+  records: Iterable<ReplicaItem>,
+  spans: readonly SlotSpan[],
+): Generator<{ readonly items: readonly ReplicaItem[]; readonly spans: readonly SlotSpan[] }> {
+  let [items, bytes, rest]: [ReplicaItem[], number, readonly SlotSpan[]] = [[], 0, spans];
+  for (const item of records) {
+    if (items.length >= PIECE_MAX.records || bytes >= PIECE_MAX.bytes) {
+      const { address } = items.at(-1) as ReplicaItem;
+      const at = rest.findIndex(({ slot }) => slot === slotOfAddress(address));
+      const cut = rest[at] as SlotSpan;
+      yield { items, spans: [...rest.slice(0, at), { ...cut, until: address }] };
+      [items, bytes, rest] = [[], 0, [{ ...cut, after: address }, ...rest.slice(at + 1)]];
+    }
+    items.push(item);
+    bytes += item.record.length;
+  }
+  yield { items, spans: rest };
+}

@@ -1,0 +1,255 @@
+/**
+ * Finds and repairs unreadable data. Any reader that hits corruption reports it to the engine. All tables
+ * are also scrubbed periodically, to find corruption in data that nobody reads.
+ *
+ *   corruption ─► the engine finds which keys cannot be read ─► their slots are missing copies, durably ─► it writes the table anew without them
+ *          ─► what it holds of them is added up again ─► the copies are rebuilt from the others like any that are not in sync
+ *
+ * Older data of the lost ranges may reappear. It is merged like any other, and no read sees it before the copy is
+ * in sync.
+ *
+ * Where no other node has the data nothing is healed: the table stays as it is, since somebody may know how to save it. The log and this
+ * node's health say which slots are corrupt, for as long as they are.
+ */
+import { Buffer } from 'node:buffer';
+import { type LostRange, WriteBatch } from '@kvd/lsm';
+import { FAMILY, SLOT_MAX, type SlotsOfRun } from '@kvd/replication';
+import type { ReplicaParts } from '../../replica/dependencies.ts';
+import { ALL_SLOTS, type Recount } from './recount.ts';
+import type { Runtime } from '../../../runtime/runtime.ts';
+import { corruptHealth, MENDED } from '../bootstrap/rebuild-progress.ts';
+import { NextStep } from '../../../runtime/next-step.ts';
+import { PLACE_BYTES } from '../../replica/records/known-address.ts';
+
+/** Soon after the start, since a disk is changed or repaired while the node is down. */
+const FIRST_SCRUB_MS = 2000;
+const SCRUB_EVERY_MS = 24 * 3600 * 1000;
+const SCRUB_BYTES_PER_SECOND = 16 * 1024 * 1024;
+const TRY_AGAIN_MS = 5000;
+/** The longest that a node keeps running after its directory has disappeared. */
+const DIRECTORY_LOOK_MS = 1000;
+/**
+ * Corruption that is repaired at once is still reported for this long, so that a monitor that polls every few seconds
+ * learns that a disk is failing.
+ */
+const MENDED_MS = 15_000;
+
+export interface CorruptionRepairDependencies extends Pick<ReplicaParts, 'engine' | 'copies' | 'dots'> {
+  readonly counting: Recount;
+  readonly runtime: Pick<Runtime, 'timers' | 'log'>;
+  /** Whether other nodes hold what this one holds. */
+  readonly hasOtherCopies: () => boolean;
+  /** What `health` says has changed, or copies are not in sync any more and can be rebuilt now. */
+  readonly changed: () => void;
+  /**
+   * Called when the node's own state may be lost. Puts all of it into the batch, and calls `done` once the rest is
+   * durable.
+   */
+  readonly saveSelf: (batch: WriteBatch, done: (error?: Error) => void) => void;
+}
+
+export class CorruptionRepair {
+  readonly #deps: CorruptionRepairDependencies;
+  /** Something was found corrupt while a table was being repaired: it is next. */
+  #isMoreFound = false;
+  /** What cannot be read and no other node has. */
+  #lost: readonly LostRange[] = [];
+  /** What was lost here since all copies were in sync. */
+  #healing: readonly SlotsOfRun[] = [];
+  #placesFound = 0;
+  /** The number of corrupt places found before the copies were last rebuilt. */
+  #placesHealed = 0;
+  #isMending = false;
+  readonly #nextScrub: NextStep;
+  readonly #nextDirectoryCheck: NextStep;
+  readonly #nextRepair: NextStep;
+  /** Health reports MENDED until this timer fires. */
+  readonly #repairedNotice: NextStep;
+
+  constructor(dependencies: CorruptionRepairDependencies) {
+    const { timers } = dependencies.runtime;
+    this.#deps = dependencies;
+    this.#nextScrub = new NextStep(timers, () => this.#scrub());
+    this.#nextDirectoryCheck = new NextStep(timers, () => this.#lookAtDirectory());
+    this.#nextRepair = new NextStep(timers, () => void this.#repair());
+    this.#repairedNotice = new NextStep(timers, dependencies.changed);
+  }
+
+  /** Takes up what was found before the last stop, and begins to look for more. */
+  start(): void {
+    const { engine } = this.#deps;
+    engine.events.subscribe((event) => {
+      // Permanently corrupt data may since have been deleted or flushed.
+      const isPerhapsGone = event.type === 'excision' && this.#lost.length > 0;
+      if (event.type !== 'corruption' && !isPerhapsGone) return;
+      this.#isMoreFound = true;
+      this.#repairLater();
+    });
+    if (engine.stats().damagedTables.length > 0) this.#repairLater();
+    this.#nextScrub.after(FIRST_SCRUB_MS);
+    this.#lookAtDirectory();
+  }
+
+  /** Checks that the directory still exists. If not, open files would accept writes that vanish with the process. */
+  #lookAtDirectory(): void {
+    this.#deps.engine.checkDirectory();
+    this.#nextDirectoryCheck.after(DIRECTORY_LOOK_MS);
+  }
+
+  stop(): void {
+    for (const step of [this.#nextScrub, this.#nextDirectoryCheck, this.#nextRepair]) step.stop();
+    this.#repairedNotice.cancel();
+  }
+
+  /** Places in the data that could not be read, since the start, and those of them that the other nodes have rebuilt. */
+  get counters(): { readonly placesFound: number; readonly placesHealed: number } {
+    return { placesFound: this.#placesFound, placesHealed: this.#isAllHealed ? this.#placesFound : this.#placesHealed };
+  }
+
+  /** Notes that the engine's directory was refused and then salvaged, except for `corruptRanges` places. */
+  tookOver(corruptRanges: number): void {
+    this.#placesFound += corruptRanges;
+  }
+
+  /** `undefined` if this node has no permanently corrupt data, and has not repaired any recently. */
+  health(): string | undefined {
+    if (this.#lost.length > 0) return corruptHealth(this.#lost.map(slotsOf));
+    return this.#repairedNotice.isDue ? MENDED : undefined;
+  }
+
+  /** Where data were corrupt that the other nodes have not rebuilt yet. */
+  get healing(): readonly SlotsOfRun[] {
+    if (this.#isAllHealed) this.#healing = [];
+    return this.#healing;
+  }
+
+  get #isAllHealed(): boolean {
+    return this.#deps.hasOtherCopies() && this.#deps.copies.progress.missing === 0;
+  }
+
+  /** Mending begins in a turn of its own, not inside the read that found the corruption. */
+  #repairLater(delayMs = 0): void {
+    if (!this.#isMending && !this.#nextRepair.isDue) this.#nextRepair.after(delayMs);
+  }
+
+  /** If other nodes have the data, removes the corrupt ranges. Otherwise only finds out which they are. */
+  async #repair(): Promise<void> {
+    const { engine, runtime, changed, counting, hasOtherCopies } = this.#deps;
+    this.#isMoreFound = false;
+    this.#isMending = true;
+    counting.isHeld = true;
+    let isAnyLost = false;
+    let isDone = false;
+    try {
+      if (!hasOtherCopies()) isAnyLost = this.#reportLosses(await engine.lostRanges());
+      else {
+        await engine.mend((ranges) => {
+          isAnyLost ||= ranges.length > 0;
+          return this.#note(ranges);
+        });
+      }
+      isDone = true;
+    } catch (error) {
+      if (!this.#nextRepair.isStopped) runtime.log('error', 'mend-failed', { error: (error as Error).message });
+    }
+    this.#isMending = false;
+    counting.isHeld = false;
+    if (this.#nextRepair.isStopped) return;
+    if (!isDone || this.#isMoreFound) this.#repairLater(isDone ? 0 : TRY_AGAIN_MS);
+    if (isAnyLost) changed();
+  }
+
+  /** True when something has changed. */
+  #reportLosses(ranges: readonly LostRange[]): boolean {
+    const before = this.#lost;
+    // A blob file can lose thousands of single keys.
+    const startOf = ({ gte }: LostRange): string => Buffer.from(gte).toString('latin1');
+    const known = new Set(before.map(startOf));
+    const news = ranges.filter((range) => !known.has(startOf(range)));
+    this.#lost = ranges;
+    this.#placesFound += news.length;
+    for (const range of news) this.#log(range, 'no other node has these keys: docs/operations.md "Corrupted data"');
+    return news.length > 0 || ranges.length !== before.length;
+  }
+
+  #log(range: LostRange, todo?: string): void {
+    const { from: fromSlot, to: toSlot } = slotsOf(range);
+    const place = { fromSlot, toSlot, from: nameOf(range.gte), to: nameOf(range.lte) };
+    this.#deps.runtime.log('error', 'data-damaged', todo === undefined ? place : { ...place, todo });
+  }
+
+  /** Runs before the corrupt table is removed, so that no later start treats these slots as in sync. */
+  #note(ranges: readonly LostRange[]): Promise<void> {
+    const { copies, counting, dots, engine, saveSelf } = this.#deps;
+    const slots = new Set<number>();
+    for (const range of ranges) {
+      const { from, to } = slotsOf(range);
+      for (let slot = from; slot <= to; slot++) slots.add(slot);
+      this.#log(range);
+    }
+    const isSelfLost = slots.delete(SLOT_MAX + 1);
+    // What the node keeps about itself is in no slot.
+    this.#healing = [...this.healing, ...ranges.map(slotsOf).filter(({ from }) => from <= SLOT_MAX)];
+    // Mark the copies now, for readers in the meantime, and again below, to discard comparisons made since.
+    copies.lost(slots);
+    // The sums of all slots are stored together in the node-local area.
+    counting.recount(isSelfLost ? ALL_SLOTS : slots);
+    // Older tenures may reappear, and must never be used again.
+    const batch = new WriteBatch().useReserve();
+    for (const slot of slots) dots.forget(slot, batch);
+    return new Promise((resolve, reject) => {
+      const next =
+        (go: () => void) =>
+        (error?: Error): void =>
+          error === undefined ? go() : reject(error);
+      const note = next(() =>
+        engine.commit(
+          batch,
+          'sync',
+          next(() => {
+            if (this.#isAllHealed) this.#placesHealed = this.#placesFound;
+            copies.lost(slots, next(resolve));
+            this.#placesFound += ranges.length;
+            if (ranges.length > 0) this.#reportRepaired();
+          }),
+        ),
+      );
+      if (isSelfLost) saveSelf(batch, note);
+      else note();
+    });
+  }
+
+  #reportRepaired(): void {
+    this.#repairedNotice.cancel();
+    this.#repairedNotice.after(MENDED_MS);
+  }
+
+  #scrub(): void {
+    const { engine, hasOtherCopies } = this.#deps;
+    const again = (): void => {
+      this.#nextScrub.after(SCRUB_EVERY_MS);
+      // A table that stays corrupt may have more corruption than it had.
+      if (!hasOtherCopies()) this.#repairLater();
+    };
+    engine.verify({ bytesPerSecond: SCRUB_BYTES_PER_SECOND }).then(again, again);
+  }
+}
+
+/** The slot of an engine's key; SLOT_MAX + 1 for the area in which the node keeps what it knows of itself. */
+function slotOfKey(key: Uint8Array): number {
+  if (key.length < 2) return 0;
+  return Math.min((key[0] as number) * 256 + (key[1] as number), SLOT_MAX + 1);
+}
+
+function slotsOf({ gte, lte }: LostRange): SlotsOfRun {
+  return { from: slotOfKey(gte), to: slotOfKey(lte) };
+}
+
+/** The client's key, or '-' for what the node keeps for itself. The slot in front of it is reported separately. */
+function nameOf(key: Uint8Array): string {
+  if (key[PLACE_BYTES] !== FAMILY.records) return '-';
+  return Buffer.from(key.subarray(PLACE_BYTES + 1))
+    .toString('latin1')
+    .replace(/[^\x20-\x7e]+$/, '')
+    .replace(/[^\x20-\x7e]/g, '.');
+}

@@ -1,0 +1,93 @@
+/**
+ * The route of each slot, planned on first use and kept until one of its facts changes. Equal answers are one object,
+ * so that requests find their batch by identity.
+ *
+ * Only the routes of in-sync copies are kept by slot. The state of any other copy changes without notice.
+ */
+import type { Ring } from '@kvd/ring';
+import type { CurrentSlots } from '../../../membership/current-slots.ts';
+import type { Placement } from '../../../membership/placement.ts';
+import type { ReplicaStates } from '../../../membership/replica-states.ts';
+import type { MemberStatus } from './member-status.ts';
+import { type Route, type ReadReplicas, type WriteReplicas, planRoute } from './planner.ts';
+import type { Freshness } from '../../../requests/stages.ts';
+
+export interface RoutesDependencies {
+  readonly self: string;
+  readonly placement: Placement;
+  readonly copies: ReplicaStates;
+  readonly currentSlots: CurrentSlots;
+}
+
+export class Routes {
+  readonly #deps: RoutesDependencies;
+  readonly #status: MemberStatus;
+  /** By the number of copies, then by slot. */
+  readonly #tables: Map<number, Route>[] = [];
+  /** By the facts that differ between slots. */
+  readonly #planned = new Map<string, Route>();
+  /** By their content. */
+  readonly #shared = new Map<string, WriteReplicas | ReadReplicas>();
+  #ring: Ring | undefined;
+  #statusVersion = 0;
+  #slotsVersion = 0;
+
+  constructor(deps: RoutesDependencies, status: MemberStatus) {
+    this.#deps = deps;
+    this.#status = status;
+  }
+
+  /** The route of the slot for `n` copies. */
+  of(slot: number, n: number): Route {
+    const { placement, copies, currentSlots } = this.#deps;
+    const isKnown = this.#ring === placement.near && this.#statusVersion === this.#status.version;
+    if (!isKnown || this.#slotsVersion !== currentSlots.version) this.#drop(isKnown);
+    if (!copies.areInSync(slot)) return this.#plan(slot, n);
+    const table = (this.#tables[n] ??= new Map());
+    let route = table.get(slot);
+    if (route === undefined) table.set(slot, (route = this.#plan(slot, n)));
+    return route;
+  }
+
+  freshnessOf(slot: number): Freshness {
+    const { placement, copies, currentSlots } = this.#deps;
+    if (copies.isMissing(slot)) return copies.answer(slot) ? 'incomplete' : 'rebuilding';
+    if (!copies.areInSync(slot)) return 'unverified';
+    const isInCharge = placement.isFirst(slot) && !this.#status.isSlow(placement.self);
+    return isInCharge && currentSlots.isCurrent(slot) ? 'current' : 'possibly-stale';
+  }
+
+  /** `areMembersAsBefore`: only the freshness of slots has changed. */
+  #drop(areMembersAsBefore: boolean): void {
+    this.#ring = this.#deps.placement.near;
+    this.#statusVersion = this.#status.version;
+    this.#slotsVersion = this.#deps.currentSlots.version;
+    for (const table of this.#tables) table?.clear();
+    if (areMembersAsBefore) return;
+    this.#planned.clear();
+    this.#shared.clear();
+  }
+
+  #plan(slot: number, n: number): Route {
+    const { self, placement, currentSlots } = this.#deps;
+    const { near: ring } = placement;
+    const freshness = this.freshnessOf(slot);
+    const suspects = currentSlots.suspects(slot);
+    const name = `${ring.run(slot).from} ${n} ${freshness} ${suspects}`;
+    const known = this.#planned.get(name);
+    if (known !== undefined) return known;
+    const reachable = (node: string): boolean => this.#status.reachable(node);
+    const isRebuilding = (node: string): boolean => this.#status.isKnownToRebuild(node);
+    const isSlow = (node: string): boolean => this.#status.isSlow(node);
+    const planned = planRoute({ self, ring, slot, n, freshness, suspects, reachable, isRebuilding, isSlow });
+    const route = { ...planned, writes: this.#share(planned.writes), reads: this.#share(planned.reads) };
+    this.#planned.set(name, route);
+    return route;
+  }
+
+  #share<Replicas extends WriteReplicas | ReadReplicas>(replicas: Replicas): Replicas {
+    const name = JSON.stringify(replicas);
+    if (!this.#shared.has(name)) this.#shared.set(name, replicas);
+    return this.#shared.get(name) as Replicas;
+  }
+}

@@ -1,0 +1,36 @@
+/** What every stage of the request path gets from the node. */
+import type { KeyspaceRegistry } from '../../keyspaces/registry.ts';
+import type { KeyspaceSpread } from '../../keyspaces/spread.ts';
+import type { Placement } from '../../membership/placement.ts';
+import type { AgreedClock } from '../../peers/agreed-clock.ts';
+import type { AcrossDatacenters } from './datacenters/across-datacenters.ts';
+import type { PrefetchQueue } from './prefetch-queue.ts';
+import type { Fence } from './routing/fence.ts';
+import type { MemberStatus } from './routing/member-status.ts';
+import type { Routes } from './routing/routes.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { RequestEffects } from '../../requests/effects.ts';
+import type { RequestTraces } from '../../requests/request-traces.ts';
+import type { RequestIds } from '../retries/request-ids.ts';
+import type { Runtime } from '../../runtime/runtime.ts';
+import type { TurnBudget } from '../../resources/scheduler.ts';
+import type { NodeConfig } from '../../settings/config.ts';
+
+export interface StageDependencies extends RequestEffects {
+  readonly self: string;
+  readonly config: Required<NodeConfig>;
+  readonly runtime: Runtime;
+  readonly budget: TurnBudget;
+  readonly clock: AgreedClock;
+  readonly placement: Placement;
+  readonly keyspaces: KeyspaceRegistry;
+  readonly replica: Replica;
+  readonly status: MemberStatus;
+  readonly routes: Routes;
+  readonly fence: Fence;
+  readonly prefetches: PrefetchQueue;
+  readonly ids: RequestIds;
+  readonly traces: RequestTraces;
+  readonly spread: KeyspaceSpread;
+  readonly across: AcrossDatacenters;
+}

@@ -1,0 +1,46 @@
+/** What the local replica is built from. */
+import type { CommandsOperation, HybridTime, SequenceResult } from '@kvd/replication';
+import type { Caches } from '../../eviction/cache.ts';
+import type { TurnBudget } from '../../resources/scheduler.ts';
+import type { CoordinatorMemory } from './coordinator-memory.ts';
+import type { DatabaseEngine } from './records/databases-in-use.ts';
+import type { RecordStoreDependencies } from './records/record-store.ts';
+import type { SlotSums } from './records/slot-sums.ts';
+import type { UnfinishedCommands } from './replica-contract.ts';
+import type { ReplicatedStore } from './store/replicated-store.ts';
+
+/** The parts of the local copy that the replica, its store and the background jobs share. Each picks what it needs. */
+export interface ReplicaParts extends DatabaseEngine, Omit<RecordStoreDependencies, 'probe'> {
+  /** Time that one turn of the event loop may take. */
+  readonly budget: TurnBudget;
+  readonly sums: SlotSums;
+  /** Seed of record hashes, from the cluster id. */
+  readonly seed: number;
+}
+
+export interface ReplicaDependencies extends ReplicaParts {
+  /** Whether the slot lost records to corruption and has not been recounted yet. */
+  readonly isUncounted: (slot: number) => boolean;
+  /** Whether the numbers of keys are being rebuilt, and would be far too low. */
+  readonly isRebuildingCounts: () => boolean;
+  /** Recounts such a slot, if that is possible right now. */
+  readonly countNow: (slot: number) => void;
+  /** Runs the commands of an operation on what the transaction shows: their replies, in their order. */
+  readonly commands: (
+    transaction: ReplicatedStore,
+    operation: CommandsOperation,
+  ) => readonly SequenceResult[] | UnfinishedCommands;
+  /** Whether a second coordinator may run the commands on collections that have changed since they were sent. */
+  readonly areRepeatable: (operation: CommandsOperation) => boolean;
+  /** No member's stable time is later than this. */
+  readonly settled: () => HybridTime;
+  readonly probe: (name: string) => void;
+  /** Bytes that a value may grow to. */
+  readonly maxValueBytes: number;
+  /** Records that one request may write. */
+  readonly changesMax: number;
+  /** Throws TooMuch if one request may not write values of this size. */
+  readonly checkWritten: (bytes: number) => void;
+  readonly caches: Caches;
+  readonly memory: CoordinatorMemory;
+}

@@ -1,0 +1,237 @@
+/**
+ * What writes, merges and reads of the local replica share: which stored records still count, what an incoming record
+ * reveals about this node's tenure and other coordinators, and hints.
+ *
+ * Invariant: an unreadable record is never treated as absent. It ends the tenure of its slot, because this node may no
+ * longer hold all that it issued in that tenure.
+ */
+import { Buffer } from 'node:buffer';
+import { type Engine, KEY_BYTES_MAX, WriteBatch, type ReadOptions } from '@kvd/lsm';
+import { ColdRead } from '@kvd/lsm/internal';
+import {
+  decodeTrustedRecord,
+  type DottedRecord,
+  encodeRecord,
+  FAMILY,
+  type HybridTime,
+  isElement,
+  keyAddressOf,
+  isForgotten,
+  mergeRecords,
+  SLOT_MAX,
+  slotOfAddress,
+  withoutFormerActors,
+  withoutFirstRuns,
+  withoutRemoved,
+} from '@kvd/replication';
+import type { Placement } from '../../../membership/placement.ts';
+import type { ReplicaStates } from '../../../membership/replica-states.ts';
+import type { AgreedClock } from '../../../peers/agreed-clock.ts';
+import { Receipts } from '../../retries/receipts.ts';
+import type { Summaries } from '../collections/summaries.ts';
+import type { DotIssuer } from '../dot-issuer.ts';
+import type { HintStore } from '../hint-store.ts';
+import type { RecordKeeper } from './record-keeper.ts';
+import type { RecordRules } from './record-rules.ts';
+import type { Planned } from '../../../requests/stages.ts';
+import { transientKey } from '@kvd/replication/internal';
+
+const NOTHING = Buffer.alloc(0);
+
+/** What the replica reports to, and asks of, the request path. */
+export interface ReplicaEvents {
+  /** Called for each key whose local record was changed by another node. */
+  onForeign: (address: Uint8Array) => void;
+  /**
+   * Called for each key of which other nodes know, or may know, more than this one: a command noticed it, or a part of
+   * the collection arrived late.
+   */
+  onBehind: (address: Uint8Array) => void;
+  /** Called with the key's address when a hint or a repair adds a value to an element of its collection. */
+  onMissed: (address: Uint8Array, coordinator: string, ageMs: number) => void;
+  /** Whether the rest of such a write must be fetched before a command reads the whole collection. */
+  isArriving: (address: Uint8Array) => boolean;
+  /** Called for a late hint whose target no longer holds the slot. */
+  onMisplacedHint: () => void;
+  /** Whether others may write in the slot without this node. */
+  isApart: (slot: number) => boolean;
+}
+
+export interface RecordStoreDependencies {
+  readonly engine: Engine;
+  readonly clock: AgreedClock;
+  readonly placement: Placement;
+  readonly copies: ReplicaStates;
+  readonly dots: DotIssuer;
+  readonly hints: HintStore;
+  readonly keeper: RecordKeeper;
+  readonly summaries: Summaries;
+  readonly rules: RecordRules;
+  /** The stable time: records that ended before it may be forgotten (maintenance/expiry/stable-time.ts). */
+  readonly stable: () => HybridTime;
+  /** Called with each error that a read throws, so that maintenance/scrub/corruption-repair.ts can repair the corruption. */
+  readonly unreadable: (error: unknown) => void;
+  readonly probe: (name: string) => void;
+}
+
+export class RecordStore {
+  readonly counters = {
+    coordinated: 0,
+    merges: 0,
+    mergesWithoutChange: 0,
+    fetches: 0,
+    hintsStored: 0,
+    hintsLost: 0,
+    refused: 0,
+    otherGeneration: 0,
+    /** Writes that were refused since they would have left too many siblings, or too large ones. */
+    siblingsRefused: 0,
+  };
+  events: ReplicaEvents = {
+    onForeign() {},
+    onBehind() {},
+    onMissed() {},
+    isArriving: () => false,
+    onMisplacedHint() {},
+    isApart: () => false,
+  };
+  readonly receipts = new Receipts(() => this.#deps.dots.hybrid.highWater);
+  readonly #deps: RecordStoreDependencies;
+  /** For each slot, the latest time of any value received here that another node coordinated. */
+  readonly #othersWroteAt = new Float64Array(SLOT_MAX + 1);
+
+  constructor(dependencies: RecordStoreDependencies) {
+    this.#deps = dependencies;
+  }
+
+  /** The record held here as an owner. Throws what the engine throws. */
+  read(address: Uint8Array, options?: ReadOptions): Buffer | undefined {
+    // No record has so long an address. The engine's error would be taken for corruption.
+    if (address.length >= KEY_BYTES_MAX) return undefined;
+    try {
+      return this.#deps.engine.getSync(transientKey(address, FAMILY.records), options);
+    } catch (error) {
+      this.#deps.unreadable(error);
+      throw error;
+    }
+  }
+
+  /** What this node has of the record: as a holder of its slot, or in hints. What cannot be read ends the tenure. */
+  held(address: Uint8Array, isHolder: boolean, options?: ReadOptions): Buffer | undefined {
+    try {
+      return isHolder ? this.read(address, options) : this.#fromHints(address);
+    } catch (error) {
+      if (!(error instanceof ColdRead)) this.#retire(slotOfAddress(address));
+      throw error;
+    }
+  }
+
+  /** The engine's checksums have vouched for these bytes. */
+  decode(address: Uint8Array, held: Uint8Array): DottedRecord {
+    try {
+      return decodeTrustedRecord(held);
+    } catch (error) {
+      this.#retire(slotOfAddress(address));
+      throw error;
+    }
+  }
+
+  #fromHints(address: Uint8Array): Buffer | undefined {
+    let all: DottedRecord | undefined;
+    for (const bytes of this.#deps.hints.records(address)) {
+      all = this.#deps.rules.merge(address, all, decodeTrustedRecord(bytes));
+    }
+    return all === undefined ? undefined : encodeRecord(all);
+  }
+
+  /** The slot's tenure ends: this node may not hold all that it issued in it. */
+  #retire(slot: number): void {
+    const batch = new WriteBatch();
+    this.#deps.dots.retire(slot, 'failed-read', batch);
+    this.#deps.engine.commit(batch, 'memory', (error) => {
+      if (error !== undefined) this.#deps.dots.unsaved(slot);
+    });
+  }
+
+  /** Values of the slot from before this time may have been deleted since (old-values.ts). 0: there are none. */
+  doubtedBefore(slot: number): HybridTime {
+    return this.#deps.copies.isUnconfirmed(slot) ? this.#deps.stable() : 0;
+  }
+
+  countRefusal(reason: string): void {
+    if (reason === 'generation') this.counters.otherGeneration++;
+    else this.counters.refused++;
+  }
+
+  isLate({ slot, sending }: Planned): boolean {
+    if (sending === undefined || sending.repeated) return false;
+    const latest = this.#othersWroteAt[slot] as number;
+    return latest >= sending.since && !this.#isOfWrongClocks(latest);
+  }
+
+  /** Whether the time is far ahead of this node's clock, which means that the clocks were ahead and were set back. */
+  #isOfWrongClocks(time: HybridTime): boolean {
+    const { hybrid } = this.#deps.dots;
+    return time > hybrid.highWater && !hybrid.believes(time, this.#deps.clock.wallMs());
+  }
+
+  noteOthers(slot: number, record: DottedRecord): void {
+    this.noteOthersAt(slot, this.#deps.dots.latestOfOthers(record));
+  }
+
+  /** `latest`: the time of a received value that another node has coordinated, or 0. */
+  noteOthersAt(slot: number, latest: HybridTime): void {
+    const known = this.#othersWroteAt[slot] as number;
+    if (latest > known ? !this.#isOfWrongClocks(latest) : this.#isOfWrongClocks(known))
+      this.#othersWroteAt[slot] = latest;
+  }
+
+  /** Called when a batch was refused: resets the slot's in-memory state to what the engine holds. */
+  undo(slot: number): void {
+    this.#deps.keeper.forget(slot);
+    this.#deps.dots.unsaved(slot);
+  }
+
+  /** For an element: what was not removed with its collection; undefined if all of it was. */
+  notRemoved(address: Uint8Array, record: DottedRecord): DottedRecord | undefined {
+    if (!isElement(address)) return record;
+    const keyAddress = keyAddressOf(address);
+    const { removed, reruns } = this.#deps.summaries.of(keyAddress);
+    if (removed.isEmpty && reruns.size === 0) return record;
+    const own = withoutFirstRuns(record, reruns, address.subarray(keyAddress.length));
+    return own && withoutRemoved(own, removed);
+  }
+
+  /** `record` must be the locally stored record. */
+  mayForget(address: Uint8Array, record: DottedRecord): boolean {
+    return this.isForgotten(record) && !this.#deps.summaries.needsKey(address, record);
+  }
+
+  isForgotten(record: DottedRecord): boolean {
+    return isForgotten(record, this.#deps.stable(), this.#deps.clock.wallMs());
+  }
+
+  /** The record without former actors, as other nodes may already have it: see `withoutFormerActors`. */
+  present(record: DottedRecord): DottedRecord {
+    return withoutFormerActors(record, this.#deps.stable());
+  }
+
+  /** A state that names a dot of this node's own which is not held here means that something was lost: the tenure ends. */
+  checkTenure(batch: WriteBatch, slot: number, mine: DottedRecord | undefined, theirs: DottedRecord): void {
+    if (this.#deps.dots.observe(slot, theirs.context, mine?.context, batch)) this.#deps.probe('tenure-lost');
+  }
+
+  /** An owner stores a reference. Any other node stores the state, merged with its existing hint for that target. */
+  putHint(batch: WriteBatch, target: string, address: Uint8Array, record: Uint8Array): void {
+    this.counters.hintsStored++;
+    const { hints, placement } = this.#deps;
+    const slot = slotOfAddress(address);
+    if (!placement.isHolder(slot, target)) this.events.onMisplacedHint();
+    const kept = hints.record(address, target);
+    // A hint that this node stored before it became an owner may be the only copy.
+    const isByReference = kept === undefined && placement.holds(slot);
+    const state =
+      kept === undefined ? record : encodeRecord(mergeRecords(decodeTrustedRecord(kept), decodeTrustedRecord(record)));
+    hints.put(batch, target, address, isByReference ? NOTHING : state);
+  }
+}

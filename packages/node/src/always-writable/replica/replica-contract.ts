@@ -1,0 +1,77 @@
+/** The local replica's reasons for refusing, and its long replies. */
+import { Buffer } from 'node:buffer';
+import { LsmError } from '@kvd/lsm';
+import type { DiskWait } from '@kvd/lsm/internal';
+import {
+  type FailureReason,
+  type FetchReplyMessage,
+  ReplicationError,
+  type ScanReplyMessage,
+  type SequenceResult,
+} from '@kvd/replication';
+
+/** Read-only commands with a long reply. */
+export interface UnfinishedCommands {
+  /** Runs the next slice. Returns the replies once they are complete. */
+  goOn(): readonly SequenceResult[] | undefined;
+  /** Says when the next slice can run without waiting for the disk. */
+  readonly diskWait: DiskWait;
+}
+
+const NOTHING = Buffer.alloc(0);
+
+/** What a replica answers when it does not show what it holds. */
+export function refusedFetch(reason: string): Omit<FetchReplyMessage, 'kind' | 'stream'> {
+  return { status: 'refused', reason, role: 'fallback', doubt: true, records: [] };
+}
+
+/** `reason` as in ScanReplyMessage. */
+export function refusedScan(reason: string): Omit<ScanReplyMessage, 'kind' | 'stream'> {
+  return { status: 'refused', reason, doubt: true, records: [], covered: NOTHING };
+}
+
+/** Errors caused by the client's request, not by a fault of this node. */
+const SIBLINGS: ReadonlySet<string> = new Set(['REPLICATION_TOO_MANY_SIBLINGS', 'REPLICATION_SIBLINGS_TOO_LARGE']);
+
+/** The write would have left too many siblings, or too large ones. */
+export function isAboutSiblings(error: unknown): boolean {
+  return error instanceof ReplicationError && SIBLINGS.has(error.code);
+}
+
+/** 'limit' if the client's request caused the error. For any other error it is unknown what has changed. */
+export function reasonOfError(error: unknown): FailureReason {
+  const isBadContext = error instanceof ReplicationError && error.code === 'REPLICATION_BAD_CONTEXT';
+  return isBadContext || isAboutSiblings(error) ? 'limit' : 'engine';
+}
+
+/** The error text for a write that could not read the key's stored record. */
+export function detailOfError(error: unknown): string {
+  const { message } = error as Error;
+  return isCorruption(error) ? `the data of this key is corrupt at this node: ${message}` : message;
+}
+
+/** Bytes on the disk are not what was written. */
+export function isCorruption(error: unknown): boolean {
+  return error instanceof LsmError && error.code === 'LSM_CORRUPTION';
+}
+
+/**
+ * Why the engine did not take a batch. LSM_BUSY, LSM_NO_SPACE and LSM_CLOSED promise that nothing happened: another node may
+ * do it.
+ */
+export function reasonOfRefusal(error: Error): FailureReason {
+  const code = error instanceof LsmError ? error.code : '';
+  if (code === 'LSM_BUSY') return 'busy';
+  if (code === 'LSM_NO_SPACE') return 'overload';
+  return code === 'LSM_CLOSED' ? 'stopping' : 'engine';
+}
+
+/** Whether a loop over the records of one request calls `keepAlive` at this one. */
+export function isKeepAliveDue(count: number, record: Uint8Array): boolean {
+  return count % 128 === 0 || record.length >= 64 * 1024;
+}
+
+export interface OpenRead extends UnfinishedCommands {
+  /** Releases the data that the read holds. */
+  close(): void;
+}

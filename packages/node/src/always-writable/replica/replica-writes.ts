@@ -1,0 +1,231 @@
+/**
+ * Runs and commits the writes that this node coordinates. The writes of a batch share an engine batch, except that two
+ * writes of one slot never do: the second must read what the first has stored.
+ *
+ * - A record is read and inserted into the memtable in one synchronous section, so no two writes build on the same base.
+ * - A write that is refused or postponed changes nothing: not the slot's sums, and not its tenure.
+ * - A write that changes nothing waits for the disk like any other, because its reply rests on earlier writes.
+ */
+import { WriteBatch } from '@kvd/lsm';
+import type { FailureReason, Durability } from '@kvd/replication';
+import { WORK_MS } from '../../resources/scheduler.ts';
+import type { ReplicaDependencies } from './dependencies.ts';
+import { LeaseUsedUp } from './dot-issuer.ts';
+import type { RecordStore } from './records/record-store.ts';
+import {
+  detailOfError,
+  isAboutSiblings,
+  reasonOfError,
+  reasonOfRefusal,
+  type UnfinishedCommands,
+} from './replica-contract.ts';
+import { buildLongReply } from './replica-reads.ts';
+import { type Ran, WriteRunner } from './write-runner.ts';
+import type { RunningBatch, RunningWrite } from '../../requests/stages.ts';
+
+/** When the records and replies of a batch are this large, its other writes wait for a later turn. */
+const BATCH_BYTES_MAX = 128 * 1024;
+
+const TOO_LATE = {
+  refused: 'quorum',
+  detail: 'the write timed out while it waited at its coordinator',
+} as const;
+
+const ABANDONED = { refused: 'refused', detail: 'the coordinator was paused while it had the write' } as const;
+
+/** What stays the same while writes wait here. */
+interface Terms {
+  readonly durability: Durability;
+  /** The ring's epoch when the wait began. */
+  readonly epoch: number;
+}
+
+/** Writes while they run, and until they are durable. */
+interface Run extends Terms {
+  /** Writes that are in the engine batch, which is not committed yet. */
+  uncommitted: RunningWrite[];
+  readonly committed: RunningWrite[];
+  /** Commits that are not durable yet, and the run itself. */
+  open: number;
+  error: Error | undefined;
+}
+
+export class ReplicaWrites {
+  readonly #deps: ReplicaDependencies;
+  readonly #store: RecordStore;
+  readonly #runner: WriteRunner;
+  readonly #batch = new WriteBatch();
+
+  constructor(dependencies: ReplicaDependencies, store: RecordStore) {
+    this.#deps = dependencies;
+    this.#store = store;
+    this.#runner = new WriteRunner(dependencies, store);
+  }
+
+  /** Runs the writes, and reports to the batch of each. Those of one batch must be adjacent. */
+  coordinate(writes: readonly RunningWrite[], durability: Durability): void {
+    const { epoch } = this.#deps.placement.ring;
+    let hasWaited = false;
+    this.#deps.dots.whenReady((error) => {
+      if (hasWaited || error !== undefined) this.#resume(writes, { durability, epoch }, error);
+      else this.#run(writes, durability);
+    });
+    hasWaited = true;
+  }
+
+  /**
+   * Runs writes that have waited here since the ring of `epoch`. The local copy may have been a sufficient base then,
+   * but not now. The client may have given up and written again. `error` says why no dots are available.
+   */
+  #resume(writes: readonly RunningWrite[], { durability, epoch }: Terms, error?: Error): void {
+    const ready: RunningWrite[] = [];
+    for (const write of writes) {
+      const isLate = this.#deps.clock.monotonicMs() >= write.batch.deadline;
+      const refusal = isLate ? TOO_LATE : this.#runner.refusalAfterWait(write, epoch);
+      const other = write.batch.refusalOf(write.received);
+      if (error !== undefined) this.#refuse(write, reasonOfRefusal(error), error.message);
+      else if (refusal !== undefined) this.#refuse(write, refusal.refused, refusal.detail);
+      else if (other !== undefined) this.#refuse(write, other.reason, other.detail);
+      else ready.push(write);
+    }
+    if (ready.length > 0) this.#run(ready, durability);
+  }
+
+  #run(writes: readonly RunningWrite[], durability: Durability): void {
+    const { clock, placement, budget } = this.#deps;
+    const { epoch } = placement.ring;
+    const run: Run = { durability, epoch, uncommitted: [], committed: [], open: 1, error: undefined };
+    const untilMs = writes.length > 1 ? clock.monotonicMs() + WORK_MS : Infinity;
+    let [next, bytes] = [0, 0];
+    this.#batch.clear().waitForRoom();
+    while (next < writes.length && bytes < BATCH_BYTES_MAX) {
+      const write = writes[next++] as RunningWrite;
+      this.#add(run, write);
+      bytes += (write.effect.state?.length ?? 0) + (write.effect.result.value?.length ?? 0);
+      // Only commands can take long without being large.
+      if (write.operation.type === 'commands' && clock.monotonicMs() > untilMs) break;
+    }
+    this.#commit(run);
+    if (next < writes.length) {
+      const rest = writes.slice(next);
+      forEachBatch(rest, (batch, own) => batch.postponed(own));
+      budget.later(() => this.#resume(rest, { durability, epoch }));
+    }
+    forEachBatch(run.committed, (batch, own) => batch.merged(own));
+    this.#close(run);
+  }
+
+  /** Runs the write into the engine batch, or leaves nothing of it there. */
+  #add(run: Run, write: RunningWrite): void {
+    const { dots } = this.#deps;
+    const { slot, received } = write;
+    for (const other of run.uncommitted) {
+      if (other.slot !== slot) continue;
+      this.#commit(run);
+      break;
+    }
+    const batch = this.#batch;
+    batch.savepoint();
+    let ran: Ran;
+    try {
+      ran = this.#runner.run(write, batch);
+    } catch (error) {
+      batch.rollback();
+      this.#store.undo(slot);
+      if (isAboutSiblings(error)) this.#store.counters.siblingsRefused++;
+      if (!(error instanceof LeaseUsedUp)) return this.#refuse(write, reasonOfError(error), detailOfError(error));
+      return dots.leaseMore(this.#postpone(write, run));
+    }
+    // Asked after the write has its timestamps, because a pause may come at any point. With timestamps from after the
+    // pause, it would hide what its client has written since.
+    if ('state' in ran && ran.state !== undefined && received.origin.isAbandoned?.(write.operation)) {
+      this.#store.undo(slot);
+      ran = ABANDONED;
+    }
+    if (!('state' in ran) || ran.state === undefined) {
+      // What the write has changed of the slot's tenure goes into the slot's next commit.
+      batch.rollback();
+      dots.unsaved(slot);
+    }
+    if ('state' in ran) {
+      const bytes = (ran.state?.length ?? 0) + (ran.result.value?.length ?? 0);
+      // The parts of a large result are garbage now, and its messages are about to copy it.
+      if (this.#deps.memory.hold(received, bytes)) this.#deps.budget.keepAlive();
+      write.effect = ran;
+      run.uncommitted.push(write);
+    } else if ('refused' in ran) this.#refuse(write, ran.refused, ran.detail);
+    else if ('unfinished' in ran) this.#buildLongReply(write, ran.unfinished, ran.context);
+    else ran.diskWait.whenLoaded(this.#postpone(write, run));
+  }
+
+  /** Returns the function that resumes the write. It does so in a later turn, because the engine batch may be in use. */
+  #postpone(write: RunningWrite, { durability, epoch }: Terms): (error?: Error) => void {
+    write.batch.postponed([write]);
+    return (error) => this.#deps.budget.later(() => this.#resume([write], { durability, epoch }, error));
+  }
+
+  /** Commits the engine batch, and begins a new one. The engine refuses within the call, or not at all. */
+  #commit(run: Run): void {
+    const writes = run.uncommitted;
+    if (writes.length === 0) return;
+    run.uncommitted = [];
+    run.open++;
+    let hasReturned = false;
+    let refusal: Error | undefined;
+    this.#deps.engine.commit(this.#batch, run.durability, (error) => {
+      if (error !== undefined) for (const { slot } of writes) this.#store.undo(slot);
+      if (hasReturned) run.error ??= error;
+      else refusal = error;
+      this.#close(run);
+    });
+    hasReturned = true;
+    this.#batch.clear().waitForRoom();
+    if (refusal === undefined) {
+      for (const write of writes) {
+        run.committed.push(write);
+        if (write.effect.state !== undefined) this.#store.counters.coordinated++;
+      }
+    } else if (writes.length === 1 || reasonOfRefusal(refusal) !== 'overload') {
+      for (const write of writes) write.batch.refused(write, reasonOfRefusal(refusal), refusal.message);
+    } else {
+      // A nearly full disk takes deletes only, and they must not be refused with their neighbours.
+      for (const write of writes) {
+        this.#add(run, write);
+        this.#commit(run);
+      }
+    }
+  }
+
+  #close(run: Run): void {
+    if (--run.open === 0) forEachBatch(run.committed, (batch) => batch.stored(run.error));
+  }
+
+  /** Its commands may have waited for elements to be counted; that count may now be dropped. */
+  #refuse(write: RunningWrite, reason: FailureReason, detail: string): void {
+    if (write.operation.type === 'commands') this.#deps.summaries.endWait(write.address);
+    write.batch.refused(write, reason, detail);
+  }
+
+  /** For a strict read with a long reply. */
+  #buildLongReply(write: RunningWrite, reply: UnfinishedCommands, context: Uint8Array): void {
+    write.batch.postponed([write]);
+    buildLongReply(this.#deps.budget, reply, (value, error) => {
+      if (value === undefined) return write.batch.refused(write, reasonOfError(error), detailOfError(error));
+      write.effect = { state: undefined, context, result: { applied: false, value } };
+      write.batch.merged([write]);
+      write.batch.stored();
+    });
+  }
+}
+
+/** Calls `visit` for each run of adjacent writes with the same batch. */
+function forEachBatch(
+  writes: readonly RunningWrite[],
+  visit: (batch: RunningBatch, own: RunningWrite[]) => void,
+): void {
+  for (let from = 0, to = 0; from < writes.length; from = to) {
+    const { batch } = writes[from] as RunningWrite;
+    while (to < writes.length && (writes[to] as RunningWrite).batch === batch) to++;
+    visit(batch, writes.slice(from, to));
+  }
+}

@@ -1,0 +1,70 @@
+/** The `Store` of @kvd/redis on replicated records: a transaction, as the commands of the data types see it. */
+import { type Collections, type KeyWriter, type RedisValue, Refused, type Store, WRONG_TYPE } from '@kvd/redis';
+import { deadlineMsOf, type DottedRecord, siblings, typeOfValue } from '@kvd/replication';
+import type { Cache } from '../../../eviction/cache.ts';
+import { contentOf, deadlineOfKey, writeContent } from './contents.ts';
+import { restoreContent, storedElements } from './restored-values.ts';
+import { StoredStream } from './streams/group.ts';
+import type { StoredCollection } from '../transactions/collection.ts';
+import { Transaction } from '../transactions/transaction.ts';
+import { keyWriter } from './key-writer.ts';
+import { StoredList } from './list.ts';
+import { StoredHash, StoredSortedSet } from './members.ts';
+
+const CLASSES = { hash: StoredHash, set: StoredHash, zset: StoredSortedSet, list: StoredList, stream: StoredStream };
+
+export class ReplicatedStore extends Transaction implements Store {
+  /** Set if the database has a size limit. */
+  cache: Cache | undefined = undefined;
+  #write: KeyWriter | undefined;
+
+  get write(): KeyWriter {
+    return (this.#write ??= keyWriter((key, operation) => this.change(key, operation)));
+  }
+
+  collection<Type extends keyof Collections>(key: Buffer, type: Type): Collections[Type] & StoredCollection {
+    return this.open<StoredCollection>(key, type, CLASSES[type]) as Collections[Type] & StoredCollection;
+  }
+
+  find(key: Buffer): ReturnType<Store['find']> {
+    const value = this.liveValueOf(key);
+    return value && { type: typeOfValue(value), deadlineMs: deadlineMsOf(value) };
+  }
+
+  stringOf(key: Uint8Array): Uint8Array | undefined {
+    const value = this.liveValueOf(key);
+    if (value?.collection === 'mark') throw new Refused(WRONG_TYPE);
+    this.budget.borrow(value?.bytes.length ?? 0);
+    return value?.bytes;
+  }
+
+  peek(key: Buffer): Uint8Array | null | undefined {
+    const value = this.winnerOf(key);
+    return value?.collection === 'mark' ? null : value?.bytes;
+  }
+
+  /** The values of all concurrent writes. */
+  *stringsToMerge(key: Buffer): Generator<Uint8Array> {
+    for (const { bytes, collection } of siblings(this.recordOf(key) as DottedRecord, this.nowMs)) {
+      if (collection === 'mark') throw new Refused(WRONG_TYPE);
+      yield bytes;
+    }
+  }
+
+  whole(key: Buffer): ReturnType<Store['whole']> {
+    const content = contentOf(this, key);
+    if (content === undefined) return undefined;
+    const deadlineMs = deadlineOfKey(this, key);
+    const copyTo = (target: Buffer): void => writeContent(this, target, content, deadlineMs);
+    const moveTo = (target: Buffer): void => {
+      this.delete(key);
+      copyTo(target);
+    };
+    return { copyTo, moveTo };
+  }
+
+  restore(key: Buffer, value: RedisValue, deadlineMs: number | undefined): void {
+    const elements = storedElements(value, () => this.mark());
+    restoreContent(this, key, { type: value.type, elements }, deadlineMs);
+  }
+}

@@ -1,0 +1,176 @@
+/** What the collections of one transaction share: its records, its limits, its time and its random numbers. */
+import { Buffer } from 'node:buffer';
+import { bytesIn, type Limits, TooMuch } from '@kvd/redis';
+import { databaseOfAddress, type KeyType, VersionVector, type WatchedState } from '@kvd/replication';
+import type { Engine } from '@kvd/lsm';
+import type { DiskWait } from '@kvd/lsm/internal';
+import type { Summaries } from '../collections/summaries.ts';
+import { RequestBudget } from '../../../resources/request-budget.ts';
+import type { TouchedKey } from './touched-record.ts';
+import { GATHERED_MAX, PASSED_IN_ALL, TOO_MANY_TO_GATHER, TOO_MANY_TO_PASS } from './transaction-limits.ts';
+import { tooManyChanges } from '../../../resources/request-budget.ts';
+import { type TransactionDependencies, WorkingSet } from './working-set.ts';
+import { isReadOnly, mayLackElements, type Planned } from '../../../requests/stages.ts';
+
+const TWO_21 = 2 ** 21;
+const TWO_53 = 2 ** 53;
+
+/** What a scan of stored elements needs to know of their collection. */
+export interface ScannedCollection {
+  readonly transaction: TransactionScope;
+  readonly key: TouchedKey;
+  readonly keyAddress: Buffer;
+  readonly type: KeyType;
+  readonly code: number;
+}
+
+export class TransactionScope implements Limits {
+  readonly nowMs: number;
+  /** Throws TooMuch above its limits. */
+  readonly budget: RequestBudget;
+  readonly records: WorkingSet;
+  readonly engine: Engine;
+  readonly diskWait: DiskWait;
+  readonly summaries: Summaries;
+  readonly valueBytesMax: number;
+  readonly changesMax: number;
+  readonly isUncounted: boolean;
+  readonly watched: WatchedState[] = [];
+  readonly #deps: TransactionDependencies;
+  protected readonly request: Planned;
+  /** The collections that the current command has changed. */
+  #written: { settle(): void }[] = [];
+  #gathered = 0;
+  #passed = 0;
+  #draws = 0;
+  /** The bytes of the keys that the commands copy as a whole: see contents.ts. */
+  copiedBytes = 0;
+
+  constructor(dependencies: TransactionDependencies, request: Planned) {
+    this.#deps = dependencies;
+    this.request = request;
+    this.nowMs = dependencies.nowMs;
+    this.engine = dependencies.engine;
+    this.diskWait = dependencies.diskWait;
+    this.summaries = dependencies.summaries;
+    this.valueBytesMax = dependencies.valueBytesMax;
+    this.changesMax = dependencies.changesMax;
+    this.isUncounted = dependencies.isUncounted;
+    this.budget = new RequestBudget(dependencies.limits);
+    this.records = new WorkingSet(dependencies, request, this.budget);
+  }
+
+  livesFromMs(): number {
+    return this.#deps.clock.livesFromMs(this.nowMs);
+  }
+
+  /** Whether this node is the slot's in-sync first owner in its data centre. */
+  get isFirstOwner(): boolean {
+    return this.request.freshness === 'current';
+  }
+
+  get database(): number {
+    return databaseOfAddress(this.request.address);
+  }
+
+  /** Whether the request is a single read-only command, whose reply may be built later. */
+  get isLoneRead(): boolean {
+    const { operation } = this.request;
+    return operation.type === 'commands' && operation.isReadOnly && !this.hasSeveralCommands;
+  }
+
+  get hasSeveralCommands(): boolean {
+    const { operation } = this.request;
+    return operation.type === 'commands' && (operation.commands.length > 1 || this.records.hasScripts);
+  }
+
+  /** Whether the commands can also run separately, if they are too much together. */
+  get isPipelined(): boolean {
+    return this.#deps.passedMax !== undefined;
+  }
+
+  /** Whether the first command has changed nothing yet, so that it can cheaply be run again from the start. */
+  get mayRunAgain(): boolean {
+    return this.records.commands === 0 && !this.records.hasChanges;
+  }
+
+  /** Whether the commands may be run again after a wait for the disk. */
+  get mayWaitForDisk(): boolean {
+    const { operation } = this.request;
+    return this.mayRunAgain || (operation.type === 'commands' && operation.isReadOnly && !this.records.hasScripts);
+  }
+
+  /** Whether a collection in which no elements are found may be treated as empty. */
+  get mayEmpty(): boolean {
+    return !mayLackElements(this.request) && !isReadOnly(this.request.operation);
+  }
+
+  mayChange(records: number): void {
+    if (records > this.changesMax) throw tooManyChanges(this.changesMax);
+  }
+
+  gather<Item>(elements: Iterable<Item>): Item[] {
+    const all: Item[] = [];
+    for (const element of elements) {
+      if (++this.#gathered > GATHERED_MAX) throw new TooMuch(TOO_MANY_TO_GATHER);
+      this.budget.borrow(bytesIn(element));
+      all.push(element);
+    }
+    this.passes(all.length);
+    return all;
+  }
+
+  passes(elements: number): void {
+    if (!this.hasSeveralCommands) return;
+    this.#passed += elements;
+    if (this.#passed > (this.#deps.passedMax ?? PASSED_IN_ALL)) throw new TooMuch(TOO_MANY_TO_PASS);
+  }
+
+  /** Runs one command: what it throws undoes all that it has changed. */
+  run<Result>(command: () => Result): Result {
+    let hasSucceeded = false;
+    try {
+      const result = command();
+      for (const collection of this.#written) collection.settle();
+      hasSucceeded = true;
+      return result;
+    } finally {
+      this.#written = [];
+      this.#gathered = 0;
+      this.records.endCommand(hasSucceeded);
+      this.budget.endCommand();
+    }
+  }
+
+  /** Notes that the collection's header must be written at the end of the command. */
+  wrote(collection: { settle(): void }): void {
+    this.#written.push(collection);
+  }
+
+  /** A random integer in [0, count). Any node that runs the request again draws the same. */
+  draw(count: number): number {
+    const [high, low] = this.records.hashOfRequest(` ${this.#draws++}`);
+    return Math.floor(((high * TWO_21 + (low >>> 11)) / TWO_53) * count);
+  }
+
+  /** Eight bytes that are unique to this write, and the same when it is run again. */
+  mark(): Buffer {
+    const bytes = Buffer.allocUnsafe(8);
+    const [high, low] = this.records.hashOfRequest(` ${this.#draws++}`);
+    bytes.writeUInt32BE(high, 0);
+    bytes.writeUInt32BE((low | 1) >>> 0, 4);
+    return bytes;
+  }
+
+  /** The reply depends on the whole key. Replicas report any write to it that this transaction has not seen. */
+  watch(address: Uint8Array): void {
+    const key = this.records.key(address);
+    if (!key.isWatched) this.watched.push({ address, context: this.contextOf(address) });
+    key.isWatched = true;
+  }
+
+  /** What a client has seen of the key under the address, encoded. */
+  contextOf(address: Uint8Array): Buffer {
+    return (this.records.key(address).own.record?.context ?? VersionVector.EMPTY).encode();
+  }
+}

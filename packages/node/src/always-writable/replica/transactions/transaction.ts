@@ -1,0 +1,131 @@
+/**
+ * What the commands of one request see and may do: keys of one slot and their types. Each
+ * command sees the changes of the commands before it (working-set.ts). All changes are written atomically. A collection
+ * without elements does not exist.
+ */
+import type { DottedRecord, KeyType, LiveValue, OperationResult, SeenKey, SingleOperation } from '@kvd/replication';
+import { databaseOfAddress, decodeSeen, encodeRecord, generationOfAddress, VersionVector } from '@kvd/replication';
+import { slotOf } from '@kvd/ring';
+import { Refused, WRONG_TYPE } from '@kvd/redis';
+import { onlySlotOf } from '../../../keyspaces/database-layout.ts';
+import { hasHeader } from '../collections/visibility.ts';
+import { DELETE_HELD, type TouchedKey } from './touched-record.ts';
+import { StoredCollection } from './collection.ts';
+import { CROSS_SLOT, LARGE, UNSURE_OF_TYPE } from './transaction-limits.ts';
+import { TransactionScope } from './transaction-scope.ts';
+import { isStrict, mayLackElements } from '../../../requests/stages.ts';
+import { addressOfKey } from '@kvd/replication/internal';
+
+type CollectionClass<Opened> = new (
+  transaction: Transaction,
+  key: TouchedKey,
+  type: KeyType,
+  exists: boolean,
+) => Opened;
+
+export class Transaction extends TransactionScope {
+  /** Whether these keys have not been written to since they were seen. */
+  areUnchanged(keys: readonly SeenKey[]): boolean {
+    return keys.every(({ address, context }) => {
+      const { record } = this.records.key(address).own;
+      if (record === undefined) return true;
+      return context !== undefined && VersionVector.decode(context).includes(record.context);
+    });
+  }
+
+  /** The key's value, or the header of its collection. */
+  winnerOf(key: Uint8Array): LiveValue | undefined {
+    return this.records.withoutDraft(this.#touch(key)).value;
+  }
+
+  /** The bytes of a string that is being changed in place. The next change overwrites them. */
+  draftOf(key: Uint8Array): Uint8Array | undefined {
+    return this.#touch(key).draft?.bytes;
+  }
+
+  /** Like `winnerOf`, but a collection without elements does not exist. */
+  liveValueOf(key: Uint8Array): LiveValue | undefined {
+    const type = this.typeOf(key);
+    // Elements may be missing here, unless the collection was just compared with the other owners.
+    const isPartial = this.request.scope.collections === 'partial';
+    const isEmpty =
+      type !== undefined && type !== 'string' && isPartial && this.open(key, type, StoredCollection).size === 0;
+    return type === undefined || isEmpty ? undefined : this.winnerOf(key);
+  }
+
+  /** All that is held of the key. */
+  recordOf(key: Uint8Array): DottedRecord | undefined {
+    return this.records.withoutDraft(this.#touch(key)).own.record;
+  }
+
+  /** The key's encoded record, for the entry node. A strict request also replicates it, so that later reads see it. */
+  exportRecord(key: Uint8Array): Buffer | undefined {
+    const touched = this.records.withoutDraft(this.#touch(key));
+    const { record, decoded, held } = touched.own;
+    touched.mustReplicate = isStrict(this.request) && !hasHeader(record);
+    const bytes = record && (record === decoded ? held : encodeRecord(record));
+    this.budget.borrow(bytes?.length ?? 0);
+    return bytes;
+  }
+
+  /** Notes that a read of R replicas has found a live value with this encoded context. */
+  noteSeenLive(key: Uint8Array, context: Uint8Array): void {
+    this.#touch(key).seenLive = context;
+  }
+
+  /** A collection without elements has no type. Its record may still exist after its last element has expired. */
+  typeOf(key: Uint8Array): KeyType | undefined {
+    const touched = this.#touch(key);
+    return !mayLackElements(this.request) && this.#isEmpty(touched) ? undefined : touched.type;
+  }
+
+  /** The key under the address is a collection, and nothing is in it. */
+  hasNoElements(address: Uint8Array): boolean {
+    return this.#isEmpty(this.records.key(address));
+  }
+
+  #isEmpty(key: TouchedKey): boolean {
+    const { type } = key;
+    return type !== undefined && type !== 'string' && new StoredCollection(this, key, type, true).size === 0;
+  }
+
+  /** Runs the operation on the key's own record. Throws Refused. */
+  change(key: Uint8Array, operation: SingleOperation): OperationResult {
+    return this.records.applyToKey(this.#withoutEmptied(key), operation);
+  }
+
+  /** False: there was no such key. */
+  delete(key: Uint8Array): boolean {
+    if (this.change(key, DELETE_HELD).applied) return true;
+    const { own, seenLive } = this.#touch(key);
+    if (seenLive === undefined || own.record?.context.includes(decodeSeen(seenLive).vector)) return false;
+    return this.change(key, { ...DELETE_HELD, supersedes: seenLive }).applied;
+  }
+
+  /** The collection under the key, whether it exists or not. Throws Refused if the key has another type. */
+  open<Opened>(name: Uint8Array, type: KeyType, Class: CollectionClass<Opened>): Opened {
+    const key = this.#withoutEmptied(name);
+    const found = key.type;
+    // A large collection is not counted just for this check.
+    if (found === type && mayLackElements(this.request) && this.summaries.of(key.address).stored <= LARGE)
+      key.isFoundEmpty = this.#isEmpty(key);
+    if (found === undefined || found === type) return new Class(this, key, type, found === type);
+    if (!this.#isEmpty(key)) throw new Refused(WRONG_TYPE);
+    if (mayLackElements(this.request)) throw new Refused(UNSURE_OF_TYPE);
+    return new Class(this, key, type, false);
+  }
+
+  /** Deletes the key if its last element has expired, or was removed by a node that could not know that it was the last. */
+  #withoutEmptied(name: Uint8Array): TouchedKey {
+    const key = this.#touch(name);
+    if (this.mayEmpty && this.#isEmpty(key)) this.records.applyToKey(key, DELETE_HELD);
+    return key;
+  }
+
+  #touch(key: Uint8Array): TouchedKey {
+    const { slot, address } = this.request;
+    const [keyspace, generation] = [databaseOfAddress(address), generationOfAddress(address)];
+    if ((onlySlotOf(keyspace, generation) ?? slotOf(key)) !== slot) throw new Refused(CROSS_SLOT);
+    return this.records.key(addressOfKey(slot, keyspace, generation, key));
+  }
+}

@@ -1,0 +1,433 @@
+/**
+ * The records that a transaction has read or written. Each is read once, merged with what other owners were seen to hold,
+ * and changed in memory. The changes of the current command can be undone.
+ *
+ * The record of a collection's key holds its header: the type and the expiry time. The header is rewritten with every
+ * change of an element, so that a delete that has not seen the change does not remove the key.
+ */
+import { Buffer } from 'node:buffer';
+import type { DiskWait } from '@kvd/lsm/internal';
+import {
+  applyOperation,
+  applyWrite,
+  type Bound,
+  collectionHeaderBytes,
+  deadlineMsOf,
+  decodeRecord,
+  decodeTrustedRecord,
+  type DottedRecord,
+  elementAddress,
+  encodeRecord,
+  FAMILY,
+  type Hash128,
+  hashOfElement,
+  type HybridTime,
+  isElement,
+  isForgotten,
+  itemsOf,
+  KEY_TYPES,
+  type KeyType,
+  memberNumberOf,
+  murmur3,
+  newestTimeOf,
+  type OperationResult,
+  prefixEnd,
+  type ReplicaItem,
+  type RequestId,
+  type Rerun,
+  type SingleOperation,
+  type Stamp,
+  storageKey,
+  stripExpired,
+  type VersionVector,
+  visibleElement,
+  withoutFormerActors,
+  withoutRemoved,
+} from '@kvd/replication';
+import { Refused, TooMuch } from '@kvd/redis';
+import { textOf } from '../collections/order-cache.ts';
+import { hasHeader, isOfCounter, removedIn } from '../collections/visibility.ts';
+import type { KnownRecords } from '../records/record-keeper.ts';
+import type { BudgetLimits, RequestBudget } from '../../../resources/request-budget.ts';
+import type { Touched } from './touched-order.ts';
+import { StringDraft } from './string-draft.ts';
+import { blindPut, subkeyOf, TouchedKey } from './touched-record.ts';
+import { fitsEngine } from '../records/known-address.ts';
+import type { RecordStore, RecordStoreDependencies } from '../records/record-store.ts';
+import { changedSince, NAME_TOO_LONG } from './transaction-limits.ts';
+import { tooManyChanges } from '../../../resources/request-budget.ts';
+import { type Planned, requestIdOf } from '../../../requests/stages.ts';
+
+const NAMED_AT_ONCE = 64;
+/** A run that has touched this many keys asks whether it may go on. */
+const MANY_KEYS = 128;
+/** Deleting a collection with more elements than this does not look for counters in it. */
+const COUNTERS_MAX = 256;
+/** What a record that was looked at takes in the heap, beside its bytes. */
+const TOUCHED_BYTES = 1280;
+/** Changing a record again adds nothing to the write, but takes as long as copying this many bytes. */
+const REWRITE_WORK_BYTES = 8192;
+
+export interface TransactionDependencies
+  extends Pick<RecordStoreDependencies, 'engine' | 'summaries' | 'rules' | 'clock' | 'placement'> {
+  /** The same for each run of the request. */
+  readonly diskWait: DiskWait;
+  readonly own: Pick<RecordStore, 'held' | 'decode'>;
+  /** The slot's next dot. */
+  readonly stamp: (after: HybridTime) => Stamp;
+  readonly nowMs: number;
+  readonly stable: HybridTime;
+  readonly valueBytesMax: number;
+  /** Elements that the commands may go through. Absent: as many as a client may ask for at once. */
+  readonly passedMax?: number | undefined;
+  /** Records that one request may write. */
+  readonly changesMax: number;
+  readonly limits: BudgetLimits;
+  /** The slot's collection summaries may include elements lost to corruption, or miss elements that have arrived since. */
+  readonly isUncounted: boolean;
+  /** For a repeated write: whether it may run although the key has changed since it was first sent. */
+  readonly mayRepeatOn?: ((keyAddress: Uint8Array) => boolean) | undefined;
+}
+
+export interface Changed {
+  readonly address: Buffer;
+  readonly held: Buffer | undefined;
+  readonly record: Buffer;
+  readonly known: KnownRecords;
+}
+
+export class WorkingSet {
+  /** The number of commands that have ended. */
+  commands = 0;
+  /** Set before the first command. The request then runs more commands than it lists. */
+  hasScripts = false;
+  /** A repeated write goes on although one of its keys has changed since it was first sent. */
+  hasChangedKeys = false;
+  readonly #deps: TransactionDependencies;
+  readonly #request: Planned;
+  readonly #budget: RequestBudget;
+  /** Whether this is a repeated write. Read-only commands may safely run any number of times. */
+  readonly isRepeated: boolean;
+  /** What other nodes hold, by address. */
+  readonly #seen: Map<string, ReplicaItem[]> | undefined;
+  readonly #keys = new Map<string, TouchedKey>();
+  #writtenRecords = 0;
+  /** The previous state of each record that the current command has changed. */
+  #undo: { readonly key: TouchedKey; readonly touched: Touched; readonly record: DottedRecord | undefined }[] = [];
+
+  constructor(dependencies: TransactionDependencies, request: Planned, budget: RequestBudget) {
+    const { address, seen, sending, operation } = request;
+    this.#deps = dependencies;
+    this.#request = request;
+    this.#budget = budget;
+    this.isRepeated = sending?.repeated === true && !(operation.type === 'commands' && operation.isReadOnly);
+    if (seen.length === 0) return;
+    const items = seen.flatMap((record) => itemsOf({ address, record }));
+    this.#seen = Map.groupBy(items, (item) => textOf(item.address));
+  }
+
+  /** Addresses of keys of which others were seen to know more than this node: they may have elements that are not held here. */
+  behind(): readonly Uint8Array[] {
+    if (this.#seen === undefined) return [];
+    const addresses = [...this.#seen.values()].map(([first]) => (first as ReplicaItem).address);
+    return addresses.filter((address) => {
+      const own = isElement(address) ? undefined : this.key(address).own;
+      return own?.record?.context !== own?.before?.context;
+    });
+  }
+
+  keyAddresses(): readonly Uint8Array[] {
+    return Array.from(this.#keys.values(), (key) => key.address);
+  }
+
+  key(address: Uint8Array): TouchedKey {
+    const name = textOf(address);
+    const known = this.#keys.get(name);
+    if (known !== undefined) return known;
+    const key = new TouchedKey(this.#read(Buffer.isBuffer(address) ? address : Buffer.from(address)), this.#deps.nowMs);
+    this.#keys.set(name, key);
+    if (this.isRepeated) this.#checkKey(key.own);
+    if (this.#keys.size === MANY_KEYS && this.#request.scope.acceptsKeys?.(this.keyAddresses(), true) === false)
+      throw new TooMuch('ERR kvd: the script uses many keys that it has not declared; pass them in KEYS');
+    return key;
+  }
+
+  /** Another coordinator may have run the commands, and the key's later writes may rest on that run. Throws Refused. */
+  #checkKey({ address, before, record }: Touched): void {
+    if (record === undefined || newestTimeOf(record) < this.#since) return;
+    const knowsAll = record.context === before?.context;
+    if (!knowsAll || this.#deps.mayRepeatOn?.(address) !== true) throw changedSince();
+    this.hasChangedKeys = true;
+  }
+
+  /** A first run has not seen an element that was written later, or here, and would have acted otherwise. Throws Refused. */
+  #checkElement(key: TouchedKey, { record }: Touched): void {
+    if (record === undefined || key.valueIn(record) === undefined) return;
+    const { ring, self } = this.#deps.placement;
+    const isFromHere = record.values.some(({ dot }) => memberNumberOf(dot.actor) === ring.member(self)?.number);
+    if (isFromHere || newestTimeOf(record) >= this.#since) throw changedSince();
+  }
+
+  get #since(): HybridTime {
+    return this.#request.sending?.since ?? 0;
+  }
+
+  element(key: TouchedKey, code: number, name: Uint8Array): Touched {
+    const subkey = subkeyOf(code, name);
+    const known = key.elements.get(subkey);
+    if (known !== undefined) return known;
+    const element = this.#read(elementAddress(key.address, code, name), key);
+    if (this.hasChangedKeys) this.#checkElement(key, element);
+    key.elements.set(subkey, element);
+    key.log.push(element);
+    return element;
+  }
+
+  /** `key` is given for an element. */
+  #read(address: Buffer, key?: TouchedKey): Touched {
+    const { own, rules, summaries } = this.#deps;
+    const held = own.held(address, true);
+    this.#budget.keep(TOUCHED_BYTES + address.length + (held?.length ?? 0));
+    const decoded = held && own.decode(address, held);
+    const mine = decoded && rules.reduce(address, decoded);
+    const before = mine && (this.#present(mine) ?? (summaries.needsKey(address, mine) ? mine : undefined));
+    let record = key === undefined ? before : key.withoutLostRuns(address, before);
+    for (const item of this.#seen?.get(textOf(address)) ?? []) {
+      if (held?.equals(item.record) && mine === decoded) continue;
+      const present = this.#present(decodeRecord(item.record));
+      const other = key === undefined ? present : notRemoved(key, address, present);
+      if (other !== undefined) record = rules.merge(address, record, other);
+    }
+    const index = key?.elements.size ?? 0;
+    return { address, held, decoded, before, record, isWritten: false, writtenBytes: 0, index };
+  }
+
+  /** The record without former actors, as other nodes may already have it; undefined if it is over and forgotten. */
+  #present(record: DottedRecord): DottedRecord | undefined {
+    const { stable, nowMs } = this.#deps;
+    return isForgotten(record, stable, nowMs) ? undefined : withoutFormerActors(record, stable);
+  }
+
+  /** Whether the current command has changed anything. */
+  get hasChanges(): boolean {
+    return this.#undo.length > 0;
+  }
+
+  endCommand(hasSucceeded: boolean): void {
+    for (const { key, touched, record } of hasSucceeded ? [] : this.#undo.reverse()) {
+      touched.record = record;
+      [key.size, key.orders, key.lastPush, key.logStart] = [undefined, undefined, undefined, 0];
+    }
+    this.#undo = [];
+    this.commands++;
+  }
+
+  /** Throws Refused. */
+  applyToKey(key: TouchedKey, operation: SingleOperation): OperationResult {
+    if (operation.type === 'append' || operation.type === 'set-range') return this.#edit(key, operation);
+    if (operation.type !== 'expire' || operation.answer !== 'presence') this.withoutDraft(key);
+    return this.#applyToRecord(key, operation);
+  }
+
+  /** The first change is an ordinary write, which checks the type and replaces siblings. */
+  #edit(key: TouchedKey, operation: SingleOperation & { readonly type: 'append' | 'set-range' }): OperationResult {
+    const [{ draft }, { value }] = [key, operation];
+    const offset = operation.type === 'append' ? (draft?.bytes.length ?? 0) : operation.offset;
+    if (draft !== undefined && value.length > 0 && offset + value.length <= this.#deps.valueBytesMax) {
+      this.#budget.work(REWRITE_WORK_BYTES);
+      draft.write(offset, value);
+      return { applied: true, value: Buffer.from(String(draft.bytes.length)) };
+    }
+    const result = this.#applyToRecord(this.withoutDraft(key), operation);
+    if (result.applied) key.draft = key.value && new StringDraft(key.value, this.#budget);
+    return result;
+  }
+
+  /** Writes the draft into the key's record. A failure of the current command does not undo that. */
+  withoutDraft(key: TouchedKey): TouchedKey {
+    const bytes = key.draft?.finish();
+    key.draft = undefined;
+    if (bytes === undefined) return key;
+    const { length } = this.#undo;
+    this.#applyToRecord(key, { ...blindPut(bytes), deadline: 'keep' });
+    this.#undo.length = length;
+    return key;
+  }
+
+  #applyToRecord(key: TouchedKey, operation: SingleOperation): OperationResult {
+    const { result, record } = this.#apply(key.address, key.own.record, operation, false);
+    if (record !== undefined) this.replace(key, this.#deps.rules.reduce(key.address, record));
+    const isDeleted = operation.type === 'delete' && result.applied;
+    // Start afresh after a delete: otherwise each element that the transaction has looked at would slow down later scans.
+    if (isDeleted) [key.orders, key.logStart] = [undefined, key.log.length];
+    if (!hasHeader(key.own.record)) key.size = isDeleted ? 0 : undefined;
+    return result;
+  }
+
+  /** Throws Refused. */
+  applyToElement(key: TouchedKey, element: Touched, operation: SingleOperation, bound?: Bound): OperationResult {
+    if (element.held === undefined && !fitsEngine(element.address)) throw new TooMuch(NAME_TOO_LONG);
+    const base = element.record && baseOfElement(element.record, key.removed);
+    const { result, record } = this.#apply(element.address, base, operation, true, bound);
+    if (record !== undefined) this.#set(key, element, this.#deps.rules.reduce(element.address, record));
+    return result;
+  }
+
+  #apply(
+    address: Buffer,
+    base: DottedRecord | undefined,
+    operation: SingleOperation,
+    isElement: boolean,
+    bound?: Bound,
+  ): { readonly record: DottedRecord | undefined; readonly result: OperationResult } {
+    const { rules, stamp, stable, valueBytesMax, nowMs } = this.#deps;
+    const { sending, freshness, batch, received } = this.#request;
+    const isAddition = operation.type === 'add' || operation.type === 'add-float';
+    const applied = applyOperation(base, isAddition && this.isRepeated ? { ...operation, repeated: true } : operation, {
+      stamp: () => stamp(rules.timeBefore(address, base)),
+      nowMs,
+      requestId: this.#idOfCommand(),
+      sending: sending?.repeated ? { since: sending.since, repeated: false } : sending,
+      isApart: freshness !== 'current',
+      unanswered: isAddition ? batch?.idsToRemember(received) : undefined,
+      stable,
+      valueBytesMax,
+      isPart: isElement,
+      bound,
+    });
+    if ('rejected' in applied) throw new Refused(applied.rejected, applied.unclear);
+    return applied;
+  }
+
+  /**
+   * Counters recognize an addition by it. The entry node has reserved one number for each command that it has sent. The
+   * numbers after those belong to other requests, so the commands of scripts are told apart by the name instead.
+   */
+  #idOfCommand(): RequestId {
+    const requestId = requestIdOf(this.#request.received);
+    if (this.commands === 0) return requestId;
+    if (this.hasScripts) return { ...requestId, entry: `${requestId.entry} ${this.commands}` };
+    return { ...requestId, n: requestId.n + this.commands };
+  }
+
+  /**
+   * Replaces the key's record. A node that has not heard of a collection's deletion may keep adding to a counter in it.
+   * Its next delta holds the sum of the whole run, but only what the delete had not seen must count. So each counter
+   * leaves a tombstone that records how much was seen.
+   */
+  replace(key: TouchedKey, record: DottedRecord): void {
+    const { stamp, stable, nowMs } = this.#deps;
+    const before = key.own.record;
+    this.#set(key, key.own, record);
+    if (before === undefined || !hasHeader(before) || hasHeader(record)) return;
+    const removed = removedIn(stripExpired(before, nowMs));
+    const latest = newestTimeOf(record) - 1;
+    this.#touchCounters(key);
+    for (const element of key.elements.values()) {
+      const base = element.record?.values.some(isOfCounter) ? baseOfElement(element.record, removed) : undefined;
+      if (base === undefined || !base.values.some(isOfCounter)) continue;
+      const { dot } = stamp(0);
+      // An element that was already deleted keeps its time, so that it is not forgotten later than before.
+      const wasDeleted = base.values.every(({ tombstone }) => tombstone);
+      const hybridTime = wasDeleted ? Math.min(newestTimeOf(base), latest) : latest;
+      this.#set(key, element, applyWrite(base, { dot, hybridTime, stable, value: 'tombstone', supersedes: 'held' }));
+    }
+  }
+
+  #touchCounters(key: TouchedKey): void {
+    const { mayCount, stored } = this.#deps.summaries.of(key.address);
+    if (!mayCount || stored > COUNTERS_MAX) return;
+    const prefix = storageKey(key.address, FAMILY.records);
+    using cursor = this.#deps.engine.cursor({ gt: prefix, lt: prefixEnd(prefix) });
+    while (cursor.next()) {
+      if (!decodeTrustedRecord(cursor.valueView).values.some(isOfCounter)) continue;
+      this.element(key, cursor.key[prefix.length] as number, cursor.key.subarray(prefix.length + 1));
+    }
+  }
+
+  /** Writes the header of the collection. `isLast`: nothing more is changed. */
+  writeHeader(key: TouchedKey, type: KeyType, isLast = false): void {
+    const { rules, stable } = this.#deps;
+    const { value: before, own } = key;
+    const isNew = before?.collection !== 'mark';
+    // Naming all changed elements after every command would take quadratic time.
+    const namesLater = this.isRepeated && !isLast && key.elements.size > NAMED_AT_ONCE;
+    key.hasUnnamedElements = namesLater;
+    const deadlineMs = isNew || key.isFoundEmpty ? undefined : deadlineMsOf(before);
+    key.isFoundEmpty = false;
+    const stamp = this.#deps.stamp(rules.timeBefore(key.address, own.record));
+    const header = applyWrite(own.record, {
+      dot: stamp.dot,
+      hybridTime: stamp.hybridTime,
+      stable,
+      value: collectionHeaderBytes(KEY_TYPES.indexOf(type), this.hashOfRequest()[0]),
+      collection: 'mark',
+      supersedes: 'held',
+      deadlineMs,
+      isNew,
+      rerun: this.isRepeated && !namesLater ? this.#rerun(key, stamp) : undefined,
+    });
+    this.#set(key, own, header);
+  }
+
+  #rerun(key: TouchedKey, { dot, hybridTime: ranAt }: Stamp): Rerun {
+    const changed = [...key.elements.values()].filter(({ record, before }) => record !== before);
+    const parts = new Set(changed.map(({ address }) => hashOfElement(address.subarray(key.address.length))));
+    return { sentAt: this.#since, ranAt, actor: dot.actor, request: this.hashOfRequest()[0], parts };
+  }
+
+  /** Any node that runs the request again gets the same hash. */
+  hashOfRequest(suffix = ''): Hash128 {
+    const { entry, incarnation, n } = requestIdOf(this.#request.received);
+    const name = Buffer.from(`${entry} ${incarnation} ${n}${suffix}`);
+    return murmur3(name, name.length, 0);
+  }
+
+  #set(key: TouchedKey, touched: Touched, record: DottedRecord): void {
+    const { changesMax } = this.#deps;
+    if (touched.isWritten) this.#budget.work(REWRITE_WORK_BYTES);
+    else if (++this.#writtenRecords > changesMax) throw tooManyChanges(changesMax);
+    touched.isWritten = true;
+    let bytes = 0;
+    for (const value of record.values) bytes += value.bytes?.length ?? 0;
+    this.#budget.write(bytes - touched.writtenBytes);
+    // A new value was copied and summed.
+    if (record.values.at(-1)?.bytes !== touched.record?.values.at(-1)?.bytes) this.#budget.work(2 * bytes);
+    touched.writtenBytes = bytes;
+    this.#undo.push({ key, touched, record: touched.record });
+    touched.record = record;
+    if (touched !== key.own) key.log.push(touched);
+  }
+
+  /** The records that were changed, those of keys first. */
+  changes(): readonly Changed[] {
+    const changes: Changed[] = [];
+    const add = ({ address, held, decoded }: Touched, state: DottedRecord | undefined, isForced: boolean): void => {
+      const record = state && encodeRecord(state);
+      if (record !== undefined && (isForced || !held?.equals(record)))
+        changes.push({ address, held, record, known: { before: decoded, state } });
+    };
+    for (const key of this.#keys.values()) {
+      const { own, mustReplicate, type } = this.withoutDraft(key);
+      if (key.hasUnnamedElements && type !== undefined && type !== 'string') this.writeHeader(key, type, true);
+      if (own.record !== own.before || mustReplicate) add(own, own.record, mustReplicate);
+    }
+    for (const key of this.#keys.values()) {
+      // What was removed with its collection is taken away by each node in its own time.
+      for (const element of key.elements.values())
+        if (element.record !== element.before) add(element, notRemoved(key, element.address, element.record), false);
+    }
+    return changes;
+  }
+}
+
+/** What was not removed of an element with its collection. */
+function notRemoved(key: TouchedKey, address: Buffer, record: DottedRecord | undefined): DottedRecord | undefined {
+  const left = key.withoutLostRuns(address, record);
+  return left && withoutRemoved(left, key.removed);
+}
+
+/** The record without what was removed. Its context is kept if it has seen more than what was removed. */
+function baseOfElement(record: DottedRecord, removed: VersionVector): DottedRecord | undefined {
+  return visibleElement(record, removed) ?? (removed.includes(record.context) ? undefined : { ...record, values: [] });
+}

@@ -1,0 +1,511 @@
+/**
+ * Runs one write on the local replica: reads the records, issues dots, and puts the new records into an engine batch.
+ * It commits nothing. The caller must commit the batch before another write of the same slot runs.
+ */
+import { Buffer } from 'node:buffer';
+import type { WriteBatch } from '@kvd/lsm';
+import { ColdRead, DiskWait, retained, TRANSIENT, expectBytes } from '@kvd/lsm/internal';
+import {
+  type Applied,
+  applyOperation,
+  buildsOnHeld,
+  type CommandsOperation,
+  databaseOfAddress,
+  datacenterOf,
+  decodeAddress,
+  decodeBundle,
+  decodeRecord,
+  decodeRecordContext,
+  type DottedRecord,
+  encodeBundle,
+  encodeRecord,
+  encodeResults,
+  encodeSeen,
+  type HybridTime,
+  isLive,
+  itemsOf,
+  type SequenceResult,
+  type Stamp,
+  type FailureReason,
+  type OperationResult,
+  type Receipt,
+  restsOnHeld,
+  seenByClient,
+  seenByWriter,
+  VersionVector,
+  type WatchedState,
+  type WriteOperation,
+  type PutOperation,
+} from '@kvd/replication';
+import { WHY_OVERTAKEN, MADE, PlainRecord, timeOfWrite } from '@kvd/replication/internal';
+import { Refused } from '@kvd/redis';
+import { isOfPipeline, MOVE_FROM } from '../../requests/internal-operations.ts';
+import { hasHeader } from './collections/visibility.ts';
+import type { ReplicaDependencies } from './dependencies.ts';
+import { isCurrent } from './records/known-address.ts';
+import { recentBytes } from './records/old-values.ts';
+import type { KnownRecords } from './records/record-keeper.ts';
+import { checkDuration, UNLIMITED, WORK_BYTES_MAX } from '../../resources/request-budget.ts';
+import { DELETE_HELD } from './transactions/touched-record.ts';
+import type { ReceivedRun } from '../retries/receipts.ts';
+import type { Changed, TransactionDependencies } from './transactions/working-set.ts';
+import { changedSince, StillCounting } from './transactions/transaction-limits.ts';
+import { tooManyChanges } from '../../resources/request-budget.ts';
+import { type UnfinishedCommands, isKeepAliveDue } from './replica-contract.ts';
+import type { RecordStore } from './records/record-store.ts';
+import { ReplicatedStore } from './store/replicated-store.ts';
+import { type Effect, isStrict, mayLackElements, type Planned, requestIdOf } from '../../requests/stages.ts';
+
+/**
+ * The most records that a group of pipelined writes may change. The group runs in one turn of the event loop and blocks
+ * all other work.
+ */
+const PIPELINED_CHANGES_MAX = 1000;
+/** The most elements that a group of pipelined writes may visit. A single command can visit more, in slices. */
+const PIPELINED_PASSED_MAX = 5000;
+/** The work that they may do together: some milliseconds. */
+const PIPELINED_WORK_BYTES_MAX = 32 * 1024 * 1024;
+/** The memory of a request grows with the records that it may write: 128 MiB by default. */
+const MEMORY_BYTES_PER_CHANGE = 4096;
+/** A command on the largest value must fit: it is read, changed, written and answered. */
+const VALUES_IN_MEMORY = 5;
+
+/** An operation that was run here. `state` undefined: there is nothing to write. */
+export type Ran =
+  | { readonly isToRunAgain: true; readonly diskWait: DiskWait }
+  | { readonly unfinished: UnfinishedCommands; readonly context: Buffer }
+  | Effect
+  | Refusal;
+
+interface Refusal {
+  readonly refused: FailureReason;
+  readonly detail: string;
+}
+
+/** The write may have been given to another coordinator too, and others may have built on it there. It is sent again. */
+const LATE: Ran = {
+  refused: 'late',
+  detail: 'another node has written to the slot since the write was sent; try again',
+};
+
+const refusal = (refused: FailureReason, detail: string): Refusal => ({ refused, detail });
+const FLUSHED = refusal('outdated', 'the database was emptied while the write was on its way; try again');
+const CORRUPTED = refusal('outdated', 'the key was found corrupt while the request was in flight; try again');
+const MOVED = refusal('outdated', 'the slot has other owners now; try again');
+const REBUILDING = refusal(
+  'filling',
+  'the coordinator is rebuilding its replica, and has not heard from an owner that is in sync',
+);
+const UNDECLARED = refusal('outdated', 'the script keeps using new keys that it has not declared; pass them in KEYS');
+const BEHIND = refusal('outdated', 'others have written to the collection meanwhile; try again');
+const OUTRUN = refusal('outdated', 'others may have written to the key while the request waited here; try again');
+
+const CONFLICTED = refusal('unclear', WHY_OVERTAKEN);
+
+const REPLACED: OperationResult = { applied: true, value: Buffer.alloc(0) };
+const NO_KEY: OperationResult = { applied: false, value: undefined };
+
+export class WriteRunner {
+  readonly #deps: ReplicaDependencies;
+  readonly #store: RecordStore;
+  readonly #old = new PlainRecord();
+  readonly #new = new PlainRecord();
+  /** Of the requests that are to run again. */
+  readonly #diskWaits = new WeakMap<Planned, DiskWait>();
+
+  constructor(dependencies: ReplicaDependencies, store: RecordStore) {
+    this.#deps = dependencies;
+    this.#store = store;
+  }
+
+  /** Throws LeaseUsedUp, and what the engine or the operation throws. */
+  run(request: Planned, batch: WriteBatch): Ran {
+    const { operation } = request;
+    const refusal = this.#refusalOf(request, request.slot);
+    if (refusal !== undefined) return refusal;
+    if (operation.type === 'commands') return this.#runCommands(request, operation, batch);
+    const cache = this.#deps.caches[databaseOfAddress(request.address)];
+    const full = cache?.refusal();
+    // A repeated write may have taken effect already.
+    if (full !== undefined && addsData(operation) && !request.sending?.repeated)
+      return { refused: 'rejected', detail: full };
+    if (cache !== undefined && !isDel(operation) && operation.type !== 'merge')
+      cache.noteUse(decodeAddress(request.address).key);
+    try {
+      return this.#runOperation(request, batch);
+    } catch (error) {
+      if (error instanceof StillCounting) return { isToRunAgain: true, diskWait: new DiskWait(this.#deps.engine) };
+      throw error;
+    }
+  }
+
+  /** For a request that has waited here since the ring of `epoch`: the local copy may no longer be a sufficient base. */
+  refusalAfterWait({ slot, operation, freshness }: Planned, epoch: number): Refusal | undefined {
+    const mayLack =
+      (freshness === 'current' && this.#store.events.isApart(slot)) || this.#deps.placement.isOutdated(slot, epoch);
+    return mayLack && buildsOnHeld(operation) ? OUTRUN : undefined;
+  }
+
+  #refusalOf(write: Planned, slot: number): Refusal | undefined {
+    const { generations, copies, placement } = this.#deps;
+    const isCommands = write.operation.type === 'commands';
+    // After corruption, a sorted set would seem to have fewer members than it has.
+    if (isCommands) this.#deps.countNow(slot);
+    if (!isCurrent(write.address, generations)) {
+      this.#store.counters.otherGeneration++;
+      return FLUSHED;
+    }
+    // Lost data would look deleted, and the delete would spread to the nodes that still have it.
+    if (copies.isMissing(slot) && write.freshness !== 'incomplete' && write.freshness !== 'rebuilding')
+      return CORRUPTED;
+    // It waited here for dots or for a count, and the slot moved away meanwhile.
+    if (isCommands && !placement.holds(slot)) return MOVED;
+    return this.#mayBuildOnDeleted(write) ? REBUILDING : undefined;
+  }
+
+  /** Whether the operation would read a value that may have been deleted since. A plain SET reads none. */
+  #mayBuildOnDeleted({ slot, address, operation }: Planned): boolean {
+    const doubtedBefore = this.#store.doubtedBefore(slot);
+    if (doubtedBefore === 0 || isPlainSet(operation)) return false;
+    if (operation.type === 'commands') return true;
+    const held = this.#store.held(address, true);
+    return recentBytes(held, doubtedBefore) !== held;
+  }
+
+  #runOperation(request: Planned, batch: WriteBatch): Ran {
+    const isHolder = this.#deps.placement.holds(request.slot);
+    const stored = this.#store.held(request.address, isHolder, TRANSIENT);
+    if (isHolder && this.#mayOverwrite(request, stored)) return this.#overwrite(request, stored, batch);
+    const held = stored && retained(stored);
+    const mine = held === undefined ? undefined : this.#store.decode(request.address, held);
+    const found = this.#baseOf(request, mine, batch);
+    const base = this.#withoutEmptied(request, found, batch);
+    if (this.#store.isLate(request)) return LATE;
+    const ranAtMs = this.#deps.clock.wallMs();
+    const applied = this.#apply(request, base, batch, ranAtMs);
+    if ('rejected' in applied) return { refused: applied.unclear ? 'unclear' : 'rejected', detail: applied.rejected };
+    const result = this.#findsNoKey(request, found, batch) ? NO_KEY : applied.result;
+    if (base !== undefined && applied.record === base) this.#deps.probe('request-found-by-id');
+    const record = applied.record && this.#deps.rules.reduce(request.address, applied.record);
+    const now = record ?? found;
+    const context =
+      now === undefined ? VersionVector.EMPTY.encode() : encodeSeen(seenByWriter(request.operation, base, now));
+    const keyExisted = base !== undefined && isLive(base, ranAtMs);
+    if (isHolder && base !== undefined && record !== undefined && this.#endsCounters(request.address, base, record)) {
+      // It is already decided whether the write may be run again.
+      const { records } = this.#transactionOf({ ...request, sending: undefined }, batch);
+      records.replace(records.key(request.address), record);
+      return { state: this.#putChanges(batch, request, records.changes()), context, result, keyExisted, ranAtMs };
+    }
+    const state = record === undefined ? newlySeen(request, held, found) : encodeRecord(record);
+    if (state !== undefined && isHolder) this.#storeAsOwner(batch, request, held, state, { before: mine, state: now });
+    else if (state !== undefined) this.#storeAsFallback(batch, request, state);
+    return { state, context, result, keyExisted, ranAtMs };
+  }
+
+  /** Whether the write replaces a plain string with another one, so that nothing has to be merged. Sets `#old`. */
+  #mayOverwrite({ operation, seen, sending }: Planned, held: Buffer | undefined): boolean {
+    if (
+      !isPlainSet(operation) ||
+      (operation as PutOperation).deadline !== undefined ||
+      seen.length > 0 ||
+      sending?.repeated
+    )
+      return false;
+    if (held === undefined) this.#old.readAbsent();
+    return held === undefined || (this.#old.read(held) && this.#old.mayOverwrite(this.#deps.stable()));
+  }
+
+  #overwrite(request: Planned, held: Buffer | undefined, batch: WriteBatch): Ran {
+    if (this.#store.isLate(request)) return LATE;
+    const { dots, rules, keeper } = this.#deps;
+    const { slot, address, operation, sending } = request;
+    const old = this.#old;
+    const stamp = dots.issue(slot, batch, rules.isLww(address) ? old.hybridTime : 0);
+    const time = timeOfWrite(stamp, sending?.since ?? 0, old.hybridTime);
+    const state = old.overwritten(stamp.dot, time, (operation as PutOperation).value);
+    this.#new.read(state);
+    for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, state);
+    keeper.putPlain(batch, address, held && old, this.#new);
+    if (held !== undefined && state.length < held.length) batch.countAsDeletes();
+    return { state, context: this.#new.context(), result: held ? REPLACED : MADE, keyExisted: held !== undefined };
+  }
+
+  /** A collection whose last element has expired no longer exists: string operations find no key there. */
+  #withoutEmptied(request: Planned, base: DottedRecord | undefined, batch: WriteBatch): DottedRecord | undefined {
+    const { address, operation } = request;
+    if (!hasHeader(base) || mayLackElements(request) || isDel(operation) || operation.type === 'merge') return base;
+    if (!this.#transactionOf(request, batch).hasNoElements(Buffer.from(address))) return base;
+    const emptied = this.#apply({ ...request, operation: DELETE_HELD }, base, batch);
+    return 'record' in emptied ? (emptied.record ?? base) : base;
+  }
+
+  /** Whether DEL hits an emptied collection. It then removes the record, and replies that there was no key. */
+  #findsNoKey(request: Planned, found: DottedRecord | undefined, batch: WriteBatch): boolean {
+    const { address, operation, sending } = request;
+    if (!isDel(operation) || !hasHeader(found) || mayLackElements(request) || sending?.repeated === true) return false;
+    if (!this.#deps.summaries.of(address).mayExpire) return false;
+    return this.#transactionOf(request, batch).hasNoElements(Buffer.from(address));
+  }
+
+  #transactionOf(request: Planned, batch: WriteBatch): ReplicatedStore {
+    const { dots, engine, summaries, rules, clock, placement, maxValueBytes: valueBytesMax, changesMax } = this.#deps;
+    const { slot, operation, received } = request;
+    const isJoined = operation.type === 'commands' && isOfPipeline(operation);
+    const atOnceMax = isJoined ? PIPELINED_CHANGES_MAX : Infinity;
+    const passedMax = isJoined ? PIPELINED_PASSED_MAX : undefined;
+    let changes = 0;
+    const stamp = (after: HybridTime): Stamp => {
+      if (++changes > atOnceMax) throw tooManyChanges(changesMax);
+      return dots.issue(slot, batch, after);
+    };
+    const [stable, nowMs] = [this.#deps.stable(), clock.wallMs()];
+    const isUncounted = this.#deps.isUncounted(slot);
+    const memoryBytes = Math.max(changesMax * MEMORY_BYTES_PER_CHANGE, VALUES_IN_MEMORY * valueBytesMax);
+    const workBytes = isJoined ? PIPELINED_WORK_BYTES_MAX : WORK_BYTES_MAX;
+    let startedMs: number | undefined;
+    const keepAlive = (): void => {
+      this.#deps.budget.keepAlive();
+      checkDuration(clock.monotonicMs() - (startedMs ??= clock.monotonicMs()));
+    };
+    const { memory, checkWritten } = this.#deps;
+    const onLarge = (bytes: number): void => memory.check(received, bytes, memoryBytes);
+    const limits =
+      operation.type === 'commands' ? { memoryBytes, workBytes, checkWritten, keepAlive, onLarge } : UNLIMITED;
+    const own = this.#store;
+    return new ReplicatedStore(
+      {
+        engine,
+        diskWait: this.#diskWaits.get(request) ?? new DiskWait(engine),
+        summaries,
+        rules,
+        stamp,
+        own,
+        stable,
+        clock,
+        placement,
+        nowMs,
+        valueBytesMax,
+        changesMax,
+        passedMax,
+        limits,
+        isUncounted,
+        mayRepeatOn: this.#mayRepeatOn(request),
+      },
+      request,
+    );
+  }
+
+  #mayRepeatOn({ operation, sending }: Planned): TransactionDependencies['mayRepeatOn'] {
+    if (sending?.repeated !== true || operation.type !== 'commands' || !this.#deps.areRepeatable(operation))
+      return undefined;
+    return (keyAddress) => this.#store.receipts.isUnseen(keyAddress, sending.since);
+  }
+
+  /** Another coordinator has run the request, and this copy has its records. They are replicated again. */
+  #resumeRun(request: Planned, { bundle, isOvertaken }: ReceivedRun, batch: WriteBatch): Ran {
+    if (isOvertaken) return CONFLICTED;
+    const { items, receipt } = decodeBundle(bundle);
+    for (const item of items)
+      for (const target of hintTargets(request)) this.#store.putHint(batch, target, item.address, item.record);
+    this.#deps.probe('request-found-by-receipt');
+    const own = items.find((item) => Buffer.compare(item.address, request.address) === 0);
+    const context = (own === undefined ? VersionVector.EMPTY : decodeRecordContext(own.record)).encode();
+    return { state: bundle, context, result: { applied: true, value: receipt?.reply } };
+  }
+
+  /** Commands on keys that this node owns, and on the elements of their collections. */
+  #runCommands(request: Planned, operation: CommandsOperation, batch: WriteBatch): Ran {
+    this.#observeSeen(request, batch);
+    const firstRun = request.sending?.repeated ? this.#store.receipts.find(requestIdOf(request.received)) : undefined;
+    if (firstRun !== undefined) return this.#resumeRun(request, firstRun, batch);
+    if (!operation.isReadOnly && this.#store.isLate(request)) return LATE;
+    const { commands } = this.#deps;
+    const transaction = this.#transactionOf(request, batch);
+    const { diskWait } = transaction;
+    const mayWrite = !operation.isReadOnly || isStrict(request);
+    const isWhole = request.scope.collections !== undefined;
+    // If a key's record from other nodes were stored here, its elements would wrongly seem to be known here too.
+    let results: readonly SequenceResult[] | UnfinishedCommands | undefined;
+    let items: readonly Changed[] = [];
+    try {
+      const behind = isWhole || mayWrite ? transaction.records.behind() : [];
+      for (const address of behind) this.#store.events.onBehind(address);
+      if (isWhole && behind.length > 0) return BEHIND;
+      for (const { address } of operation.watched) transaction.watch(address);
+      if (transaction.areUnchanged(operation.watched))
+        results = diskWait.run(
+          () => commands(transaction, operation),
+          () => transaction.mayWaitForDisk,
+        );
+      // MOVE would delete its target, although a first coordinator may have deleted its source.
+      else if (transaction.records.isRepeated && String(operation.commands[0]?.[0]) === MOVE_FROM) throw changedSince();
+      if (request.scope.acceptsKeys?.(transaction.records.keyAddresses()) === false) return UNDECLARED;
+      // The first elements of a missed write may have arrived since the comparison.
+      if (isWhole && transaction.records.keyAddresses().some(this.#store.events.isArriving)) return BEHIND;
+      if (mayWrite && !(results !== undefined && 'goOn' in results)) items = transaction.records.changes();
+    } catch (error) {
+      if (error instanceof StillCounting || error instanceof ColdRead) {
+        this.#diskWaits.set(request, diskWait);
+        return { isToRunAgain: true, diskWait };
+      }
+      if (error instanceof Refused) return { refused: error.isUnclear ? 'unclear' : 'rejected', detail: error.message };
+      throw error;
+    }
+    const context = transaction.contextOf(request.address);
+    if (results !== undefined && 'goOn' in results) return { unfinished: results, context };
+    const result = { applied: items.length > 0, value: results && encodeResults(results) };
+    const receipt =
+      result.applied && result.value ? this.#store.receipts.issue(request.received, result.value) : undefined;
+    const state = this.#putChanges(batch, request, items, transaction.watched, receipt);
+    if (receipt !== undefined && state !== undefined) this.#store.receipts.ran(receipt, state);
+    return { state, context, result };
+  }
+
+  /** Returns the state to send to the other owners; undefined if nothing changed. */
+  #putChanges(
+    batch: WriteBatch,
+    request: Planned,
+    items: readonly Changed[],
+    watched: readonly WatchedState[] = [],
+    receipt?: Receipt,
+  ): Buffer | undefined {
+    const { keeper } = this.#deps;
+    const putAll = (): void => {
+      let count = 0;
+      for (const { address, held, record, known } of items) {
+        if (isKeepAliveDue(++count, record)) this.#deps.budget.keepAlive();
+        for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, record);
+        keeper.put(batch, address, held, record, known);
+        if (held !== undefined && record.length < held.length) batch.countAsDeletes();
+      }
+    };
+    expectBytes(
+      batch,
+      items.reduce((sum, { address, record }) => sum + address.length + record.length, 0),
+    );
+    if (items.length > 1) keeper.together(batch, putAll);
+    else putAll();
+    const [first] = items;
+    if (first === undefined) return undefined;
+    const isAlone = items.length === 1 && watched.length === 0 && first.address.equals(request.address);
+    return isAlone && receipt === undefined ? first.record : encodeBundle(items, watched, receipt);
+  }
+
+  /** Whether the change deletes a collection that may contain counters. */
+  #endsCounters(address: Uint8Array, before: DottedRecord, after: DottedRecord): boolean {
+    return hasHeader(before) && !hasHeader(after) && this.#deps.summaries.of(address).mayCount;
+  }
+
+  /** Checks the records that other nodes hold for the commands' keys. */
+  #observeSeen({ slot, address, seen }: Planned, batch: WriteBatch): void {
+    for (const record of seen) {
+      for (const item of itemsOf({ address, record })) {
+        const theirs = decodeRecord(item.record);
+        if (this.#store.isForgotten(theirs)) continue;
+        const held = this.#store.held(item.address, true);
+        const mine = held === undefined ? undefined : this.#store.decode(item.address, held);
+        this.#store.noteOthers(slot, theirs);
+        this.#store.checkTenure(batch, slot, mine, theirs);
+      }
+    }
+  }
+
+  /** What is held here and what others were seen to hold. */
+  #baseOf(
+    { slot, address, operation, seen }: Planned,
+    mine: DottedRecord | undefined,
+    batch: WriteBatch,
+  ): DottedRecord | undefined {
+    const { rules } = this.#deps;
+    let base = mine === undefined ? undefined : this.#store.present(rules.reduce(address, mine));
+    if (base !== undefined && this.#store.mayForget(address, base)) base = undefined;
+    for (const bytes of operation.type === 'merge' ? [...seen, operation.record] : seen) {
+      const record = this.#store.notRemoved(address, this.#store.present(decodeRecord(bytes)));
+      if (record === undefined || this.#store.isForgotten(record)) continue;
+      this.#store.noteOthers(slot, record);
+      this.#store.checkTenure(batch, slot, base, record);
+      base = rules.merge(address, base, record);
+    }
+    return base;
+  }
+
+  #apply(
+    { slot, address, operation, sending, freshness, received, batch: running }: Planned,
+    base: DottedRecord | undefined,
+    batch: WriteBatch,
+    nowMs: number = this.#deps.clock.wallMs(),
+  ): Applied {
+    const { dots, rules, maxValueBytes } = this.#deps;
+    const seen = seenByClient(operation);
+    if (seen !== undefined) dots.observeClient(slot, seen.vector, base?.context, batch);
+    return applyOperation(base, rules.fitted(address, operation, base), {
+      stamp: () => dots.issue(slot, batch, rules.timeBefore(address, base)),
+      nowMs,
+      requestId: requestIdOf(received),
+      sending,
+      isApart: freshness !== 'current',
+      unanswered: running?.idsToRemember(received),
+      stable: this.#deps.stable(),
+      valueBytesMax: maxValueBytes,
+    });
+  }
+
+  #storeAsOwner(
+    batch: WriteBatch,
+    request: Planned,
+    held: Buffer | undefined,
+    state: Buffer,
+    known: KnownRecords,
+  ): void {
+    for (const target of hintTargets(request)) this.#store.putHint(batch, target, request.address, state);
+    if (!held?.equals(state)) this.#deps.keeper.put(batch, request.address, held, state, known);
+    if (held !== undefined && state.length < held.length) batch.countAsDeletes();
+  }
+
+  #storeAsFallback(batch: WriteBatch, request: Planned, state: Buffer): void {
+    const [{ slot, address }, hintFor] = [request, hintTargets(request)];
+    this.#deps.probe('coordinate-as-fallback');
+    // A hint for another data centre does not keep the write for any owner in this one.
+    const isForOwner = hintFor.some((target) => datacenterOf(target) === undefined);
+    const [first = ''] = this.#deps.placement.near.row(slot);
+    for (const target of isForOwner ? hintFor : [first, ...hintFor]) this.#store.putHint(batch, target, address, state);
+  }
+}
+
+/**
+ * Returns the record to store and replicate for an operation that changed nothing; undefined if none is needed.
+ *
+ * Such an operation still tells its client something about the key: SET NX says that a value exists, for example. If
+ * only other nodes hold that value (usually a fallback's hint), a read of the owners could say the opposite until the
+ * hint is delivered. So the state that was seen is stored here and replicated like a write, under its existing dots,
+ * before the client is answered. Strict mode does this for everything that an answer relies on, because a value held by
+ * only one owner may still be lost.
+ */
+function newlySeen(request: Planned, held: Uint8Array | undefined, base: DottedRecord | undefined): Buffer | undefined {
+  if (base === undefined || (request.seen.length === 0 && !isStrict(request))) return undefined;
+  const state = encodeRecord(base);
+  const isHeld = !isStrict(request) && held !== undefined && state.equals(held);
+  return isHeld ? undefined : state;
+}
+
+/** A record from another data centre is not passed on to a third. */
+function hintTargets({ batch, operation }: Planned): readonly string[] {
+  const all = batch?.hintFor ?? [];
+  return operation.type === 'merge' ? all.filter((target) => datacenterOf(target) === undefined) : all;
+}
+
+function addsData(operation: WriteOperation): boolean {
+  if (operation.type === 'sequence') return operation.operations.some(addsData);
+  return operation.type !== 'delete' && operation.type !== 'expire' && operation.type !== 'merge';
+}
+
+function isPlainSet(operation: WriteOperation): boolean {
+  const isPut = operation.type === 'put' && operation.supersedes === 'held' && operation.deadline !== 'keep';
+  return isPut && !restsOnHeld(operation);
+}
+
+/** Whether the operation deletes a key of any type. */
+function isDel(operation: WriteOperation): boolean {
+  return operation.type === 'delete' && operation.answer === 'presence';
+}

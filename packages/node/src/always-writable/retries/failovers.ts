@@ -1,0 +1,386 @@
+/**
+ * Takes over a write whose first coordinator has failed, is lost or is slow. The write goes to the next candidate
+ * under the same request id and with the time of its first sending. By that time, the next coordinator finds out
+ * whether it may run the write (replication repeated-write.ts).
+ *
+ * - Every write ends with exactly one outcome. Once a coordinator may have begun, a write without an answer is
+ *   `indeterminate`, never `failed`.
+ * - A silent coordinator may wake up and run the write after the one that took its place, and supersede what the client
+ *   writes next. So the client gets `ok` only when each node that has the write has answered or is lost, or the time is
+ *   over. A lost node gives no write a timestamp more than FORWARD_AGE_MAX_MS after its sending, and a silent
+ *   connection is closed later than that.
+ */
+import {
+  DeadlineQueue,
+  type HybridTime,
+  restsOnHeld,
+  type Wakeups,
+  type WriteOperation,
+  type WriteOutcome,
+  type AddOperation,
+  type AddFloatOperation,
+} from '@kvd/replication';
+import { type Failover, Routed } from '../../requests/request.ts';
+import { failed, FORWARD_AGE_MAX_MS, type Refusal } from '../../requests/refusals.ts';
+import type { RequestEffects } from '../../requests/effects.ts';
+import { OVERRUN_STEP_MS } from '@kvd/replication/internal';
+import { isReadOnly } from '../../requests/stages.ts';
+
+/** A silent coordinator that is not known to be responsive is given up after this share of the request's time. */
+const PATIENCE = 0.25;
+/**
+ * How often a write is resent when its coordinator says that others have written since. After that it is run as a
+ * repeated write.
+ */
+const LATE_MAX = 3;
+/** A coordinator whose engine has no space is asked again after this time: it is writing out what it has taken. */
+const BUSY_MS = 25;
+
+export interface Coordinators {
+  reachable(node: string): boolean;
+  /** Whether the node is known to work as quickly as the others. Its silence then means that the request takes long. */
+  isResponsive(node: string): boolean;
+}
+
+export interface FailoverEffects extends Wakeups {
+  /** Gives the attempt to that node. `answer` or `unreachable` must follow, unless the node stays silent. */
+  send(node: string, attempt: Routed, now: number): void;
+  /** Called once for each write. */
+  finish(write: Routed, outcome: WriteOutcome): void;
+  /** The next time of this node's hybrid clock. */
+  hybridNow(): HybridTime;
+  readonly mayOverrun: RequestEffects['mayOverrun'];
+}
+
+export class Failovers {
+  readonly counters = { rerouted: 0 };
+  readonly #self: string;
+  readonly #reach: Coordinators;
+  readonly #out: FailoverEffects;
+  readonly #failovers = new Map<number, Failover>();
+  readonly #deadlines: DeadlineQueue;
+  #lastNumber = 0;
+
+  constructor(self: string, reach: Coordinators, out: FailoverEffects) {
+    this.#self = self;
+    this.#reach = reach;
+    this.#out = out;
+    this.#deadlines = new DeadlineQueue(out, (number, at) => this.#failovers.get(number)?.giveUpAt === at);
+  }
+
+  /** Takes over a write that no node has been given yet. */
+  start(write: Routed, now: number): void {
+    this.#next(this.#enter(write), now);
+  }
+
+  /** Takes over a write that only `node` has been given. `answer`, `silent` or `unreachable` must follow. */
+  adopt(write: Routed, node: string): Failover {
+    const failover = this.#enter(write);
+    failover.at = node;
+    failover.unwarned = node;
+    failover.tried = [node];
+    failover.open = [node];
+    failover.since = write.sending.since;
+    return failover;
+  }
+
+  #enter(write: Routed): Failover {
+    const { deadline } = write;
+    const failover: Failover = {
+      number: ++this.#lastNumber,
+      write,
+      deadline,
+      tried: NOBODY,
+      open: NOBODY,
+      at: '',
+      askedAt: deadline - write.consistency.timeoutMs,
+      giveUpAt: deadline,
+      doubtful: false,
+      unwarned: '',
+      isMarked: false,
+      since: 0,
+      lateCount: 0,
+      shortage: undefined,
+      hasRun: false,
+      answer: undefined,
+    };
+    this.#failovers.set(failover.number, failover);
+    write.failover = failover;
+    return failover;
+  }
+
+  /** A coordinator's answer, from here or from another node. */
+  answer(failover: Failover, from: string, outcome: WriteOutcome, now: number): void {
+    if (!this.#failovers.has(failover.number) || !close(failover, from)) return;
+    if (outcome.status === 'failed') this.#failed(failover, from, outcome, now);
+    else if (isReadOnly(failover.write.operation)) this.#finish(failover, outcome);
+    else {
+      if (from !== failover.unwarned) failover.isMarked = true;
+      const isRun = outcome.status === 'ok' || outcome.reason !== 'unclear';
+      // A node that could not rule out an earlier run has done nothing. That run's own answer settles the matter.
+      if (!failover.doubtful && !isRun && failover.hasRun && !failover.open.includes(failover.unwarned))
+        return this.#settle(failover, now);
+      // It was sent as repeated only because it was late so often.
+      if (!isRun && !failover.hasRun && !mayHaveRun(failover) && failover.lateCount > LATE_MAX) {
+        [failover.lateCount, failover.answer] = [0, undefined];
+        return this.#askAgainSoon(failover, from, now);
+      }
+      if (!failover.doubtful && !failover.hasRun && from === failover.unwarned) failover.answer = undefined;
+      failover.hasRun ||= isRun;
+      if (certainty(outcome) > certainty(failover.answer)) failover.answer = outcome;
+      // The nodes that it had been given before have all refused it meanwhile.
+      if (from === failover.unwarned || failover.hasRun || mayHaveRun(failover)) return this.#settle(failover, now);
+      failover.answer = undefined;
+      failover.tried = without(failover.tried, from);
+      this.#next(failover, now, `${from} could not rule out an earlier run`);
+    }
+  }
+
+  /** The node that was asked last has not answered in time. */
+  silent(failover: Failover, now: number): void {
+    const { deadline, open, at, write } = failover;
+    if (now >= deadline)
+      this.#timeOut(failover, now, `no coordinator answered in ${Math.round(write.consistency.timeoutMs)} ms`);
+    else if (open.includes(at) && (changesElements(write.operation) || this.#reach.isResponsive(at)))
+      this.#giveUp(failover, deadline);
+    else this.#reroute(failover, now);
+  }
+
+  /** The node has become slow. The writes that wait for it alone go to the next coordinator as well. */
+  slowed(node: string, now: number): void {
+    for (const failover of [...this.#failovers.values()])
+      if (failover.at === node && failover.open.includes(node) && failover.answer === undefined)
+        this.silent(failover, now);
+  }
+
+  unreachable(node: string, now: number): void {
+    for (const failover of [...this.#failovers.values()]) {
+      if (!close(failover, node)) continue;
+      failover.doubtful = true;
+      // The lost node may have applied the write, although another node found nothing to do.
+      if (certainty(failover.answer) === NOTHING_DONE) failover.answer = unknown(`the connection to ${node} was lost`);
+      if (failover.answer !== undefined || failover.at !== node) this.#settle(failover, now);
+      else this.#reroute(failover, now);
+    }
+  }
+
+  tick(now: number): void {
+    this.#deadlines.drain(now, (number) => this.silent(this.#failovers.get(number) as Failover, now));
+  }
+
+  stop(): void {
+    for (const failover of [...this.#failovers.values()]) {
+      this.#finish(failover, { status: 'indeterminate', reason: 'stopping', detail: 'the node is stopping' });
+    }
+  }
+
+  /** Certainly nothing happened at that node. */
+  #failed(failover: Failover, from: string, outcome: Refusal, now: number): void {
+    // Only the doubt about this node had kept the others from running it.
+    const wasPossiblyStale = failover.answer !== undefined && !failover.hasRun && !mayHaveRun(failover);
+    if (wasPossiblyStale) failover.answer = undefined;
+    const isLast = (failover.at === from || wasPossiblyStale) && failover.answer === undefined;
+    if (wasPossiblyStale) failover.tried = [from];
+    if (SHORTAGES.has(outcome.reason)) failover.shortage ??= outcome;
+    // A coordinator that was busy for seconds refuses what has waited meanwhile. It is still the best one.
+    const isStale = outcome.reason === 'refused' && now - failover.askedAt > FORWARD_AGE_MAX_MS / 2;
+    if (isLast && (outcome.reason === 'late' || (isStale && !mayHaveRun(failover))))
+      this.#sendAnew(failover, from, now);
+    else if (isLast && isBusy(outcome) && this.#isToWaitFor(failover, now)) this.#askAgainSoon(failover, from, now);
+    else if (isLast && GOES_ELSEWHERE.has(outcome.reason)) this.#next(failover, now, outcome.detail);
+    else if (failover.open.length > 0 || failover.answer !== undefined) this.#settle(failover, now);
+    else if (failover.doubtful) this.#end(failover, outcome.detail);
+    else this.#finish(failover, outcome);
+  }
+
+  /**
+   * Whether to wait for the busy coordinator, for a limited time. Other writes continue there, and a second coordinator
+   * would not see them.
+   */
+  #isToWaitFor({ write, deadline }: Failover, now: number): boolean {
+    return restsOnHeld(write.operation) && deadline - now > write.consistency.timeoutMs / 2;
+  }
+
+  /** The node has not run the write, so it may get it again. It is a newly sent write unless another node has it. */
+  #sendAnew(failover: Failover, node: string, now: number): void {
+    failover.lateCount++;
+    failover.tried = without(failover.tried, node);
+    this.#next(failover, now, `${node} has been written to by others meanwhile`);
+  }
+
+  #askAgainSoon(failover: Failover, node: string, now: number): void {
+    failover.tried = without(failover.tried, node);
+    this.#giveUp(failover, now + BUSY_MS);
+  }
+
+  /** The node that was asked last is silent or gone. */
+  #reroute(failover: Failover, now: number): void {
+    this.counters.rerouted++;
+    this.#next(failover, now, `${failover.at} did not answer`);
+  }
+
+  /** Gives the answer, or waits for the nodes that may still run the request. */
+  #settle(failover: Failover, now: number): void {
+    if (failover.open.length === 0) this.#end(failover, 'the connection to the coordinator was lost');
+    else if (failover.giveUpAt < failover.deadline && failover.answer !== undefined)
+      this.#giveUp(failover, failover.deadline);
+    else if (now >= failover.deadline) this.#timeOut(failover, now, 'no coordinator answered in time');
+  }
+
+  #next(failover: Failover, now: number, detail = 'none was asked'): void {
+    const { write, deadline } = failover;
+    if (now >= deadline) return this.#timeOut(failover, now, detail);
+    const node = write.candidates.find((id) => !failover.tried.includes(id) && this.#reach.reachable(id));
+    if (node === undefined) {
+      this.#noneLeft(failover, now, detail);
+      return;
+    }
+    const mayHaveBegun = mayHaveRun(failover);
+    if (!mayHaveBegun) {
+      failover.since = this.#out.hybridNow();
+      failover.unwarned = node;
+    }
+    failover.at = node;
+    failover.askedAt = now;
+    failover.tried = [...failover.tried, node];
+    failover.open = [...failover.open, node];
+    const remainingMs = deadline - now;
+    // This node answers by itself in any case; another one is given up when it is silent.
+    const patience = node === this.#self ? remainingMs : failoverDelayOf(remainingMs);
+    this.#giveUp(failover, now + patience);
+    const operation = mayHaveBegun ? repeated(write.operation) : write.operation;
+    const attempt = new Routed(write.address, write.consistency, write.done, operation, write.n);
+    attempt.keyspaceVersion = write.keyspaceVersion;
+    attempt.ringEpoch = write.ringEpoch;
+    attempt.traceId = write.traceId;
+    attempt.deadline = deadline;
+    attempt.timeoutMs = write.timeoutMs;
+    attempt.sending = { since: failover.since, repeated: mayHaveBegun || failover.lateCount > LATE_MAX };
+    attempt.failover = failover;
+    this.#out.send(node, attempt, now);
+  }
+
+  /** Ends the write, unless a node still has it and the cluster is only busy. */
+  #timeOut(failover: Failover, now: number, detail: string): void {
+    if (failover.open.length > 0 && this.#out.mayOverrun(failover.deadline, failover.write.timeoutMs, now))
+      this.#giveUp(failover, now + OVERRUN_STEP_MS);
+    else this.#end(failover, detail);
+  }
+
+  #giveUp(failover: Failover, at: number): void {
+    failover.giveUpAt = at;
+    this.#deadlines.schedule(at, failover.number);
+  }
+
+  /** Nobody else can be asked. Those who have the request may still answer. */
+  #noneLeft(failover: Failover, now: number, detail: string): void {
+    if (failover.tried.length === 0) {
+      this.#finish(failover, failed('unreachable', `none of ${failover.write.candidates.join(', ')} can be reached`));
+    } else if (failover.open.length > 0 && now < failover.deadline) {
+      this.#giveUp(failover, failover.deadline);
+    } else if (failover.doubtful || failover.open.length > 0) {
+      this.#end(failover, `${detail}, and no other coordinator can be reached`);
+    } else if (isBusy(failover.shortage) && now + BUSY_MS < failover.deadline) {
+      // Certainly nobody has run it: all are asked anew.
+      failover.tried = NOBODY;
+      failover.shortage = undefined;
+      this.#giveUp(failover, now + BUSY_MS);
+    } else {
+      this.#finish(failover, failover.shortage ?? failed('refused', detail));
+    }
+  }
+
+  /**
+   * Ends with the known answer. The outcome is indeterminate if there is none and some node may have run the write, or
+   * if one node found nothing to do and another may still apply it.
+   */
+  #end(failover: Failover, detail: string): void {
+    const { answer, open } = failover;
+    // Read-only commands are harmless when they run twice, or late.
+    const mayHaveChanged = mayHaveRun(failover) && !isReadOnly(failover.write.operation);
+    if (answer === undefined && !mayHaveChanged) return this.#finish(failover, failed('quorum', detail));
+    // The lost node may come back with an addition that no node knows to be a duplicate.
+    const mayAddAgain = failover.doubtful && !failover.isMarked && isAddition(failover.write.operation);
+    const isKnown = answer !== undefined && !mayAddAgain && (open.length === 0 || certainty(answer) !== NOTHING_DONE);
+    this.#finish(failover, isKnown ? answer : unknown(detail));
+  }
+
+  #finish(failover: Failover, outcome: WriteOutcome): void {
+    if (this.#failovers.delete(failover.number)) this.#out.finish(failover.write, outcome);
+  }
+}
+
+/** How long a coordinator may be silent before its health is looked at. */
+export function failoverDelayOf(remainingMs: number): number {
+  return remainingMs * PATIENCE;
+}
+
+const NOBODY: readonly string[] = [];
+
+function without(nodes: readonly string[], node: string): readonly string[] {
+  return nodes.length === 1 && nodes[0] === node ? NOBODY : nodes.filter((each) => each !== node);
+}
+
+/** The node will not run the request any more. False: it did not have it. */
+function close(failover: Failover, node: string): boolean {
+  if (!failover.open.includes(node)) return false;
+  failover.open = without(failover.open, node);
+  return true;
+}
+
+function unknown(detail: string): WriteOutcome {
+  return { status: 'indeterminate', reason: 'quorum', detail };
+}
+
+const NOTHING_DONE = 1;
+
+/** Ranks outcomes. If two coordinators have run one write, the client gets the outcome with the higher rank. */
+function certainty(outcome: WriteOutcome | undefined): number {
+  if (outcome === undefined) return 0;
+  if (outcome.status !== 'ok') return 2;
+  return outcome.result.applied ? 3 : NOTHING_DONE;
+}
+
+/** Some node has the write, or had it when it was lost. */
+function mayHaveRun({ doubtful, open }: Failover): boolean {
+  return doubtful || open.length > 0;
+}
+
+/**
+ * Marks an addition as repeated: the counter must remember for a long time that the request may also be in another
+ * coordinator's sum.
+ */
+function repeated(operation: WriteOperation): WriteOperation {
+  return isAddition(operation) ? { ...operation, repeated: true } : operation;
+}
+
+function isAddition(operation: WriteOperation): operation is AddOperation | AddFloatOperation {
+  return operation.type === 'add' || operation.type === 'add-float';
+}
+
+function isBusy(outcome: WriteOutcome | undefined): boolean {
+  return outcome?.status === 'failed' && outcome.reason === 'busy';
+}
+
+/**
+ * Such a write goes to a second coordinator only when the first has refused it or is lost. While the first is connected,
+ * a client can remove an element of its run, and a concurrent second run would bring that element back.
+ */
+function changesElements(operation: WriteOperation): boolean {
+  return operation.type === 'commands' && !operation.isReadOnly;
+}
+
+/**
+ * Failures after which another node is tried: nothing happened, and another node may accept the write or reach more
+ * peers.
+ */
+const GOES_ELSEWHERE: ReadonlySet<string> = new Set([
+  'refused',
+  'engine',
+  'stopping',
+  'overload',
+  'busy',
+  'unreachable',
+  'filling',
+]);
+const SHORTAGES: ReadonlySet<string> = new Set(['unreachable', 'overload', 'busy', 'filling']);

@@ -1,0 +1,98 @@
+import { expect, test } from 'vitest';
+import { BackgroundJob, BackgroundScheduler, SHARE_MIN } from '../../src/resources/background.ts';
+import { ManualTime } from '../fakes/manual-time.ts';
+
+interface Load {
+  /** The length of a step of background work. */
+  readonly stepMs: number;
+  /** Requests arrive every 10 ms, and take this long. */
+  readonly requestMs?: number;
+  readonly isTransfer?: boolean;
+}
+
+/** Runs an endless job on a model of one event loop for a minute. Returns its share, and its longest slice. */
+function shareUnder({ stepMs, requestMs, isTransfer }: Load): { readonly share: number; readonly sliceMs: number } {
+  let [nowMs, idleMs, stepsMs, sliceMs] = [0, 0, 0, 0];
+  let slice: { readonly atMs: number; readonly run: () => void } | undefined;
+  const set = (delayMs: number, run: () => void): object => (slice = { atMs: nowMs + delayMs, run });
+  const scheduler = new BackgroundScheduler({
+    clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
+    timers: { set, clear: () => {}, defer: (run) => void set(0, run) },
+    idleMs: () => idleMs,
+  });
+  const step = (): void => {
+    nowMs += stepMs;
+    stepsMs += stepMs;
+    if (isTransfer) scheduler.noteTransfer();
+    scheduler.run(step);
+  };
+  scheduler.run(step);
+  for (let arrivalMs = requestMs === undefined ? Infinity : 0; nowMs < 60_000 && slice !== undefined; ) {
+    const waitMs = Math.max(0, Math.min(arrivalMs, slice.atMs) - nowMs);
+    nowMs += waitMs;
+    idleMs += waitMs;
+    if (arrivalMs <= nowMs) {
+      scheduler.noteRequest(nowMs);
+      nowMs += requestMs ?? 0;
+      arrivalMs += 10;
+    }
+    const startMs = nowMs;
+    if (slice.atMs <= nowMs) slice.run();
+    sliceMs = Math.max(sliceMs, nowMs - startMs);
+  }
+  return { share: stepsMs / nowMs, sliceMs };
+}
+
+test('an idle node gives background work all of its time, in short slices', () => {
+  expect(shareUnder({ stepMs: 0.5 })).toEqual({ share: 1, sliceMs: 2 });
+});
+
+test('beside requests, background work gets a quarter of the time that they leave', () => {
+  expect(shareUnder({ stepMs: 1, requestMs: 0 }).share).toBeCloseTo(0.25, 1);
+  expect(shareUnder({ stepMs: 1, requestMs: 4 }).share).toBeCloseTo(0.15, 1);
+});
+
+test.each([0.5, 2, 20])('requests that need all of the time leave steps of %d ms the least share', (stepMs) => {
+  expect(shareUnder({ stepMs, requestMs: 10 }).share).toBeCloseTo(SHARE_MIN, 2);
+});
+
+test('a transfer takes most of the unused time, and none that requests need', () => {
+  expect(shareUnder({ stepMs: 1, requestMs: 4, isTransfer: true }).share).toBeGreaterThan(0.4);
+  expect(shareUnder({ stepMs: 1, requestMs: 10, isTransfer: true }).share).toBeCloseTo(SHARE_MIN, 2);
+});
+
+function manual(): { readonly timers: ManualTime; readonly background: BackgroundScheduler } {
+  const timers = new ManualTime();
+  return { timers, background: new BackgroundScheduler({ clock: timers, timers }) };
+}
+
+test('jobs take turns, and time passes between their slices even if steps take none', () => {
+  const deps = manual();
+  let order = '';
+  for (const name of 'ab') {
+    const job: BackgroundJob = new BackgroundJob(deps, () => {
+      order += name;
+      job.soon();
+    });
+    job.soon();
+    job.soon();
+  }
+  expect(order).toBe('');
+  deps.timers.advance(3);
+  expect(order).toBe('ab'.repeat(8));
+});
+
+test('a stopped job or scheduler runs no step and keeps no timer', () => {
+  const deps = manual();
+  let steps = 0;
+  const job = new BackgroundJob(deps, () => steps++);
+  job.soon();
+  job.stop();
+  deps.timers.advance(10);
+  expect(steps).toBe(0);
+  for (let i = 0; i < 100; i++) deps.background.run(() => steps++);
+  deps.timers.advance(1);
+  deps.background.stop();
+  deps.background.run(() => steps++);
+  expect([steps, deps.timers.pending]).toEqual([8, 0]);
+});
