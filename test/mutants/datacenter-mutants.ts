@@ -28,8 +28,8 @@ export const DATACENTER_MUTANTS: readonly TestMutant[] = [
     edits: [
       {
         file: 'packages/node/src/always-writable/quorum/datacenters/datacenter-gateway.ts',
-        find: '    if (open === 0) return answer();\n    const { budget }',
-        replace: '    answer();\n    const { budget }',
+        find: '    if (open === 0) return answer();\n    const { scheduler }',
+        replace: '    answer();\n    const { scheduler }',
       },
     ],
     test: 'test/simulation/scenarios/cluster/datacenters.test.ts',

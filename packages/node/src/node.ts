@@ -35,7 +35,6 @@ import { Applicants } from './membership/applicants.ts';
 import { dialledHost, whoIsThere } from './membership/member-addresses.ts';
 import type { Runtime, Socket } from './runtime/runtime.ts';
 import type { FileShares } from './runtime/open-files.ts';
-import { TurnBudget } from './resources/scheduler.ts';
 import { RespServer } from './clients/server.ts';
 import type { NodeServices } from './services/services.ts';
 import { nodeStats } from './lifecycle/node-stats.ts';
@@ -51,7 +50,7 @@ import { FirstStarts, refuseTwin } from './lifecycle/first-start.ts';
 import { DISK_RETRY_MS, isDiskFull, openDirectory, shareFiles } from './lifecycle/open-directory.ts';
 import { FirstLeaders } from './lifecycle/first-leaders.ts';
 import { awaitCallers, hearOthers, learnRing } from './lifecycle/startup-waits.ts';
-import { keepAlive, buildParts, forgetCopies, type Host } from './lifecycle/wiring.ts';
+import { buildParts, forgetCopies, type Host } from './lifecycle/wiring.ts';
 
 const CLOCK_POLL_MS = 10;
 const ADVERTISED =
@@ -73,7 +72,6 @@ export class KvdNode {
   /** Resolves when this node is no member any more: the process should end. */
   readonly left: Promise<void> = this.#left.promise;
   readonly #runtime: Runtime;
-  readonly #budget: TurnBudget;
   readonly #applicants: Applicants;
   /** The incarnation that others know of this node, while it is later than its own. */
   #outgrownBy: number | undefined;
@@ -110,7 +108,6 @@ export class KvdNode {
       throw new NodeError('NODE_BAD_CONFIG', 'a certificate is given, but the runtime has no TLS; use startNode');
     }
     this.#runtime = runtime;
-    this.#budget = new TurnBudget(runtime, () => keepAlive(this.#context.running));
     this.#access = new Access(this.config, runtime);
     this.#applicants = new Applicants(runtime.clock);
     this.#context = {
@@ -267,7 +264,6 @@ export class KvdNode {
     const state = await openLocalState(engine, this.config.id, start, tailDoubt, random);
     if (engine.state !== 'full') this.#outgrownState = undefined;
     const host: Host = {
-      budget: this.#budget,
       access: this.#access,
       applicants: this.#applicants,
       beganEmpty: this.#beganEmpty,

@@ -29,9 +29,8 @@ import { CurrentSlots } from '../src/membership/current-slots.ts';
 import type { Runtime } from '../src/runtime/runtime.ts';
 import { nodeMac } from '../src/runtime/node-mac.ts';
 import { Access } from '../src/settings/access.ts';
-import { BackgroundScheduler } from '../src/resources/background.ts';
 import { MemoryAccount } from '../src/resources/memory-account.ts';
-import { TurnBudget } from '../src/resources/scheduler.ts';
+import { Scheduler } from '../src/resources/scheduler.ts';
 import { NO_CONSISTENT_DATABASES } from './fakes/no-consistent-databases.ts';
 import { ALL_CURRENT, versionsOf } from './fakes/member-versions.ts';
 import { ManualTime } from './fakes/manual-time.ts';
@@ -113,13 +112,13 @@ export class DriverNode {
       lua: interpreterFor(config),
       store: local.store,
       backgroundStore: local.store,
-      background: new BackgroundScheduler(runtime),
+      background: new Scheduler(runtime).maintenance,
       copies: local.copies,
       keyspaces: local.keyspaces,
       rules: local.rules,
       hybridNow: (count) => local.dots.takeTimes(count),
       databases: local.databases,
-      budget: new TurnBudget(runtime),
+      scheduler: new Scheduler(runtime),
       keeper: local.keeper,
       counting: local.counting,
       expiry: local.expiry,

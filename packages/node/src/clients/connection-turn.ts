@@ -1,8 +1,8 @@
 /** No client holds the event loop: when a turn is spent, its commands and the rest of a long reply wait for a later one. */
-import type { TurnBudget } from '../resources/scheduler.ts';
+import type { Scheduler } from '../resources/scheduler.ts';
 
 export class ConnectionTurn {
-  readonly #budget: TurnBudget;
+  readonly #scheduler: Scheduler;
   readonly #work: () => void;
   /**
    * - `shared`: the connection works unless the turn is spent or others wait for one.
@@ -11,8 +11,8 @@ export class ConnectionTurn {
    */
   #state: 'shared' | 'awaited' | 'granted' | 'own' = 'shared';
 
-  constructor(budget: TurnBudget, work: () => void) {
-    this.#budget = budget;
+  constructor(scheduler: Scheduler, work: () => void) {
+    this.#scheduler = scheduler;
     this.#work = work;
   }
 
@@ -23,12 +23,12 @@ export class ConnectionTurn {
   /** Whether one more command may start now. If not, the work goes on in a later turn. */
   mayWork(): boolean {
     if (this.#state === 'granted') this.#state = 'own';
-    else if (this.#state === 'own' ? this.#budget.isSpent : this.#budget.isTaken) this.wait();
+    else if (this.#state === 'own' ? this.#scheduler.isSpent : this.#scheduler.isTaken) this.wait();
     return this.#state !== 'awaited';
   }
 
   wait(): void {
-    if (!this.isAwaited) this.#budget.later(this.grant);
+    if (!this.isAwaited) this.#scheduler.later(this.grant);
     this.#state = 'awaited';
   }
 

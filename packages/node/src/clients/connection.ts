@@ -78,7 +78,7 @@ export class Connection {
     this.session = session;
     this.input = new ConnectionInput(socket, session, services.memory, flush);
     this.output = new ConnectionOutput(socket, session.clients.output, services.memory);
-    this.turn = new ConnectionTurn(services.budget, flush);
+    this.turn = new ConnectionTurn(services.scheduler, flush);
     this.replies = new ReplyQueue(this, owner.writer);
     this.scheduler = new CommandScheduler(this);
     this.#gate = new CommandGate(this, flush);
@@ -227,7 +227,7 @@ export class Connection {
     }
     session.blocked?.unblock(NO_ARRAY);
     // Hundreds of clients may leave at once.
-    if (services.budget.isSpent) this.turn.wait();
+    if (services.scheduler.isSpent) this.turn.wait();
     else this.#pump();
   }
 

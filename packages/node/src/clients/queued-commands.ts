@@ -69,7 +69,7 @@ export function resolveFor(services: NodeServices, session: Session, args: Comma
   if (resolved.spec === undefined || ABOUT_IT.has(nameOf(args[0] as Buffer))) return resolved;
   if (isEnd) {
     session.forgetTransaction();
-    return { ...resolved, spec: execSpec(queued, [...watched.values()], services.budget.keepAlive) };
+    return { ...resolved, spec: execSpec(queued, [...watched.values()], services.scheduler.keepAlive) };
   }
   const problem =
     whyNotInside(session.servicesOf(services), queued, resolved.spec, args) ??

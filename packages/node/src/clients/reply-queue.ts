@@ -147,7 +147,7 @@ export class ReplyQueue {
 
   #writeItems(rest: LongReply): boolean {
     const { services, turn } = this.#context;
-    const isDone = !turn.isAwaited && rest.writeOn(this.#writer, () => this.#isFull || services.budget.isSpent);
+    const isDone = !turn.isAwaited && rest.writeOn(this.#writer, () => this.#isFull || services.scheduler.isSpent);
     if (!isDone) turn.wait();
     return isDone;
   }

@@ -171,7 +171,7 @@ export class RespServer implements ConnectionOwner {
   }
 
   readonly #flush = (): void => {
-    const { budget, runtime } = this.services;
+    const { scheduler, runtime } = this.services;
     const nowMs = runtime.clock.monotonicMs();
     // The connections that are added meanwhile wait for the next turn.
     let done = 0;
@@ -179,7 +179,7 @@ export class RespServer implements ConnectionOwner {
       const connection = this.#toFlush[done++] as Connection;
       connection.isFlushAwaited = false;
       connection.flush(nowMs);
-      if (done % FLUSHED_AT_ONCE === 0 && budget.isSpent) break;
+      if (done % FLUSHED_AT_ONCE === 0 && scheduler.isSpent) break;
     }
     this.#toFlush.splice(0, done);
     if (this.#toFlush.length > 0) runtime.timers.defer(this.#flush);

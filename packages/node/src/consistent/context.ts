@@ -7,6 +7,7 @@ import type { FileTransfer } from '../peers/file-transfer.ts';
 import type { KeyspaceEvents } from '../messaging/keyspace-events.ts';
 import type { Invalidations } from '../messaging/tracking/invalidations.ts';
 import type { MemoryAccount } from '../resources/memory-account.ts';
+import type { Scheduler } from '../resources/scheduler.ts';
 import type { List, PackedList } from '../requests/packed-list.ts';
 import type { Log, Runtime } from '../runtime/runtime.ts';
 import type { NodeConfig } from '../settings/config.ts';
@@ -80,6 +81,7 @@ export interface NodeFacilities {
   readonly directoryNumber: number;
   readonly commands: LeaderCommands;
   readonly fileTransfer: FileTransfer;
+  readonly scheduler: Scheduler;
   readonly memory: MemoryAccount;
   readonly caches: Caches;
   /** Whether all members know the request `offer`, and receipts in pieces. */

@@ -63,8 +63,7 @@ import { presentAddresses } from '../membership/member-addresses.ts';
 import { RingVotes } from '../membership/consensus/ring-votes.ts';
 import { CurrentSlots } from '../membership/current-slots.ts';
 import { SlotSums } from '../always-writable/replica/records/slot-sums.ts';
-import { BackgroundScheduler } from '../resources/background.ts';
-import type { TurnBudget } from '../resources/scheduler.ts';
+import { Scheduler } from '../resources/scheduler.ts';
 import type { NodeServices } from '../services/services.ts';
 import { Transport } from '../peers/transport.ts';
 import { keepConsistentFlush, keepFlushes } from './flush-keeping.ts';
@@ -76,7 +75,6 @@ const HINT_IDS_PER_INCARNATION = 2 ** 32;
 
 /** What the parts need of the node that outlives them. */
 export interface Host {
-  readonly budget: TurnBudget;
   readonly access: Access;
   readonly applicants: Applicants;
   /** True if this process has found the data directory empty. */
@@ -91,7 +89,7 @@ export interface Host {
 
 export function buildParts(node: NodeContext, host: Host, engine: Engine, state: LocalState): NodeParts {
   const { runtime, running } = node;
-  const { budget } = host;
+  const scheduler = new Scheduler(runtime, () => keepAlive(running));
   const { ring, identity, incarnation } = state;
   const config = effectiveConfig(node, ring);
   const self = config.id;
@@ -149,7 +147,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   // Use the ring's value, not this node's configuration: all owners must compute the same sums.
   const group = ring.replicas;
   const { timers } = runtime;
-  const background = new BackgroundScheduler(runtime);
+  const background = scheduler.maintenance;
   const counting = new Recount({ ...known, timers, background, sums, keeper, hints, group });
   const expiry = new Expiry({
     ...{ ...known, clock: runtime.clock, timers, background, index, over, gone, keeper },
@@ -214,7 +212,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   const cores = (): number => 1 + (host.services().ring().cores.get(config.id)?.length ?? 0);
   const spareBytes = (): number => runtime.spareMemoryBytes?.(cores()) ?? 0;
   const memory = new MemoryAccount(memoryShares(config.maxMemoryBytes).accountBytes, timers, spareBytes);
-  const scheduling = { timers, budget, background };
+  const scheduling = { timers, scheduler, background };
   const shard = {
     ...known,
     ...scheduling,
@@ -267,11 +265,17 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       votes.saveAgain(then(() => keyspaces.saveAgain(then(() => dots.renewLease(done)))));
     },
   });
-  const storeParts = { ...shard, replica, stable: () => stable.now, old: () => stable.old };
+  const storeParts = {
+    ...shard,
+    background: scheduler.catchUp,
+    replica,
+    stable: () => stable.now,
+    old: () => stable.old,
+  };
   const store = new LocalReplicaStore(storeParts);
   const backgroundStore = new LocalReplicaStore({ ...storeParts, isBackground: true });
   const formerSlots = new FormerSlots({ ...shard, replica, store, flushes });
-  running.jobs = [background, sweeper, counting, expiry, emptiedCollections, formerSlots, openReads, flushes];
+  running.jobs = [scheduler, sweeper, counting, expiry, emptiedCollections, formerSlots, openReads, flushes];
   placement.onPrepare((change, batch) => copies.prepare(change.near, batch));
   placement.onPrepare((change, batch) => dots.prepare(change.runs, self, batch));
   const versions = new MemberVersions(engine, () =>
@@ -288,7 +292,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   });
   running.transport = makeTransport(node, state, shard, { versions, forced });
   const throttle = new TransferThrottle(() => currentLimit(placement.ring, keyspaces.table) * 2 ** 20);
-  const fileTransfer = new FileTransfer({ clock: runtime.clock, timers: runtime.timers, background, throttle });
+  const fileTransfer = new FileTransfer({ clock: runtime.clock, background: scheduler.catchUp, throttle });
   const tableParts = {
     ...{ ...storeParts, store: backgroundStore, counting, isUncounted, versions, fileTransfer },
     probe: (name: string) => runtime.probe?.(name),
@@ -298,6 +302,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       ...{ config, runtime, clusterId: identity.clusterId.toString('hex'), directoryNumber: votes.directory },
       commands: new CommandsAtLeader(host.services),
       fileTransfer,
+      scheduler,
       memory,
       caches,
       takesOffers: () => versions.lowest >= OFFERS_VERSION,
@@ -324,7 +329,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     config,
     access: host.access,
     runtime,
-    budget,
+    scheduler,
     memory,
     background,
     clock,
@@ -336,7 +341,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     replica,
     lookedAt,
     messages: new TransactionMessages(() => host.services()),
-    lua: interpreterFor(config, budget.keepAlive),
+    lua: interpreterFor(config, scheduler.keepAlive),
     store,
     backgroundStore,
     transferMeter: new TransferMeter(runtime.clock),
@@ -407,13 +412,13 @@ function makeTransport(
 ): Transport {
   const { config, runtime, running } = node;
   const { identity, incarnation } = state;
-  const { budget, placement, clock } = shard;
+  const { scheduler, placement, clock } = shard;
   const { hybrid } = shard.dots;
   return new Transport({
     self: { id: config.id, host: config.host, peerPort: config.peerPort, incarnation },
     cluster: { id: identity.clusterId, generation: identity.generation },
     runtime,
-    budget,
+    scheduler,
     options: {
       queueBytesMax: Math.max(TRANSPORT_DEFAULTS.queueBytesMax, memoryShares(config.maxMemoryBytes).accountBytes),
     },
@@ -456,7 +461,7 @@ export function forgetCopies(running: Running, copies: ReplicaStates): void {
   running.driver?.rebuild();
 }
 
-export function keepAlive({ transport, driver }: NodeContext['running'], intervalMs?: number): void {
+function keepAlive({ transport, driver }: NodeContext['running'], intervalMs?: number): void {
   const isAnnounced = transport?.keepAlive(intervalMs) === true;
   driver?.working(isAnnounced);
 }

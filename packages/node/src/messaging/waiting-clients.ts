@@ -13,7 +13,7 @@
 import { Buffer } from 'node:buffer';
 import { databaseOfAddress, decodeAddress } from '@kvd/replication';
 import type { Timers } from '../runtime/runtime.ts';
-import type { TurnBudget } from '../resources/scheduler.ts';
+import type { Scheduler } from '../resources/scheduler.ts';
 import { type Broker, textOf } from './broker.ts';
 
 /** The kinds of topic. On the wire. */
@@ -49,7 +49,7 @@ interface Queue {
 export interface WaitingClientsDependencies {
   readonly broker: Broker;
   readonly timers: Timers;
-  readonly budget: TurnBudget;
+  readonly scheduler: Scheduler;
   /** A hybrid time above all earlier ones. */
   readonly hybridNow: () => number;
   /** Whether this node's own copy may have a value under the key. */
@@ -182,11 +182,11 @@ export class WaitingClients {
   }
 
   #wakeDue(): void {
-    const { budget } = this.#deps;
+    const { scheduler } = this.#deps;
     for (const queue of this.#due) {
       this.#due.delete(queue);
       this.#wake(queue);
-      if (this.#due.size > 0 && budget.isSpent) return budget.later(() => this.#wakeDue());
+      if (this.#due.size > 0 && scheduler.isSpent) return scheduler.later(() => this.#wakeDue());
     }
   }
 

@@ -8,10 +8,11 @@
 import type { Engine } from '@kvd/lsm';
 import { ColdRead, DiskWait } from '@kvd/lsm/internal';
 import type { TransferThrottle } from '@kvd/replication/internal';
+import type { BackgroundGroup } from '../resources/background.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 
 export interface PieceSource<Piece> {
-  /** Its steps do not give way to clients' requests. */
+  /** Its steps get most of the node's time under any load. */
   readonly isUrgent?: boolean;
   /** Calls `done` once the next step is unlikely to wait for the disk. Never throws. */
   whenLoaded(done: () => void): void;
@@ -19,9 +20,8 @@ export interface PieceSource<Piece> {
   step(): Piece | undefined;
 }
 
-export interface FileTransferDependencies extends Pick<Runtime, 'clock' | 'timers'> {
-  /** The scheduler of background work. */
-  readonly background: { run(step: () => void): void; noteTransfer(): void };
+export interface FileTransferDependencies extends Pick<Runtime, 'clock'> {
+  readonly background: Pick<BackgroundGroup, 'run' | 'noteBacklog'>;
   readonly throttle: TransferThrottle;
 }
 
@@ -43,11 +43,10 @@ export class FileTransfer {
 
   /** Calls one of the callbacks once, and never within this call. The returned function cancels the work and both. */
   read<Piece>(source: PieceSource<Piece>, done: (piece: Piece) => void, failed: (error: unknown) => void): () => void {
-    const { background, timers } = this.#deps;
+    const { background } = this.#deps;
     let isCancelled = false;
     const queueStep = (): void => {
-      if (source.isUrgent) return timers.defer(step);
-      background.noteTransfer();
+      background.noteBacklog(source.isUrgent ? 'blocking' : 'transfer');
       background.run(step);
     };
     const step = (): void => {

@@ -16,7 +16,7 @@ import { Buffer } from 'node:buffer';
 import { NodeError } from '../errors.ts';
 import type { ClockReading } from './agreed-clock.ts';
 import type { Socket, SocketHandlers } from '../runtime/runtime.ts';
-import type { TurnBudget } from '../resources/scheduler.ts';
+import type { Scheduler } from '../resources/scheduler.ts';
 import { compressed } from './frames/compression.ts';
 import { DeferredRequests } from './deferred-requests.ts';
 import {
@@ -51,7 +51,7 @@ export type CloseReason =
     };
 
 export interface ConnectionOwner {
-  readonly budget: TurnBudget;
+  readonly scheduler: Scheduler;
   now(): number;
   /** What this node tells of its time. */
   reading(): ClockReading;
@@ -292,12 +292,12 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     if (this.#state === 'handshake')
       throw new NodeError('NODE_BAD_FRAME', 'a message came before the handshake was done');
     if (this.#state !== 'open') return;
-    if (this.#unread.length === 0 && (!this.#owner.budget.isTaken || this.#owner.isUrgent(this, type, payload)))
+    if (this.#unread.length === 0 && (!this.#owner.scheduler.isTaken || this.#owner.isUrgent(this, type, payload)))
       return this.#owner.message(this, type, payload);
     this.#unread.push({ type, payload });
     if (this.#unread.length > 1) return;
     this.#socket?.pause();
-    this.#owner.budget.later(() => this.#readOn());
+    this.#owner.scheduler.later(() => this.#readOn());
   }
 
   #readOn(): void {
@@ -305,9 +305,9 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     do this.#readOne();
     while (
       this.#unread[0] !== undefined &&
-      (!this.#owner.budget.isSpent || this.#owner.isUrgent(this, this.#unread[0].type, this.#unread[0].payload))
+      (!this.#owner.scheduler.isSpent || this.#owner.isUrgent(this, this.#unread[0].type, this.#unread[0].payload))
     );
-    if (this.#unread.length > 0) this.#owner.budget.later(() => this.#readOn());
+    if (this.#unread.length > 0) this.#owner.scheduler.later(() => this.#readOn());
     else if (this.#state === 'open') this.#socket?.resume();
   }
 

@@ -23,7 +23,7 @@ import {
   type SocketHandlers,
   type TimerHandle,
 } from '../runtime/runtime.ts';
-import type { TurnBudget } from '../resources/scheduler.ts';
+import type { Scheduler } from '../resources/scheduler.ts';
 import { ConnectionReport, TransportCounters } from './connection-report.ts';
 import { MESSAGE_BYTES_MAX, CHUNK_BYTES } from './frames/frame.ts';
 import { type AcceptedPeer, Handshake, type Identity, refuse } from './handshake/handshake.ts';
@@ -54,7 +54,7 @@ export interface TransportSetup {
     'clock' | 'timers' | 'random' | 'secrets' | 'mac' | 'network' | 'log' | 'probe' | 'workedMs' | 'relieveMemory'
   >;
   /** Time that one turn of the event loop may take. */
-  readonly budget: TurnBudget;
+  readonly scheduler: Scheduler;
   /** Is told what the clocks of the peers show, and tells them of this node's. */
   readonly clock: Pick<AgreedClock, 'reading' | 'heard'>;
   /** The nodes to be connected to, asked at each heartbeat; this node may be among them. */
@@ -116,7 +116,7 @@ const TCP_EVERY = 4;
 
 export class Transport implements ConnectionOwner {
   readonly counters = new TransportCounters();
-  readonly budget: TurnBudget;
+  readonly scheduler: Scheduler;
   readonly #setup: TransportSetup;
   readonly #options: Required<TransportOptions>;
   #identity: Identity;
@@ -146,7 +146,7 @@ export class Transport implements ConnectionOwner {
 
   constructor(setup: TransportSetup) {
     this.#setup = setup;
-    this.budget = setup.budget;
+    this.scheduler = setup.scheduler;
     this.#options = resolveTransportOptions(setup.options);
     this.#report = new ConnectionReport(setup.runtime, this.counters);
     this.#pace = new LinkPace(setup.farBytesPerSecond ?? 0);
@@ -480,14 +480,14 @@ export class Transport implements ConnectionOwner {
       const question = connection.deferred.take(this.now());
       if (question === undefined) return;
       this.#setup.onMessage((connection.peer as AcceptedPeer).id, question.message, question.hybridTime);
-      if (this.budget.isSpent && connection.isOpen && !connection.deferred.isEmpty)
+      if (this.scheduler.isSpent && connection.isOpen && !connection.deferred.isEmpty)
         return this.#answerLater(connection);
     }
   }
 
   #answerLater(connection: PeerConnection): void {
     this.#nextTurn.add(connection);
-    this.budget.later(() => {
+    this.scheduler.later(() => {
       this.#nextTurn.delete(connection);
       this.flushed(connection);
     });

@@ -34,7 +34,7 @@ import type { TableChange } from '../keyspaces/registry.ts';
 import type { SpreadDone } from '../keyspaces/spread.ts';
 import type { SharedScripts } from '../messaging/shared-scripts.ts';
 import type { Runtime } from '../runtime/runtime.ts';
-import type { TurnBudget } from '../resources/scheduler.ts';
+import type { Scheduler } from '../resources/scheduler.ts';
 import type { Applicants } from '../membership/applicants.ts';
 import type { ForcedPlan } from '../membership/consensus/forced-ring.ts';
 import type { Access } from '../settings/access.ts';
@@ -65,7 +65,8 @@ const CONTEXT_KEY_LABEL = Buffer.from('kvd context tokens 1');
 export class Entry implements NodeServices {
   readonly config: Required<NodeConfig>;
   readonly runtime: Runtime;
-  readonly budget: TurnBudget;
+  readonly scheduler: Scheduler;
+  readonly budget: Scheduler;
   readonly memory: NodeServices['memory'];
   readonly access: Access;
   readonly reports: NodeServices['reports'];
@@ -102,7 +103,7 @@ export class Entry implements NodeServices {
   ) {
     this.config = parts.config;
     this.runtime = parts.runtime;
-    this.budget = parts.budget;
+    this.scheduler = this.budget = parts.scheduler;
     this.memory = parts.memory;
     this.access = parts.access;
     this.applicants = parts.applicants;

@@ -40,7 +40,7 @@ import type { ForcedPlan } from '../membership/consensus/forced-ring.ts';
 import type { KeyCountOutcome } from '../always-writable/quorum/reads/key-count.ts';
 import type { SharedScripts } from '../messaging/shared-scripts.ts';
 import type { Runtime } from '../runtime/runtime.ts';
-import type { TurnBudget } from '../resources/scheduler.ts';
+import type { Scheduler } from '../resources/scheduler.ts';
 import type { TransferThrottle } from '@kvd/replication/internal';
 import type { KeptFlushStats } from '../backup/kept-flushes.ts';
 import type { Checkpoints } from '../backup/checkpoints.ts';
@@ -109,8 +109,9 @@ export interface KeysHeld {
 export interface NodeServices extends Omit<Messaging, 'broker'> {
   readonly config: Required<NodeConfig>;
   readonly runtime: Runtime;
-  /** Time that one turn of the event loop may take, for work that must be cut into slices. */
-  readonly budget: TurnBudget;
+  readonly scheduler: Scheduler;
+  /** @deprecated Use `scheduler`. */
+  readonly budget: Scheduler;
   readonly memory: MemoryAccount;
   /** The password of clients, and protected mode. */
   readonly access: Access;

@@ -1,14 +1,14 @@
 /** The connections that wait for admission (admission.ts). They are resumed first come, first served, as room appears. */
 import { NextStep } from '../runtime/next-step.ts';
 import type { Runtime } from '../runtime/runtime.ts';
-import type { TurnBudget } from '../resources/scheduler.ts';
+import type { Scheduler } from '../resources/scheduler.ts';
 
 /** Room can also appear without an answer, when running commands begin to count as stalled. */
 const LOOK_EVERY_MS = 25;
 
 export interface AdmissionQueueDependencies {
   readonly runtime: Pick<Runtime, 'clock' | 'timers'>;
-  readonly budget: Pick<TurnBudget, 'isSpent' | 'later'>;
+  readonly scheduler: Pick<Scheduler, 'isSpent' | 'later'>;
 }
 
 export class AdmissionQueue {
@@ -41,7 +41,7 @@ export class AdmissionQueue {
   resumeSoon(): void {
     if (this.#isResumePlanned || this.size === 0) return;
     this.#isResumePlanned = true;
-    this.#deps.budget.later(() => {
+    this.#deps.scheduler.later(() => {
       this.#isResumePlanned = false;
       this.#resume();
     });
@@ -53,7 +53,7 @@ export class AdmissionQueue {
       if (!this.#hasCapacity(nowMs)) break;
       this.delete(resume);
       resume();
-      if (this.#deps.budget.isSpent) return this.resumeSoon();
+      if (this.#deps.scheduler.isSpent) return this.resumeSoon();
     }
     this.#lookLater();
   }

@@ -17,7 +17,7 @@ import { runPipeline } from '../../src/commands/execution/pipeline.ts';
 import type { NodeServices } from '../../src/services/services.ts';
 import { MemoryAccount } from '../../src/resources/memory-account.ts';
 import { errorOf, type RespValue } from '../../../redis/src/resp/value.ts';
-import { TurnBudget } from '../../src/resources/scheduler.ts';
+import { Scheduler } from '../../src/resources/scheduler.ts';
 import { Session } from '../../src/sessions/session.ts';
 import { OpenReads } from '../../src/requests/open-reads.ts';
 import { NO_CONSISTENT_DATABASES } from '../fakes/no-consistent-databases.ts';
@@ -149,7 +149,7 @@ export class LocalEntry {
       memory: new MemoryAccount(64 * 1024 * 1024, { defer: setImmediate }),
       config: { maxMemoryBytes: 512 * 1024 * 1024, id: 'n1', maxValueBytes: 2 ** 23, transactions: 'per-slot' },
       runtime: { clock: time, timers: time },
-      budget: new TurnBudget({ timers: time }),
+      scheduler: new Scheduler({ clock: time, timers: time }),
       versions: ALL_CURRENT,
       consistent: NO_CONSISTENT_DATABASES,
       database: 0,

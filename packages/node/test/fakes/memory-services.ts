@@ -49,7 +49,7 @@ import type { SpreadDone } from '../../src/keyspaces/spread.ts';
 import { nodeMac } from '../../src/runtime/node-mac.ts';
 import type { Runtime } from '../../src/runtime/runtime.ts';
 import { MemoryAccount } from '../../src/resources/memory-account.ts';
-import { TurnBudget } from '../../src/resources/scheduler.ts';
+import { Scheduler } from '../../src/resources/scheduler.ts';
 import type { KeyCountOutcome } from '../../src/always-writable/quorum/reads/key-count.ts';
 import type { ScanOutcome, ScanRequest } from '../../src/always-writable/quorum/reads/scan-reader.ts';
 import type { Copies, CopiesRequest, KeysHeld, NodeServices, NodeStats } from '../../src/services/services.ts';
@@ -81,7 +81,7 @@ export interface Request {
 export class MemoryServices implements NodeServices {
   readonly config: Required<NodeConfig>;
   readonly runtime: Runtime;
-  readonly budget: TurnBudget;
+  readonly scheduler: Scheduler;
   readonly memory: MemoryAccount;
   readonly access: Access;
   readonly reports = {};
@@ -153,7 +153,7 @@ export class MemoryServices implements NodeServices {
       log: (_level, event, fields) => void this.logged.push({ event, fields }),
       ...options.runtime,
     };
-    this.budget = of?.first.budget ?? new TurnBudget(this.runtime);
+    this.scheduler = of?.first.scheduler ?? new Scheduler(this.runtime);
     this.memory = of?.first.memory ?? new MemoryAccount(64 * 1024 * 1024, this.runtime.timers);
     const broker = new Broker({ self: 'n1', timers: this.time, flushSoon: () => {} });
     this.subscriptions = of?.first.subscriptions ?? new Subscriptions(broker);

@@ -4,7 +4,7 @@ import type { ClockReading } from '../../src/peers/agreed-clock.ts';
 import { nodeMac } from '../../src/runtime/node-mac.ts';
 import type { Socket, SocketHandlers } from '../../src/runtime/runtime.ts';
 import type { TransportOptions } from '../../src/peers/options.ts';
-import { TurnBudget } from '../../src/resources/scheduler.ts';
+import { Scheduler } from '../../src/resources/scheduler.ts';
 import { Transport } from '../../src/peers/transport.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 import { MemoryNetwork, type MemoryNetworkOptions } from '../fakes/memory-network.ts';
@@ -50,7 +50,7 @@ export class TestNode {
         network: cluster.network.host(id),
         log: (level, event, fields) => this.log.push({ level, event, fields }),
       },
-      budget: new TurnBudget({ timers: cluster.time, workedMs: () => cluster.workedMs }),
+      scheduler: new Scheduler({ clock: cluster.time, timers: cluster.time, workedMs: () => cluster.workedMs }),
       clock: {
         reading: () => ({ wallMs: cluster.time.wallMs(), agreedMs: 5 }),
         heard: (member, reading, roundTripMs) => void this.times.push({ member, reading, roundTripMs }),

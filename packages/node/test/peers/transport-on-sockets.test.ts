@@ -6,7 +6,7 @@ import { NodeClock, NodeTimers } from '../../src/runtime/real/node-timers.ts';
 import { nodeMac } from '../../src/runtime/node-mac.ts';
 import { NodeNetwork } from '../../src/runtime/real/node-network.ts';
 import { NodeRandom, NodeSecrets } from '../../src/runtime/real/node-random.ts';
-import { TurnBudget } from '../../src/resources/scheduler.ts';
+import { Scheduler } from '../../src/resources/scheduler.ts';
 import { Transport } from '../../src/peers/transport.ts';
 import { fetch, fetchReply } from './cluster.ts';
 import { pattern } from './frames.ts';
@@ -40,7 +40,7 @@ async function start(
       log: () => {},
     },
     clock: { reading: () => ({ wallMs: 1, agreedMs: 0 }), heard: () => {} },
-    budget: new TurnBudget({ timers }),
+    scheduler: new Scheduler({ clock: new NodeClock(), timers }),
     peers: () => [...ports].map(([peer, peerPort]) => ({ id: peer, host: '127.0.0.1', peerPort })),
     isSameHost: () => true,
     hybridNow: () => 1,

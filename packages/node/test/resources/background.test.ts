@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { BackgroundJob, BackgroundScheduler, SHARE_MIN } from '../../src/resources/background.ts';
+import { BackgroundJob, type BackgroundGroup, SHARE_MIN } from '../../src/resources/background.ts';
+import { Scheduler } from '../../src/resources/scheduler.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 
 interface Load {
@@ -15,7 +16,7 @@ function shareUnder({ stepMs, requestMs, isTransfer }: Load): { readonly share: 
   let [nowMs, idleMs, stepsMs, sliceMs] = [0, 0, 0, 0];
   let slice: { readonly atMs: number; readonly run: () => void } | undefined;
   const set = (delayMs: number, run: () => void): object => (slice = { atMs: nowMs + delayMs, run });
-  const scheduler = new BackgroundScheduler({
+  const { catchUp: scheduler, clients } = new Scheduler({
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
     timers: { set, clear: () => {}, defer: (run) => void set(0, run) },
     idleMs: () => idleMs,
@@ -23,7 +24,7 @@ function shareUnder({ stepMs, requestMs, isTransfer }: Load): { readonly share: 
   const step = (): void => {
     nowMs += stepMs;
     stepsMs += stepMs;
-    if (isTransfer) scheduler.noteTransfer();
+    if (isTransfer) scheduler.noteBacklog('transfer');
     scheduler.run(step);
   };
   scheduler.run(step);
@@ -32,7 +33,7 @@ function shareUnder({ stepMs, requestMs, isTransfer }: Load): { readonly share: 
     nowMs += waitMs;
     idleMs += waitMs;
     if (arrivalMs <= nowMs) {
-      scheduler.noteRequest(nowMs);
+      clients.noteRequest(nowMs);
       nowMs += requestMs ?? 0;
       arrivalMs += 10;
     }
@@ -61,9 +62,9 @@ test('a transfer takes most of the unused time, and none that requests need', ()
   expect(shareUnder({ stepMs: 1, requestMs: 10, isTransfer: true }).share).toBeCloseTo(SHARE_MIN, 2);
 });
 
-function manual(): { readonly timers: ManualTime; readonly background: BackgroundScheduler } {
+function manual(): { readonly timers: ManualTime; readonly background: BackgroundGroup } {
   const timers = new ManualTime();
-  return { timers, background: new BackgroundScheduler({ clock: timers, timers }) };
+  return { timers, background: new Scheduler({ clock: timers, timers }).maintenance };
 }
 
 test('jobs take turns, and time passes between their slices even if steps take none', () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { TurnBudget } from '../../src/resources/scheduler.ts';
+import { Scheduler } from '../../src/resources/scheduler.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 
 /** A thread on which a turn lasts until the next deferred callback. */
@@ -12,10 +12,10 @@ function budgeted() {
       callback();
     });
   const timers = { set: time.set.bind(time), clear: time.clear.bind(time), defer };
-  const budget = new TurnBudget({ timers, workedMs: () => workedMs });
+  const scheduler = new Scheduler({ clock: time, timers, workedMs: () => workedMs });
   return {
     time,
-    budget,
+    scheduler,
     work: (ms: number) => {
       workedMs += ms;
     },
@@ -23,43 +23,43 @@ function budgeted() {
 }
 
 test('work that waits is done in order, a few pieces in each turn', () => {
-  const { time, budget, work } = budgeted();
+  const { time, scheduler, work } = budgeted();
   const turns: string[][] = [];
   const piece = (name: string) => () => {
     turns.at(-1)?.push(name);
     work(1);
   };
-  for (const name of 'abcde') budget.later(piece(name));
+  for (const name of 'abcde') scheduler.later(piece(name));
   for (let i = 0; i < 3; i++) {
     turns.push([]);
     time.advance(0);
   }
   expect(turns.flat()).toEqual([...'abcde']);
-  expect(budget.isSpent).toBe(false);
+  expect(scheduler.isSpent).toBe(false);
 });
 
 test('a piece that is too long by itself still gets its turn, and what it leaves behind waits behind the others', () => {
-  const { time, budget, work } = budgeted();
+  const { time, scheduler, work } = budgeted();
   const done: string[] = [];
-  budget.later(() => {
+  scheduler.later(() => {
     done.push('long');
     work(50);
-    budget.later(() => done.push('rest'));
+    scheduler.later(() => done.push('rest'));
   });
-  budget.later(() => done.push('other'));
+  scheduler.later(() => done.push('other'));
   time.advance(1);
   expect(done).toEqual(['long', 'other', 'rest']);
 });
 
 test('who comes while others wait is told to wait behind them', () => {
-  const { time, budget } = budgeted();
-  expect(budget.isTaken).toBe(false);
-  budget.later(() => {});
-  expect([budget.isTaken, budget.isSpent]).toEqual([true, false]);
+  const { time, scheduler } = budgeted();
+  expect(scheduler.isTaken).toBe(false);
+  scheduler.later(() => {});
+  expect([scheduler.isTaken, scheduler.isSpent]).toEqual([true, false]);
   time.advance(1);
-  expect(budget.isTaken).toBe(false);
+  expect(scheduler.isTaken).toBe(false);
 });
 
 test('where nobody measures turns, nothing is ever spent', () => {
-  expect(new TurnBudget({ timers: new ManualTime() }).isSpent).toBe(false);
+  expect(new Scheduler({ clock: new ManualTime(), timers: new ManualTime() }).isSpent).toBe(false);
 });

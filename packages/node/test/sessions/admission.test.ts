@@ -1,6 +1,6 @@
 /** Clients in a closed loop before a model of a cluster, in time that the test moves. */
 import { expect, test } from 'vitest';
-import { TurnBudget } from '../../src/resources/scheduler.ts';
+import { Scheduler } from '../../src/resources/scheduler.ts';
 import { Admission, type Admitted, loadOf } from '../../src/sessions/admission.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 
@@ -28,7 +28,10 @@ class Model {
   stallsEvery = Infinity;
   started = 0;
   readonly #queue: Running[] = [];
-  readonly #deps = { runtime: { clock: this.time, timers: this.time }, budget: new TurnBudget({ timers: this.time }) };
+  readonly #deps = {
+    runtime: { clock: this.time, timers: this.time },
+    scheduler: new Scheduler({ clock: this.time, timers: this.time }),
+  };
 
   connect(count: number, depth: number): Client[] {
     return Array.from({ length: count }, () => {

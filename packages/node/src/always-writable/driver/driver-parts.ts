@@ -4,7 +4,7 @@ import type { TableTransfer, TransferThrottle } from '@kvd/replication/internal'
 import type { Interpreter } from '@kvd/redis';
 import type { Cache } from '../../eviction/cache.ts';
 import type { ExpiryIndex } from '../replica/records/expiry-index.ts';
-import type { BackgroundScheduler } from '../../resources/background.ts';
+import type { BackgroundGroup } from '../../resources/background.ts';
 import type { ReplicaParts } from '../replica/dependencies.ts';
 import type { LookedAt, WriteMessages } from '../../requests/stages.ts';
 import type { Access } from '../../settings/access.ts';
@@ -31,7 +31,7 @@ import type { MemoryAccount } from '../../resources/memory-account.ts';
 import type { MemberVersions } from '../../peers/member-versions.ts';
 import type { Transport } from '../../peers/transport.ts';
 
-type OfReplica = 'engine' | 'budget' | 'clock' | 'placement' | 'copies' | 'databases' | 'hints' | 'keeper' | 'rules';
+type OfReplica = 'engine' | 'scheduler' | 'clock' | 'placement' | 'copies' | 'databases' | 'hints' | 'keeper' | 'rules';
 
 /** What ring changes and client tracking must know of the consistent databases. */
 interface OtherDatabases {
@@ -42,7 +42,7 @@ interface OtherDatabases {
 type ShardLeader = { readonly node: string; readonly announcement: { readonly term: number } };
 
 export interface DriverParts extends Pick<ReplicaParts, OfReplica> {
-  readonly background: BackgroundScheduler;
+  readonly background: BackgroundGroup;
   readonly memory: MemoryAccount;
   readonly self: string;
   readonly incarnation: number;

@@ -139,14 +139,14 @@ export class Driver {
     const handle = (): void => this.#inbox.receive(from, received, sentAt);
     if (isBackgroundWork(received)) this.#inBackground(handle);
     else {
-      if ('header' in received) this.parts.background.noteRequest(now);
+      if ('header' in received) this.parts.scheduler.clients.noteRequest(now);
       this.#events.run(handle);
     }
     this.parts.runtime.doing?.('');
   }
 
   #inBackground(event: (now: number) => void): void {
-    this.parts.background.run(() => {
+    this.parts.scheduler.catchUp.run(() => {
       if (this.#stopped) return;
       this.parts.runtime.doing?.('handoff and anti-entropy');
       this.#events.run(() => event(this.now()));
@@ -333,7 +333,7 @@ export class Driver {
     this.#isFlushAsked = false;
     const begunMs = this.now();
     this.parts.runtime.doing?.('requests', begunMs);
-    if (this.machines.inFlight > 0) this.parts.background.noteRequest(begunMs);
+    if (this.machines.inFlight > 0) this.parts.scheduler.clients.noteRequest(begunMs);
     this.#events.run(() => {
       machines.router.flush();
       machines.forwarded.start();

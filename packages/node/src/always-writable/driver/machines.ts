@@ -94,7 +94,7 @@ export class Machines {
   readonly #placement: Placement;
 
   constructor(parts: DriverParts, effects: RequestEffects, { transmit, deliver, inBackground }: DriverHooks) {
-    const { self, config, runtime, placement, transport, replica, keyspaces, clock, budget } = parts;
+    const { self, config, runtime, placement, transport, replica, keyspaces, clock, scheduler } = parts;
     const { now, run, wakeAt, send, nextStream, flushSoon } = effects;
     this.#placement = placement;
     const slow = new SlowMembers({
@@ -220,7 +220,7 @@ export class Machines {
     const { status, routes, fence, ids, traces, across, changes, collectionSync, watch, keyspaces: spread } = this;
     const { messages, failed, lookedAt, hybridNow, stable, clusterState, forced } = parts;
     this.prefetches = new PrefetchQueue(parts.engine, runtime.timers, effects);
-    const ofNode = { self, config, runtime, budget, clock, placement, keyspaces, replica };
+    const ofNode = { self, config, runtime, scheduler, clock, placement, keyspaces, replica };
     const ofMachines = { status, routes, fence, prefetches: this.prefetches, ids, traces, spread, across };
     const stage = { ...effects, ...ofNode, ...ofMachines };
     const isOverloaded = (): boolean => this.inFlight > IN_FLIGHT_MAX;

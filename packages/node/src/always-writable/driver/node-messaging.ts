@@ -37,7 +37,7 @@ export function nodeMessaging(
   { now, wakeAt, flushSoon, nextStream }: RequestEffects,
   { reaches, healthOf }: { readonly reaches: Reach; readonly healthOf: (node: string) => string | undefined },
 ): Messaging {
-  const { self, budget, hybridNow, runtime } = parts;
+  const { self, scheduler, hybridNow, runtime } = parts;
   const broker = new Broker({
     self,
     timers: runtime.timers,
@@ -48,7 +48,7 @@ export function nodeMessaging(
     flushSoon,
   });
   const holds = (database: number, key: Buffer, atMs?: number): boolean => mayHold(parts, database, key, atMs);
-  const waitingClients = new WaitingClients({ broker, timers: runtime.timers, budget, hybridNow, holds });
+  const waitingClients = new WaitingClients({ broker, timers: runtime.timers, scheduler, hybridNow, holds });
   const subscriptions = new Subscriptions(broker);
   const events = new KeyspaceEvents(broker, subscriptions, parts.config.notifyKeyspaceEvents);
   const bytesMax = parts.config.maxMemoryBytes * TRACKING_SHARE;

@@ -121,7 +121,7 @@ export class ReplicaRequests {
       );
     } catch (error) {
       if (error instanceof StillCounting)
-        return this.#deps.budget.later(() => this.#deps.run(() => this.scan(from, message, diskWait)));
+        return this.#deps.scheduler.later(() => this.#deps.run(() => this.scan(from, message, diskWait)));
       if (!(error instanceof ColdRead)) throw error;
       return diskWait.whenLoaded(() => this.#deps.run(() => this.scan(from, message, diskWait)));
     }

@@ -13,14 +13,14 @@ import type { RequestEffects } from '../../requests/effects.ts';
 import type { RequestTraces } from '../../requests/request-traces.ts';
 import type { RequestIds } from '../retries/request-ids.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
-import type { TurnBudget } from '../../resources/scheduler.ts';
+import type { Scheduler } from '../../resources/scheduler.ts';
 import type { NodeConfig } from '../../settings/config.ts';
 
 export interface StageDependencies extends RequestEffects {
   readonly self: string;
   readonly config: Required<NodeConfig>;
   readonly runtime: Runtime;
-  readonly budget: TurnBudget;
+  readonly scheduler: Scheduler;
   readonly clock: AgreedClock;
   readonly placement: Placement;
   readonly keyspaces: KeyspaceRegistry;

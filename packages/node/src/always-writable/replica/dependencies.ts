@@ -1,7 +1,9 @@
 /** What the local replica is built from. */
 import type { CommandsOperation, HybridTime, SequenceResult } from '@kvd/replication';
 import type { Caches } from '../../eviction/cache.ts';
-import type { TurnBudget } from '../../resources/scheduler.ts';
+import type { BackgroundGroup } from '../../resources/background.ts';
+import type { Timers } from '../../runtime/runtime.ts';
+import type { Scheduler } from '../../resources/scheduler.ts';
 import type { CoordinatorMemory } from './coordinator-memory.ts';
 import type { DatabaseEngine } from './records/databases-in-use.ts';
 import type { RecordStoreDependencies } from './records/record-store.ts';
@@ -11,8 +13,7 @@ import type { ReplicatedStore } from './store/replicated-store.ts';
 
 /** The parts of the local copy that the replica, its store and the background jobs share. Each picks what it needs. */
 export interface ReplicaParts extends DatabaseEngine, Omit<RecordStoreDependencies, 'probe'> {
-  /** Time that one turn of the event loop may take. */
-  readonly budget: TurnBudget;
+  readonly scheduler: Scheduler;
   readonly sums: SlotSums;
   /** Seed of record hashes, from the cluster id. */
   readonly seed: number;
@@ -44,3 +45,7 @@ export interface ReplicaDependencies extends ReplicaParts {
   readonly caches: Caches;
   readonly memory: CoordinatorMemory;
 }
+
+/** What every maintenance job needs, and more parts of the replica by name. */
+export type JobDependencies<Name extends keyof ReplicaParts> = DatabaseEngine &
+  Pick<ReplicaParts, Name> & { readonly timers: Timers; readonly background: BackgroundGroup };

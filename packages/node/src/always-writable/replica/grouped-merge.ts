@@ -5,7 +5,7 @@
  */
 import type { Durability, Engine, WriteBatch } from '@kvd/lsm';
 import { isBundle, type RefusedItem, type ReplicaItem, slotOfAddress } from '@kvd/replication';
-import type { TurnBudget } from '../../resources/scheduler.ts';
+import type { Scheduler } from '../../resources/scheduler.ts';
 
 /** The turn's budget is checked after this many items. */
 const ITEMS_PER_BATCH = 64;
@@ -19,7 +19,7 @@ export interface GroupedMergeDependencies {
   readonly engine: Engine;
   /** A shared batch, used only between two events. */
   readonly batch: WriteBatch;
-  readonly budget: Pick<TurnBudget, 'isSpent' | 'later'>;
+  readonly scheduler: Pick<Scheduler, 'isSpent' | 'later'>;
   /**
    * Merges the item with the stored record, into the batch. Returns the reason for a refusal, or ''. An exception means
    * corruption.
@@ -51,10 +51,10 @@ export class GroupedMerge {
    * durable as asked.
    */
   run(): void {
-    const { budget } = this.#deps;
+    const { scheduler } = this.#deps;
     while (this.#next < this.#items.length) {
       this.#commitNext();
-      if (budget.isSpent && this.#next < this.#items.length) return budget.later(() => this.run());
+      if (scheduler.isSpent && this.#next < this.#items.length) return scheduler.later(() => this.run());
     }
     this.#close();
   }

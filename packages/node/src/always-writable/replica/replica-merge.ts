@@ -113,8 +113,8 @@ export class ReplicaMerge {
     put: (batch: WriteBatch, item: ReplicaItem) => string,
     done: (refused: readonly RefusedItem[]) => void,
   ): void {
-    const { engine, budget } = this.#deps;
-    new GroupedMerge({ engine, batch: this.#batch, budget, put, undo: this.#undo, durability, done }, items).run();
+    const { engine, scheduler } = this.#deps;
+    new GroupedMerge({ engine, batch: this.#batch, scheduler, put, undo: this.#undo, durability, done }, items).run();
   }
 
   readonly #undo = (slot: number): void => {
@@ -182,7 +182,7 @@ export class ReplicaMerge {
     const refusal = this.#deps.keeper.together(batch, () => {
       let count = 0;
       for (const { address, record } of items) {
-        if (isKeepAliveDue(++count, record)) this.#deps.budget.keepAlive();
+        if (isKeepAliveDue(++count, record)) this.#deps.scheduler.keepAlive();
         const isSound = !isBundle(record) && slotOfAddress(address) === slot;
         const problem = isSound ? addressProblem(address, this.#deps.generations) : 'corrupt';
         const refused = problem || this.#putItem(batch, address, record, hintFor, receipt !== undefined);

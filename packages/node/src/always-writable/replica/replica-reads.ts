@@ -51,7 +51,7 @@ export class ReplicaReads {
   }
 
   #runLater(read: Planned, batch: ReadBatch): void {
-    this.#deps.budget.later(() => {
+    this.#deps.scheduler.later(() => {
       const stale = this.#runner.refusalAfterWait(read, batch.epoch);
       if (stale === undefined) this.#run(read, batch);
       else this.#refuse(read, stale, batch);
@@ -90,7 +90,7 @@ export class ReplicaReads {
   }
 
   #buildLongReply(ran: Extract<Ran, { unfinished: unknown }>, done: (outcome: WriteOutcome) => void): void {
-    buildLongReply(this.#deps.budget, ran.unfinished, (value, error) =>
+    buildLongReply(this.#deps.scheduler, ran.unfinished, (value, error) =>
       done(
         value === undefined
           ? { status: 'failed', reason: reasonOfError(error), detail: detailOfError(error) }
@@ -102,7 +102,7 @@ export class ReplicaReads {
 
 /** Builds as much of the reply in each turn as the budget and the disk allow. `done` gets the encoded results, or the error. */
 export function buildLongReply(
-  budget: ReplicaDependencies['budget'],
+  scheduler: ReplicaDependencies['scheduler'],
   unfinished: UnfinishedCommands,
   done: (value: Uint8Array | undefined, error?: unknown) => void,
 ): void {
@@ -111,11 +111,12 @@ export function buildLongReply(
   try {
     while (results === undefined && diskWait.isReady()) {
       results = diskWait.run(() => unfinished.goOn());
-      if (budget.isSpent) break;
+      if (scheduler.isSpent) break;
     }
   } catch (error) {
     return done(undefined, error);
   }
-  if (results === undefined) diskWait.whenLoaded(() => budget.later(() => buildLongReply(budget, unfinished, done)));
+  if (results === undefined)
+    diskWait.whenLoaded(() => scheduler.later(() => buildLongReply(scheduler, unfinished, done)));
   else done(encodeResults(results));
 }

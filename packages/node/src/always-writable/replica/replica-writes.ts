@@ -92,7 +92,7 @@ export class ReplicaWrites {
   }
 
   #run(writes: readonly RunningWrite[], durability: Durability): void {
-    const { clock, placement, budget } = this.#deps;
+    const { clock, placement, scheduler } = this.#deps;
     const { epoch } = placement.ring;
     const run: Run = { durability, epoch, uncommitted: [], committed: [], open: 1, error: undefined };
     const untilMs = writes.length > 1 ? clock.monotonicMs() + WORK_MS : Infinity;
@@ -109,7 +109,7 @@ export class ReplicaWrites {
     if (next < writes.length) {
       const rest = writes.slice(next);
       forEachBatch(rest, (batch, own) => batch.postponed(own));
-      budget.later(() => this.#resume(rest, { durability, epoch }));
+      scheduler.later(() => this.#resume(rest, { durability, epoch }));
     }
     forEachBatch(run.committed, (batch, own) => batch.merged(own));
     this.#close(run);
@@ -150,7 +150,7 @@ export class ReplicaWrites {
     if ('state' in ran) {
       const bytes = (ran.state?.length ?? 0) + (ran.result.value?.length ?? 0);
       // The parts of a large result are garbage now, and its messages are about to copy it.
-      if (this.#deps.memory.hold(received, bytes)) this.#deps.budget.keepAlive();
+      if (this.#deps.memory.hold(received, bytes)) this.#deps.scheduler.keepAlive();
       write.effect = ran;
       run.uncommitted.push(write);
     } else if ('refused' in ran) this.#refuse(write, ran.refused, ran.detail);
@@ -161,7 +161,7 @@ export class ReplicaWrites {
   /** Returns the function that resumes the write. It does so in a later turn, because the engine batch may be in use. */
   #postpone(write: RunningWrite, { durability, epoch }: Terms): (error?: Error) => void {
     write.batch.postponed([write]);
-    return (error) => this.#deps.budget.later(() => this.#resume([write], { durability, epoch }, error));
+    return (error) => this.#deps.scheduler.later(() => this.#resume([write], { durability, epoch }, error));
   }
 
   /** Commits the engine batch, and begins a new one. The engine refuses within the call, or not at all. */
@@ -209,7 +209,7 @@ export class ReplicaWrites {
   /** For a strict read with a long reply. */
   #buildLongReply(write: RunningWrite, reply: UnfinishedCommands, context: Uint8Array): void {
     write.batch.postponed([write]);
-    buildLongReply(this.#deps.budget, reply, (value, error) => {
+    buildLongReply(this.#deps.scheduler, reply, (value, error) => {
       if (value === undefined) return write.batch.refused(write, reasonOfError(error), detailOfError(error));
       write.effect = { state: undefined, context, result: { applied: false, value } };
       write.batch.merged([write]);

@@ -112,7 +112,7 @@ export class Replica {
       for (let at = 0; at < addresses.length; at++) {
         const address = addresses[at] as Uint8Array;
         const held = this.store.held(address, standing !== 'fallback');
-        if (isKeepAliveDue(at + 1, held ?? NOTHING)) this.#deps.budget.keepAlive();
+        if (isKeepAliveDue(at + 1, held ?? NOTHING)) this.#deps.scheduler.keepAlive();
         const record = shown.doubt ? recentBytes(held, this.store.doubtedBefore(slotOfAddress(address))) : held;
         const header = headers?.[at];
         records[at] = record && header ? unlessHeld(record, header) : record;
@@ -131,7 +131,7 @@ export class Replica {
   headerToCheck(address: Uint8Array): Uint8Array | undefined {
     try {
       const record = this.store.read(address, TRANSIENT);
-      if (record !== undefined && isKeepAliveDue(1, record)) this.#deps.budget.keepAlive();
+      if (record !== undefined && isKeepAliveDue(1, record)) this.#deps.scheduler.keepAlive();
       return headerToCheck(record);
     } catch {
       return undefined;
@@ -154,14 +154,14 @@ export class Replica {
 
   /** A page for a reading coordinator; refused when this node cannot vouch for all of the range, or cannot read it. */
   scan(range: ScanRange): Omit<ScanReplyMessage, 'kind' | 'stream'> {
-    const { engine, seed, budget, summaries, copies, isUncounted } = this.#deps;
+    const { engine, seed, scheduler, summaries, copies, isUncounted } = this.#deps;
     const { fromSlot, toSlot } = range;
     if (this.#isOtherGeneration(range)) return refusedScan('generation');
     if (!this.#ownsAll(fromSlot, toSlot)) return refusedScan('');
     const isEmptied = (address: Buffer, type: number): boolean =>
       !isUncounted(slotOfAddress(address)) && summaries.isEmptied(address, type, this.nowMs());
     try {
-      const page = scanRecords({ engine, seed, budget, isEmptied }, range, this.nowMs());
+      const page = scanRecords({ engine, seed, scheduler, isEmptied }, range, this.nowMs());
       if (!copies.answer(fromSlot, toSlot)) return refusedScan('');
       return { status: 'ok', reason: '', doubt: !copies.areInSync(fromSlot, toSlot), ...page };
     } catch (error) {

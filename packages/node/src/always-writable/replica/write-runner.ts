@@ -265,7 +265,7 @@ export class WriteRunner {
     const workBytes = isJoined ? PIPELINED_WORK_BYTES_MAX : WORK_BYTES_MAX;
     let startedMs: number | undefined;
     const keepAlive = (): void => {
-      this.#deps.budget.keepAlive();
+      this.#deps.scheduler.keepAlive();
       checkDuration(clock.monotonicMs() - (startedMs ??= clock.monotonicMs()));
     };
     const { memory, checkWritten } = this.#deps;
@@ -374,7 +374,7 @@ export class WriteRunner {
     const putAll = (): void => {
       let count = 0;
       for (const { address, held, record, known } of items) {
-        if (isKeepAliveDue(++count, record)) this.#deps.budget.keepAlive();
+        if (isKeepAliveDue(++count, record)) this.#deps.scheduler.keepAlive();
         for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, record);
         keeper.put(batch, address, held, record, known);
         if (held !== undefined && record.length < held.length) batch.countAsDeletes();

@@ -49,7 +49,7 @@ function writeSeparately(call: Call, consistency: Consistency, keys: readonly Bu
   };
   const done = (changed: readonly (boolean | undefined)[], failed: RespValue | undefined): void =>
     call.reply(failed ?? changed.filter(Boolean).length);
-  scatter(call.services.budget, keys.length, each, done, { bytes: bytesIn(call.args) });
+  scatter(call.services.scheduler, keys.length, each, done, { bytes: bytesIn(call.args) });
 }
 
 /**
@@ -72,5 +72,5 @@ export function findLive(
     const live = pairs.flat() as Buffer[];
     settled(live.length === 0 ? [] : [[SEEN_LIVE, ...live]]);
   };
-  scatter(call.services.budget, keys.length, readOne, finish, { mayRepeat: true });
+  scatter(call.services.scheduler, keys.length, readOne, finish, { mayRepeat: true });
 }

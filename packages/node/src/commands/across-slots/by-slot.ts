@@ -40,14 +40,14 @@ export function runBySlot(call: Call, { width, isWrite, runGroup, take, result }
       else runFrom(group, from + positions.length, hasEffect, settled);
     };
     const start = (): void => runGroup(derivedCall(call, { args: own, reply }), positions.map(keyAt));
-    if (positions.length > KEYS_PER_TURN) services.budget.later(start);
+    if (positions.length > KEYS_PER_TURN) services.scheduler.later(start);
     else start();
   };
   const count = (args.length - 1) / width;
   const bytes = bytesIn(args) + count * KEY_WEIGHT_BYTES;
   groupKeys(services, count, keyAt, (groups) =>
     scatter<boolean>(
-      services.budget,
+      services.scheduler,
       groups.length,
       (i, settled) => runFrom(groups[i] as number[], 0, false, settled),
       (_, failed) => call.reply(failed ?? result()),
@@ -68,8 +68,8 @@ function groupKeys(
   const groups: number[][] = [];
   const goOn = (from: number): void => {
     for (let at = from; at < count; at++) {
-      if (at > from && at % GROUP_KEYS_MAX === 0 && services.budget.isSpent)
-        return services.budget.later(() => goOn(at));
+      if (at > from && at % GROUP_KEYS_MAX === 0 && services.scheduler.isSpent)
+        return services.scheduler.later(() => goOn(at));
       const [keyspace, slot] = [services.keyspaceOf(keyAt(at)), slotIn(services, keyAt(at))];
       const bySlot = byKeyspace.get(keyspace) ?? new Map<number, number[]>();
       const group = bySlot.get(slot) ?? [];

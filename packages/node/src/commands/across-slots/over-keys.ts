@@ -22,7 +22,7 @@ export function overKeys(read: string, combine: (found: readonly (readonly Buffe
   const separately: Handler = (call) => {
     const capacity = { items: GATHERED_MAX, bytes: REPLY_BYTES_MAX };
     scatter<readonly Buffer[]>(
-      call.services.budget,
+      call.services.scheduler,
       call.args.length - 1,
       (i, settled) => readThere(call, [name, call.args[i + 1] as Buffer], capacity, settled),
       (found, failed) => call.reply(failed ?? combine(found as readonly (readonly Buffer[])[])),

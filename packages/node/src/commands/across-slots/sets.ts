@@ -44,7 +44,7 @@ export function filterAcrossSlots(call: Call, keys: readonly Buffer[], filter: F
     scan(call, scanned.key, asked, filter);
   };
   const count = (i: number, settled: Settled<Buffer>): void => read(call, ['SCARD', distinct[i] as Buffer], settled);
-  scatter(call.services.budget, distinct.length, count, counted, { mayRepeat: true });
+  scatter(call.services.scheduler, distinct.length, count, counted, { mayRepeat: true });
 }
 
 function scan(call: Call, key: Buffer, others: readonly Buffer[], { isIntersection, countLimit }: Filter): void {
@@ -67,7 +67,7 @@ function scan(call: Call, key: Buffer, others: readonly Buffer[], { isIntersecti
       if (reply === undefined) return call.reply(failed as RespValue);
       const found = integers(reply);
       const left = members.filter((_, i) => (found[i] === 1) === isIntersection);
-      call.services.budget.later(() => ask(cursor, left, index + 1));
+      call.services.scheduler.later(() => ask(cursor, left, index + 1));
     });
   };
   const keep = (cursor: Buffer, members: readonly Buffer[]): void => {
@@ -79,7 +79,8 @@ function scan(call: Call, key: Buffer, others: readonly Buffer[], { isIntersecti
       if (count > GATHERED_MAX) return call.reply(failure(TOO_MANY_TO_GATHER));
       if (bytes > REPLY_BYTES_MAX) return call.reply(TOO_LARGE_TO_COLLECT);
     }
-    if (String(cursor) !== '0' && count < (countLimit ?? Infinity)) call.services.budget.later(() => nextPage(cursor));
+    if (String(cursor) !== '0' && count < (countLimit ?? Infinity))
+      call.services.scheduler.later(() => nextPage(cursor));
     else call.reply(countLimit === undefined ? setOf(inSetOrder(kept)) : Math.min(count, countLimit));
   };
   nextPage('0');

@@ -1,6 +1,6 @@
 /** Runs one command over many keys, a limited number at a time, and gives one answer. */
 import { errorOf, type RespValue } from '@kvd/redis';
-import type { TurnBudget } from '../../resources/scheduler.ts';
+import type { Scheduler } from '../../resources/scheduler.ts';
 import { withoutResend } from './several-writes.ts';
 
 /** Keys of one command that are on their way at once: enough to fill a group commit, too few to flood a node. */
@@ -25,7 +25,7 @@ export type Settled<Result> = (result: Result | undefined, failed?: RespValue) =
  * uncertain write, the failure has no prefix on which clients resend.
  */
 export function scatter<Result>(
-  budget: TurnBudget,
+  scheduler: Scheduler,
   count: number,
   each: (index: number, settled: Settled<Result>) => void,
   done: (results: readonly (Result | undefined)[], failed: RespValue | undefined) => void,
@@ -66,7 +66,7 @@ export function scatter<Result>(
       if (next - looked >= BETWEEN_LOOKS) {
         looked = next;
         // Answers that come meanwhile start nothing.
-        if (budget.isSpent) return budget.later(goOnInTurn);
+        if (scheduler.isSpent) return scheduler.later(goOnInTurn);
       }
       underWay++;
       start(next++);

@@ -240,7 +240,7 @@ function execPerSlot(call: Call, queued: readonly Queued[], there: readonly Queu
   const joined = (i: number): RespValue =>
     (splits[i] as Parts).join((parts[i] as Queued[]).map((part) => replies.get(part) as RespValue));
   scatter<true>(
-    services.budget,
+    services.scheduler,
     transactions.length,
     (i, settled) => {
       const own = transactions[i] as Queued[];
@@ -280,7 +280,7 @@ function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, Re
   let begun = 0;
   const goOn = (): void => {
     while (begun < here.length) {
-      if (services.budget.isSpent) return services.budget.later(goOn);
+      if (services.scheduler.isSpent) return services.scheduler.later(goOn);
       const next = here[begun++] as Queued;
       const { args } = next;
       // Most commands reply synchronously and the loop continues: thousands of nested calls would overflow the stack.

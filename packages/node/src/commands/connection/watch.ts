@@ -37,7 +37,7 @@ function watchAtLeader(call: Call, keys: readonly WatchedKey[]): void {
 function watch(call: Call, keys: readonly WatchedKey[]): void {
   const { services } = call;
   scatter<true>(
-    services.budget,
+    services.scheduler,
     keys.length,
     (i, settled) => {
       const watched = keys[i] as WatchedKey;

@@ -160,5 +160,5 @@ function readSeparately(call: Call, keys: readonly Buffer[], settled: Settled<En
     });
   const finish = (records: EncodedRecords, failed: RespValue | undefined): void =>
     settled(failed === undefined ? records : undefined, failed);
-  scatter(call.services.budget, keys.length, readOne, finish, { mayRepeat: true });
+  scatter(call.services.scheduler, keys.length, readOne, finish, { mayRepeat: true });
 }

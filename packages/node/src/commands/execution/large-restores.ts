@@ -77,7 +77,7 @@ function inSlices(call: Call, work: Iterator<undefined>): void {
   } catch (error) {
     return call.reply(replyOfError(error));
   }
-  call.services.budget.later(() => inSlices(call, work));
+  call.services.scheduler.later(() => inSlices(call, work));
 }
 
 /** Yields after each element that it has checked. Throws Refused. */

@@ -73,7 +73,7 @@ export class RenameRecovery {
     this.#run(services, [RESUME_COPY, ...rename.keys, keptUntil], rename.keys, (reply) => {
       const state = reply as CopyState | undefined;
       if (state === undefined) return done();
-      if (state === 'copying') return services.budget.later(() => this.#resume(services, rename, done));
+      if (state === 'copying') return services.scheduler.later(() => this.#resume(services, rename, done));
       const marker = loadingMarkerOf(rename.target);
       services.runtime.log('warn', 'replacement-resumed', { database: services.database, marker, outcome: state });
       const isMarkerShared = this.#renamesIn(services).filter(({ target }) => target.equals(rename.target)).length > 1;

@@ -59,7 +59,7 @@ function filterInTurns(
   const matching: ScannedKey[] = [];
   const goOn = (from: number): void => {
     for (let at = from, steps = 0; at < keys.length; at++) {
-      if (steps >= MATCH_STEPS_MAX) return services.budget.later(() => goOn(at));
+      if (steps >= MATCH_STEPS_MAX) return services.scheduler.later(() => goOn(at));
       const scanned = keys[at] as ScannedKey;
       steps += match.stepsFor(scanned.key);
       if (match.matches(scanned.key)) matching.push(scanned);
@@ -77,7 +77,7 @@ function settleDiffering(
 ): void {
   const differing = keys.filter(({ state }) => state === 'differs');
   scatter<KeyType>(
-    call.services.budget,
+    call.services.scheduler,
     differing.length,
     (i, settled) =>
       readRecord(call, consistency, (differing[i] as ScannedKey).key, (record, failed) => {

@@ -40,12 +40,12 @@ export class MessageLists {
       const next = list.messages.next();
       if (next.done) {
         this.#lists.shift();
-        if (this.#lists.length > 0) services.budget.later(this.#goOn);
+        if (this.#lists.length > 0) services.scheduler.later(this.#goOn);
         return services.subscriptions.whenDelivered(sentTo, list.done);
       }
       publish(services, next.value, { sentTo, id: `${list.id} ${list.count++}` });
       bytes += MESSAGE_BYTES + bytesIn(next.value);
     }
-    services.subscriptions.whenDelivered(sentTo, () => services.budget.later(this.#goOn));
+    services.subscriptions.whenDelivered(sentTo, () => services.scheduler.later(this.#goOn));
   };
 }

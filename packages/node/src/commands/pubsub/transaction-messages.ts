@@ -135,7 +135,7 @@ export class TransactionMessages implements WriteMessages {
     const sentTo = new Set<string>();
     let i = 0;
     for (const command of messages) {
-      if (i % 64 === 63) services.budget.keepAlive();
+      if (i % 64 === 63) services.scheduler.keepAlive();
       publish(services, command, { sentTo, id: `${entry} ${incarnation} ${n} ${i++}` });
     }
     services.subscriptions.whenDelivered(sentTo, done);

@@ -50,7 +50,7 @@ function restore(call: Call): void {
     } catch (error) {
       return call.reply(replyOfError(error));
     }
-    services.budget.later(checkNext);
+    services.scheduler.later(checkNext);
   };
   checkNext();
 }

@@ -7,7 +7,7 @@
  */
 import { Buffer } from 'node:buffer';
 import type { Runtime } from '../../runtime/runtime.ts';
-import { TurnBudget } from '../../resources/scheduler.ts';
+import { Scheduler } from '../../resources/scheduler.ts';
 import { Handshake, type Identity, NOBODY } from './handshake.ts';
 import { NONCE_BYTES, REFUSAL } from './hello.ts';
 import { resolveTransportOptions } from '../options.ts';
@@ -54,7 +54,7 @@ export function refusedByAll<Member extends PeerAddress>({
     };
     const patience = runtime.timers.set(patienceMs, () => finish(refusal));
     const owner: ConnectionOwner = {
-      budget: new TurnBudget(runtime),
+      scheduler: new Scheduler(runtime),
       isUrgent: () => false,
       now: () => runtime.clock.monotonicMs(),
       reading: () => ({ wallMs: runtime.clock.wallMs(), agreedMs: 0 }),

@@ -1,6 +1,5 @@
 /** The turns of the event loop: for how long each keeps everybody waiting. */
 import { performance } from 'node:perf_hooks';
-import { WORK_MS } from '../../resources/scheduler.ts';
 
 export interface TurnOfLoop {
   /** For how long the loop worked, without waiting for events. */
@@ -14,6 +13,8 @@ export interface TurnOfLoop {
 
 /** Reading the CPU time is a system call, so turns shorter than this skip it. */
 const CPU_STEP_MS = 10;
+/** The scheduler does not tell shorter turns apart. */
+const EXACT_FROM_MS = 2;
 
 /**
  * A callback of setImmediate that does not hold the loop runs once in each turn, behind the events of that turn, and wakes nobody up:
@@ -32,10 +33,10 @@ export class NodeEventLoop {
     this.#ended = ended;
   }
 
-  /** How long this turn has worked so far. Below WORK_MS it may include idle time, because reading that costs more. */
+  /** How long this turn has worked so far. Below EXACT_FROM_MS it may include idle time, because reading that costs more. */
   get workedMs(): number {
     const passedMs = performance.now() - this.#beganMs;
-    if (passedMs < WORK_MS) return passedMs;
+    if (passedMs < EXACT_FROM_MS) return passedMs;
     return Math.max(0, passedMs - (performance.nodeTiming.idleTime - this.#idleMs));
   }
 

@@ -39,8 +39,7 @@ import { type LocalState, openLocalState } from '../../../src/always-writable/re
 import { Summaries } from '../../../src/always-writable/replica/collections/summaries.ts';
 import { RecordKeeper } from '../../../src/always-writable/replica/records/record-keeper.ts';
 import { RecordRules } from '../../../src/always-writable/replica/records/record-rules.ts';
-import { BackgroundScheduler } from '../../../src/resources/background.ts';
-import { TurnBudget } from '../../../src/resources/scheduler.ts';
+import { Scheduler } from '../../../src/resources/scheduler.ts';
 import { MemoryAccount } from '../../../src/resources/memory-account.ts';
 import { CoordinatorMemory } from '../../../src/always-writable/replica/coordinator-memory.ts';
 import { Replica } from '../../../src/always-writable/replica/replica.ts';
@@ -132,7 +131,7 @@ export class LocalNode {
   expiry!: Expiry;
   keyspaces!: KeyspaceRegistry;
   databases!: DatabasesInUse;
-  background!: BackgroundScheduler;
+  background!: BackgroundGroup;
   sweeper!: GenerationSweeper;
   rules!: RecordRules;
   clock!: AgreedClock;
@@ -252,7 +251,7 @@ export class LocalNode {
       clear: this.time.clear.bind(this.time),
       defer: this.timers.defer.bind(this.timers),
     };
-    const background = (this.background = new BackgroundScheduler({ clock: this.time, timers: this.time }));
+    const background = (this.background = new Scheduler({ clock: this.time, timers: this.time }).maintenance);
     this.counting = new Recount({
       ...known,
       timers,
@@ -267,7 +266,7 @@ export class LocalNode {
       ...{ ...known, clock: this.time, timers, background, index, over, gone, keeper, stable },
       nowMs: () => (this.isTimeAgreed ? this.replica.nowMs() : 0),
     });
-    const budget = new TurnBudget({ timers: this.time });
+    const scheduler = new Scheduler({ clock: this.time, timers: this.time });
     const sweeper = new GenerationSweeper({ ...known, timers: this.time, background, keeper });
     this.keyspaces.onGeneration((database) => {
       keeper.raised(database);
@@ -293,7 +292,7 @@ export class LocalNode {
     this.rules = new RecordRules(this.keyspaces);
     this.replica = new Replica({
       ...parts,
-      budget,
+      scheduler,
       copies,
       isUncounted: (slot) => this.counting.isDue(slot),
       isRebuildingCounts: () => this.counting.isRebuilding,

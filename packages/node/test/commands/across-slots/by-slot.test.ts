@@ -3,8 +3,8 @@ import { runBySlot, summed } from '../../../src/commands/across-slots/by-slot.ts
 
 test('a command on very many keys has only a few thousand in flight', () => {
   const args = ['EXISTS', ...Array.from({ length: 20_000 }, (_, i) => `{${i % 100}}${i}`)].map((s) => Buffer.from(s));
-  const budget = { isSpent: false, later: (work) => work() };
-  const services = { budget, database: 0, keyspaceOf: () => 'default', generation: () => 0 };
+  const scheduler = { isSpent: false, later: (work) => work() };
+  const services = { scheduler, database: 0, keyspaceOf: () => 'default', generation: () => 0 };
   const [open, replies] = [[], []];
   const runGroup = (group, keys) => open.push(() => group.reply(keys.length));
   runBySlot({ args, services, reply: (sum) => replies.push(sum) }, { width: 1, isWrite: false, runGroup, ...summed() });

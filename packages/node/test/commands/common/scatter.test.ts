@@ -7,7 +7,7 @@ const CROWDED = failure('TRYAGAIN kvd: no memory');
 
 /** Reads 300 keys, of which only `room` fit into memory at once. */
 function read(room: number): { readonly outcome: RespValue | undefined; readonly reads: number } {
-  const { budget, time } = new MemoryServices();
+  const { scheduler, time } = new MemoryServices();
   let outcome: RespValue | undefined;
   let [reads, running] = [0, 0];
   const one = (index: number, settled: Settled<number>): void => {
@@ -21,7 +21,7 @@ function read(room: number): { readonly outcome: RespValue | undefined; readonly
   const done = (results: readonly (number | undefined)[], failed: RespValue | undefined): void => {
     outcome = failed ?? results.map((result) => result ?? null);
   };
-  scatter(budget, 300, one, done, { mayRepeat: true });
+  scatter(scheduler, 300, one, done, { mayRepeat: true });
   time.advance(1000);
   return { outcome, reads };
 }

@@ -30,7 +30,7 @@ import { isCurrent } from '../../replica/records/known-address.ts';
 import { recentBytes, withoutOldValues } from '../../replica/records/old-values.ts';
 import type { Replica } from '../../replica/replica.ts';
 import { textOf } from '../../replica/collections/order-cache.ts';
-import type { BackgroundScheduler } from '../../../resources/background.ts';
+import type { BackgroundGroup } from '../../../resources/background.ts';
 
 const NOTHING = Buffer.alloc(0);
 /** Merging this many records takes a millisecond or two. */
@@ -47,8 +47,9 @@ interface ListRange {
 type RecordRange = Parameters<ReplicaStore['readRecords']>[1];
 type RecordPage = ReturnType<ReplicaStore['readRecords']>;
 
-export interface LocalReplicaStoreDependencies extends Omit<ReplicaParts, 'budget' | 'clock' | 'summaries' | 'rules'> {
-  readonly background: BackgroundScheduler;
+export interface LocalReplicaStoreDependencies
+  extends Omit<ReplicaParts, 'scheduler' | 'clock' | 'summaries' | 'rules'> {
+  readonly background: BackgroundGroup;
   readonly replica: Replica;
   /**
    * Set if the directory was an old copy, otherwise 0. Data from before this time that is kept here for other nodes has

@@ -11,7 +11,8 @@
 import { type Cursor, WriteBatch } from '@kvd/lsm';
 import { datacenterOf, FAMILY, type Hint, LOCAL_SLOT, prefixEnd, slotOfAddress, slotPrefix } from '@kvd/replication';
 import { clearSlot } from '../../replica/records/slot-recount.ts';
-import { BackgroundJob, type JobDependencies } from '../../../resources/background.ts';
+import { BackgroundJob } from '../../../resources/background.ts';
+import type { JobDependencies } from '../../replica/dependencies.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { LocalReplicaStore } from '../anti-entropy/local-replica-store.ts';
 

@@ -7,7 +7,7 @@ import { tableSizeBytesOf } from '@kvd/lsm/internal';
 import { addressOfStorageKey, FAMILY, slotOfAddress, slotPrefix, storageKey } from '@kvd/replication';
 import type { TablePage, TableRequest } from '@kvd/replication/internal';
 import { type FileTransfer, recordSource } from '../../../peers/file-transfer.ts';
-import type { JobDependencies } from '../../../resources/background.ts';
+import type { JobDependencies } from '../../replica/dependencies.ts';
 import { PageBuilder, type PageDependencies } from './page-builder.ts';
 
 const NOTHING = Buffer.alloc(0);

@@ -22,7 +22,7 @@ import type { Replica } from '../../replica/replica.ts';
 import type { Recount } from '../scrub/recount.ts';
 import { addShare, type DerivedData } from './derived-data.ts';
 
-export interface IngestionDependencies extends Omit<ReplicaParts, 'budget' | 'clock' | 'hints' | 'rules'> {
+export interface IngestionDependencies extends Omit<ReplicaParts, 'scheduler' | 'clock' | 'hints' | 'rules'> {
   readonly replica: Pick<Replica, 'store'>;
   readonly counting: Recount;
 }

@@ -23,7 +23,7 @@ import type { ExpiryIndex } from '../../replica/records/expiry-index.ts';
 import type { SizeObserver } from '../../replica/records/record-keeper.ts';
 import { EVICT } from '../../../requests/internal-operations.ts';
 import type { Runtime } from '../../../runtime/runtime.ts';
-import { BackgroundJob, type BackgroundScheduler } from '../../../resources/background.ts';
+import { BackgroundJob, type BackgroundGroup } from '../../../resources/background.ts';
 import { KeyPool } from './key-pool.ts';
 import { type LocalDatabase, SizeMeter } from './size-meter.ts';
 
@@ -40,7 +40,7 @@ const KEYS_PER_WRITE = 64;
 
 export interface EvictorDependencies extends LocalDatabase {
   readonly runtime: Runtime;
-  readonly background: BackgroundScheduler;
+  readonly background: BackgroundGroup;
   readonly gone: ExpiryIndex;
   readonly poolBytes: () => number;
   /** Removes some elements of deleted collections. */

@@ -25,7 +25,8 @@ import {
 } from '@kvd/replication';
 import type { DueRecord, ExpiryIndex } from '../../replica/records/expiry-index.ts';
 import { AT_ONCE } from '../../replica/collections/summaries.ts';
-import { BackgroundJob, type JobDependencies } from '../../../resources/background.ts';
+import { BackgroundJob } from '../../../resources/background.ts';
+import type { JobDependencies } from '../../replica/dependencies.ts';
 
 const LOOK_EVERY_MS = 2000;
 const KEYS_PER_STEP = 32;

@@ -20,7 +20,8 @@
 import { Buffer } from 'node:buffer';
 import { WriteBatch } from '@kvd/lsm';
 import { FAMILY, familyPrefix, localKey, prefixEnd, SLOT_MAX, slotOfAddress, slotPrefix } from '@kvd/replication';
-import { BackgroundJob, type JobDependencies } from '../../../resources/background.ts';
+import { BackgroundJob } from '../../../resources/background.ts';
+import type { JobDependencies } from '../../replica/dependencies.ts';
 import { PLACE_BYTES } from '../../replica/records/known-address.ts';
 
 /** A step ends after this many deletes: about a millisecond of work. */

@@ -8,7 +8,7 @@
  * Invariants: a hint is counted as lost only when the node stops, the engine has failed, or WAITING_BYTES_MAX wait for space already. They
  * go in the order in which they came, so that a small one does not starve the rest.
  */
-import type { TurnBudget } from '../../../resources/scheduler.ts';
+import type { Scheduler } from '../../../resources/scheduler.ts';
 import type { Replica } from '../../replica/replica.ts';
 
 /** The delay after the engine had no space. A flush takes about this long. */
@@ -29,7 +29,7 @@ interface Waiting {
 
 export interface HintKeeperDependencies {
   readonly replica: Pick<Replica, 'merges' | 'counters'>;
-  readonly budget: Pick<TurnBudget, 'isSpent' | 'later'>;
+  readonly scheduler: Pick<Scheduler, 'isSpent' | 'later'>;
   readonly wakeAt: (at: number) => void;
   readonly now: () => number;
   /** A hint for the node is kept, durably. */
@@ -58,7 +58,7 @@ export class HintKeeper {
 
   keep(target: string, address: Uint8Array, record: Uint8Array): void {
     const hint = { target, address, record };
-    if (!this.#stopped && (this.waiting > 0 || this.#deps.budget.isSpent)) this.#wait(hint);
+    if (!this.#stopped && (this.waiting > 0 || this.#deps.scheduler.isSpent)) this.#wait(hint);
     else this.#try(hint);
   }
 
@@ -89,7 +89,7 @@ export class HintKeeper {
       const hint = this.#waiting[this.#first++] as Waiting;
       this.#waitingBytes -= bytesOf(hint);
       this.#try(hint);
-      if (this.#deps.budget.isSpent) break;
+      if (this.#deps.scheduler.isSpent) break;
     }
     if (this.waiting === 0) return this.#clear();
     if (this.#first >= KEPT_MAX) {
@@ -102,7 +102,7 @@ export class HintKeeper {
   #goOnLater(): void {
     if (this.#isNextTurn) return;
     this.#isNextTurn = true;
-    this.#deps.budget.later(() => {
+    this.#deps.scheduler.later(() => {
       this.#isNextTurn = false;
       this.#goOn();
     });

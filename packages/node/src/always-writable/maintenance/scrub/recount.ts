@@ -16,7 +16,8 @@ import { type Cursor, WriteBatch } from '@kvd/lsm';
 import { FAMILY, LOCAL_SLOT, localKey, SLOT_MAX, slotPrefix } from '@kvd/replication';
 import { clearSlot, recountSlot } from '../../replica/records/slot-recount.ts';
 import { adoptLeaves, countRecords, nextSlotInUse } from '../compat/format-1-counts.ts';
-import { BackgroundJob, type JobDependencies } from '../../../resources/background.ts';
+import { BackgroundJob } from '../../../resources/background.ts';
+import type { JobDependencies } from '../../replica/dependencies.ts';
 
 const COUNTED = localKey(FAMILY.nodeState, Buffer.from('counted'));
 const RECOUNT = localKey(FAMILY.nodeState, Buffer.from('recount'));

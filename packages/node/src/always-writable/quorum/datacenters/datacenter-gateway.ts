@@ -49,7 +49,7 @@ export class DatacenterGateway {
     }
     let open = records.length;
     if (open === 0) return answer();
-    const { budget } = this.#deps;
+    const { scheduler } = this.#deps;
     let next = 0;
     const go = (): void => {
       while (next < records.length) {
@@ -58,7 +58,7 @@ export class DatacenterGateway {
           if (outcome.status !== 'ok') refused.set(record.item, refusalOf(outcome));
           if (--open === 0) answer();
         });
-        if (budget.isSpent && next < records.length) return budget.later(go);
+        if (scheduler.isSpent && next < records.length) return scheduler.later(go);
       }
     };
     go();

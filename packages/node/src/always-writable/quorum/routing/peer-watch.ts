@@ -19,7 +19,7 @@ import { isAddress } from '../../replica/records/known-address.ts';
 import type { StageDependencies } from '../stage.ts';
 
 export interface PeerWatchDependencies
-  extends Pick<StageDependencies, 'self' | 'replica' | 'budget' | 'wakeAt' | 'now' | 'run'> {
+  extends Pick<StageDependencies, 'self' | 'replica' | 'scheduler' | 'wakeAt' | 'now' | 'run'> {
   readonly copies: ReplicaStates;
   readonly currentSlots: CurrentSlots;
   readonly membership: Membership;
@@ -33,10 +33,10 @@ export class PeerWatch {
   readonly hints: HintKeeper;
 
   constructor(deps: PeerWatchDependencies) {
-    const { replica, budget, now, run, wakeAt } = deps;
+    const { replica, scheduler, now, run, wakeAt } = deps;
     this.#deps = deps;
     const kept = (target: string): void => run(() => this.kept(target, now()));
-    this.hints = new HintKeeper({ replica, budget, wakeAt, now, kept });
+    this.hints = new HintKeeper({ replica, scheduler, wakeAt, now, kept });
   }
 
   connected(node: string, now: number): void {

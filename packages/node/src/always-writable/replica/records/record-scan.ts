@@ -27,7 +27,7 @@ import {
   typeOfValue,
   winner,
 } from '@kvd/replication';
-import type { TurnBudget } from '../../../resources/scheduler.ts';
+import type { Scheduler } from '../../../resources/scheduler.ts';
 import { PLACE_BYTES } from './known-address.ts';
 
 export type ScanRange = Pick<ScanMessage, 'database' | 'generation' | 'fromSlot' | 'toSlot' | 'after' | 'limit'>;
@@ -58,7 +58,7 @@ export interface RecordScanDependencies {
   /** The seed of record hashes. */
   readonly seed: number;
   /** A page ends when the turn is spent. */
-  readonly budget?: Pick<TurnBudget, 'isSpent'>;
+  readonly scheduler?: Pick<Scheduler, 'isSpent'>;
   /** Whether a collection of this type has a header but no elements. Its key does not exist. */
   readonly isEmptied?: (address: Buffer, type: number) => boolean;
 }
@@ -83,7 +83,7 @@ export function scanRecords(dependencies: RecordScanDependencies, range: ScanRan
     if (covered !== undefined) return { records, covered };
     if (end > range.toSlot) return { records, covered: NOTHING };
     from = slotPrefix(end);
-    if (dependencies.budget?.isSpent) return { records, covered: from };
+    if (dependencies.scheduler?.isSpent) return { records, covered: from };
   }
 }
 

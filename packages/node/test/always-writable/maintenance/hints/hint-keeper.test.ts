@@ -25,7 +25,7 @@ function scene() {
   };
   const keeper = new HintKeeper({
     replica: { counters: scene.counters, merges } as never,
-    budget: {
+    scheduler: {
       get isSpent() {
         return scene.time <= 0;
       },
