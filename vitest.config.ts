@@ -30,6 +30,7 @@ const SLOW = [
   'packages/ring/test/planner.test.ts',
   'test/mutants/caught.test.ts',
   'test/simulation/checkers.test.ts',
+  'test/simulation/scenarios/bystanders/counted-waits.test.ts',
   'test/simulation/scenarios/commands/collections.test.ts',
   'test/simulation/scenarios/cluster/bootstrap-by-tables.test.ts',
   'test/simulation/scenarios/cluster/busy-machines.test.ts',

@@ -16,6 +16,7 @@ const BENCHMARKS: Readonly<Record<string, string>> = {
   tls: 'the cost of TLS',
   'slow-node': 'latency while one node is slow, paused or gone',
   'killed-node': 'throughput and errors while a node is killed and restarted',
+  bystanders: "the latency of small requests beside another client's large work, a backup, a rebuild or a join",
   overload: 'three nodes at twice their peak load',
   pauses: 'the longest turns of the event loop',
   'large-collections': 'writes and reads of a million elements',

@@ -29,7 +29,7 @@ export async function startCluster(size: number, config: Partial<NodeConfig>): P
   return world;
 }
 
-function runtimeOf(world: World, id: string): Runtime {
+export function runtimeOf(world: World, id: string): Runtime {
   const { timers, network } = world;
   const random = new SeedRandom(1).stream(id);
   const clock = { monotonicMs: () => world.nowMs, wallMs: () => START_MS + Math.floor(world.nowMs) };

@@ -28,6 +28,13 @@ export class Bytes {
   }
 }
 
+/** For a world in which work takes time. */
+export interface TurnHooks {
+  afterEvent(): void;
+  /** A real node counts its turns from here. */
+  beforeDeferred(): void;
+}
+
 /** A queue of callbacks that reuses its array. */
 class Phase {
   readonly #callbacks: (() => void)[] = [];
@@ -38,9 +45,12 @@ class Phase {
   }
 
   /** Callbacks that are added meanwhile wait for the next run. */
-  run(): void {
+  run(hooks: TurnHooks | undefined): void {
     const count = this.length;
-    for (let i = 0; i < count; i++) this.#callbacks[i]?.();
+    for (let i = 0; i < count; i++) {
+      this.#callbacks[i]?.();
+      hooks?.afterEvent();
+    }
     this.#callbacks.copyWithin(0, count, this.length);
     this.length -= count;
   }
@@ -59,6 +69,12 @@ export class World {
   /** The earliest is last. */
   readonly #timers: Timer[] = [];
   readonly #listeners = new Map<number, (socket: Socket) => void>();
+
+  readonly #hooks: TurnHooks | undefined;
+
+  constructor(hooks?: TurnHooks) {
+    this.#hooks = hooks;
+  }
 
   readonly timers: Timers = {
     set: (delayMs, callback) => {
@@ -119,18 +135,21 @@ export class World {
   }
 
   #turn(): void {
-    this.nowMs += TURN_MS;
-    if (this.input.length + this.#deferred.length === 0) this.nowMs = this.#nextTimerMs;
-    while (this.#timers.length > 0 && this.#nextTimerMs <= this.nowMs) {
+    if (this.input.length + this.#deferred.length > 0) this.nowMs += TURN_MS;
+    else this.nowMs = Math.max(this.nowMs, this.#nextTimerMs);
+    const startMs = this.nowMs;
+    while (this.#timers.length > 0 && this.#nextTimerMs <= startMs) {
       this.counts.timers++;
       this.#timers.pop()?.callback();
+      this.#hooks?.afterEvent();
     }
-    this.input.run();
-    this.#deferred.run();
+    this.input.run(this.#hooks);
+    this.#hooks?.beforeDeferred();
+    this.#deferred.run(this.#hooks);
   }
 
   get #nextTimerMs(): number {
-    return this.#timers.at(-1)?.atMs ?? this.nowMs;
+    return this.#timers.at(-1)?.atMs ?? this.nowMs + TURN_MS;
   }
 }
 

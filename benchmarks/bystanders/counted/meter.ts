@@ -1,0 +1,48 @@
+/** The process that counts for one system. It takes a `Task` as its argument, and prints `Counted[]`, both as JSON. */
+import { Bystanders } from '../client.ts';
+import { runEvents, setUp } from '../events.ts';
+import { SAMPLE_EVERY, work } from './count-work.ts';
+import type { Counted, Task, Wait } from './counts.ts';
+import { SimulatedSite, WORK_PER_MS } from './simulated-site.ts';
+
+const INTERVAL_MS = 7;
+/** The work that an event leaves behind counts for this long. */
+const AFTERMATH_MS = 1500;
+
+const { system, keys, events } = JSON.parse(process.argv[2] as string) as Task;
+const [small, large] = [await count(keys), await count(10 * keys)];
+const counted = [...small].map(([event, most]): Counted => ({ event, small: most, large: large.get(event) as Wait }));
+console.log(JSON.stringify(counted));
+
+async function count(keys: number): Promise<ReadonlyMap<string, Wait>> {
+  const site = new SimulatedSite(Number(system.at(-1)));
+  const most = new Map<string, Wait>();
+  let isOver = false;
+  const running = site.world.run(() => isOver, Infinity);
+  // Even the smaller run has to fill a memtable with large values.
+  const stage = { ...(await setUp(site, system, keys)), largeValues: keys / 100 };
+  const bystanders = new Bystanders(site.dial(0), 16);
+  await runEvents(stage, events, async (name, largeWork) => {
+    const requests: Promise<number>[] = [];
+    let isDone = false;
+    site.longestEvent = [];
+    const done = largeWork().then(async () => {
+      await site.wait(AFTERMATH_MS);
+      isDone = true;
+    });
+    while (!isDone) {
+      const [dueMs, before] = [site.world.nowMs + INTERVAL_MS, work[0] as number];
+      await site.wait(INTERVAL_MS);
+      // The request has arrived during the work that made its timer late.
+      const from = Math.max(before, (work[0] as number) - (site.world.nowMs - dueMs) * WORK_PER_MS);
+      requests.push(bystanders.request().then(() => Math.round((work[0] as number) - from)));
+    }
+    await done;
+    const waited = (await Promise.all(requests)).reduce((a, b) => Math.max(a, b));
+    const { length, [length >> 1]: stack = '' } = site.longestEvent;
+    most.set(name, { waited, longestStep: length * SAMPLE_EVERY, stack });
+  });
+  isOver = true;
+  await running;
+  return most;
+}
