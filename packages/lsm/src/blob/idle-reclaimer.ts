@@ -71,7 +71,7 @@ export class IdleReclaimer {
 
   async #check(): Promise<void> {
     const { tree, versions, snapshots, options } = this.#deps.parts();
-    const [{ bytesUsed, largestValueBytes }, sequence] = [tree.active, snapshots.oldest ?? tree.lastSequence];
+    const [{ bytesUsed }, sequence] = [tree.active, snapshots.oldest ?? tree.lastSequence];
     const isQuiet = this.#isUnchanged && bytesUsed - this.#memtableBytes < LITTLE_BYTES;
     [this.#version, this.#memtableBytes] = [versions.current, bytesUsed];
     if (!isQuiet) this.#checkedSequence = undefined;
@@ -80,8 +80,7 @@ export class IdleReclaimer {
     const blobBytes = blobBytesOf(tables);
     const allowedBytes = Math.max(LITTLE_BYTES, (sizeOf(tables) + blobBytes) * HIDDEN_SHARE.usual);
     // Large values that were deleted before their flush are still in the log.
-    if (bytesUsed > allowedBytes && largestValueBytes >= (options.blobValueBytesMin || Infinity))
-      return this.#deps.flush();
+    if (tree.active.valueBytesFrom(options.blobValueBytesMin || Infinity) > allowedBytes) return this.#deps.flush();
     const hidden = blobBytes > allowedBytes ? await this.#hiddenProbes(tables, sequence) : [];
     if (this.#isUnchanged && (hidden.length / PROBES) * blobBytes > allowedBytes)
       for (const { smallest, largest } of new Set(hidden.map(({ table }) => table)))

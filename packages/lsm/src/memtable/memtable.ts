@@ -31,6 +31,8 @@ const RANGE_DELETE_BYTES = 64;
 export class Memtable {
   readonly arena: SharedArrayBuffer;
   largestValueBytes = 0;
+  /** The bytes of all values, by the leading zero bits of their length. */
+  readonly #valueBytes = new Array<number>(33).fill(0);
   readonly #entries: Arena;
   readonly #view: DataView;
   readonly #table: KeyTable;
@@ -72,6 +74,12 @@ export class Memtable {
     return this.#entries.bytesUsed;
   }
 
+  /** The bytes of the values of at least this length. If there is one, those of over half the length may count too. */
+  valueBytesFrom(length: number): number {
+    if (this.largestValueBytes < length) return 0;
+    return this.#valueBytes.slice(0, Math.clz32(length) + 1).reduce((sum, bytes) => sum + bytes);
+  }
+
   /** Indexes and range deletes count, though they lie outside the arena. Below 0 when range deletes took more. */
   get bytesFree(): number {
     const outside = this.#entries.keys * KEY_INDEX_BYTES + this.#rangeDeleteBytes + (this.#fragments?.bytes ?? 0);
@@ -99,7 +107,10 @@ export class Memtable {
       applyAddition(source, value.start, value.length, this.#view, entries.valueStart(operand));
       return;
     }
-    if (kind !== KIND_MERGE && value.length > this.largestValueBytes) this.largestValueBytes = value.length;
+    if (kind !== KIND_MERGE) {
+      if (value.length > this.largestValueBytes) this.largestValueBytes = value.length;
+      (this.#valueBytes[Math.clz32(value.length)] as number) += value.length;
+    }
     const version = entries.addVersion(stored, sequence, kind, value.length);
     copyBytes(source, value.start, entries.bytes, entries.valueStart(version), value.length);
   }

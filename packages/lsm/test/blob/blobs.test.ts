@@ -204,6 +204,15 @@ describe('an idle engine', () => {
     expect(blobBytes(store.disk)).toBe(0);
   });
 
+  test('does not flush many small values for the sake of one large one', async () => {
+    const machine = new Machine();
+    const engine = await machine.open();
+    await engine.put('large', Buffer.alloc(5000));
+    await Promise.all(Array.from({ length: 5000 }, (_, i) => engine.put(`small${i}`, Buffer.alloc(300))));
+    await idle({ machine, engine });
+    expect(engine.stats().background.flushes).toBe(0);
+  });
+
   test('frees one huge value among many, after its delete was flushed', async () => {
     const store = await filled({ tableSizeBytes: 4 * 1024 * 1024 });
     await store.engine.put('key 0200 huge', Buffer.alloc(2 * LIVE_BYTES));
