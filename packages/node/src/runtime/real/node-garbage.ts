@@ -6,8 +6,13 @@ import { performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
 import { trimAllocator } from './node-allocator.ts';
 
-/** Reading the process's memory is a system call, so it is done once for this much work. */
+/**
+ * The work between two looks at the memory. Reading the process's size takes several system calls. So it is read again
+ * only when it could have reached the size for a full collection, at the rate at which a thread can fill new pages.
+ */
 const WORK_MS = 5;
+const FILLED_BYTES_PER_MS = 2 * 1024 * 1024;
+const UNREAD_MS_MAX = 100;
 /**
  * Shares of the budget: from which size of the process it collects, and after how much growth outside the heap. The
  * allocator keeps the memory that short buffers have once taken, so the cheap collection of young objects begins early.
@@ -41,6 +46,7 @@ export class NodeGarbage {
   #heapPeakBytes = 0;
   #workedMs = 0;
   #relievedMs = 0;
+  #resident = { bytes: 0, validUntilMs: -Infinity };
 
   constructor(budgetBytes: number) {
     this.#budgetBytes = budgetBytes;
@@ -59,7 +65,7 @@ export class NodeGarbage {
     if (this.#workedMs < WORK_MS || globalThis.gc === undefined) return;
     this.#workedMs = 0;
     const budget = this.#budgetBytes;
-    const resident = process.memoryUsage.rss();
+    const resident = this.#residentBytes();
     if (resident < YOUNG.from * budget) return;
     const { external_memory: buffers, total_physical_size: heap } = getHeapStatistics();
     this.#heapPeakBytes = Math.max(this.#heapPeakBytes, heap);
@@ -78,6 +84,16 @@ export class NodeGarbage {
     this.#releasePooledPages(left.total_physical_size);
     this.#heap.reset(left.total_physical_size);
     this.#outsideHeap.reset(process.memoryUsage.rss() - left.total_physical_size);
+  }
+
+  #residentBytes(): number {
+    const nowMs = performance.now();
+    if (nowMs >= this.#resident.validUntilMs) {
+      const bytes = process.memoryUsage.rss();
+      const validMs = Math.min(UNREAD_MS_MAX, (ALL.from * this.#budgetBytes - bytes) / FILLED_BYTES_PER_MS);
+      this.#resident = { bytes, validUntilMs: nowMs + validMs };
+    }
+    return this.#resident.bytes;
   }
 
   /** V8 keeps the pages of a heap that has shrunk for several seconds, and buffers cannot use them. */
