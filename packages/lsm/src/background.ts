@@ -37,7 +37,7 @@ import type { VersionEdit } from './version/version-edit.ts';
 import type { TableMeta, Version } from './version/version.ts';
 import type { Logs } from './wal/log-queue.ts';
 import type { SpaceWatch, SpaceWatchDependencies } from './writes/space-watch.ts';
-import { LEVEL0_OVERDRAFT, writeDelayMs, type WriteStall } from './writes/write-stall.ts';
+import { compactionBacklog, LEVEL0_OVERDRAFT, writeDelayMs, type WriteStall } from './writes/write-stall.ts';
 
 const RETRY_DELAY_MS = 100;
 const RETRY_DELAY_MAX_MS = 30_000;
@@ -74,6 +74,12 @@ export interface BackgroundDependencies
   readonly onDegraded: (error: LsmError) => void;
 }
 
+/** How far each kind of work is behind: 0 if not at all, and 1 or more if a caller waits for it or soon will. */
+export interface Backlog {
+  readonly flush: number;
+  readonly compaction: number;
+}
+
 /** At most one job of each kind runs at a time. Anything that changes existing tables counts as compaction. */
 type Work = 'flush' | 'compact';
 
@@ -108,6 +114,7 @@ export class Background {
     lastThreadId: 0,
   };
   #stopped = false;
+  #compactionBacklog = 0;
   /** A compaction found too little room on the disk, and no flush has been written since. */
   #isShortOfRoom = false;
   /** No compaction starts. */
@@ -137,6 +144,13 @@ export class Background {
   /** LSM_COMPACTION while background jobs keep failing, LSM_NO_SPACE where it is for want of room. */
   get degraded(): LsmError | undefined {
     return this.#degraded;
+  }
+
+  get backlog(): Backlog {
+    const { tree, options, space } = this.#dependencies;
+    if (this.#waiting.length > 0 || !this.#manual.isEmpty || space.isLow) return { flush: 1, compaction: 1 };
+    const flush = Math.max(0, tree.sealed.length - 1 + tree.active.bytesUsed / options.memtableSizeBytes);
+    return { flush, compaction: this.#compactionBacklog };
   }
 
   /** Does work that somebody asked for, after the flushes that are due. */
@@ -572,6 +586,7 @@ export class Background {
       sealedMemtables: tree.sealed.length,
       debtBytes: compactionDebtBytes(version, options, this.damaged),
     };
+    this.#compactionBacklog = compactionBacklog(options, pressure);
     const before = stall.delayMs;
     // A nearly full disk takes only deletes, and the compactions need those to get ahead.
     stall.delayMs = this.#stopped || space.isLow ? 0 : writeDelayMs(options, pressure);

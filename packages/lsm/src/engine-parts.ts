@@ -36,6 +36,7 @@ import { Tree } from './reads/tree.ts';
 import type { VersionEdit } from './version/version-edit.ts';
 import { VersionSet } from './version/version-set.ts';
 import { LogQueue, type Logs, NO_LOGS } from './wal/log-queue.ts';
+import { SmallWrites } from './writes/small-writes.ts';
 import { WritePath } from './writes/write-path.ts';
 import { WriteStall } from './writes/write-stall.ts';
 
@@ -144,7 +145,7 @@ async function openLocked(locked: Locked): Promise<EngineParts> {
   health.onFailure((error) => events.emit({ type: 'error', error }));
   const prefetcher = new Prefetcher({ tables, latency, loader }, openTablesMax);
   const kept = { blocks, tables, counters, latency, prefetcher, loader, open, rewrites, health, events, snapshots };
-  const base = { ...locked, ...kept, fileNumberMin: 1 };
+  const base = { ...locked, ...kept, smallWrites: new SmallWrites(options.memtableSizeBytes), fileNumberMin: 1 };
   try {
     return await openOnce(base).catch((error) => openFull(base, error));
   } catch (error) {
@@ -174,6 +175,7 @@ interface Kept {
   readonly health: Health;
   readonly events: EventHub;
   readonly snapshots: SnapshotList;
+  readonly smallWrites: SmallWrites;
 }
 
 interface Base extends Locked, Kept {
@@ -367,14 +369,23 @@ function assemble(base: Base, writers: Writers, recovered: Recovered): EnginePar
     ...{ tree, snapshots, logs, health, options, rows, deadSpans, space },
     onSealed: () => background.poke(),
   });
-  const patientWrites = new PatientWrites(writes, options.sealedMemtablesMax, () => background.degraded);
+  const patientWrites = new PatientWrites({
+    path: writes,
+    stall: writers.stall,
+    smallWrites: base.smallWrites,
+    sealedMemtablesMax: options.sealedMemtablesMax,
+    trouble: () => background.degraded,
+  });
   const background = new Background({
     ...{ fileSystem, directory, timers, random, tasks, tree, snapshots, options, open, rewrites, space },
     ...writers,
     log,
     events,
     evict: (number) => tables.remove(number),
-    onRoom,
+    onRoom: () => {
+      base.smallWrites.flushed();
+      onRoom();
+    },
     onDegraded: (error) => patientWrites.refuse(error),
   });
   // Deletes that were not worth a rewrite become worth it when the disk is nearly full.

@@ -16,3 +16,7 @@ export { crc32 } from './encoding/checksum.ts';
 export { retained } from './encoding/copy-bytes.ts';
 export { TRANSIENT } from './reads/lookup.ts';
 export { withFile } from './file-system/io-error.ts';
+export type { Backlog } from './background.ts';
+export { backlogOf, favourSmallWrites } from './sharing.ts';
+export type { Shares, WorkShares } from './task-runner/work-shares.ts';
+export { workSharesOf } from './task-runner/worker-runner.ts';

@@ -141,6 +141,10 @@ export interface ManualTask {
 export class ManualWork {
   #tasks: ManualTask[] = [];
 
+  get isEmpty(): boolean {
+    return this.#tasks.length === 0;
+  }
+
   add(task: ManualTask): void {
     this.#tasks.push(task);
   }

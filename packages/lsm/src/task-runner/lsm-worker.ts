@@ -1,19 +1,30 @@
 /** The worker thread: takes jobs, runs them on the real disk, and answers. Keeps no state. */
-import { parentPort, threadId } from 'node:worker_threads';
-import { setImmediate } from 'node:timers/promises';
+import { parentPort, threadId, workerData } from 'node:worker_threads';
+import { setImmediate, setTimeout } from 'node:timers/promises';
 import { jobInSlices } from '../compaction/compactor.ts';
 import { isUrgent, type Job, type JobResult } from '../compaction/job.ts';
 import { engineClosed } from '../errors.ts';
 import { loadExtensions } from '../extensions.ts';
 import { NodeFileSystem } from '../file-system/node-file-system.ts';
 import { workInBackground } from '../runtime/node-thread-priority.ts';
-import { atOnce } from '../sstable/table-check.ts';
+import type { File, OpenMode } from '../file-system/file-system.ts';
+import { syncingInPieces } from '../file-system/piecewise-sync.ts';
+import { WorkShares } from './work-shares.ts';
 import { pacer } from './pacer.ts';
 import { errorToData, type WorkerReply, type WorkerRequest } from './worker-messages.ts';
 
 const port = parentPort;
 if (port === null) throw new Error('lsm-worker.ts is started by worker-runner.ts only');
-const fileSystem = new NodeFileSystem();
+const shares = new WorkShares(workerData);
+
+class JobFileSystem extends NodeFileSystem {
+  override open(path: string, mode: OpenMode): File {
+    const file = super.open(path, mode);
+    return mode === 'create' ? syncingInPieces(file, () => shares.areSet) : file;
+  }
+}
+
+const fileSystem = new JobFileSystem();
 // Threads that answer requests go first.
 workInBackground();
 
@@ -21,6 +32,8 @@ workInBackground();
 const nobody = new Int32Array(new SharedArrayBuffer(4));
 const pace = pacer({ nowMs: () => performance.now(), waitMs: (ms) => void Atomics.wait(nobody, 0, 0, ms) });
 
+/** A job rests, and the memory is read, once for this much work. */
+const STRETCH_MS = 4;
 const GROWTH_BYTES = 16 * 1024 * 1024;
 /** The least memory of the process since this thread's last collection. */
 let leastResidentBytes = 0;
@@ -67,18 +80,36 @@ async function answer(id: number, job: Job): Promise<WorkerReply> {
   try {
     if (job.extensionModules.length > 0) await loadExtensions(job.extensionModules);
     const work = jobInSlices(job, { fileSystem, threadId, pace });
-    return { id, memoryBytes, result: isUrgent(job) ? atOnce(work) : await inTurns(id, work) };
+    return { id, memoryBytes, result: isUrgent(job) ? atOnce(job, work) : await inTurns(id, job, work) };
   } catch (error) {
     return { id, memoryBytes, error: errorToData(error) };
   }
 }
 
-async function inTurns(id: number, work: Generator<number, JobResult>): Promise<JobResult> {
+function atOnce(job: Job, work: Generator<number, JobResult>): JobResult {
+  for (;;) {
+    const { result, restMs } = runStretch(job, work);
+    if (result !== undefined) return result;
+    if (restMs > 0) Atomics.wait(nobody, 0, 0, restMs);
+  }
+}
+
+async function inTurns(id: number, job: Job, work: Generator<number, JobResult>): Promise<JobResult> {
   for (;;) {
     // Thrown inside the job, so that it closes and removes its files.
-    const { done, value } = cancelled.has(id) ? work.throw(engineClosed()) : work.next();
-    if (done === true) return value;
+    if (cancelled.has(id)) work.throw(engineClosed());
+    const { result, restMs } = runStretch(job, work);
+    if (result !== undefined) return result;
     collectIfGrown();
-    await setImmediate();
+    await (restMs > 0 ? setTimeout(restMs) : setImmediate());
+  }
+}
+
+function runStretch(job: Job, work: Generator<number, JobResult>): { result?: JobResult; restMs: number } {
+  for (const startMs = performance.now(); ; ) {
+    const { done, value } = work.next();
+    if (done === true) return { result: value, restMs: 0 };
+    const workedMs = performance.now() - startMs;
+    if (workedMs >= STRETCH_MS) return { restMs: shares.restMs(job, workedMs) };
   }
 }

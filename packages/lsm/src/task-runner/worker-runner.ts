@@ -17,6 +17,7 @@ import { nodeTimers } from '../runtime/node-timers.ts';
 import { suspendHeapFlags } from '../runtime/node-heap-flags.ts';
 import { InlineRunner } from './inline-runner.ts';
 import type { JobDone, TaskRunner } from './task-runner.ts';
+import { WorkShares } from './work-shares.ts';
 import { errorFromData, type WorkerReply, type WorkerRequest } from './worker-messages.ts';
 
 /** A bundle in CommonJS has no `import.meta`. */
@@ -48,6 +49,13 @@ export interface WorkerRunnerOptions {
   readonly heapBytesMax?: number;
 }
 
+const workShares = new WeakMap<TaskRunner, WorkShares>();
+
+/** Undefined for any other kind of runner. */
+export function workSharesOf(tasks: TaskRunner): WorkShares | undefined {
+  return workShares.get(tasks);
+}
+
 export class WorkerRunner implements TaskRunner {
   readonly #workerUrl: URL;
   readonly #resourceLimits: ResourceLimits;
@@ -62,6 +70,7 @@ export class WorkerRunner implements TaskRunner {
 
   constructor(options: WorkerRunnerOptions = {}) {
     this.#workerUrl = options.workerUrl ?? DEFAULT_WORKER;
+    workShares.set(this, new WorkShares());
     const heapBytes = options.heapBytesMax ?? 0;
     const heapMb = Math.ceil(heapBytes / 2 ** 20);
     this.#resourceLimits =
@@ -154,6 +163,7 @@ export class WorkerRunner implements TaskRunner {
     try {
       const worker = new Worker(this.#workerUrl, {
         name: 'kvd-lsm',
+        workerData: workShares.get(this)?.memory,
         // Not inherited: the parent may run with options that a worker refuses.
         execArgv: FROM_SOURCES ? ['--conditions=source'] : [],
         resourceLimits: this.#resourceLimits,

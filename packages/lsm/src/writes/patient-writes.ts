@@ -14,6 +14,8 @@ import type { Durability } from '../options.ts';
 import type { WritePath } from './write-path.ts';
 import type { LoggedMemtable } from '../reads/tree.ts';
 import type { WriteBatch } from './write-batch.ts';
+import type { SmallWrites } from './small-writes.ts';
+import type { WriteStall } from './write-stall.ts';
 
 interface WaitingWrite {
   readonly batch: WriteBatch;
@@ -21,8 +23,19 @@ interface WaitingWrite {
   readonly done: Done;
 }
 
+export interface PatientWritesDependencies {
+  readonly path: WritePath;
+  readonly stall: WriteStall;
+  readonly smallWrites: SmallWrites;
+  readonly sealedMemtablesMax: number;
+  /** Returns the error that may keep room from coming back for long. */
+  readonly trouble: () => LsmError | undefined;
+}
+
 export class PatientWrites {
   readonly #path: WritePath;
+  readonly #stall: WriteStall;
+  readonly #smallWrites: SmallWrites;
   readonly #trouble: () => LsmError | undefined;
   /** How many memtables beyond `sealedMemtablesMax` may wait for their flush. */
   readonly #overdraft: number;
@@ -32,8 +45,9 @@ export class PatientWrites {
   /** Writes that were made, and are as durable as asked, in the order in which they are answered. */
   #unanswered: { readonly blocker: LoggedMemtable; readonly done: Done }[] = [];
 
-  /** `trouble` returns the error that may keep room from coming back for long. */
-  constructor(path: WritePath, sealedMemtablesMax: number, trouble: () => LsmError | undefined) {
+  constructor({ path, stall, smallWrites, sealedMemtablesMax, trouble }: PatientWritesDependencies) {
+    this.#stall = stall;
+    this.#smallWrites = smallWrites;
     this.#path = path;
     this.#trouble = trouble;
     this.#overdraft = sealedMemtablesMax;
@@ -54,8 +68,16 @@ export class PatientWrites {
   /** As `WritePath.commit`, for `Engine.commit`. */
   commit(batch: WriteBatch, durability: Durability, done: Done): void {
     const path = this.#path;
-    if (path.hasRoom || !batch.isPatient || this.#trouble() !== undefined) path.commit(batch, durability, done);
-    else path.commit(batch, durability, (error) => this.#answer(done, error), this.#overdraft);
+    const waitsForRoom = !path.hasRoom && batch.isPatient && this.#trouble() === undefined;
+    if (waitsForRoom || this.#stall.delayMs > 0) this.#commitUnderPressure(batch, durability, done, waitsForRoom);
+    else path.commit(batch, durability, done);
+  }
+
+  #commitUnderPressure(batch: WriteBatch, durability: Durability, done: Done, waitsForRoom: boolean): void {
+    const mayPass = this.#smallWrites.admit(batch);
+    const answered: Done = (error) => (waitsForRoom && !mayPass ? this.#answer(done, error) : done(error));
+    if (mayPass) this.#stall.exempt.add(answered);
+    this.#path.commit(batch, durability, answered, waitsForRoom ? this.#overdraft : 0);
   }
 
   /**

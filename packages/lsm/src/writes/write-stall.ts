@@ -37,6 +37,14 @@ export function writeDelayMs(options: ResolvedOptions, pressure: WritePressure):
   return worst * worst * options.writeDelayMaxMs;
 }
 
+/** 0 while compaction keeps up, and 1 where the delay begins. */
+export function compactionBacklog(options: ResolvedOptions, { level0Tables, debtBytes }: WritePressure): number {
+  return Math.max(
+    share(level0Tables, options.level0CompactionTables, options.level0CompactionTables * 2),
+    share(debtBytes, 0, options.level1SizeBytes * DEBT_SOFT),
+  );
+}
+
 /**
  * The delay begins at half of the sealed memtables allowed, so that a burst delays nobody. Even the smallest delay
  * makes a writer that awaits each put a thousand times slower.
@@ -55,6 +63,8 @@ const DELAY_MS_MIN = 0.5;
 export class WriteStall {
   readonly #timers: Timers;
   readonly #held = new Map<TimerHandle, readonly Done[]>();
+  /** These writers are never held back. */
+  readonly exempt: WeakSet<Done> = new WeakSet();
   delayMs = 0;
   /** Answers that were held back since open. */
   delayedAnswers = 0;
@@ -69,6 +79,12 @@ export class WriteStall {
       for (const done of waiting) done();
       return;
     }
+    const held = waiting.filter((done) => !this.exempt.has(done));
+    if (held.length > 0) this.#hold(held);
+    for (const done of waiting) if (this.exempt.has(done)) done();
+  }
+
+  #hold(waiting: readonly Done[]): void {
     this.delayedAnswers += waiting.length;
     const handle = this.#timers.setTimer(this.delayMs, () => {
       this.#held.delete(handle);

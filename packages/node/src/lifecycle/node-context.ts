@@ -8,6 +8,7 @@ import type { Driver } from '../always-writable/driver/driver.ts';
 import { NodeError } from '../errors.ts';
 import type { ClusterState } from '../membership/cluster-state.ts';
 import type { ReplicaStates } from '../membership/replica-states.ts';
+import type { DiskShares } from '../resources/disk-shares.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { RespServer } from '../clients/server.ts';
 import type { NodeServices } from '../services/services.ts';
@@ -18,6 +19,7 @@ const POLL_MS = 5;
 /** The parts that exist so far. A restart within the process replaces them one by one, so read them at each use. */
 export interface Running {
   engine?: Engine;
+  diskShares?: DiskShares;
   driver?: Driver;
   transport?: Transport;
   consistent?: ConsistentDatabases;

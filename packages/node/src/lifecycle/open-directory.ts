@@ -1,7 +1,9 @@
 /** Opens the engine of a data directory. A corrupt directory is moved aside, and what is readable is salvaged. */
 import { Engine, type EngineDependencies, type EngineOptions } from '@kvd/lsm';
+import { favourSmallWrites } from '@kvd/lsm/internal';
 import type { Ring } from '@kvd/ring';
 import { isCausedBy } from '../errors.ts';
+import { DiskShares } from '../resources/disk-shares.ts';
 import { CONNECTIONS_MAX } from '../settings/client-limits.ts';
 import { memoryShares } from '../settings/memory-shares.ts';
 import { refuse, takeOver, unfinishedRefusal } from './salvage.ts';
@@ -110,6 +112,8 @@ async function openEngine(node: NodeContext, openTablesMax: number): Promise<Eng
     },
     engineDependencies(node),
   );
+  favourSmallWrites(running.engine);
+  diskSharesOf(node).add(running.engine);
   return running.engine;
 }
 
@@ -125,14 +129,22 @@ function sizesForSmallDisk(diskBytes: number, memtableBytes: number): EngineOpti
 }
 
 /** Opens the engine of a consistent database. It shares the node's worker thread. */
-export function openDatabaseEngine(node: NodeContext, path: string, options: EngineOptions): Promise<Engine> {
+export async function openDatabaseEngine(node: NodeContext, path: string, options: EngineOptions): Promise<Engine> {
   const openTablesMax = Math.min(DATABASE_TABLES_MAX, Math.ceil((node.runtime.openFilesMax ?? Infinity) / 64));
   const all = { level0CompactionTables: LEVEL_0_TABLES, ...options, ...node.config.engine, openTablesMax };
-  return Engine.open(path, all, engineDependencies(node));
+  const engine = await Engine.open(path, all, engineDependencies(node));
+  diskSharesOf(node).add(engine);
+  return engine;
 }
 
-function engineDependencies({ runtime, running }: NodeContext): EngineDependencies {
-  const { clock, timers, random, fileSystem, tasks, doing } = runtime;
+function diskSharesOf({ runtime, running }: NodeContext): DiskShares {
+  running.diskShares ??= new DiskShares(runtime, () => running.driver?.parts.scheduler.clients);
+  return running.diskShares;
+}
+
+function engineDependencies(node: NodeContext): EngineDependencies {
+  const { runtime, running } = node;
+  const { clock, timers, random, fileSystem, doing } = runtime;
   const named = (work: () => void) => () => {
     doing?.('engine');
     work();
@@ -140,7 +152,7 @@ function engineDependencies({ runtime, running }: NodeContext): EngineDependenci
   };
   return {
     fileSystem,
-    tasks,
+    tasks: diskSharesOf(node).tasks,
     random,
     timers: {
       monotonicMs: () => clock.monotonicMs(),

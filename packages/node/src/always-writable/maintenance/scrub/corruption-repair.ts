@@ -24,7 +24,6 @@ import { PLACE_BYTES } from '../../replica/records/known-address.ts';
 /** Soon after the start, since a disk is changed or repaired while the node is down. */
 const FIRST_SCRUB_MS = 2000;
 const SCRUB_EVERY_MS = 24 * 3600 * 1000;
-const SCRUB_BYTES_PER_SECOND = 16 * 1024 * 1024;
 const TRY_AGAIN_MS = 5000;
 /** The longest that a node keeps running after its directory has disappeared. */
 const DIRECTORY_LOOK_MS = 1000;
@@ -231,7 +230,8 @@ export class CorruptionRepair {
       // A table that stays corrupt may have more corruption than it had.
       if (!hasOtherCopies()) this.#repairLater();
     };
-    engine.verify({ bytesPerSecond: SCRUB_BYTES_PER_SECOND }).then(again, again);
+    // resources/disk-shares.ts sets its pace.
+    engine.verify().then(again, again);
   }
 }
 
