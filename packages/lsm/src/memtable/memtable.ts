@@ -1,6 +1,7 @@
 /**
  * The newest writes, in memory. A write appends to the arena and notes its key in a hash table, which serves point reads.
- * Keys are sorted only for a scan or a flush. Reads see an entry as soon as `add` returns.
+ * Reads see an entry as soon as `add` returns. Keys are sorted for a scan or a flush. While scans are expected, the writer
+ * sorts its keys in small batches, so that no scan has to sort a whole memtable.
  *
  * Entries are never removed, and only an addition changes one (encoding/addition.ts). Range deletes are kept beside the
  * arena, as fragments.
@@ -27,12 +28,16 @@ const KEY_INDEX_BYTES = 24;
 export const ENTRY_OVERHEAD_BYTES_MAX = ARENA_OVERHEAD_BYTES_MAX + KEY_INDEX_BYTES;
 /** What a range delete takes in memory, beside its keys and fragments. */
 const RANGE_DELETE_BYTES = 64;
+const SORTED_AT_ONCE = 512;
 
 export class Memtable {
   readonly arena: SharedArrayBuffer;
   largestValueBytes = 0;
   /** The bytes of all values, by the leading zero bits of their length. */
   readonly #valueBytes = new Array<number>(33).fill(0);
+  wasScanned = false;
+  /** After so many more keys, the writer sorts. Below 0 while no scan is expected. */
+  #keysUntilSort: number;
   readonly #entries: Arena;
   readonly #view: DataView;
   readonly #table: KeyTable;
@@ -42,7 +47,8 @@ export class Memtable {
   #fragments: FragmentList | undefined;
 
   /** `arena` must have been formatted (arena-pool.ts). */
-  constructor(arena: SharedArrayBuffer) {
+  constructor(arena: SharedArrayBuffer, expectsScans = false) {
+    this.#keysUntilSort = expectsScans ? SORTED_AT_ONCE : -1;
     this.arena = arena;
     this.#entries = new Arena(arena);
     this.#view = new DataView(arena);
@@ -99,6 +105,10 @@ export class Memtable {
     const hash = filterHash(source, key.length, key.start);
     let stored = this.#table.find(hash, source, key.start, key.length);
     if (stored === 0) {
+      if (this.#keysUntilSort-- === 0) {
+        this.#sorted.update();
+        this.#keysUntilSort = SORTED_AT_ONCE;
+      }
       stored = entries.addKey(source, key);
       this.#table.add(hash, stored);
     }
@@ -150,6 +160,8 @@ export class Memtable {
   }
 
   iterator(): InternalIterator {
+    this.wasScanned = true;
+    if (this.#keysUntilSort < 0) this.#keysUntilSort = SORTED_AT_ONCE;
     return new MemtableIterator(this.#entries, this.#sorted);
   }
 }

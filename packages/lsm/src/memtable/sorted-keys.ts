@@ -1,6 +1,6 @@
 /**
- * The keys of an arena in order. Writes and point reads do not need it, so it is brought up to date only when a scan or a
- * flush asks. The keys are kept in short sorted leaves, so that a scan after each write costs one small insertion.
+ * The keys of an arena in order. Writes and point reads do not need it, so it is brought up to date only on
+ * request. The keys are kept in short sorted leaves, so that a scan after each write costs one small insertion.
  *
  * A position is a leaf's index times LEAF_KEYS_MAX, plus the index within the leaf. It is valid until `count` changes.
  */

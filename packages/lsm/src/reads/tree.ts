@@ -139,7 +139,14 @@ export class Tree {
 
   #newMemtable(logNumber: number, bytesMin: number): LoggedMemtable {
     const arena = this.#arenas.take(bytesMin);
-    return { memtable: new Memtable(arena), logNumber, holders: 1 };
+    return {
+      memtable: new Memtable(
+        arena,
+        this.#sealed.some(({ memtable }) => memtable.wasScanned),
+      ),
+      logNumber,
+      holders: 1,
+    };
   }
 
   #leave(each: LoggedMemtable): void {
