@@ -1,4 +1,4 @@
-/** Hot keys and the slow log. */
+/** Hot keys, the heaviest clients and the slow log. */
 import { useQuery } from './api.ts';
 import { count, dateTime, milliseconds } from './format.ts';
 import { Card, Loaded, Table } from './parts.tsx';
@@ -33,6 +33,23 @@ export function ActivityPage() {
           )}
         </Loaded>
       </Card>
+      {hot.data && (
+        <Card title="Heaviest clients">
+          <Table
+            columns={['Address', 'Name', 'User', 'Member', 'Database', 'Last command', 'Cost/s']}
+            empty="No client has sent much recently."
+            rows={hot.data.clients.map(({ address, name, user, member, database, command, costPerSecond }) => [
+              address,
+              <span class="data">{name || '–'}</span>,
+              user,
+              member,
+              database,
+              command,
+              count(costPerSecond),
+            ])}
+          />
+        </Card>
+      )}
       <Card title="Slow log">
         <Loaded query={slow}>
           {({ entries, missing }) => (

@@ -8,6 +8,8 @@ export { SLOT_COUNT, slotOf } from '@kvd/ring';
 export { shardsOf } from './keyspaces/database-layout.ts';
 export { type FlushNote, nameOfNote } from './backup/flush-notes.ts';
 export type { DatabaseStatus } from './consistent/group/status.ts';
+export type { GroupTotals } from './resources/group-times.ts';
+export type { HeavyClient } from './sessions/heavy-clients.ts';
 export type { HotShard } from './stats/hot-keys.ts';
 export type { TransferProgress } from './always-writable/maintenance/bootstrap/transfer-meter.ts';
 export type { ConsoleHandler, ConsoleRequest } from './admin/admin-server.ts';

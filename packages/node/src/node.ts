@@ -35,6 +35,7 @@ import { Applicants } from './membership/applicants.ts';
 import { dialledHost, whoIsThere } from './membership/member-addresses.ts';
 import type { Runtime, Socket } from './runtime/runtime.ts';
 import type { FileShares } from './runtime/open-files.ts';
+import { heavyClients } from './sessions/heavy-clients.ts';
 import { RespServer } from './clients/server.ts';
 import type { NodeServices } from './services/services.ts';
 import { nodeStats } from './lifecycle/node-stats.ts';
@@ -161,6 +162,7 @@ export class KvdNode {
     return {
       stats: () => services.stats(),
       clients: server.clients,
+      heavyClients: (count) => heavyClients(server.clients.sessions(), this.#runtime.clock.monotonicMs(), count),
       tls: this.#runtime.tls,
       lastBackupMs: () => services.checkpoints.lastBackupMs,
       memoryMaxBytes: this.config.maxMemoryBytes,

@@ -1,7 +1,8 @@
-/** The hot keys and the slow log of all members. */
+/** The hot keys, the heaviest clients and the slow log of all members. */
 import type { Buffer } from 'node:buffer';
 import { hotOf, totalHot } from '../kvctl/commands/hot.ts';
 import { membersOf } from '../kvctl/member-connections.ts';
+import { heaviest, heavyClientsOf } from '../kvctl/time-shares.ts';
 import { shown } from '../byte-text.ts';
 import { askMembers, type Call, type MemberAnswer } from './call.ts';
 
@@ -11,9 +12,12 @@ const SLOW_ENTRIES_MAX = 50;
 type SlowEntry = readonly [id: number, seconds: number, us: number, args: readonly Buffer[], client: Buffer];
 
 export async function hot(call: Call) {
-  const answers = await askMembers(call, await membersOf(call.connection), hotOf);
-  const keys = totalHot(answers.flatMap(({ result }) => result ?? [])).keys.slice(0, HOT_KEYS_MAX);
-  return { keys: keys.map((each) => ({ ...each, key: shown(each.key) })), missing: missing(answers) };
+  const answers = await askMembers(call, await membersOf(call.connection), (connection) =>
+    Promise.all([hotOf(connection), heavyClientsOf(connection)]),
+  );
+  const clients = heaviest(answers.map(({ member, result }) => ({ member, result: result?.[1] ?? [] })));
+  const keys = totalHot(answers.flatMap(({ result }) => result?.[0] ?? [])).keys.slice(0, HOT_KEYS_MAX);
+  return { keys: keys.map((each) => ({ ...each, key: shown(each.key) })), clients, missing: missing(answers) };
 }
 
 export async function slow(call: Call) {

@@ -1,5 +1,5 @@
 /** What each member says of itself (`KVD.STATS`). */
-import type { DatabaseStatus, MachineReport, TransferProgress } from '@kvd/node/internal';
+import type { DatabaseStatus, GroupTotals, MachineReport, TransferProgress } from '@kvd/node/internal';
 import { CliError } from '../errors.ts';
 import { formatSize } from '../size.ts';
 import { type Connection, type ConnectionTarget, isLoginRefused } from './connection.ts';
@@ -20,6 +20,7 @@ export interface MemberStats extends Partial<MachineReport> {
   readonly diskBytes?: number;
   readonly consistent?: readonly DatabaseStatus[];
   readonly transfer?: TransferProgress;
+  readonly groups?: readonly GroupTotals[];
   readonly uptimeMs: number;
   readonly incarnation: number;
   readonly hintsPending: Readonly<Record<string, number>>;

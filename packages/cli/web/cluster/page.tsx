@@ -25,6 +25,7 @@ export function ClusterPage() {
           </div>
           <Charts cluster={cluster} />
           <Members {...cluster} />
+          <TimeShares {...cluster} />
           <Databases query={databases} />
           {databases.data?.map(
             ({ database, shards }) =>
@@ -110,6 +111,22 @@ function Members({ members }: Cluster) {
           member.hints
             .map(([target, slots]) => `${count(slots)} ${slots === 1 ? 'slot' : 'slots'} for ${target}`)
             .join(', ') || '–',
+        ])}
+      />
+    </Card>
+  );
+}
+
+function TimeShares({ members }: Cluster) {
+  const names = members.find(({ groups }) => groups)?.groups?.map(({ group }) => group) ?? [];
+  return (
+    <Card title="Share of the time, and mean wait">
+      <Table
+        columns={['Member', ...names]}
+        rows={members.map(({ id, groups }, i) => [
+          <Swatch colour={colour(i)}>{id}</Swatch>,
+          ...(groups?.map(({ percent, waitMs }) => `${count(percent)} %, ${milliseconds(waitMs)}`) ??
+            names.map(() => '–')),
         ])}
       />
     </Card>

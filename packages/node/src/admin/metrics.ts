@@ -12,6 +12,8 @@ import type { NodeStats } from '../services/services.ts';
 import type { TlsStatus } from '../runtime/runtime.ts';
 import { KVD_VERSION } from '../commands/server/info.ts';
 import type { Session } from '../sessions/session.ts';
+import type { GroupTotals } from '../resources/group-times.ts';
+import type { HeavyClient } from '../sessions/heavy-clients.ts';
 import { TIME_BOUNDS_SECONDS, TimeHistogram } from '../stats/histograms.ts';
 
 /** What is asked at each scrape. */
@@ -29,6 +31,7 @@ export interface MetricSources {
   /** The keys of which this node holds a replica. */
   keys?(): number;
   lastBackupMs?(): number;
+  heavyClients?(count: number): readonly HeavyClient[];
   /** The counters are this node's own. */
   caches?(): readonly CacheStatus[];
 }
@@ -46,6 +49,8 @@ export interface MetricFamily {
   readonly type: 'counter' | 'gauge' | 'histogram';
   readonly values: readonly Sample[];
 }
+
+const HEAVY_CLIENTS = 5;
 
 /** Engine statistics that only grow (counters). The others are gauges. */
 const ENGINE_COUNTERS = /^(?:log|background(?!LastThreadId)[A-Z]|delayedAnswers$)/;
@@ -136,9 +141,41 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
     ...databaseFamilies(sources.shards?.() ?? node.consistent ?? []),
     ...transactionFamilies(node.consistent ?? []),
     ...cacheFamilies(sources.caches?.() ?? []),
+    ...groupFamilies(node.groups ?? []),
+    heavyFamily(sources.heavyClients?.(HEAVY_CLIENTS) ?? []),
     ...clientFamilies(clients),
     ...(tls === undefined ? [] : tlsFamilies(tls)),
   ];
+}
+
+function groupFamilies(groups: readonly GroupTotals[]): readonly MetricFamily[] {
+  const each = (name: string, help: string, valueIn: (totals: GroupTotals) => number): MetricFamily =>
+    family(
+      `kvd_scheduler_${name}_total`,
+      'counter',
+      help,
+      groups.map((totals) => ({ labels: { group: totals.group }, value: valueIn(totals) })),
+    );
+  return [
+    each('run_seconds', 'Time of the main thread that the scheduling group has used.', ({ runMs }) => runMs / 1000),
+    each('steps', 'Steps of the group that were queued.', ({ steps }) => steps),
+    each('wait_seconds', 'The sum of the waits of those steps.', ({ waitedMs }) => waitedMs / 1000),
+  ];
+}
+
+/** The label has no port, because each new connection would begin a new series. */
+function heavyFamily(clients: readonly HeavyClient[]): MetricFamily {
+  const byHost = Map.groupBy(clients, ({ address }) => address.replace(/:\d+$/, ''));
+  const samples = Array.from(byHost, ([host, own]) => ({
+    labels: { host },
+    value: own.reduce((sum, each) => sum + each.costPerSecond, 0),
+  }));
+  return family(
+    'kvd_heavy_client_cost',
+    'gauge',
+    'The recent cost per second of the heaviest connections, by their host.',
+    samples,
+  );
 }
 
 function transactionFamilies(databases: readonly DatabaseStatus[]): readonly MetricFamily[] {

@@ -58,7 +58,7 @@ export class CommandGate {
     // Commands without keys never wait here, so PING, INFO and administration work under any load.
     else if (scheduler.load === 0 && !this.#isWithinShare && !session.isClientGone && isOnKeys(session, args)) {
       this.awaitsAdmission = true;
-      admission.wait(this.#onAdmitted, services);
+      admission.wait(this.#onAdmitted, services, Math.min(session.usage.cost, ADMITTED_AT_ONCE));
     }
     return !this.awaitsAdmission;
   }

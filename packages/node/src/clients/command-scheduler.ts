@@ -7,6 +7,7 @@
 import { type Command, errorOf, isInPieces, type RespValue, weightOf } from '@kvd/redis';
 import * as errors from '../commands/common/reply-errors.ts';
 import { runPipeline } from '../commands/execution/pipeline.ts';
+import { BYTES_PER_COST } from '../resources/client-usage.ts';
 import { Fifo } from '../runtime/fifo.ts';
 import { isLarge, type Place } from '../sessions/large-requests.ts';
 import { REFUSED_REPLY_BYTES } from '../settings/client-limits.ts';
@@ -63,6 +64,7 @@ export class CommandScheduler implements CommandOwner {
     const { clients, queued, watchedBytes } = session;
     const nowMs = (session.lastActiveMs = this.nowMs ??= this.#readClock());
     clients.commandsProcessed++;
+    session.usage.total += 1 + Math.floor(bytes / BYTES_PER_COST);
     clients.rates.look(nowMs, clients);
     // Do this now, not when the command starts: a later SELECT must not affect it.
     const resolved = resolveFor(services, session, args, bytes);
@@ -186,7 +188,10 @@ export class CommandScheduler implements CommandOwner {
   measure(nowMs?: number): void {
     if (this.#unmeasured.length === 0) return;
     const answeredMs = (this.answeredMs = nowMs ?? this.#readClock());
+    const { services, input } = this.#context;
+    const tookMs = measure(this.#unmeasured.shift() as RunningCommand, answeredMs);
     while (this.#unmeasured.length > 0) measure(this.#unmeasured.shift() as RunningCommand, answeredMs);
+    this.session.usage.answered(services.scheduler, tookMs, answeredMs, this.unanswered === 0 && !input.hasMore);
   }
 
   /** Answers the started commands with an error instead of waiting for them. The mode must be `refusing`. */

@@ -1,8 +1,10 @@
 /** No client holds the event loop: when a turn is spent, its commands and the rest of a long reply wait for a later one. */
+import type { ClientUsage } from '../resources/client-usage.ts';
 import type { Scheduler } from '../resources/scheduler.ts';
 
 export class ConnectionTurn {
   readonly #scheduler: Scheduler;
+  readonly #usage: ClientUsage;
   readonly #work: () => void;
   /**
    * - `shared`: the connection works unless the turn is spent or others wait for one.
@@ -11,8 +13,9 @@ export class ConnectionTurn {
    */
   #state: 'shared' | 'awaited' | 'granted' | 'own' = 'shared';
 
-  constructor(scheduler: Scheduler, work: () => void) {
+  constructor(scheduler: Scheduler, usage: ClientUsage, work: () => void) {
     this.#scheduler = scheduler;
+    this.#usage = usage;
     this.#work = work;
   }
 
@@ -28,7 +31,7 @@ export class ConnectionTurn {
   }
 
   wait(): void {
-    if (!this.isAwaited) this.#scheduler.later(this.grant);
+    if (!this.isAwaited) this.#scheduler.request(this.grant, this.#usage.cost);
     this.#state = 'awaited';
   }
 

@@ -78,7 +78,7 @@ export class Connection {
     this.session = session;
     this.input = new ConnectionInput(socket, session, services.memory, flush);
     this.output = new ConnectionOutput(socket, session.clients.output, services.memory);
-    this.turn = new ConnectionTurn(services.scheduler, flush);
+    this.turn = new ConnectionTurn(services.scheduler, session.usage, flush);
     this.replies = new ReplyQueue(this, owner.writer);
     this.scheduler = new CommandScheduler(this);
     this.#gate = new CommandGate(this, flush);

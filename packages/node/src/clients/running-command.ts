@@ -143,8 +143,8 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
 
 const SECRET_COMMANDS = new Set(['auth', 'hello', 'config|set', 'acl|setuser', 'acl|dryrun']);
 
-/** Records the statistics of an answered command: its duration, whether it failed, and the slow log. */
-export function measure(entry: RunningCommand, nowMs: number): void {
+/** Records the statistics of an answered command: its duration, whether it failed, and the slow log. Returns the duration. */
+export function measure(entry: RunningCommand, nowMs: number): number {
   const { session, services } = entry;
   const elapsedMs = nowMs > entry.startedMs ? nowMs - entry.startedMs : 0;
   const { times, slowLog, commandStats, admission } = session.clients;
@@ -156,6 +156,7 @@ export function measure(entry: RunningCommand, nowMs: number): void {
   }
   if (slowLog.admits(elapsedMs, nowMs)) noteSlow(entry, elapsedMs, session, services);
   times[entry.kind].observe(elapsedMs);
+  return elapsedMs;
 }
 
 /** Passwords and unknown commands are not logged. */

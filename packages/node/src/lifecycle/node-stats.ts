@@ -51,6 +51,7 @@ export function nodeStats(parts: NodeParts, driver: Driver, running: Running, st
       ...prefixed('transport', parts.transport.counters),
     },
     hintsPending,
+    groups: parts.scheduler.times.totals(),
     keptFlushes: parts.flushes.stats,
     transfer: parts.transferMeter.progress,
     consistent: parts.consistent.statuses,

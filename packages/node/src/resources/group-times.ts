@@ -54,14 +54,14 @@ export class GroupTimes {
 
   /**
    * A request that finds the turn free runs within its event, where reading the clock would cost too much. That time
-   * is divided by the cost of the requests. Without requests, it has gone to heartbeats.
+   * is divided by the cost of the requests. A node without clients has spent it on the requests of its peers.
    */
   totals(): readonly Readonly<GroupTotals>[] {
     this.#switchTo(this.#running);
     const [costs, unchargedMs] = [this.#costs, Math.max(0, this.#busyMs() - this.#chargedMs)];
     const cost = costs['small-requests'] + costs['large-requests'];
     this.#chargedMs += unchargedMs;
-    if (cost === 0) this.#totals.consensus.runMs += unchargedMs;
+    if (cost === 0) this.#totals['small-requests'].runMs += unchargedMs;
     else
       for (const group of ['small-requests', 'large-requests'] as const) {
         this.#totals[group].runMs += (unchargedMs * costs[group]) / cost;

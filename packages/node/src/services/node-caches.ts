@@ -13,7 +13,7 @@ import { NO_LIMIT, sizeLimitOf } from '../keyspaces/size-limits.ts';
 import { Evictor } from '../always-writable/maintenance/eviction/evictor.ts';
 import type { Broker } from '../messaging/broker.ts';
 import { isEviction } from '../requests/internal-operations.ts';
-import { NextStep } from '../runtime/next-step.ts';
+import { BackgroundJob } from '../resources/background.ts';
 import type { NodeParts } from './node-parts.ts';
 import type { NodeServices } from './services.ts';
 
@@ -39,7 +39,7 @@ export class NodeCaches {
   readonly #sizes: SizeReports;
   readonly #pinned: PinnedKeys;
   readonly #evictors = new Map<number, Evictor>();
-  readonly #ticks: NextStep;
+  readonly #ticks: BackgroundJob;
   #active: readonly Cache[] = [];
   #accesses: AccessTable | undefined;
   #delayed: DelayedWrite[] = [];
@@ -62,7 +62,7 @@ export class NodeCaches {
       },
     });
     this.#pinned = new PinnedKeys(broker);
-    this.#ticks = new NextStep(parts.runtime.timers, () => this.#tick());
+    this.#ticks = new BackgroundJob({ timers: parts.runtime.timers, background: parts.background }, () => this.#tick());
   }
 
   start(): void {
@@ -89,7 +89,7 @@ export class NodeCaches {
     if (this.#isReleasing || this.#ticks.isStopped || !isAnyBehind(cache)) return false;
     if (operation.type === 'commands' && (operation.isReadOnly || isEviction(operation))) return false;
     this.#delayed.push({ cache, send, untilMs: this.#nowMs + DELAY_MS_MAX });
-    this.#tickWithin(BUSY_TICK_MS);
+    this.#hurry();
     return true;
   }
 
@@ -159,14 +159,18 @@ export class NodeCaches {
       sweep: () => expiry.hurry(),
       isStale: () => failed() || engine.state === 'full' || currentSlots.isAwaitingHints,
       write: (key, operation, done) => sendEviction(services, key, operation, done),
-      onUrgent: () => this.#tickWithin(BUSY_TICK_MS),
+      onUrgent: () => this.#hurry(),
     });
+  }
+
+  #hurry(): void {
+    this.#parts.background.noteBacklog('blocking');
+    this.#tickWithin(BUSY_TICK_MS);
   }
 
   #tickWithin(delayMs: number): void {
     if (this.#tickMs <= this.#nowMs + delayMs) return;
     this.#tickMs = this.#nowMs + delayMs;
-    this.#ticks.cancel();
     this.#ticks.after(delayMs);
   }
 
@@ -187,7 +191,7 @@ export class NodeCaches {
       if (this.#announcedMs === nowMs) this.#reports.announceNumbers(cache);
     }
     this.#release(nowMs);
-    if (this.#delayed.length > 0) this.#tickWithin(BUSY_TICK_MS);
+    if (this.#delayed.length > 0) this.#hurry();
     else if (this.#active.length > 0) this.#tickWithin(TICK_MS);
   }
 

@@ -40,6 +40,7 @@ import type { ForcedPlan } from '../membership/consensus/forced-ring.ts';
 import type { KeyCountOutcome } from '../always-writable/quorum/reads/key-count.ts';
 import type { SharedScripts } from '../messaging/shared-scripts.ts';
 import type { Runtime } from '../runtime/runtime.ts';
+import type { GroupTotals } from '../resources/group-times.ts';
 import type { Scheduler } from '../resources/scheduler.ts';
 import type { TransferThrottle } from '@kvd/replication/internal';
 import type { KeptFlushStats } from '../backup/kept-flushes.ts';
@@ -72,6 +73,8 @@ export interface NodeStats {
   readonly transfer?: TransferProgress | undefined;
   /** The members that requests avoid because they are slow, and for how many milliseconds they have been. */
   readonly slowMembers?: Readonly<Record<string, number>>;
+  /** Where the main thread's time has gone. */
+  readonly groups?: readonly GroupTotals[];
   /** The consistent databases. */
   readonly consistent?: readonly DatabaseStatus[];
   /** The other data centres; empty if there are none. */

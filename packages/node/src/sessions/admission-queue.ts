@@ -1,4 +1,5 @@
-/** The connections that wait for admission (admission.ts). They are resumed first come, first served, as room appears. */
+/** The connections that wait for admission (admission.ts). As capacity appears, those that ask for little go first. */
+import { FairQueue } from '../resources/fair-queue.ts';
 import { NextStep } from '../runtime/next-step.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { Scheduler } from '../resources/scheduler.ts';
@@ -15,6 +16,8 @@ export class AdmissionQueue {
   readonly #deps: AdmissionQueueDependencies;
   readonly #hasCapacity: (nowMs: number) => boolean;
   readonly #waiting = new Set<() => void>();
+  /** It may still have connections that no longer wait. */
+  #order = new FairQueue<() => void>();
   readonly #look: NextStep;
   #isResumePlanned = false;
 
@@ -28,13 +31,16 @@ export class AdmissionQueue {
     return this.#waiting.size;
   }
 
-  add(resume: () => void): void {
+  add(resume: () => void, cost: number): void {
+    this.#order.push(resume, cost);
     this.#waiting.add(resume);
     this.#lookLater();
   }
 
   delete(resume: () => void): void {
-    if (this.#waiting.delete(resume) && this.size === 0) this.#look.cancel();
+    if (!this.#waiting.delete(resume) || this.size > 0) return;
+    this.#look.cancel();
+    this.#order = new FairQueue();
   }
 
   /** Waits for a later turn, so that the room that this turn frees is filled in one batch. */
@@ -49,8 +55,9 @@ export class AdmissionQueue {
 
   #resume(): void {
     const nowMs = this.#deps.runtime.clock.monotonicMs();
-    for (const resume of this.#waiting) {
-      if (!this.#hasCapacity(nowMs)) break;
+    while (this.size > 0 && this.#hasCapacity(nowMs)) {
+      const resume = this.#order.shift() as () => void;
+      if (!this.#waiting.has(resume)) continue;
       this.delete(resume);
       resume();
       if (this.#deps.scheduler.isSpent) return this.resumeSoon();

@@ -7,7 +7,7 @@
  * Otherwise it rises while it is in use.
  *
  *   a connection with running commands   starts more within an even share of the limit; its own answers resume it
- *   a connection without any             may exceed the limit by HEADROOM; beyond that it waits, first come, first served
+ *   a connection without any             may exceed the limit by HEADROOM; beyond that it waits in a queue that is fair by cost
  *
  * Up to HOLDERS_MIN connections may always run one command each, so that a few heavy clients keep no other one waiting.
  *
@@ -109,13 +109,13 @@ export class Admission {
     return this.#load >= LOAD_MAX ? this.#load : this.#load - this.#excusedLoad;
   }
 
-  /** Calls `resume` once, when there is room and all who waited before have been resumed. */
-  wait(resume: () => void, dependencies: AdmissionQueueDependencies): void {
+  /** Calls `resume` once, when there is capacity and its turn has come. */
+  wait(resume: () => void, dependencies: AdmissionQueueDependencies, cost = 1): void {
     this.#queue ??= new AdmissionQueue(dependencies, (nowMs) => {
       this.#advance(nowMs);
       return this.#admitsFirst;
     });
-    this.#queue.add(resume);
+    this.#queue.add(resume, cost);
   }
 
   forget(resume: () => void): void {

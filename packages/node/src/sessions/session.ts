@@ -10,6 +10,7 @@ import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import { ConnectionWrites } from './connection-writes.ts';
 import type { QueuedCommands } from './queued.ts';
 import type { WatchedKey } from './watched-key.ts';
+import { ClientUsage } from '../resources/client-usage.ts';
 import { ClientRegistry } from './client-registry.ts';
 
 /** Keyspaces whose consistency a connection remembers. */
@@ -47,6 +48,7 @@ export class Session {
   readonly createdMs: number;
   /** Set for a client of the Sentinel port. */
   readonly sentinel: SentinelState | undefined;
+  readonly usage = new ClientUsage();
   protocol: RespProtocol = 2;
   authenticated: boolean;
   /** Who has logged in; undefined for the user `default`. */

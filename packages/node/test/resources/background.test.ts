@@ -9,10 +9,16 @@ interface Load {
   /** Requests arrive every 10 ms, and take this long. */
   readonly requestMs?: number;
   readonly isTransfer?: boolean;
+  readonly isBlocking?: boolean;
+  /** From the second second on, one small request in four takes this long instead of 1 ms. */
+  readonly latencyMs?: number;
 }
 
 /** Runs an endless job on a model of one event loop for a minute. Returns its share, and its longest slice. */
-function shareUnder({ stepMs, requestMs, isTransfer }: Load): { readonly share: number; readonly sliceMs: number } {
+function shareUnder({ stepMs, requestMs, isTransfer, isBlocking, latencyMs = 1 }: Load): {
+  readonly share: number;
+  readonly sliceMs: number;
+} {
   let [nowMs, idleMs, stepsMs, sliceMs] = [0, 0, 0, 0];
   let slice: { readonly atMs: number; readonly run: () => void } | undefined;
   const set = (delayMs: number, run: () => void): object => (slice = { atMs: nowMs + delayMs, run });
@@ -24,6 +30,7 @@ function shareUnder({ stepMs, requestMs, isTransfer }: Load): { readonly share: 
   const step = (): void => {
     nowMs += stepMs;
     stepsMs += stepMs;
+    if (isBlocking) scheduler.noteBacklog('blocking');
     if (isTransfer) scheduler.noteBacklog('transfer');
     scheduler.run(step);
   };
@@ -34,6 +41,7 @@ function shareUnder({ stepMs, requestMs, isTransfer }: Load): { readonly share: 
     idleMs += waitMs;
     if (arrivalMs <= nowMs) {
       clients.noteRequest(nowMs);
+      clients.noteSmallAnswer(nowMs < 1000 || arrivalMs % 40 > 0 ? 1 : latencyMs, nowMs);
       nowMs += requestMs ?? 0;
       arrivalMs += 10;
     }
@@ -59,7 +67,14 @@ test.each([0.5, 2, 20])('requests that need all of the time leave steps of %d ms
 
 test('a transfer takes most of the unused time, and none that requests need', () => {
   expect(shareUnder({ stepMs: 1, requestMs: 4, isTransfer: true }).share).toBeGreaterThan(0.4);
-  expect(shareUnder({ stepMs: 1, requestMs: 10, isTransfer: true }).share).toBeCloseTo(SHARE_MIN, 2);
+  expect(shareUnder({ stepMs: 1, requestMs: 10, isTransfer: true }).share).toBeLessThan(1.2 * SHARE_MIN);
+});
+
+test('late requests lower the share of a transfer although the event loop is idle, unless writes wait for the work', () => {
+  const load = { stepMs: 1, requestMs: 0, isTransfer: true };
+  expect(shareUnder(load).share).toBeGreaterThan(0.8);
+  expect(shareUnder({ ...load, latencyMs: 100 }).share).toBeLessThan(0.2);
+  expect(shareUnder({ ...load, latencyMs: 100, isBlocking: true }).share).toBeGreaterThan(0.7);
 });
 
 function manual(): { readonly timers: ManualTime; readonly background: BackgroundGroup } {

@@ -63,3 +63,54 @@ test('who comes while others wait is told to wait behind them', () => {
 test('where nobody measures turns, nothing is ever spent', () => {
   expect(new Scheduler({ clock: new ManualTime(), timers: new ManualTime() }).isSpent).toBe(false);
 });
+
+test('a small request goes before a hundred large ones that have come earlier', () => {
+  const { time, scheduler } = budgeted();
+  const order = [];
+  for (let i = 0; i < 100; i++) scheduler.request(() => order.push('large'), 1000);
+  scheduler.request(() => order.push('medium'), 20);
+  scheduler.request(() => order.push('small'), 1);
+  time.advance(1);
+  expect(order.slice(0, 3)).toEqual(['small', 'medium', 'large']);
+});
+
+/** Runs endless steps of these costs, each of which takes as long as it costs. Returns the time that each has got. */
+function timeOf(costs) {
+  let [nowMs, turnMs] = [0, 0];
+  const deferred = [];
+  const scheduler = new Scheduler({
+    clock: { monotonicMs: () => nowMs },
+    timers: { defer: (callback) => deferred.push(callback) },
+    workedMs: () => nowMs - turnMs,
+  });
+  const used = costs.map(() => 0);
+  for (const [i, cost] of costs.entries()) {
+    const step = () => {
+      used[i] += cost / 100;
+      nowMs += cost / 100;
+      scheduler.request(step, cost);
+    };
+    scheduler.request(step, cost);
+  }
+  for (; nowMs < 1000; turnMs = nowMs) deferred.shift()();
+  return { used, totals: scheduler.times.totals() };
+}
+
+test('small requests that saturate the node leave a large one its share, and each group is charged', () => {
+  const { used, totals } = timeOf([200, ...Array(500).fill(5)]);
+  expect(used[0]).toBeGreaterThan(300);
+  expect(used[0]).toBeLessThan(600);
+  const [small, large] = totals.filter(({ runMs }) => runMs > 0);
+  expect([small.group, large.group, large.runMs]).toEqual([
+    'small-requests',
+    'large-requests',
+    expect.closeTo(used[0]),
+  ]);
+  expect(small.waitedMs / small.steps).toBeGreaterThan(25);
+});
+
+test('within a group, cheap and expensive steps get the same time', () => {
+  const { used } = timeOf([...Array(200).fill(2), ...Array(200).fill(20)]);
+  expect(used[0] / used[399]).toBeGreaterThan(0.6);
+  expect(used[0] / used[399]).toBeLessThan(1.4);
+});

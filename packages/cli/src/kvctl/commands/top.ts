@@ -10,6 +10,15 @@ import { MemberConnections, membersOf } from '../member-connections.ts';
 import { answered, type MemberStats, statsOfAll, type StatsByMember } from '../member-stats.ts';
 import { isLastinglySlow } from '../problems.ts';
 import type { MemberStatus } from '../replies.ts';
+import {
+  clientLines,
+  type GroupShare,
+  groupShares,
+  heaviest,
+  heavyClientsOf,
+  type MemberClient,
+  shareLines,
+} from '../time-shares.ts';
 
 const CLEAR_SCREEN = '\x1b[H\x1b[2J';
 const MEMBER_TIMEOUT_MS = 2000;
@@ -17,6 +26,8 @@ const MEMBER_TIMEOUT_MS = 2000;
 interface Sample {
   readonly members: readonly MemberStatus[];
   readonly stats: StatsByMember;
+  /** Undefined if the user may not see them. */
+  readonly clients?: readonly MemberClient[] | undefined;
 }
 
 /** Rates are per second, and absent after a restart. `p99Ms` is the upper bound of a histogram bucket. */
@@ -34,10 +45,11 @@ export interface TopRow {
   readonly bytesIn?: number;
   readonly bytesOut?: number;
   readonly repairs?: number;
+  readonly groups?: readonly GroupShare[] | undefined;
 }
 
 export function addTop({ add, run }: KvctlBuilder): void {
-  const top = add('top', 'show requests, latency, bytes, keys, hints and repair for each node, live', [
+  const top = add('top', 'show the load of each node, where its time goes, and the heaviest clients, live', [
     'kvctl top',
     'kvctl top --interval 5s',
     'kvctl top --count 1 --json',
@@ -52,31 +64,47 @@ async function runTop(context: CommandContext, flags: Flags): Promise<void> {
   const count = flags['count'] === undefined ? Infinity : numberFlag(flags, 'count', 1, Number.MAX_SAFE_INTEGER);
   const intervalMs = durationFlag(flags, 'interval', '2s');
   const quick = { ...target, timeoutMs: Math.min(target.timeoutMs, MEMBER_TIMEOUT_MS) };
-  let before = await sample([quick]);
+  let before = await sample([quick], true);
   for (let shown = 0; shown < count && terminal.isGone !== true; shown++) {
     await sleep(intervalMs);
-    const now = await sample([quick, ...before.members.map(({ host, port }) => ({ ...quick, host, port }))]);
+    const targets = [quick, ...before.members.map(({ host, port }) => ({ ...quick, host, port }))];
+    const now = await sample(targets, before.clients !== undefined);
+    const { clients = [] } = now;
     const rows = topRows(before.stats, now);
     const time = new Date().toISOString();
     const heading = `${terminal.isWatched === true && count > 1 ? CLEAR_SCREEN : ''}${time}  rates per second`;
-    print(context, { time, members: rows }, [heading, ...topTable(rows)]);
+    print(context, { time, members: rows, clients }, [
+      heading,
+      ...topTable(rows),
+      ...shareLines(rows),
+      ...clientLines(clients),
+    ]);
     before = now;
   }
 }
 
 /** Asks the first node that answers for the members, so that the display outlives any one of them. */
-async function sample([target, ...fallbacks]: readonly ConnectionTarget[]): Promise<Sample> {
+async function sample([target, ...fallbacks]: readonly ConnectionTarget[], withClients: boolean): Promise<Sample> {
   try {
     const connection = await connect(target as ConnectionTarget);
     const members = await membersOf(connection).finally(() => connection.close());
     using connections = await MemberConnections.open(target as ConnectionTarget, members);
     const stats = await statsOfAll(connections, members);
     for (const answer of stats.values()) if (isForbidden(answer)) throw answer;
-    return { members, stats };
+    return { members, stats, clients: withClients ? await clientsOfAll(connections, stats) : undefined };
   } catch (error) {
     if (!(error instanceof CliError) || fallbacks.length === 0) throw error;
-    return sample(fallbacks);
+    return sample(fallbacks, withClients);
   }
+}
+
+async function clientsOfAll(connections: MemberConnections, stats: StatsByMember): Promise<Sample['clients']> {
+  const members = [...stats.keys()].filter((id) => answered(stats, id)?.groups !== undefined);
+  const answers = await Promise.all(
+    members.map(async (member) => ({ member, result: await connections.ask(member, heavyClientsOf) })),
+  );
+  if (answers.some(({ result }) => isForbidden(result))) return undefined;
+  return heaviest(answers.flatMap(({ member, result }) => (result instanceof CliError ? [] : { member, result })));
 }
 
 export function topRows(before: StatsByMember, now: Sample): readonly TopRow[] {
@@ -114,6 +142,7 @@ export function topRow(
   const at = buckets.findIndex((_, i) => sum(buckets.slice(0, i + 1)) >= 0.99 * sum(buckets));
   return {
     ...state,
+    groups: groupShares(before, now),
     reads: rate(({ clients }) => sum(clients.latency?.reads ?? [])),
     writes: rate(({ clients }) => sum(clients.latency?.writes ?? [])),
     errors: rate(({ clients }) => clients.errorReplies),

@@ -6,6 +6,7 @@ import { DATABASES } from '@kvd/replication';
 import { addressIn, slotIn, shardOfKey, shardsOf } from '../../keyspaces/database-layout.ts';
 import { readHealth, type ReportedHealth } from '../../always-writable/maintenance/bootstrap/rebuild-progress.ts';
 import type { NodeServices } from '../../services/services.ts';
+import { heavyClients } from '../../sessions/heavy-clients.ts';
 import type { ClientRegistry } from '../../sessions/client-registry.ts';
 import { type Call, type CommandSpec, derivedCall, keysOf } from '../command-spec.ts';
 import { commandTable, resolve, type Resolved, run } from '../command-table.ts';
@@ -76,14 +77,16 @@ function keyFields(key: Buffer): { readonly key: string; readonly keyBase64?: st
   return { key: key.toString('utf8'), ...(!isUtf8(key) && { keyBase64: key.toString('base64') }) };
 }
 
-function hot({ services, args, reply }: Call): void {
+function hot({ services, session, args, reply }: Call): void {
   const count = args[1] === undefined ? HOT_COUNT : Number(args[1].toString('latin1'));
   if (args.length > 2 || !Number.isInteger(count) || count < 1 || count > HOT_COUNT_MAX) {
     return reply(failure(`ERR kvd: KVD.HOT takes one number, from 1 to ${HOT_COUNT_MAX}`));
   }
   const { keys, slots, shards } = services.hot.top(count);
   const reported = keys.map((each) => ({ ...each, ...keyFields(Buffer.from(each.key)) }));
-  reply(JSON.stringify({ keys: reported, slots, ...(shards.length > 0 && { shards }) }));
+  const others = [...session.clients.sessions()].filter((each) => each !== session);
+  const clients = heavyClients(others, services.runtime.clock.monotonicMs(), count);
+  reply(JSON.stringify({ keys: reported, slots, clients, ...(shards.length > 0 && { shards }) }));
 }
 
 function members(services: NodeServices): readonly object[] {

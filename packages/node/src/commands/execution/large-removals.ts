@@ -19,7 +19,7 @@ import type { RunStep, StepwiseCall } from './in-steps.ts';
 /** An internal command between nodes. Its arguments are the progress, empty at first, and the client's command. */
 export const REMOVAL_STEP = 'removal-step';
 
-const REMOVED_PER_STEP = 1000;
+const REMOVED_PER_STEP = 250;
 /** A step ends after reading this much. Each element counts ELEMENT_BYTES more. */
 const BYTES_PER_STEP = 2 * 1024 * 1024;
 const ELEMENT_BYTES = 512;

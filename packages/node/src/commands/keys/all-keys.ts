@@ -109,9 +109,10 @@ export function walkPages(
   const walk = (consistency: Consistency, place: ScanPlace): void =>
     readPage(call, consistency, { ...wanted, place }, (page) => {
       const { next } = page;
+      call.session.usage.total += page.visited.length;
       if (!more(page) || next === undefined) return done(next);
       // Read the next page in a later turn: others are served in between, and the stack stays short.
-      call.services.runtime.timers.defer(() => walk(consistency, next));
+      call.services.scheduler.request(() => walk(consistency, next), call.session.usage.cost);
     });
   withConsistency(call, undefined, (consistency) => walk(consistency, wanted.place));
 }

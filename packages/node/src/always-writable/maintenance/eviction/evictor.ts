@@ -3,8 +3,7 @@
  *
  *   over the limit ─► sample keys ─► choose victims ─► an ordinary write deletes each at its coordinator ─► again
  *
- * Every owner does this, so no member has to take over from one that is down. Writes may wait for it, so only the counting
- * runs under the background scheduler.
+ * Every owner does this, so no member has to take over from one that is down.
  */
 import { Buffer } from 'node:buffer';
 import {

@@ -130,7 +130,7 @@ export class Expiry {
     this.#next.after(LOOK_EVERY_MS);
   }
 
-  /** Takes a step without the scheduler, for writes that wait for the space. */
+  /** Takes a step within one of eviction, for writes that wait for the space. */
   hurry(): void {
     if (this.#next.isDue) this.#step();
   }
