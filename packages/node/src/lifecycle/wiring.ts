@@ -23,9 +23,7 @@ import type { Access } from '../settings/access.ts';
 import { KeyspaceRegistry } from '../keyspaces/registry.ts';
 import { currentLimit } from '../keyspaces/transfer-limit.ts';
 import { MemoryAccount } from '../resources/memory-account.ts';
-import { memoryShares } from '../settings/memory-shares.ts';
 import { tooManyBytes } from '../resources/request-budget.ts';
-import { assuredWrittenBytes } from '../settings/transaction-sizes.ts';
 import type { NodeParts } from '../services/node-parts.ts';
 import { ClusterState } from '../membership/cluster-state.ts';
 import { ReplicaStates } from '../membership/replica-states.ts';
@@ -46,7 +44,6 @@ import {
   type LocalState,
   saveLocalState,
 } from '../always-writable/replica/directory/local-state.ts';
-import { TRANSPORT_DEFAULTS } from '../peers/options.ts';
 import { RecordKeeper } from '../always-writable/replica/records/record-keeper.ts';
 import { RecordRules } from '../always-writable/replica/records/record-rules.ts';
 import { type ClusterFacts, Summaries } from '../always-writable/replica/collections/summaries.ts';
@@ -69,6 +66,7 @@ import { Transport } from '../peers/transport.ts';
 import { keepConsistentFlush, keepFlushes } from './flush-keeping.ts';
 import { type NodeContext, reportHealth, type Running } from './node-context.ts';
 import { hasOtherCopies, openDatabaseEngine } from './open-directory.ts';
+import { memoryPlan } from '../resources/memory-plan.ts';
 
 /** The hint ids of an incarnation start at this number times the incarnation. */
 const HINT_IDS_PER_INCARNATION = 2 ** 32;
@@ -211,7 +209,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   const openReads = new OpenReads<OpenRead>(runtime);
   const cores = (): number => 1 + (host.services().ring().cores.get(config.id)?.length ?? 0);
   const spareBytes = (): number => runtime.spareMemoryBytes?.(cores()) ?? 0;
-  const memory = new MemoryAccount(memoryShares(config.maxMemoryBytes).accountBytes, timers, spareBytes);
+  const plan = memoryPlan(config);
+  const memory = new MemoryAccount(plan.accountBytes, timers, spareBytes);
   const scheduling = { timers, scheduler, background };
   const shard = {
     ...known,
@@ -240,9 +239,10 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     settled: () => stable.said,
     probe: (name) => runtime.probe?.(name),
     maxValueBytes: config.maxValueBytes,
-    changesMax: memoryShares(config.maxMemoryBytes).changesMax,
+    changesMax: plan.changesMax,
+    transactionBytes: plan.coordinatedBytes,
     checkWritten: (bytes) => {
-      if (!memory.affords(bytes, assuredWrittenBytes(config))) throw tooManyBytes(assuredWrittenBytes(config));
+      if (!memory.affords(bytes, plan.assuredWrittenBytes)) throw tooManyBytes(plan.assuredWrittenBytes);
     },
     memory: new CoordinatorMemory({
       account: memory,
@@ -419,9 +419,7 @@ function makeTransport(
     cluster: { id: identity.clusterId, generation: identity.generation },
     runtime,
     scheduler,
-    options: {
-      queueBytesMax: Math.max(TRANSPORT_DEFAULTS.queueBytesMax, memoryShares(config.maxMemoryBytes).accountBytes),
-    },
+    options: { queueBytesMax: memoryPlan(config).peerQueueBytes },
     peerSecret: config.peerSecret,
     isFar: (node) => placement.near !== placement.ring && placement.near.member(node) === undefined,
     isSameHost: (node) => placement.ring.cores.get(config.id)?.includes(node) === true,

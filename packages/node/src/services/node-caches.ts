@@ -16,6 +16,7 @@ import { isEviction } from '../requests/internal-operations.ts';
 import { BackgroundJob } from '../resources/background.ts';
 import type { NodeParts } from './node-parts.ts';
 import type { NodeServices } from './services.ts';
+import { memoryPlan } from '../resources/memory-plan.ts';
 
 const TICK_MS = 50;
 /** While writes wait, or a round has left much to do. */
@@ -23,7 +24,6 @@ const BUSY_TICK_MS = 2;
 const ANNOUNCE_MS = 500;
 /** No write waits for longer, whatever holds eviction up. */
 const DELAY_MS_MAX = 1000;
-const MEBIBYTE = 1024 * 1024;
 const DIGIT_ONE = 0x31;
 
 interface DelayedWrite {
@@ -117,7 +117,7 @@ export class NodeCaches {
 
   #newCache(database: number): Cache {
     const [{ runtime, config }, place] = [this.#parts, this.#services.inDatabase(database)];
-    this.#accesses ??= new AccessTable(runtime, evictionShares(config.maxMemoryBytes).accessBytes);
+    this.#accesses ??= new AccessTable(runtime, memoryPlan(config).keyUsesBytes);
     return new Cache({
       ...{ database, runtime, accesses: this.#accesses, pinned: this.#pinned },
       nowMs: () => place.nowMs(),
@@ -155,7 +155,7 @@ export class NodeCaches {
       database: cache.database,
       generation: services.generation(),
       isUncounted: (slot) => counting.isDue(slot),
-      poolBytes: () => evictionShares(config.maxMemoryBytes).poolBytes / this.#evictors.size,
+      poolBytes: () => memoryPlan(config).evictionCandidatesBytes / this.#evictors.size,
       sweep: () => expiry.hurry(),
       isStale: () => failed() || engine.state === 'full' || currentSlots.isAwaitingHints,
       write: (key, operation, done) => sendEviction(services, key, operation, done),
@@ -212,14 +212,6 @@ export class NodeCaches {
     for (const { send } of now) send();
     this.#isReleasing = false;
   }
-}
-
-/** Taken only while some database has a size limit: for the uses of keys, and for the names of candidates. */
-function evictionShares(maxMemoryBytes: number): { readonly accessBytes: number; readonly poolBytes: number } {
-  return {
-    accessBytes: Math.min(1024 * MEBIBYTE, maxMemoryBytes / 32),
-    poolBytes: Math.min(64 * MEBIBYTE, maxMemoryBytes / 64),
-  };
 }
 
 /** Any owner of a key may evict it, but in a consistent database only the leader of its shard does. */

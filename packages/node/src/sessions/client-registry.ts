@@ -10,12 +10,13 @@ import { Admission } from './admission.ts';
 import { DenialLog } from '../stats/denial-log.ts';
 import { LoginLimit } from './login-limit.ts';
 import { LargeRequests } from './large-requests.ts';
-import { MAX_MEMORY_BYTES, memoryShares } from '../settings/memory-shares.ts';
-import { requestMemoryBytesMax } from '../settings/transaction-sizes.ts';
+import { DEFAULTS } from '../settings/config.ts';
+import { MAX_MEMORY_BYTES } from '../settings/memory-shares.ts';
 import { SlowLog } from '../stats/slow-log.ts';
 import { LimitedWarnings } from '../runtime/limited-warnings.ts';
 import { TimeHistogram } from '../stats/histograms.ts';
 import { TrafficRates } from '../stats/traffic-rates.ts';
+import { memoryPlan } from '../resources/memory-plan.ts';
 
 /** Only this many different first words of errors are counted, since some come from what clients send. */
 const ERROR_WORDS_MAX = 128;
@@ -85,8 +86,11 @@ export class ClientRegistry<Session extends { readonly id: number } = { readonly
     this.most = most;
     this.settings = settings;
     this.slowLog = new SlowLog(settings);
-    const { accountBytes, replyBytes, requestBytes, largeRequestBytes } = memoryShares(maxMemoryBytes);
-    this.requestLimits = { ...REQUEST_LIMITS, memoryBytesMax: requestMemoryBytesMax(maxMemoryBytes) };
+    const { accountBytes, replyBytes, requestBytes, largeRequestBytes, oneRequestBytes } = memoryPlan({
+      ...DEFAULTS,
+      maxMemoryBytes,
+    });
+    this.requestLimits = { ...REQUEST_LIMITS, memoryBytesMax: oneRequestBytes };
     this.large = new LargeRequests(largeRequestBytes);
     this.output = new ByteGauge({ pauseBytes: replyBytes, bytesMax: replyBytes * 2 });
     this.requests = new ByteGauge({

@@ -12,21 +12,6 @@ export function assuredReceiptBytes({ maxMemoryBytes, maxValueBytes }: MemorySet
   return Math.max(maxMemoryBytes / 16, maxValueBytes + MEBIBYTE);
 }
 
-/** What it provides for the values that one transaction of another database writes. They are in memory about seven times. */
-export function assuredWrittenBytes({ maxMemoryBytes, maxValueBytes }: MemorySettings): number {
-  return Math.max(maxMemoryBytes / 16, 2 * maxValueBytes) + MEBIBYTE;
-}
-
-/** The limit on one request with the overhead of its arguments. The program itself takes much of a small budget. */
-export function requestMemoryBytesMax(maxMemoryBytes: number): number {
-  return Math.max(66 * MEBIBYTE, maxMemoryBytes / 2 - 128 * MEBIBYTE);
-}
-
-/** The limit on one command of a consistent database. The leader holds it beside its changes and its own clients' requests. */
-export function leaderArgumentsMax({ maxMemoryBytes }: MemorySettings): number {
-  return Math.floor(maxMemoryBytes / 1280);
-}
-
 interface MemorySettings {
   readonly maxMemoryBytes: number;
   readonly maxValueBytes: number;

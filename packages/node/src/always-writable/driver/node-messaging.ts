@@ -14,10 +14,9 @@ import { ExpiryReports } from './expiry-reports.ts';
 import { reportsRebuild } from '../maintenance/bootstrap/rebuild-progress.ts';
 import type { DriverParts } from './driver-parts.ts';
 import { STREAM_BACKGROUND } from '../../requests/stream-ids.ts';
+import { memoryPlan } from '../../resources/memory-plan.ts';
 
 const NO_SUBKEY = Buffer.alloc(0);
-/** The share of `maxMemoryBytes` for tracked keys. */
-const TRACKING_SHARE = 1 / 8;
 
 type Reach = (node: string) => boolean;
 
@@ -51,7 +50,7 @@ export function nodeMessaging(
   const waitingClients = new WaitingClients({ broker, timers: runtime.timers, scheduler, hybridNow, holds });
   const subscriptions = new Subscriptions(broker);
   const events = new KeyspaceEvents(broker, subscriptions, parts.config.notifyKeyspaceEvents);
-  const bytesMax = parts.config.maxMemoryBytes * TRACKING_SHARE;
+  const bytesMax = memoryPlan(parts.config).trackingBytes;
   const tracking = new TrackingTable({ broker, timers: runtime.timers, bytesMax, view: () => viewOf(parts, reaches) });
   parts.keeper.onPut = (address, state) => {
     waitingClients.stored(address);

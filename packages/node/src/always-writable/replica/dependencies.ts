@@ -40,6 +40,8 @@ export interface ReplicaDependencies extends ReplicaParts {
   readonly maxValueBytes: number;
   /** Records that one request may write. */
   readonly changesMax: number;
+  /** The memory that it may take. */
+  readonly transactionBytes: number;
   /** Throws TooMuch if one request may not write values of this size. */
   readonly checkWritten: (bytes: number) => void;
   readonly caches: Caches;

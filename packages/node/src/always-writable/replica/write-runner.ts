@@ -65,10 +65,6 @@ const PIPELINED_CHANGES_MAX = 1000;
 const PIPELINED_PASSED_MAX = 5000;
 /** The work that they may do together: some milliseconds. */
 const PIPELINED_WORK_BYTES_MAX = 32 * 1024 * 1024;
-/** The memory of a request grows with the records that it may write: 128 MiB by default. */
-const MEMORY_BYTES_PER_CHANGE = 4096;
-/** A command on the largest value must fit: it is read, changed, written and answered. */
-const VALUES_IN_MEMORY = 5;
 
 /** An operation that was run here. `state` undefined: there is nothing to write. */
 export type Ran =
@@ -261,7 +257,7 @@ export class WriteRunner {
     };
     const [stable, nowMs] = [this.#deps.stable(), clock.wallMs()];
     const isUncounted = this.#deps.isUncounted(slot);
-    const memoryBytes = Math.max(changesMax * MEMORY_BYTES_PER_CHANGE, VALUES_IN_MEMORY * valueBytesMax);
+    const memoryBytes = this.#deps.transactionBytes;
     const workBytes = isJoined ? PIPELINED_WORK_BYTES_MAX : WORK_BYTES_MAX;
     let startedMs: number | undefined;
     const keepAlive = (): void => {

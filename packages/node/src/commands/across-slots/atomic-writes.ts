@@ -2,13 +2,13 @@
 import { Buffer } from 'node:buffer';
 import { type Consistency, decodeRecordContext, encodeSeen, isLive, seenIn } from '@kvd/replication';
 import { bytesIn, errorOf, firstsOf, type RespValue } from '@kvd/redis';
-import { assuredWrittenBytes } from '../../settings/transaction-sizes.ts';
 import type { Call } from '../command-spec.ts';
 import { READ_RECORDS, recordsIn, SEEN_LIVE } from '../execution/internal-commands.ts';
 import { scatter, type Settled } from '../common/scatter.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 import { areOneKey, consistencyOf, readRecord, spansDatacenters } from '../common/records.ts';
 import { orElse, runThere } from '../execution/at-coordinator.ts';
+import { memoryPlan } from '../../resources/memory-plan.ts';
 
 /** Writes one key, whose arguments are `args[at]` and those after it. The result says whether it changed the key. */
 export type WriteOne = (call: Call, consistency: Consistency, at: number, settled: Settled<boolean>) => void;
@@ -19,7 +19,7 @@ export function writeAtomically(call: Call, keys: readonly Buffer[], writeOne: W
   const consistency = consistencyOf(call, keys[0]);
   if ('refusal' in consistency) return call.reply(consistency.refusal);
   const separately = (): void => writeSeparately(call, consistency, keys, writeOne);
-  const isTooLarge = !services.memory.affords(bytesIn(args), assuredWrittenBytes(services.config));
+  const isTooLarge = !services.memory.affords(bytesIn(args), memoryPlan(services.config).assuredWrittenBytes);
   if (isTooLarge || areOneKey(keys) || spansDatacenters(services, consistency)) return separately();
   const recover = orElse(separately, consistency.mode === 'sloppy');
   const { causal } = session;

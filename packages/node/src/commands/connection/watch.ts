@@ -6,13 +6,13 @@ import type { Request } from '../../consistent/protocol.ts';
 import { shardOfKey, shardsOf, slotIn } from '../../keyspaces/database-layout.ts';
 import type { WatchedKey } from '../../sessions/watched-key.ts';
 import { SHORT_OF_MEMORY } from '../../resources/request-budget.ts';
-import { assuredWrittenBytes } from '../../settings/transaction-sizes.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
 import { consistencyOf, keyProblem, sendRead } from '../common/records.ts';
 import { readFailed } from '../common/reply-errors.ts';
 import { scatter } from '../common/scatter.ts';
 import { toLeaders } from '../consistent/requests.ts';
 import { family } from '../spec-builders.ts';
+import { memoryPlan } from '../../resources/memory-plan.ts';
 
 /** The spec for a WATCH of these keys. Any later command may change them. */
 export function watchSpec(keys: readonly WatchedKey[]): CommandSpec {
@@ -91,7 +91,7 @@ export function watchedProblem(
       return failure(`CROSSSLOT Keys in request don't hash to the same slot: ${key} is watched; UNWATCH forgets it`);
     bytes += key.length;
   }
-  const assuredBytes = assuredWrittenBytes(services.config);
+  const assuredBytes = memoryPlan(services.config).assuredWrittenBytes;
   if (services.memory.affords(2 * bytes, assuredBytes)) return undefined;
   return failure(
     `ERR kvd: the watched keys exceed ${Math.floor(assuredBytes / 2)} bytes, which is the limit of a transaction ${SHORT_OF_MEMORY}; nothing was done`,

@@ -23,7 +23,6 @@ import type { RequestOptions } from '../../requests/request.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { MANY_ARGUMENTS } from '../../settings/client-limits.ts';
 import { TIMEOUT_MS_MAX } from '../../settings/config.ts';
-import { assuredWrittenBytes, leaderArgumentsMax } from '../../settings/transaction-sizes.ts';
 import { MEMORY_IN_USE, tooManyBytes } from '../../resources/request-budget.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
 import { publishLeftMessages } from '../compat/old-coordinators.ts';
@@ -39,6 +38,7 @@ import { withSteps } from '../common/several-writes.ts';
 import { collect, replyInPieces, REST_LOST } from './reply-pieces.ts';
 import { BODY_NEEDED, isScript, ship } from '../scripts/shipping.ts';
 import { internalSpec, unwrapped } from './internal-commands.ts';
+import { memoryPlan } from '../../resources/memory-plan.ts';
 
 const NOT_WATCHED: readonly SeenKey[] = [];
 const SCRIPT_TIMEOUTS = 3;
@@ -56,7 +56,7 @@ export function atCoordinator(spec: CommandSpec): CommandSpec {
     const keys = keysOf(spec, call.args);
     // The command reports an invalid number of keys before it looks at the store.
     if (keys.length === 0) return call.reply(replyFrom(undefined as never, spec.run as Read, call.args));
-    const assuredBytes = assuredWrittenBytes(call.services.config);
+    const assuredBytes = memoryPlan(call.services.config).assuredWrittenBytes;
     const isLong =
       spec.steps !== undefined && (call.args.length > ARGUMENTS_AT_ONCE || bytesIn(call.args) > assuredBytes);
     const steps = isLong ? spec.steps?.(call.args) : undefined;
@@ -184,7 +184,7 @@ function send(call: Call, request: CommandsThere, done: OnReplies, tries = 1): v
   if ('refusal' in consistency) return call.reply(consistency.refusal);
   const commands = request.isPipelined ? [...request.commands, PIPELINE_END] : request.commands;
   const operation: CommandsOperation = { type: 'commands', commands, protocol, isReadOnly: isRead, watched };
-  const [bytes, assuredBytes] = [valueBytesOf(operation), assuredWrittenBytes(call.services.config)];
+  const [bytes, assuredBytes] = [valueBytesOf(operation), memoryPlan(call.services.config).assuredWrittenBytes];
   // The coordinator would refuse it only after it has taken that much memory there. A lone RESTORE needs its checks.
   if (!isRead && commands.length > 1 && !call.services.memory.affords(bytes, assuredBytes))
     return call.reply(failure(tooManyBytes(assuredBytes).message));
@@ -252,7 +252,7 @@ export function argumentProblem(
 /** A coordinator decodes the commands of all entry nodes before it can refuse one. A leader takes them in turns. */
 function whyTooMany(services: Call['services'], count: number): string | undefined {
   const [most, advice] = isConsistent(services)
-    ? [leaderArgumentsMax(services.config), 'raise max-memory-bytes']
+    ? [memoryPlan(services.config).leaderArguments, 'raise max-memory-bytes']
     : [MANY_ARGUMENTS, 'use a consistent database'];
   if (count <= most) return services.versions.refusalOf(FEATURES.manyArguments);
   return `ERR kvd: a command that runs atomically can have at most ${most} arguments here; send it in smaller parts, or ${advice}; nothing was done`;

@@ -10,9 +10,8 @@ import type { Call, CommandSpec, Handler } from '../command-spec.ts';
 import { watchMasters } from '../sentinel/events.ts';
 import { container, family } from '../spec-builders.ts';
 import { channelName, checkedPublish, publishAtEntry } from './publish.ts';
+import { memoryPlan } from '../../resources/memory-plan.ts';
 
-/** The share of `maxMemoryBytes` that the subscriptions of one node may take. */
-const MEMORY_SHARE = 1 / 8;
 const TOO_MANY = failure(
   'ERR kvd: the subscriptions of this node take an eighth of --max-memory-bytes; unsubscribe, or use another node',
 );
@@ -43,7 +42,7 @@ function subscribe(kind: SubscriptionKind): Handler {
     const subscriptions = subscriptionsOf(call);
     const names = call.args.slice(1).map((name) => channelName(kind === PATTERN ? checkedPattern(name) : name));
     const bytes = names.reduce((sum, name) => sum + bytesOfTopic(kind + name), subscriptions.bytes);
-    if (bytes > config.maxMemoryBytes * MEMORY_SHARE) return call.reply(TOO_MANY);
+    if (bytes > memoryPlan(config).subscriptionBytes) return call.reply(TOO_MANY);
     if (session.isClientGone) return call.reply(null);
     const subscriber = (session.subscriber ??= new Subscriber(subscriptions, (message, topic) => {
       if (mayReceive(services, session, topic)) session.push(message);

@@ -305,6 +305,7 @@ export class LocalNode {
       settled: stable,
       maxValueBytes,
       changesMax,
+      transactionBytes: Math.max(4096 * changesMax, 5 * maxValueBytes),
       checkWritten: () => {},
       caches: [],
       memory: new CoordinatorMemory({

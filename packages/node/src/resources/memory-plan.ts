@@ -1,0 +1,67 @@
+/**
+ * Derives every share and limit of a node from its memory budget. docs/reference/limits.md is generated from it.
+ * The shares of the engine and the heap are public, and come from settings/memory-shares.ts.
+ */
+import { consistentShares, type MemoryShares, memoryShares } from '../settings/memory-shares.ts';
+
+const MEBIBYTE = 1024 * 1024;
+/** The memory of a transaction grows with the records that it may write. */
+const BYTES_PER_CHANGE = 4096;
+/** A command on the largest value must fit: it is read, changed, written and answered. */
+const VALUES_IN_MEMORY = 5;
+/** A leader holds the arguments of a command beside its changes and its own clients' requests. */
+const BYTES_PER_ARGUMENT = 1280;
+/** The most bytes of hints that wait for the engine. It does not depend on the budget. */
+export const WAITING_HINTS_BYTES = 64 * MEBIBYTE;
+
+export interface MemorySettings {
+  readonly maxMemoryBytes: number;
+  readonly maxValueBytes: number;
+}
+
+export interface MemoryPlan extends MemoryShares, MemorySettings {
+  /** The limit on one request with the overhead of its arguments. */
+  readonly oneRequestBytes: number;
+  /** The limit on the reads, writes and replies of one transaction in an always-writable database. */
+  readonly coordinatedBytes: number;
+  /** What the budget provides for the values that such a transaction writes. They are in memory about seven times. */
+  readonly assuredWrittenBytes: number;
+  /** What it provides for the replies and messages of a write to a consistent database, which are stored with it. */
+  readonly assuredReceiptBytes: number;
+  /** The limit on one command of a consistent database. */
+  readonly leaderArguments: number;
+  /** What a transaction across shards may read, and what it may change. */
+  readonly acrossShardsBytes: number;
+  readonly trackingBytes: number;
+  readonly subscriptionBytes: number;
+  /** For each peer. */
+  readonly peerQueueBytes: number;
+  /** The next two are taken only while a database has a size limit. */
+  readonly keyUsesBytes: number;
+  readonly evictionCandidatesBytes: number;
+}
+
+/** Requests ask for the plan, and a process usually has only one. */
+let latest: MemoryPlan | undefined;
+
+export function memoryPlan({ maxMemoryBytes, maxValueBytes }: MemorySettings): MemoryPlan {
+  if (latest !== undefined && latest.maxMemoryBytes === maxMemoryBytes && latest.maxValueBytes === maxValueBytes)
+    return latest;
+  const shares = memoryShares(maxMemoryBytes);
+  latest = {
+    ...{ ...shares, maxMemoryBytes, maxValueBytes },
+    // The program itself takes much of a small budget.
+    oneRequestBytes: Math.max(66 * MEBIBYTE, maxMemoryBytes / 2 - 128 * MEBIBYTE),
+    coordinatedBytes: Math.max(shares.changesMax * BYTES_PER_CHANGE, VALUES_IN_MEMORY * maxValueBytes),
+    assuredWrittenBytes: Math.max(maxMemoryBytes / 16, 2 * maxValueBytes) + MEBIBYTE,
+    assuredReceiptBytes: Math.max(maxMemoryBytes / 16, maxValueBytes + MEBIBYTE),
+    leaderArguments: Math.floor(maxMemoryBytes / BYTES_PER_ARGUMENT),
+    acrossShardsBytes: Math.floor(consistentShares(maxMemoryBytes, 1).transactionBytes / 5),
+    trackingBytes: maxMemoryBytes / 8,
+    subscriptionBytes: maxMemoryBytes / 8,
+    peerQueueBytes: Math.max(64 * MEBIBYTE, shares.accountBytes),
+    keyUsesBytes: Math.min(1024 * MEBIBYTE, maxMemoryBytes / 32),
+    evictionCandidatesBytes: Math.min(64 * MEBIBYTE, maxMemoryBytes / 64),
+  };
+  return latest;
+}
