@@ -82,6 +82,11 @@ export class Scheduler {
     return this.#small.length + this.#large.length;
   }
 
+  /** The size for a step that cannot be interrupted. It falls to a quarter of `most` while small requests are late. */
+  stepSize(most: number): number {
+    return Math.ceil(most * Math.max(1 / 4, this.clients.allowance(this.#runtime.clock.monotonicMs())));
+  }
+
   /** Queues a step of a request. `cost` says how much its client has asked for. Steps of equal cost keep their order. */
   request(run: () => void, cost: number): void {
     this.#queue(run, groupOfCost(cost), Math.min(cost, STEP_COST_MAX));

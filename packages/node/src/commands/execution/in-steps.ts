@@ -4,6 +4,7 @@
  * limit may be lower.
  */
 import { bytesIn, errorOf, failure, isFailure, type RespProtocol, type RespValue, type Steps } from '@kvd/redis';
+import type { Scheduler } from '../../resources/scheduler.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 
 /** A command with more arguments runs alone on its connection: see running-command.ts. */
@@ -14,6 +15,7 @@ const STEP_BYTES = 4 * 1024 * 1024;
 
 /** The command that runs in steps. */
 export interface StepwiseCall {
+  readonly services: { readonly scheduler: Scheduler };
   readonly args: readonly Buffer[];
   readonly protocol: RespProtocol;
   readonly reply: (value: RespValue) => void;
@@ -28,12 +30,12 @@ export function needsSteps(args: readonly Buffer[], { from, width }: Steps, byte
   return count % width === 0 && (count > ARGUMENTS_AT_ONCE || bytesIn(args) > bytesMax);
 }
 
-export function runInSteps({ args, reply }: StepwiseCall, { from, width, total }: Steps, run: RunStep): void {
+export function runInSteps({ args, reply, services }: StepwiseCall, { from, width, total }: Steps, run: RunStep): void {
   let sum = 0;
   const next = (at: number): void => {
+    const last = Math.min(at + services.scheduler.stepSize(ARGUMENTS_AT_ONCE), args.length);
     let end = at;
-    for (let bytes = 0; end < Math.min(at + ARGUMENTS_AT_ONCE, args.length) && bytes < STEP_BYTES; end += width)
-      bytes += bytesIn(args.slice(end, end + width));
+    for (let bytes = 0; end < last && bytes < STEP_BYTES; end += width) bytes += bytesIn(args.slice(end, end + width));
     run([...args.slice(0, from), ...args.slice(at, end)], (result) => {
       const error = errorOf(result);
       if (error !== undefined)

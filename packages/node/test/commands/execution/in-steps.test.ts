@@ -14,10 +14,14 @@ function run(count: number, steps: Partial<Steps>, fails = (_step: number): Resp
   const how: Steps = { from: 2, width: 2, total: 'sum', ...steps };
   const isTaken = needsSteps(args, how);
   if (isTaken)
-    runInSteps({ args, reply: (reply) => void (told = reply) }, how, (step, done) => {
-      ran.push(`${step.length} ${step[0]} ${step[2]}-${step.at(-1)}`);
-      done(fails(ran.length) ?? { kind: 'encoded', bytes: Buffer.from(`:${(step.length - 2) / 2}\r\n`) });
-    });
+    runInSteps(
+      { services: { scheduler: { stepSize: (most) => most } }, args, reply: (reply) => void (told = reply) },
+      how,
+      (step, done) => {
+        ran.push(`${step.length} ${step[0]} ${step[2]}-${step.at(-1)}`);
+        done(fails(ran.length) ?? { kind: 'encoded', bytes: Buffer.from(`:${(step.length - 2) / 2}\r\n`) });
+      },
+    );
   return { isTaken, ran, told };
 }
 

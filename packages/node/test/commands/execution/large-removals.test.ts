@@ -99,3 +99,13 @@ test('in a transaction a removal stays atomic, and is refused', () => {
   expect(entry.pipeline('MULTI', 'LPOP k 300', 'EXEC').at(-1)).toMatch(/nothing was done$/);
   expect(entry.say('LLEN k')).toBe(SIZE);
 });
+
+test.each([1024, 1500, 1501, 2100])(
+  'a range of %i members is counted over several turns, and removed',
+  async (count) => {
+    entry = await LocalEntry.start({ changesMax: 3000 });
+    entry.say(`ZADD k ${series(2200, (i) => `${i} m${i}`)}`);
+    expect(entry.say(`ZREMRANGEBYSCORE k 1 ${count}`)).toBe(count);
+    expect(entry.say('ZRANGE k 0 1')).toEqual(['m0', `m${count + 1}`]);
+  },
+);

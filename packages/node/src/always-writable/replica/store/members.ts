@@ -11,14 +11,14 @@ import type {
   SortedSet,
   WriteResult,
 } from '@kvd/redis';
-import { formatDouble, NOTHING, sliceOf } from '@kvd/redis';
+import { after, formatDouble, NOTHING, sliceOf } from '@kvd/redis';
 import { type Bound, deadlineMsOf, prefixEnd } from '@kvd/replication';
 import { scanPage } from './element-cursor.ts';
 import { scoreOf } from '../collections/score-index.ts';
 import { orderOfScore, type ScoredMember } from '../../../keyspaces/score-order.ts';
 import { StoredCollection } from '../transactions/collection.ts';
 import { DELETE_HELD } from '../transactions/touched-record.ts';
-import { LARGE, REMOVED } from '../transactions/transaction-limits.ts';
+import { LARGE, REMOVED, StillCounting } from '../transactions/transaction-limits.ts';
 import { AS_OPERATION } from './key-writer.ts';
 
 /** Decimals that can be added exactly, in the units of a counter. */
@@ -56,6 +56,9 @@ const withScore = ({ name, value }: Element): Element<number> => ({ name, value:
 export function sortKeyAt({ score, member }: ScoreEdge): Buffer {
   return member === undefined ? (prefixEnd(orderOfScore(score, NOTHING)) as Buffer) : orderOfScore(score, member);
 }
+
+/** How far each waiting request has counted the range that it removes. */
+const COUNTED = new WeakMap<object, { readonly members: number; readonly next: Buffer }>();
 
 /** A score is decimal text: a register with additions on top, as a counter is. */
 export class StoredSortedSet extends StoredCollection implements SortedSet {
@@ -107,9 +110,22 @@ export class StoredSortedSet extends StoredCollection implements SortedSet {
     }
     // One member more than can be removed is enough to refuse the command.
     const most = Math.floor(transaction.changesMax / REMOVED) + 1;
+    if (this.size >= most && transaction.mayRunAgain && !transaction.hasSeveralCommands) this.#checkSize(range);
     const members = transaction.gather(sliceOf(this.byScore(range), 0, most));
     this.removeAll(members.map(({ member }) => member));
     return members.length;
+  }
+
+  /** Counts the range over several turns. Throws StillCounting, or TooMuch if one write cannot remove it. */
+  #checkSize({ from, until }: Range<ScoreEdge>): void {
+    const { transaction } = this;
+    let { members, next } = COUNTED.get(transaction.request) ?? { members: 0, next: from && sortKeyAt(from) };
+    for (const { order } of this.scored({ from: next, until: until && sortKeyAt(until) })) {
+      transaction.mayChange(++members * REMOVED);
+      if (members % LARGE > 0) continue;
+      COUNTED.set(transaction.request, { members, next: after(order) });
+      throw new StillCounting();
+    }
   }
 
   #coversAll({ from, until }: Range<ScoreEdge>): boolean {

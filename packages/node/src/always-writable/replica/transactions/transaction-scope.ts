@@ -37,7 +37,7 @@ export class TransactionScope implements Limits {
   readonly isUncounted: boolean;
   readonly watched: WatchedState[] = [];
   readonly #deps: TransactionDependencies;
-  protected readonly request: Planned;
+  readonly request: Planned;
   /** The collections that the current command has changed. */
   #written: { settle(): void }[] = [];
   #gathered = 0;
