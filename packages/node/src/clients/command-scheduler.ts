@@ -7,7 +7,7 @@
 import { type Command, errorOf, isInPieces, type RespValue, weightOf } from '@kvd/redis';
 import * as errors from '../commands/common/reply-errors.ts';
 import { runPipeline } from '../commands/execution/pipeline.ts';
-import { BYTES_PER_COST } from '../resources/client-usage.ts';
+import { KIB_SHIFT } from '../resources/client-usage.ts';
 import { Fifo } from '../runtime/fifo.ts';
 import { isLarge, type Place } from '../sessions/large-requests.ts';
 import { REFUSED_REPLY_BYTES } from '../settings/client-limits.ts';
@@ -64,7 +64,7 @@ export class CommandScheduler implements CommandOwner {
     const { clients, queued, watchedBytes } = session;
     const nowMs = (session.lastActiveMs = this.nowMs ??= this.#readClock());
     clients.commandsProcessed++;
-    session.usage.total += 1 + Math.floor(bytes / BYTES_PER_COST);
+    session.usage.total += 1 + (bytes >>> KIB_SHIFT);
     clients.rates.look(nowMs, clients);
     // Do this now, not when the command starts: a later SELECT must not affect it.
     const resolved = resolveFor(services, session, args, bytes);

@@ -5,7 +5,7 @@
 import type { RespProtocol, RespValue, RespWriter, ValueInPieces } from '@kvd/redis';
 import { isArray, LongReply, weightOf } from '@kvd/redis';
 import type { NodeServices } from '../services/services.ts';
-import { BYTES_PER_COST } from '../resources/client-usage.ts';
+import { KIB_SHIFT } from '../resources/client-usage.ts';
 import { Fifo } from '../runtime/fifo.ts';
 import type { Session } from '../sessions/session.ts';
 import { LONG_REPLY_BYTES, OUTPUT_PAUSE_BYTES } from '../settings/client-limits.ts';
@@ -94,7 +94,7 @@ export class ReplyQueue {
     const last = this.#writer.take();
     const bytes = output.unsentBytes + last.length;
     session.clients.bytesSent += bytes;
-    session.usage.total += Math.floor(bytes / BYTES_PER_COST);
+    session.usage.total += bytes >>> KIB_SHIFT;
     if (output.send(last, weight)) this.#writer.release(last);
     return bytes + weight > 0;
   }
