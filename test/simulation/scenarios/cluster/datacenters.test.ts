@@ -1,6 +1,7 @@
 import { slotOf } from '@kvd/ring';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Machine } from '../../world/cluster.ts';
+import { sized } from '../../../size.ts';
 import { Scenario } from '../scenario.ts';
 import { textOf } from '../../workloads/kind.ts';
 
@@ -422,7 +423,7 @@ test.for([
   { datacenters: 2, nodes: 5 },
   { datacenters: 3, nodes: 6 },
 ])(
-  'one of $datacenters is cut off for hours, over links that lose 1 %, while the ring of another changes',
+  'one of $datacenters is cut off for long, over links that lose 1 %, while the ring of another changes',
   async (size) => {
     await begin({ ...size, n: 2, antiEntropyIntervalMs: 60_000, gossipIntervalMs: 5000 });
     const [near, away] = [there('dc1'), there('dc2')] as [Machine[], Machine[]];
@@ -453,7 +454,7 @@ test.for([
       await insist(here, 'KVD.CLUSTER', 'WEIGHT', here.id, '2');
       await insist(here, 'KVD.CLUSTER', 'COMMIT');
     });
-    for (let minutes = 0; minutes < 120; minutes += 5) await scenario.wait(300_000);
+    for (let minutes = 0; minutes < sized({ full: 120, short: 25 }); minutes += 5) await scenario.wait(300_000);
     const returnedMs = scenario.nowMs;
     await lossy(async () => {
       scenario.network.mendAll();
