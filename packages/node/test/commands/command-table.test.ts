@@ -142,7 +142,7 @@ describe('COMMAND, in the bytes of Redis', () => {
     expect(wire('COMMAND COUNT')).toBe(`:${commandTable().size}`);
     expect(wire('COMMAND LIST')).toMatch(new RegExp(`^\\*${everyRow().length} \\$3 acl \\$8 acl\\|list `));
     expect(wire('COMMAND')).toBe(wire('COMMAND INFO'));
-    expect(wire('COMMAND LIST FILTERBY ACLCAT string')).toMatch(/^\*27 \$6 append .* \$6 strlen \$6 substr$/);
+    expect(wire('COMMAND LIST FILTERBY ACLCAT string')).toMatch(/^\*28 \$6 append .* \$6 strlen \$6 substr$/);
   });
 
   test('INFO knows no subcommand of a subcommand', () => {

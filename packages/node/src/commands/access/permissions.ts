@@ -8,7 +8,7 @@ import { keysOf, takesKeys } from '../command-spec.ts';
 import { commandChain, commandTable, type FoundSpec } from '../command-table.ts';
 import { categoriesOf } from '../server/introspection.ts';
 import { keyFlagsAt } from '../server/key-specs.ts';
-import { equivalentsOf } from './replacement-rights.ts';
+import { equivalentOf } from './replacement-rights.ts';
 import { counterpartOf } from './rule-names.ts';
 import type { KeyPattern, Selector, User } from './user.ts';
 
@@ -25,6 +25,7 @@ const REASONS = ['command', 'database', 'key', 'channel'] as const;
 export const ALL_DATABASES: readonly number[] = Array.from({ length: DATABASES }, (_, database) => database);
 const DATA_CATEGORIES: readonly string[] = ['keyspace', 'read', 'write'];
 const WRITING_FLAGS: readonly string[] = ['insert', 'update', 'delete'];
+const BULK_LOADS: readonly string[] = ['kvd.load|keys', 'kvd.load|plan'];
 const OBJECT_BYTES_MAX = 128;
 
 export class Permissions {
@@ -46,7 +47,8 @@ export class Permissions {
       if (command.spec.flags.includes('no_auth')) continue;
       const denials = this.#selectors.map((selector) => selector.denialOf(command, own, database));
       if (!denials.every((denial) => denial !== undefined)) continue;
-      if (!equivalentsOf(command.name, own)?.every((each) => this.denialOf(each, database) === undefined))
+      const equivalent = equivalentOf(command.name, own);
+      if (equivalent === undefined || this.denialOf(equivalent, database) !== undefined)
         return denials.reduce(moreSpecific);
     }
     return undefined;
@@ -96,7 +98,7 @@ class CompiledSelector {
     if (denial !== undefined) return denial;
     const mayUseAll = (tooLittle: string): boolean =>
       this.#keys.some(({ pattern, access }) => pattern === '*' && access !== tooLittle);
-    const isDenied = name.startsWith('kvd.load|') ? !mayUseAll('R') : readsKeysByPattern(name, args) && !mayUseAll('W');
+    const isDenied = BULK_LOADS.includes(name) ? !mayUseAll('R') : readsKeysByPattern(name, args) && !mayUseAll('W');
     return isDenied ? { reason: 'key', object: '*' } : undefined;
   }
 
@@ -156,7 +158,7 @@ function asksForDatabaseCount(name: string, args: readonly Buffer[]): boolean {
 /** The databases that the command uses. `selected` is that of the connection. */
 function databasesOf({ spec, name }: FoundSpec, args: readonly Buffer[], selected: number): readonly number[] {
   if (name === 'select') return [readDecimal(args[1] as Buffer)].filter(Number.isInteger);
-  if (name === 'flushall' || name.startsWith('kvd.backup|') || name.startsWith('kvd.load|')) return ALL_DATABASES;
+  if (name === 'flushall' || name.startsWith('kvd.backup|') || BULK_LOADS.includes(name)) return ALL_DATABASES;
   // The clients of every database run these functions with their own rights.
   if (name.startsWith('function|') && spec.flags.includes('write')) return ALL_DATABASES;
   if (name === 'copy') return [selected, unlessRefused(() => readCopyOptions(args).database) ?? selected];

@@ -42,6 +42,7 @@ const COUNTERPARTS: ReadonlyMap<string, string> = new Map([
   ['kvd.siblings', 'get'],
   ['kvd.registers', 'pfcount'],
   ['kvd.put', 'set'],
+  ['kvd.load', 'set'],
   ['kvd.del', 'del'],
   ['kvd.hot', 'monitor'],
   ['kvd.stats', 'info'],

@@ -2,7 +2,7 @@
 import { failure, integerOf, optionName, Refused, type RespValue, SYNTAX } from '@kvd/redis';
 import type { LoadOutcome } from '@kvd/replication/internal';
 import { SLOT_COUNT } from '@kvd/ring';
-import { isConsistent, onlySlotOf } from '../../keyspaces/database-layout.ts';
+import { onlySlotOf } from '../../keyspaces/database-layout.ts';
 import { type LoadPlan, PAGE_MAX } from '../../always-writable/maintenance/bulk-load/load-format.ts';
 import type { CommandSpec, Handler } from '../command-spec.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
@@ -36,7 +36,6 @@ const keys: Handler = ({ services, args, reply }) => {
 const siblings: Handler = (call) => {
   const { services, args, reply } = call;
   requireFeature(services, FEATURES.safeReplacements);
-  if (isConsistent(services)) throw new Refused(refusal('a consistent database has no siblings'));
   if (args.length % 2 !== 0 || !['NX', 'REPLACE'].includes(optionName(args[3]))) throw new Refused(SYNTAX);
   const key = args[2] as Buffer;
   for (let i = 4; i < args.length; i += 2) {
@@ -60,9 +59,15 @@ function refusal(reason: string): string {
 }
 
 const admin = family({ flags: ['admin', 'noscript'], categories: ['clusteradmin'], group: 'kvd', outermost: true });
+const write = family({
+  flags: ['write', 'denyoom', 'noscript'],
+  categories: ['string'],
+  group: 'kvd',
+  outermost: true,
+});
 
 export const LOAD_COMMAND: CommandSpec = container('kvd.load', [
   admin('keys', 4, keys, { alone: true, flags: ['write', 'denyoom', 'admin', 'noscript'] }),
   admin('plan', 2, plan),
-  admin('siblings', -6, siblings, { alone: true, flags: ['write', 'denyoom', 'admin', 'noscript'] }),
+  write('siblings', -6, siblings, { firstKey: 2, lastKey: 2, keyFlags: ['OW', 'update'] }),
 ]);

@@ -23,7 +23,7 @@ export async function writeSiblings(channel: Channel, data: KeyData, mustKeep: b
     if (!(reply instanceof ErrorReply)) return reply === 1;
     if (reply.message.includes(' exceeds max-value')) throw reply;
   }
-  // The user may not run KVD.PUT, a member is older than 0.5.0, or the siblings are too large for one write.
+  // The user may not run the command, a member is older than 0.5.0, or the siblings are too large for one write.
   const latest = siblings.at(-1) as Element;
   const isSet = await channel.send(['SET', key, latest.value, ...lifetimeOf(latest), ...(mustKeep ? ['NX'] : [])]);
   if (isSet === null) return false;
