@@ -6,9 +6,11 @@ import { Buffer } from 'node:buffer';
 import { type BlockCache, CachedValues } from '../cache/block-cache.ts';
 import { CODEC_NONE } from '../encoding/compression.ts';
 import { copyOf } from '../encoding/copy-bytes.ts';
+import { LsmError } from '../errors.ts';
 import { borrowBytes, type ImmutableFileDependencies, SCRATCH_BYTES } from '../file-system/immutable-file.ts';
 import type { BlockHandle } from '../sstable/format.ts';
 import type { Loaded } from '../sstable/table-file.ts';
+import { BlobReadAhead } from './blob-read-ahead.ts';
 import { BlobFile } from './blob-file.ts';
 import { type BlobMeta, type BlobReference, entryWith, summaryOffsetOf } from './blob-format.ts';
 
@@ -20,6 +22,7 @@ export class BlobReader extends BlobFile {
   /** Values by their id within the file, and index pages by the complement of their place in the summary. */
   readonly #cached: CachedValues | undefined;
   #summary: Buffer | undefined;
+  #readAhead: BlobReadAhead | undefined;
 
   constructor(meta: BlobMeta, dependencies: ImmutableFileDependencies, cache: BlockCache | undefined) {
     super(meta, dependencies);
@@ -32,7 +35,7 @@ export class BlobReader extends BlobFile {
     const { counters } = this.dependencies;
     const key = reference.id - this.meta.firstId;
     const cached = this.#cached?.get(key);
-    const value = cached === undefined ? this.#read(reference) : copyOf(cached);
+    const value = cached === undefined ? this.#read(reference, !fillCache) : copyOf(cached);
     if (cached !== undefined || (fillCache && this.#cached?.offer(key, value))) counters.bytesCopied += value.length;
     return value;
   }
@@ -73,18 +76,34 @@ export class BlobReader extends BlobFile {
     super.close();
   }
 
-  #read(reference: BlobReference): Buffer {
+  #read(reference: BlobReference, isScan: boolean): Buffer {
     const { recordBytes, codec } = reference;
     const { counters, observed } = this.dependencies;
     const offset = this.offsetOf(reference);
     observed?.loader.observer?.used(observed.table, offset);
     const target = codec === CODEC_NONE ? Buffer.allocUnsafe(recordBytes) : borrowBytes(recordBytes);
-    this.read(target, offset);
-    const stored = this.#storedValue(reference, offset, target);
+    let stored = isScan ? this.#readInOrder(reference, offset, target) : undefined;
+    if (stored === undefined) {
+      this.read(target, offset);
+      stored = this.#storedValue(reference, offset, target);
+    }
     if (codec === CODEC_NONE) return stored;
     const borrowed = recordBytes <= SCRATCH_BYTES ? this.uncompressBorrowed(codec, stored.length) : undefined;
     counters.bytesCopied += borrowed?.length ?? 0;
     return borrowed === undefined ? this.uncompress(codec, stored, offset) : copyOf(borrowed);
+  }
+
+  #readInOrder(reference: BlobReference, offset: number, target: Buffer): Buffer | undefined {
+    if (this.#cached === undefined) return undefined;
+    this.#readAhead ??= new BlobReadAhead(this.#cached, this.meta.recordBytes, (window, at) => this.read(window, at));
+    try {
+      return this.#readAhead.fill(target, offset) ? this.#storedValue(reference, offset, target) : undefined;
+    } catch (error) {
+      if (!(error instanceof LsmError)) throw error;
+      // The fault may be in another value. A read of this one alone decides.
+      this.#readAhead.forget();
+      return undefined;
+    }
   }
 
   #storedValue({ id, checksum: expected }: BlobReference, offset: number, record: Buffer): Buffer {

@@ -168,6 +168,12 @@ export class CachedValues {
     this.#cache.clock.add(value);
   }
 
+  remove(key: number): void {
+    const value = this.#values.get(key);
+    if (value !== undefined) this.#cache.clock.remove(value);
+    this.#values.delete(key);
+  }
+
   #isSmall(bytes: Buffer): boolean {
     return bytes.length + BLOCK_OVERHEAD_BYTES <= this.#cache.clock.capacity * VALUE_SHARE_MAX;
   }

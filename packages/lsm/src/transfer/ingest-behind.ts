@@ -16,6 +16,7 @@ import { type Engine, partsOf } from '../engine.ts';
 import type { EngineParts } from '../engine-parts.ts';
 import { markerFileName, tableFileName } from '../file-system/file-names.ts';
 import { typed } from '../file-system/io-error.ts';
+import { SYNC_PIECE_BYTES } from '../file-system/piecewise-sync.ts';
 import { called, nextTurn } from '../promises.ts';
 import { LEVELS, type TableMeta, type Version } from '../version/version.ts';
 import type { KeyRange } from '../reads/key-range.ts';
@@ -23,7 +24,7 @@ import { type Mask, masksIn } from './masks.ts';
 import type { TableImage } from './table-image.ts';
 import { ingestedMeta } from '../writes/ingestion.ts';
 
-const WRITE_BYTES_PER_TURN = 512 * 1024;
+const WRITE_BYTES_PER_TURN = SYNC_PIECE_BYTES / 2;
 /** The caller handles all masks in one turn. */
 const MASKS_MAX = 1024;
 /** Level 1 is rewritten by each compaction of level 0. */
@@ -97,7 +98,7 @@ async function writeFile(parts: EngineParts, name: string, bytes: Buffer): Promi
   const file = fileSystem.open(`${parts.directory}/${name}`, 'create');
   try {
     for (let at = 0; at < bytes.length; at += WRITE_BYTES_PER_TURN) {
-      await nextTurn(timers);
+      await (at > 0 && at % SYNC_PIECE_BYTES === 0 ? called((done) => file.sync(done)) : nextTurn(timers));
       file.write(bytes.subarray(at, at + WRITE_BYTES_PER_TURN), at);
     }
     if (bytes.length > 0) await called((done) => file.sync(done));

@@ -70,6 +70,23 @@ test('a value is written once, and keeps its file through compactions', async ()
   expect(wrongKeys(engine)).toEqual([]);
 });
 
+test.each([
+  [8_000_000, 1 / 3],
+  [0, 1.01],
+])('scans in steps read blob files in order, with a cache of %i bytes', async (blockCacheSizeBytes, readsPerValue) => {
+  const { engine, disk } = await filled({ memtableSizeBytes: 1024 * 1024, blockCacheSizeBytes });
+  let reads = 0;
+  disk.onCall = ({ operation, path }) => void (operation === 'read' && path.endsWith('.blob') && reads++);
+  for (let step = 0; step < KEYS / 2; step++)
+    for (const i of [step, step + KEYS / 2]) {
+      using cursor = engine.cursor({ gte: keyOf(i), fillCache: false });
+      expect(cursor.next() && cursor.value.equals(valueFor(i))).toBe(true);
+    }
+  expect(reads).toBeGreaterThan(0);
+  expect(reads / KEYS).toBeLessThan(readsPerValue);
+  expect(engine.stats().blockCacheBytes).toBeLessThan(LIVE_BYTES / 5);
+});
+
 test('a value takes one read and no copy, and its key takes none', async () => {
   const { engine } = await filled({ blockCacheSizeBytes: 19_000 });
   engine.getSync(keyOf(6));
