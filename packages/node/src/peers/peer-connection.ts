@@ -17,6 +17,7 @@ import { NodeError } from '../errors.ts';
 import type { ClockReading } from './agreed-clock.ts';
 import type { Socket, SocketHandlers } from '../runtime/runtime.ts';
 import type { Scheduler } from '../resources/scheduler.ts';
+import { BulkWindow } from './bulk-window.ts';
 import { compressed } from './frames/compression.ts';
 import { DeferredRequests } from './deferred-requests.ts';
 import {
@@ -98,6 +99,9 @@ export const SILENCE_MS = 3000;
 const FRAME_MS = 30_000;
 /** The longest time from dialling, or being dialled, to the end of the handshake. */
 const HANDSHAKE_MS = 3000;
+const SMALL_MESSAGE_BYTES = 8 * 1024;
+/** On a link that is always full, a bulk frame goes after this many other writes. */
+const WRITES_PER_BULK_FRAME = 2;
 
 export class PeerConnection implements SocketHandlers, MessageSink {
   readonly dialled: string | undefined;
@@ -113,6 +117,9 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   readonly #options: Required<TransportOptions>;
   readonly #decoder: FrameDecoder;
   readonly #queue: OutgoingQueue;
+  readonly #bulkWindow = new BulkWindow();
+  /** The writes of other messages since the last bulk frame. */
+  #writesSinceBulk = 0;
   /** Messages that have come and wait for a turn. */
   #unread: { readonly type: number; readonly payload: Buffer }[] = [];
   #socket: Socket | undefined;
@@ -173,13 +180,13 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   }
 
   /** False: not open, or too much waits. */
-  send(type: number, payload: MessageBytes, deadline: number): boolean {
+  send(type: number, payload: MessageBytes, deadline: number, isBulk = false): boolean {
     if (this.#state !== 'open') return false;
     const small = this.#isFar && this.#can(CAPABILITY_COMPRESSION) ? compressed(payload) : undefined;
     const isTaken =
       small === undefined
-        ? this.#queue.push(type, payload, deadline)
-        : this.#queue.push(type, small, deadline, FLAG_COMPRESSED);
+        ? this.#queue.push(type, payload, deadline, 0, isBulk)
+        : this.#queue.push(type, small, deadline, FLAG_COMPRESSED, isBulk);
     if (!isTaken) return false;
     if (!this.#blocked) this.#owner.waiting(this);
     return true;
@@ -202,12 +209,30 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     const now = this.#owner.now();
     this.#keptAliveAt = -Infinity;
     while (this.#state === 'open' && !this.#blocked) {
-      const bytes = this.#queue.next(now, this.#isFar ? this.#owner.remoteCapacity(this) : undefined);
+      const room = this.#isFar ? this.#owner.remoteCapacity(this) : undefined;
+      const bytes = this.#queue.hasBulk ? this.#nextWithBulk(now, room) : this.#queue.next(now, room);
       if (bytes === undefined) break;
       if (this.#isFar) this.#owner.crossed(bytes.length);
       this.#blocked = this.#socket?.write(bytes) === false;
     }
     this.#owner.flushed(this);
+  }
+
+  #nextWithBulk(now: number, room: number | undefined): Buffer | undefined {
+    const mayGo =
+      room !== 0 && (this.#bulkWindow.isOpen(this.roundTripMs) || this.#owner.scheduler.clients.isQuiet(now));
+    if (!mayGo) return this.#queue.next(now, room);
+    const other = this.#writesSinceBulk++ < WRITES_PER_BULK_FRAME ? this.#queue.next(now, room) : undefined;
+    if (other !== undefined) return other;
+    this.#writesSinceBulk = 0;
+    const frame = this.#queue.nextBulk(now);
+    if (frame === undefined) return this.#queue.next(now, room);
+    this.#pushMark(this.#bulkWindow.sent(frame.length));
+    return frame;
+  }
+
+  #pushMark(mark: number | undefined): void {
+    if (mark !== undefined) this.#queue.pushControl(pingFrame(mark));
   }
 
   /** To be called each heartbeat: pings, and gives up on what takes too long. */
@@ -219,6 +244,8 @@ export class PeerConnection implements SocketHandlers, MessageSink {
       this.#unheardMs = this.isBehind ? 0 : this.#unheardMs + heartbeatMs;
       if (this.#decoder.frames !== this.#frames)
         [this.#frames, this.#framedAt] = [this.#decoder.frames, now - heartbeatMs];
+      // The mark or its echo may have been dropped.
+      this.#pushMark(this.#bulkWindow.unechoedMark);
       if (this.#unheardMs > SILENCE_MS || now - this.#framedAt > FRAME_MS) this.close({ kind: 'silent' });
       else this.ping(now);
     } else if (now - this.#since > HANDSHAKE_MS) {
@@ -297,7 +324,14 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     this.#unread.push({ type, payload });
     if (this.#unread.length > 1) return;
     this.#socket?.pause();
-    this.#owner.scheduler.later(() => this.#readOn());
+    this.#readLater();
+  }
+
+  /** One step serves many clients, so it is small if its first message is. */
+  #readLater(): void {
+    const { scheduler } = this.#owner;
+    if ((this.#unread[0]?.payload.length ?? 0) <= SMALL_MESSAGE_BYTES) scheduler.request(() => this.#readOn(), 1);
+    else scheduler.later(() => this.#readOn());
   }
 
   #readOn(): void {
@@ -307,7 +341,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
       this.#unread[0] !== undefined &&
       (!this.#owner.scheduler.isSpent || this.#owner.isUrgent(this, this.#unread[0].type, this.#unread[0].payload))
     );
-    if (this.#unread.length > 0) this.#owner.scheduler.later(() => this.#readOn());
+    if (this.#unread.length > 0) this.#readLater();
     else if (this.#state === 'open') this.#socket?.resume();
   }
 
@@ -379,11 +413,9 @@ export class PeerConnection implements SocketHandlers, MessageSink {
 
   /** Asks the peer for a sign of life, and for its time. */
   ping(now: number): void {
-    const payload = Buffer.alloc(PING_BYTES);
     // A clock may start at 0, which would read as BUSY_PING.
     this.#pingedAt = now || Number.MIN_VALUE;
-    payload.writeDoubleBE(this.#pingedAt, 0);
-    this.#pushControl(controlFrame(TYPE_PING, payload));
+    this.#pushControl(pingFrame(this.#pingedAt));
   }
 
   /** Announces long work at once, and again after each interval. No message is sent with it. False if the socket is full. */
@@ -416,10 +448,14 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     if (!this.#blocked) this.#owner.waiting(this);
   }
 
-  /** Only the answer to the last ping counts. */
+  /** Of the heartbeats, only the last one's answer counts. */
   #measure(payload: Buffer): void {
     const bytes = this.#reportsTime ? TIMED_PONG_BYTES : PING_BYTES;
-    if (payload.length !== bytes || payload.readDoubleBE(0) !== this.#pingedAt) return;
+    if (payload.length !== bytes) return;
+    const echo = payload.readDoubleBE(0);
+    if (echo < 0) this.#bulkWindow.echoed(echo);
+    if (this.#queue.hasBulk && !this.#blocked) this.#owner.waiting(this);
+    if (echo !== this.#pingedAt) return;
     const elapsed = this.#owner.now() - this.#pingedAt;
     this.roundTripMs = Math.min(elapsed, this.roundTripMs ?? elapsed);
     if (!this.#reportsTime) return;
@@ -431,4 +467,10 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     this.#state = state;
     this.#since = this.#owner.now();
   }
+}
+
+function pingFrame(value: number): Buffer {
+  const payload = Buffer.alloc(PING_BYTES);
+  payload.writeDoubleBE(value);
+  return controlFrame(TYPE_PING, payload);
 }

@@ -102,6 +102,8 @@ const QUEUE_MS = 10_000;
 const UNAUTHENTICATED_MAX = 64;
 /** A turn that has worked this long is announced to the peers, well before they would find this node slow. */
 const BUSY_MS = 8;
+/** A shorter background message delays nobody. */
+const BULK_BYTES_MIN = 32 * 1024;
 
 interface EncodedMessage {
   readonly message: Message;
@@ -269,7 +271,8 @@ export class Transport implements ConnectionOwner {
     const payload = encoded ?? last?.payload ?? codec.encode(message, this.#setup.hybridNow());
     if (message.kind === 'replicate' && payload.length > CHUNK_BYTES) this.#share({ message, codec, payload });
     const deadline = this.now() + remainingMs(message);
-    if (payload.length > MESSAGE_BYTES_MAX || !connection.send(codec.typeOf(message), payload, deadline)) {
+    const isBulk = payload.length >= BULK_BYTES_MIN && isCatchUp(message);
+    if (payload.length > MESSAGE_BYTES_MAX || !connection.send(codec.typeOf(message), payload, deadline, isBulk)) {
       this.counters.droppedOverflow++;
       this.#setup.runtime.probe?.('transport-overflow');
       return false;
@@ -695,6 +698,12 @@ export class Transport implements ConnectionOwner {
 /** The kind of each reply is that of its request, followed by `-reply`. */
 export function isReply(message: Message): boolean {
   return message.kind.endsWith('-reply');
+}
+
+/** The receiver handles these messages in the background, so nothing relies on their order among the others. */
+function isCatchUp(message: Message): boolean {
+  if (message.kind === 'replicate') return message.purpose === 'handoff' || message.purpose === 'exchange';
+  return message.kind === 'exchange-table-reply';
 }
 
 /** Milliseconds that the sender of a message still waits for its effect. */

@@ -1,3 +1,4 @@
+import type { FetchMessage } from '@kvd/replication';
 import { describe, expect, test } from 'vitest';
 import { controlFrame, FRAME, TYPE_HELLO, TYPE_PING, TYPE_REFUSAL, writeWhole } from '../../src/peers/frames/frame.ts';
 import { Handshake } from '../../src/peers/handshake/handshake.ts';
@@ -742,4 +743,37 @@ describe('stop', () => {
     expect([stopped, cluster.time.pending]).toEqual([true, 0]);
     cluster.start('a');
   });
+});
+
+test.each([
+  [1, 6_000_000],
+  [60, 100_000],
+])('a request passes %i background messages of %i bytes that were sent before it', (count, bytes) => {
+  const { cluster, a, b } = pair({ highWaterBytes: 8_000_000 });
+  const items = [{ address: Buffer.from('address'), record: pattern(bytes) }];
+  const { header } = fetch(1) as FetchMessage;
+  let [sentBytes, bytesAhead] = [0, Infinity];
+  cluster.network.corrupt = (piece, from) => {
+    if (from === 'a') sentBytes += piece.length;
+    if (piece.includes('urgent')) bytesAhead = sentBytes;
+    return piece;
+  };
+  a.transport.scheduler.clients.noteRequest(Infinity);
+  for (let stream = 1; stream <= count; stream++)
+    a.transport.send('b', {
+      kind: 'replicate',
+      purpose: 'handoff',
+      hintFor: undefined,
+      durability: 'sync',
+      stream,
+      header,
+      items,
+    });
+  a.transport.flush();
+  a.transport.send('b', fetch(99, { bytes: Buffer.from('urgent') }));
+  cluster.time.advance(200);
+  expect(bytesAhead).toBeLessThan(1_000_000);
+  const records = b.received.flatMap(({ message }) => (message.kind === 'replicate' ? message.items : []));
+  expect(records.filter(({ record }) => items[0]?.record.equals(record))).toHaveLength(count);
+  expect(a.transport.unsentBytes()).toBe(0);
 });

@@ -27,7 +27,7 @@ export interface MessageSink {
   control(type: number, payload: Buffer): void;
 }
 
-/** A sender keeps 4 at most (outgoing-queue.ts). */
+/** A sender keeps 5 at most (outgoing-queue.ts). */
 const OPEN_STREAMS_MAX = 64;
 /** The limit on all parts held on one connection: twice the largest message. */
 const HELD_BYTES_MAX = 2 * MESSAGE_BYTES_MAX;

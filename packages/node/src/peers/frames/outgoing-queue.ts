@@ -1,6 +1,7 @@
 /**
  * What waits to go to one peer, bounded, as the bytes of the next write. Messages keep their order, except that long ones go
  * part by part between the others, so that a value of 64 MiB holds nobody up; and frames of the connection itself go first.
+ * Bulk messages have a lane of their own, from which the connection takes one frame at a time.
  * A message that has waited past its deadline is dropped, unless a part of it is out.
  */
 import { Buffer } from 'node:buffer';
@@ -35,6 +36,8 @@ export class OutgoingQueue {
   /** Entries of `#short` before this one are gone. */
   #shortHead = 0;
   readonly #long: QueuedMessage[] = [];
+  readonly #bulk: QueuedMessage[] = [];
+  hasBulk = false;
   /** Payload bytes that wait. */
   bytes = 0;
   #lastStream = 0;
@@ -49,11 +52,13 @@ export class OutgoingQueue {
    * bound, not counting its longest message. So short messages cannot keep a long one out, nor one long message the
    * others. `payload` must not change. `flags` are set on all its frames.
    */
-  push(type: number, payload: MessageBytes, deadline: number, flags = 0): boolean {
+  push(type: number, payload: MessageBytes, deadline: number, flags = 0, isBulk = false): boolean {
     if (this.bytes >= this.#bytesMax && this.bytes - this.#longestBytes() >= this.#bytesMax) return false;
     this.bytes += payload.length;
     const entry: QueuedMessage = { type, flags, stream: this.#nextStream(), payload, deadline, partsSent: 0 };
-    if (payload.length > CHUNK_BYTES) this.#long.push(entry);
+    this.hasBulk ||= isBulk;
+    if (isBulk) this.#bulk.push(entry);
+    else if (payload.length > CHUNK_BYTES) this.#long.push(entry);
     else this.#short.push(entry);
     return true;
   }
@@ -81,8 +86,25 @@ export class OutgoingQueue {
     return target;
   }
 
+  /** The next frame of the bulk messages, or `undefined` if none waits. */
+  nextBulk(now: number): Buffer | undefined {
+    while (this.#bulk[0]?.partsSent === 0 && this.#late(this.#bulk[0], now))
+      this.bytes -= (this.#bulk.shift() as QueuedMessage).payload.length;
+    const entry = this.#bulk[0];
+    this.hasBulk = entry !== undefined;
+    if (entry === undefined) return undefined;
+    const { type, flags, stream, payload, partsSent: index } = entry;
+    const [isLong, bytes] = [payload.length > CHUNK_BYTES, partBytes(payload.length, index)];
+    const frame = Buffer.allocUnsafe(FRAME_HEADER_BYTES + (isLong ? PART_HEADER_BYTES : 0) + bytes);
+    if (isLong) writePart(frame, 0, { type, flags, stream, payload, index });
+    else writeWhole(frame, 0, type, stream, payload, flags);
+    this.bytes -= bytes;
+    if (++entry.partsSent >= partCount(payload.length)) this.#bulk.shift();
+    return frame;
+  }
+
   #longestBytes(): number {
-    return this.#long.reduce(
+    return [...this.#long, ...this.#bulk].reduce(
       (most, { payload, partsSent }) => Math.max(most, payload.length - partsSent * CHUNK_BYTES),
       0,
     );
