@@ -45,6 +45,8 @@ export interface PeerHealthDependencies extends Pick<Runtime, 'clock' | 'timers'
   readonly probe: (member: string) => number;
   /** Whether replies of the member have arrived and wait to be read. */
   readonly hasUnread: (member: string) => boolean;
+  /** Gets the latest reply time of a healthy member, at most once for each check. */
+  readonly sampled: (tookMs: number, nowMs: number) => void;
   /** Called when `slow` has changed. */
   readonly changed: () => void;
 }
@@ -86,6 +88,8 @@ export class PeerHealth {
   readonly #pauses = new PauseDetector(OWN_PAUSE_MS);
   #dueMs = Infinity;
   #nextWitness = 0;
+  /** 0 once it is reported. */
+  #latestTookMs = 0;
   #longWorkMs = -Infinity;
 
   constructor(dependencies: PeerHealthDependencies) {
@@ -200,6 +204,7 @@ export class PeerHealth {
     if (tookMs > mostMs && !isSameStall) member.cappedMs = now;
     member.peakMs = Math.max(peakMs, Math.min(tookMs, mostMs));
     member.sampledMs = now;
+    if (member.slowAtMs === undefined) this.#latestTookMs = tookMs;
   }
 
   #arm(): void {
@@ -213,6 +218,8 @@ export class PeerHealth {
     const now = this.#now();
     let isWaiting = false;
     this.#dueMs = Infinity;
+    if (this.#latestTookMs > 0) this.#deps.sampled(this.#latestTookMs, now);
+    this.#latestTookMs = 0;
     this.limitMs = Math.max(this.#deps.limitMinMs, SLOW_FACTOR * this.#usualMs(now));
     for (const member of this.#members.values()) {
       const { request, probe, slowAtMs } = member;

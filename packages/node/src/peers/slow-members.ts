@@ -21,7 +21,7 @@ const PATIENCE = 20;
 const LONG_WAIT_MAX_MS = 1800;
 
 export interface SlowMembersDependencies
-  extends Pick<PeerHealthDependencies, 'self' | 'limitMinMs' | 'clock' | 'timers' | 'hasUnread'> {
+  extends Pick<PeerHealthDependencies, 'self' | 'limitMinMs' | 'clock' | 'timers' | 'hasUnread' | 'sampled'> {
   readonly log: Runtime['log'];
   readonly send: (to: string, message: Message) => void;
   readonly nextStream: () => number;

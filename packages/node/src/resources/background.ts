@@ -102,7 +102,8 @@ export class BackgroundGroup {
 
   #slice(): void {
     const [{ times, clients }, startMs] = [this.#deps, this.#nowMs];
-    const [pace, allowance] = [this.#paceAt(startMs), clients.allowance(startMs)];
+    const pace = this.#paceAt(startMs);
+    const allowance = pace === PACES.transfer ? clients.transferAllowance(startMs) : clients.allowance(startMs);
     const share = clients.isQuiet(startMs)
       ? 1
       : Math.max(pace.least, clients.spare(startMs) * pace.ofSpare * allowance);

@@ -10,6 +10,8 @@ const QUIET_MS = 100;
 const WINDOW_MS = 50;
 /** A small request is late after this multiple of the usual latency, plus the margin. */
 const LATE = { factor: 3, marginMs: 8 } as const;
+/** A transfer gives way only to longer delays, because data has too few replicas until it ends. */
+const TRANSFER_MARGIN_MS = 40;
 /** The allowance falls in a window in which more than this share of the small requests is late, and rises in any other. */
 const LATE_SHARE = 0.05;
 const ALLOWANCE = { least: 1 / 8, fall: 0.7, rise: 0.1 } as const;
@@ -21,8 +23,9 @@ export class ClientLoad {
   #requestMs = -Infinity;
   #spare = 1;
   #allowance = 1;
+  #transferAllowance = 1;
   #usualMs = Infinity;
-  #window = { startMs: 0, idleMs: 0, backgroundMs: 0, answers: 0, answersMs: 0, late: 0 };
+  #window = { startMs: 0, idleMs: 0, backgroundMs: 0, answers: 0, answersMs: 0, late: 0, veryLate: 0 };
 
   constructor(runtime: Pick<Runtime, 'clock' | 'idleMs'>) {
     this.#runtime = runtime;
@@ -41,6 +44,7 @@ export class ClientLoad {
     window.answers++;
     window.answersMs += tookMs;
     if (tookMs > LATE.factor * this.#usualMs + LATE.marginMs) window.late++;
+    if (tookMs > LATE.factor * this.#usualMs + TRANSFER_MARGIN_MS) window.veryLate++;
   }
 
   noteBackground(tookMs: number): void {
@@ -63,18 +67,36 @@ export class ClientLoad {
     return this.#allowance;
   }
 
+  transferAllowance(nowMs: number): number {
+    this.#advance(nowMs);
+    return this.#transferAllowance;
+  }
+
   #advance(nowMs: number): void {
-    const { startMs, idleMs: idleBeforeMs, backgroundMs, answers, answersMs, late } = this.#window;
+    const { startMs, idleMs: idleBeforeMs, backgroundMs, answers, answersMs, late, veryLate } = this.#window;
     const elapsedMs = nowMs - startMs;
     if (elapsedMs < WINDOW_MS) return;
     const idleMs = this.#runtime.idleMs?.();
     if (idleMs !== undefined) this.#spare = Math.min(1, (idleMs - idleBeforeMs + backgroundMs) / elapsedMs);
-    if (late > LATE_SHARE * answers) this.#allowance = Math.max(ALLOWANCE.least, this.#allowance * ALLOWANCE.fall);
-    else this.#allowance = Math.min(1, this.#allowance + (ALLOWANCE.rise * elapsedMs) / WINDOW_MS);
+    this.#allowance = nextAllowance(this.#allowance, late > LATE_SHARE * answers, elapsedMs);
+    this.#transferAllowance = nextAllowance(this.#transferAllowance, veryLate > LATE_SHARE * answers, elapsedMs);
     if (answers > 0) {
       const meanMs = answersMs / answers;
       this.#usualMs = meanMs < this.#usualMs ? meanMs : this.#usualMs + USUAL_RISE * (meanMs - this.#usualMs);
     }
-    this.#window = { startMs: nowMs, idleMs: idleMs ?? 0, backgroundMs: 0, answers: 0, answersMs: 0, late: 0 };
+    this.#window = {
+      startMs: nowMs,
+      idleMs: idleMs ?? 0,
+      backgroundMs: 0,
+      answers: 0,
+      answersMs: 0,
+      late: 0,
+      veryLate: 0,
+    };
   }
+}
+
+function nextAllowance(allowance: number, areLate: boolean, elapsedMs: number): number {
+  if (areLate) return Math.max(ALLOWANCE.least, allowance * ALLOWANCE.fall);
+  return Math.min(1, allowance + (ALLOWANCE.rise * elapsedMs) / WINDOW_MS);
 }

@@ -112,3 +112,17 @@ test('a stopped job or scheduler runs no step and keeps no timer', () => {
   deps.background.run(() => steps++);
   expect([steps, deps.timers.pending]).toEqual([8, 0]);
 });
+
+test.each([
+  [30, 1],
+  [300, 1 / 8],
+])('answers that take %i ms in place of 2 leave a transfer %f of its pace', (tookMs, allowance) => {
+  const time = new ManualTime();
+  const { clients } = new Scheduler({ clock: time, timers: time });
+  for (let i = 0; i < 100; i++) {
+    time.advance(10);
+    clients.noteSmallAnswer(i < 20 ? 2 : tookMs, time.monotonicMs());
+  }
+  expect(clients.allowance(time.monotonicMs())).toBe(1 / 8);
+  expect(clients.transferAllowance(time.monotonicMs())).toBe(allowance);
+});

@@ -106,6 +106,8 @@ export class Machines {
       },
       send,
       nextStream: () => nextStream(STREAM_BACKGROUND),
+      // A node without clients of its own learns in this way that requests are late.
+      sampled: (tookMs, nowMs) => scheduler.clients.noteSmallAnswer(tookMs, nowMs),
       hasUnread: (member) => transport.hasUnread(member),
       isSupported: () => parts.versions.lowest >= HEALTH_VERSION,
       changed: (slowed) => {

@@ -16,9 +16,11 @@ const RECORDS_PER_STEP = 2048;
 const SKIPPED_MAX = 8;
 /** A page that is this full ends with its slot. Before a slot that was not asked for, it ends sooner. */
 const ENOUGH = { atSlot: 3 / 4, atGap: 1 / 8 };
+/** Both nodes handle a whole page in single steps too, so pages shrink to this share of a table while requests are late. */
+const TABLE_SHARE_MIN = 1 / 4;
 
 export type OutgoingPageDependencies = PageDependencies &
-  JobDependencies<'unreadable'> & { readonly fileTransfer: FileTransfer };
+  JobDependencies<'unreadable' | 'scheduler' | 'clock'> & { readonly fileTransfer: FileTransfer };
 
 export class OutgoingPage {
   readonly #deps: OutgoingPageDependencies;
@@ -35,7 +37,8 @@ export class OutgoingPage {
     this.#deps = deps;
     this.#request = request;
     this.#done = done;
-    this.#builder = new PageBuilder(deps, Math.min(request.bytesMax, tableSizeBytesOf(deps.engine)));
+    const share = Math.max(TABLE_SHARE_MIN, deps.scheduler.clients.transferAllowance(deps.clock.monotonicMs()));
+    this.#builder = new PageBuilder(deps, Math.min(request.bytesMax, share * tableSizeBytesOf(deps.engine)));
     this.#places = request.slots.flatMap((slot) => deps.databases.prefixes(slot, FAMILY.records, deps.generations));
   }
 
