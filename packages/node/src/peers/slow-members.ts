@@ -4,7 +4,8 @@
  *
  * A node that has heard such a report also tells the slow member itself, before it sends it anything else. So a slow
  * primary that answers a pre-read of its substitute has already stopped coordinating, and starts again only after the
- * substitute has stopped.
+ * substitute has stopped. A node that is slow itself substitutes for no slow one. It passes no report on, because it
+ * would withdraw it late.
  */
 import type { HealthMessage, Message } from '@kvd/replication';
 import { NextStep } from '../runtime/next-step.ts';
@@ -151,16 +152,17 @@ export class SlowMembers {
 
   /** Works out `names`, and reports to all peers or only to those whose state has changed. */
   #update(toAll: boolean, isRepeat = false): void {
-    const { clock, changed, log } = this.#deps;
+    const { self, clock, changed, log } = this.#deps;
     const before = this.names;
     const now = clock.monotonicMs();
     // The sender of a report that is not repeated is gone.
     for (const [from, { atMs }] of this.#reports) if (now - atMs > STEADY_MS) this.#reports.delete(from);
     const names = [...new Set([...this.#reports.values(), this.#health].flatMap(({ slow }) => slow))].sort();
     this.names = names;
+    const hasRecovered = before.includes(self) && !names.includes(self);
     for (const peer of this.#peers) {
       const isSlow = names.includes(peer);
-      if (toAll || isSlow !== before.includes(peer) || (isRepeat && isSlow)) this.#report(peer);
+      if (toAll || isSlow !== before.includes(peer) || ((isRepeat || hasRecovered) && isSlow)) this.#report(peer);
     }
     if (names.length > 0 && !this.#repeat.isDue) this.#repeat.after(REPEAT_MS);
     if (areEqual(names, before)) return;
@@ -182,7 +184,7 @@ export class SlowMembers {
   #report(to: string): number {
     const stream = this.#deps.nextStream();
     const own = this.#health.slow;
-    const slow = this.isSlow(to) && !own.includes(to) ? [...own, to] : own;
+    const slow = this.isSlow(to) && !this.isSlow(this.#deps.self) && !own.includes(to) ? [...own, to] : own;
     if (this.#deps.isSupported()) this.#deps.send(to, { kind: 'health', stream, slow });
     return stream;
   }
