@@ -14,6 +14,13 @@ function editsOf(raftMutant: string): readonly Edit[] {
 
 export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
   {
+    name: 'consistent-ahead-kept',
+    bug: 'CONSISTENT: the parts of a long write outlast its leader',
+    edits: [{ file: `${SRC}/log/log-store.ts`, find: 'this.#ahead = [];', replace: '' }],
+    test: 'test/simulation/scenarios/consistent/long-work.test.ts',
+    only: 'all nodes die',
+  },
+  {
     name: 'consistent-reply-before-commit',
     bug: "CONSISTENT: a write is answered once it is in the leader's log",
     edits: [

@@ -63,6 +63,8 @@ export interface Settings {
   /** Its clients send all kinds of commands, which replay/serial-replay.ts checks. */
   readonly replay?: boolean;
   readonly shards?: number;
+  /** Even small transactions of a consistent database run in steps, and enter the log ahead of their batch. */
+  readonly tinySteps?: boolean;
   /** Reads miss the caches, and wait for the disk off the main thread. */
   readonly coldReads?: boolean;
   /** Another database is a small cache: cache-load.ts. */
@@ -213,6 +215,7 @@ function drawConsistent(random: RandomStream, overrides: SettingsOverrides): Set
     ...{ gossipIntervalMs: 1000, meanBetweenFaultsMs: random.pick([500, 1000, 1500]) },
     ...{ antiEntropyIntervalMs: 20_000, deleteGraceMs: undefined, disksLostMax: n === 5 ? 2 : 1 },
     ...(datacenters > 1 && { datacenters, distanceMs: 40, areSparesApart: random.chance(SPARES_APART) }),
+    ...(random.chance(0.5) && { tinySteps: true }),
   };
 }
 

@@ -14,6 +14,7 @@ export * from './keys/keys.ts';
 export * from './keys/object.ts';
 export * from './keys/whole-keys.ts';
 export * from './long-read.ts';
+export * from './long-work.ts';
 export * from './lua/interpreter.ts';
 export * from './lua/machine.ts';
 export type { ScriptHost } from './lua/redis-library.ts';

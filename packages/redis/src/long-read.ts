@@ -192,7 +192,7 @@ export function allIfSmall<Item>(items: Iterable<Item | undefined>): Item[] | un
   return all;
 }
 
-function* present<Item>(items: Iterable<Item | undefined>): Generator<Item> {
+export function* present<Item>(items: Iterable<Item | undefined>): Generator<Item> {
   for (const item of items) if (item !== undefined) yield item;
 }
 

@@ -49,6 +49,9 @@ export interface ElementReader {
   collection(key: Buffer, type: 'zset'): Pick<SortedSet, 'score'>;
 }
 
+/** The last work of a command. It yields how many items it has handled. If it returns a value, that is the reply. */
+export type Rest<Reply = void> = Generator<number, Reply>;
+
 /** The limits and random numbers of a request. It keeps other clients waiting, so commands report what they take. */
 export interface Limits {
   readonly valueBytesMax: number;
@@ -60,6 +63,10 @@ export interface Limits {
   readonly seeksQuickly?: boolean;
   /** `work` counts time, in bytes copied. `borrow` also counts memory, until the command ends. */
   readonly budget: { work(bytes: number): void; borrow(bytes: number): void };
+  /** Whether the storage wants work on this many elements to be deferred. */
+  isLong?(items: number): boolean;
+  /** The storage does the work in steps, before the next command. Call it only after `isLong`, and then only return. */
+  defer?(rest: Rest<unknown>): null;
   /** Checks a number of writes before they are made. */
   mayChange(count: number): void;
   /** A random integer in [0, count). */

@@ -7,8 +7,10 @@ import { CommandsAtLeader } from '../../../packages/node/src/commands/consistent
 import { Forwarder } from '../../../packages/node/src/consistent/forwarder.ts';
 import { Executor } from '../../../packages/node/src/consistent/leader/executor.ts';
 import { Leader } from '../../../packages/node/src/consistent/leader/leader.ts';
+import { LongReplies, LongReply } from '../../../packages/node/src/consistent/leader/long-replies.ts';
 import { Sessions } from '../../../packages/node/src/consistent/leader/sessions.ts';
 import { PagedStore } from '../../../packages/node/src/consistent/store/paged-store.ts';
+import { Attempt } from '../../../packages/node/src/consistent/transactions/attempt.ts';
 import type { Session } from '../../../packages/node/src/sessions/session.ts';
 import { RandomStream } from '../world/random.ts';
 
@@ -46,10 +48,27 @@ export class Moments {
   install(): () => void {
     const [ofExecution, termOfSession] = [new WeakMap(), new WeakMap()];
     let [number, term] = [0, 0];
+    let listed: Moment | undefined;
+    const begin = (real, _, { nowMs }, execution) => {
+      ofExecution.set(execution, { nowMs, number: number++ });
+      return real();
+    };
+    const ofLongReply = new WeakMap();
+    const note = ({ name, session }, moment: Moment, replies): void => {
+      const run = { ...moment, term: termOfSession.get(session), replies: joined(replies) };
+      this.#runs.set(name, [...(this.#runs.get(name) ?? []), run]);
+    };
     const removals = [
-      tap(CommandsAtLeader, 'run', (real, _, { nowMs }, execution) => {
-        ofExecution.set(execution, { nowMs, number: number++ });
-        return real();
+      tap(CommandsAtLeader, 'run', begin),
+      tap(CommandsAtLeader, 'runInSteps', begin),
+      // KEYS takes effect when it asks the shards for their lists.
+      tap(Attempt, 'round', (real, _, steps, failed, done) => {
+        if (steps.get(0)?.kind !== 'list') return real();
+        const moment = { nowMs: steps.get(0).nowMs, number: number++ };
+        real(steps, failed, (results) => {
+          listed = moment;
+          done(results);
+        });
       }),
       // A leader looks up the session only for a message of its own term.
       tap(Leader, 'receive', (real, _, __, message) => {
@@ -61,10 +80,20 @@ export class Moments {
         termOfSession.set(session, term);
         return session;
       }),
-      tap(Executor, 'conclude', (real, _, { name, session }, execution, replies) => {
-        const run = { ...ofExecution.get(execution), term: termOfSession.get(session), replies: joined(replies) };
-        this.#runs.set(name, [...(this.#runs.get(name) ?? []), run]);
+      tap(Executor, 'conclude', (real, _, task, execution, replies) => {
+        note(task, ofExecution.get(execution) ?? listed, replies);
         return real();
+      }),
+      // A long read takes effect with its snapshot.
+      tap(Executor, 'run', (real, { nowMs }, task) => {
+        const result = real();
+        if (result instanceof LongReply) ofLongReply.set(result, { task, moment: { nowMs, number: number++ } });
+        return result;
+      }),
+      tap(LongReplies, 'nextPiece', function* (real, _, reply) {
+        const [result, { task, moment }] = [yield* real(), ofLongReply.get(reply)];
+        note(task, moment, result.replies);
+        return result;
       }),
       tap(Forwarder, 'request', (real, forwarder, request, timeoutMs, done) => {
         const moments = this.#answered.get(timeoutMs);

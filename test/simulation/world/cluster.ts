@@ -308,6 +308,7 @@ export class Cluster {
       tasks: stream('tasks'),
       turns: stream('turns'),
       probes: this.probes,
+      hasTinySteps: this.#deps.settings.tinySteps,
     });
   }
 

@@ -49,6 +49,7 @@ export interface SimulatedRuntimeOptions {
   /** Draws when a turn of the event loop has worked for long. */
   readonly turns: RandomStream;
   readonly probes: Map<string, number>;
+  readonly hasTinySteps?: boolean;
 }
 
 export class SimulatedRuntime implements Runtime {
@@ -65,6 +66,7 @@ export class SimulatedRuntime implements Runtime {
   /** Told each line of the log. */
   onLog: ((line: string) => void) | undefined;
   toleratesBugs = false;
+  readonly hasTinySteps: boolean;
   /** The last lines of the log, oldest first. */
   readonly logged: string[] = [];
   readonly #options: SimulatedRuntimeOptions;
@@ -72,6 +74,7 @@ export class SimulatedRuntime implements Runtime {
   constructor(options: SimulatedRuntimeOptions) {
     const { process, scheduler, clockFault, random, secrets } = options;
     this.#options = options;
+    this.hasTinySteps = options.hasTinySteps ?? false;
     this.clock = {
       monotonicMs: () => scheduler.nowMs,
       wallMs: () => BEGINNING_MS + Math.floor(scheduler.nowMs + clockFault.skewMs),

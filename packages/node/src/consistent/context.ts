@@ -46,8 +46,12 @@ export const DISK_FULL =
 export interface LeaderCommands {
   /** Returns the encoded replies. An exception aborts the transaction. */
   run(store: PagedStore, execution: Execution): List<Buffer>;
+  /** The same for a long transaction. It yields after each step. */
+  runInSteps(store: PagedStore, execution: Execution): Generator<undefined, List<Buffer>>;
   /** The keys that the command names. */
   keysOf(command: Command): readonly Buffer[];
+  /** Undefined unless the command is a valid KEYS. */
+  patternOfKeys(command: Command): Buffer | undefined;
   /** Whether the command is meant for all keys of only this shard. */
   isForShard(command: Command): boolean;
   /** The encoded reply for such an exception. */
@@ -90,6 +94,8 @@ export interface NodeFacilities {
   readonly pagesStrings: () => boolean;
   /** Whether all members can lock watched keys without fetching them. */
   readonly locksWatched: () => boolean;
+  /** Whether all members know STEPS_VERSION. */
+  readonly runsInSteps: () => boolean;
   readonly events: () => KeyspaceEvents;
   readonly invalidations: () => Invalidations;
   readonly ring: () => Ring;

@@ -21,6 +21,8 @@ export const WATCHED_LOCKS_VERSION = 7;
 export const LEADER_TIME_VERSION = 7;
 /** The first version in which a blocked client's next attempt may have several keys. */
 export const WHOLE_ATTEMPTS_VERSION = 7;
+/** The first version with changes that enter the log ahead of their batch, and with the step `list`. */
+export const STEPS_VERSION = 7;
 
 export interface Transaction {
   readonly commands: List<Command>;
@@ -195,6 +197,7 @@ export interface Envelope {
   readonly relayed?: { readonly from: string; readonly to: string } | undefined;
 }
 
+const STEP_BYTES_PER_COST = 1024;
 const protocol = byte as fields.Field<RespProtocol>;
 const { member, message } = raftFields;
 
@@ -277,6 +280,22 @@ export function bytesOfRequest(request: Request, overheadBytes = ARGUMENT_OVERHE
       for (const { key, version } of watched) bytes += 2 * overheadBytes + key.length + version.length;
   }
   return bytes;
+}
+
+/** For the scheduler. A short command costs 1. */
+export function costOfRequest(request: Request): number {
+  if (request.kind === 'watch') return request.keys.length;
+  if (request.kind === 'step') {
+    const { step } = request;
+    return 1 + (step.kind === 'lock' ? step.reads.length : Math.floor(bytesOfRequest(request) / STEP_BYTES_PER_COST));
+  }
+  if (request.kind !== 'read' && request.kind !== 'write') return 1;
+  let cost = 0;
+  for (let i = 0; i < request.transactions.length; i++) {
+    const { commands } = request.transactions[i] as Transaction;
+    cost += commands.length === 1 ? 1 + ((commands.at(0) as Command).length >>> 3) : commands.length;
+  }
+  return cost;
 }
 
 /** Spares a large message the copies that it would take to grow its buffer. */

@@ -214,6 +214,8 @@ export interface Runtime {
    * (stats/pause-watch.ts). Absent where a process is shared by many nodes. `nowMs` saves a reading of the clock.
    */
   readonly doing?: (what: string, nowMs?: number) => void;
+  /** Makes even small transactions run in several steps, so that a simulation reaches those paths. */
+  readonly hasTinySteps?: boolean;
   /** Marks that an interesting place was reached; the simulator counts them. */
   probe?(name: string): void;
   /** The members know that this node wants to join, and it waits until it is taken in. */

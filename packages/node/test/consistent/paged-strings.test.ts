@@ -82,12 +82,15 @@ test('a string grows to 512 MB and no further, and its zeros take no space', asy
 });
 
 test('GET sends a string in pieces that is larger than the memory', () => {
-  database.options.memoryBytes = MIB;
+  database.options.memoryBytes = 4 * MIB;
   run('SETRANGE', 'k', 10 * MIB, 'end');
   const reply = database.transact((store) => {
     store.takesPieces = true;
-    const first = store.execute(commandOf(['GET']), [Buffer.from('GET'), Buffer.from('k')], 2);
-    return Buffer.concat([first.bytes, store.readOn(store.unfinished, 2, Infinity).bytes]);
+    store.execute(commandOf(['GET']), [Buffer.from('GET'), Buffer.from('k')], 2);
+    const pieces = [];
+    while (!store.unfinished.isComplete) if (store.unfinished.step(MIB)) pieces.push(store.unfinished.take());
+    expect(pieces.length).toBeGreaterThan(4);
+    return Buffer.concat(pieces);
   });
   expect(reply.equals(Buffer.from(`$${10 * MIB + 3}\r\n${'\0'.repeat(10 * MIB)}end\r\n`))).toBe(true);
 });

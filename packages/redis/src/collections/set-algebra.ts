@@ -17,8 +17,8 @@ export function bySize(left: Members, right: Members): number {
   return left.size - right.size;
 }
 
-/** Yields each member that is in all sets, as each set has it. The first set should be the smallest. */
-export function* intersection([first, ...others]: readonly Members[]): Generator<readonly Member[]> {
+/** Yields each member that is in all sets, as each set has it, or else undefined. The smallest set should be first. */
+export function* intersection([first, ...others]: readonly Members[]): Generator<readonly Member[] | undefined> {
   if (first === undefined) return;
   using finders = new Finders(first, others);
   for (const member of finders.members()) {
@@ -28,22 +28,22 @@ export function* intersection([first, ...others]: readonly Members[]): Generator
       if (other === undefined) break;
       found.push(other);
     }
-    if (found.length > others.length) yield found;
+    yield found.length > others.length ? found : undefined;
   }
 }
 
-/** Yields the members of the first set that are in none of the others. */
-export function* difference([first, ...rest]: readonly Members[]): Generator<Member> {
+/** Yields the members of the first set that are in none of the others, and undefined for the rest. */
+export function* difference([first, ...rest]: readonly Members[]): Generator<Member | undefined> {
   if (first === undefined) return;
   const others = rest.filter(({ size }) => size > 0);
   using finders = new Finders(first, others);
   for (const member of finders.members())
-    if (others.every((_, i) => finders.find(i, member.name) === undefined)) yield member;
+    yield others.every((_, i) => finders.find(i, member.name) === undefined) ? member : undefined;
 }
 
 export function countUpTo(items: Iterable<unknown>, limit: number): number {
   let count = 0;
-  for (const _ of items) if (++count === limit) break;
+  for (const item of items) if (item !== undefined && ++count === limit) break;
   return count;
 }
 

@@ -1,4 +1,5 @@
 /** GEOADD GEOPOS GEODIST GEOHASH GEOSEARCH GEORADIUS and their like: sorted sets whose scores are places on the globe (geohash.ts). */
+import { inSteps } from '../long-work.ts';
 import { NOT_A_FLOAT, Refused, SYNTAX } from '../errors.ts';
 import { NO_ARRAY, NOTHING, type RespValue } from '../resp/value.ts';
 import type { Scored, SortedSet, Store } from '../store.ts';
@@ -219,12 +220,12 @@ function replyOf(found: readonly Found[], { withs, unit }: Search): RespValue {
   });
 }
 
-function keep(store: Store, key: Buffer, found: readonly Found[], { storesDistance, unit }: Search): number {
+function keep(store: Store, key: Buffer, found: readonly Found[], { storesDistance, unit }: Search): RespValue {
   const scored = found.map(({ member, score, distance }) => ({
     member,
     score: storesDistance ? distance / unit : score,
   }));
-  return storeMembers(store, key, scored);
+  return inSteps(store, scored.length, storeMembers(store, key, scored));
 }
 
 const geosearch: Run = (store, args) => {

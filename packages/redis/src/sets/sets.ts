@@ -1,7 +1,9 @@
 /** Sets: SADD and its family. */
 import { Refused, SYNTAX } from '../errors.ts';
 import { NOTHING, setOf } from '../resp/value.ts';
-import type { Element, Hash, Store } from '../store.ts';
+import { present } from '../long-read.ts';
+import { gathered, inSteps, READS_PER_ITEM, totalSize } from '../long-work.ts';
+import type { Members, Rest, Hash, Store } from '../store.ts';
 import { allAfterKey, COUNTED_KEYS, type DataCommand, type Lookup, type Run } from '../command.ts';
 import { collectionSpecs, oneByOne } from '../collections/collection-specs.ts';
 import { inSetOrder } from '../collections/compact-order.ts';
@@ -57,37 +59,60 @@ export function union(sets: readonly (readonly Buffer[])[]): readonly Buffer[] {
   return inSetOrder(sets.flat().filter(firstsOf()));
 }
 
-/** The resulting members of the sets. */
-type Combine = (store: Store, keys: readonly Buffer[]) => Iterable<Buffer>;
+/** The resulting members of the sets. Undefined stands for one that is left out. */
+type Combine = (sets: readonly Members[]) => Iterable<Buffer | undefined>;
 
-const unionOf: Combine = (store, keys) =>
-  union(keys.map((key) => store.gather(setAt(store, key).members()).map(({ name }) => name)));
-
-function* intersectionOf(store: Store, keys: readonly Buffer[]): Generator<Buffer> {
-  for (const [member] of intersection(keys.map((key) => setAt(store, key)).sort(bySize)))
-    yield (member as Element).name;
+function* unionOf(sets: readonly Members[]): Generator<Buffer | undefined> {
+  const isFirst = firstsOf();
+  for (const set of sets) {
+    const gathering = gathered(set.limits, set.members());
+    let step = gathering.next();
+    for (; !step.done; step = gathering.next()) yield undefined;
+    for (const { name } of step.value) yield isFirst(name) ? name : undefined;
+  }
 }
 
-function* differenceOf(store: Store, keys: readonly Buffer[]): Generator<Buffer> {
-  for (const { name } of difference(keys.map((key) => setAt(store, key)))) yield name;
+function* intersectionOf(sets: readonly Members[]): Generator<Buffer | undefined> {
+  for (const found of intersection(sets.toSorted(bySize))) yield found?.[0]?.name;
+}
+
+function* differenceOf(sets: readonly Members[]): Generator<Buffer | undefined> {
+  for (const member of difference(sets)) yield member?.name;
+}
+
+function setsAt(store: Store, keys: readonly Buffer[]): readonly Members[] {
+  return keys.map((key) => setAt(store, key));
+}
+
+const sunion: Run = (store, args) => setOf(inSetOrder([...present(unionOf(setsAt(store, args.slice(1))))]));
+
+function* storeAll(store: Store, key: Buffer, found: Iterable<Buffer | undefined>): Rest<number> {
+  const members: Buffer[] = [];
+  for (const member of found) {
+    yield 1 / READS_PER_ITEM;
+    if (member === undefined) continue;
+    store.budget.borrow(member.length);
+    store.mayChange(members.push(member));
+  }
+  store.delete(key);
+  const target = setAt(store, key);
+  for (const member of members) {
+    target.put(member, NOTHING);
+    yield 1;
+  }
+  return members.length;
 }
 
 function stored(combine: Combine): Run {
   return (store, args) => {
-    const members: Buffer[] = [];
-    for (const member of combine(store, args.slice(2))) {
-      store.budget.borrow(member.length);
-      store.mayChange(members.push(member));
-    }
-    store.delete(args[1] as Buffer);
-    const target = setAt(store, args[1]);
-    for (const member of members) target.put(member, NOTHING);
-    return members.length;
+    const sets = setsAt(store, args.slice(2));
+    const walked = combine === unionOf ? sets : (combine === differenceOf ? sets : sets.toSorted(bySize)).slice(0, 1);
+    return inSteps(store, totalSize(walked), storeAll(store, args[1] as Buffer, combine(sets)));
   };
 }
 
 function combined(combine: Combine): Run {
-  return (store, args) => setOf(inSetOrder(store.gather(combine(store, args.slice(1)))));
+  return (store, args) => setOf(inSetOrder(store.gather(present(combine(setsAt(store, args.slice(1)))))));
 }
 
 /** SINTERCARD numkeys key … [LIMIT limit]. Throws Refused. */
@@ -98,7 +123,7 @@ export function readCardinality(args: readonly Buffer[]): { readonly keys: reado
 
 const sintercard: Run = (store, args) => {
   const { keys, limit } = readCardinality(args);
-  return countUpTo(intersectionOf(store, keys), limit);
+  return countUpTo(intersectionOf(setsAt(store, keys)), limit);
 };
 
 const { adds, looksUp, readAll, reads, removeNamed, size, stores, takes } = collectionSpecs('set');
@@ -117,7 +142,7 @@ export const SET_COMMANDS: readonly DataCommand[] = [
   stores('sdiffstore', -3, stored(differenceOf), { lastKey: -1 }),
   looksUp('sismember', 3, sismember, { keyFlags: ['RO'] }),
   looksUp('smismember', -3, smismember),
-  reads('sunion', -2, (store, args) => setOf([...unionOf(store, args.slice(1))]), { lastKey: -1 }),
+  reads('sunion', -2, sunion, { lastKey: -1 }),
   reads('sinter', -2, combined(intersectionOf), { lastKey: -1 }),
   reads('sdiff', -2, combined(differenceOf), { lastKey: -1 }),
   reads('sintercard', -3, sintercard, { ...COUNTED_KEYS, flags: ['readonly', 'movablekeys'] }),

@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import { NOT_A_FLOAT, Refused } from '../errors.ts';
 import type { RespValue } from '../resp/value.ts';
-import type { Scored, ScoreEdge, SortedSet, Store } from '../store.ts';
+import type { Rest, Scored, ScoreEdge, SortedSet, Store } from '../store.ts';
 import { isFloat } from '../arguments/arguments.ts';
 
 /** The largest number has 309 digits before the point. */
@@ -38,10 +38,13 @@ export function membersAndScores(members: readonly Scored[], withScores: boolean
     : members.map(({ member }) => member);
 }
 
-export function storeMembers(store: Store, key: Buffer, members: readonly Scored[]): number {
+export function* storeMembers(store: Store, key: Buffer, members: readonly Scored[]): Rest<number> {
   store.mayChange(members.length);
   store.delete(key);
   const set = sortedSetAt(store, key);
-  for (const { member, score } of members) set.setScore(member, score);
+  for (const { member, score } of members) {
+    set.setScore(member, score);
+    yield 1;
+  }
   return members.length;
 }

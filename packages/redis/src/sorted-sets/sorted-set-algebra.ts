@@ -1,11 +1,12 @@
 /** ZUNION, ZINTER, ZDIFF, ZINTERCARD and the STORE forms. A source may be a plain set, whose members score 1. */
 import { Refused, SYNTAX } from '../errors.ts';
-import type { Member, Members, Scored, Store } from '../store.ts';
+import type { Member, Members, Rest, Scored, Store } from '../store.ts';
 import { COUNTED_KEYS, type DataCommand, type Run } from '../command.ts';
 import { int64Of, lastCount, numberedKeys, optionName } from '../arguments/arguments.ts';
 import { bySize, countUpTo, difference, intersection } from '../collections/set-algebra.ts';
 import { compareEdges, membersAndScores, readScore, storeMembers } from './scores.ts';
 import { collectionSpecs } from '../collections/collection-specs.ts';
+import { atOnce, gathered, inSteps, READS_PER_ITEM, totalSize } from '../long-work.ts';
 import type { RespValue } from '../resp/value.ts';
 
 interface Source {
@@ -14,7 +15,7 @@ interface Source {
 }
 
 type Aggregate = (left: number, right: number) => number;
-type Combine = (store: Store, sources: readonly Source[], add: Aggregate) => readonly Scored[];
+type Combine = (store: Store, sources: readonly Source[], add: Aggregate) => Rest<readonly Scored[]>;
 
 const AGGREGATES = {
   SUM: (left: number, right: number): number => numberOr0(left + right),
@@ -31,13 +32,14 @@ function weighted({ weight }: Source, { value }: Member): number {
   return typeof value === 'number' ? value * weight : weight;
 }
 
-const unionOf: Combine = (store, sources, add) => {
+const unionOf: Combine = function* (store, sources, add) {
   const all = new Map<string, Scored>();
   for (const source of sources) {
-    for (const element of store.gather(source.set.members())) {
+    for (const element of yield* gathered(store, source.set.members())) {
       const name = element.name.toString('latin1');
       const [before, score] = [all.get(name), numberOr0(weighted(source, element))];
       all.set(name, { member: element.name, score: before === undefined ? score : add(before.score, score) });
+      yield 1 / READS_PER_ITEM;
     }
   }
   return [...all.values()];
@@ -45,19 +47,23 @@ const unionOf: Combine = (store, sources, add) => {
 
 /** As in Redis, NaN becomes 0 at once in the first set, but in the other sets only after it is added. */
 const intersectionOf: Combine = (store, sources, add) => {
-  function* members(): Generator<Scored> {
-    for (const elements of intersection(sources.map(({ set }) => set))) {
-      const [first, ...others] = elements.map((element, i) => weighted(sources[i] as Source, element));
-      yield { member: (elements[0] as Member).name, score: others.reduce(add, numberOr0(first as number)) };
-    }
+  const scoredOf = (elements: readonly Member[]): Scored => {
+    const [first, ...others] = elements.map((element, i) => weighted(sources[i] as Source, element));
+    return { member: (elements[0] as Member).name, score: others.reduce(add, numberOr0(first as number)) };
+  };
+  function* members(): Generator<Scored | undefined> {
+    for (const elements of intersection(sources.map(({ set }) => set))) yield elements && scoredOf(elements);
   }
-  return store.gather(members());
+  return gathered(store, members());
 };
 
-const differenceOf: Combine = (store, sources) =>
-  store
-    .gather(difference(sources.map(({ set }) => set)))
-    .map((element) => ({ member: element.name, score: weighted(sources[0] as Source, element) }));
+const differenceOf: Combine = (store, sources) => {
+  function* members(): Generator<Scored | undefined> {
+    for (const element of difference(sources.map(({ set }) => set)))
+      yield element && { member: element.name, score: weighted(sources[0] as Source, element) };
+  }
+  return gathered(store, members());
+};
 
 /** The sources, whose number stands at `at`. */
 function setsAt(store: Store, args: readonly Buffer[], at: number): Members[] {
@@ -91,8 +97,14 @@ function combine(store: Store, args: readonly Buffer[], at: number, how: Combine
   const sources = sets.map((set, i) => ({ set, weight: weights[i] ?? 1 }));
   // Smallest set first, as in Redis. The order of additions matters, because infinities of both signs add up to 0.
   if (how !== differenceOf) sources.sort((left, right) => bySize(left.set, right.set));
-  const members = how(store, sources, AGGREGATES[aggregate]).toSorted(compareEdges);
-  return at === 1 ? membersAndScores(members, withScores) : storeMembers(store, args[1] as Buffer, members);
+  const combining = how(store, sources, AGGREGATES[aggregate]);
+  if (at === 1) return membersAndScores(atOnce(combining).toSorted(compareEdges), withScores);
+  function* work(): Rest<number> {
+    const members = yield* combining;
+    // Sorting has no steps, and only helps a storage that is slow to seek.
+    return yield* storeMembers(store, args[1] as Buffer, store.seeksQuickly ? members : members.toSorted(compareEdges));
+  }
+  return inSteps(store, how === unionOf ? totalSize(sets) : (sources[0] as Source).set.size, work());
 }
 
 function combined(how: Combine): Run {

@@ -2,8 +2,9 @@
 import { refuse, Refused, SYNTAX, unlessRefused, wrongArity } from '../errors.ts';
 import { formatDouble } from '../resp/encoder.ts';
 import { NO_ARRAY, NOTHING, type RespValue } from '../resp/value.ts';
-import type { Range, Scored, ScoreEdge, SortedSet } from '../store.ts';
+import type { Range, Rest, Scored, ScoreEdge, SortedSet } from '../store.ts';
 import { inSlices } from '../long-read.ts';
+import { gathered, inSteps } from '../long-work.ts';
 import { after, ranksIn, sliceOf } from '../collections/ranks.ts';
 import type { DataCommand, Lookup, Run, Steps } from '../command.ts';
 import { randomElements } from '../collections/random-members.ts';
@@ -203,18 +204,28 @@ const zrangestore: Run = (store, args) => {
   const wanted = readRange(args, 3);
   if (wanted.withScores) throw new Refused(SYNTAX);
   checkBounds(wanted);
-  return storeMembers(store, target, store.gather(membersIn(sortedSetAt(store, source), wanted)));
+  const set = sortedSetAt(store, source);
+  function* work(): Rest<number> {
+    return yield* storeMembers(store, target, yield* gathered(store, membersIn(set, wanted)));
+  }
+  return inSteps(store, store.isLong?.(set.size) ? countIn(set, wanted) : 0, work());
 };
+
+/** The number of members in the range, or its limit if it has one. */
+function countIn(set: SortedSet, wanted: RangeWanted): number {
+  if (wanted.by === 'rank') return ranksIn(set, integerOf(wanted.min), integerOf(wanted.max)).count;
+  if (wanted.limit !== undefined && wanted.limit.count >= 0) return wanted.limit.count;
+  const range = between(set, wanted);
+  if (range === 'none') return 0;
+  const until = range.until === undefined ? set.exactSize : set.rankOf(range.until);
+  return until - (range.from === undefined ? 0 : set.rankOf(range.from));
+}
 
 function count(by: 'score' | 'name'): Run {
   return (store, args) => {
     const [, key, min, max] = args as readonly [Buffer, Buffer, Buffer, Buffer];
     checkBounds({ by, min, max, reverse: false });
-    const set = sortedSetAt(store, key);
-    const wanted = between(set, { by, min, max, reverse: false });
-    if (wanted === 'none') return 0;
-    const until = wanted.until === undefined ? set.exactSize : set.rankOf(wanted.until);
-    return until - (wanted.from === undefined ? 0 : set.rankOf(wanted.from));
+    return countIn(sortedSetAt(store, key), { by, min, max, reverse: false });
   };
 }
 

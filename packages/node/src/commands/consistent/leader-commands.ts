@@ -1,9 +1,20 @@
 /** The leader's side: runs the commands and scripts of one transaction, and encodes their replies. */
 import type { Command, DataCommand, RespProtocol, RespValue, Run } from '@kvd/redis';
-import { bytesIn, encodeReply, failure, Refused, RespWriter, TooMuch, weightOf } from '@kvd/redis';
+import {
+  bytesIn,
+  checkedPattern,
+  encodeReply,
+  failure,
+  Refused,
+  RespWriter,
+  spells,
+  TooMuch,
+  unlessRefused,
+  weightOf,
+} from '@kvd/redis';
 import { DISK_FULL, type Execution, type LeaderCommands } from '../../consistent/context.ts';
 import type { PagedStore } from '../../consistent/store/paged-store.ts';
-import { ELSEWHERE } from '../../consistent/store/scope.ts';
+import { TAKES_LONG } from '../../consistent/store/scope.ts';
 import type { NodeServices } from '../../services/services.ts';
 import { hasCode, reportBug } from '../../errors.ts';
 import { BUFFER, COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
@@ -21,6 +32,7 @@ import { deferPublish, isPublish } from '../pubsub/publish.ts';
 import { runScript, type Surroundings, WORK_BYTES_PER_STEP } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../scripts/shipping.ts';
 import { timeReply } from '../server/server.ts';
+import { finishCommand, inParts, splitOf } from './long-commands.ts';
 import { encoded, flushProblem } from './requests.ts';
 import { isForShard, usesAllKeys } from './shards.ts';
 
@@ -42,7 +54,28 @@ export class CommandsAtLeader implements LeaderCommands {
     const { commands } = execution;
     if (commands.length === 1) return [transaction.answer(commands.at(0) as Command, this.#writer)];
     const replies = new PackedList(BUFFER);
-    for (const command of commands) replies.push(transaction.answer(command, this.#writer));
+    let items = commands.length;
+    for (const command of commands) {
+      if (store.isLong((items += extraItemsOf(command)))) throw TAKES_LONG;
+      replies.push(transaction.answer(command, this.#writer));
+    }
+    return replies;
+  }
+
+  *runInSteps(store: PagedStore, execution: Execution): Generator<undefined, List<Buffer>> {
+    const transaction = new LeaderTransaction(store, this.#services().inDatabase(execution.database), execution);
+    const { commands } = execution;
+    if (commands.length === 1) return [yield* transaction.answerInSteps(commands.at(0) as Command, this.#writer)];
+    const replies = new PackedList(BUFFER);
+    let items = 0;
+    for (const command of commands) {
+      if (items >= store.sizes.items) {
+        items = 0;
+        yield;
+      }
+      replies.push(yield* transaction.answerInSteps(command, this.#writer));
+      items += 1 + extraItemsOf(command);
+    }
     return replies;
   }
 
@@ -50,6 +83,11 @@ export class CommandsAtLeader implements LeaderCommands {
     const { args } = unwrapped(command);
     const spec = internalSpec(args) ?? resolve(args).spec;
     return spec === undefined || isPublish(spec) ? [] : keysOf(spec, args);
+  }
+
+  patternOfKeys(command: Command): Buffer | undefined {
+    const isKeys = command.length === 2 && spells(command[0] as Buffer, 'keys');
+    return isKeys && unlessRefused(() => checkedPattern(command[1] as Buffer)) ? command[1] : undefined;
   }
 
   replyOfError(error: unknown): Buffer {
@@ -66,6 +104,10 @@ export class CommandsAtLeader implements LeaderCommands {
   }
 }
 
+function extraItemsOf(command: Command): number {
+  return Math.max(0, command.length - 5) / 2;
+}
+
 function tooMuchOutput(bytesMax: number, advice: string): TooMuch {
   return new TooMuch(
     `ERR kvd: the replies and messages of a command or transaction can have at most ${Math.floor(bytesMax / 2 ** 20)} MB ${advice}; nothing was done`,
@@ -80,6 +122,8 @@ class LeaderTransaction implements Surroundings {
   readonly #execution: Execution;
   readonly #cacheUse: CacheUse | undefined;
   #outputBytes = 0;
+  /** Publishes the events of the command that goes on in steps. */
+  #publishEvents: ((reply: RespValue) => void) | undefined;
 
   constructor(store: PagedStore, services: NodeServices, execution: Execution) {
     this.services = services;
@@ -91,9 +135,18 @@ class LeaderTransaction implements Surroundings {
     this.#cacheUse = cache && new CacheUse(cache, store);
   }
 
-  /** Runs the command, and encodes its reply. */
-  answer(command: Command, writer: RespWriter): Buffer {
-    const reply = this.#replyTo(command);
+  *answerInSteps(command: Command, writer: RespWriter): Generator<undefined, Buffer> {
+    let reply = this.#replyTo(command);
+    if (this.#store.rest !== undefined) {
+      reply = yield* finishCommand(this.#store, command, reply);
+      this.#publishEvents?.(reply);
+      this.#publishEvents = undefined;
+    }
+    return this.answer(command, writer, reply);
+  }
+
+  /** Runs the command, unless its reply is given, and encodes the reply. */
+  answer(command: Command, writer: RespWriter, reply = this.#replyTo(command)): Buffer {
     this.#store.budget.endCommand();
     this.countOutput(weightOf(reply));
     writer.write(reply, this.protocol);
@@ -150,8 +203,13 @@ class LeaderTransaction implements Surroundings {
   }
 
   #execute(spec: CommandSpec, args: Command, protocol: RespProtocol | undefined): RespValue {
-    const { paged, flags, name } = spec;
-    if (this.#store.guard !== undefined && this.#store.access !== 'scan' && usesAllKeys(spec)) throw ELSEWHERE;
+    const { flags, name } = spec;
+    const paged = args.length > this.#store.sizes.longItems ? this.#splitIfLong(spec, args) : spec.paged;
+    if (this.#store.guard !== undefined && usesAllKeys(spec))
+      this.#store.guard.admitAll(
+        this.#store.access,
+        name === 'scan' && protocol !== undefined && this.#store.takesPieces,
+      );
     this.#execution.addsData ||= flags.includes('denyoom');
     if (this.#execution.isDiskFull && this.#execution.addsData) throw new TooMuch(DISK_FULL);
     if (name === 'flushdb') {
@@ -162,6 +220,14 @@ class LeaderTransaction implements Surroundings {
     const reply = paged === undefined ? NOT_ON_KEYS : this.#run(spec, paged, args, protocol);
     this.#cacheUse?.noteWrite(spec, args);
     return reply;
+  }
+
+  #splitIfLong(spec: CommandSpec, args: Command): DataCommand | undefined {
+    const [store, { paged }] = [this.#store, spec];
+    const split = store.onLongWork === 'run' ? undefined : splitOf(store, spec, args);
+    if (split === undefined || paged?.run === undefined || paged.operation !== undefined) return paged;
+    if (store.onLongWork === 'throw') throw TAKES_LONG;
+    return { ...paged, run: () => store.defer(inParts(store, paged.run as Run, args, split)) };
   }
 
   #noteReads(cacheUse: CacheUse, spec: CommandSpec, args: Command): void {
@@ -175,7 +241,11 @@ class LeaderTransaction implements Surroundings {
   #run(spec: CommandSpec, command: DataCommand, args: Command, protocol?: RespProtocol): RespValue {
     if (!hasEvents(this, spec)) return this.#store.execute(command, args, protocol);
     const execute = (run: Run): RespValue => this.#store.execute({ run } as DataCommand, args);
-    return runWithEvents(this, args, { run: command.run, execute });
+    const postpone = (publish: (reply: RespValue) => void): boolean => {
+      if (this.#store.rest !== undefined) this.#publishEvents = publish;
+      return this.#store.rest !== undefined;
+    };
+    return runWithEvents(this, args, { run: command.run, execute, postpone });
   }
 
   #runScript(command: Command): RespValue {
@@ -184,7 +254,10 @@ class LeaderTransaction implements Surroundings {
     const call = decodeShipped(this.services, command);
     // The first key has chosen this shard. If the second is elsewhere, a run here would most likely be wasted.
     if (call.keys[1]?.length) this.#store.guard?.admit(call.keys[1], 'scan');
+    const { onLongWork } = this.#store;
+    this.#store.onLongWork = 'run';
     const reply = runScript(call, this);
+    this.#store.onLongWork = onLongWork;
     this.#store.budget.work((lua.stepsTaken - before) * WORK_BYTES_PER_STEP);
     return reply;
   }

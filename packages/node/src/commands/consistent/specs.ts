@@ -1,5 +1,5 @@
 /** Says for each command what it does in a consistent database. Most run unchanged, on the leader's paged store. */
-import { checkedPattern, type DataCommand, Glob, OK, readScanOptions, restore, type Run } from '@kvd/redis';
+import { checkedPattern, type DataCommand, Glob, LongRead, OK, readScanOptions, restore, type Run } from '@kvd/redis';
 import { removeAllExpired } from '../../consistent/store/expiry.ts';
 import type { PagedStore } from '../../consistent/store/paged-store.ts';
 import { shardsOf } from '../../keyspaces/database-layout.ts';
@@ -29,6 +29,13 @@ const randomKey: Run<PagedStore> = (store) => {
   return null;
 };
 
+const listKeys: Run<PagedStore> = (store, args) => {
+  const match = new Glob(checkedPattern(args[1] as Buffer));
+  if (!store.takesPieces || !store.isLoneRead) return store.scan(0, Infinity, match)[1];
+  removeAllExpired(store);
+  return new LongRead({ shape: 'array', items: () => store.matching(match) });
+};
+
 const countKeys: Run<PagedStore> = (store) => {
   removeAllExpired(store);
   return store.keyCount;
@@ -43,7 +50,7 @@ const flushDatabase: Run<PagedStore> = (store, args) => {
 /** The commands whose `run` is missing, or needs replicated records. */
 const OWN_RUNS: Readonly<Record<string, Run<PagedStore>>> = {
   scan,
-  keys: (store, args) => store.scan(0, Infinity, new Glob(checkedPattern(args[1] as Buffer)))[1],
+  keys: listKeys,
   dbsize: countKeys,
   randomkey: randomKey,
   flushdb: flushDatabase,

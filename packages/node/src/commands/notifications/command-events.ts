@@ -30,6 +30,8 @@ export interface Execution<On> {
   readonly execute: (run: Run<On>) => RespValue;
   /** The reply that a client would get, if `run` returns something else. */
   readonly clientReply?: ((reply: RespValue) => RespValue) | undefined;
+  /** Returns true if the command goes on in later steps. The caller then calls `publish` with the final reply. */
+  readonly postpone?: (publish: (reply: RespValue) => void) => boolean;
 }
 
 export function runWithEvents<On extends Store>(publisher: Publisher, args: Command, how: Execution<On>): RespValue {
@@ -49,8 +51,11 @@ export function runWithEvents<On extends Store>(publisher: Publisher, args: Comm
   });
   if (errorOf(reply) !== undefined) return reply;
   const { events, database } = publisher.services;
-  for (const event of finish(how.clientReply?.(reply) ?? reply))
-    for (const message of events.messagesOf(database, event)) publisher.publishLater(message);
+  const publish = (final: RespValue): void => {
+    for (const event of finish(how.clientReply?.(final) ?? final))
+      for (const message of events.messagesOf(database, event)) publisher.publishLater(message);
+  };
+  if (!how.postpone?.(publish)) publish(reply);
   return reply;
 }
 

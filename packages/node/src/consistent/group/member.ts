@@ -24,8 +24,6 @@ const KEPT_LOG_BYTES = 256 * 1024 * 1024;
 const DROPPED_AT_ONCE = 16;
 const UNREADABLE = ['LSM_CORRUPTION', 'LSM_IO'];
 const STALLED_MS = 2000;
-/** A large batch goes on entering the log while fewer entries than this are not yet committed and synced. */
-const UNCOMMITTED_MAX = 32;
 
 export interface MemberSetup {
   readonly id: MemberId;
@@ -58,6 +56,7 @@ export class Member {
   #confirmedReadId = 0;
   #leadersBaseIndex = 0;
   #isSynced = false;
+  #isApplyPlanned = false;
   /** True from the installation of a snapshot until its engine is durably the replica. No sync counts meanwhile. */
   #isSwitching = false;
   #unappliedMs = 0;
@@ -89,7 +88,7 @@ export class Member {
     this.#raft = new Raft(dependencies, { appendBytesMax: APPEND_BYTES_MAX });
     const { keepFlushed, database, generation, shard } = context;
     log.keepFlushed = keepFlushed && ((pages, done) => keepFlushed({ ...pages, database, generation, shard }, done));
-    log.onUnapplied = context.soon;
+    log.onUnapplied = () => this.#applyLater();
     log.onSynced = (error) => {
       if (error !== undefined) return this.#fail(error);
       this.#isSynced = true;
@@ -278,7 +277,7 @@ export class Member {
       this.#isSynced = false;
       raft.synced(now);
     }
-    log.apply(this.#applyIndex, this.#applied);
+    if (!this.#isApplyPlanned) log.apply(this.#applyIndex, this.#applied);
     if (log.isTorn) this.#context.keepAlive();
     if (this.#leader === undefined && log.appliedIndex >= this.#readyIndex) this.#lead();
     this.#leader?.release({ commitIndex: raft.commitIndex, readId: this.#confirmedReadId });
@@ -289,8 +288,20 @@ export class Member {
     if (log.appliedIndex >= log.base.index + DROPPED_AT_ONCE) this.#dropReplicated();
   }
 
+  /** No answer waits for the engine, so a backlog of entries takes turns with the large requests. */
+  #applyLater(): void {
+    if (this.#isApplyPlanned) return;
+    this.#isApplyPlanned = true;
+    this.#context.scheduler.later(() => {
+      this.#isApplyPlanned = false;
+      this.#setup.enter(() => this.#run(() => {}));
+    });
+  }
+
   readonly #applied = (): void => {
-    this.#leader?.applied();
+    const { scheduler, runtime } = this.#context;
+    if (this.#leader === undefined) scheduler.clients.noteRequest(runtime.clock.monotonicMs());
+    else this.#leader.applied();
     this.#context.keepAlive();
   };
 
@@ -316,17 +327,18 @@ export class Member {
     const [raft, { id, log }, { epoch }] = [this.#raft, this, this.#setup];
     const { runtime, keepAlive } = this.#context;
     const cautiousUntilMs = runtime.clock.monotonicMs() + AFTER_DEATH_MS;
-    const leader = new Leader(this.#context, {
+    const leader: Leader = new Leader(this.#context, {
       ...{ ...log.partition, epoch, term: raft.term },
       onError: (error) => this.#transactionFailed(error),
-      takesMore: () => raft.isReady && log.lastIndex < this.#applyIndex + UNCOMMITTED_MAX,
+      takesMore: (uncommittedMax) => raft.isReady && log.lastIndex < this.#applyIndex + uncommittedMax,
+      enter: (event) => this.#setup.enter(() => this.#run(() => this.#leader === leader && raft.isReady && event())),
       failedPredecessor: () => {
         const silent = raft.progress.find(({ member, isResponsive }) => member === this.#predecessor && !isResponsive);
         return silent && runtime.clock.monotonicMs() < cautiousUntilMs ? nodeOf(silent.member) : undefined;
       },
-      propose: (part) => {
+      propose: (bytes, kind) => {
         keepAlive();
-        return raft.propose(piecesOf(part), this.clock.nowMs) as number;
+        return raft.propose(piecesOf(bytes, kind), this.clock.nowMs) as number;
       },
       voters: () => raft.membership.voters.map(nodeOf),
       read: (readId) => void raft.read(readId, this.clock.nowMs),

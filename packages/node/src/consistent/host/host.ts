@@ -22,8 +22,8 @@ import { encodeLeaderships, HEARTBEAT_TICKS, Heartbeats } from './heartbeats.ts'
 import { Outbox } from './outbox.ts';
 import { summaryOf } from './summary.ts';
 
-/** After this long, the remaining shards wait for the next turn of the event loop. */
-const TURN_MS = 10;
+/** So many shards end their turn together even if it is spent, because they share their sync and their messages. */
+const SHARDS_AT_ONCE = 16;
 const MOVES_MAX = { outgoing: 2, incoming: 3 };
 /** Idle shards are woken in turn, one after this many ticks, so that what they announce does not grow old. */
 const REFRESH_TICKS = 20;
@@ -193,16 +193,14 @@ export class Host {
   #endTurnSoon(): void {
     if (this.#isTurnEndDue) return;
     this.#isTurnEndDue = true;
-    this.#context.runtime.timers.defer(this.#endTurn);
+    this.#context.scheduler.consensus(this.#endTurn);
   }
 
   readonly #endTurn = (): void => {
     const due = this.#due;
-    const { clock } = this.#context.runtime;
-    const endMs = due.length > 1 ? clock.monotonicMs() + TURN_MS : Infinity;
     this.#due = [];
-    do due.shift()?.endTurn();
-    while (due.length > 0 && clock.monotonicMs() < endMs);
+    for (let ended = 0; due.length > 0 && (ended < SHARDS_AT_ONCE || !this.#context.scheduler.isSpent); ended++)
+      due.shift()?.endTurn();
     this.#due.unshift(...due);
     this.#isTurnEndDue = false;
     if (this.#due.length > 0) this.#endTurnSoon();

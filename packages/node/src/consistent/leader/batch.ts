@@ -5,6 +5,10 @@ import type { Task } from './sessions.ts';
 
 export interface Batch {
   readonly tasks: Task[];
+  /** The requests that have paused after running in this batch. It stores their receipts, but does not answer them. */
+  paused: Set<Task> | undefined;
+  /** Whether it commits the changes that were logged ahead. */
+  commitsAhead: boolean;
   /** The messages of expired keys, by the number of tasks that come before them. */
   readonly expiryMessages: Map<number, readonly Command[]>;
   /** The records of transactions across shards, and what follows their commit. */
@@ -14,6 +18,9 @@ export interface Batch {
   replyBytes: number;
   /** The turns of the event loop for which it has waited for more requests. */
   turns: number;
+  /** Since when it has done so. Monotonic. */
+  gatheringSinceMs: number;
+  transactions: number;
   /** What must be committed, or confirmed, before the answers leave. */
   index: number;
   readId: number;
@@ -21,12 +28,16 @@ export interface Batch {
 
 export const newBatch = (): Batch => ({
   tasks: [],
+  paused: undefined,
+  commitsAhead: false,
   expiryMessages: new Map(),
   raw: [],
   confirmed: [],
   expiredKeys: 0,
   replyBytes: 0,
   turns: 0,
+  gatheringSinceMs: 0,
+  transactions: 0,
   index: 0,
   readId: 0,
 });

@@ -43,7 +43,7 @@ export class BlockedClients {
   };
 
   #serves(task: Task, command: Command, key: Binary): boolean {
-    const { across } = this.#parts;
+    const { across, executor } = this.#parts;
     if (across?.owns(bufferOf(key)) === false) return false;
     try {
       const isServed = this.#try(task, command, key);
@@ -51,6 +51,10 @@ export class BlockedClients {
       return isServed;
     } catch (error) {
       if (error !== ELSEWHERE && !(error instanceof Locked)) throw error;
+      if (error instanceof Locked && error.holder === executor.held) {
+        error.holder.waiting.unshift(() => executor.waiters.wake(key));
+        return false;
+      }
       const mayWait = error instanceof Locked && (error.holder.doubt !== undefined || !task.countLockWait());
       if (mayWait) across?.wakeLater(key, error.holder);
       else this.#sendBack(task, key);
@@ -65,7 +69,7 @@ export class BlockedClients {
       if (executor.wouldServe(command, protocol)) this.#sendBack(task, key);
       return false;
     }
-    const result = executor.run(task, { commands: [command], watched: [] }, protocol);
+    const result = executor.run(task, { commands: [command], watched: [] }, protocol) as Result;
     if (commands.isNothing(result.replies.at(0) as Buffer)) return false;
     hold(task, [result]);
     return true;

@@ -13,7 +13,8 @@ import type { Scope } from '../store/scope.ts';
 import { KeySampler } from './key-sampler.ts';
 import type { LedSizes, ShardSize } from './led-sizes.ts';
 
-const COUNTED_AT_ONCE = 256;
+const COUNTED_AT_ONCE = 128;
+const SAMPLED_AT_ONCE = 320;
 const FREED_BYTES_MAX = 4 * 1024 * 1024;
 
 export class Eviction {
@@ -40,22 +41,33 @@ export class Eviction {
     if (this.#cache !== undefined) this.#setSize(this.#cache, undefined);
   }
 
-  /** Counts or evicts some keys. Returns true if there is more to do. Throws what the engine throws. */
-  step(cache: Cache | undefined): boolean {
+  /** False if `step` would do nothing. Throws what the engine throws. */
+  isNeeded(cache: Cache | undefined): boolean {
+    const header = this.#records.get(HEADER_ADDRESS) as Header | undefined;
+    if (cache === undefined) return this.#cache !== undefined || header?.size !== undefined;
+    this.#report(cache, header);
+    return !this.#size?.isCounted || (cache.evicts && cache.excessBytes > 0);
+  }
+
+  /**
+   * Counts or evicts some keys. Returns true if there is more to do. Throws what the engine throws. During a long
+   * transaction, `mayCount` must be false: the set of counted keys must not change under it.
+   */
+  step(cache: Cache | undefined, mayCount: boolean): boolean {
     const header = this.#records.get(HEADER_ADDRESS) as Header | undefined;
     if (cache === undefined) {
       this.stop();
-      if (header?.size !== undefined) this.#transact(({ keys }) => keys.forgetSize());
+      if (mayCount && header?.size !== undefined) this.#transact(({ keys }) => keys.forgetSize());
       return false;
     }
     this.#report(cache, header);
-    if (!this.#size?.isCounted) this.#transact(({ keys }) => keys.countMore(COUNTED_AT_ONCE));
+    if (mayCount && !this.#size?.isCounted) this.#transact(({ keys }) => keys.countMore(COUNTED_AT_ONCE));
     let hasAdvanced = false;
     if (cache.evicts && cache.eviction === 'running' && cache.excessBytes > 0)
       this.#transact((scope) => {
         hasAdvanced = this.#evict(cache, scope);
       });
-    return !this.#size?.isCounted || (cache.excessBytes > 0 && hasAdvanced);
+    return (mayCount && !this.#size?.isCounted) || (cache.excessBytes > 0 && hasAdvanced);
   }
 
   /** Call it with each transaction that has changed something. */
@@ -87,7 +99,7 @@ export class Eviction {
     // Each shard frees its part, so that all keep their keys equally long.
     const part = Math.max(1, this.#size?.bytes ?? 0) / Math.max(1, cache.local.bytes);
     const wantedBytes = Math.min(FREED_BYTES_MAX, cache.excessBytes * part);
-    const count = cache.sampleSize(wantedBytes / part, keys.header.keyCount);
+    const count = Math.min(SAMPLED_AT_ONCE, cache.sampleSize(wantedBytes / part, keys.header.keyCount));
     const victims = cache.victimsAmong(this, this.#sampler.sample(keys, count, cache.needsDeadline));
     if (victims === undefined) return false;
     let freedBytes = 0;

@@ -3,6 +3,7 @@
  * on to watches, blocked clients and tracking clients.
  */
 import { Buffer } from 'node:buffer';
+import type { Engine } from '@kvd/lsm';
 import { ColdRead, type DiskWait } from '@kvd/lsm/internal';
 import { type Command, type RespProtocol, TooMuch } from '@kvd/redis';
 import { checkDuration, MemoryInUse } from '../../resources/request-budget.ts';
@@ -11,17 +12,21 @@ import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
 import { ANSWER_BYTES_MAX, PENDING_BYTES_MAX } from '../../settings/transaction-sizes.ts';
 import { DISK_FULL, type Execution, type GroupContext } from '../context.ts';
 import type { Partition } from '../log/replica-storage.ts';
-import { splitAddress } from '../pages/addresses.ts';
+import { HEADER_ADDRESS, splitAddress } from '../pages/addresses.ts';
 import { binaryOf } from '../pages/binary.ts';
+import type { Records } from '../pages/changes.ts';
 import type { KeyTable } from '../pages/key-table.ts';
 import { RecordCache } from '../pages/record-cache.ts';
+import type { Header } from '../pages/records.ts';
 import { bytesOfAll, bytesOfCommands, CHANGED, type Result, type Transaction } from '../protocol.ts';
+import { type StepSizes, stepSizesOf } from '../step-sizes.ts';
 import { KEYS_AT_ONCE, removeSomeExpired, StillExpiring, sweep } from '../store/expiry.ts';
 import { PagedStore } from '../store/paged-store.ts';
-import { ELSEWHERE, type TransactionOptions } from '../store/scope.ts';
+import { ELSEWHERE, INDIVISIBLE, TAKES_LONG, type TransactionOptions } from '../store/scope.ts';
 import { Locked } from '../transactions/locks.ts';
 import { Eviction } from './eviction.ts';
-import { LongReplies } from './long-replies.ts';
+import { HeldKeys } from './held-keys.ts';
+import { LongReplies, LongReply } from './long-replies.ts';
 import type { Task } from './sessions.ts';
 import { Waiters } from './waiters.ts';
 
@@ -49,6 +54,12 @@ export class Executor {
   expiredKeys = 0;
   /** The voters' disk space for new data. */
   spareBytes = Infinity;
+  readonly sizes: StepSizes;
+  /** The locks of the long transaction that is running. */
+  held: HeldKeys | undefined;
+  /** The header at its beginning. */
+  #headerBefore: Header | undefined;
+  readonly #engine: Engine;
   readonly #context: GroupContext;
   readonly #onError: (error: unknown) => void;
   readonly options: Omit<TransactionOptions, 'nowMs' | 'sweptUntilMs'> & { nowMs: number; sweptUntilMs: number };
@@ -69,7 +80,9 @@ export class Executor {
     this.#onError = onError;
     this.cache = new RecordCache(engine, cacheBytes, { prefix, keepAlive });
     this.eviction = new Eviction(this.cache, context, (work) => this.#transact(work));
-    this.longReplies = new LongReplies(engine, runtime);
+    this.longReplies = new LongReplies(runtime);
+    this.#engine = engine;
+    this.sizes = stepSizesOf(runtime);
     this.options = {
       nowMs: lastMs,
       sweptUntilMs: 0,
@@ -77,18 +90,24 @@ export class Executor {
       workBytes: WORK_BYTES_MAX,
       valueBytesMax: config.maxValueBytes,
       pagesStrings: context.pagesStrings,
+      sizes: this.sizes,
       guard: undefined,
       draw: (count) => runtime.random.uint32() % count,
       onLarge: (bytes) => this.#running && onLarge(this.#running, bytes),
       keepAlive: () => {
         keepAlive();
-        checkDuration(runtime.clock.monotonicMs() - this.#startedMs);
+        checkDuration(this.elapsedMs);
       },
     };
   }
 
   get nowMs(): number {
     return this.options.nowMs;
+  }
+
+  /** Since `readClock`. */
+  get elapsedMs(): number {
+    return this.#context.runtime.clock.monotonicMs() - this.#startedMs;
   }
 
   /** Call it before each run of transactions. */
@@ -103,24 +122,19 @@ export class Executor {
 
   /**
    * Notes the effects and messages of the transaction in the task. It may throw MemoryInUse, ColdRead, StillExpiring,
-   * Locked or ELSEWHERE, without effect.
+   * Locked or ELSEWHERE, without effect. So may TAKES_LONG, if it `mayTakeSteps`.
    */
-  run(task: Task, transaction: Transaction, protocol: RespProtocol, diskWait?: DiskWait): Result {
+  run(
+    task: Task,
+    transaction: Transaction,
+    protocol: RespProtocol,
+    diskWait?: DiskWait,
+    mayTakeSteps = false,
+  ): Result | LongReply {
     const { commands, watched, takesPieces = false } = transaction;
-    const { database } = this.#context;
-    const isWrite = task.kind !== 'read';
-    const isDiskFull = isWrite && !this.hasSpaceFor(bytesOfCommands(commands));
-    const execution: Execution = {
-      database,
-      protocol,
-      commands,
-      isWrite,
-      outputBytesMax: this.#outputBytesMax(task),
-      isDiskFull,
-      addsData: false,
-      messages: undefined,
-    };
-    let store: PagedStore;
+    const execution = this.executionOf(task, commands, protocol);
+    const { isWrite } = execution;
+    let store: PagedStore | undefined;
     let replies: List<Buffer>;
     try {
       if (watched.length > 0 && watched.some((each) => this.hasChanged(each))) return CHANGED;
@@ -128,29 +142,106 @@ export class Executor {
       store.takesPieces = takesPieces;
       if (!isWrite) store.access = task.preparesBefore === undefined ? 'read' : 'scan';
       store.mayRunAgain = diskWait !== undefined;
+      if (mayTakeSteps) store.onLongWork = 'throw';
       this.#running = task;
-      const run = (): List<Buffer> => this.#context.commands.run(store, execution);
+      const run = (): List<Buffer> => this.#context.commands.run(store as PagedStore, execution);
       replies = diskWait === undefined ? run() : diskWait.run(run, ALWAYS);
       if (store.unfinished !== undefined) this.#admitRest(store, commands.at(0) as Command);
-      // The arguments do not show what a script or a COPY writes.
-      const { keptBytes } = store.budget;
-      if (execution.addsData && keptBytes > SMALL_REQUEST_BYTES && !this.hasSpaceFor(keptBytes))
-        throw new TooMuch(DISK_FULL);
+      if (store.budget.keptBytes > SMALL_REQUEST_BYTES) this.checkSpace(store, execution);
     } catch (error) {
-      if (error instanceof StillExpiring) return this.#expireSome(error);
-      if (isInterruption(error)) throw error;
-      return this.aborted(error);
+      store?.unfinished?.close();
+      return this.failed(error);
     } finally {
       this.#running = undefined;
     }
     if (this.commit(store, task) && isWrite) task.hasEffects = true;
-    if (store.unfinished !== undefined)
-      return this.longReplies.begin(store, {
-        protocol,
-        first: replies.at(0) as Buffer,
-        diskWait: diskWait as DiskWait,
-      });
+    if (store.unfinished !== undefined) return new LongReply(this.#engine, store, diskWait as DiskWait);
     return this.conclude(task, execution, replies);
+  }
+
+  executionOf(task: Task, commands: List<Command>, protocol: RespProtocol): Execution {
+    const isWrite = task.kind !== 'read';
+    return {
+      database: this.#context.database,
+      protocol,
+      commands,
+      isWrite,
+      outputBytesMax: this.#outputBytesMax(task),
+      isDiskFull: isWrite && !this.hasSpaceFor(bytesOfCommands(commands)),
+      addsData: false,
+      messages: undefined,
+    };
+  }
+
+  /** The arguments do not show what a script or a COPY writes. Throws TooMuch. */
+  checkSpace({ budget: { keptBytes } }: PagedStore, { addsData }: Execution): void {
+    if (addsData && keptBytes > SMALL_REQUEST_BYTES && !this.hasSpaceFor(keptBytes)) throw new TooMuch(DISK_FULL);
+  }
+
+  /** The result of a transaction that has thrown. An interruption is thrown on. */
+  failed(error: unknown): Result {
+    if (error instanceof StillExpiring) return this.#expireSome(error);
+    if (isInterruption(error)) throw error;
+    return this.aborted(error);
+  }
+
+  /** Runs a later step of the task's transaction. */
+  runFor<Value>(task: Task, step: () => Value): Value {
+    this.#running = task;
+    try {
+      return step();
+    } finally {
+      this.#running = undefined;
+    }
+  }
+
+  /** Begins the locks of a long transaction. */
+  holdKeys(): HeldKeys {
+    return (this.options.guard = this.held = new HeldKeys(this.options.guard));
+  }
+
+  /** Ends them, unless that has happened. */
+  release(): void {
+    if (this.held === undefined) return;
+    this.options.guard = this.held.outer;
+    this.held = undefined;
+    // The sweeps have passed over its keys.
+    this.options.sweptUntilMs = Math.min(this.options.sweptUntilMs, this.#dueMs);
+  }
+
+  /** Others go on changing the header, so the store sees it as it is now, and `commitLong` adds the difference. */
+  beginLong({ own }: HeldKeys): PagedStore {
+    const [{ cache }, { header }] = [this, this.#begin().keys];
+    const store = this.#begin({
+      get: (address) => (address === HEADER_ADDRESS ? header : cache.get(address)),
+      addresses: (...range) => cache.addresses(...range),
+      frozen: (snapshot) => cache.frozen(snapshot),
+    });
+    this.#headerBefore = header;
+    [store.guard, store.onLongWork, store.mayRunAgain] = [own, 'defer', true];
+    // Clients may begin to watch or to track before it ends.
+    [store.keys.changed, store.keys.expiries] = [new Set(), []];
+    store.keys.reserveObjectId = () =>
+      this.#transact(({ keys }) => {
+        const id = keys.newObjectId();
+        keys.changes.charge();
+        return id;
+      });
+    return store;
+  }
+
+  /** Like `commit`. The store's `header` must have been taken out of its changes. */
+  commitLong(store: PagedStore, { task, header, isAhead }: { task: Task; header: Header; isAhead: boolean }): boolean {
+    const before = this.#headerBefore as Header;
+    if (header !== before) this.#transact(({ keys }) => keys.addCounts({ before, after: header }));
+    if (
+      this.#context.watches.isEmpty &&
+      this.waiters.isEmpty &&
+      !this.#context.invalidations().isWanted &&
+      !store.cache
+    )
+      store.keys.changed = undefined;
+    return this.commit(store, task, isAhead);
   }
 
   #outputBytesMax({ kind, session, replyBytes }: Task): number {
@@ -217,12 +308,16 @@ export class Executor {
     return Buffer.from(this.#context.watches.add(binaryOf(key), this.#context.shard, exists));
   }
 
-  nextPiece(name: string, isWanted: boolean): Result {
+  /** False if `sweep` would find nothing to do. */
+  needsSweep(): boolean {
     try {
-      return this.longReplies.next(name, isWanted);
+      if (this.eviction.isNeeded(this.#context.caches[this.#context.database]) || this.#dueMs <= this.nowMs)
+        return true;
+      this.options.sweptUntilMs = this.nowMs + 1;
     } catch (error) {
-      return this.aborted(error);
+      this.aborted(error);
     }
+    return false;
   }
 
   /** Removes some expired keys, and some that exceed the size limit. Returns true if more are due. */
@@ -230,7 +325,7 @@ export class Executor {
     try {
       this.#sweep();
       const { caches, database } = this.#context;
-      return this.eviction.step(caches[database]) || this.options.sweptUntilMs <= this.nowMs;
+      return this.eviction.step(caches[database], this.held === undefined) || this.options.sweptUntilMs <= this.nowMs;
     } catch (error) {
       this.aborted(error);
       return false;
@@ -269,7 +364,9 @@ export class Executor {
     const { nowMs } = this;
     if (fromMs > nowMs) return void (this.options.sweptUntilMs = nowMs + 1);
     this.options.sweptUntilMs = this.#transact((store) => sweep(store, { fromMs, most: KEYS_AT_ONCE }));
-    this.#findDue(nowMs + LOOK_AHEAD_MS);
+    // A cursor makes the engine sort its memtable. Without deadlines, the first one of a term can be the last.
+    const hasNoDeadlines = fromMs === 0 && this.#begin().keys.header.expiringCount === 0;
+    this.#findDue(hasNoDeadlines ? Infinity : nowMs + LOOK_AHEAD_MS);
   }
 
   /** Throws `waiting` again, unless the removal fails. */
@@ -285,7 +382,7 @@ export class Executor {
   }
 
   hasSpaceFor(bytes: number): boolean {
-    return COPIES_ON_DISK * (this.cache.pinnedBytes + bytes) < this.spareBytes;
+    return COPIES_ON_DISK * (this.cache.pinnedBytes + this.cache.aheadBytes + bytes) < this.spareBytes;
   }
 
   hasChanged({ key, version }: Transaction['watched'][number], by?: 'locked'): boolean {
@@ -315,8 +412,8 @@ export class Executor {
     return store;
   }
 
-  #begin(): PagedStore {
-    const store = new PagedStore(this.cache, this.options);
+  #begin(records: Records = this.cache): PagedStore {
+    const store = new PagedStore(records, this.options);
     const isTracked = this.#context.invalidations().isWanted;
     store.cache = this.#context.caches[this.#context.database];
     if (!this.#context.watches.isEmpty || !this.waiters.isEmpty || isTracked || store.cache)
@@ -333,9 +430,10 @@ export class Executor {
   }
 
   /** Adds the changes to the open batch, and returns whether there are any. A store that never gets here has no effect. */
-  commit(store: PagedStore, task?: Pick<Task, 'name'>): boolean {
+  commit(store: PagedStore, task?: Pick<Task, 'name'>, isAhead = false): boolean {
     if (store.keys.changes.changes.size === 0) return false;
-    this.cache.add(store.keys.changes);
+    if (isAhead) this.cache.addAhead(store.keys.changes.changes, store.budget.keptBytes);
+    else this.cache.add(store.keys.changes);
     if (store.keys.earliestDueMs !== undefined) this.#dueMs = Math.min(this.#dueMs, store.keys.earliestDueMs);
     this.noteExpired(store.keys);
     const limited = this.#context.caches[this.#context.database];
@@ -382,8 +480,10 @@ export class Executor {
   }
 }
 
-function isInterruption(error: unknown): boolean {
-  return error === ELSEWHERE || error instanceof Locked || error instanceof ColdRead || error instanceof MemoryInUse;
+/** Whether the transaction should run again, at another time or in another way. */
+export function isInterruption(error: unknown): boolean {
+  if (error === ELSEWHERE || error === TAKES_LONG || error === INDIVISIBLE) return true;
+  return [Locked, ColdRead, MemoryInUse, StillExpiring].some((kind) => error instanceof kind);
 }
 
 function addMessages(task: Task, messages: List<Command>, keepAlive: () => void): void {

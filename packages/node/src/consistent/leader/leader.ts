@@ -7,54 +7,66 @@
  * One batch gathers while the one before is under way. This object is dropped with the leadership, and so is every
  * effect that was not committed.
  *
- * A large batch enters the log in parts, as fast as they are committed. Nothing runs, and nothing else enters the log,
- * until its last part has.
+ * Small requests run at the end of the turn in which they arrive. Large ones (large-work.ts), expiry and eviction run in
+ * steps of the scheduler, and a long transaction logs its changes between other batches (long-transaction.ts).
+ *
+ * Any other large batch enters the log in parts, as fast as they are committed. Nothing runs, and nothing else enters
+ * the log, until its last part has.
  */
-import { ColdRead, DiskWait } from '@kvd/lsm/internal';
+import { backlogOf, DiskWait } from '@kvd/lsm/internal';
 import { fields } from '@kvd/replication/internal';
-import { MemoryInUse } from '../../resources/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
+import { SMALL_COST_MAX, WORK_MS } from '../../resources/scheduler.ts';
 import { Fifo } from '../../runtime/fifo.ts';
+import { NextStep } from '../../runtime/next-step.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { type GroupContext, randomId } from '../context.ts';
+import type { PieceKind } from '../log/log-store.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import { HEADER_ADDRESS, keyAddress } from '../pages/addresses.ts';
 import { bufferOf } from '../pages/binary.ts';
 import type { EffectsPart } from '../pages/effects.ts';
 import type { Header } from '../pages/records.ts';
-import type { Answer, OpenRequests, Request, Requests, Result, Transaction, TransactionsRequest } from '../protocol.ts';
-import { bytesOfAll, transferMs } from '../protocol.ts';
-import { StillExpiring } from '../store/expiry.ts';
-import { ELSEWHERE } from '../store/scope.ts';
+import type { Answer, OpenRequests, Request, Requests, Result, TransactionsRequest } from '../protocol.ts';
+import { bytesOfAll, costOfRequest, transferMs } from '../protocol.ts';
 import { AcrossShards } from '../transactions/across-shards.ts';
 import { Locked } from '../transactions/locks.ts';
 import { type Batch, newBatch } from './batch.ts';
 import { BlockedClients } from './blocked-clients.ts';
 import { Executor } from './executor.ts';
+import { LargeWork } from './large-work.ts';
 import { LeaderMemory } from './leader-memory.ts';
+import type { AheadLog } from './long-transaction.ts';
+import { Pipelines } from './pipelines.ts';
 import { type Session, Sessions, Task } from './sessions.ts';
 
 /** On disk: when and in which group the last batch was made. */
 const STAMP_ADDRESS = 't';
 const STAMP = fields.structure({ nowMs: fields.number, epoch: fields.number });
-/** Requests run for this long before the event loop turns. */
-const SLICE_MS = 10;
-/** A pipeline may take this much longer. Its rest has to be sent again. */
-const PIPELINE_MS = 100;
 /** A batch costs as much as dozens of requests, so one that still grows waits for up to this many turns. */
 const GATHERING_TURNS = 6;
+/** And for this long per transaction, because the turns may be filled with other work. */
+const GATHERING_MS = 0.25;
 /** A batch of this size does not wait for the one before. */
 const LARGE_BATCH_BYTES = 512 * 1024;
 const PREFETCHED_KEYS_MAX = 1024;
+/** More parts enter the log while fewer entries are uncommitted. Other requests wait behind those that go `ahead`. */
+const UNCOMMITTED_MAX = { batch: 32, ahead: 8 };
+/** At a backlog of 2 memtables, the log's sync waits for a flush. Large work pauses earlier, and leaves the rest to others. */
+const FLUSH = { backlogMax: 1.5, pollMs: 5 };
+/** Expiry that is this late does not keep up with the writes. */
+const EXPIRY_LAG_MS = 5000;
 
 /** The Raft group, as the leader uses it. */
 export interface Consensus extends Partition {
   readonly epoch: number;
   readonly term: number;
   /** Returns the index of the last entry. */
-  propose(part: EffectsPart): number;
-  /** False while the log is far ahead of the commits and the disk. */
-  takesMore(): boolean;
+  propose(bytes: Buffer, kind: PieceKind): number;
+  /** Whether it accepts proposals, and fewer entries than this are not yet committed and synced. */
+  takesMore(uncommittedMax: number): boolean;
+  /** Runs an event of this leader, unless Raft accepts no proposals from it now. */
+  enter(event: () => void): void;
   /** The previous leader, if it has failed a short time ago and is not back. */
   failedPredecessor(): string | undefined;
   read(id: number): void;
@@ -63,8 +75,7 @@ export interface Consensus extends Partition {
   onError(error: unknown): void;
 }
 
-/** A request that has waited for the disk keeps its DiskWait. */
-type Queued = { readonly task: Task; readonly request: Request; readonly diskWait?: DiskWait };
+type Queued = { readonly task: Task; readonly request: Request };
 
 export class Leader {
   readonly executor: Executor;
@@ -76,7 +87,10 @@ export class Leader {
   readonly #context: GroupContext;
   readonly #consensus: Consensus;
   readonly #sessions: Sessions;
-  readonly #queue = new Fifo<Queued>();
+  readonly #small = new Fifo<Queued>();
+  readonly #large = new LargeWork();
+  readonly #pipelines: Pipelines;
+  readonly #flushWait: NextStep;
   readonly #sealed = new Fifo<Batch>();
   readonly #pendingBytesMax: number;
   readonly #memory: LeaderMemory;
@@ -87,10 +101,15 @@ export class Leader {
   /** The tasks whose messages are under way. */
   #publishing = 0;
   #lastReadId = 0;
-  #sliceEndMs = 0;
+  #isLoggingAhead = false;
+  #isLargePlanned = false;
+  /** A large step has found the log full. It goes first next time, or small requests could keep it out for ever. */
+  #isLargeOwed = false;
+  #isSweepPlanned = false;
+  #isTickDue = false;
   #isSweepDue = false;
-  /** Since the last tick. */
-  #hasWaitedForExpiry = false;
+  /** Whether large work has run since the last tick. */
+  #hasAdvanced = false;
   /** The oldest unconfirmed batch at the last tick. */
   #sealedAtTick: Batch | undefined;
 
@@ -101,6 +120,7 @@ export class Leader {
     const stamp = stored && fields.decode(STAMP, stored);
     this.#context = context;
     this.#consensus = consensus;
+    this.#flushWait = new NextStep(context.runtime.timers, context.soon);
     this.#pendingBytesMax = context.shares().pendingBytes;
     context.watches.forget(context.shard);
     this.hasServed = stamp?.epoch === epoch;
@@ -119,7 +139,7 @@ export class Leader {
     };
     if (context.shards > 1)
       this.across = new AcrossShards({
-        ...{ context, executor, hold, partition: consensus, term: consensus.term },
+        ...{ context, executor, hold, large: this.#large, partition: consensus, term: consensus.term },
         answer: (task, result) => {
           task.results = [result];
           task.outputBytes = task.replyBytes = bytesOfAll(result.replies);
@@ -130,22 +150,33 @@ export class Leader {
       });
     const [{ commands }, { across }] = [context, this];
     this.#blocked = new BlockedClients({ executor, commands, across, hold, isFull: () => this.#isFull });
+    this.#pipelines = new Pipelines({
+      ...{ context, executor, across, blocked: this.#blocked, memory: this.#memory, large: this.#large },
+      log: this.#aheadLog(),
+      open: () => this.#open,
+      isBehind: () => this.#isFull || context.caches[context.database]?.isBehind() === true,
+      count: this.#counted.bind(this),
+      hold: this.#hold.bind(this),
+    });
   }
 
   get isProposing(): boolean {
-    return this.#proposal !== undefined;
+    return this.#proposal !== undefined || this.#isLoggingAhead;
   }
 
   /** Whether it needs no tick until a message arrives, or a key expires. */
   get isIdle(): boolean {
-    const waiting = this.#queue.length + this.#sealed.length + this.#open.tasks.length + this.#publishing;
+    if (!this.#large.isIdle || this.#isTickDue) return false;
+    const waiting = this.#small.length + this.#sealed.length + this.#open.tasks.length + this.#publishing;
     return (
       waiting + this.#pendingBytes === 0 && !this.#isSweepDue && this.#memory.isEmpty && this.across?.isIdle !== false
     );
   }
 
   stop(): void {
-    this.executor.longReplies.stop();
+    this.#large.stop();
+    this.#flushWait.stop();
+    this.executor.longReplies.open.stop();
     this.executor.eviction.stop();
     this.#memory.stop();
     this.across?.stop();
@@ -159,6 +190,7 @@ export class Leader {
   receive(from: string, message: Requests | OpenRequests): void {
     if (message.term !== this.#consensus.term) return;
     const session = this.#sessions.of(from, message.session);
+    if (message.type === 'requests') this.#context.scheduler.clients.noteRequest(this.#nowMs);
     if (message.type === 'requests') for (const { id, request } of message.requests) this.#accept(session, id, request);
     else {
       // Only this list shows which clients of a node that was absent still wait.
@@ -178,48 +210,152 @@ export class Leader {
   /** `hasWritten`: the log or the data has grown since the last tick. */
   tick(hasWritten: boolean): void {
     this.#sessions.tick((node) => this.#context.ring().member(node) !== undefined);
-    this.#isSweepDue = true;
+    this.#isTickDue = true;
     this.#context.soon();
     this.across?.tick();
     const isStuck = this.#sealedAtTick !== undefined && this.#sealedAtTick === this.#sealed.first;
     this.#sealedAtTick = this.#sealed.first;
     const isWaiting =
-      this.#memory.tick() || this.#publishing > 0 || this.#hasWaitedForExpiry || (this.across?.isBusy && !isStuck);
-    this.#hasWaitedForExpiry = false;
-    if (!isWaiting && !(hasWritten && (this.#isFull || this.isProposing))) return;
+      this.#memory.tick() || this.#publishing > 0 || ((this.#hasAdvanced || this.across?.isBusy) && !isStuck);
+    this.#hasAdvanced = false;
+    if (!isWaiting && !(hasWritten && (this.#isFull || this.isProposing || !this.#large.isIdle))) return;
     // Requests may wait for longer than their timeout, as long as the work that delays them goes on.
     for (const session of this.#sessions.byId.values()) if (session.tasks.size > 0) this.#send(session, 0, []);
   }
 
-  /** Runs queued requests, and starts the next batch. Call it only while Raft accepts proposals. */
+  /** Runs the small requests, and starts the next batch. Call it only while Raft accepts proposals. */
   work(): void {
-    if (this.isProposing && this.#consensus.takesMore()) this.#proposePart();
-    if (this.isProposing) return;
+    if (this.#proposal !== undefined && this.#consensus.takesMore(UNCOMMITTED_MAX.batch)) this.#proposePart();
+    if (this.#isLargeOwed) this.#runLarge();
+    if (this.#proposal !== undefined) return;
     const { executor } = this;
-    const startMs = this.#nowMs;
-    this.#sliceEndMs = startMs + SLICE_MS;
-    const tasksBefore = this.#open.tasks.length;
-    executor.readClock(startMs);
-    executor.waiters.serve(this.#blocked.attempt);
+    const tasksBefore = this.#beginStep();
     const cache = this.#context.caches[this.#context.database];
-    if (cache !== undefined && (cache.isBehind() || !cache.local.isCounted)) this.#isSweepDue = true;
-    if (this.#isSweepDue && !this.#isFull) this.#isSweepDue = executor.sweep();
-    executor.waiters.serve(this.#blocked.attempt);
-    // Requests wait while eviction is catching up.
-    const isEvicting = this.#isSweepDue && cache?.isBehind() === true;
-    while ((this.#queue.length > 0 || this.across?.hasWork) && !this.#isFull && !isEvicting) {
-      this.#runNext();
-      if (this.#overtimeMs > 0 || cache?.isBehind()) break;
-    }
+    if (this.#isTickDue || (cache !== undefined && (cache.isBehind() || !cache.local.isCounted))) this.#checkSweep();
+    if (this.#small.length > 0 || this.across?.hasWork)
+      this.#context.scheduler.times.run('small-requests', this.#runSmall);
     this.#noteExpiries(tasksBefore);
-    const isGrowing = this.#open.tasks.length > tasksBefore && this.#overtimeMs <= 0;
+    if (this.#proposal !== undefined) return;
     if (executor.cache.openBytes + this.#open.replyBytes >= LARGE_BATCH_BYTES) this.#seal();
     else if (this.#sealed.length === 0) {
-      if ((isGrowing || this.#open.turns === 0) && this.#open.tasks.length > 1 && this.#open.turns++ < GATHERING_TURNS)
-        this.#context.soon();
+      if (this.#isGrowing(tasksBefore) && this.#open.turns++ < GATHERING_TURNS) this.#context.soon();
       else this.#seal();
     }
-    if ((this.#queue.length > 0 || this.#isSweepDue || this.across?.hasWork) && !this.#isFull) this.#context.soon();
+    if ((this.#small.length > 0 || this.across?.hasWork) && !this.#isFull) this.#context.soon();
+  }
+
+  #isGrowing(tasksBefore: number): boolean {
+    const batch = this.#open;
+    const { tasks, paused, turns } = batch;
+    if (tasks.length === 0) return paused !== undefined;
+    if (tasks.length === 1) return false;
+    if (turns === 0) {
+      batch.gatheringSinceMs = this.#nowMs;
+      return this.#large.isIdle || this.#small.length > 0;
+    }
+    return tasks.length > tasksBefore && this.#nowMs - batch.gatheringSinceMs < GATHERING_MS * batch.transactions;
+  }
+
+  /** Returns the number of tasks in the open batch. */
+  #beginStep(): number {
+    const [tasksBefore, { executor }] = [this.#open.tasks.length, this];
+    executor.readClock(this.#nowMs);
+    executor.waiters.serve(this.#blocked.attempt);
+    return tasksBefore;
+  }
+
+  /** Reading the requests may have spent the turn. They get one of their own, or the batches would shrink under load. */
+  readonly #runSmall = (): void => {
+    const { executor, across } = this;
+    while (this.#mayRun()) {
+      // What holds locks, or has waited for them, goes first.
+      if (across?.hasWork) across.work();
+      else this.#run(this.#small.shift() as Queued);
+      executor.waiters.serve(this.#blocked.attempt);
+      this.#memory.setPending(this.#pendingBytes);
+      if ((this.#small.length === 0 && !across?.hasWork) || executor.elapsedMs > WORK_MS) return;
+    }
+  };
+
+  #runLarge(): void {
+    const { executor } = this;
+    this.#isLargeOwed = this.#proposal !== undefined || this.#isFull;
+    if (this.#isLargeOwed) return;
+    this.#context.scheduler.clients.noteRequest(this.#nowMs);
+    do {
+      const [batch, tasksBefore] = [this.#open, this.#beginStep()];
+      if (this.#mayRun()) this.#large.runNext();
+      executor.waiters.serve(this.#blocked.attempt);
+      this.#noteExpiries(batch === this.#open ? tasksBefore : 0);
+      this.#memory.setPending(this.#pendingBytes);
+      if (this.#proposal !== undefined || this.#isFull) break;
+      if (executor.cache.openBytes + this.#open.replyBytes >= LARGE_BATCH_BYTES) break;
+    } while (this.#large.isReady && !this.#context.scheduler.isSpent);
+    this.#hasAdvanced = true;
+    this.#context.soon();
+  }
+
+  /** If writes outrun the eviction, a request first pays for a step of it. */
+  #mayRun(): boolean {
+    if (this.#proposal !== undefined || this.#isFull) return false;
+    const cache = this.#context.caches[this.#context.database];
+    if (cache === undefined || !cache.isBehind()) return true;
+    this.#context.scheduler.times.run('maintenance', () => this.#sweep());
+    return !(this.#isSweepDue && cache.isBehind());
+  }
+
+  /** One step per tick runs in any case, because a flush may fail for long. */
+  #planLarge(): void {
+    if (this.#flushWait.isDue) return;
+    if (this.#hasAdvanced && backlogOf(this.#consensus.engine).flush > FLUSH.backlogMax)
+      return this.#flushWait.after(FLUSH.pollMs);
+    this.#isLargePlanned = true;
+    this.#context.scheduler.later(() => {
+      this.#isLargePlanned = false;
+      this.#consensus.enter(() => this.#runLarge());
+    });
+  }
+
+  #checkSweep(): void {
+    this.#isTickDue = false;
+    this.#isSweepDue ||= this.executor.needsSweep();
+  }
+
+  #planSweep(): void {
+    this.#isSweepPlanned = true;
+    this.#context.scheduler.maintenance.run(() => {
+      this.#isSweepPlanned = false;
+      this.#consensus.enter(() => {
+        if (this.#proposal !== undefined || this.#isFull) return;
+        const tasksBefore = this.#beginStep();
+        this.#sweep();
+        this.#noteExpiries(tasksBefore);
+        if (this.executor.cache.openBytes + this.#open.tasks.length > 0) this.#context.soon();
+      });
+    });
+  }
+
+  #sweep(): void {
+    const [{ executor }, { scheduler, caches, database }] = [this, this.#context];
+    this.#isSweepDue = executor.sweep();
+    executor.waiters.serve(this.#blocked.attempt);
+    if (!this.#isSweepDue) return;
+    const isBehind = executor.nowMs - executor.options.sweptUntilMs > EXPIRY_LAG_MS || caches[database]?.isBehind();
+    scheduler.maintenance.noteBacklog(isBehind ? 'blocking' : 'transfer');
+  }
+
+  #aheadLog(): AheadLog {
+    const consensus = this.#consensus;
+    return {
+      begin: () => {
+        this.#noteExpiries(this.#open.tasks.length);
+        this.#seal();
+        this.#isLoggingAhead = true;
+      },
+      hasSpace: () => consensus.takesMore(UNCOMMITTED_MAX.ahead),
+      add: (bytes) => void consensus.propose(bytes, 'ahead'),
+      end: () => void (this.#open.commitsAhead = true),
+    };
   }
 
   /** Releases the batches that a majority has confirmed, and sends all answers. */
@@ -239,8 +375,17 @@ export class Leader {
     }
     for (const session of this.#sessions.byId.values())
       while (session.unsent.length > 0) this.#send(session, commitIndex, session.takeAnswers());
-    if (this.isProposing && this.#consensus.takesMore()) this.#context.soon();
     this.#memory.setPending(this.#pendingBytes);
+    if (this.#large.poll() || this.#isSweepDue || this.#proposal !== undefined) this.#planSteps();
+  }
+
+  #planSteps(): void {
+    const isProposing = this.#proposal !== undefined;
+    if (!this.#consensus.takesMore(isProposing ? UNCOMMITTED_MAX.batch : Infinity)) return;
+    if (isProposing) return this.#context.soon();
+    if (this.#isFull) return void (this.#isLargeOwed = this.#large.isReady);
+    if (this.#large.isReady && !this.#isLargePlanned) this.#planLarge();
+    if (this.#isSweepDue && !this.#isSweepPlanned) this.#planSweep();
   }
 
   #send({ node, id }: Session, index: number, answers: readonly Answer[]): void {
@@ -254,19 +399,15 @@ export class Leader {
   }
 
   get #pendingBytes(): number {
-    return this.executor.cache.pinnedBytes + this.#heldBytes;
+    return this.executor.cache.pinnedBytes + this.executor.cache.aheadBytes + this.#heldBytes;
   }
 
   get #isFull(): boolean {
-    return this.#pendingBytes > this.#pendingBytesMax;
+    return this.executor.cache.pinnedBytes + this.#heldBytes > this.#pendingBytesMax;
   }
 
   get #nowMs(): number {
     return this.#context.runtime.clock.monotonicMs();
-  }
-
-  get #overtimeMs(): number {
-    return this.#nowMs - this.#sliceEndMs;
   }
 
   #accept(session: Session, id: number, request: Request): void {
@@ -279,7 +420,7 @@ export class Leader {
       else this.#memory.reserveArguments(task, request.bytes, this.#invite);
     } else if (task.state === 'done') {
       if (this.#nowMs > task.answeredAtMs + transferMs(task.outputBytes)) this.#finish(task);
-    } else if (request.kind === 'cancel' && task.state !== 'held') this.#hold(task, []);
+    } else if (request.kind === 'cancel' && task.state !== 'held' && task.state !== 'running') this.#hold(task, []);
     else if (task.state === 'waiting') this.#answer(task);
     else if (task.kind === 'offer' && task.state === 'queued') this.#acceptOffered(task, request);
   }
@@ -303,18 +444,25 @@ export class Leader {
    */
   #enqueue(task: Task, request: Request): void {
     if (this.#consensus.engine.isDiskSlow) this.#prefetch(task, request);
-    else this.#queue.push({ task, request });
+    else this.#push({ task, request });
+  }
+
+  #push(queued: Queued): void {
+    const cost = costOfRequest(queued.request);
+    if (cost <= SMALL_COST_MAX) this.#small.push(queued);
+    else this.#large.push(this.#run.bind(this, queued), cost);
   }
 
   #prefetch(task: Task, request: Request): void {
     const loaded = (): void => this.#loaded({ task, request });
-    if (request.kind === 'piece' && request.isWanted) this.executor.longReplies.whenLoaded(request.name, loaded);
+    const reply = request.kind === 'piece' && request.isWanted && this.executor.longReplies.open.peek(request.name);
+    if (reply) reply.diskWait.whenLoaded(loaded);
     else if (request.kind !== 'read' && request.kind !== 'write') loaded();
     else this.#consensus.engine.prefetch(this.#addressesOf(request), loaded);
   }
 
   #loaded(queued: Queued): void {
-    this.#queue.push(queued);
+    this.#push(queued);
     this.#context.soon();
   }
 
@@ -337,25 +485,16 @@ export class Leader {
     }
   }
 
-  /** What holds locks, or has waited for them, goes first. */
-  #runNext(): void {
-    if (this.across?.hasWork) this.across.work();
-    else this.#run(this.#queue.shift() as Queued);
-    this.executor.waiters.serve(this.#blocked.attempt);
-    this.#memory.setPending(this.#pendingBytes);
-  }
-
-  #run({ task, request, diskWait }: Queued): void {
-    const { executor } = this;
+  #run({ task, request }: Queued): void {
     if (task.state !== 'queued') return;
     if (request.kind === 'cancel' || request.kind === 'offer') this.#hold(task, []);
     else if (request.kind === 'watch') this.#watch(task, request.keys);
     else if (request.kind === 'step') this.across?.run(task, request.step);
-    else if (request.kind === 'piece')
-      this.#hold(task, [this.#counted(task, executor.nextPiece(request.name, request.isWanted))]);
-    else if (request.kind !== 'wait')
-      this.#runTransactions(task, request, diskWait ?? new DiskWait(this.#consensus.engine));
-    else if (this.#blocked.add(task, request)) this.#answer(task);
+    else if (request.kind === 'piece') this.#pipelines.runPiece(task, request);
+    else if (request.kind !== 'wait') {
+      const diskWait = new DiskWait(this.#consensus.engine);
+      this.#pipelines.run({ task, request, diskWait, results: undefined, indivisible: -1 });
+    } else if (this.#blocked.add(task, request)) this.#answer(task);
   }
 
   #watch(task: Task, keys: readonly Buffer[], versions: Buffer[] = []): void {
@@ -363,46 +502,12 @@ export class Leader {
       this.#hold(task, [this.executor.watch(keys, versions)]);
     } catch (error) {
       if (!(error instanceof Locked)) throw error;
+      if (error.holder === this.executor.held)
+        return void error.holder.waiting.push(() => task.state === 'queued' && this.#watch(task, keys, versions));
       const isStarving = task.countLockWait();
       if (isStarving) versions.push(this.executor.addWatch(keys[versions.length] as Buffer));
       this.across?.wait(task, error.holder, undefined, () => this.#watch(task, keys, versions));
     }
-  }
-
-  /** It answers at least the first one. The entry node sends the rest again. */
-  #runTransactions(task: Task, request: TransactionsRequest, diskWait: DiskWait): void {
-    const { transactions, protocol } = request;
-    let results: Result[] | undefined;
-    try {
-      this.across?.admit(task, request);
-      for (let i = 0; i < transactions.length; i++) {
-        const result = this.#counted(task, this.executor.run(task, transactions[i] as Transaction, protocol, diskWait));
-        if (results === undefined) this.#hold(task, (results = [result]));
-        else results.push(result);
-        if (i + 1 === transactions.length || result.status === 'aborted') return;
-        this.executor.waiters.serve(this.#blocked.attempt);
-        if (this.#isFull || this.#overtimeMs > PIPELINE_MS) return;
-        if (this.#context.caches[this.#context.database]?.isBehind()) return;
-      }
-    } catch (error) {
-      this.#interrupted({ task, request, diskWait }, error);
-    }
-  }
-
-  /** A task without any result runs again, once it has what it was waiting for. */
-  #interrupted(queued: Required<Queued> & { readonly request: TransactionsRequest }, error: unknown): void {
-    const hasResults = queued.task.state === 'held';
-    const again = (): unknown => hasResults || this.#loaded(queued);
-    if (error instanceof ColdRead) queued.diskWait.whenLoaded(again);
-    else if (error === ELSEWHERE) {
-      if (!hasResults) this.across?.coordinate(queued.task, queued.request);
-    } else if (error instanceof Locked) {
-      if (!hasResults) this.across?.wait(queued.task, error.holder, queued.request, () => this.#run(queued));
-    } else if (error instanceof StillExpiring) {
-      this.#hasWaitedForExpiry = true;
-      again();
-    } else if (!(error instanceof MemoryInUse)) throw error;
-    else if (!hasResults) this.#memory.reserveRun(queued.task, again);
   }
 
   #counted(task: Task, result: Result): Result {
@@ -410,20 +515,24 @@ export class Leader {
     task.replyBytes += bytes - task.messageBytes;
     task.messageBytes = 0;
     task.outputBytes += bytes;
+    this.#open.transactions++;
     this.#open.replyBytes += bytes;
     this.#heldBytes += bytes;
     return result;
   }
 
-  #hold(task: Task, results: readonly Result[]): void {
+  #hold(task: Task, results: readonly Result[], place = Infinity): void {
+    const { tasks, paused } = this.#open;
     this.executor.waiters.remove(task);
     this.#memory.release(task);
-    task.state = 'held';
+    if (task.state !== 'closed') task.state = 'held';
     task.results = results;
-    this.#open.tasks.push(task);
+    paused?.delete(task);
+    if (place < tasks.length) tasks.splice(place, 0, task);
+    else tasks.push(task);
   }
 
-  /** Time stands still within `work`, so its expiries come after all earlier tasks, and may come before its own. */
+  /** Time stands still within a step, so its expiries come after all earlier tasks, and may come before its own. */
   #noteExpiries(tasksBefore: number): void {
     const { executor } = this;
     const { expiryMessages } = this.#open;
@@ -442,14 +551,15 @@ export class Leader {
   #seal(): void {
     const { cache, nowMs } = this.executor;
     const batch = this.#open;
-    if (cache.openBytes + batch.raw.length > 0 || batch.tasks.some(({ hasEffects }) => hasEffects)) {
+    const tasks = batch.paused === undefined ? batch.tasks : [...batch.tasks, ...batch.paused];
+    if (cache.openBytes + batch.raw.length > 0 || batch.commitsAhead || tasks.some(({ hasEffects }) => hasEffects)) {
       const stamp = fields.encode(STAMP, { nowMs, epoch: this.#consensus.epoch });
-      const receipts = this.#sessions.changesFor(batch.tasks, this.#context.takesOffers());
+      const receipts = this.#sessions.changesFor(tasks, this.#context.takesOffers());
       const effects = cache.seal([[STAMP_ADDRESS, stamp], ...receipts, ...batch.raw]);
       batch.index = Infinity;
       this.#proposal = { batch, parts: (effects as Iterable<EffectsPart>)[Symbol.iterator]() };
       this.#proposePart();
-    } else if (batch.tasks.length > 0) {
+    } else if (tasks.length > 0) {
       batch.readId = ++this.#lastReadId;
       this.#consensus.read(batch.readId);
     } else return;
@@ -461,7 +571,9 @@ export class Leader {
     const proposal = this.#proposal;
     if (proposal === undefined) return;
     const part = proposal.parts.next().value as EffectsPart;
-    const index = this.#consensus.propose(part);
+    const last = proposal.batch.commitsAhead ? 'last-with-ahead' : 'last';
+    const index = this.#consensus.propose(part.bytes, part.isLast ? last : 'more');
+    if (proposal.batch.commitsAhead) this.#isLoggingAhead = false;
     if (part.isLast) [proposal.batch.index, this.#proposal] = [index, undefined];
   }
 

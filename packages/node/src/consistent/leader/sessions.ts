@@ -25,8 +25,11 @@ export class Task {
   readonly session: Session;
   readonly id: number;
   kind: Request['kind'];
-  /** `held`: it has run, and its batch is not committed yet. `closed`: its entry node no longer wants it. */
-  state: 'queued' | 'waiting' | 'held' | 'done' | 'closed' = 'queued';
+  /**
+   * `running`: it goes on in a later step. `held`: it has run, and its batch is not committed yet. `closed`: its entry
+   * node no longer wants it.
+   */
+  state: 'queued' | 'running' | 'waiting' | 'held' | 'done' | 'closed' = 'queued';
   wait: WaitRequest | undefined = undefined;
   results: readonly Result[] = NONE;
   /** What it has yet to publish. */
@@ -119,6 +122,7 @@ export class Sessions {
         record.tasks += stored.tasks.length;
         for (const receipt of stored.tasks) {
           const task = new Task(session, receipt.id, 'write');
+          this.#dropReceipt(session.tasks.get(task.id));
           session.tasks.set(task.id, Object.assign(task, receipt, { state: 'done', record }));
         }
       }
@@ -171,14 +175,19 @@ export class Sessions {
     task.state = 'closed';
     task.results = NONE;
     task.session.tasks.delete(task.id);
-    if (task.record !== undefined && --task.record.tasks === 0) this.#obsolete.push(...task.record.addresses);
+    if (task.record !== undefined) this.#dropReceipt(task);
+  }
+
+  #dropReceipt(task: Task | undefined): void {
+    if (task?.record !== undefined && --task.record.tasks === 0) this.#obsolete.push(...task.record.addresses);
   }
 
   /** The changes that store the receipts of a batch, and remove acknowledged ones. */
   changesFor(batch: readonly Task[], mayCut: boolean): readonly RawChange[] {
+    const kept = batch.filter(({ hasEffects, state }) => hasEffects && state !== 'closed');
+    for (const task of kept) if (task.record !== undefined) this.#dropReceipt(task);
     const changes = this.#obsolete.map((address): RawChange => [address, undefined]);
     this.#obsolete = [];
-    const kept = batch.filter(({ hasEffects, state }) => hasEffects && state !== 'closed');
     if (kept.length === 0) return changes;
     const bySession = Map.groupBy(kept, ({ session }) => session);
     const stored = Array.from(bySession, ([{ node, id }, tasks]) => ({ node, session: id, tasks }));

@@ -5,6 +5,12 @@
  *
  * A batch of effects takes one entry for each piece, and is applied once its last one is committed. A large batch is
  * applied in steps. Until the last step the state is torn: nothing may copy it, and a crash repeats the whole batch.
+ *
+ * The changes of a long transaction go ahead of their batch, between other batches:
+ *
+ *   ahead | batch 1 | ahead | batch 2 | ahead | batch 3 with ahead        applied as 1, 2, all of ahead, 3
+ *
+ * The applied index stays before the first of those pieces, so they stay in the log, and the state is torn meanwhile.
  */
 import { Buffer } from 'node:buffer';
 import { type Done, type Engine, WriteBatch } from '@kvd/lsm';
@@ -13,7 +19,7 @@ import { EMPTY_BASE, entryBytes, fields, raftFields } from '@kvd/replication/int
 import { badState, hasCode } from '../../errors.ts';
 import type { FlushedPages } from '../context.ts';
 import { type Binary, binaryOfNumber, bufferOf } from '../pages/binary.ts';
-import { type EffectsPart, EffectsReader } from '../pages/effects.ts';
+import { EffectsReader } from '../pages/effects.ts';
 import type { Partition } from './replica-storage.ts';
 
 /** The keys below this one are the same on all replicas, and make up a snapshot. */
@@ -21,8 +27,12 @@ export const FIRST_LOCAL_KEY = 'u';
 
 export const PIECE_BYTES = 96 * 1024;
 /** On disk: the first byte of a piece. */
-const [LAST, MORE] = [0, 1];
-const APPLIED_BYTES_AT_ONCE = 2 * 1024 * 1024;
+const KINDS = { last: 0, more: 1, ahead: 2, 'last-with-ahead': 3 } as const;
+export type PieceKind = keyof typeof KINDS;
+/** 0.4.0 takes the two zeros for an empty batch, and refuses the bytes after it. So it never applies a part. */
+const AHEAD_HEAD = Buffer.of(KINDS.ahead, 0, 0);
+const AHEAD_STEP_BYTES = 64 * 1024;
+const APPLIED_BYTES_AT_ONCE = 512 * 1024;
 /** Each range delete slows reads a little, so fewer entries than this are deleted one by one. */
 const RANGE_DELETE_FROM = 4096;
 /** Dropped entries of this size get a range delete too, which frees their tables without a compaction. */
@@ -52,11 +62,12 @@ const STATE = fields.structure<State>({
   held: fields.list(fields.structure({ member: raftFields.member, index: fields.number })),
 });
 
-export function piecesOf({ bytes, isLast }: EffectsPart): readonly Buffer[] {
+export function piecesOf(bytes: Buffer, kind: PieceKind): readonly Buffer[] {
   const pieces: Buffer[] = [];
   for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
     const end = at + PIECE_BYTES;
-    pieces.push(Buffer.concat([Buffer.of(isLast && end >= bytes.length ? LAST : MORE), bytes.subarray(at, end)]));
+    const head = kind === 'ahead' ? AHEAD_HEAD : Buffer.of(KINDS[end >= bytes.length ? kind : 'more']);
+    pieces.push(Buffer.concat([head, bytes.subarray(at, end)]));
   }
   return pieces;
 }
@@ -81,8 +92,12 @@ export class LogStore implements RaftStorage {
   #marks: readonly RaftEntry[];
   #held: readonly Held[];
   #isHeldSaved = true;
-  /** The entries after the applied index up to this one are the first pieces of a batch. */
   #scannedIndex: number;
+  /** The entries after this one, up to `#scannedIndex`, are the first pieces of a batch. */
+  #passedIndex: number;
+  /** The indexes of the pieces that wait for their batch. */
+  #ahead: number[] = [];
+  #aheadReader: EffectsReader | undefined;
   /** The last entry of the latest batch that took several steps. */
   #tornUntil: number;
   /** Reads the batch that ends at `#scannedIndex`. */
@@ -116,7 +131,7 @@ export class LogStore implements RaftStorage {
     const indexAt = (key: Buffer): number => fields.decode(fields.number, engine.getSync(key) ?? Buffer.of(0));
     this.lastIndex = indexAt(this.#keys.lastIndex);
     this.appliedIndex = indexAt(this.#keys.applied);
-    this.#scannedIndex = this.appliedIndex;
+    this.#scannedIndex = this.#passedIndex = this.appliedIndex;
     this.#tornUntil = indexAt(this.#keys.tornUntil);
   }
 
@@ -218,7 +233,8 @@ export class LogStore implements RaftStorage {
     this.lastIndex = base.index;
     this.appliedIndex = base.index;
     this.#marks = [];
-    this.#scannedIndex = base.index;
+    this.#scannedIndex = this.#passedIndex = base.index;
+    [this.#ahead, this.#aheadReader] = [[], undefined];
     this.#tornUntil = 0;
     this.#reader = undefined;
     this.#write(this.#withState(this.#batch).put(this.#keys.lastIndex, fields.encode(fields.number, base.index)));
@@ -249,24 +265,55 @@ export class LogStore implements RaftStorage {
         if (this.#scannedIndex >= target) return;
         const entry = this.#entryAt(++this.#scannedIndex);
         bytes += entryBytes(entry);
-        if (entry.type === 'data' && entry.data[0] === MORE) continue;
-        // Pieces before any other entry are from a leader that failed within a batch.
-        if (entry.type === 'data') this.#reader = new EffectsReader(this.#piecesUntil(entry), this.partition.prefix);
+        if (!this.#scan(entry)) continue;
       }
       const [reader, index] = [this.#reader, this.#scannedIndex];
+      if (this.#aheadReader?.addTo(this.#batch, false, AHEAD_STEP_BYTES) === false) return this.#applyPart(index);
+      this.#aheadReader = undefined;
       if (reader?.addTo(this.#batch, this.keepFlushed !== undefined) === false) return this.#applyPart(index);
+      const wasTorn = this.#tornUntil === index;
       this.#reader = undefined;
-      this.#write(this.#batch.put(this.#keys.applied, fields.encode(fields.number, index)));
-      this.appliedIndex = index;
+      this.#passedIndex = index;
+      if (this.#ahead.length > 0) this.#writeTorn(index);
+      else {
+        this.#write(this.#batch.put(this.#keys.applied, fields.encode(fields.number, index)));
+        this.appliedIndex = index;
+      }
       if (reader !== undefined) onBatch();
+      // A snapshot may be waiting for this moment.
+      if (wasTorn) break;
     }
-    this.onUnapplied();
+    if (this.#scannedIndex < target) this.onUnapplied();
+  }
+
+  /** Returns true if the entry can be applied now. */
+  #scan(entry: RaftEntry): boolean {
+    if (entry.type !== 'data') {
+      // The pieces before it are from a leader that failed within a batch.
+      this.#ahead = [];
+      return true;
+    }
+    const [kind, { prefix }] = [entry.data[0], this.partition];
+    if (kind === KINDS.ahead) this.#ahead.push((this.#passedIndex = entry.index));
+    if (kind === KINDS.ahead || kind === KINDS.more) return false;
+    if (kind !== KINDS.last) this.#aheadReader = new EffectsReader(this.#piecesAhead(this.#ahead.splice(0)), prefix);
+    this.#reader = new EffectsReader(this.#piecesUntil(entry), prefix);
+    return true;
+  }
+
+  /** After a crash, the state may already have later batches. */
+  #writeTorn(index: number): void {
+    this.#tornUntil = Math.max(this.#tornUntil, index);
+    this.#write(this.#batch.put(this.#keys.tornUntil, fields.encode(fields.number, this.#tornUntil)));
+  }
+
+  *#piecesAhead(indexes: readonly number[]): Generator<Uint8Array> {
+    for (const index of indexes) yield (this.#entryAt(index) as DataEntry).data.subarray(AHEAD_HEAD.length);
   }
 
   /** The next step waits for the flushes, which would otherwise fall behind by the whole batch, or for `keepFlushed`. */
   #applyPart(lastIndex: number): void {
-    this.#tornUntil = lastIndex;
-    this.#write(this.#batch.put(this.#keys.tornUntil, fields.encode(fields.number, lastIndex)));
+    this.#writeTorn(lastIndex);
     this.#awaitsFlush = true;
     const resume = (): void => {
       this.#awaitsFlush = false;
@@ -278,7 +325,7 @@ export class LogStore implements RaftStorage {
   }
 
   *#piecesUntil(last: DataEntry): Generator<Uint8Array> {
-    for (let index = this.appliedIndex + 1; index < last.index; index++)
+    for (let index = this.#passedIndex + 1; index < last.index; index++)
       yield (this.#entryAt(index) as DataEntry).data.subarray(1);
     yield last.data.subarray(1);
   }

@@ -14,6 +14,7 @@ import type { Partition } from './replica-storage.ts';
 
 const CHUNK_BYTES = 2 * 1024 * 1024;
 const CHUNK_RECORDS = 4096;
+const RECORDS_AT_ONCE = 128;
 export const SNAPSHOT_SILENCE_MS = 20_000;
 
 interface Transfer {
@@ -92,16 +93,17 @@ export class OutgoingSnapshots {
     const builder = new TableImageBuilder(engine);
     const bytesMax = Math.min(CHUNK_BYTES, tableSizeBytesOf(engine), this.#context.fileTransfer.pieceBytesMax);
     let [bytes, records] = [0, 0];
-    const step = (): Buffer => {
+    const step = (): Buffer | undefined => {
       const from = transfer.lastKey ? { gt: transfer.lastKey } : { gte: bufferOf(prefix) };
       using cursor = engine.cursor({ ...from, lt: bufferOf(prefix + FIRST_LOCAL_KEY), snapshot, fillCache: false });
-      for (; bytes < bytesMax && records < CHUNK_RECORDS; records++) {
+      while (bytes < bytesMax && records < CHUNK_RECORDS) {
         transfer.isSent = !cursor.next();
         if (transfer.isSent) break;
         const { key, valueView } = cursor;
         builder.put(key.subarray(prefix.length), valueView);
         transfer.lastKey = key;
         bytes += key.length + valueView.length;
+        if (++records % RECORDS_AT_ONCE === 0 && this.#context.scheduler.catchUp.isSliceSpent) return undefined;
       }
       return builder.finish();
     };

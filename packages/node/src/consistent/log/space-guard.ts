@@ -8,7 +8,7 @@ import { type DatabaseContext, TICK_MS } from '../context.ts';
 import { measureSpace, type Space } from './disk-space.ts';
 
 /** Followers read nothing, so only a scrub finds their corruption in time. */
-const SCRUB = { firstMs: 2000, intervalMs: 24 * 3_600_000, bytesPerSecond: 8 * 1024 * 1024 };
+const SCRUB = { firstMs: 2000, intervalMs: 24 * 3_600_000 };
 const MEASURED_BYTES_MIN = 96 * 1024;
 /** Free space is measured at each tick, and after this share of the reserve was written. */
 const MEASURED_SHARE = 1 / 16;
@@ -49,8 +49,8 @@ export class SpaceGuard {
     this.#reclaim(isAnyDiskFull);
     if ((this.#scrubInMs -= TICK_MS) > 0) return;
     this.#scrubInMs = SCRUB.intervalMs;
-    // Corruption is reported as an event of the engine.
-    this.engine.verify({ bytesPerSecond: SCRUB.bytesPerSecond }).catch(() => {});
+    // Corruption is reported as an event of the engine. resources/disk-shares.ts sets the pace.
+    this.engine.verify().catch(() => {});
   }
 
   /**

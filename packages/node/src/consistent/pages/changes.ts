@@ -2,6 +2,7 @@
  * The records that one transaction has changed. Each command copies a record before its first change. So a command is
  * undone by putting the earlier records back, and a transaction by dropping this object.
  */
+import type { Engine, Snapshot } from '@kvd/lsm';
 import type { RequestBudget } from '../../resources/request-budget.ts';
 import type { Binary } from './binary.ts';
 import type { Effects } from './effects.ts';
@@ -40,6 +41,8 @@ export class Changes implements Effects {
   changes = NO_CHANGES;
   readonly removedPrefixes: Binary[] = [];
   readonly budget: RequestBudget;
+  /** True while a command goes on in further steps. It keeps its copies and its borrowed memory. */
+  isCommandOpen = false;
   #cache: Records;
   /** A command asks for its key's record many times in a row. */
   #lastAddress: Binary = '';
@@ -121,12 +124,18 @@ export class Changes implements Effects {
     if (more !== 0) this.budget.keep(more);
   }
 
-  /** Lets reads go on after the transaction has ended. */
-  freeze(snapshot: EngineReader): void {
-    this.#cache = this.#cache.frozen(snapshot);
+  /** Lets reads go on after the transaction has ended. The caller must release the snapshot. */
+  freeze(engine: Engine): Snapshot {
+    const snapshot = engine.snapshot();
+    this.#cache = this.#cache.frozen({
+      getSync: (key) => engine.getSync(key, { snapshot }),
+      cursor: (range) => engine.cursor({ ...range, snapshot }),
+    });
+    return snapshot;
   }
 
   beginCommand(): void {
+    if (this.isCommandOpen) return;
     this.#command++;
     this.#undo = undefined;
     this.#prefixesBefore = this.removedPrefixes.length;

@@ -54,8 +54,9 @@ export function* encodeEffects(
   { changes, removedPrefixes }: Effects,
   raw: readonly RawChange[],
   memoryBytes: number,
+  partBytes: number = STEP_BYTES,
 ): Generator<EffectsPart, void> {
-  const newWriter = (): ByteWriter => new ByteWriter(1024 + Math.min(memoryBytes, STEP_BYTES));
+  const newWriter = (): ByteWriter => new ByteWriter(1024 + Math.min(memoryBytes, partBytes));
   let [out, records] = [newWriter(), 0];
   out.varint(changes.size + raw.length);
   for (const [address, value = NOTHING] of raw) {
@@ -70,7 +71,7 @@ export function* encodeEffects(
     }
   }
   for (const [address, { record }] of changes) {
-    if (out.length + RECORD_BYTES * records++ >= STEP_BYTES) {
+    if (out.length + RECORD_BYTES * records++ >= partBytes) {
       yield { bytes: out.finish(), isLast: false };
       [out, records] = [newWriter(), 0];
     }
@@ -104,8 +105,8 @@ export class EffectsReader {
   }
 
   /** Adds the changes of one step. Returns true after the last. With `stopsAtFlush`, see `flushedGeneration`. */
-  addTo(batch: WriteBatch, stopsAtFlush = false): boolean {
-    while (batch.byteLength + RECORD_BYTES * batch.count < STEP_BYTES) {
+  addTo(batch: WriteBatch, stopsAtFlush = false, stepBytes: number = STEP_BYTES): boolean {
+    while (batch.byteLength + RECORD_BYTES * batch.count < stepBytes) {
       if (this.#recordsLeft > 0) {
         this.#addRecord(batch);
         continue;

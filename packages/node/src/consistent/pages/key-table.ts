@@ -2,7 +2,7 @@
  * The keys of a database as one transaction sees them, expired ones too. At the end of each command it removes emptied
  * collections, and brings the key count, the size and the expiry index up to date.
  */
-import type { ValueType } from '@kvd/redis';
+import type { Rest, ValueType } from '@kvd/redis';
 import { NodeError } from '../../errors.ts';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
 import {
@@ -37,6 +37,8 @@ export class KeyTable {
   expiredKeys = 0;
   /** Of the entries that it has added to the expiry index. */
   earliestDueMs: number | undefined = undefined;
+  /** Set if other transactions may create objects while this one runs. */
+  reserveObjectId: (() => number) | undefined = undefined;
   isCleared = false;
   generation: number;
   /** The keys whose hash is below this count towards the size. */
@@ -109,22 +111,20 @@ export class KeyTable {
   }
 
   /** The source must exist, and differ from the target. */
-  copy(source: Binary, target: Binary): void {
+  *copy(source: Binary, target: Binary): Rest {
     const record = copyOf(this.get(source) as KeyRecord);
     if (record.objectId !== 0) record.objectId = this.newObjectId();
-    this.replace(target, record);
     for (const [index, root] of record.roots.entries()) {
-      const [from, to] = [this.tree(source, record.type, index).pages, this.tree(target, record.type, index).pages];
-      const copyBelow = ({ children }: Page): void => {
-        for (const number of children) {
-          const page = from.get(number);
-          to.set(number, copyOf(page));
-          to.charge(page.bytes);
-          copyBelow(page);
-        }
-      };
-      copyBelow(root);
+      const [{ pages }, numbers] = [this.tree(source, record.type, index), [...root.children]];
+      for (const number of numbers) {
+        const page = pages.get(number);
+        this.changes.set(pageAddress(this.generation, record.objectId, index, number), copyOf(page));
+        pages.charge(page.bytes);
+        numbers.push(...page.children);
+        yield 1;
+      }
     }
+    this.replace(target, record);
   }
 
   /** Removes all keys. It must be a command of its own. */
@@ -220,7 +220,17 @@ export class KeyTable {
   }
 
   newObjectId(): number {
-    return ++this.#editHeader().lastObjectId;
+    return this.reserveObjectId?.() ?? ++this.#editHeader().lastObjectId;
+  }
+
+  /** Repeats what another transaction has done to the counts. The same keys must count towards the size. */
+  addCounts({ before, after }: Record<'before' | 'after', Readonly<Header>>): void {
+    const header = this.#editHeader();
+    const more = (after.size?.bytes ?? 0) - (before.size?.bytes ?? 0);
+    header.keyCount += after.keyCount - before.keyCount;
+    header.expiringCount += after.expiringCount - before.expiringCount;
+    header.size &&= { ...header.size, bytes: Math.max(0, header.size.bytes + more) };
+    this.changes.charge();
   }
 
   #editHeader(): Header {

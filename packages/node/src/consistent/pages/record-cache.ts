@@ -4,6 +4,8 @@
  *   transaction ─► add ─► open batch ─► seal ─► log ─► engine ─► applied
  *                         └───────────── pinned ─────────────┘   evictable
  *
+ * The large changes of a long transaction are not copied. They form a layer between the pinned and the evictable records.
+ *
  * A record in this cache is never changed. A transaction works on copies (changes.ts).
  */
 import type { Engine } from '@kvd/lsm';
@@ -30,6 +32,14 @@ export class RecordCache {
   pinnedBytes = 0;
   /** The part of it that is in the open batch. */
   openBytes = 0;
+  /** The memory of the changes that were logged ahead. It is not part of `pinnedBytes`, so that nobody waits for them. */
+  aheadBytes = 0;
+  #ahead: Map<Binary, Change> | undefined;
+  /** The batch that commits them, until it is applied. */
+  #aheadBatch: Effects['changes'] | undefined;
+  #appliedBatches = 0;
+  /** Of a frozen view: what its source has cached, as long as that is still the same. */
+  #shared: ((address: Binary) => PagedRecord | null | undefined) | undefined;
   readonly #engine: EngineReader;
   readonly #prefix: Binary;
   readonly #onRecord: () => void;
@@ -51,10 +61,12 @@ export class RecordCache {
   }
 
   get(address: Binary): PagedRecord | undefined {
-    const pinned = this.#pinned.get(address);
+    const pinned = this.#pinned.get(address) ?? this.#ahead?.get(address);
     if (pinned !== undefined) return pinned.record;
     const cached = this.#clean.get(address);
     if (cached !== undefined) return cached ?? undefined;
+    const shared = this.#shared?.(address);
+    if (shared) return shared;
     const bytes = this.#engine.getSync(bufferOf(this.#prefix + address));
     const record = bytes && decodePagedRecord(bytes);
     this.#clean.set(address, record ?? null, memoryOf(record));
@@ -64,7 +76,7 @@ export class RecordCache {
   /** The addresses in the range that have a record once `own` is applied, in order. It costs O(unapplied changes). */
   *addresses(from: Binary, until: Binary, own: Effects['changes']): Generator<Binary> {
     const exists = new Map<Binary, boolean>();
-    for (const changes of [this.#pinned, own])
+    for (const changes of [this.#ahead ?? [], this.#pinned, own])
       for (const [address, { record }] of changes)
         if (address >= from && address < until) exists.set(address, record !== undefined);
     const written = [...exists.keys()].filter((address) => exists.get(address)).sort();
@@ -82,7 +94,32 @@ export class RecordCache {
   frozen(snapshot: EngineReader): RecordCache {
     const copy = new RecordCache(snapshot, FROZEN_CACHE_BYTES, { prefix: this.#prefix });
     for (const [address, change] of this.#pinned) copy.#pinned.set(address, change);
+    copy.#ahead = this.#ahead && new Map(this.#ahead);
+    const batches = this.#appliedBatches;
+    copy.#shared = (address) => (this.#appliedBatches === batches ? this.#clean.get(address) : undefined);
     return copy;
+  }
+
+  get isAheadApplied(): boolean {
+    return this.#aheadBatch === undefined;
+  }
+
+  /** Takes over changes that the open batch commits. That batch has none of their addresses, and `aheadBytes` is 0. */
+  addAhead(changes: Map<Binary, Change>, bytes: number): void {
+    for (const address of this.#pinned.keys()) if (changes.has(address)) this.#pinned.delete(address);
+    [this.#ahead, this.#aheadBatch, this.aheadBytes] = [changes, this.#open, bytes];
+  }
+
+  /** Makes up to `most` of them evictable, once they are applied. Returns true if none is left. */
+  unpinAhead(most: number): boolean {
+    let left = most;
+    for (const [address, { record }] of this.#ahead ?? []) {
+      if (left-- === 0) return false;
+      this.#ahead?.delete(address);
+      this.#clean.set(address, record ?? null, memoryOf(record));
+    }
+    [this.#ahead, this.aheadBytes] = [undefined, 0];
+    return true;
   }
 
   /** Adds a finished transaction to the open batch. */
@@ -113,10 +150,14 @@ export class RecordCache {
 
   /** The engine has the effects of the oldest sealed batch. */
   applied(): void {
-    this.#sealed.shift()?.forEach((change, address) => {
+    const batch = this.#sealed.shift();
+    if (batch === this.#aheadBatch) this.#aheadBatch = undefined;
+    this.#appliedBatches++;
+    batch?.forEach((change, address) => {
       this.#onRecord();
       this.pinnedBytes -= change.bytes;
       if (this.#pinned.get(address) !== change) return;
+      this.#ahead?.delete(address);
       if (this.#sealed.length > 0) this.#pinned.delete(address);
       this.#clean.set(address, change.record ?? null, memoryOf(change.record));
     });

@@ -1,5 +1,5 @@
 /** What all collections have in common. The first tree of a key holds its elements. */
-import type { Collection, Element, Glob, Members, PageScan, Range, RdbElement, ValueType } from '@kvd/redis';
+import type { Collection, Element, Glob, Members, PageScan, Range, RdbElement, Rest, ValueType } from '@kvd/redis';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import type { Item, Tree } from '../pages/tree.ts';
 import type { Scope } from './scope.ts';
@@ -9,6 +9,8 @@ const SCAN_BYTES_MAX = 4 * 1024 * 1024;
 const SCAN_COUNT_MAX = 50_000;
 /** A collection up to this size is scanned in one reply, as Redis does for its compact collections. */
 const AT_ONCE_MAX = 512;
+/** Neighbours are removed by whole pages, so this many count as one item. */
+const RANKS_PER_ITEM = 32;
 
 export abstract class PagedCollection implements Collection {
   readonly limits: Scope;
@@ -40,6 +42,23 @@ export abstract class PagedCollection implements Collection {
 
   tree(index: number): Tree {
     return this.limits.keys.tree(this.address, this.type, index);
+  }
+
+  /** Removes so many elements from both ends. It must be the command's last work. */
+  protected removeEnds(left: number, right: number): void {
+    if (this.limits.isLong((left + right) / RANKS_PER_ITEM)) return void this.limits.defer(this.#trim(left, right));
+    if (right > 0) this.elements.removeAt(this.size - right, right);
+    this.elements.removeAt(0, left);
+  }
+
+  *#trim(left: number, right: number): Rest {
+    const { items } = this.limits.sizes;
+    const most = RANKS_PER_ITEM * items;
+    for (let done = 0; done < Math.max(left, right); done += most) {
+      const part = (count: number): number => Math.max(0, Math.min(most, count - done));
+      this.removeEnds(part(left), part(right));
+      yield items;
+    }
   }
 
   abstract export(): Iterable<RdbElement>;
@@ -93,7 +112,15 @@ export abstract class PagedMembers<Value> extends PagedCollection implements Mem
   }
 
   removeAll(names: readonly Buffer[]): void {
-    for (const name of names) this.remove(name);
+    if (this.limits.isLong(names.length)) this.limits.defer(this.#removeEach(names));
+    else for (const name of names) this.remove(name);
+  }
+
+  *#removeEach(names: readonly Buffer[]): Rest {
+    for (const name of names) {
+      this.remove(name);
+      yield 1;
+    }
   }
 
   #elementOf([name, value]: Item): Element<Value> {

@@ -9,9 +9,9 @@ import { PagedHash } from './hash.ts';
 import type { Scope } from './scope.ts';
 
 /** The most expired fields that one transaction removes, if it can run again: some milliseconds. */
-const FIELDS_AT_ONCE = 1024;
+const FIELDS_AT_ONCE = 256;
 /** The same for expired keys. */
-export const KEYS_AT_ONCE = 256;
+export const KEYS_AT_ONCE = 128;
 /** A count looks only this far for the next deadline, because the index may have many tombstones. */
 const COUNT_AHEAD_MS = 1000;
 
@@ -83,6 +83,13 @@ export function countExpired(scope: Scope): readonly [count: number, validUntilM
     else validUntilMs = nowMs + 1;
   }
   return [count, validUntilMs];
+}
+
+/** Whether something of a stored key has not expired. It changes nothing. */
+export function isLive(scope: Scope, key: Buffer): boolean {
+  if (scope.sweptUntilMs > scope.nowMs) return true;
+  const address = scope.keys.addressOf(key);
+  return scope.keys.dueMs(address) > scope.nowMs || !isAllExpired(scope, address);
 }
 
 /** Whether nothing is left of a key that is due. */

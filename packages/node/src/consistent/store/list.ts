@@ -1,8 +1,11 @@
 /** A list is one tree whose elements have ranks and no names. */
-import { type List, NOTHING, type RdbElement, type Side } from '@kvd/redis';
+import { atOnce, type List, NOTHING, type RdbElement, type Rest, type Side } from '@kvd/redis';
 import { viewOf } from '@kvd/replication/internal';
 import { binaryOf, bufferOf } from '../pages/binary.ts';
 import { PagedCollection } from './collection.ts';
+
+/** So many elements are compared in the time that one takes to change. */
+const COMPARED_PER_ITEM = 64;
 
 export class PagedList extends PagedCollection implements List {
   push(side: Side, values: readonly Buffer[]): void {
@@ -36,20 +39,35 @@ export class PagedList extends PagedCollection implements List {
   }
 
   trim(first: number, count: number): void {
-    this.elements.removeAt(first + count, this.size - first - count);
-    this.elements.removeAt(0, first);
+    this.removeEnds(first, this.size - first - count);
   }
 
   insert(value: Buffer, side: Side, pivot: Buffer): boolean {
-    const [rank] = this.#ranksOf(pivot, 1, false);
+    const [rank] = atOnce(this.#ranksOf(pivot, 1, false));
     if (rank !== undefined) this.elements.insertAt(side === 'left' ? rank : rank + 1, this.limits.stored(value));
     return rank !== undefined;
   }
 
   removeEqual(value: Buffer, most: number, reverse: boolean): number {
-    const ranks = this.#ranksOf(value, most, reverse);
+    const removal = this.#removeEqual(value, most, reverse);
+    // Queues remove elements near an end, which is quick however long the list is.
+    for (let items = 0; !this.limits.isLong(items); ) {
+      const { done, value: count } = removal.next();
+      if (done) return count;
+      items += count;
+    }
+    // The count of the deferred work replaces this one in the reply.
+    this.limits.defer(removal);
+    return 0;
+  }
+
+  *#removeEqual(value: Buffer, most: number, reverse: boolean): Rest<number> {
+    const ranks = yield* this.#ranksOf(value, most, reverse);
     // The highest rank goes first, so that the others stay valid.
-    for (const rank of reverse ? ranks : ranks.toReversed()) this.elements.removeAt(rank, 1);
+    for (const rank of reverse ? ranks : ranks.toReversed()) {
+      yield 1;
+      this.elements.removeAt(rank, 1);
+    }
     return ranks.length;
   }
 
@@ -61,13 +79,14 @@ export class PagedList extends PagedCollection implements List {
     this.push('right', [value]);
   }
 
-  #ranksOf(value: Buffer, most: number, reverse: boolean): readonly number[] {
+  *#ranksOf(value: Buffer, most: number, reverse: boolean): Rest<readonly number[]> {
     const wanted = binaryOf(value);
     const ranks: number[] = [];
     let rank = reverse ? this.size - 1 : 0;
     for (const [, each] of this.elements.slice(0, this.size, reverse)) {
       if (each === wanted && ranks.push(rank) >= most) break;
       rank += reverse ? -1 : 1;
+      if (rank % COMPARED_PER_ITEM === 0) yield 1;
     }
     return ranks;
   }

@@ -5,11 +5,9 @@ import {
   BAD_DATA,
   failure,
   refuse,
-  REPLY_BYTES_MAX,
-  replyTooLarge,
+  atOnce,
   Refused,
   LongRead,
-  type Piece,
   type Glob,
   type RespProtocol,
   StringTooLarge,
@@ -20,9 +18,10 @@ import {
 import { bufferOf } from '../pages/binary.ts';
 import type { KeyRecord } from '../pages/records.ts';
 import type { PagedCollection } from './collection.ts';
-import { liveAddress } from './expiry.ts';
+import { isLive, liveAddress } from './expiry.ts';
 import { PagedHash } from './hash.ts';
 import { PagedList } from './list.ts';
+import { FIRST_PIECE_BYTES, ReplyBuilder } from './reply-builder.ts';
 import { Scope } from './scope.ts';
 import { PagedSortedSet } from './sorted-set.ts';
 import { PagedStream } from './stream.ts';
@@ -30,9 +29,10 @@ import { PagedStrings } from './strings.ts';
 
 /** A cursor of SCAN is this many times the shard, plus a hash. */
 export const CURSORS_PER_SHARD: number = 2 ** 32;
-/** A reply up to this size is made at once, so a failover cannot cut it off. */
-const FIRST_PIECE_BYTES = 8 * 1024 * 1024;
-const READ_STEP_WORK_BYTES = 32 * 1024;
+/** A read that needs more steps goes on later. */
+const READ_STEPS_AT_ONCE = 9;
+/** About as many elements as a page has. */
+const COPIED_PER_ITEM = 16;
 const SCANNED_KEY_WORK_BYTES = 2048;
 const CLASSES = { hash: PagedHash, set: PagedHash, zset: PagedSortedSet, list: PagedList, stream: PagedStream };
 
@@ -42,7 +42,7 @@ export class PagedStore extends Scope implements Store {
   /** Whether the transaction's only command may leave the rest of a long reply in `unfinished`. */
   takesPieces = false;
   cache: Store['cache'] = undefined;
-  unfinished: LongRead | undefined = undefined;
+  unfinished: ReplyBuilder | undefined = undefined;
 
   /**
    * Runs a command whose arity has been checked. Its error becomes its reply, except TooMuch. Give a `protocol` for a
@@ -94,6 +94,17 @@ export class PagedStore extends Scope implements Store {
     });
   }
 
+  /** The names that match, and undefined for each other one. It changes nothing, and may go on after a freeze. */
+  *matching(match: Glob): Generator<Buffer | undefined> {
+    for (const [, key] of this.keys.list('k', 0)) {
+      const name = bufferOf(key);
+      const steps = match.stepsFor(name);
+      this.budget.work(steps);
+      for (let left = steps; left > SCANNED_KEY_WORK_BYTES; left -= SCANNED_KEY_WORK_BYTES) yield undefined;
+      yield match.matches(name) && isLive(this, name) ? name : undefined;
+    }
+  }
+
   livesFromMs(): number {
     return this.nowMs;
   }
@@ -135,7 +146,11 @@ export class PagedStore extends Scope implements Store {
     const address = liveAddress(this, key);
     if (this.keys.get(address) === undefined) return undefined;
     return {
-      copyTo: (target) => this.keys.copy(address, liveAddress(this, target)),
+      copyTo: (target) => {
+        const copying = this.keys.copy(address, liveAddress(this, target));
+        if (this.isLong((this.keys.get(address)?.roots[0]?.size ?? 0) / COPIED_PER_ITEM)) this.defer(copying);
+        else atOnce(copying);
+      },
       moveTo: (target) => this.keys.move(address, liveAddress(this, target)),
     };
   }
@@ -155,24 +170,15 @@ export class PagedStore extends Scope implements Store {
     if (deadlineMs !== undefined) this.write.expire(key, deadlineMs);
   }
 
-  /** Encodes about `bytesMax` more of the reply. */
-  readOn(read: LongRead, protocol: RespProtocol, bytesMax: number): Piece {
-    const pieces: Buffer[] = [];
-    for (let bytes = 0; ; ) {
-      const piece = read.goOn(protocol);
-      // The elements of this step are encoded, and no longer in memory.
-      this.budget.endCommand();
-      this.budget.work(READ_STEP_WORK_BYTES);
-      if (piece === undefined) continue;
-      pieces.push(piece.bytes);
-      bytes += piece.bytes.length;
-      if (piece.isLast || bytes > bytesMax) return { bytes: Buffer.concat(pieces), isLast: piece.isLast };
-    }
-  }
-
   #replyOf(read: LongRead, protocol: RespProtocol): RespValue {
-    const { bytes, isLast } = this.readOn(read, protocol, this.takesPieces ? FIRST_PIECE_BYTES : REPLY_BYTES_MAX);
-    if (!isLast) this.unfinished = this.takesPieces ? read : refuse(replyTooLarge(REPLY_BYTES_MAX));
-    return { kind: 'encoded', bytes };
+    const builder = new ReplyBuilder(this, read, protocol);
+    for (let i = 0; i < READ_STEPS_AT_ONCE && !builder.isComplete; i++) builder.step(FIRST_PIECE_BYTES);
+    if (builder.isComplete) return { kind: 'encoded', bytes: builder.take() };
+    if (this.takesPieces) {
+      this.unfinished = builder;
+      return null;
+    }
+    if (this.onLongWork === 'throw') builder.close();
+    return this.onLongWork === 'run' ? atOnce(builder.whole()) : this.defer(builder.whole());
   }
 }

@@ -1,24 +1,31 @@
 /** What the collections of one transaction share: its keys, its time and its limits. */
-import { bytesIn, type Limits, refuse, TooMuch, valueTooLarge } from '@kvd/redis';
+import { bytesIn, type Limits, refuse, type Rest, TooMuch, valueTooLarge } from '@kvd/redis';
 import { type BudgetLimits, RequestBudget } from '../../resources/request-budget.ts';
 import { tooManyChanges } from '../../resources/request-budget.ts';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import { Changes, type Records } from '../pages/changes.ts';
 import { KeyTable } from '../pages/key-table.ts';
+import { STEP_SIZES, type StepSizes } from '../step-sizes.ts';
 
 /** The least memory that one changed or gathered element takes. */
 const ELEMENT_BYTES = 64;
 
 /** Ends a run within one shard, without effect: it needs keys of others. */
 export const ELSEWHERE: TooMuch = new TooMuch('TRYAGAIN kvd: the request needs other shards');
+/** Ends a run without effect: it should run in steps. */
+export const TAKES_LONG: TooMuch = new TooMuch('TRYAGAIN kvd: the request has to run in steps');
+/** Ends a run in steps without effect: it has to run at once. */
+export const INDIVISIBLE: TooMuch = new TooMuch('TRYAGAIN kvd: the request cannot run in steps');
 
 /** A `scan` promises no single moment, so it passes locks. */
 export type Access = 'read' | 'write' | 'scan';
 
-/** Keeps a run within one of several shards from the keys that it must not use. */
+/** Keeps a run within one shard from the keys that it must not use. */
 export interface Guard {
   /** Throws ELSEWHERE or Locked. */
   admit(key: Buffer, access: Access): void;
+  /** The same for a command on all keys. `isSample`: it may miss keys that are being created, as SCAN may. */
+  admitAll(access: Access, isSample: boolean): void;
   isLocked(key: Binary): boolean;
 }
 
@@ -29,6 +36,7 @@ export interface TransactionOptions extends BudgetLimits, Pick<Limits, 'valueByt
   readonly sweptUntilMs?: number;
   /** Whether every member can read paged strings. */
   readonly pagesStrings: () => boolean;
+  readonly sizes?: StepSizes;
   guard?: Guard | undefined;
 }
 
@@ -48,6 +56,10 @@ export class Scope implements Limits {
   mayRunAgain = false;
   sweptUntilMs: number;
   readonly seeksQuickly = true;
+  readonly sizes: StepSizes;
+  /** What a command does about long work: it does it at once, throws TAKES_LONG, or leaves it in `rest`. */
+  onLongWork: 'run' | 'throw' | 'defer' = 'run';
+  rest: Rest<unknown> | undefined = undefined;
 
   constructor(cache: Records, options: TransactionOptions) {
     this.budget = new RequestBudget(options);
@@ -59,6 +71,18 @@ export class Scope implements Limits {
     this.draw = options.draw;
     this.pagesStrings = options.pagesStrings;
     this.guard = options.guard;
+    this.sizes = options.sizes ?? STEP_SIZES;
+  }
+
+  isLong(items: number): boolean {
+    return items > this.sizes.longItems && this.onLongWork !== 'run' && this.rest === undefined;
+  }
+
+  defer(rest: Rest<unknown>): null {
+    if (this.onLongWork === 'throw') throw TAKES_LONG;
+    this.rest = rest;
+    this.keys.changes.isCommandOpen = true;
+    return null;
   }
 
   mayChange(count: number): void {

@@ -5,6 +5,7 @@ import {
   type Range,
   type RdbElement,
   Refused,
+  type Rest,
   type Scored,
   type ScoreEdge,
   type SortedSet,
@@ -65,11 +66,22 @@ export class PagedSortedSet extends PagedMembers<number> implements SortedSet {
   removeRange(range: Range<ScoreEdge>): number {
     const [first, count] = this.#byScore.ranksOf(namesOf(range));
     if (count > 0 && count === this.size) this.limits.keys.replace(this.address, undefined);
-    else {
-      for (const [name] of this.#byScore.slice(first, count)) this.elements.remove(name.slice(SCORE_BYTES));
-      this.#byScore.removeAt(first, count);
-    }
+    else if (this.limits.isLong(count)) this.limits.defer(this.#removeInSteps(first, count));
+    else this.#removeRanks(first, count);
     return count;
+  }
+
+  *#removeInSteps(first: number, count: number): Rest {
+    const { items } = this.limits.sizes;
+    for (let left = count; left > 0; left -= items) {
+      this.#removeRanks(first, Math.min(left, items));
+      yield items;
+    }
+  }
+
+  #removeRanks(first: number, count: number): void {
+    for (const [name] of this.#byScore.slice(first, count)) this.elements.remove(name.slice(SCORE_BYTES));
+    this.#byScore.removeAt(first, count);
   }
 
   *export(): Generator<RdbElement> {

@@ -57,7 +57,7 @@ export class PagedStream extends PagedCollection implements Stream {
 
   trim(most: number, minId: StreamId | undefined, round: (count: number) => number): number {
     const count = round(Math.min(most, minId === undefined ? this.size : this.elements.rankOf(nameOfId(minId))));
-    this.elements.removeAt(0, count);
+    this.removeEnds(count, 0);
     return count;
   }
 

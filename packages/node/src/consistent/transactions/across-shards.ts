@@ -6,7 +6,7 @@ import type { Binary } from '../pages/binary.ts';
 import type { Transaction, TransactionsRequest } from '../protocol.ts';
 import { type Coordination, Coordinator } from './coordinator.ts';
 import { Decisions } from './decisions.ts';
-import { type Holder, Locked } from './locks.ts';
+import { type Blocker, Locked } from './locks.ts';
 import { Participant } from './participant.ts';
 import { DONE, type LeaderParts, refusal, Steps } from './shard.ts';
 import type { Fate, Step } from './steps.ts';
@@ -77,6 +77,7 @@ export class AcrossShards {
   run(task: Task, step: Step): void {
     const { participant, decisions, running, hold, answer } = this.#home;
     if (step.kind === 'lock') return participant.lock(task, step);
+    if (step.kind === 'list') return participant.list(task, step);
     if (step.kind === 'prepare') return hold(task, [participant.prepare(step)]);
     if (step.kind === 'inquire') {
       const { serial } = step.id;
@@ -104,7 +105,7 @@ export class AcrossShards {
   }
 
   /** `request` is given if it may be coordinated. After many waits it then takes locks too, so that it cannot starve. */
-  wait(task: Task, holder: Holder, request: TransactionsRequest | undefined, again: () => void): void {
+  wait(task: Task, holder: Blocker, request: TransactionsRequest | undefined, again: () => void): void {
     if (holder.doubt !== undefined) this.#home.hold(task, [refusal(holder.doubt)]);
     else if (request !== undefined && task.preparesBefore === undefined && task.countLockWait())
       this.coordinate(task, { ...request, transactions: [request.transactions[0] as Transaction] });
@@ -121,7 +122,7 @@ export class AcrossShards {
   }
 
   /** Tries the key's blocked clients again once the holder has gone, or else at the next tick. */
-  wakeLater(key: Binary, holder?: Holder): void {
+  wakeLater(key: Binary, holder?: Blocker): void {
     if (holder === undefined || holder.doubt !== undefined) this.#unserved.add(key);
     else holder.waiting.unshift(() => this.#home.executor.waiters.wake(key));
   }

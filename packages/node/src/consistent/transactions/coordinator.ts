@@ -10,18 +10,21 @@
  * An attempt has one time (attempt-time.ts), and all that it has seen must be valid then: its records, its counts and
  * scans, and its watched keys.
  */
+import type { Command } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
 import { shardOfKey } from '../../keyspaces/database-layout.ts';
 import { MemoryInUse } from '../../resources/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { DISK_FULL } from '../context.ts';
+import type { Job } from '../leader/large-work.ts';
 import type { Task } from '../leader/sessions.ts';
 import { CHANGED, ONE_BY_ONE, type Result, type TransactionsRequest } from '../protocol.ts';
 import { Attempt } from './attempt.ts';
 import { AttemptTime } from './attempt-time.ts';
 import type { Decisions } from './decisions.ts';
 import { type Draft, runDraft } from './draft.ts';
+import { joinLists } from './key-list.ts';
 import { Overlay } from './overlay.ts';
 import type { Participant } from './participant.ts';
 import { refusal, type Shard } from './shard.ts';
@@ -49,6 +52,8 @@ export class Coordinator {
   readonly #trace: Trace = { shards: [], attempts: 0, rounds: 0, waitedMs: 0 };
   #attempt: Attempt;
   #isShared: boolean;
+  /** Set while the request runs as a list of keys (key-list.ts). */
+  #pattern: Buffer | undefined;
 
   constructor(home: Coordination, task: Task, request: TransactionsRequest, priority: number) {
     this.#home = home;
@@ -56,6 +61,9 @@ export class Coordinator {
     this.#request = request;
     this.#priority = priority;
     this.#isShared = request.kind === 'read' && this.#watched.length === 0;
+    const [{ commands, runsInSteps }, [first, second]] = [home.context, request.transactions];
+    if (this.#isShared && first?.takesPieces && second === undefined && runsInSteps())
+      this.#pattern = commands.patternOfKeys(first.commands.at(0) as Command);
     this.#attempt = this.#newAttempt();
   }
 
@@ -67,6 +75,8 @@ export class Coordinator {
       else need(key);
     for (const { commands } of this.#request.transactions)
       for (const command of commands) handlers.keysOf(command).forEach(need);
+    if (this.#pattern !== undefined)
+      for (let shard = 0; shard < overlay.shards; shard++) overlay.ask(shard, `count ${shard}`, { kind: 'count' });
     this.#advance();
   }
 
@@ -96,11 +106,12 @@ export class Coordinator {
   }
 
   #advance(): void {
-    const { overlay, time, draws } = this.#attempt;
+    const { overlay, time } = this.#attempt;
     const { nowMs } = time;
     if (nowMs >= overlay.watchedUntilMs) return this.#atItsTime(() => this.#giveUp(CHANGED));
     overlay.advanceTo(nowMs);
     if (overlay.needs.size > 0) return this.#fetch();
+    if (this.#pattern !== undefined) return this.#list();
     if (++time.runs > (this.#request.transactions.length > 1 ? PIPELINE_RUNS_MAX : RUNS_MAX))
       return this.#failed(
         refusal(
@@ -108,12 +119,47 @@ export class Coordinator {
         ),
       );
     if (this.#task.memory !== undefined) this.#home.context.runtime.relieveMemory?.();
-    const draft = runDraft(this.#home, this.#request, { overlay, nowMs, draws, memoryBytes: this.#largeBytes });
+    this.#home.large.start(this.#run());
+  }
+
+  *#run(): Job {
+    const { id, overlay, time, draws } = this.#attempt;
+    const options = { overlay, nowMs: time.nowMs, draws, memoryBytes: this.#largeBytes };
+    const draft = yield* runDraft(this.#home, this.#request, options);
+    if (!this.#home.running.has(id.serial)) return;
     overlay.readAhead();
     if (draft.error instanceof MemoryInUse) this.#outgrown();
     else if (overlay.needs.size > 0) this.#fetch();
     else if (time.isBehind && draft.error === undefined) this.#beginPass();
     else this.#atItsTime(() => this.#prepare(draft));
+  }
+
+  /** If one shard has far more matches than its part of the memory, the command runs like any other. */
+  #list(): void {
+    const { id, overlay, time, shards } = this.#attempt;
+    const [pattern, bytesMax] = [this.#pattern as Buffer, Math.floor(overlay.spareBytes / shards.size)];
+    const step: Step = { kind: 'list', id, nowMs: time.nowMs, pattern, bytesMax };
+    this.#round(new Map(Array.from(shards, (shard) => [shard, step])), (results) => {
+      const reply = joinLists(results);
+      if (this.#task.state !== 'queued') return this.#abort();
+      if (reply !== undefined) return this.#answerList(reply);
+      if (this.#largeBytes === undefined) return this.#outgrown();
+      this.#pattern = undefined;
+      this.#restart();
+    });
+  }
+
+  #answerList(reply: Buffer): void {
+    const [{ executor, hold }, task] = [this.#home, this.#task];
+    hold(task, [executor.conclude(task, executor.executionOf(task, [], this.#request.protocol), [reply]), this.#end()]);
+  }
+
+  /** Ends an attempt that has succeeded, and returns its trace. */
+  #end(): Result {
+    this.#home.running.delete(this.#attempt.id.serial);
+    this.#home.context.totals.transactions++;
+    this.#trace.shards = [...this.#attempt.shards];
+    return { status: 'trace', replies: [fields.encode(TRACE, this.#trace)] };
   }
 
   #beginPass(): void {
@@ -186,21 +232,18 @@ export class Coordinator {
   }
 
   #decide({ store, finished, error }: Draft, writes: ReadonlyMap<number, Writes>): void {
-    const { context, executor, participant, decisions, running, hold } = this.#home;
+    const { context, executor, participant, decisions, hold } = this.#home;
     const [task, { id, shards }] = [this.#task, this.#attempt];
     if (task.state !== 'queued') return this.#abort();
     if (shards.has(context.shard) && !participant.locks.holders.has(id.serial)) return this.#restart();
     if (error !== undefined) return this.#failed(executor.aborted(error));
-    running.delete(id.serial);
     executor.adoptTime(store.nowMs);
     if (writes.has(context.shard)) participant.apply(id, writes.get(context.shard) as Writes);
     participant.end(id, 'commit');
     executor.noteExpired(store.keys);
     task.hasEffects = writes.size > 0 && task.kind === 'write';
     const results = finished.map(({ execution, replies }) => executor.conclude(task, execution, replies));
-    this.#trace.shards = [...shards];
-    results.push({ status: 'trace', replies: [fields.encode(TRACE, this.#trace)] });
-    context.totals.transactions++;
+    results.push(this.#end());
     const decision = { id, prepared: [...writes.keys()].filter((shard) => shard !== context.shard) };
     if (decision.prepared.length > 0) decisions.add(decision);
     hold(task, results, () => decisions.announce(decision));

@@ -3,7 +3,8 @@ import type { Execution } from '../context.ts';
 import { ANSWER_BYTES_MAX } from '../../settings/transaction-sizes.ts';
 import { bytesOfAll, type Result, type TransactionsRequest } from '../protocol.ts';
 import { MemoryInUse } from '../../resources/request-budget.ts';
-import type { TransactionOptions } from '../store/scope.ts';
+import type { Job } from '../leader/large-work.ts';
+import { INDIVISIBLE, type TransactionOptions } from '../store/scope.ts';
 import type { Overlay } from './overlay.ts';
 import type { Shard } from './shard.ts';
 import { SpanningStore } from './spanning-store.ts';
@@ -28,11 +29,17 @@ function needsTurn(): never {
   throw new MemoryInUse();
 }
 
-export function runDraft(
+export function* runDraft(shard: Shard, request: TransactionsRequest, options: DraftOptions): Job<Draft> {
+  const draft = yield* runCommands(shard, request, options, 'defer');
+  return draft.error === INDIVISIBLE ? yield* runCommands(shard, request, options, 'run') : draft;
+}
+
+function* runCommands(
   { context, executor }: Shard,
   { kind, protocol, transactions }: TransactionsRequest,
   { overlay, nowMs, memoryBytes, draws }: DraftOptions,
-): Draft {
+  onLongWork: SpanningStore['onLongWork'],
+): Job<Draft> {
   const { database, commands: handlers, runtime, caches } = context;
   let drawn = 0;
   const options: TransactionOptions = {
@@ -44,11 +51,14 @@ export function runDraft(
     draw: (count) => (draws[drawn++] ??= runtime.random.uint32()) % count,
   };
   const [store, isWrite] = [new SpanningStore(overlay, options), kind === 'write'];
+  store.onLongWork = onLongWork;
   store.cache = caches[database];
   store.keys.expiries = [];
   try {
     let outputBytesMax = ANSWER_BYTES_MAX;
-    const finished = transactions.map(({ commands }) => {
+    const finished: Draft['finished'][number][] = [];
+    for (const { commands } of transactions) {
+      if (finished.length > 0 && finished.length % store.sizes.items === 0) yield;
       const execution = {
         database,
         protocol,
@@ -59,10 +69,10 @@ export function runDraft(
         addsData: false,
         messages: undefined,
       };
-      const replies = handlers.run(store, execution);
+      const replies = yield* handlers.runInSteps(store, execution);
       outputBytesMax -= bytesOfAll(replies);
-      return { execution, replies };
-    });
+      finished.push({ execution, replies });
+    }
     return { store, finished, error: undefined };
   } catch (error) {
     return { store, finished: [], error };

@@ -2,7 +2,7 @@
  * The locks of one shard, in its leader's memory. An attempt waits only for older or prepared ones, and takes the locks
  * of younger ones away (wound-wait). So there is no deadlock, and the oldest always goes on.
  *
- * A request within the shard takes no lock, because it runs in one go. It only waits for those of others.
+ * A request within the shard only waits for these locks. If it runs in steps, it has its own (leader/held-keys.ts).
  */
 import type { Buffer } from 'node:buffer';
 import { TooMuch } from '@kvd/redis';
@@ -11,12 +11,15 @@ import { type Binary, binaryOf } from '../pages/binary.ts';
 import { type Access, ELSEWHERE, type Guard } from '../store/scope.ts';
 import type { AttemptId, LockStep } from './steps.ts';
 
+/** A transaction with locks, as those that wait for it see it. */
+export type Blocker = Pick<Holder, 'waiting' | 'doubt'>;
+
 /** Ends a request within the shard, without effect. */
 export class Locked extends TooMuch {
-  readonly holder: Holder;
+  readonly holder: Blocker;
 
-  constructor(holder: Holder) {
-    super('TRYAGAIN kvd: a transaction across shards has locked the key');
+  constructor(holder: Blocker) {
+    super('TRYAGAIN kvd: another transaction has locked the key');
     this.holder = holder;
   }
 }
@@ -64,6 +67,10 @@ export class Locks<Own extends Holder> implements Guard {
     if (!this.owns(key)) throw ELSEWHERE;
     const holder = this.holders.size === 0 || access === 'scan' ? undefined : this.#holderOf(binaryOf(key));
     if (holder !== undefined && !(holder.isShared && access === 'read')) throw new Locked(holder);
+  }
+
+  admitAll(access: Access): void {
+    if (access !== 'scan') throw ELSEWHERE;
   }
 
   isLocked(key: Binary): boolean {

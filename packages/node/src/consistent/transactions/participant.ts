@@ -16,10 +16,20 @@ import type { Task } from '../leader/sessions.ts';
 import { type Binary, binaryOf, binaryOfNumber, numberAt } from '../pages/binary.ts';
 import { STEP_BYTES } from '../pages/effects.ts';
 import { CHANGED, type Result } from '../protocol.ts';
+import { listKeys } from './key-list.ts';
 import { Holder, Locks } from './locks.ts';
 import { memoryOfFound, readAll } from './reads.ts';
 import { DONE, refusal, type Shard } from './shard.ts';
-import { ATTEMPT_ID, type AttemptId, GRANT, LEASE_MS, LEASED, type LockStep, type PrepareStep } from './steps.ts';
+import {
+  ATTEMPT_ID,
+  type AttemptId,
+  GRANT,
+  LEASE_MS,
+  LEASED,
+  type ListStep,
+  type LockStep,
+  type PrepareStep,
+} from './steps.ts';
 import { applyWrites, WRITES, type Writes } from './writes.ts';
 
 /** On disk, in pieces under the serial and their offset. */
@@ -61,11 +71,13 @@ export class Participant {
     const sinceMs = executor.nowMs;
     const attempt = (): void => {
       if (part.task !== task) return;
+      const { held } = executor;
+      if (held !== undefined && (isWhole || keys.some((key) => held.has(key)))) return void held.waiting.push(attempt);
       const { blocker, victims } = this.locks.claim(part, keys, isWhole);
       if (blocker?.doubt !== undefined) return this.#answer(part, refusal(blocker.doubt));
       if (blocker !== undefined) return void blocker.waiting.push(attempt);
       for (const victim of victims) this.#release(victim);
-      if (part.whole === 'wanted' && !executor.removeExpired()) return this.#shard.steps.later(attempt);
+      if (part.whole === 'wanted' && !executor.removeExpired()) return this.#shard.large.push(attempt);
       if (part.whole !== 'held' && (isWhole || keys.length > 0)) part.lockedAtMs = executor.nowMs;
       this.locks.grant(part, keys);
       context.keepAlive();
@@ -96,6 +108,15 @@ export class Participant {
     }
     this.#setPrepared(part, { writes: value.subarray(-writes.length), addresses });
     return DONE;
+  }
+
+  list(task: Task, step: ListStep): void {
+    const { executor, large, hold } = this.#shard;
+    const part = this.locks.holders.get(step.id.serial);
+    if (part?.whole !== 'held') return hold(task, [CHANGED]);
+    executor.adoptTime(step.nowMs);
+    large.start(listKeys(this.#shard, task, step));
+    this.#release(part);
   }
 
   /** It may be repeated. Throws what the engine does. */

@@ -6,6 +6,7 @@ import type { TimerHandle } from '../../runtime/runtime.ts';
 import type { GroupContext } from '../context.ts';
 import type { Pending, ShardRoute } from '../pending.ts';
 import type { Executor } from '../leader/executor.ts';
+import type { LargeWork } from '../leader/large-work.ts';
 import type { Task } from '../leader/sessions.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import type { RawChange } from '../pages/effects.ts';
@@ -23,6 +24,7 @@ export interface LeaderParts {
   readonly partition: Partition;
   readonly term: number;
   readonly executor: Executor;
+  readonly large: LargeWork;
   /** Answers once a majority has confirmed this leader and its open batch, and then calls `confirmed`. */
   readonly hold: (task: Task, results: readonly Result[], confirmed?: () => void) => void;
   /** Answers at once, although this leader may be deposed. */

@@ -1,9 +1,10 @@
 /** The store of a transaction across shards. It differs only in the commands that need more than the records of their keys. */
 import { Buffer } from 'node:buffer';
-import type { Glob, Store } from '@kvd/redis';
+import { atOnce, type Glob, type Store } from '@kvd/redis';
 import { shardOfKey } from '../../keyspaces/database-layout.ts';
 import { familyIn, splitAddress } from '../pages/addresses.ts';
 import { binaryOf, bufferOf } from '../pages/binary.ts';
+import { liveAddress } from '../store/expiry.ts';
 import { CURSORS_PER_SHARD, PagedStore } from '../store/paged-store.ts';
 import type { TransactionOptions } from '../store/scope.ts';
 import { NOT_FETCHED, type Overlay } from './overlay.ts';
@@ -63,7 +64,7 @@ export class SpanningStore extends PagedStore {
     if (whole === undefined) return undefined;
     const moveTo = (target: Buffer): void => {
       if (shardOfKey(target, shards) === shardOfKey(key, shards)) return whole.moveTo(target);
-      whole.copyTo(target);
+      atOnce(this.keys.copy(this.keys.addressOf(key), liveAddress(this, target)));
       this.delete(key);
     };
     return { copyTo: whole.copyTo, moveTo };

@@ -84,10 +84,23 @@ export interface PrepareStep {
   readonly writes: Buffer | undefined;
 }
 
+/**
+ * Like a `prepare` without writes, for an attempt that has locked the whole shard. The replies are the number of the
+ * matching keys, and their names as bulk strings. There are no replies if the names exceed `bytesMax`.
+ */
+export interface ListStep {
+  readonly kind: 'list';
+  readonly id: AttemptId;
+  readonly nowMs: number;
+  readonly pattern: Buffer;
+  readonly bytesMax: number;
+}
+
 /** A result with the status `changed` means that the attempt has lost its locks. */
 export type Step =
   | LockStep
   | PrepareStep
+  | ListStep
   | { readonly kind: 'commit'; readonly id: AttemptId }
   | { readonly kind: 'abort'; readonly id: AttemptId }
   /** From a participant to the coordinator's shard. The reply is a `Fate`. */
@@ -145,4 +158,5 @@ export const STEP = variants<Step, 'kind'>('kind', {
   commit: { id: ATTEMPT_ID },
   abort: { id: ATTEMPT_ID },
   inquire: { id: ATTEMPT_ID },
+  list: { id: ATTEMPT_ID, nowMs: number, pattern: BUFFER, bytesMax: number },
 });
