@@ -5,7 +5,10 @@
 import { expect, test } from 'vitest';
 import { COUNTED_KEYS, countWaits } from '../../../../benchmarks/bystanders/counted/counts.ts';
 
-test.each([['default-1', 'load,keys,backup']])('%s: %s', async (system, list) => {
+test.each([
+  ['consistent-1', 'load,keys,fill-set,trim-set'],
+  ['default-1', 'load,keys,backup'],
+])('%s: %s', async (system, list) => {
   const events = list.split(',');
   const counted = await countWaits({ system, keys: COUNTED_KEYS, events });
   expect(counted.map(({ event }) => event)).toEqual(events);
