@@ -12,7 +12,7 @@ it('the writes that waited while tables were ingested are all made then', () => 
   const commit = (_batch: unknown, _durability: unknown, done: (error?: Error) => void) =>
     done(isFrozen ? new LsmError('LSM_BUSY', 'tables are being ingested') : undefined);
   const path = { hasRoom: true, blocker: undefined, isFlushed: () => true, commit };
-  const writes = new PatientWrites(path as never, 8, () => undefined);
+  const writes = new PatientWrites({ path, sealedMemtablesMax: 8, trouble: () => undefined } as never);
   const batch = new WriteBatch().put(Buffer.from('k'), Buffer.from('v'));
   let made = 0;
   for (let i = 0; i < 50_000; i++) writes.write(batch, 'os', () => void made++);

@@ -5,10 +5,10 @@ import { ManualTime } from '../fakes/manual-time.ts';
 /** Reads a piece of two steps. The test decides when the disk and the scheduler go on. */
 function read({ isUrgent = false, last = () => 'piece' } = {}) {
   const time = new ManualTime();
-  const [loads, steps, outcomes] = [[], [], []];
-  const background = { run: (step) => steps.push(step), noteTransfer: () => {} };
+  const [loads, steps, outcomes, backlogs] = [[], [], [], []];
+  const background = { run: (step) => steps.push(step), noteBacklog: (backlog) => backlogs.push(backlog) };
   const results = [() => undefined, last];
-  const cancel = new FileTransfer({ clock: time, timers: time, background }).read(
+  const cancel = new FileTransfer({ clock: time, background }).read(
     { isUrgent, whenLoaded: (done) => loads.push(done), step: () => results.shift()() },
     (piece) => outcomes.push(piece),
     (error) => outcomes.push(error),
@@ -17,7 +17,7 @@ function read({ isUrgent = false, last = () => 'piece' } = {}) {
     loads.shift()?.();
     steps.shift()?.();
   };
-  return { time, loads, steps, outcomes, cancel, advance };
+  return { backlogs, loads, steps, outcomes, cancel, advance };
 }
 
 test('each step waits for the disk, and then for the scheduler', () => {
@@ -29,14 +29,13 @@ test('each step waits for the disk, and then for the scheduler', () => {
   expect([loads.length, steps.length, outcomes]).toEqual([0, 0, ['piece']]);
 });
 
-test('an urgent source does not wait for the scheduler', () => {
-  const { time, loads, outcomes } = read({ isUrgent: true });
-  while (loads.length > 0) {
-    loads.shift()();
-    expect(outcomes).toEqual([]);
-    time.advance(0);
-  }
-  expect(outcomes).toEqual(['piece']);
+test.each([
+  [false, 'transfer'],
+  [true, 'blocking'],
+])('a source with isUrgent %s reports the backlog %s', (isUrgent, backlog) => {
+  const { backlogs, advance } = read({ isUrgent });
+  advance();
+  expect(backlogs).toEqual([backlog]);
 });
 
 test('a step that throws ends the read', () => {

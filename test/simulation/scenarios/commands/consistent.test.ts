@@ -74,7 +74,7 @@ it.each([
   expect(await client.say(script)).toBe(reply);
   const most = Math.max(...removals.mock.results.map(({ value }) => value));
   removals.mockRestore();
-  expect(most).toBe(1024);
+  expect(most).toBe(256);
 });
 
 it.each([

@@ -19,7 +19,7 @@ import type { NodeServices } from '../../services/services.ts';
 import { hasCode, reportBug } from '../../errors.ts';
 import { BUFFER, COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
 import { SHORT_OF_MEMORY } from '../../resources/request-budget.ts';
-import { assuredReceiptBytes } from '../../settings/transaction-sizes.ts';
+import { memoryPlan } from '../../resources/memory-plan.ts';
 import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
 import { isNothing } from '../common/encoded-replies.ts';
 import { replyOfError } from '../common/reply-errors.ts';
@@ -197,8 +197,8 @@ class LeaderTransaction implements Surroundings {
     const { isWrite, outputBytesMax } = this.#execution;
     this.#outputBytes += bytes;
     if (this.#outputBytes > outputBytesMax) throw tooMuchOutput(outputBytesMax, 'here; send it in smaller parts');
-    if (isWrite && !memory.affords(this.#outputBytes, assuredReceiptBytes(config)))
-      throw tooMuchOutput(assuredReceiptBytes(config), SHORT_OF_MEMORY);
+    if (isWrite && !memory.affords(this.#outputBytes, memoryPlan(config).assuredReceiptBytes))
+      throw tooMuchOutput(memoryPlan(config).assuredReceiptBytes, SHORT_OF_MEMORY);
     this.#store.budget.keep(bytes);
   }
 

@@ -30,6 +30,7 @@ import type { Participant } from './participant.ts';
 import { refusal, type Shard } from './shard.ts';
 import { type AttemptId, GRANT, type Step, TRACE, type Trace } from './steps.ts';
 import { WRITES, type Writes, writesByShard } from './writes.ts';
+import { memoryPlan } from '../../resources/memory-plan.ts';
 
 const RUNS_MAX = 1000;
 /** A pipeline that needs many pages runs faster where they are. */
@@ -92,7 +93,7 @@ export class Coordinator {
 
   /** For what it fetches, and again for its run. The rest is for copies in messages, and for this node's part in other transactions. */
   get #largeBytes(): number | undefined {
-    return this.#task.memory && Math.floor(this.#home.executor.options.memoryBytes / 5);
+    return this.#task.memory && memoryPlan(this.#home.context.config).acrossShardsBytes;
   }
 
   #newAttempt(): Attempt {

@@ -31,6 +31,7 @@ import {
   type PrepareStep,
 } from './steps.ts';
 import { applyWrites, WRITES, type Writes } from './writes.ts';
+import { memoryPlan } from '../../resources/memory-plan.ts';
 
 /** On disk, in pieces under the serial and their offset. */
 const PREPARED_FAMILY = 'p';
@@ -156,8 +157,8 @@ export class Participant {
   }
 
   get #holdsTooMuch(): boolean {
-    const { context, executor } = this.#shard;
-    return context.totals.preparedBytes > executor.options.memoryBytes / 5;
+    const { context } = this.#shard;
+    return context.totals.preparedBytes > memoryPlan(context.config).acrossShardsBytes;
   }
 
   #restore(pieces: readonly (readonly [Binary, Buffer])[]): void {

@@ -5,16 +5,15 @@
  * When a link breaks, each write of the last seconds may need a hint. Each turn of the event loop stores as many as it
  * has time for.
  *
- * Invariants: a hint is counted as lost only when the node stops, the engine has failed, or WAITING_BYTES_MAX wait for space already. They
+ * Invariants: a hint is counted as lost only when the node stops, the engine has failed, or WAITING_HINTS_BYTES wait for space already. They
  * go in the order in which they came, so that a small one does not starve the rest.
  */
 import type { Scheduler } from '../../../resources/scheduler.ts';
 import type { Replica } from '../../replica/replica.ts';
+import { WAITING_HINTS_BYTES } from '../../../resources/memory-plan.ts';
 
 /** The delay after the engine had no space. A flush takes about this long. */
 const RETRY_MS = 50;
-/** The most bytes of addresses and records that may wait. Beyond that, the newest hints are lost. */
-const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 const HINT_OVERHEAD_BYTES = 128;
 /** This many finished hints stay in the queue before they are removed together. */
 const KEPT_MAX = 1024;
@@ -130,7 +129,7 @@ export class HintKeeper {
   #wait(hint: Waiting): void {
     const bytes = bytesOf(hint);
     // A single hint may exceed the limit, for example with the siblings from both sides of a partition.
-    const isTooMuch = this.waiting > 0 && this.#waitingBytes + bytes > WAITING_BYTES_MAX;
+    const isTooMuch = this.waiting > 0 && this.#waitingBytes + bytes > WAITING_HINTS_BYTES;
     // There may be room for it in the engine.
     if (isTooMuch && this.#retryAt === Infinity) return this.#try(hint);
     if (this.#stopped || isTooMuch) {
