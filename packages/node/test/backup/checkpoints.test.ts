@@ -28,7 +28,7 @@ async function begin(beforeStep = () => {}) {
     counts.steps++;
     step();
   };
-  const [background, throttle] = [{ run, noteTransfer: () => {} }, new TransferThrottle(() => 0)];
+  const [background, throttle] = [{ run, noteBacklog: () => {} }, new TransferThrottle(() => 0)];
   const fileTransfer = new FileTransfer({ clock: time, timers: time, background, throttle });
   const runtime = {
     fileSystem: partsOf(engine).dependencies.fileSystem,
