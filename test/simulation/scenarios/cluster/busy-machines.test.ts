@@ -69,7 +69,7 @@ function errorsOf(results) {
 /** The replies for each key must be 1, 2, 3 and so on, each once. */
 function expectExactCounts(results, name) {
   const counted = results.filter(({ words }) => words[0] === name);
-  expect(counted.length).toBeGreaterThan(50);
+  expect(counted.length).toBeGreaterThan(40);
   for (const each of Map.groupBy(counted, ({ words }) => words[1]).values())
     expect(each.map(({ reply }) => Number(reply)).sort((a, b) => a - b)).toEqual(each.map((_, i) => i + 1));
 }

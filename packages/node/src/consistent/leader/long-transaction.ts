@@ -37,6 +37,8 @@ export interface LongRun {
   readonly executor: Executor;
   readonly task: Task;
   readonly diskWait: DiskWait;
+  /** If it returns true, a read that would wait for the disk throws ColdRead. */
+  readonly mayRunAgain?: () => boolean;
 }
 
 interface LongTransaction extends LongRun {
@@ -101,7 +103,7 @@ export function* accounted<Value>(run: LongRun, store: PagedStore, steps: Job<Va
   try {
     for (;;) {
       memory.set(0);
-      const next = executor.runFor(task, () => diskWait.run(() => steps.next()));
+      const next = executor.runFor(task, () => diskWait.run(() => steps.next(), run.mayRunAgain));
       if (next.done) return next.value;
       if (task.memory === undefined) memory.set(store.budget.keptBytes);
       yield next.value ?? (diskWait.isReady() ? undefined : untilLoaded(run));

@@ -235,7 +235,9 @@ export class Pipelines {
     const [{ context, executor }, { store, diskWait }] = [this.#parts, reply];
     context.runtime.probe?.('long-read');
     try {
-      return yield* accounted({ context, executor, task, diskWait }, store, executor.longReplies.nextPiece(reply));
+      // Until the first piece is sent, the read can start again.
+      const run = { context, executor, task, diskWait, mayRunAgain: () => task.kind !== 'piece' };
+      return yield* accounted(run, store, executor.longReplies.nextPiece(reply));
     } catch (error) {
       return executor.failed(error);
     }
