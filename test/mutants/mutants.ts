@@ -334,7 +334,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I16', 'I4'],
-    seed: 2,
+    seed: 3,
     flags: '--workloads cells --faults pause,partition --nodes 3 --operations 600'.split(' '),
   },
   {
@@ -349,7 +349,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     foundBy: ['I28', 'I29'],
-    seed: 11,
+    seed: 44,
   },
   {
     name: 'well-while-being-filled',

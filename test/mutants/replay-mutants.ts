@@ -37,6 +37,6 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
       },
     ],
     ...REPLAY,
-    seed: 1,
+    seed: 2,
   },
 ];
