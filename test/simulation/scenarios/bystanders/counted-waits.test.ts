@@ -7,7 +7,7 @@ import { COUNTED_KEYS, countWaits } from '../../../../benchmarks/bystanders/coun
 
 test.each([
   ['consistent-1', 'load,keys,fill-set,trim-set'],
-  ['default-1', 'load,keys,backup'],
+  ['default-1', 'load,keys,unlink,expire,fill-set,read-set,trim-set,lower-limit'],
 ])('%s: %s', async (system, list) => {
   const events = list.split(',');
   const counted = await countWaits({ system, keys: COUNTED_KEYS, events });
