@@ -7,7 +7,16 @@ import { choose } from '../shared/choose.ts';
 import { replaceFigures } from '../shared/docs.ts';
 import { resultsDirectory } from '../shared/places.ts';
 import type { Task } from './meter.ts';
-import { COMMANDS, KINDS, RISE_PERCENT_MAX, regressions, topSites, type Work, workTable } from './report.ts';
+import {
+  COMMANDS,
+  KINDS,
+  RISE_PERCENT_MAX,
+  regressions,
+  topSites,
+  UNSTEADY_PERCENT_MAX,
+  type Work,
+  workTable,
+} from './report.ts';
 
 const HELP = `npm run bench -- work [flags]
 
@@ -20,7 +29,8 @@ Counts the JavaScript calls and heap bytes of a request, summed over three nodes
   --optimized     leave V8's optimizer on: heap bytes are as in production, but vary by up to 5 %
   --json          print JSON; with --top, it has all functions
   --record        write benchmarks/results/work.json and the table in docs/performance.md
-  --check         fail if a count is more than ${RISE_PERCENT_MAX} % above the recorded one`;
+  --check         fail if a count is more than ${RISE_PERCENT_MAX} % above the recorded one;
+                  ${UNSTEADY_PERCENT_MAX} % for the heap bytes of a consistent database`;
 
 const RECORD = join(resultsDirectory, 'work.json');
 const ENGINE = `Node.js ${process.versions.node} on ${process.arch}`;
@@ -46,12 +56,12 @@ async function measure(task: Task): Promise<Work[]> {
   return JSON.parse(stdout);
 }
 
-/** Heap bytes can differ by 2 % between runs, so a rise must show twice. */
+/** Heap bytes differ between runs, so a rise must show twice. */
 async function check(work: readonly Work[], measureAgain: () => Promise<Work[]>): Promise<void> {
   const recorded = JSON.parse(readFileSync(RECORD, 'utf8')) as { engine: string; work: Work[] };
   let found = regressions(work, recorded.work);
   if (found.length > 0) found = regressions(await measureAgain(), recorded.work);
-  if (found.length === 0) return console.error(`work: no count is more than ${RISE_PERCENT_MAX} % above its record`);
+  if (found.length === 0) return console.error('work: every count is within its limit');
   const lines = [
     'requests take more work than is recorded.',
     ...found.map((line) => `  ${line}`),

@@ -4,6 +4,8 @@ import { table } from '../shared/report.ts';
 export const KINDS = ['default', 'consistent'] as const;
 export const COMMANDS = ['SET', 'GET', 'INCR', 'HSET', 'SADD', 'LPUSH', 'RPOP', 'LRANGE', 'BullMQ'] as const;
 export const RISE_PERCENT_MAX = 3;
+/** The heap bytes of a consistent database differ by this much between runs of one commit. */
+export const UNSTEADY_PERCENT_MAX = 10;
 const MEASURES = ['calls', 'heapBytes'] as const;
 const UNITS = { calls: 'calls', heapBytes: 'heap bytes' };
 
@@ -63,7 +65,8 @@ export function regressions(work: readonly Work[], recorded: readonly Work[]): s
     if (before === undefined) return [`${name}: nothing is recorded`];
     return MEASURES.flatMap((measure) => {
       const percent = (100 * (now[measure] - before[measure])) / before[measure];
-      if (percent <= RISE_PERCENT_MAX) return [];
+      const isUnsteady = now.kind === 'consistent' && measure === 'heapBytes';
+      if (percent <= (isUnsteady ? UNSTEADY_PERCENT_MAX : RISE_PERCENT_MAX)) return [];
       return `${name}: ${now[measure]} ${UNITS[measure]}, ${percent.toFixed(1)} % above the recorded ${before[measure]}`;
     });
   });

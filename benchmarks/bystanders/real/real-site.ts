@@ -5,9 +5,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HOST } from '../../shared/load.ts';
 import { type Service, serve } from '../../shared/processes.ts';
-import { whenReady } from '../../shared/server-subjects.ts';
-import { flags } from '../../shared/systems.ts';
-import type { Dial } from '../client.ts';
+import { flags, until } from '../../shared/systems.ts';
+import { Client, type Dial } from '../client.ts';
 import type { Site } from '../events.ts';
 
 export interface Place {
@@ -43,7 +42,8 @@ export class RealSite implements Site {
 
   start(node: number): Promise<void> {
     this.#services[node] = this.#serve(node, mkdtempSync(join(this.#place.directory, 'node-')));
-    return whenReady(this.#services[node], [this.#place.port + node]);
+    const ping = async (): Promise<boolean> => Boolean(await new Client(this.dial(node)).send([['PING']]));
+    return until([this.#services[node]], `n${node}`, ping);
   }
 
   async stop(node: number): Promise<void> {
