@@ -5,6 +5,7 @@ import { targetOfStaged } from '../../keyspaces/staged-keys.ts';
 
 /** A command with the same power, whose rights suffice for this one. `name` is its full name. */
 export function equivalentOf(name: string, args: Command): Command | undefined {
+  if (name === 'kvd.load|siblings') return [Buffer.from('kvd.put'), args[2] as Buffer, args[5] as Buffer];
   if (name !== 'rename' && name !== 'pexpire' && name !== 'persist') return undefined;
   const target = targetOfStaged(args[1] as Buffer);
   if (target === undefined || (name === 'rename' && !target.equals(args[2] as Buffer))) return undefined;
