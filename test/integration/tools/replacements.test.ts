@@ -149,6 +149,17 @@ test.each([...KINDS, ['confined', {}]])(
   },
 );
 
+test('siblings replace a key at once or not at all', async () => {
+  const { port, say } = await start();
+  const [oldest, ...laterSiblings] = items(3);
+  const data = { type: 'string', elements: () => [oldest], laterSiblings };
+  const target = { port, user: 'app', password: 'secret' };
+  await say('ACL SETUSER app on >secret ~k +@all -kvd.load -kvd.put');
+  expect([(await replace(target, data)).failed, await say('GET k')]).toEqual([1, 'old']);
+  await say('ACL SETUSER app +kvd.put');
+  expect([(await replace(target, data)).written, await say('GET k')]).toEqual([1, '2']);
+});
+
 test('--follow keeps a key whose new value is refused, and copies it again at its next change', async () => {
   const [{ port, say }, redis] = [await start(), await startRedis(['--repl-diskless-sync-delay', '0'])];
   await Promise.all([say('DEL k'), redis.say('RPUSH k old; SET first 1; SET second 2')]);

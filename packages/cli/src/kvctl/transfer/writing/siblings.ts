@@ -5,6 +5,9 @@ import { asRefusal } from '../cluster-client.ts';
 import { cappedExpiry, type Element, type KeyData } from '../key-data.ts';
 import { VALUE_BYTES_MAX } from './large-strings.ts';
 
+const NOT_AT_ONCE =
+  'ERR its siblings cannot be written at once, so the old value was kept; allow KVD.PUT and finish any upgrade to 0.5.0, or delete the key, and run it again';
+
 /** A consistent database refuses all commands on siblings. */
 export async function holdsSiblings(channel: Channel, key: Buffer): Promise<boolean> {
   const reply = await channel.send(['KVD.SIBLINGS', key]).catch(asRefusal);
@@ -25,7 +28,8 @@ export async function writeSiblings(channel: Channel, data: KeyData, mustKeep: b
   }
   // The user may not run the command, a member is older than 0.5.0, or the siblings are too large for one write.
   const latest = siblings.at(-1) as Element;
-  const isSet = await channel.send(['SET', key, latest.value, ...lifetimeOf(latest), ...(mustKeep ? ['NX'] : [])]);
+  const isSet = await channel.send(['SET', key, latest.value, ...lifetimeOf(latest), 'NX']);
+  if (isSet === null && !mustKeep) throw new ErrorReply(NOT_AT_ONCE);
   if (isSet === null) return false;
   // If KVD.PUT is refused too, that shows while the key still has its latest value.
   await channel.send(['KVD.PUT', key, latest.value, ...lifetimeOf(latest)]);
