@@ -44,6 +44,7 @@ const HELP = `npm run sim -- [flags]
   --replace-disks      at the end of each seed an operator replaces disks, one after the other
   --forget-deletes     deletes are forgotten while the faults go on, as in some of the seeds
   --cold-reads         reads miss the caches, and wait for the disk off the main thread
+  --tiny-steps         writes of a few elements run in steps, as long ones do
   --blobs              nearly all values go to blob files
   --evicts             another database is a small cache that clients overfill
   --small-tables       tables are so small that every bootstrap ingests them
@@ -76,6 +77,7 @@ const world = {
   ...(values['forget-deletes'] ? { forgetsDeletes: true } : {}),
   ...(values['cold-reads'] ? { coldReads: true } : {}),
   ...(values.evicts ? { evicts: true } : {}),
+  ...(values['tiny-steps'] ? { tinySteps: true } : {}),
   ...(values.blobs ? { blobs: true } : {}),
   ...(values['small-tables'] ? { smallTables: true } : {}),
   ...(values.consistent ? { consistent: true } : {}),
@@ -169,6 +171,7 @@ function replayArguments(seed: number): string {
     coldReads,
     smallTables,
     blobs,
+    tinySteps,
     evicts,
     ...named
   } = world;
@@ -176,6 +179,7 @@ function replayArguments(seed: number): string {
   if (!changesRing) flags.push('--same-members');
   if (coldReads) flags.push('--cold-reads');
   if (evicts) flags.push('--evicts');
+  if (tinySteps) flags.push('--tiny-steps');
   if (blobs) flags.push('--blobs');
   if (smallTables) flags.push('--small-tables');
   if (consistent) flags.push('--consistent');
@@ -265,6 +269,7 @@ function readFlags() {
         'forget-deletes': { type: 'boolean', default: false },
         'cold-reads': { type: 'boolean', default: false },
         evicts: { type: 'boolean', default: false },
+        'tiny-steps': { type: 'boolean', default: false },
         blobs: { type: 'boolean', default: false },
         'small-tables': { type: 'boolean', default: false },
         'same-members': { type: 'boolean', default: false },

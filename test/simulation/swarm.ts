@@ -83,6 +83,7 @@ export interface SettingsOverrides {
   readonly replacesDisks?: boolean;
   /** Deletes are forgotten in each seed, not in some. */
   readonly forgetsDeletes?: boolean;
+  readonly tinySteps?: boolean;
   /** Tables are so small that every bootstrap ingests them. */
   readonly smallTables?: boolean;
   /** Nearly all values go to blob files. */
@@ -127,6 +128,7 @@ export function drawSettings(random: RandomStream, overrides: SettingsOverrides 
     // These empty the cache.
     return { ...drawn, evicts: true, drills: [], workloads: drawn.workloads.filter((name) => name !== 'flushes') };
   }
+  if (overrides.tinySteps) return { ...drawSettings(random, { ...overrides, tinySteps: false }), tinySteps: true };
   if (overrides.blobs) {
     const drawn = drawSettings(random, { ...overrides, blobs: false });
     return { ...drawn, engine: { ...drawn.engine, blobValueBytesMin: 24 } };

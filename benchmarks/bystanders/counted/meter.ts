@@ -6,8 +6,9 @@ import type { Counted, Task, Wait } from './counts.ts';
 import { SimulatedSite, WORK_PER_MS } from './simulated-site.ts';
 
 const INTERVAL_MS = 7;
-/** The work that an event leaves behind counts for this long. */
-const AFTERMATH_MS = 1500;
+/** The work that an event leaves behind counts too, until the nodes are nearly idle for this long. */
+const AFTERMATH_MS = 750;
+const IDLE_WORK = 0.1 * WORK_PER_MS * AFTERMATH_MS;
 
 const { system, keys, events } = JSON.parse(process.argv[2] as string) as Task;
 const [small, large] = [await count(keys), await count(10 * keys)];
@@ -27,7 +28,8 @@ async function count(keys: number): Promise<ReadonlyMap<string, Wait>> {
     let isDone = false;
     site.longestEvent = [];
     const done = largeWork().then(async () => {
-      await site.wait(AFTERMATH_MS);
+      for (let before = -Infinity; (work[0] as number) - before > IDLE_WORK; await site.wait(AFTERMATH_MS))
+        before = work[0] as number;
       isDone = true;
     });
     while (!isDone) {

@@ -17,6 +17,6 @@ export { retained } from './encoding/copy-bytes.ts';
 export { TRANSIENT } from './reads/lookup.ts';
 export { withFile } from './file-system/io-error.ts';
 export type { Backlog } from './background.ts';
-export { backlogOf, favourSmallWrites } from './sharing.ts';
+export { backlogOf, favourSmallWrites, prepareCursor } from './sharing.ts';
 export type { Shares, WorkShares } from './task-runner/work-shares.ts';
 export { workSharesOf } from './task-runner/worker-runner.ts';

@@ -10,3 +10,9 @@ export function favourSmallWrites(engine: Engine): void {
 export function backlogOf(engine: Engine): Backlog {
   return partsOf(engine).background.backlog;
 }
+
+/** The first cursor sorts the memtables. This does a short step of that instead, and returns true once little is left. */
+export function prepareCursor(engine: Engine): boolean {
+  const { active, sealed } = partsOf(engine).tree;
+  return active.prepareScan() && sealed.every(({ memtable }) => memtable.prepareScan());
+}

@@ -47,3 +47,4 @@ export type { TablePage } from './wire/messages.ts';
 export { TransferThrottle } from './transfer-throttle.ts';
 export { LIBRARIES_BYTES_MAX } from './keyspaces/libraries.ts';
 export type { LoadKeysMessage, LoadMessage, LoadOutcome, LoadTable, LoadTableMessage } from './wire/messages.ts';
+export { sizeOfBundle } from './records/bundle.ts';

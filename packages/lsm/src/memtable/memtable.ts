@@ -28,7 +28,9 @@ const KEY_INDEX_BYTES = 24;
 export const ENTRY_OVERHEAD_BYTES_MAX = ARENA_OVERHEAD_BYTES_MAX + KEY_INDEX_BYTES;
 /** What a range delete takes in memory, beside its keys and fragments. */
 const RANGE_DELETE_BYTES = 64;
-const SORTED_AT_ONCE = 512;
+const SORTED_AT_ONCE = 128;
+/** A scan sorts up to this many keys itself. */
+const UNSORTED_MAX = 512;
 
 export class Memtable {
   readonly arena: SharedArrayBuffer;
@@ -106,7 +108,7 @@ export class Memtable {
     let stored = this.#table.find(hash, source, key.start, key.length);
     if (stored === 0) {
       if (this.#keysUntilSort-- === 0) {
-        this.#sorted.update();
+        this.#sorted.updateSome(2 * SORTED_AT_ONCE);
         this.#keysUntilSort = SORTED_AT_ONCE;
       }
       stored = entries.addKey(source, key);
@@ -160,9 +162,21 @@ export class Memtable {
   }
 
   iterator(): InternalIterator {
+    this.#expectScans();
+    return new MemtableIterator(this.#entries, this.#sorted);
+  }
+
+  /** Returns true if a scan would begin quickly. Otherwise it sorts some keys. */
+  prepareScan(): boolean {
+    if (this.#entries.keys - this.#sorted.count <= UNSORTED_MAX) return true;
+    this.#expectScans();
+    this.#sorted.updateSome(SORTED_AT_ONCE);
+    return false;
+  }
+
+  #expectScans(): void {
     this.wasScanned = true;
     if (this.#keysUntilSort < 0) this.#keysUntilSort = SORTED_AT_ONCE;
-    return new MemtableIterator(this.#entries, this.#sorted);
   }
 }
 

@@ -21,16 +21,31 @@ export class SortedKeys {
   readonly #arena: Arena;
   /** No leaf is empty. */
   #leaves: number[][] = [];
+  /** What `updateSome` takes in next. The arena can list its keys only from the newest one. */
+  #unsorted: Int32Array | undefined;
 
   constructor(arena: Arena) {
     this.#arena = arena;
   }
 
-  /** Takes in the keys that were added to the arena since the last call. */
+  /** Takes in the oldest of the keys that are not in order yet. */
+  updateSome(most: number): void {
+    const arena = this.#arena;
+    const unsorted = this.#unsorted ?? arena.lastKeys(arena.keys - this.count);
+    const keys = unsorted.slice(0, most);
+    this.#unsorted = unsorted.length > most ? unsorted.subarray(most) : undefined;
+    sortKeys(arena, keys);
+    if (this.count === 0) this.#leaves = leavesOf(keys);
+    else for (const key of keys) this.#insert(key);
+    this.count += keys.length;
+  }
+
+  /** Takes in all keys that are not in order yet. */
   update(): void {
     const arena = this.#arena;
     const added = arena.keys - this.count;
     if (added === 0) return;
+    this.#unsorted = undefined;
     const sortsAll = added * INSERTION_COST > arena.keys;
     const keys = arena.lastKeys(sortsAll ? arena.keys : added);
     // Insertions in order touch the same leaves and keys one after another, which is faster.

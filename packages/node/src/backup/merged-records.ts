@@ -10,13 +10,16 @@ import {
   FAMILY,
   type Family,
   familyPrefix,
+  generationOfAddress,
   mergeRecords,
   parseHintKey,
+  type ReplicaItem,
   SLOT_MAX,
   slotOfAddress,
   slotPrefix,
   storageKey,
 } from '@kvd/replication';
+import { type UnappliedBundle, unappliedBundles } from '../always-writable/replica/long-writes/unapplied-bundles.ts';
 import { mayHaveHints } from '../always-writable/replica/hint-store.ts';
 
 /** The id before a hint's record. */
@@ -46,10 +49,17 @@ export class MergedRecords implements Disposable {
     lastSlot: number = slot ?? SLOT_MAX,
   ) {
     const range = { gte: slotPrefix(slot ?? 0), lt: slotPrefix(lastSlot + 1) };
+    const isWanted = (address: Uint8Array): boolean =>
+      range.gte.compare(address) <= 0 &&
+      range.lt.compare(address) > 0 &&
+      generationOfAddress(address) === generations.generationOf(databaseOfAddress(address));
     this.#sources = engines.flatMap((engine) => {
       const families =
         generations.areFlushed || mayHaveHints(engine) ? [FAMILY.records, FAMILY.hints] : [FAMILY.records];
-      return families.map((family) => new Source(engine.cursor(range), family, generations));
+      return [
+        ...families.map((family) => new FamilySource(engine.cursor(range), family, generations)),
+        ...sortedBundles(engine).flatMap(({ address, items }) => (isWanted(address) ? new BundleSource(items) : [])),
+      ];
     });
     this.#findNext();
   }
@@ -111,8 +121,67 @@ export class MergedRecords implements Disposable {
   }
 }
 
+/** Records in the order of their addresses. */
+interface Source {
+  /** Undefined at the end. */
+  readonly address: Buffer | undefined;
+  readonly isOfHints: boolean;
+  readonly record: Buffer;
+  /** Valid until the source moves. */
+  readonly recordView: Buffer;
+  seek(bound: Buffer): void;
+  advance(): void;
+  close(): void;
+}
+
+/** A checkpoint does not change, and is read many times. */
+const SORTED_BUNDLES = new WeakMap<Engine, readonly UnappliedBundle[]>();
+
+function sortedBundles(engine: Engine): readonly UnappliedBundle[] {
+  const bundles =
+    SORTED_BUNDLES.get(engine) ??
+    unappliedBundles(engine).map(({ address, items }) => ({
+      address,
+      items: items.toSorted((a, b) => Buffer.compare(a.address, b.address)),
+    }));
+  SORTED_BUNDLES.set(engine, bundles);
+  return bundles;
+}
+
+/** A long write of which the checkpoint may have only some records. */
+class BundleSource implements Source {
+  address: Buffer | undefined;
+  readonly isOfHints = false;
+  readonly #items: readonly ReplicaItem[];
+  #at = -1;
+
+  constructor(items: readonly ReplicaItem[]) {
+    this.#items = items;
+    this.advance();
+  }
+
+  get record(): Buffer {
+    return Buffer.from((this.#items[this.#at] as ReplicaItem).record);
+  }
+
+  get recordView(): Buffer {
+    return this.record;
+  }
+
+  seek(bound: Buffer): void {
+    while (this.address !== undefined && this.address.compare(bound) < 0) this.advance();
+  }
+
+  advance(): void {
+    const item = this.#items[++this.#at];
+    this.address = item && Buffer.from(item.address);
+  }
+
+  close(): void {}
+}
+
 /** One family of one checkpoint. */
-class Source {
+class FamilySource implements Source {
   address: Buffer | undefined;
   readonly isOfHints: boolean;
   readonly #cursor: Cursor;
@@ -134,7 +203,6 @@ class Source {
     return this.#recordIn(this.#cursor.value);
   }
 
-  /** Valid until the source moves. */
   get recordView(): Buffer {
     return this.#recordIn(this.#cursor.valueView);
   }

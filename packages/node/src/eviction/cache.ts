@@ -107,6 +107,8 @@ export class Cache {
   #recentBytes: readonly number[] = [];
   /** The lowest overflow since eviction began. After a limit is lowered, writes wait only if the overflow grows again. */
   #leastOverflow = Infinity;
+  /** For so many ticks, the others' reports may still show writes from before the limit was lowered. */
+  #laggingTicks = 0;
 
   constructor(dependencies: CacheDependencies) {
     this.#deps = dependencies;
@@ -123,6 +125,7 @@ export class Cache {
     if (limit.maxBytes === this.#limit.maxBytes && limit.policy === this.#limit.policy) return;
     this.#limit = limit;
     this.#leastOverflow = Infinity;
+    this.#laggingTicks = this.overflowBytes > 0 ? REPORT_TICKS : 0;
     this.bar.reset();
     this.eviction = 'running';
   }
@@ -176,7 +179,7 @@ export class Cache {
 
   setElsewhere(elsewhere: Elsewhere | undefined): void {
     // Ranges that were not counted before are no sign that writes outrun the evictions.
-    if (elsewhere?.ranges !== this.#elsewhere?.ranges) this.#leastOverflow = Infinity;
+    if (elsewhere?.ranges !== this.#elsewhere?.ranges || this.#laggingTicks > 0) this.#leastOverflow = Infinity;
     this.#elsewhere = elsewhere;
     this.#exchanged = { share: this.local.share, isFull: this.isFull };
   }
@@ -193,6 +196,7 @@ export class Cache {
   }
 
   tick(): void {
+    if (this.#laggingTicks > 0) this.#laggingTicks--;
     this.#recentBytes = [...this.#recentBytes, this.local.bytes].slice(-REPORT_TICKS);
   }
 
@@ -234,7 +238,13 @@ export class Cache {
 
   /** How many candidates to draw from `keys` keys, in order to free the bytes. */
   sampleSize(bytes: number, keys: number): number {
-    const victims = Math.min(VICTIMS_MAX, Math.ceil((bytes * keys) / Math.max(1, this.local.bytes)));
+    // After a limit is lowered, the overflow is old and no write waits for it, so the steps stay short.
+    const isOld =
+      this.#leastOverflow > 0 && this.overflowBytes - this.#leastOverflow < (this.#limit.maxBytes * SLACK_SHARE) / 4;
+    const victims = Math.min(
+      isOld ? VICTIMS_MAX / 8 : VICTIMS_MAX,
+      Math.ceil((bytes * keys) / Math.max(1, this.local.bytes)),
+    );
     return Math.max(SAMPLES_MIN, victims * SAMPLES);
   }
 

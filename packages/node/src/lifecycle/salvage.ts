@@ -43,8 +43,8 @@ import { readableNames } from '../runtime/files.ts';
 const PREFIX = 'engine.refused-';
 const UNFINISHED = '.unfinished';
 
-/** What the node knows of itself and of others, whatever data it holds. */
-const KEPT = ['identity', 'ring', 'boot', 'keyspaces', 'lease', 'member/'].map((name) =>
+/** What the node knows of itself and of others, whatever data it holds, and the long writes that it has to finish. */
+const KEPT = ['identity', 'ring', 'boot', 'keyspaces', 'lease', 'member/', 'unapplied/'].map((name) =>
   localKey(FAMILY.nodeState, Buffer.from(name)),
 );
 

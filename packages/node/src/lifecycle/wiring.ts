@@ -49,6 +49,7 @@ import { RecordRules } from '../always-writable/replica/records/record-rules.ts'
 import { type ClusterFacts, Summaries } from '../always-writable/replica/collections/summaries.ts';
 import { OpenReads } from '../requests/open-reads.ts';
 import type { OpenRead } from '../always-writable/replica/replica-contract.ts';
+import { LONG_WRITE_SIZES, TINY_LONG_WRITES } from '../always-writable/replica/long-writes/long-writes.ts';
 import { CoordinatorMemory } from '../always-writable/replica/coordinator-memory.ts';
 import { Replica } from '../always-writable/replica/replica.ts';
 import type { Applicants } from '../membership/applicants.ts';
@@ -244,7 +245,14 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     checkWritten: (bytes) => {
       if (!memory.affords(bytes, plan.assuredWrittenBytes)) throw tooManyBytes(plan.assuredWrittenBytes);
     },
+    longWriteSizes: runtime.hasTinySteps ? TINY_LONG_WRITES : LONG_WRITE_SIZES,
+    announceLongWork: () => {
+      running.driver?.noteLongWrite();
+      running.transport?.announceLongWrite();
+    },
     memory: new CoordinatorMemory({
+      timers,
+      permitBytes: plan.coordinatedBytes,
       account: memory,
       maxValueBytes: config.maxValueBytes,
       backlogBytes: () => flushingBytes(engine) + (running.transport?.unsentBytes() ?? 0),
@@ -275,7 +283,18 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   const store = new LocalReplicaStore(storeParts);
   const backgroundStore = new LocalReplicaStore({ ...storeParts, isBackground: true });
   const formerSlots = new FormerSlots({ ...shard, replica, store, flushes });
-  running.jobs = [scheduler, sweeper, counting, expiry, emptiedCollections, formerSlots, openReads, flushes];
+  running.jobs = [
+    scheduler,
+    sweeper,
+    counting,
+    expiry,
+    emptiedCollections,
+    formerSlots,
+    openReads,
+    flushes,
+    replica.longWrites,
+  ];
+  replica.longWrites.replay();
   placement.onPrepare((change, batch) => copies.prepare(change.near, batch));
   placement.onPrepare((change, batch) => dots.prepare(change.runs, self, batch));
   const versions = new MemberVersions(engine, () =>
@@ -449,6 +468,7 @@ function makeTransport(
       running.driver?.busy(node);
       running.consistent?.busy(node);
     },
+    onLongWrite: () => running.driver?.noteLongWrite(),
     onTurnEnd: () => running.driver?.endTurn(),
   });
 }

@@ -61,6 +61,8 @@ export interface ConnectionOwner {
   opened(connection: PeerConnection, peer: AcceptedPeer): void;
   /** The peer has announced long work. */
   busy(connection: PeerConnection): void;
+  /** The peer has announced a long write, during which it answers other requests. */
+  longWrite?(): void;
   /** Whether the message is delivered in a spent turn too. */
   isUrgent(connection: PeerConnection, type: number, payload: Buffer): boolean;
   /** `payload` belongs to the receiver. */
@@ -91,6 +93,8 @@ export interface ConnectionSetup {
 const PING_BYTES = 8;
 /** The ping that announces long work. Nodes of protocol 4 answer it like any other. */
 const BUSY_PING = Buffer.alloc(PING_BYTES);
+/** The ping that announces a long write. Nodes before protocol 7 answer it like any other. */
+const LONG_WRITE_PING = Buffer.alloc(PING_BYTES, 0xff);
 /** The ping's bytes, wall clock, agreed time. */
 const TIMED_PONG_BYTES = PING_BYTES + 16;
 /** A connection without a byte for this long is closed. It spans several heartbeats, so a busy peer is not taken for dead. */
@@ -406,6 +410,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
 
   #controlWhenOpen(type: number, payload: Buffer): void {
     if (type === TYPE_PING && payload.equals(BUSY_PING)) this.#owner.busy(this);
+    else if (type === TYPE_PING && payload.equals(LONG_WRITE_PING)) this.#owner.longWrite?.();
     else if (type === TYPE_PING && payload.length === PING_BYTES) this.#pong(payload);
     else if (type === TYPE_PONG) this.#measure(payload);
     else badFrame(`of type ${type} and ${payload.length} bytes came after the handshake`);
@@ -424,6 +429,10 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     this.#keptAliveAt = now;
     this.#blocked = this.#socket?.write(controlFrame(TYPE_PING, BUSY_PING)) === false;
     return !this.#blocked;
+  }
+
+  announceLongWrite(): void {
+    if (this.isOpen) this.#pushControl(controlFrame(TYPE_PING, LONG_WRITE_PING));
   }
 
   #can(capability: number): boolean {

@@ -74,6 +74,7 @@ export interface TransportSetup {
   readonly onCaller?: (node: NodeId, isThere: boolean) => void;
   /** The node has announced that it blocks its event loop with long work. */
   readonly onBusy?: (node: NodeId) => void;
+  readonly onLongWrite?: () => void;
   /** The messages of this turn are about to be written: what is sent now goes with them. */
   readonly onTurnEnd?: () => void;
   readonly options?: TransportOptions;
@@ -354,6 +355,11 @@ export class Transport implements ConnectionOwner {
     return areAllTold;
   }
 
+  /** Peers then let their requests wait beyond the timeout. */
+  announceLongWrite(): void {
+    for (const connection of this.#connections) connection.announceLongWrite();
+  }
+
   /** Dials again because the node has a new address. */
   redial(node: NodeId): void {
     this.#links.get(node)?.redial();
@@ -400,6 +406,10 @@ export class Transport implements ConnectionOwner {
 
   timeReported({ peer }: PeerConnection, reading: ClockReading, roundTripMs: number): void {
     this.#setup.clock.heard((peer as AcceptedPeer).id, reading, roundTripMs);
+  }
+
+  longWrite(): void {
+    if (!this.#stopped) this.#setup.onLongWrite?.();
   }
 
   busy({ dialled }: PeerConnection): void {

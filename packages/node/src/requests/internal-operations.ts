@@ -33,3 +33,19 @@ export function isEviction({ commands }: CommandsOperation): boolean {
 
 /** Deletes the source of a MOVE. */
 export const MOVE_FROM = 'move-from';
+
+const AWAIT_MEMORY = Buffer.from('await-memory');
+
+/** Asks for the memory permit of the request with the same id. The result is applied if that request should be sent now. */
+export const PERMIT_REQUEST: CommandsOperation = {
+  type: 'commands',
+  commands: [[AWAIT_MEMORY]],
+  protocol: 2,
+  isReadOnly: true,
+  watched: [],
+};
+
+export function isPermitRequest(operation: WriteOperation): boolean {
+  const first = operation.type === 'commands' ? operation.commands[0] : undefined;
+  return first?.length === 1 && AWAIT_MEMORY.equals(first[0] as Uint8Array);
+}

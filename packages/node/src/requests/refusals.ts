@@ -1,5 +1,6 @@
 /** How this node ends requests that it does not run. Certainly nothing has happened. */
 import type { ForwardBatchMessage, ForwardBatchReplyMessage, WriteOutcome } from '@kvd/replication';
+import { MEMORY_IN_USE } from '../resources/request-budget.ts';
 
 export type Refusal = Extract<WriteOutcome, { readonly status: 'failed' }>;
 
@@ -26,6 +27,8 @@ export const NO_OWNER = failed(
   'refused',
   'the node that was asked does not own the slot; collections are read and changed by owners',
 );
+/** The entry node waits for a permit, and sends the request again. */
+export const NO_MEMORY = failed('rejected', MEMORY_IN_USE);
 export const DISK_FULL = failed('overload', 'the disk of the coordinator is full');
 export const NOT_ACROSS = failed(
   'rejected',

@@ -76,6 +76,8 @@ export class Routed extends Request<WriteOutcome> implements ForwardedWrite {
   /** The nodes that may coordinate it, best first. */
   candidates: readonly string[] = NONE;
   sending: Sending = UNSENT;
+  /** How often it was sent back for lack of memory. It then keeps its number, by which its permit is known. */
+  memoryWaits = 0;
   /** Set once the first coordinator has failed, or is silent. */
   failover: Failover | undefined = undefined;
 

@@ -54,6 +54,7 @@ export class BackgroundGroup {
   readonly #notedMs: Record<Backlog, number> = { transfer: -Infinity, blocking: -Infinity };
   /** True from the time that a slice is planned until it has run. */
   #isPlanned = false;
+  #pause: 'none' | 'paused' | 'overdue' = 'none';
   #nextSliceMs = -Infinity;
   #sliceEndMs = PACES.usual.sliceMs;
 
@@ -85,6 +86,17 @@ export class BackgroundGroup {
     if (!this.#isPlanned) this.#plan(queuedMs);
   }
 
+  pause(): void {
+    if (this.#pause === 'none') this.#pause = 'paused';
+  }
+
+  /** Runs an overdue slice at once, so that one pause after another cannot starve the group. */
+  resume(): void {
+    const isOverdue = this.#pause === 'overdue';
+    this.#pause = 'none';
+    if (isOverdue) this.#slice();
+  }
+
   /** Drops the waiting steps, and all later ones. */
   stop(): void {
     this.#rest.stop();
@@ -101,6 +113,7 @@ export class BackgroundGroup {
   }
 
   #slice(): void {
+    if (this.#pause !== 'none') return void (this.#pause = 'overdue');
     const [{ times, clients }, startMs] = [this.#deps, this.#nowMs];
     const pace = this.#paceAt(startMs);
     const allowance = pace === PACES.transfer ? clients.transferAllowance(startMs) : clients.allowance(startMs);

@@ -36,6 +36,9 @@ export class MemoryInUse extends TooMuch {
 
 export const MEMORY_IN_USE = "TRYAGAIN kvd: other large requests use the node's memory; nothing was done";
 
+/** Ends a run without effect: it should run in steps. */
+export const TAKES_LONG: TooMuch = new TooMuch('TRYAGAIN kvd: the request has to run in steps');
+
 /** For how long `bytesAfterDeath` applies, unless the node is back earlier. */
 export const AFTER_DEATH_MS = 60_000;
 

@@ -103,6 +103,17 @@ export class Scheduler {
     this.#runtime.timers.defer(() => void this.times.run('consensus', run, queuedMs));
   }
 
+  /** For a request whose steps no background work may come between. */
+  pauseBackground(): void {
+    this.catchUp.pause();
+    this.maintenance.pause();
+  }
+
+  resumeBackground(): void {
+    this.catchUp.resume();
+    this.maintenance.resume();
+  }
+
   /** Drops the background steps. Requests go on, because each has to be answered. */
   stop(): void {
     this.catchUp.stop();

@@ -49,6 +49,7 @@ import type { NodeParts } from './node-parts.ts';
 import type { Trace } from '../requests/request-traces.ts';
 import { Read, type RequestOptions, Routed } from '../requests/request.ts';
 import { retryOrEnd, withRetries } from '../always-writable/retries/backoff.ts';
+import { awaitMemory, lacksMemory } from '../always-writable/retries/memory-wait.ts';
 import { Checkpoints } from '../backup/checkpoints.ts';
 import type { ScanPage, ScanRange } from '../always-writable/replica/records/record-scan.ts';
 import type { ScanOutcome, ScanRequest } from '../always-writable/quorum/reads/scan-reader.ts';
@@ -325,27 +326,29 @@ export class Entry implements NodeServices {
       this.nodeCaches.delays(cache, operation, this.write.bind(this, key, operation, consistency, done, options))
     )
       return;
-    const id = this.#driver.machines.ids.reserve(requestsIn(operation));
+    const id = failed?.memoryWaits ? failed.n : this.#driver.machines.ids.reserve(requestsIn(operation));
     const write = new Routed(this.#addressOf(key, generation), consistency, done, operation, id);
     if (failed === undefined) this.hot.note(this.database, write.slot, key);
     else write.follows(failed);
+    write.memoryWaits = failed?.memoryWaits ?? 0;
     write.keyspaceVersion = this.keyspaceOf(key).version;
     write.onFailure = this.#retryWrite;
     if (options !== undefined) this.#apply(options, write);
     this.#driver.machines.router.write(write);
   }
 
-  readonly #retryWrite = (failed: Routed, failure: WriteOutcome): void =>
-    retryOrEnd(
-      this.runtime,
-      failed,
-      failure,
-      (leftMs) => {
-        const { address, operation, consistency, done, options } = failed;
-        this.write(decodeAddress(address).key, operation, within(consistency, leftMs), done, options, failed);
-      },
-      this.#driver,
-    );
+  readonly #retryWrite = (failed: Routed, failure: WriteOutcome): void => {
+    const { runtime, versions } = this;
+    const again = (leftMs: number): void => {
+      const { address, operation, consistency, done, options } = failed;
+      this.write(decodeAddress(address).key, operation, within(consistency, leftMs), done, options, failed);
+    };
+    if (!lacksMemory(failure)) return retryOrEnd(runtime, failed, failure, again, this.#driver);
+    // After the wait, its timeout and its attempts begin again.
+    [failed.memoryWaits, failed.tries] = [failed.memoryWaits + 1, 0];
+    const route = (request: Routed): void => this.#driver.machines.router.write(request);
+    awaitMemory({ runtime, versions, route }, failed, () => again(failed.timeoutMs));
+  };
 
   #apply(options: RequestOptions, request: Read | Routed): void {
     request.options = options;

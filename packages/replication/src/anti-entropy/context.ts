@@ -30,6 +30,8 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
    * All slots that are shared with the peer were compared, and none was given up: this node holds all that the peer held at `sinceMs`.
    */
   readonly onCompared?: (peer: NodeId, sinceMs: Millis) => void;
+  /** Whether some copy here is out of sync until it has been compared. A refused round is then repeated soon. */
+  readonly awaitsComparison?: () => boolean;
   /** What this node's own copies have yet to be filled with. Absent: nothing. */
   readonly filling?: Filling;
   /** A page for missing copies has arrived. `slots`: how many it completes. */

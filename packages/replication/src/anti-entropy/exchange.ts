@@ -33,6 +33,7 @@ import { type ExchangeReply, Round } from './round.ts';
 
 /** A round that left something to be fetched is tried again after this time. */
 const REBUILD_RETRY_MS = 1000;
+const REFUSED_RETRY_MS = 10_000;
 /** The most peers that missing copies are fetched from at once. */
 const SOURCES_MAX = 3;
 
@@ -168,12 +169,17 @@ export class AntiEntropy {
         // The failed slot may belong to another round. In that case the next comparison counts.
         if (end === 'complete' && counters.slotsFailed === failed) deps.onCompared?.(peer, now);
         this.#rounds.delete(peer);
+        if (end === 'refused' && deps.awaitsComparison?.()) this.#repeatLater(peer);
         this.#ended(end);
       };
       const round = new Round(this.#context, { peer, shared, ended });
       this.#rounds.set(peer, round);
       round.tick();
     }
+  }
+
+  #repeatLater(peer: NodeId): void {
+    this.#due.set(peer, Math.min(this.#context.now + REFUSED_RETRY_MS, this.#due.get(peer) ?? Infinity));
   }
 
   #ended(end: RoundEnd): void {

@@ -85,14 +85,24 @@ export function decodeBundle(bundle: Uint8Array): {
   readonly receipt?: Receipt;
 } {
   const reader = new ByteReader(bundle, 'REPLICATION_BAD_RECORD');
-  const receipt =
-    reader.uint8() === FORMAT_WITH_RECEIPT
-      ? { entry: reader.text(), n: reader.varint(), previous: reader.varint(), reply: reader.sized() }
-      : undefined;
+  const receipt = readReceipt(reader);
   const count = reader.count(ITEM_BYTES_MIN);
   const items = arrayFor<ReplicaItem>(count);
   for (let i = 0; i < count; i++) items[i] = { address: reader.sized(), record: reader.sized() };
   const watched: WatchedState[] = [];
   while (reader.remaining > 0) watched.push({ address: reader.sized(), context: reader.sized() });
   return receipt === undefined ? { items, watched } : { items, watched, receipt };
+}
+
+/** The number of its records, without decoding them. Throws REPLICATION_BAD_RECORD. */
+export function sizeOfBundle(bundle: Uint8Array): number {
+  const reader = new ByteReader(bundle, 'REPLICATION_BAD_RECORD');
+  readReceipt(reader);
+  return reader.count(ITEM_BYTES_MIN);
+}
+
+function readReceipt(reader: ByteReader): Receipt | undefined {
+  return reader.uint8() === FORMAT_WITH_RECEIPT
+    ? { entry: reader.text(), n: reader.varint(), previous: reader.varint(), reply: reader.sized() }
+    : undefined;
 }

@@ -198,8 +198,7 @@ test('a table whose derived data a crash has lost is recounted', async () => {
   await scenario.verify();
 });
 
-// With seed 8, a restarted source has its one comparison refused. It stays stale until a regular round, and none runs here.
-test.each([5, 6, 7, 9])('seed %i: both sides crash and files are corrupted, under writes and deletes', async (seed) => {
+test.each([5, 6, 7, 8])('seed %i: both sides crash and files are corrupted, under writes and deletes', async (seed) => {
   const scenario = await Bootstrap.start(seed);
   const { receiver, random } = scenario;
   let pages = 0;

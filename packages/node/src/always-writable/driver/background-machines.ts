@@ -8,6 +8,7 @@ import {
   hintTargetOf,
   Membership,
   type Message,
+  SLOT_MAX,
 } from '@kvd/replication';
 import { reportsRebuild, takesWrites } from '../maintenance/bootstrap/rebuild-progress.ts';
 import { ScheduledTicks } from '../maintenance/scheduled-ticks.ts';
@@ -121,6 +122,7 @@ export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
     isFar: (peer) => placement.near.member(peer) === undefined,
     lanesTo: (peer) => lanesFor(parts.transport.roundTripMs(peer)),
     throttle: parts.throttle,
+    awaitsComparison: () => !copies.areInSync(0, SLOT_MAX),
     onCompared: (peer, sinceMs) => stable.compared(peer, sinceMs),
     onAgreed: ({ peer, fromSlot, toSlot, sinceMs }) => {
       // Empty replicas must not vouch for each other.

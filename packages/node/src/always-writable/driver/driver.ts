@@ -63,7 +63,7 @@ export class Driver {
   #nextBeatMs = 0;
   #ticksPutOff = 0;
   #isFlushAsked = false;
-  #ownLongWorkMs = -Infinity;
+  #longWorkMs = -Infinity;
   #heavyWritesMs = -Infinity;
   #loggedBytes = 0;
 
@@ -179,6 +179,11 @@ export class Driver {
     if (!this.#stopped) this.#events.run(() => this.machines.status.slow.busy(node));
   }
 
+  /** This node or another one runs a long write in steps. It answers meanwhile, but not for that slot. */
+  noteLongWrite(): void {
+    this.#longWorkMs = this.now();
+  }
+
   busyMs(timeoutMs: number, failureDetail?: string): number {
     if (2 * timeoutMs < (this.parts.config.consistency.timeoutMs ?? 0)) return -Infinity;
     if (failureDetail === COMPARING.detail) return this.now();
@@ -186,14 +191,14 @@ export class Driver {
     // Among connected members, pauses and changes of coordinator come from load.
     const areAllUp = this.parts.placement.near.members.every(({ id }) => this.parts.transport.reachable(id));
     const loadMs = areAllUp ? Math.max(slow.changedMs, this.#pauses.resumedMs, this.#heavyWritesMs) : -Infinity;
-    return Math.max(this.#ownLongWorkMs, slow.longWorkMs(this.now()), loadMs);
+    return Math.max(this.#longWorkMs, slow.longWorkMs(this.now()), loadMs);
   }
 
   /** Call it now and then while one request holds the event loop. */
   working(isAnnounced: boolean): void {
     if (isAnnounced) this.#noticeSilence(this.now());
     this.parts.runtime.relieveMemory?.();
-    if ((this.parts.runtime.workedMs?.() ?? 0) >= LONG_WORK_MS) this.#ownLongWorkMs = this.now();
+    if ((this.parts.runtime.workedMs?.() ?? 0) >= LONG_WORK_MS) this.#longWorkMs = this.now();
   }
 
   get resumedMs(): number {
@@ -252,7 +257,7 @@ export class Driver {
     if (this.machines.inFlight === 0) return;
     const { waitingWrites, log } = this.parts.engine.stats();
     // A flush that holds writes up is long work too.
-    if (waitingWrites > 0) this.#ownLongWorkMs = now;
+    if (waitingWrites > 0) this.#longWorkMs = now;
     if (log.bytesWritten - this.#loggedBytes >= HEAVY_BYTES) this.#heavyWritesMs = now;
     this.#loggedBytes = log.bytesWritten;
   }

@@ -167,7 +167,11 @@ export class Inbox {
   /** A command on a collection may be waiting for it. Background work must stay within its step. */
   #compareKeys(from: string, message: ExchangeKeysMessage): void {
     const { prefetches, antiEntropy } = this.#machines;
-    const answer = (): void => antiEntropy.receive(from, message, this.#effects.now());
+    const { longWrites } = this.#parts.replica;
+    const answer = (): void => {
+      if (longWrites.holds(message.slot)) longWrites.wait(message.slot, () => this.#effects.run(answer));
+      else antiEntropy.receive(from, message, this.#effects.now());
+    };
     if (!prefetches.isNeeded || streamKind(message.stream) === STREAM_BACKGROUND) answer();
     else
       prefetches.add(

@@ -14,7 +14,8 @@ import {
   slotOfAddress,
   SLOT_MAX,
 } from '@kvd/replication';
-import { FENCED, isStoredDespite } from '@kvd/replication/internal';
+import { FENCED, isStoredDespite, MIXED } from '@kvd/replication/internal';
+import { isAddress } from '../replica/records/known-address.ts';
 import { refusedFetch, refusedScan } from '../replica/replica-contract.ts';
 import { StillCounting } from '../replica/transactions/transaction-limits.ts';
 import type { PeerWatch } from './routing/peer-watch.ts';
@@ -82,7 +83,9 @@ export class ReplicaRequests {
   }
 
   /** A strict reader sees only what has reached the disk. */
-  #fetch(from: string, { stream, header, addresses, durability, isBatch, held }: FetchMessage): void {
+  #fetch(from: string, message: FetchMessage): void {
+    const { stream, header, addresses, durability, isBatch, held } = message;
+    if (!this.#deps.replica.longWrites.isIdle && this.#waitsForLongWrite(from, message)) return;
     const { status, reason, role, doubt, records } = this.#deps.replica.fetch(
       addresses,
       header.ringEpoch,
@@ -105,6 +108,22 @@ export class ReplicaRequests {
         this.#deps.reply(from, error === undefined ? reply : { ...reply, ...refusedFetch('failed') }),
       ),
     );
+  }
+
+  /** The sender splits a refused batch, so that only the reads of the held slot wait. */
+  #waitsForLongWrite(from: string, message: FetchMessage): boolean {
+    const {
+      replica: { longWrites },
+      run,
+      reply,
+    } = this.#deps;
+    const slots = message.addresses.filter(isAddress).map(slotOfAddress);
+    const held = slots.find((slot) => longWrites.holds(slot));
+    if (held === undefined) return false;
+    if (message.isBatch && slots.some((slot) => slot !== held))
+      reply(from, { kind: 'fetch-reply', stream: message.stream, ...refusedFetch(MIXED) });
+    else longWrites.wait(held, () => run(() => this.#fetch(from, message)));
+    return true;
   }
 
   #isFenced(from: string, addresses: readonly Uint8Array[]): boolean {

@@ -5,6 +5,7 @@ import type { BackgroundGroup } from '../../resources/background.ts';
 import type { Timers } from '../../runtime/runtime.ts';
 import type { Scheduler } from '../../resources/scheduler.ts';
 import type { CoordinatorMemory } from './coordinator-memory.ts';
+import type { LongWriteSizes } from './long-writes/long-writes.ts';
 import type { DatabaseEngine } from './records/databases-in-use.ts';
 import type { RecordStoreDependencies } from './records/record-store.ts';
 import type { SlotSums } from './records/slot-sums.ts';
@@ -46,6 +47,10 @@ export interface ReplicaDependencies extends ReplicaParts {
   readonly checkWritten: (bytes: number) => void;
   readonly caches: Caches;
   readonly memory: CoordinatorMemory;
+  readonly timers: Timers;
+  readonly longWriteSizes: LongWriteSizes;
+  /** Makes the requests of all members wait beyond their timeouts. */
+  readonly announceLongWork: () => void;
 }
 
 /** What every maintenance job needs, and more parts of the replica by name. */

@@ -138,13 +138,18 @@ export class DotIssuer {
     if (counter === undefined) throw new LeaseUsedUp('a dot was asked for without a lease');
     if (this.#minted?.has(slot) === false) this.retire(slot, 'new-directory', batch);
     const actor = this.#tenures.current(slot) ?? this.#mint(slot, batch);
-    this.#saveAgain(slot, batch);
+    this.saveAgain(slot, batch);
     return { dot: { actor, counter }, hybridTime: Math.max(now, after + 1) };
   }
 
   /** The batch in which the slot's tenure may have changed was not taken: the state goes into the slot's next one. */
   unsaved(slot: number): void {
     if (this.#loaded[slot] === 1) this.#unsaved.add(slot);
+  }
+
+  /** Puts the slot's tenure into the batch, if it is unsaved. */
+  saveAgain(slot: number, batch: WriteBatch): void {
+    if (this.#unsaved.size > 0 && this.#unsaved.has(slot)) this.#save(slot, batch);
   }
 
   /**
@@ -164,7 +169,7 @@ export class DotIssuer {
   /** Ends the slot's tenure: this node may no longer hold all that it issued in it. Goes into the batch. */
   retire(slot: number, reason: TenureReason, batch: WriteBatch): void {
     this.#load(slot);
-    if (this.#tenures.current(slot) === undefined) return this.#saveAgain(slot, batch);
+    if (this.#tenures.current(slot) === undefined) return this.saveAgain(slot, batch);
     this.#tenures.retire(slot, reason);
     this.#save(slot, batch);
   }
@@ -190,7 +195,7 @@ export class DotIssuer {
     this.#load(slot);
     const evidence = { incoming, held, issuedUpTo: this.#lease.issuedUpTo };
     if (this.#tenures.observe(slot, evidence) === undefined) {
-      this.#saveAgain(slot, batch);
+      this.saveAgain(slot, batch);
       return false;
     }
     this.#save(slot, batch);
@@ -242,10 +247,6 @@ export class DotIssuer {
   #save(slot: number, batch: WriteBatch): void {
     this.#unsaved.delete(slot);
     batch.put(tenureKey(slot), this.#tenures.encode(slot));
-  }
-
-  #saveAgain(slot: number, batch: WriteBatch): void {
-    if (this.#unsaved.size > 0 && this.#unsaved.has(slot)) this.#save(slot, batch);
   }
 
   /** An unreadable tenure fails the current operation. The next operation mints a new tenure, which is always safe. */

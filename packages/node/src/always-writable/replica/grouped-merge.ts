@@ -5,6 +5,7 @@
  */
 import type { Durability, Engine, WriteBatch } from '@kvd/lsm';
 import { isBundle, type RefusedItem, type ReplicaItem, slotOfAddress } from '@kvd/replication';
+import type { Job, LongWrites } from './long-writes/long-writes.ts';
 import type { Scheduler } from '../../resources/scheduler.ts';
 
 /** The turn's budget is checked after this many items. */
@@ -14,6 +15,12 @@ const BATCH_BYTES = 64 * 1024;
 
 /** What stands for each item of the batch that is being filled. */
 const names = new Int32Array(ITEMS_PER_BATCH);
+
+export interface LongMerge {
+  isLong(item: ReplicaItem): boolean;
+  /** `done` gets the reason for a refusal, or ''. */
+  merge(item: ReplicaItem, done: (refusal: string) => void): Job;
+}
 
 export interface GroupedMergeDependencies {
   readonly engine: Engine;
@@ -27,6 +34,9 @@ export interface GroupedMergeDependencies {
   readonly put: (batch: WriteBatch, item: ReplicaItem) => string;
   /** Called when the changes for an item of this slot did not reach the engine. */
   readonly undo: (slot: number) => void;
+  readonly longWrites: LongWrites;
+  /** For the writes of coordinators. */
+  readonly long: LongMerge | undefined;
   readonly durability: Durability;
   readonly done: (refused: readonly RefusedItem[]) => void;
 }
@@ -51,12 +61,32 @@ export class GroupedMerge {
    * durable as asked.
    */
   run(): void {
-    const { scheduler } = this.#deps;
+    const { scheduler, longWrites } = this.#deps;
     while (this.#next < this.#items.length) {
-      this.#commitNext();
+      const item = this.#items[this.#next] as ReplicaItem;
+      if (!longWrites.isIdle && this.#mustWait(item))
+        return longWrites.wait(slotOfAddress(item.address), () => this.run());
+      if (this.#hasBundles && this.#deps.long?.isLong(item)) this.#startLong(this.#deps.long, item);
+      else this.#commitNext();
       if (scheduler.isSpent && this.#next < this.#items.length) return scheduler.later(() => this.run());
     }
     this.#close();
+  }
+
+  /** A repair keeps no order with writes, and must not be overtaken by the background job that drops its slot. */
+  #mustWait({ address }: ReplicaItem): boolean {
+    const [{ longWrites, long }, slot] = [this.#deps, slotOfAddress(address)];
+    return long === undefined ? longWrites.runningSlot === slot : longWrites.holds(slot);
+  }
+
+  #startLong(long: LongMerge, item: ReplicaItem): void {
+    const at = this.#next++;
+    this.#open++;
+    const job = long.merge(item, (refusal) => {
+      if (refusal !== '') this.#refuse(at, refusal);
+      this.#close();
+    });
+    this.#deps.longWrites.start(slotOfAddress(item.address), job);
   }
 
   /** Commits one batch. It ends at its size limit, at a record that it already contains, or at a refused item. */
@@ -69,6 +99,8 @@ export class GroupedMerge {
     const end = Math.min(first + ITEMS_PER_BATCH, this.#items.length);
     while (this.#next < end && batch.byteLength < BATCH_BYTES) {
       const item = this.#items[this.#next] as ReplicaItem;
+      if (!this.#deps.longWrites.isIdle && this.#mustWait(item)) break;
+      if (this.#hasBundles && this.#next > first && this.#deps.long?.isLong(item)) break;
       // A bundle's records all lie in its slot. Two addresses with the same hash only end a batch early.
       const name = this.#hasBundles ? slotOfAddress(item.address) : nameOf(item.address);
       names[this.#next - first] = name;

@@ -10,7 +10,7 @@ import {
   type SequenceResult,
 } from '@kvd/replication';
 
-/** Read-only commands with a long reply. */
+/** Read-only commands with a long reply, or the commands of a long write. */
 export interface UnfinishedCommands {
   /** Runs the next slice. Returns the replies once they are complete. */
   goOn(): readonly SequenceResult[] | undefined;

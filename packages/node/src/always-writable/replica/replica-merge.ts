@@ -17,6 +17,7 @@ import {
   itemsOf,
   keyAddressOf,
   memberNumberOf,
+  type Receipt,
   type RefusedItem,
   type ReplicaItem,
   type ReplicateMessage,
@@ -27,19 +28,40 @@ import {
   wallMsOf,
   type WatchedState,
 } from '@kvd/replication';
-import { PlainRecord } from '@kvd/replication/internal';
+import { asBuffer, PlainRecord, sizeOfBundle } from '@kvd/replication/internal';
 import { removedIn } from './collections/visibility.ts';
 import { hasChanged, isConflict, type Writer, writerOfResumed } from './conflicts.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
-import { GroupedMerge } from './grouped-merge.ts';
-import { addressProblem, isCurrent } from './records/known-address.ts';
+import { GroupedMerge, type LongMerge } from './grouped-merge.ts';
+import { commitNow, type Job, type LongWrites } from './long-writes/long-writes.ts';
+import { logBundle } from './long-writes/unapplied-bundles.ts';
+import { addressProblem, isAddress, isCurrent, PLACE_BYTES } from './records/known-address.ts';
 import { isKeepAliveDue } from './replica-contract.ts';
 import type { RecordStore } from './records/record-store.ts';
 import { retained, TRANSIENT, expectBytes } from '@kvd/lsm/internal';
 
+/** No record and its address are shorter. */
+const ITEM_BYTES_MIN = 16;
+
+/** The writes of one message. */
+interface IncomingWrites {
+  readonly put: (batch: WriteBatch, item: ReplicaItem) => string;
+  readonly overtaken: Uint8Array[];
+  readonly durability: Durability;
+}
+
+/** A bundle that is in the batch as one value. Its records are stored in later steps. */
+interface LoggedBundle {
+  readonly items: readonly ReplicaItem[];
+  readonly writer: (Writer & { readonly id: string }) | undefined;
+  readonly hasReceipt: boolean;
+  readonly conclude: () => void;
+}
+
 export class ReplicaMerge {
   readonly #deps: ReplicaDependencies;
   readonly #store: RecordStore;
+  readonly #longWrites: LongWrites;
   readonly #batch = new WriteBatch();
   readonly #incoming = new PlainRecord();
   readonly #held = new PlainRecord();
@@ -47,8 +69,11 @@ export class ReplicaMerge {
   #isOvertaken = false;
   /** The coordinator of the incoming item. Undefined for an earlier write: a hint or a repair. */
   #writer: (Writer & { readonly id: string }) | undefined;
+  /** Set while a long write is put into a batch. */
+  #onLogged: ((bundle: LoggedBundle) => void) | undefined;
 
-  constructor(dependencies: ReplicaDependencies, store: RecordStore) {
+  constructor(dependencies: ReplicaDependencies, store: RecordStore, longWrites: LongWrites) {
+    this.#longWrites = longWrites;
     this.#deps = dependencies;
     this.#store = store;
   }
@@ -83,7 +108,14 @@ export class ReplicaMerge {
       return refusal;
     };
     const overtaken: Uint8Array[] = [];
-    this.#mergeAll(message.items, message.durability, put, (refused) => {
+    const long: LongMerge | undefined =
+      writer && hintFor === undefined
+        ? {
+            isLong: this.#isLong,
+            merge: (item, ended) => this.#mergeLong(item, { put, overtaken, durability: message.durability }, ended),
+          }
+        : undefined;
+    this.#mergeAll(message.items, message.durability, put, long, (refused) => {
       if (refused.length + overtaken.length === 0) return done('', refused);
       for (const { reason } of refused) this.#store.countRefusal(reason);
       const late = overtaken.map((address) => ({
@@ -102,7 +134,7 @@ export class ReplicaMerge {
       if (problem === '') this.#mergeWithoutReceipt(batch, address, record);
       return problem;
     };
-    this.#mergeAll(items, 'sync', put, ([refused]) => {
+    this.#mergeAll(items, 'sync', put, undefined, ([refused]) => {
       done(refused && new ReplicationError('REPLICATION_BAD_RECORD', `a record was rejected: ${refused.reason}`));
     });
   }
@@ -111,10 +143,71 @@ export class ReplicaMerge {
     items: readonly ReplicaItem[],
     durability: Durability,
     put: (batch: WriteBatch, item: ReplicaItem) => string,
+    long: LongMerge | undefined,
     done: (refused: readonly RefusedItem[]) => void,
   ): void {
     const { engine, scheduler } = this.#deps;
-    new GroupedMerge({ engine, batch: this.#batch, scheduler, put, undo: this.#undo, durability, done }, items).run();
+    new GroupedMerge(
+      {
+        engine,
+        batch: this.#batch,
+        scheduler,
+        longWrites: this.#longWrites,
+        long,
+        put,
+        undo: this.#undo,
+        durability,
+        done,
+      },
+      items,
+    ).run();
+  }
+
+  /** Merges a record of an earlier write into the batch, unless its slot has moved away. */
+  mergeRecord(batch: WriteBatch, { address, record }: ReplicaItem): void {
+    this.#writer = undefined;
+    if (this.#deps.placement.holds(slotOfAddress(address))) this.#mergeWithoutReceipt(batch, address, record);
+  }
+
+  readonly #isLong = ({ record }: ReplicaItem): boolean => {
+    const { longItems } = this.#deps.longWriteSizes;
+    try {
+      return record.length > ITEM_BYTES_MIN * longItems && isBundle(record) && sizeOfBundle(record) > longItems;
+    } catch {
+      // The merge refuses the malformed bundle.
+      return false;
+    }
+  };
+
+  *#mergeLong(
+    bundle: ReplicaItem,
+    { put, overtaken, durability }: IncomingWrites,
+    done: (refusal: string) => void,
+  ): Job {
+    const [{ engine }, batch, { address }] = [this.#deps, new WriteBatch().waitForRoom(), bundle];
+    const stored = (error?: Error): void => done(error === undefined ? '' : 'failed');
+    let [logged, refusal] = [undefined as LoggedBundle | undefined, ''];
+    if (this.#longWrites.mayLog(bundle.record.length)) this.#onLogged = (rest) => void (logged = rest);
+    try {
+      refusal = put(batch, bundle);
+    } catch {
+      refusal = 'corrupt';
+    }
+    this.#onLogged = undefined;
+    if (refusal !== '') return done(refusal);
+    if (logged === undefined) return engine.commit(batch, durability, stored);
+    if (commitNow(engine, batch) !== undefined) return done('failed');
+    const { items, writer, hasReceipt, conclude } = logged;
+    let isOvertaken = this.#isOvertaken;
+    const putRecord = (into: WriteBatch, item: ReplicaItem): void => {
+      [this.#writer, this.#isOvertaken] = [writer, isOvertaken];
+      if (hasReceipt) this.#mergeInto(into, item.address, item.record);
+      else this.#mergeWithoutReceipt(into, item.address, item.record);
+      if (item === items.at(-1)) conclude();
+      if (item === items.at(-1) && this.#isOvertaken && !overtaken.includes(address)) overtaken.push(address);
+      [this.#writer, isOvertaken] = [undefined, this.#isOvertaken];
+    };
+    yield* this.#longWrites.apply({ address, items, put: putRecord }, durability, stored);
   }
 
   readonly #undo = (slot: number): void => {
@@ -179,6 +272,12 @@ export class ReplicaMerge {
       this.#writer = writerOfResumed(this.#writer, () => items.map(({ record }) => decodeRecord(record)));
     if (watched.some((key) => this.#hasChanged(key))) this.#isOvertaken = true;
     expectBytes(batch, bundle.record.length);
+    if (this.#onLogged !== undefined && coordinator !== undefined && items.every((item) => isPartOf(bundle, item))) {
+      logBundle(this.#deps.databases, batch, bundle);
+      const conclude = (): void => receipt && this.#keepReceipt(coordinator, receipt, bundle);
+      this.#onLogged({ items, writer: this.#writer, hasReceipt: receipt !== undefined, conclude });
+      return '';
+    }
     const refusal = this.#deps.keeper.together(batch, () => {
       let count = 0;
       for (const { address, record } of items) {
@@ -190,11 +289,17 @@ export class ReplicaMerge {
       }
       return '';
     });
-    if (refusal !== '' || coordinator === undefined || receipt === undefined) return refusal;
+    if (refusal === '' && coordinator !== undefined && receipt !== undefined)
+      this.#keepReceipt(coordinator, receipt, bundle);
+    return refusal;
+  }
+
+  #keepReceipt(coordinator: string, receipt: Receipt, bundle: ReplicaItem): void {
+    const { receipts } = this.#store;
+    const slot = slotOfAddress(bundle.address);
     // This node's own run comes back from its substitute.
     if (receipts.isOwnRun(receipt, bundle.record)) this.#isOvertaken = false;
     receipts.received(coordinator, slot, receipt, bundle.record, this.#isOvertaken);
-    return refusal;
   }
 
   /** Whether another coordinator has changed a key that the incoming transaction has watched. */
@@ -322,6 +427,15 @@ export class ReplicaMerge {
   #isBack(address: Uint8Array, before: DottedRecord): boolean {
     return !this.#deps.summaries.of(address).removed.includes(removedIn(before));
   }
+}
+
+/** Whether the item is a record in the bundle's slot, database and generation. */
+function isPartOf(bundle: ReplicaItem, { address, record }: ReplicaItem): boolean {
+  return (
+    !isBundle(record) &&
+    isAddress(address) &&
+    asBuffer(address).compare(bundle.address, 0, PLACE_BYTES, 0, PLACE_BYTES) === 0
+  );
 }
 
 function isExpiredHeader({ collection, bytes }: DottedRecord['values'][number]): boolean {

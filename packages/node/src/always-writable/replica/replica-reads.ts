@@ -6,6 +6,7 @@ import { WriteBatch } from '@kvd/lsm';
 import { encodeResults, type SequenceResult, type WriteOutcome } from '@kvd/replication';
 import { WORK_MS } from '../../resources/scheduler.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
+import type { LongWrites } from './long-writes/long-writes.ts';
 import type { RecordStore } from './records/record-store.ts';
 import { detailOfError, reasonOfError, type UnfinishedCommands } from './replica-contract.ts';
 import { type Ran, WriteRunner } from './write-runner.ts';
@@ -30,12 +31,14 @@ interface ReadBatch {
 export class ReplicaReads {
   readonly #deps: ReplicaDependencies;
   readonly #runner: WriteRunner;
+  readonly #longWrites: LongWrites;
   /** Takes what a read finds out about its slot's tenure. It is never committed: the slot's next write saves that. */
   readonly #scratch = new WriteBatch();
 
-  constructor(dependencies: ReplicaDependencies, store: RecordStore) {
+  constructor(dependencies: ReplicaDependencies, store: RecordStore, longWrites: LongWrites) {
+    this.#longWrites = longWrites;
     this.#deps = dependencies;
-    this.#runner = new WriteRunner(dependencies, store);
+    this.#runner = new WriteRunner(dependencies, store, longWrites);
   }
 
   /** `done` is called once for each read, possibly within this call. */
@@ -62,6 +65,10 @@ export class ReplicaReads {
   #run(read: Planned, batch: ReadBatch): number {
     const { dots, clock } = this.#deps;
     const { deadline, done } = batch;
+    if (!this.#longWrites.isIdle && this.#longWrites.holds(read.slot)) {
+      this.#longWrites.wait(read.slot, () => this.#runLater(read, batch));
+      return 0;
+    }
     let ran: Ran;
     try {
       ran = this.#runner.run(read, this.#scratch.clear());

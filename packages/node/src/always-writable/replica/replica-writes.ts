@@ -11,6 +11,9 @@ import type { FailureReason, Durability } from '@kvd/replication';
 import { WORK_MS } from '../../resources/scheduler.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
 import { LeaseUsedUp } from './dot-issuer.ts';
+import type { LongRun } from './long-writes/long-run.ts';
+import type { Job, LongWrites } from './long-writes/long-writes.ts';
+import { TAKES_LONG } from '../../resources/request-budget.ts';
 import type { RecordStore } from './records/record-store.ts';
 import {
   detailOfError,
@@ -20,7 +23,7 @@ import {
   type UnfinishedCommands,
 } from './replica-contract.ts';
 import { buildLongReply } from './replica-reads.ts';
-import { type Ran, WriteRunner } from './write-runner.ts';
+import { type LoggedEffect, type Ran, WriteRunner } from './write-runner.ts';
 import type { RunningBatch, RunningWrite } from '../../requests/stages.ts';
 
 /** When the records and replies of a batch are this large, its other writes wait for a later turn. */
@@ -54,12 +57,14 @@ export class ReplicaWrites {
   readonly #deps: ReplicaDependencies;
   readonly #store: RecordStore;
   readonly #runner: WriteRunner;
+  readonly #longWrites: LongWrites;
   readonly #batch = new WriteBatch();
 
-  constructor(dependencies: ReplicaDependencies, store: RecordStore) {
+  constructor(dependencies: ReplicaDependencies, store: RecordStore, longWrites: LongWrites) {
+    this.#longWrites = longWrites;
     this.#deps = dependencies;
     this.#store = store;
-    this.#runner = new WriteRunner(dependencies, store);
+    this.#runner = new WriteRunner(dependencies, store, longWrites);
   }
 
   /** Runs the writes, and reports to the batch of each. Those of one batch must be adjacent. */
@@ -78,6 +83,12 @@ export class ReplicaWrites {
    * but not now. The client may have given up and written again. `error` says why no dots are available.
    */
   #resume(writes: readonly RunningWrite[], { durability, epoch }: Terms, error?: Error): void {
+    const ready = this.#stillWanted(writes, epoch, error);
+    if (ready.length > 0) this.#run(ready, durability);
+  }
+
+  /** Refuses the other writes. */
+  #stillWanted(writes: readonly RunningWrite[], epoch: number, error?: Error): readonly RunningWrite[] {
     const ready: RunningWrite[] = [];
     for (const write of writes) {
       const isLate = this.#deps.clock.monotonicMs() >= write.batch.deadline;
@@ -88,7 +99,28 @@ export class ReplicaWrites {
       else if (other !== undefined) this.#refuse(write, other.reason, other.detail);
       else ready.push(write);
     }
-    if (ready.length > 0) this.#run(ready, durability);
+    return ready;
+  }
+
+  /** The other owners get the write as soon as it is logged, and store its records while this node does. */
+  *#runLong(write: RunningWrite, { durability, epoch }: Terms): Job {
+    if (this.#stillWanted([write], epoch).length === 0) return;
+    const long = yield* this.#runner.runInSteps(write);
+    const refusal = write.received.status === 'answered' ? TOO_LATE : this.#runner.refusalAfterWait(write, epoch);
+    if (refusal !== undefined) return this.#refuse(write, refusal.refused, refusal.detail);
+    const run: Run = { durability, epoch, uncommitted: [], committed: [], open: 1, error: undefined };
+    this.#batch.clear().waitForRoom();
+    this.#add(run, write, long);
+    this.#commit(run);
+    if (run.committed.length === 0) return;
+    const { unapplied, ...effect } = write.effect as LoggedEffect;
+    write.effect = effect;
+    write.batch.merged([write]);
+    if (unapplied === undefined) return this.#close(run);
+    yield* this.#longWrites.apply(unapplied, durability, (error) => {
+      run.error ??= error;
+      this.#close(run);
+    });
   }
 
   #run(writes: readonly RunningWrite[], durability: Durability): void {
@@ -116,9 +148,11 @@ export class ReplicaWrites {
   }
 
   /** Runs the write into the engine batch, or leaves nothing of it there. */
-  #add(run: Run, write: RunningWrite): void {
+  #add(run: Run, write: RunningWrite, long?: LongRun): void {
     const { dots } = this.#deps;
     const { slot, received } = write;
+    if (!this.#longWrites.isIdle && long === undefined && this.#longWrites.holds(slot))
+      return this.#longWrites.wait(slot, this.#postpone(write, run));
     for (const other of run.uncommitted) {
       if (other.slot !== slot) continue;
       this.#commit(run);
@@ -128,9 +162,14 @@ export class ReplicaWrites {
     batch.savepoint();
     let ran: Ran;
     try {
-      ran = this.#runner.run(write, batch);
+      ran = this.#runner.run(write, batch, long);
     } catch (error) {
       batch.rollback();
+      if (error === TAKES_LONG) {
+        dots.unsaved(slot);
+        write.batch.postponed([write]);
+        return this.#longWrites.start(slot, this.#runLong(write, run));
+      }
       this.#store.undo(slot);
       if (isAboutSiblings(error)) this.#store.counters.siblingsRefused++;
       if (!(error instanceof LeaseUsedUp)) return this.#refuse(write, reasonOfError(error), detailOfError(error));

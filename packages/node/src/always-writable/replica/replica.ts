@@ -20,6 +20,7 @@ import {
 } from '@kvd/replication';
 import { MIXED, headerToCheck, unlessHeld } from '@kvd/replication/internal';
 import type { ReplicaDependencies } from './dependencies.ts';
+import { LongWrites } from './long-writes/long-writes.ts';
 import { type AddressProblem, addressProblem } from './records/known-address.ts';
 import { recentBytes } from './records/old-values.ts';
 import { type ScanRange, scanRecords } from './records/record-scan.ts';
@@ -58,6 +59,7 @@ export class Replica {
   readonly writes: ReplicaWrites;
   readonly reads: ReplicaReads;
   readonly merges: ReplicaMerge;
+  readonly longWrites: LongWrites;
   readonly memory: ReplicaDependencies['memory'];
   readonly #deps: ReplicaDependencies;
   readonly #empty = new WriteBatch();
@@ -66,9 +68,10 @@ export class Replica {
     this.#deps = dependencies;
     this.memory = dependencies.memory;
     this.store = new RecordStore(dependencies);
-    this.writes = new ReplicaWrites(dependencies, this.store);
-    this.reads = new ReplicaReads(dependencies, this.store);
-    this.merges = new ReplicaMerge(dependencies, this.store);
+    this.longWrites = new LongWrites(dependencies, this.store, (batch, item) => this.merges.mergeRecord(batch, item));
+    this.writes = new ReplicaWrites(dependencies, this.store, this.longWrites);
+    this.reads = new ReplicaReads(dependencies, this.store, this.longWrites);
+    this.merges = new ReplicaMerge(dependencies, this.store, this.longWrites);
   }
 
   get counters(): RecordStore['counters'] {

@@ -3,7 +3,7 @@
  * It commits nothing. The caller must commit the batch before another write of the same slot runs.
  */
 import { Buffer } from 'node:buffer';
-import type { WriteBatch } from '@kvd/lsm';
+import { WriteBatch } from '@kvd/lsm';
 import { ColdRead, DiskWait, retained, TRANSIENT, expectBytes } from '@kvd/lsm/internal';
 import {
   type Applied,
@@ -42,11 +42,14 @@ import { Refused } from '@kvd/redis';
 import { isOfPipeline, MOVE_FROM } from '../../requests/internal-operations.ts';
 import { hasHeader } from './collections/visibility.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
+import { type LongRun, runInSteps } from './long-writes/long-run.ts';
+import type { Application, Job, LongWrites } from './long-writes/long-writes.ts';
+import { logBundle } from './long-writes/unapplied-bundles.ts';
 import { isCurrent } from './records/known-address.ts';
 import { recentBytes } from './records/old-values.ts';
 import type { KnownRecords } from './records/record-keeper.ts';
-import { checkDuration, UNLIMITED, WORK_BYTES_MAX } from '../../resources/request-budget.ts';
-import { DELETE_HELD } from './transactions/touched-record.ts';
+import { checkDuration, TAKES_LONG, UNLIMITED, WORK_BYTES_MAX } from '../../resources/request-budget.ts';
+import { DELETE_HELD, isSame } from './transactions/touched-record.ts';
 import type { ReceivedRun } from '../retries/receipts.ts';
 import type { Changed, TransactionDependencies } from './transactions/working-set.ts';
 import { changedSince, StillCounting } from './transactions/transaction-limits.ts';
@@ -70,8 +73,13 @@ const PIPELINED_WORK_BYTES_MAX = 32 * 1024 * 1024;
 export type Ran =
   | { readonly isToRunAgain: true; readonly diskWait: DiskWait }
   | { readonly unfinished: UnfinishedCommands; readonly context: Buffer }
-  | Effect
+  | LoggedEffect
   | Refusal;
+
+export interface LoggedEffect extends Effect {
+  /** Set if the batch has only the bundle of a long write. */
+  readonly unapplied?: Application<Changed>;
+}
 
 interface Refusal {
   readonly refused: FailureReason;
@@ -104,22 +112,24 @@ const NO_KEY: OperationResult = { applied: false, value: undefined };
 export class WriteRunner {
   readonly #deps: ReplicaDependencies;
   readonly #store: RecordStore;
+  readonly #longWrites: LongWrites;
   readonly #old = new PlainRecord();
   readonly #new = new PlainRecord();
   /** Of the requests that are to run again. */
   readonly #diskWaits = new WeakMap<Planned, DiskWait>();
 
-  constructor(dependencies: ReplicaDependencies, store: RecordStore) {
+  constructor(dependencies: ReplicaDependencies, store: RecordStore, longWrites: LongWrites) {
+    this.#longWrites = longWrites;
     this.#deps = dependencies;
     this.#store = store;
   }
 
-  /** Throws LeaseUsedUp, and what the engine or the operation throws. */
-  run(request: Planned, batch: WriteBatch): Ran {
+  /** Throws LeaseUsedUp, TAKES_LONG, and what the engine or the operation throws. */
+  run(request: Planned, batch: WriteBatch, long?: LongRun): Ran {
     const { operation } = request;
     const refusal = this.#refusalOf(request, request.slot);
     if (refusal !== undefined) return refusal;
-    if (operation.type === 'commands') return this.#runCommands(request, operation, batch);
+    if (operation.type === 'commands') return this.#runCommands(request, operation, batch, long);
     const cache = this.#deps.caches[databaseOfAddress(request.address)];
     const full = cache?.refusal();
     // A repeated write may have taken effect already.
@@ -133,6 +143,16 @@ export class WriteRunner {
       if (error instanceof StillCounting) return { isToRunAgain: true, diskWait: new DiskWait(this.#deps.engine) };
       throw error;
     }
+  }
+
+  /** For commands that have thrown TAKES_LONG. `run` takes the result. */
+  *runInSteps(request: Planned): Job<LongRun> {
+    const transaction = this.#transactionOf(request, new WriteBatch());
+    transaction.onLongWork = 'defer';
+    const long = yield* runInSteps(this.#deps, transaction);
+    // That batch is never committed.
+    this.#deps.dots.unsaved(request.slot);
+    return long;
   }
 
   /** For a request that has waited here since the ring of `epoch`: the local copy may no longer be a sufficient base. */
@@ -284,6 +304,7 @@ export class WriteRunner {
         valueBytesMax,
         changesMax,
         passedMax,
+        sizes: this.#deps.longWriteSizes,
         limits,
         isUncounted,
         mayRepeatOn: this.#mayRepeatOn(request),
@@ -311,13 +332,13 @@ export class WriteRunner {
   }
 
   /** Commands on keys that this node owns, and on the elements of their collections. */
-  #runCommands(request: Planned, operation: CommandsOperation, batch: WriteBatch): Ran {
+  #runCommands(request: Planned, operation: CommandsOperation, batch: WriteBatch, long?: LongRun): Ran {
     this.#observeSeen(request, batch);
     const firstRun = request.sending?.repeated ? this.#store.receipts.find(requestIdOf(request.received)) : undefined;
     if (firstRun !== undefined) return this.#resumeRun(request, firstRun, batch);
     if (!operation.isReadOnly && this.#store.isLate(request)) return LATE;
     const { commands } = this.#deps;
-    const transaction = this.#transactionOf(request, batch);
+    const transaction = long?.transaction ?? this.#transactionOf(request, batch);
     const { diskWait } = transaction;
     const mayWrite = !operation.isReadOnly || isStrict(request);
     const isWhole = request.scope.collections !== undefined;
@@ -325,27 +346,36 @@ export class WriteRunner {
     let results: readonly SequenceResult[] | UnfinishedCommands | undefined;
     let items: readonly Changed[] = [];
     try {
-      const behind = isWhole || mayWrite ? transaction.records.behind() : [];
-      for (const address of behind) this.#store.events.onBehind(address);
-      if (isWhole && behind.length > 0) return BEHIND;
-      for (const { address } of operation.watched) transaction.watch(address);
-      if (transaction.areUnchanged(operation.watched))
-        results = diskWait.run(
-          () => commands(transaction, operation),
-          () => transaction.mayWaitForDisk,
-        );
-      // MOVE would delete its target, although a first coordinator may have deleted its source.
-      else if (transaction.records.isRepeated && String(operation.commands[0]?.[0]) === MOVE_FROM) throw changedSince();
+      if (long !== undefined) {
+        ({ results, items } = long.outcome());
+        // An ingestion is the only change that does not wait for the slot.
+        if (!transaction.records.areKeysAsRead()) return BEHIND;
+      } else {
+        const behind = isWhole || mayWrite ? transaction.records.behind() : [];
+        for (const address of behind) this.#store.events.onBehind(address);
+        if (isWhole && behind.length > 0) return BEHIND;
+        for (const { address } of operation.watched) transaction.watch(address);
+        if (transaction.areUnchanged(operation.watched))
+          results = diskWait.run(
+            () => commands(transaction, operation),
+            () => transaction.mayWaitForDisk,
+          );
+        // MOVE would delete its target, although a first coordinator may have deleted its source.
+        else if (transaction.records.isRepeated && String(operation.commands[0]?.[0]) === MOVE_FROM)
+          throw changedSince();
+      }
       if (request.scope.acceptsKeys?.(transaction.records.keyAddresses()) === false) return UNDECLARED;
       // The first elements of a missed write may have arrived since the comparison.
       if (isWhole && transaction.records.keyAddresses().some(this.#store.events.isArriving)) return BEHIND;
-      if (mayWrite && !(results !== undefined && 'goOn' in results)) items = transaction.records.changes();
+      if (long === undefined && mayWrite && !(results !== undefined && 'goOn' in results))
+        items = transaction.records.changes();
     } catch (error) {
       if (error instanceof StillCounting || error instanceof ColdRead) {
         this.#diskWaits.set(request, diskWait);
         return { isToRunAgain: true, diskWait };
       }
-      if (error instanceof Refused) return { refused: error.isUnclear ? 'unclear' : 'rejected', detail: error.message };
+      if (error instanceof Refused && error !== TAKES_LONG)
+        return { refused: error.isUnclear ? 'unclear' : 'rejected', detail: error.message };
       throw error;
     }
     const context = transaction.contextOf(request.address);
@@ -353,9 +383,38 @@ export class WriteRunner {
     const result = { applied: items.length > 0, value: results && encodeResults(results) };
     const receipt =
       result.applied && result.value ? this.#store.receipts.issue(request.received, result.value) : undefined;
-    const state = this.#putChanges(batch, request, items, transaction.watched, receipt);
+    const logged = long && this.#logChanges(batch, request, items, transaction.watched, receipt);
+    const state = logged ?? this.#putChanges(batch, request, items, transaction.watched, receipt);
     if (receipt !== undefined && state !== undefined) this.#store.receipts.ran(receipt, state);
-    return { state, context, result };
+    if (logged === undefined) return { state, context, result };
+    return {
+      state,
+      context,
+      result,
+      unapplied: { address: request.address, items, put: this.#putLater.bind(this, request) },
+    };
+  }
+
+  /** Puts only the bundle of a long write into the batch, and returns it. Undefined if the records must go there. */
+  #logChanges(
+    batch: WriteBatch,
+    request: Planned,
+    ...[items, watched, receipt]: Parameters<typeof encodeBundle>
+  ): Buffer | undefined {
+    this.#deps.dots.saveAgain(request.slot, batch);
+    const bytes = items.reduce((sum, { address, record }) => sum + address.length + record.length, 0);
+    if (items.length <= this.#deps.longWriteSizes.items || !this.#longWrites.mayLog(bytes)) return undefined;
+    const bundle = encodeBundle(items, watched, receipt);
+    logBundle(this.#deps.databases, batch, { address: request.address, record: bundle });
+    return bundle;
+  }
+
+  #putLater(request: Planned, batch: WriteBatch, item: Changed): void {
+    const { address, held, record, known } = item;
+    for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, record);
+    if (isSame(held, this.#store.held(address, true, TRANSIENT)))
+      this.#deps.keeper.put(batch, address, held, record, known);
+    else this.#longWrites.mergeRecord(batch, item);
   }
 
   /** Returns the state to send to the other owners; undefined if nothing changed. */

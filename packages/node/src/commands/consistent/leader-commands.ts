@@ -14,11 +14,11 @@ import {
 } from '@kvd/redis';
 import { DISK_FULL, type Execution, type LeaderCommands } from '../../consistent/context.ts';
 import type { PagedStore } from '../../consistent/store/paged-store.ts';
-import { TAKES_LONG } from '../../consistent/store/scope.ts';
+import { STILL_SORTING } from '../../consistent/store/scope.ts';
 import type { NodeServices } from '../../services/services.ts';
 import { hasCode, reportBug } from '../../errors.ts';
 import { BUFFER, COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
-import { SHORT_OF_MEMORY } from '../../resources/request-budget.ts';
+import { SHORT_OF_MEMORY, TAKES_LONG } from '../../resources/request-budget.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
 import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
 import { isNothing } from '../common/encoded-replies.ts';
@@ -210,6 +210,8 @@ class LeaderTransaction implements Surroundings {
         this.#store.access,
         name === 'scan' && protocol !== undefined && this.#store.takesPieces,
       );
+    const listsKeys = this.#store.takesPieces && protocol !== undefined && (name === 'keys' || name === 'scan');
+    if (listsKeys && this.#store.mayRunAgain && this.#store.prepareCursor?.() === false) throw STILL_SORTING;
     this.#execution.addsData ||= flags.includes('denyoom');
     if (this.#execution.isDiskFull && this.#execution.addsData) throw new TooMuch(DISK_FULL);
     if (name === 'flushdb') {

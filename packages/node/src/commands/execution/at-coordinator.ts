@@ -23,7 +23,7 @@ import type { RequestOptions } from '../../requests/request.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { MANY_ARGUMENTS } from '../../settings/client-limits.ts';
 import { TIMEOUT_MS_MAX } from '../../settings/config.ts';
-import { MEMORY_IN_USE, tooManyBytes } from '../../resources/request-budget.ts';
+import { tooManyBytes } from '../../resources/request-budget.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
 import { publishLeftMessages } from '../compat/old-coordinators.ts';
 import { ARGUMENTS_AT_ONCE, isTooMuch, needsSteps, runInSteps, type RunStep } from './in-steps.ts';
@@ -42,10 +42,6 @@ import { memoryPlan } from '../../resources/memory-plan.ts';
 
 const NOT_WATCHED: readonly SeenKey[] = [];
 const SCRIPT_TIMEOUTS = 3;
-/** A request for which its coordinator has no memory is sent again after a random delay up to this. */
-const MEMORY_DELAY_MS = { first: 50, max: 2000 };
-/** Several minutes. */
-const MEMORY_TRIES_MAX = 300;
 const PIPELINE_END = [Buffer.from(PIPELINED)];
 
 /** Completes the spec of a command that is always sent to the coordinator of its keys. */
@@ -177,7 +173,7 @@ function sendScripts(call: Call, request: CommandsThere, done: OnReplies): void 
   });
 }
 
-function send(call: Call, request: CommandsThere, done: OnReplies, tries = 1): void {
+function send(call: Call, request: CommandsThere, done: OnReplies): void {
   const { keys, isReadOnly: isRead, watched = NOT_WATCHED, protocol = call.protocol } = request;
   const key = keys[0] as Buffer;
   const consistency = consistencyOf(call, key);
@@ -190,8 +186,6 @@ function send(call: Call, request: CommandsThere, done: OnReplies, tries = 1): v
     return call.reply(failure(tooManyBytes(assuredBytes).message));
   const settled = (outcome: WriteOutcome): void => {
     if (outcome.status !== 'ok') {
-      if (isRejected(outcome) && outcome.detail === MEMORY_IN_USE && tries < MEMORY_TRIES_MAX)
-        return afterMemoryDelay(call, tries, () => send(call, request, done, tries + 1));
       if (!request.recover?.(outcome)) call.reply(isRead ? readFailed(outcome) : writeFailed(outcome, call.services));
       return;
     }
@@ -207,11 +201,6 @@ function send(call: Call, request: CommandsThere, done: OnReplies, tries = 1): v
   const timed =
     hasScripts(operation) || bytes > SMALL_REQUEST_BYTES ? withScriptTimeout(call, consistency) : consistency;
   sendWrite(call, key, operation, isRead ? ofReads(timed) : timed, settled, request.options);
-}
-
-function afterMemoryDelay({ services: { runtime } }: Call, tries: number, again: () => void): void {
-  const mostMs = Math.min(MEMORY_DELAY_MS.max, MEMORY_DELAY_MS.first * 2 ** tries);
-  runtime.timers.set(runtime.random.uint32() % mostMs, again);
 }
 
 function replyOf(result: SequenceResult): RespValue {

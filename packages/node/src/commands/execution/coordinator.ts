@@ -16,6 +16,7 @@ import {
 } from '@kvd/redis';
 import type { NodeServices } from '../../services/services.ts';
 import { isOfPipeline, PIPELINED } from '../../requests/internal-operations.ts';
+import { TAKES_LONG } from '../../resources/request-budget.ts';
 import type { LookedAt } from '../../requests/stages.ts';
 import type { OpenReads } from '../../requests/open-reads.ts';
 import type { OpenRead } from '../../always-writable/replica/replica-contract.ts';
@@ -38,57 +39,134 @@ import { addressOfKey } from '@kvd/replication/internal';
 
 interface Context extends Publisher {
   readonly cacheUse: CacheUse | undefined;
+  /** Publishes the events of the command that goes on in steps. */
+  publishEvents: ((reply: RespValue) => void) | undefined;
 }
 
 export function commandsAtCoordinator(
   services: () => NodeServices,
   openReads: OpenReads<OpenRead>,
 ): (transaction: ReplicatedStore, operation: CommandsOperation) => readonly SequenceResult[] | UnfinishedCommands {
-  const writer = new RespWriter();
+  const shared = { writer: new RespWriter(), openReads };
   return (transaction, operation) => {
-    const protocol = operation.protocol === 3 ? 3 : 2;
+    const commands = new CoordinatedCommands(
+      shared,
+      services().inDatabase(transaction.database),
+      transaction,
+      operation,
+    );
+    if (transaction.onLongWork === 'throw') return commands.runAtOnce();
+    const steps = commands.runInSteps();
+    return { diskWait: transaction.diskWait, goOn: () => steps.next().value };
+  };
+}
+
+interface Shared {
+  readonly writer: RespWriter;
+  readonly openReads: OpenReads<OpenRead>;
+}
+
+class CoordinatedCommands implements Context {
+  readonly services: NodeServices;
+  readonly cacheUse: CacheUse | undefined;
+  publishEvents: Context['publishEvents'] = undefined;
+  readonly #shared: Shared;
+  readonly #transaction: ReplicatedStore;
+  readonly #operation: CommandsOperation;
+  readonly #protocol: RespProtocol;
+  readonly #replies: SequenceResult[] = [];
+  readonly #published: SequenceResult[] = [];
+
+  constructor(shared: Shared, services: NodeServices, transaction: ReplicatedStore, operation: CommandsOperation) {
+    this.#shared = shared;
+    this.services = services;
+    this.#transaction = transaction;
+    this.#operation = operation;
+    this.#protocol = operation.protocol === 3 ? 3 : 2;
     transaction.budget.keepOverhead(
       ARGUMENT_OVERHEAD_BYTES * operation.commands.reduce((sum, { length }) => sum + length, 0),
     );
-    const replies: SequenceResult[] = [];
-    const published: SequenceResult[] = [];
-    const publishLater = (args: readonly Buffer[]): void => {
-      transaction.budget.keepOverhead(RESULT_BYTES);
-      transaction.budget.keep(2 * bytesIn(args));
-      published.push(resultOfMessage(args));
-    };
-    const own = services().inDatabase(transaction.database);
-    const cache = (transaction.cache = own.caches[own.database]);
-    const cacheUse = cache && new CacheUse(cache, transaction, transaction.records.isRepeated);
-    const publisher = { services: own, publishLater, cacheUse };
-    const replyToScript = operation.commands.some(isShipped) ? scriptsOn(transaction, protocol, publisher) : undefined;
-    // An earlier command of the pipeline may make room for the script, so they are sent again one by one.
-    if (replyToScript && cacheUse?.refusal !== undefined && isOfPipeline(operation))
-      throw new TooMuch(cacheUse.refusal);
-    for (const command of operation.commands) {
-      const args = argumentsOf(command);
-      if (spells(args[0] as Buffer, NEXT_PIECE)) return nextPiece(openReads, args);
-      if (spells(args[0] as Buffer, PIPELINED)) break;
-      let reply: ReturnType<Run>;
-      if (replyToScript !== undefined && isShipped(args)) reply = replyToScript(args);
-      else if (isPublishCommand(args)) reply = deferPublish(args, publisher);
-      else reply = replyTo(transaction, args, publisher);
-      if (reply instanceof LongRead) {
-        transaction.budget.lift();
-        const keep = (open: OpenRead): string => `${services().config.id} ${openReads.put(open)}`;
-        return inPieces(reply, { protocol, diskWait: transaction.diskWait, keep });
-      }
-      // A reply is in memory twice: encoded here, and in the message that carries it.
-      transaction.budget.keep(2 * bytesIn(reply));
-      writer.write(reply as RespValue, protocol);
-      const value = writer.take();
-      replies.push({ applied: true, value });
-      const reportTo = unwrapped(args).attempt?.reportTo;
-      if (reportTo !== undefined && !isNothing({ kind: 'encoded', bytes: value }))
-        services().waitingClients.reportReply(reportTo, value);
-    }
-    return published.length === 0 ? replies : replies.concat(published);
+    const cache = (transaction.cache = services.caches[services.database]);
+    this.cacheUse = cache && new CacheUse(cache, transaction, transaction.records.isRepeated);
+  }
+
+  readonly publishLater = (args: readonly Buffer[]): void => {
+    this.#transaction.budget.keepOverhead(RESULT_BYTES);
+    this.#transaction.budget.keep(2 * bytesIn(args));
+    this.#published.push(resultOfMessage(args));
   };
+
+  runAtOnce(): readonly SequenceResult[] | UnfinishedCommands {
+    const transaction = this.#transaction;
+    const { commands } = this.#operation;
+    const replyToScript = commands.some(isShipped) ? scriptsOn(transaction, this.#protocol, this) : undefined;
+    // An earlier command of the pipeline may make room for the script, so they are sent again one by one.
+    if (replyToScript && this.cacheUse?.refusal !== undefined && isOfPipeline(this.#operation))
+      throw new TooMuch(this.cacheUse.refusal);
+    for (const command of commands) {
+      if (commands.length > 1 && transaction.isLong(Math.max(commands.length, transaction.records.writtenRecords)))
+        throw TAKES_LONG;
+      const args = argumentsOf(command);
+      if (spells(args[0] as Buffer, NEXT_PIECE)) return nextPiece(this.#shared.openReads, args);
+      if (spells(args[0] as Buffer, PIPELINED)) break;
+      const reply =
+        replyToScript !== undefined && isShipped(args) ? replyToScript(args) : replyTo(transaction, args, this);
+      if (reply instanceof LongRead) return this.#inPieces(reply);
+      this.#add(args, reply as RespValue);
+    }
+    return this.#published.length === 0 ? this.#replies : this.#replies.concat(this.#published);
+  }
+
+  /** For a long write, which has neither scripts nor a long read. */
+  *runInSteps(): Generator<undefined, readonly SequenceResult[]> {
+    const transaction = this.#transaction;
+    let items = 0;
+    for (const command of this.#operation.commands) {
+      const [args, { writtenRecords }] = [argumentsOf(command), transaction.records];
+      let reply = replyTo(transaction, args, this) as RespValue;
+      while (transaction.rest !== undefined) {
+        yield;
+        reply = this.#runRest(reply);
+      }
+      this.#add(args, reply);
+      items += Math.max(1, transaction.records.writtenRecords - writtenRecords);
+      if (items < transaction.sizes.items) continue;
+      items = 0;
+      yield;
+    }
+    return this.#replies.concat(this.#published);
+  }
+
+  /** Runs a step of the current command, and returns its reply so far. */
+  #runRest(first: RespValue): RespValue {
+    try {
+      const { done, value = first } = this.#transaction.runRest();
+      if (done) this.publishEvents?.(value as RespValue);
+      return done ? (value as RespValue) : first;
+    } catch (error) {
+      return replyOfError(this.#transaction, error);
+    } finally {
+      if (this.#transaction.rest === undefined) this.publishEvents = undefined;
+    }
+  }
+
+  #inPieces(read: LongRead): OpenRead {
+    const [{ budget, diskWait }, { openReads }, { id }] = [this.#transaction, this.#shared, this.services.config];
+    budget.lift();
+    return inPieces(read, { protocol: this.#protocol, diskWait, keep: (open) => `${id} ${openReads.put(open)}` });
+  }
+
+  #add(args: readonly Buffer[], reply: RespValue): void {
+    const { writer } = this.#shared;
+    // A reply is in memory twice: encoded here, and in the message that carries it.
+    this.#transaction.budget.keep(2 * bytesIn(reply));
+    writer.write(reply, this.#protocol);
+    const value = writer.take();
+    this.#replies.push({ applied: true, value });
+    const reportTo = unwrapped(args).attempt?.reportTo;
+    if (reportTo !== undefined && !isNothing({ kind: 'encoded', bytes: value }))
+      this.services.waitingClients.reportReply(reportTo, value);
+  }
 }
 
 /** Returns the function that runs a script of the request. Throws Refused. */
@@ -149,6 +227,7 @@ function argumentsOf(command: readonly Uint8Array[]): readonly Buffer[] {
 }
 
 function replyTo(transaction: ReplicatedStore, command: readonly Buffer[], publisher: Context): ReturnType<Run> {
+  if (isPublishCommand(command)) return deferPublish(command, publisher);
   const { args, progress, attempt } = unwrapped(command);
   const spec = internalSpec(args) ?? resolve(args).spec;
   if (spec?.run === undefined) return resolve(args).refusal ?? failure('ERR kvd: the command does not run on keys');
@@ -180,22 +259,31 @@ function runSpec(
       return each(transaction, args);
     }) as RespValue;
   publisher.cacheUse?.noteWrite(spec, args);
-  return hasEvents(publisher, spec) ? runWithEvents(publisher, args, { run, execute, clientReply }) : execute(run);
+  if (!hasEvents(publisher, spec)) return execute(run);
+  const postpone = (publish: (reply: RespValue) => void): boolean => {
+    if (transaction.rest !== undefined) publisher.publishEvents = publish;
+    return transaction.rest !== undefined;
+  };
+  return runWithEvents(publisher, args, { run, execute, clientReply, postpone });
 }
 
-/** An error of the command becomes its reply. One that ends the whole request is thrown. */
 function runCommand(transaction: ReplicatedStore, command: () => ReturnType<Run>): ReturnType<Run> {
   try {
     return transaction.run(command);
   } catch (error) {
-    if (error instanceof TooMuch) throw error;
-    // A first run may have found another type, and succeeded.
-    if (error instanceof Refused && transaction.records.hasChangedKeys) throw changedSince();
-    if (error instanceof Refused && !error.isUnclear) return failure(error.message);
-    if (error instanceof ReplicationError && error.code.startsWith('REPLICATION_'))
-      return failure(`ERR kvd: ${error.message}`);
-    throw error;
+    return replyOfError(transaction, error);
   }
+}
+
+/** An error of the command becomes its reply. One that ends the whole request is thrown. */
+function replyOfError(transaction: ReplicatedStore, error: unknown): RespValue {
+  if (error instanceof TooMuch) throw error;
+  // A first run may have found another type, and succeeded.
+  if (error instanceof Refused && transaction.records.hasChangedKeys) throw changedSince();
+  if (error instanceof Refused && !error.isUnclear) return failure(error.message);
+  if (error instanceof ReplicationError && error.code.startsWith('REPLICATION_'))
+    return failure(`ERR kvd: ${error.message}`);
+  throw error;
 }
 
 export function areRepeatable({ commands, watched }: CommandsOperation): boolean {

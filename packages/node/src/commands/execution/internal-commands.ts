@@ -43,6 +43,9 @@
  *       which replaces the target, and after the last one. A size limit does not refuse it. Version 7.
  *   `put-siblings KEY MODE DEADLINE VALUE [DEADLINE VALUE …]`
  *       Runs `KVD.LOAD SIBLINGS`. Version 7.
+ *   `await-memory`
+ *       Alone, and with the id of a request that was refused for lack of memory, waits up to 200 ms for its permit. The
+ *       result is applied if that request should be sent again now. Version 7.
  *   `reply-error TEXT`
  *       Replies with the error, in place of a script that cannot run.
  */

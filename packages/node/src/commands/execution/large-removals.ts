@@ -7,8 +7,19 @@
  * two concurrent LTRIMs never cut off more than one would.
  */
 import { Buffer } from 'node:buffer';
-import type { Command, Range, RespValue } from '@kvd/redis';
-import { after, errorOf, failure, integerOf, NOTHING, OK, rangeToRemove, ranksIn } from '@kvd/redis';
+import type { Command, Range, RespValue, Rest } from '@kvd/redis';
+import {
+  after,
+  errorOf,
+  failure,
+  inSteps,
+  READS_PER_ITEM,
+  integerOf,
+  NOTHING,
+  OK,
+  rangeToRemove,
+  ranksIn,
+} from '@kvd/redis';
 import type { StoredCollection } from '../../always-writable/replica/transactions/collection.ts';
 import type { ReplicatedStore } from '../../always-writable/replica/store/replicated-store.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
@@ -19,7 +30,8 @@ import type { RunStep, StepwiseCall } from './in-steps.ts';
 /** An internal command between nodes. Its arguments are the progress, empty at first, and the client's command. */
 export const REMOVAL_STEP = 'removal-step';
 
-const REMOVED_PER_STEP = 250;
+/** A step is a long write if it can be, and other clients are then served during it. */
+const REMOVED_PER_STEP = { long: 4000, atOnce: 250 };
 /** A step ends after reading this much. Each element counts ELEMENT_BYTES more. */
 const BYTES_PER_STEP = 2 * 1024 * 1024;
 const ELEMENT_BYTES = 512;
@@ -109,24 +121,39 @@ export function removeInSteps({ args, reply }: StepwiseCall, removal: Removal, r
 /** The coordinator's side. Replies with the number of removed elements, and the progress unless all is done. */
 export function removeSome(store: ReplicatedStore, removal: Removal, args: Command, progress: Buffer): RespValue {
   const collection = store.collection(args[1] as Buffer, removal.type);
-  const { ranges, most = Number.MAX_SAFE_INTEGER } =
-    progress.length === 0 ? removal.plan(collection, args) : decodePlan(progress);
+  const plan = progress.length === 0 ? removal.plan(collection, args) : decodePlan(progress);
+  const stepMax = store.isLong(REMOVED_PER_STEP.long) ? REMOVED_PER_STEP.long : REMOVED_PER_STEP.atOnce;
+  const wanted = removal.valueAt === undefined ? undefined : args[removal.valueAt];
+  return inSteps(
+    store,
+    stepMax,
+    removeFirst(collection, plan, wanted, Math.min(stepMax, Math.floor(store.changesMax / 4))),
+  );
+}
+
+function* removeFirst(
+  collection: StoredCollection,
+  plan: RemovalPlan,
+  wanted: Buffer | undefined,
+  stepMax: number,
+): Rest<RespValue> {
+  const { ranges, most = Number.MAX_SAFE_INTEGER } = plan;
   const [range, ...rest] = ranges;
   if (range === undefined) return ['0'];
-  const wanted = removal.valueAt === undefined ? undefined : args[removal.valueAt];
-  const limit = Math.min(most, REMOVED_PER_STEP, Math.floor(store.changesMax / 4));
+  const limit = Math.min(most, stepMax);
   const names: Buffer[] = [];
   let bytes = 0;
-  for (const each of removal.type === 'zset' ? collection.scored(range) : collection.elements(range)) {
+  for (const each of collection.type === 'zset' ? collection.scored(range) : collection.elements(range)) {
     const [name, key, value] =
       'order' in each ? [each.member, each.order, NOTHING] : [each.name, each.name, each.value];
     if (wanted === undefined || wanted.equals(value)) names.push(name);
     bytes += ELEMENT_BYTES + name.length + value.length;
+    yield 1 / READS_PER_ITEM;
     if (names.length < limit && bytes < BYTES_PER_STEP) continue;
     rest.unshift(range.reverse ? { ...range, until: key } : { ...range, from: after(key) });
     break;
   }
-  for (const name of names) collection.remove(name);
+  yield* collection.removeEach(names);
   const count = String(names.length);
   return rest.length === 0 || names.length === most
     ? [count]

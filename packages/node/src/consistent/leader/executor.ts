@@ -4,9 +4,9 @@
  */
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
-import { ColdRead, type DiskWait } from '@kvd/lsm/internal';
+import { ColdRead, type DiskWait, prepareCursor } from '@kvd/lsm/internal';
 import { type Command, type RespProtocol, TooMuch } from '@kvd/redis';
-import { checkDuration, MemoryInUse } from '../../resources/request-budget.ts';
+import { checkDuration, MemoryInUse, TAKES_LONG } from '../../resources/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
 import { ANSWER_BYTES_MAX, PENDING_BYTES_MAX } from '../../settings/transaction-sizes.ts';
@@ -22,7 +22,7 @@ import { bytesOfAll, bytesOfCommands, CHANGED, type Result, type Transaction } f
 import { type StepSizes, stepSizesOf } from '../step-sizes.ts';
 import { KEYS_AT_ONCE, removeSomeExpired, StillExpiring, sweep } from '../store/expiry.ts';
 import { PagedStore } from '../store/paged-store.ts';
-import { ELSEWHERE, INDIVISIBLE, TAKES_LONG, type TransactionOptions } from '../store/scope.ts';
+import { ELSEWHERE, INDIVISIBLE, STILL_SORTING, type TransactionOptions } from '../store/scope.ts';
 import { Locked } from '../transactions/locks.ts';
 import { Eviction } from './eviction.ts';
 import { HeldKeys } from './held-keys.ts';
@@ -91,6 +91,7 @@ export class Executor {
       valueBytesMax: config.maxValueBytes,
       pagesStrings: context.pagesStrings,
       sizes: this.sizes,
+      prepareCursor: () => prepareCursor(engine),
       guard: undefined,
       draw: (count) => runtime.random.uint32() % count,
       onLarge: (bytes) => this.#running && onLarge(this.#running, bytes),
@@ -323,6 +324,7 @@ export class Executor {
   /** Removes some expired keys, and some that exceed the size limit. Returns true if more are due. */
   sweep(): boolean {
     try {
+      if (!prepareCursor(this.#engine)) return true;
       this.#sweep();
       const { caches, database } = this.#context;
       return this.eviction.step(caches[database], this.held === undefined) || this.options.sweptUntilMs <= this.nowMs;
@@ -482,7 +484,7 @@ export class Executor {
 
 /** Whether the transaction should run again, at another time or in another way. */
 export function isInterruption(error: unknown): boolean {
-  if (error === ELSEWHERE || error === TAKES_LONG || error === INDIVISIBLE) return true;
+  if (error === ELSEWHERE || error === TAKES_LONG || error === INDIVISIBLE || error === STILL_SORTING) return true;
   return [Locked, ColdRead, MemoryInUse, StillExpiring].some((kind) => error instanceof kind);
 }
 

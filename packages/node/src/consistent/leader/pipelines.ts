@@ -6,12 +6,12 @@
  * receipt, so the next leader answers with exactly those that were committed.
  */
 import { ColdRead, type DiskWait } from '@kvd/lsm/internal';
-import { MemoryInUse } from '../../resources/request-budget.ts';
+import { MemoryInUse, TAKES_LONG } from '../../resources/request-budget.ts';
 import { WORK_MS } from '../../resources/scheduler.ts';
 import type { GroupContext } from '../context.ts';
 import type { Request, Result, Transaction, TransactionsRequest } from '../protocol.ts';
 import { StillExpiring } from '../store/expiry.ts';
-import { ELSEWHERE, INDIVISIBLE, TAKES_LONG } from '../store/scope.ts';
+import { ELSEWHERE, INDIVISIBLE, STILL_SORTING } from '../store/scope.ts';
 import type { AcrossShards } from '../transactions/across-shards.ts';
 import { Locked } from '../transactions/locks.ts';
 import { refusal } from '../transactions/shard.ts';
@@ -149,7 +149,10 @@ export class Pipelines {
     }
     task.state = 'queued';
     this.#wait(pipeline, error, () => {
-      large.push(() => this.#resume(pipeline), error instanceof StillExpiring ? undefined : 1);
+      large.push(
+        () => this.#resume(pipeline),
+        error instanceof StillExpiring || error === STILL_SORTING ? undefined : 1,
+      );
       context.soon();
     });
   }

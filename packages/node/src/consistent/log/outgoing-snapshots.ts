@@ -13,7 +13,8 @@ import { FIRST_LOCAL_KEY } from './log-store.ts';
 import type { Partition } from './replica-storage.ts';
 
 const CHUNK_BYTES = 2 * 1024 * 1024;
-const CHUNK_RECORDS = 4096;
+/** A shard writes a chunk's records in one step. A database with one shard ingests it as a table. */
+const CHUNK_RECORDS = { ingested: 4096, written: 256 };
 const RECORDS_AT_ONCE = 128;
 export const SNAPSHOT_SILENCE_MS = 20_000;
 
@@ -92,11 +93,12 @@ export class OutgoingSnapshots {
     const [{ engine, prefix }, { snapshot }] = [transfer.partition, transfer];
     const builder = new TableImageBuilder(engine);
     const bytesMax = Math.min(CHUNK_BYTES, tableSizeBytesOf(engine), this.#context.fileTransfer.pieceBytesMax);
+    const recordsMax = this.#context.shards > 1 ? CHUNK_RECORDS.written : CHUNK_RECORDS.ingested;
     let [bytes, records] = [0, 0];
     const step = (): Buffer | undefined => {
       const from = transfer.lastKey ? { gt: transfer.lastKey } : { gte: bufferOf(prefix) };
       using cursor = engine.cursor({ ...from, lt: bufferOf(prefix + FIRST_LOCAL_KEY), snapshot, fillCache: false });
-      while (bytes < bytesMax && records < CHUNK_RECORDS) {
+      while (bytes < bytesMax && records < recordsMax) {
         transfer.isSent = !cursor.next();
         if (transfer.isSent) break;
         const { key, valueView } = cursor;

@@ -34,6 +34,8 @@ const READ_STEPS_AT_ONCE = 9;
 /** About as many elements as a page has. */
 const COPIED_PER_ITEM = 16;
 const SCANNED_KEY_WORK_BYTES = 2048;
+/** Listing a key takes as long as reading this many elements. */
+const ELEMENTS_PER_KEY = 4;
 const CLASSES = { hash: PagedHash, set: PagedHash, zset: PagedSortedSet, list: PagedList, stream: PagedStream };
 
 export class PagedStore extends Scope implements Store {
@@ -100,7 +102,7 @@ export class PagedStore extends Scope implements Store {
       const name = bufferOf(key);
       const steps = match.stepsFor(name);
       this.budget.work(steps);
-      for (let left = steps; left > SCANNED_KEY_WORK_BYTES; left -= SCANNED_KEY_WORK_BYTES) yield undefined;
+      for (let item = 1; item < ELEMENTS_PER_KEY + Math.floor(steps / SCANNED_KEY_WORK_BYTES); item++) yield undefined;
       yield match.matches(name) && isLive(this, name) ? name : undefined;
     }
   }

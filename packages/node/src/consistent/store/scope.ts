@@ -1,7 +1,7 @@
 /** What the collections of one transaction share: its keys, its time and its limits. */
 import { bytesIn, type Limits, refuse, type Rest, TooMuch, valueTooLarge } from '@kvd/redis';
 import { type BudgetLimits, RequestBudget } from '../../resources/request-budget.ts';
-import { tooManyChanges } from '../../resources/request-budget.ts';
+import { TAKES_LONG, tooManyChanges } from '../../resources/request-budget.ts';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import { Changes, type Records } from '../pages/changes.ts';
 import { KeyTable } from '../pages/key-table.ts';
@@ -12,8 +12,8 @@ const ELEMENT_BYTES = 64;
 
 /** Ends a run within one shard, without effect: it needs keys of others. */
 export const ELSEWHERE: TooMuch = new TooMuch('TRYAGAIN kvd: the request needs other shards');
-/** Ends a run without effect: it should run in steps. */
-export const TAKES_LONG: TooMuch = new TooMuch('TRYAGAIN kvd: the request has to run in steps');
+/** Ends a run without effect: it lists keys, and the engine has sorted some more of its memtable for that. */
+export const STILL_SORTING: TooMuch = new TooMuch('TRYAGAIN kvd: the latest keys are being sorted');
 /** Ends a run in steps without effect: it has to run at once. */
 export const INDIVISIBLE: TooMuch = new TooMuch('TRYAGAIN kvd: the request cannot run in steps');
 
@@ -37,6 +37,8 @@ export interface TransactionOptions extends BudgetLimits, Pick<Limits, 'valueByt
   /** Whether every member can read paged strings. */
   readonly pagesStrings: () => boolean;
   readonly sizes?: StepSizes;
+  /** Returns false after a step that has not yet made the next cursor quick. */
+  readonly prepareCursor?: () => boolean;
   guard?: Guard | undefined;
 }
 
@@ -57,6 +59,7 @@ export class Scope implements Limits {
   sweptUntilMs: number;
   readonly seeksQuickly = true;
   readonly sizes: StepSizes;
+  readonly prepareCursor: TransactionOptions['prepareCursor'];
   /** What a command does about long work: it does it at once, throws TAKES_LONG, or leaves it in `rest`. */
   onLongWork: 'run' | 'throw' | 'defer' = 'run';
   rest: Rest<unknown> | undefined = undefined;
@@ -72,6 +75,7 @@ export class Scope implements Limits {
     this.pagesStrings = options.pagesStrings;
     this.guard = options.guard;
     this.sizes = options.sizes ?? STEP_SIZES;
+    this.prepareCursor = options.prepareCursor;
   }
 
   isLong(items: number): boolean {

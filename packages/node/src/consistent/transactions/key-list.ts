@@ -35,6 +35,7 @@ export function* listKeys({ context, executor, partition, hold }: Shard, task: T
 function* encodeMatches(store: PagedStore, { pattern, bytesMax }: ListStep): Job<readonly Buffer[]> {
   const writer = new RespWriter();
   let [seen, count] = [0, 0];
+  while (store.prepareCursor?.() === false) yield;
   for (const name of store.matching(new Glob(pattern))) {
     if (++seen % (NAMES_PER_ITEM * store.sizes.items) === 0) yield;
     if (name === undefined) continue;

@@ -21,12 +21,23 @@ import type { DueRecord } from '../../replica/records/expiry-index.ts';
 import type { RecordKeeper } from '../../replica/records/record-keeper.ts';
 import { NO_SHARE, shareOf, shareOfOver } from '../../replica/records/record-share.ts';
 
+/** The engine is shown the tombstones of so many steps at a time. */
+const STEPS_PER_RUN = 4;
+
+interface Sweep {
+  /** The last element that was swept. */
+  readonly key: Buffer;
+  readonly removal: string;
+  /** The sweep began for another removal. */
+  readonly isAgain: boolean;
+  /** Where its latest steps began. */
+  readonly starts: readonly Buffer[];
+}
+
 export class RecordRemoval {
   readonly #keeper: RecordKeeper;
-  /**
-   * By key: how far its elements have been swept, and for which removal. `isAgain`: the sweep began for another removal.
-   */
-  readonly #sweptTo = new Map<string, { readonly key: Buffer; readonly removal: string; readonly isAgain: boolean }>();
+  /** By key. */
+  readonly #sweptTo = new Map<string, Sweep>();
 
   constructor(keeper: RecordKeeper) {
     this.#keeper = keeper;
@@ -101,6 +112,7 @@ export class RecordRemoval {
     // again, after this pass is done.
     const isAgain = before !== undefined && (before.isAgain || before.removal !== removal || tally.last === undefined);
     let [looks, bytes] = [0, 0];
+    const starts = before === undefined ? [prefix] : [...this.#passTombstones(before), before.key];
     using cursor = engine.cursor({ gt: before?.key ?? prefix, lt: prefixEnd(prefix) });
     while (cursor.next()) {
       const part = addressOfStorageKey(cursor.key, FAMILY.records);
@@ -114,11 +126,22 @@ export class RecordRemoval {
       tally.live += Number(left !== undefined && isShown(left, removed));
       tally.last = part;
       if (++looks < elementsMax) continue;
-      this.#sweptTo.set(name, { key: Buffer.from(cursor.key), removal, isAgain });
+      this.#sweptTo.set(name, { key: Buffer.from(cursor.key), removal, isAgain, starts });
       return { bytes, elements: looks };
     }
     this.#sweptTo.delete(name);
     if (!isAgain) summaries.swept(batch, address, tally.live);
     return { bytes, elements: looks };
+  }
+
+  /**
+   * The engine remembers runs of tombstones that a cursor has passed, and joins those that overlap. Otherwise the next
+   * listing of the slot would pass all of them in one step. Returns the starts that the next run needs.
+   */
+  #passTombstones({ starts, key }: Sweep): readonly Buffer[] {
+    if (starts.length < STEPS_PER_RUN) return starts;
+    using cursor = this.#keeper.stores.engine.cursor({ gt: starts[0], lte: key });
+    cursor.next();
+    return starts.slice(-1);
   }
 }

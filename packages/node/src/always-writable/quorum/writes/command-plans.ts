@@ -4,10 +4,9 @@
  */
 import { type CommandsOperation, isElement, type RequestHeader } from '@kvd/replication';
 import { fitted } from '../../../keyspaces/consistency.ts';
-import { MEMORY_IN_USE } from '../../../resources/request-budget.ts';
 import {
   DISK_FULL,
-  failed,
+  NO_MEMORY,
   NO_OWNER,
   NOT_IN_SYNC,
   OTHER_RING,
@@ -90,7 +89,7 @@ export class CommandPlans {
       return { plan, acceptsKeys: undeclared.guard(request, header, [], (key) => collectionSync.isBehind(key)) };
     }
     if (!this.#deps.replica.memory.admitsPreRead(request, request.operation as CommandsOperation))
-      return void this.#out.refuse(request, failed('rejected', MEMORY_IN_USE));
+      return void this.#out.refuse(request, NO_MEMORY);
     const { records, collections, hasScripts } = suspect ?? this.#look(request);
     const acceptsKeys = hasScripts ? undeclared.guard(request, header, collections, () => true) : undefined;
     const stale = collections.filter((each) => replicas.freshness !== 'current' || collectionSync.isBehind(each));

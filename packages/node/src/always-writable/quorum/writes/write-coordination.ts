@@ -10,6 +10,7 @@ import {
   type RequestHeader,
   restsOnHeld,
   slotOfAddress,
+  VersionVector,
   type WriteOutcome,
   wallMsOf,
   type ForwardedWrite,
@@ -19,6 +20,8 @@ import { valueBytesOf, WriteBatches, NOT_RUN } from '@kvd/replication/internal';
 import { collectionReads } from '../further-reads.ts';
 import { memoryShares } from '../../../settings/memory-shares.ts';
 import { isCurrent } from '../../replica/records/known-address.ts';
+import type { PermitAnswer } from '../../replica/memory-permits.ts';
+import { isPermitRequest } from '../../../requests/internal-operations.ts';
 import { CoordinatedReads } from '../reads/coordinated-reads.ts';
 import { type WriteReplicas, type WritePlan, planWrite, preReadOf } from '../routing/planner.ts';
 import {
@@ -26,6 +29,7 @@ import {
   HANDING_OVER,
   STOPPING,
   OVERLOADED,
+  NO_MEMORY,
   NOT_ACROSS,
   OTHER_GENERATION,
   OTHER_RING,
@@ -165,6 +169,10 @@ export class WriteCoordination {
     for (let i = 0; i < requests.length; i++) {
       const request = requests[i] as Received;
       const { slot, address, consistency, operation } = request;
+      if (operation.type === 'commands' && isPermitRequest(operation)) {
+        this.#deps.replica.memory.permits.ask(request, this.#answerPermit.bind(this, request));
+        continue;
+      }
       const refusal = ofAll ?? this.#refusalOf(request);
       const replicas = routes.of(slot, consistency.n).writes;
       if (refusal !== undefined) this.#finish(request, refusal);
@@ -173,6 +181,18 @@ export class WriteCoordination {
       else if (across.crosses('write', consistency, address)) this.#consultDatacenters(request, header, now);
       else this.#plan(request, header, replicas, now);
     }
+  }
+
+  #answerPermit(request: Received, answer: PermitAnswer): void {
+    const result = { applied: answer === 'send', value: undefined };
+    const outcome = {
+      status: 'ok',
+      context: VersionVector.EMPTY.encode(),
+      acknowledged: 0,
+      hinted: 0,
+      result,
+    } as const;
+    this.#deps.run(() => this.#finish(request, answer === 'stuck' ? NO_MEMORY : outcome));
   }
 
   /** Returns false if the write waits for the lease of its slot, or is refused. */
@@ -196,6 +216,7 @@ export class WriteCoordination {
   /** Refuses the writes that wait for a lease. */
   stop(): void {
     for (const write of this.leases.stop()) this.#finish(write, STOPPING);
+    this.#deps.replica.memory.permits.stop();
   }
 
   #refusalOf({ address, consistency, operation }: Received): Refusal | undefined {

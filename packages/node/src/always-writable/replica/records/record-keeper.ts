@@ -31,6 +31,7 @@ import {
 import { addPlainHash, PlainRecord, transientKey } from '@kvd/replication/internal';
 import type { DatabaseEngine } from './databases-in-use.ts';
 import { StillCounting } from '../transactions/transaction-limits.ts';
+import { dropUnapplied } from '../long-writes/unapplied-bundles.ts';
 import { ExpiredKeys } from './expired-keys.ts';
 import type { ExpiryIndex } from './expiry-index.ts';
 import type { Summaries } from '../collections/summaries.ts';
@@ -331,6 +332,7 @@ export class RecordKeeper {
     this.stores.expiry.drop(database, olderThan, batch);
     this.stores.over.drop(database, olderThan, batch);
     this.stores.summaries.drop(database, olderThan, batch);
+    dropUnapplied(database, olderThan, batch);
   }
 
   #heldShare(address: Uint8Array, held: HashedRecord): Share {

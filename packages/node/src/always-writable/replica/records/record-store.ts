@@ -96,6 +96,8 @@ export class RecordStore {
     isApart: () => false,
   };
   readonly receipts = new Receipts(() => this.#deps.dots.hybrid.highWater);
+  /** The slots that have a part of a long write, with the engine's refusal of the rest. Their reads throw that error. */
+  readonly partialSlots = new Map<number, Error>();
   readonly #deps: RecordStoreDependencies;
   /** For each slot, the latest time of any value received here that another node coordinated. */
   readonly #othersWroteAt = new Float64Array(SLOT_MAX + 1);
@@ -108,6 +110,8 @@ export class RecordStore {
   read(address: Uint8Array, options?: ReadOptions): Buffer | undefined {
     // No record has so long an address. The engine's error would be taken for corruption.
     if (address.length >= KEY_BYTES_MAX) return undefined;
+    const refusal = this.partialSlots.size === 0 ? undefined : this.partialSlots.get(slotOfAddress(address));
+    if (refusal !== undefined) throw refusal;
     try {
       return this.#deps.engine.getSync(transientKey(address, FAMILY.records), options);
     } catch (error) {

@@ -1,7 +1,7 @@
 /** What a key holds, read as a whole and written as a whole: all of it is in memory. */
 import { Buffer } from 'node:buffer';
 import { deadlineMsOf, type KeyType } from '@kvd/replication';
-import { type Element, NOTHING, refusalOfSize, TooMuch } from '@kvd/redis';
+import { atOnce, type Element, NOTHING, refusalOfSize, type Rest, TooMuch } from '@kvd/redis';
 import type { StoredElement } from '../transactions/touched-order.ts';
 import { putWith } from './key-writer.ts';
 import { StoredCollection } from '../transactions/collection.ts';
@@ -56,7 +56,7 @@ export function copyOf(element: StoredElement): CopiedElement {
   return { name: Buffer.from(element.name), value: Buffer.from(element.value), deadlineMs: deadlineMsOf(element) };
 }
 
-/** Replaces whatever the key held. */
+/** Replaces whatever the key held. An array of elements may be written in steps, as the command's last work. */
 export function writeContent(transaction: Transaction, key: Uint8Array, content: Content, deadlineMs?: number): void {
   if (content.type === 'string') {
     const [first] = content.elements;
@@ -64,13 +64,20 @@ export function writeContent(transaction: Transaction, key: Uint8Array, content:
     return;
   }
   transaction.delete(key);
-  addElements(transaction, key, content, deadlineMs);
+  const count = Array.isArray(content.elements) ? content.elements.length : 0;
+  transaction.endWith(count, addInSteps(transaction, key, content, deadlineMs));
 }
 
 export function addElements(transaction: Transaction, key: Uint8Array, content: Content, deadlineMs?: number): void {
+  atOnce(addInSteps(transaction, key, content, deadlineMs));
+}
+
+function* addInSteps(transaction: Transaction, key: Uint8Array, content: Content, deadlineMs?: number): Rest {
   const collection = transaction.open(key, content.type, StoredCollection);
-  for (const element of content.elements)
+  for (const element of content.elements) {
     collection.change(element.name, putWith(element.value, { deadline: element.deadlineMs }));
+    yield 1;
+  }
   if (deadlineMs === undefined) return;
   collection.settle();
   transaction.change(key, { type: 'expire', atMs: deadlineMs, answer: 'presence' });

@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { decodeAddress } from '@kvd/replication';
-import { after, type List, type Side, sliceOf } from '@kvd/redis';
+import { after, atOnce, type List, READS_PER_ITEM, type Rest, type Side, sliceOf } from '@kvd/redis';
 import { positionBetween } from './list-positions.ts';
 import { copyOf, deadlineOfKey, writeContent } from './contents.ts';
 import { ListSearch } from '../collections/list-search.ts';
@@ -100,8 +100,17 @@ export class StoredList extends StoredCollection implements List {
       const elements = Array.from(this.slice(first, count), copyOf);
       const { key } = decodeAddress(this.keyAddress);
       writeContent(transaction, key, { type: 'list', elements }, deadlineOfKey(transaction, key));
-    } else
-      for (const { name } of [...this.#fromEnd('left', first), ...this.#fromEnd('right', behind)]) this.remove(name);
+    } else transaction.endWith(first + behind, this.#removeEnds(first, behind));
+  }
+
+  *#removeEnds(left: number, right: number): Rest {
+    const names: Buffer[] = [];
+    for (const end of [this.#fromEnd('left', left), this.#fromEnd('right', right)])
+      for (const { name } of end) {
+        names.push(name);
+        yield 1 / READS_PER_ITEM;
+      }
+    yield* this.removeEach(names);
   }
 
   insert(value: Buffer, side: Side, pivot: Buffer): boolean {
@@ -116,7 +125,20 @@ export class StoredList extends StoredCollection implements List {
   }
 
   removeEqual(value: Buffer, most: number, reverse: boolean): number {
-    return this.#withFound(value, most, reverse, (names) => names.filter((name) => this.remove(name)).length);
+    return this.#withFound(value, most, reverse, (names) => {
+      const removal = this.#removeFound(names);
+      // The count of the deferred work replaces this one in the reply.
+      return this.transaction.isLong(names.length) ? (this.transaction.defer(removal) ?? 0) : atOnce(removal);
+    });
+  }
+
+  *#removeFound(names: readonly Buffer[]): Rest<number> {
+    let count = 0;
+    for (const name of names) {
+      if (this.remove(name)) count++;
+      yield 1;
+    }
+    return count;
   }
 
   /**

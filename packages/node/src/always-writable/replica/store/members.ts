@@ -7,18 +7,19 @@ import type {
   Hash,
   PageScan,
   Range,
+  Rest,
   ScoreEdge,
   SortedSet,
   WriteResult,
 } from '@kvd/redis';
-import { after, formatDouble, NOTHING, sliceOf } from '@kvd/redis';
+import { formatDouble, NOTHING, READS_PER_ITEM, sliceOf } from '@kvd/redis';
 import { type Bound, deadlineMsOf, prefixEnd } from '@kvd/replication';
 import { scanPage } from './element-cursor.ts';
 import { scoreOf } from '../collections/score-index.ts';
 import { orderOfScore, type ScoredMember } from '../../../keyspaces/score-order.ts';
 import { StoredCollection } from '../transactions/collection.ts';
 import { DELETE_HELD } from '../transactions/touched-record.ts';
-import { LARGE, REMOVED, StillCounting } from '../transactions/transaction-limits.ts';
+import { LARGE, REMOVED } from '../transactions/transaction-limits.ts';
 import { AS_OPERATION } from './key-writer.ts';
 
 /** Decimals that can be added exactly, in the units of a counter. */
@@ -56,9 +57,6 @@ const withScore = ({ name, value }: Element): Element<number> => ({ name, value:
 export function sortKeyAt({ score, member }: ScoreEdge): Buffer {
   return member === undefined ? (prefixEnd(orderOfScore(score, NOTHING)) as Buffer) : orderOfScore(score, member);
 }
-
-/** How far each waiting request has counted the range that it removes. */
-const COUNTED = new WeakMap<object, { readonly members: number; readonly next: Buffer }>();
 
 /** A score is decimal text: a register with additions on top, as a counter is. */
 export class StoredSortedSet extends StoredCollection implements SortedSet {
@@ -108,24 +106,25 @@ export class StoredSortedSet extends StoredCollection implements SortedSet {
       transaction.records.applyToKey(this.key, DELETE_HELD);
       return exactSize;
     }
-    // One member more than can be removed is enough to refuse the command.
-    const most = Math.floor(transaction.changesMax / REMOVED) + 1;
-    if (this.size >= most && transaction.mayRunAgain && !transaction.hasSeveralCommands) this.#checkSize(range);
-    const members = transaction.gather(sliceOf(this.byScore(range), 0, most));
-    this.removeAll(members.map(({ member }) => member));
+    const isLong = transaction.isLong(this.size);
+    // One member more than can be removed at once is enough to defer or to refuse the command.
+    const most = isLong ? transaction.sizes.longItems : Math.floor(transaction.changesMax / REMOVED);
+    const members = transaction.gather(sliceOf(this.byScore(range), 0, most + 1));
+    // The count of the deferred work replaces this one in the reply.
+    if (isLong && members.length > most) transaction.defer(this.#removeInSteps(range));
+    else this.removeAll(members.map(({ member }) => member));
     return members.length;
   }
 
-  /** Counts the range over several turns. Throws StillCounting, or TooMuch if one write cannot remove it. */
-  #checkSize({ from, until }: Range<ScoreEdge>): void {
-    const { transaction } = this;
-    let { members, next } = COUNTED.get(transaction.request) ?? { members: 0, next: from && sortKeyAt(from) };
-    for (const { order } of this.scored({ from: next, until: until && sortKeyAt(until) })) {
-      transaction.mayChange(++members * REMOVED);
-      if (members % LARGE > 0) continue;
-      COUNTED.set(transaction.request, { members, next: after(order) });
-      throw new StillCounting();
+  *#removeInSteps(range: Range<ScoreEdge>): Rest<number> {
+    const members: Buffer[] = [];
+    for (const { member } of this.byScore(range)) {
+      this.transaction.mayChange(members.push(member) * REMOVED);
+      this.transaction.budget.borrow(member.length);
+      yield 1 / READS_PER_ITEM;
     }
+    yield* this.removeEach(members);
+    return members.length;
   }
 
   #coversAll({ from, until }: Range<ScoreEdge>): boolean {

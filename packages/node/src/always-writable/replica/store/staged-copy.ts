@@ -9,7 +9,7 @@ import { asBuffer } from '@kvd/replication/internal';
 import { removedIn } from '../collections/visibility.ts';
 import { StoredCollection } from '../transactions/collection.ts';
 import type { Transaction } from '../transactions/transaction.ts';
-import { addElements, type CopiedElement, copyOf, deadlineOfKey, writeContent } from './contents.ts';
+import { addElements, type CopiedElement, copyOf, deadlineOfKey } from './contents.ts';
 import { putWith } from './key-writer.ts';
 
 const PAGE = { elements: 1000, bytes: 2 * 1024 * 1024 } as const;
@@ -47,9 +47,10 @@ export function copyPage(transaction: Transaction, keys: CopyKeys, from: Buffer)
     next = after(element.name);
     break;
   }
-  if (from.length === 0 || transaction.typeOf(target) === undefined)
-    writeContent(transaction, target, { type, elements }, deadlineOfKey(transaction, staged));
-  else {
+  if (from.length === 0 || transaction.typeOf(target) === undefined) {
+    transaction.delete(target);
+    addElements(transaction, target, { type, elements }, deadlineOfKey(transaction, staged));
+  } else {
     const copied = transaction.open(target, type, StoredCollection);
     addElements(transaction, target, { type, elements: elements.filter(({ name }) => !copied.has(name)) });
   }

@@ -1,6 +1,6 @@
 /** A hash, set, sorted set, list or stream as a command sees it: the stored elements, with the transaction's changes on top. */
 import { Buffer } from 'node:buffer';
-import { after, type Collection, type Limits, type Range, type RdbElement, sliceOf } from '@kvd/redis';
+import { after, type Collection, type Limits, type Range, type RdbElement, type Rest, sliceOf } from '@kvd/redis';
 import type { Bound, DottedRecord, KeyType, LiveValue, OperationResult, SingleOperation } from '@kvd/replication';
 import { deadlineMsOf, KEY_TYPES, siblings, STREAM_ENTRY, visibleElement } from '@kvd/replication';
 import { BY_SCORE } from '../collections/order-cache.ts';
@@ -216,7 +216,15 @@ export class StoredCollection implements Collection {
       return;
     }
     this.transaction.mayChange(names.length * REMOVED);
-    for (const name of names) this.remove(name);
+    if (this.transaction.isLong(names.length)) this.transaction.defer(this.removeEach(names));
+    else for (const name of names) this.remove(name);
+  }
+
+  *removeEach(names: readonly Uint8Array[]): Rest {
+    for (const name of names) {
+      this.remove(name);
+      yield 1;
+    }
   }
 
   watch(): void {

@@ -1,6 +1,6 @@
 /** What the collections of one transaction share: its records, its limits, its time and its random numbers. */
 import { Buffer } from 'node:buffer';
-import { bytesIn, type Limits, TooMuch } from '@kvd/redis';
+import { atOnce, bytesIn, type Limits, type Rest, TooMuch } from '@kvd/redis';
 import { databaseOfAddress, type KeyType, VersionVector, type WatchedState } from '@kvd/replication';
 import type { Engine } from '@kvd/lsm';
 import type { DiskWait } from '@kvd/lsm/internal';
@@ -8,7 +8,7 @@ import type { Summaries } from '../collections/summaries.ts';
 import { RequestBudget } from '../../../resources/request-budget.ts';
 import type { TouchedKey } from './touched-record.ts';
 import { GATHERED_MAX, PASSED_IN_ALL, TOO_MANY_TO_GATHER, TOO_MANY_TO_PASS } from './transaction-limits.ts';
-import { tooManyChanges } from '../../../resources/request-budget.ts';
+import { TAKES_LONG, tooManyChanges } from '../../../resources/request-budget.ts';
 import { type TransactionDependencies, WorkingSet } from './working-set.ts';
 import { isReadOnly, mayLackElements, type Planned } from '../../../requests/stages.ts';
 
@@ -45,6 +45,9 @@ export class TransactionScope implements Limits {
   #draws = 0;
   /** The bytes of the keys that the commands copy as a whole: see contents.ts. */
   copiedBytes = 0;
+  /** What a command does about long work: it throws TAKES_LONG, or leaves it in `rest`. */
+  onLongWork: 'throw' | 'defer' = 'throw';
+  rest: Rest<unknown> | undefined = undefined;
 
   constructor(dependencies: TransactionDependencies, request: Planned) {
     this.#deps = dependencies;
@@ -105,6 +108,44 @@ export class TransactionScope implements Limits {
     return !mayLackElements(this.request) && !isReadOnly(this.request.operation);
   }
 
+  get sizes(): TransactionDependencies['sizes'] {
+    return this.#deps.sizes;
+  }
+
+  /** A pipeline is split instead. A script cannot pause, and a repeated write must not wait for another failure. */
+  isLong(items: number): boolean {
+    if (items <= this.#deps.sizes.longItems || this.rest !== undefined) return false;
+    return !(
+      this.isPipelined ||
+      this.records.hasScripts ||
+      this.records.isRepeated ||
+      isReadOnly(this.request.operation)
+    );
+  }
+
+  defer(rest: Rest<unknown>): null {
+    if (this.onLongWork === 'throw') throw TAKES_LONG;
+    this.rest = rest;
+    return null;
+  }
+
+  /** Does the command's last work, on so many elements, now or in steps. */
+  endWith(items: number, work: Rest): void {
+    if (this.isLong(items)) this.defer(work);
+    else atOnce(work);
+  }
+
+  /** Does a step of `rest`, as part of its command. */
+  runRest(): IteratorResult<number, unknown> {
+    const rest = this.rest as Rest<unknown>;
+    return this.run(() => {
+      let next = rest.next();
+      for (let items = 0; !next.done && (items += next.value) < this.sizes.items; ) next = rest.next();
+      if (next.done) this.rest = undefined;
+      return next;
+    });
+  }
+
   mayChange(records: number): void {
     if (records > this.changesMax) throw tooManyChanges(this.changesMax);
   }
@@ -126,20 +167,26 @@ export class TransactionScope implements Limits {
     if (this.#passed > (this.#deps.passedMax ?? PASSED_IN_ALL)) throw new TooMuch(TOO_MANY_TO_PASS);
   }
 
-  /** Runs one command: what it throws undoes all that it has changed. */
+  /** Runs one command: what it throws undoes all that it has changed. If it leaves a `rest`, it stays open. */
   run<Result>(command: () => Result): Result {
-    let hasSucceeded = false;
     try {
       const result = command();
+      if (this.rest !== undefined) return result;
       for (const collection of this.#written) collection.settle();
-      hasSucceeded = true;
+      this.#endCommand(true);
       return result;
-    } finally {
-      this.#written = [];
-      this.#gathered = 0;
-      this.records.endCommand(hasSucceeded);
-      this.budget.endCommand();
+    } catch (error) {
+      this.#endCommand(false);
+      throw error;
     }
+  }
+
+  #endCommand(hasSucceeded: boolean): void {
+    this.rest = undefined;
+    this.#written = [];
+    this.#gathered = 0;
+    this.records.endCommand(hasSucceeded);
+    this.budget.endCommand();
   }
 
   /** Notes that the collection's header must be written at the end of the command. */

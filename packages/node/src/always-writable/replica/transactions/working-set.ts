@@ -47,11 +47,12 @@ import {
 import { Refused, TooMuch } from '@kvd/redis';
 import { textOf } from '../collections/order-cache.ts';
 import { hasHeader, isOfCounter, removedIn } from '../collections/visibility.ts';
+import type { LongWriteSizes } from '../long-writes/long-writes.ts';
 import type { KnownRecords } from '../records/record-keeper.ts';
 import type { BudgetLimits, RequestBudget } from '../../../resources/request-budget.ts';
 import type { Touched } from './touched-order.ts';
 import { StringDraft } from './string-draft.ts';
-import { blindPut, subkeyOf, TouchedKey } from './touched-record.ts';
+import { blindPut, isSame, subkeyOf, TouchedKey } from './touched-record.ts';
 import { fitsEngine } from '../records/known-address.ts';
 import type { RecordStore, RecordStoreDependencies } from '../records/record-store.ts';
 import { changedSince, NAME_TOO_LONG } from './transaction-limits.ts';
@@ -83,6 +84,7 @@ export interface TransactionDependencies
   /** Records that one request may write. */
   readonly changesMax: number;
   readonly limits: BudgetLimits;
+  readonly sizes: LongWriteSizes;
   /** The slot's collection summaries may include elements lost to corruption, or miss elements that have arrived since. */
   readonly isUncounted: boolean;
   /** For a repeated write: whether it may run although the key has changed since it was first sent. */
@@ -111,7 +113,7 @@ export class WorkingSet {
   /** What other nodes hold, by address. */
   readonly #seen: Map<string, ReplicaItem[]> | undefined;
   readonly #keys = new Map<string, TouchedKey>();
-  #writtenRecords = 0;
+  writtenRecords = 0;
   /** The previous state of each record that the current command has changed. */
   #undo: { readonly key: TouchedKey; readonly touched: Touched; readonly record: DottedRecord | undefined }[] = [];
 
@@ -138,6 +140,10 @@ export class WorkingSet {
 
   keyAddresses(): readonly Uint8Array[] {
     return Array.from(this.#keys.values(), (key) => key.address);
+  }
+
+  areKeysAsRead(): boolean {
+    return [...this.#keys.values()].every(({ own }) => isSame(own.held, this.#deps.own.held(own.address, true)));
   }
 
   key(address: Uint8Array): TouchedKey {
@@ -386,7 +392,7 @@ export class WorkingSet {
   #set(key: TouchedKey, touched: Touched, record: DottedRecord): void {
     const { changesMax } = this.#deps;
     if (touched.isWritten) this.#budget.work(REWRITE_WORK_BYTES);
-    else if (++this.#writtenRecords > changesMax) throw tooManyChanges(changesMax);
+    else if (++this.writtenRecords > changesMax) throw tooManyChanges(changesMax);
     touched.isWritten = true;
     let bytes = 0;
     for (const value of record.values) bytes += value.bytes?.length ?? 0;
@@ -402,23 +408,44 @@ export class WorkingSet {
   /** The records that were changed, those of keys first. */
   changes(): readonly Changed[] {
     const changes: Changed[] = [];
-    const add = ({ address, held, decoded }: Touched, state: DottedRecord | undefined, isForced: boolean): void => {
-      const record = state && encodeRecord(state);
-      if (record !== undefined && (isForced || !held?.equals(record)))
-        changes.push({ address, held, record, known: { before: decoded, state } });
-    };
-    for (const key of this.#keys.values()) {
-      const { own, mustReplicate, type } = this.withoutDraft(key);
-      if (key.hasUnnamedElements && type !== undefined && type !== 'string') this.writeHeader(key, type, true);
-      if (own.record !== own.before || mustReplicate) add(own, own.record, mustReplicate);
-    }
-    for (const key of this.#keys.values()) {
-      // What was removed with its collection is taken away by each node in its own time.
-      for (const element of key.elements.values())
-        if (element.record !== element.before) add(element, notRemoved(key, element.address, element.record), false);
-    }
+    for (const key of this.#keys.values()) this.#addKey(changes, key);
+    for (const key of this.#keys.values())
+      for (const element of key.elements.values()) addElement(changes, key, element);
     return changes;
   }
+
+  *changesInSteps(recordsPerStep: number): Generator<undefined, readonly Changed[]> {
+    const changes: Changed[] = [];
+    let seen = 0;
+    for (const key of this.#keys.values()) {
+      this.#addKey(changes, key);
+      if (++seen % recordsPerStep === 0) yield;
+    }
+    for (const key of this.#keys.values())
+      for (const element of key.elements.values()) {
+        addElement(changes, key, element);
+        if (++seen % recordsPerStep === 0) yield;
+      }
+    return changes;
+  }
+
+  #addKey(changes: Changed[], key: TouchedKey): void {
+    const { own, mustReplicate, type } = this.withoutDraft(key);
+    if (key.hasUnnamedElements && type !== undefined && type !== 'string') this.writeHeader(key, type, true);
+    if (own.record !== own.before || mustReplicate) add(changes, own, own.record, mustReplicate);
+  }
+}
+
+/** What was removed with its collection is taken away by each node in its own time. */
+function addElement(changes: Changed[], key: TouchedKey, element: Touched): void {
+  if (element.record !== element.before) add(changes, element, notRemoved(key, element.address, element.record), false);
+}
+
+function add(changes: Changed[], touched: Touched, state: DottedRecord | undefined, isForced: boolean): void {
+  const { address, held, decoded } = touched;
+  const record = state && encodeRecord(state);
+  if (record !== undefined && (isForced || !held?.equals(record)))
+    changes.push({ address, held, record, known: { before: decoded, state } });
 }
 
 /** What was not removed of an element with its collection. */

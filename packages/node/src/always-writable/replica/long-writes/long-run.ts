@@ -1,0 +1,59 @@
+/** Runs the commands of a long write in steps. Their changes stay in the transaction's working set. */
+import type { CommandsOperation, SequenceResult } from '@kvd/replication';
+import { Holding } from '../../../resources/memory-account.ts';
+import type { ReplicaDependencies } from '../dependencies.ts';
+import type { UnfinishedCommands } from '../replica-contract.ts';
+import type { ReplicatedStore } from '../store/replicated-store.ts';
+import type { Changed } from '../transactions/working-set.ts';
+import type { Job } from './long-writes.ts';
+
+/** So many records are encoded in the time that one takes to change. */
+const ENCODED_PER_ITEM = 8;
+
+export interface CommandsRun {
+  /** Undefined if a watched key has changed. */
+  readonly results: readonly SequenceResult[] | undefined;
+  readonly items: readonly Changed[];
+}
+
+export interface LongRun {
+  readonly transaction: ReplicatedStore;
+  /** Throws what the commands have thrown. */
+  readonly outcome: () => CommandsRun;
+}
+
+/** Between two steps, the transaction's memory counts, and a slow disk reads ahead. */
+export function* runInSteps(deps: ReplicaDependencies, transaction: ReplicatedStore): Job<LongRun> {
+  const { diskWait, budget } = transaction;
+  const [steps, memory] = [stepsOf(deps, transaction), new Holding(deps.memory.account, 'changes')];
+  try {
+    for (;;) {
+      memory.release();
+      // This extends the lease of dots before it is used up.
+      deps.dots.whenReady(() => {});
+      const { done, value } = diskWait.run(() => steps.next());
+      if (done) return { transaction, outcome: () => value };
+      memory.set(budget.keptBytes);
+      yield diskWait.isReady() ? undefined : (resume) => diskWait.whenLoaded(resume);
+    }
+  } catch (error) {
+    const outcome = (): never => {
+      throw error;
+    };
+    return { transaction, outcome };
+  } finally {
+    memory.release();
+    transaction.rest?.return(undefined);
+  }
+}
+
+function* stepsOf(deps: ReplicaDependencies, transaction: ReplicatedStore): Generator<undefined, CommandsRun> {
+  const [{ records }, operation] = [transaction, transaction.request.operation as CommandsOperation];
+  let results: CommandsRun['results'];
+  for (const { address } of operation.watched) transaction.watch(address);
+  if (transaction.areUnchanged(operation.watched)) {
+    const commands = deps.commands(transaction, operation) as UnfinishedCommands;
+    for (results = commands.goOn(); results === undefined; results = commands.goOn()) yield;
+  }
+  return { results, items: yield* records.changesInSteps(ENCODED_PER_ITEM * deps.longWriteSizes.items) };
+}

@@ -1,0 +1,192 @@
+/**
+ * An atomic write of many records runs in steps. It holds its slot, not the node.
+ *
+ *   coordinator: run the commands ─┐
+ *                                  ├─► log the bundle as one value ─► store its records ─► delete that value
+ *   other owner: check the bundle ─┘
+ *
+ * Invariants:
+ * - One long write runs at a time. Requests for its slot wait, in order, from when it is queued until it ends.
+ * - Background work pauses while it runs, so that no job sees or changes a part of it.
+ * - Once the bundle is logged, the write happens. After a crash or a refused batch, it is replayed (unapplied-bundles.ts).
+ */
+import { type Durability, type Engine, WriteBatch } from '@kvd/lsm';
+import { type ReplicaItem, slotOfAddress } from '@kvd/replication';
+import { LONG_WORK_MS } from '../../../peers/peer-health.ts';
+import { Fifo } from '../../../runtime/fifo.ts';
+import { NextStep } from '../../../runtime/next-step.ts';
+import type { ReplicaDependencies } from '../dependencies.ts';
+import { isCurrent } from '../records/known-address.ts';
+import type { RecordStore } from '../records/record-store.ts';
+import { unappliedBundles, unappliedKey } from './unapplied-bundles.ts';
+
+/** A job yields after each step. If it yields a function, its next step waits until that calls back. */
+export type Job<Value = void> = Generator<undefined | ((resume: () => void) => void), Value>;
+
+export interface LongWriteSizes {
+  /** A write of more elements is long. */
+  readonly longItems: number;
+  /** The elements or commands of one step: about a millisecond. */
+  readonly items: number;
+}
+
+export const LONG_WRITE_SIZES: LongWriteSizes = { longItems: 1024, items: 32 };
+export const TINY_LONG_WRITES: LongWriteSizes = { longItems: 2, items: 1 };
+/** A larger bundle is stored at once, because the memory plan has no room for another copy of it. */
+const LOGGED_BYTES_MAX = 16 * 1024 * 1024;
+const REPLAY_AFTER_MS = 1000;
+
+/** The records of a logged bundle, and how to store each. */
+export interface Application<Item extends ReplicaItem = ReplicaItem> {
+  readonly address: Uint8Array;
+  readonly items: readonly Item[];
+  put(batch: WriteBatch, item: Item): void;
+}
+
+export class LongWrites {
+  /** False while any slot is held. */
+  isIdle = true;
+  /** The slot of the write that is running. */
+  runningSlot: number | undefined;
+  /** Stores a record whose stored state is unknown. */
+  readonly mergeRecord: Application['put'];
+  readonly #deps: ReplicaDependencies;
+  readonly #store: RecordStore;
+  readonly #queue = new Fifo<{ readonly slot: number; readonly job: Job }>();
+  /** By held slot, the requests that wait for it. */
+  readonly #held = new Map<number, (() => void)[]>();
+  readonly #replayLater: NextStep;
+  #announcedMs = 0;
+
+  constructor(dependencies: ReplicaDependencies, store: RecordStore, mergeRecord: Application['put']) {
+    this.#deps = dependencies;
+    this.#store = store;
+    this.mergeRecord = mergeRecord;
+    this.#replayLater = new NextStep(dependencies.timers, () => this.replay());
+  }
+
+  holds(slot: number): boolean {
+    return this.#held.has(slot);
+  }
+
+  /** The slot must be held. Another long write may hold it again by the time that `resume` is called. */
+  wait(slot: number, resume: () => void): void {
+    this.#held.get(slot)?.push(resume);
+  }
+
+  /** The slot must not be held. The job must not throw. */
+  start(slot: number, job: Job): void {
+    this.#held.set(slot, []);
+    this.#queue.push({ slot, job });
+    if (!this.isIdle) return;
+    this.isIdle = false;
+    this.#announcedMs = this.#deps.clock.monotonicMs();
+    this.#later();
+  }
+
+  /** Otherwise the records are stored at once. A nearly full disk takes deletes, but would refuse their bundle. */
+  mayLog(bundleBytes: number): boolean {
+    const isDiskWell = this.#store.partialSlots.size === 0 && !this.#deps.engine.stats().space.isLow;
+    return isDiskWell && bundleBytes <= LOGGED_BYTES_MAX;
+  }
+
+  /** Finishes the bundles that are logged, but not completely stored. Call it before the first request. */
+  replay(): void {
+    const { engine, generations, unreadable, probe } = this.#deps;
+    const { partialSlots } = this.#store;
+    if ([...partialSlots.keys()].some((slot) => this.holds(slot))) return this.#replayLater.after(REPLAY_AFTER_MS);
+    partialSlots.clear();
+    try {
+      for (const { address, items } of unappliedBundles(engine)) {
+        const slot = slotOfAddress(address);
+        if (!isCurrent(address, generations) || this.holds(slot)) continue;
+        probe('long-write-replayed');
+        this.start(
+          slot,
+          this.apply({ address, items, put: this.mergeRecord }, 'memory', () => {}),
+        );
+      }
+    } catch (error) {
+      unreadable(error);
+    }
+  }
+
+  /** Stores the records of a logged bundle. `done` is called when they are durable, or some of them will not be soon. */
+  *apply<Item extends ReplicaItem>(
+    { address, items, put }: Application<Item>,
+    durability: Durability,
+    done: (error?: Error) => void,
+  ): Job {
+    const { engine, keeper, generations, longWriteSizes: sizes } = this.#deps;
+    const [slot, batch] = [slotOfAddress(address), new WriteBatch()];
+    let failure: Error | undefined;
+    const store = (some: readonly Item[]): Error | undefined => {
+      try {
+        keeper.together(batch.clear().useReserve(), () => {
+          for (const item of some) put(batch, item);
+        });
+      } catch (error) {
+        // The repair of corruption takes over an unreadable record. Its neighbours are still stored.
+        failure ??= error as Error;
+        this.#store.undo(slot);
+        return some.length === 1 ? undefined : some.map((item) => store([item])).find(Boolean);
+      }
+      return commitNow(engine, batch);
+    };
+    for (let at = 0; at < items.length; at += sizes.items) {
+      yield;
+      // After a flush, the bundle stays for the kept copy. It is dropped with its generation.
+      if (!isCurrent(address, generations)) return engine.commit(batch.clear(), durability, done);
+      const refusal = store(items.slice(at, at + sizes.items));
+      if (refusal === undefined) continue;
+      this.#store.undo(slot);
+      this.#store.partialSlots.set(slot, refusal);
+      this.#replayLater.after(REPLAY_AFTER_MS);
+      return done(refusal);
+    }
+    this.#deps.probe('long-write');
+    batch.clear().useReserve().waitForRoom().delete(unappliedKey(address));
+    engine.commit(batch, durability, (error) => done(error ?? failure));
+  }
+
+  stop(): void {
+    this.#replayLater.stop();
+  }
+
+  readonly #later = (): void => this.#deps.scheduler.later(this.#step);
+
+  readonly #step = (): void => {
+    const { scheduler, clock, announceLongWork } = this.#deps;
+    const { slot, job } = this.#queue.first as { readonly slot: number; readonly job: Job };
+    if (this.#replayLater.isStopped) return void job.return();
+    this.runningSlot = slot;
+    scheduler.pauseBackground();
+    const { done, value: wait } = job.next();
+    const nowMs = clock.monotonicMs();
+    if (nowMs - this.#announcedMs >= LONG_WORK_MS) {
+      this.#announcedMs = nowMs;
+      announceLongWork();
+    }
+    if (done) this.#end(slot);
+    else if (wait === undefined) this.#later();
+    else wait(this.#later);
+  };
+
+  #end(slot: number): void {
+    const waiting = this.#held.get(slot) ?? [];
+    this.#held.delete(slot);
+    this.#queue.shift();
+    this.runningSlot = undefined;
+    for (const resume of waiting) resume();
+    this.#deps.scheduler.resumeBackground();
+    this.isIdle = this.#queue.length === 0;
+    if (!this.isIdle) this.#later();
+  }
+}
+
+/** Returns the engine's refusal, which comes within the call or not at all. */
+export function commitNow(engine: Engine, batch: WriteBatch): Error | undefined {
+  let refusal: Error | undefined;
+  engine.commit(batch, 'memory', (error) => void (refusal = error));
+  return refusal;
+}
