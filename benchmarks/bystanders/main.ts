@@ -23,13 +23,14 @@ const HELP = `npm run bench -- bystanders [flags]
   --port N          the first port (7600)
   --plot FILE       write an SVG
   --json            print the results as JSON
-  --counted         count the work that a request waits for in simulated time, with N keys and ten times as many`;
+  --counted         count the work that a request waits for in simulated time, with N keys and ten times as many
+  --stacks          with --counted, show what ran during the longest waits`;
 
 const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
 const { values } = parseArgs({
   options: {
     ...{ systems: text, events: text, keys: text, rate: text, aftermath: text, checkout: text },
-    ...{ port: text, plot: text, json: flag, counted: flag, help: flag },
+    ...{ port: text, plot: text, json: flag, counted: flag, stacks: flag, help: flag },
   },
 });
 const events = choose(NAMES, values.events);
@@ -45,20 +46,18 @@ function numberOf(name: 'keys' | 'rate' | 'aftermath' | 'port', otherwise: numbe
 async function count(): Promise<void> {
   const keys = numberOf('keys', COUNTED_KEYS);
   for (const system of choose(SYSTEMS, values.systems)) {
-    const counted = await countWaits({ system, keys, events });
+    const counted = await countWaits({ system, keys, events, hasStacks: values.stacks });
     const rows = counted.map(({ event, small, large }) => [
       event,
       `${small.waited}`,
       `${large.waited}`,
       (large.waited / small.waited).toFixed(2),
-      `${large.longestStep}`,
     ]);
-    for (const { event, small, large } of counted)
-      if (large.waited > 2 * small.waited) console.error(`${event}: ${large.stack}\n`);
+    if (values.stacks) for (const { event, large } of counted) console.error([event, ...large.stacks].join('\n  '));
     console.log(
       values.json
         ? JSON.stringify({ system, counted })
-        : `${table([system, `${keys} keys`, `${10 * keys} keys`, 'ratio', 'longest step'], rows)}\n`,
+        : `${table([system, `${keys} keys`, `${10 * keys} keys`, 'ratio'], rows)}\n`,
     );
   }
 }

@@ -4,17 +4,26 @@ import { parseAst } from 'rolldown/parseAst';
 
 /** The work so far, and the work at which the next stack is sampled. */
 export const work: Float64Array = Float64Array.of(0, Infinity);
-/** The stacks within the running event. Whoever ends the event takes them. */
-export const stacks: string[] = [];
-export const SAMPLE_EVERY = 150_000;
+export const samples: { readonly at: number; readonly stack: string }[] = [];
+const SAMPLE_EVERY = 20_000;
 
 function sampleStack(): void {
   work[1] = (work[0] as number) + SAMPLE_EVERY;
-  const frames = new Error().stack?.matchAll(/at (?:\S+\.)?(\S+) .*?packages.*\/([\w-]+)\.ts/g) ?? [];
-  stacks.push(Array.from(frames, ([, name, file]) => `${file}:${name}`).join(' < '));
+  samples.push({ at: work[0] as number, stack: new Error().stack as string });
 }
 
-Error.stackTraceLimit = 30;
+/** The commonest of the sampled stacks between two amounts of work, by their outer frames. */
+export function stacksBetween(from: number, to: number): readonly string[] {
+  const stacks = samples.flatMap(({ at, stack }) => {
+    if (at < from || at > to) return [];
+    const frames = stack.matchAll(/packages\/(?:node|replication)\/.*\/([\w-]+)\.ts/g);
+    return [...new Set(Array.from(frames, ([, file]) => file))].slice(-8).join(' < ');
+  });
+  const common = [...Map.groupBy(stacks, (stack) => stack).values()].sort((a, b) => b.length - a.length);
+  return common.slice(0, 6).map(({ length, 0: stack }) => `${length * SAMPLE_EVERY} ${stack}`);
+}
+
+Error.stackTraceLimit = 60;
 Object.assign(globalThis, { countedWork: work, sampleStack });
 
 const COUNTED = /\/packages\/\w+\/src\/(?!testing\/).*\.ts$/;

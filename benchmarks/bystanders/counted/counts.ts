@@ -8,14 +8,14 @@ export interface Task {
   readonly system: string;
   readonly keys: number;
   readonly events: readonly string[];
+  readonly hasStacks?: boolean | undefined;
 }
 
 export interface Wait {
   /** The most work between a small request's arrival and its reply. */
   readonly waited: number;
-  /** The approximate work of the longest callback, and the stack in its middle. */
-  readonly longestStep: number;
-  readonly stack: string;
+  /** What ran during that wait, if the task asks for stacks. */
+  readonly stacks: readonly string[];
 }
 
 export interface Counted {

@@ -1,7 +1,7 @@
 /** The process that counts for one system. It takes a `Task` as its argument, and prints `Counted[]`, both as JSON. */
 import { Bystanders } from '../client.ts';
 import { runEvents, setUp } from '../events.ts';
-import { SAMPLE_EVERY, work } from './count-work.ts';
+import { samples, stacksBetween, work } from './count-work.ts';
 import type { Counted, Task, Wait } from './counts.ts';
 import { SimulatedSite, WORK_PER_MS } from './simulated-site.ts';
 
@@ -10,7 +10,7 @@ const INTERVAL_MS = 7;
 const AFTERMATH_MS = 750;
 const IDLE_WORK = 0.1 * WORK_PER_MS * AFTERMATH_MS;
 
-const { system, keys, events } = JSON.parse(process.argv[2] as string) as Task;
+const { system, keys, events, hasStacks } = JSON.parse(process.argv[2] as string) as Task;
 const [small, large] = [await count(keys), await count(10 * keys)];
 const counted = [...small].map(([event, most]): Counted => ({ event, small: most, large: large.get(event) as Wait }));
 console.log(JSON.stringify(counted));
@@ -24,9 +24,10 @@ async function count(keys: number): Promise<ReadonlyMap<string, Wait>> {
   const stage = { ...(await setUp(site, system, keys)), largeValues: keys / 100 };
   const bystanders = new Bystanders(site.dial(0), 16);
   await runEvents(stage, events, async (name, largeWork) => {
-    const requests: Promise<number>[] = [];
+    const requests: Promise<{ from: number; waited: number }>[] = [];
     let isDone = false;
-    site.longestEvent = [];
+    samples.length = 0;
+    if (hasStacks) work[1] = 0;
     const done = largeWork().then(async () => {
       for (let before = -Infinity; (work[0] as number) - before > IDLE_WORK; await site.wait(AFTERMATH_MS))
         before = work[0] as number;
@@ -37,12 +38,12 @@ async function count(keys: number): Promise<ReadonlyMap<string, Wait>> {
       await site.wait(INTERVAL_MS);
       // The request has arrived during the work that made its timer late.
       const from = Math.max(before, (work[0] as number) - (site.world.nowMs - dueMs) * WORK_PER_MS);
-      requests.push(bystanders.request().then(() => Math.round((work[0] as number) - from)));
+      requests.push(bystanders.request().then(() => ({ from, waited: Math.round((work[0] as number) - from) })));
     }
     await done;
-    const waited = (await Promise.all(requests)).reduce((a, b) => Math.max(a, b));
-    const { length, [length >> 1]: stack = '' } = site.longestEvent;
-    most.set(name, { waited, longestStep: length * SAMPLE_EVERY, stack });
+    const { from, waited } = (await Promise.all(requests)).reduce((a, b) => (a.waited < b.waited ? b : a));
+    most.set(name, { waited, stacks: stacksBetween(from, from + waited) });
+    work[1] = Infinity;
   });
   isOver = true;
   await running;

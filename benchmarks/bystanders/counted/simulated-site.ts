@@ -5,10 +5,12 @@ import { runtimeOf, START_MS } from '../../work/cluster.ts';
 import { World } from '../../work/world.ts';
 import type { Dial } from '../client.ts';
 import type { Site } from '../events.ts';
-import { SAMPLE_EVERY, stacks, work } from './count-work.ts';
+import { work } from './count-work.ts';
 
 /** About the speed of a real node. */
 export const WORK_PER_MS = 25_000;
+/** A regular round of anti-entropy would fall into different events of the two runs. */
+const NO_REGULAR_ROUNDS_MS = 3_600_000;
 const [HOST, PORT] = ['127.0.0.1', 7379];
 
 interface Thread {
@@ -19,8 +21,6 @@ interface Thread {
 export class SimulatedSite implements Site {
   readonly nodes: number;
   readonly world: World;
-  /** The stacks of the longest event so far. */
-  longestEvent: readonly string[] = [];
   readonly #running: KvdNode[] = [];
   readonly #threads: Thread[] = [];
   /** An event belongs to the node that reads its clock. */
@@ -32,7 +32,7 @@ export class SimulatedSite implements Site {
   constructor(nodes: number) {
     this.nodes = nodes;
     this.world = new World({
-      afterEvent: () => this.#endEvent(),
+      afterEvent: () => void this.#settle(this.#current),
       beforeDeferred: () => {
         for (const thread of this.#threads) thread.turnMs = 0;
       },
@@ -54,7 +54,7 @@ export class SimulatedSite implements Site {
     const initialMembers = Array.from({ length: this.nodes }, (_, i) => `n${i}=${HOST}:${PORT + i}`).join();
     const wayIn = node < this.nodes ? { initialMembers } : { initialMembers: '', join: `${HOST}:${PORT}` };
     const config = { id: `n${node}`, host: HOST, port: PORT + node, dataDirectory: '/data', ...wayIn };
-    this.#running[node] = new KvdNode(config, this.#runtime());
+    this.#running[node] = new KvdNode({ ...config, antiEntropyIntervalMs: NO_REGULAR_ROUNDS_MS }, this.#runtime());
     return this.#running[node].start();
   }
 
@@ -79,18 +79,12 @@ export class SimulatedSite implements Site {
     };
   }
 
-  #endEvent(): void {
-    this.#settle(this.#current);
-    if (stacks.length > this.longestEvent.length) this.longestEvent = [...stacks];
-    stacks.length = 0;
-    work[1] = (work[0] as number) + SAMPLE_EVERY;
-  }
-
   #runUncounted(job: () => void): void {
+    const nextSample = work[1] as number;
     work[1] = Infinity;
     const from = (this.#jobFrom = work[0] as number);
     job();
-    [work[0], this.#jobFrom] = [from, undefined];
+    [work[0], work[1], this.#jobFrom] = [from, nextSample, undefined];
   }
 
   /** Lets the time of the latest work pass, and returns the time. */

@@ -170,7 +170,7 @@ export class Memtable {
   prepareScan(): boolean {
     if (this.#entries.keys - this.#sorted.count <= UNSORTED_MAX) return true;
     this.#expectScans();
-    this.#sorted.updateSome(SORTED_AT_ONCE);
+    this.#sorted.updateSome(SORTED_AT_ONCE / 4);
     return false;
   }
 

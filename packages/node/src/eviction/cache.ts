@@ -242,7 +242,7 @@ export class Cache {
     const isOld =
       this.#leastOverflow > 0 && this.overflowBytes - this.#leastOverflow < (this.#limit.maxBytes * SLACK_SHARE) / 4;
     const victims = Math.min(
-      isOld ? VICTIMS_MAX / 8 : VICTIMS_MAX,
+      isOld ? VICTIMS_MAX / 16 : VICTIMS_MAX,
       Math.ceil((bytes * keys) / Math.max(1, this.local.bytes)),
     );
     return Math.max(SAMPLES_MIN, victims * SAMPLES);

@@ -19,6 +19,8 @@ import { GroupTimes, type RequestGroup } from './group-times.ts';
 
 /** The time for requests in a turn. The last item that is started may exceed it. */
 export const WORK_MS = 2;
+/** A small request takes several turns on each node, so a turn with long work is shorter. */
+const LONG_WORK_TURN_MS = 0.5;
 /** A cost counts in units of one command on one short value. Up to this many are a small request. */
 export const SMALL_COST_MAX = 32;
 /** A step ends with its turn, so it costs about this much at most, whatever it has left to do. */
@@ -57,6 +59,7 @@ export class Scheduler {
   #smallLeadMs = 0;
   #isTurnPlanned = false;
   #isInTurn = false;
+  #turnMs = WORK_MS;
 
   constructor(runtime: SchedulerRuntime, keepAlive = (): void => {}) {
     this.keepAlive = keepAlive;
@@ -70,7 +73,7 @@ export class Scheduler {
 
   /** True if this turn has used its time, no matter who did the work. */
   get isSpent(): boolean {
-    return (this.#runtime.workedMs?.() ?? 0) >= WORK_MS;
+    return (this.#runtime.workedMs?.() ?? 0) >= this.#turnMs;
   }
 
   /** True if the turn is spent or others already wait for one. New work must queue. */
@@ -95,6 +98,15 @@ export class Scheduler {
   /** Queues the rest of work that has begun. It goes before new large requests, and such steps keep their order. */
   later(run: () => void): void {
     this.#queue(run, 'large-requests', SMALL_COST_MAX);
+  }
+
+  /** Like `later`, for a long read or write. It gains nothing from a full turn, because it fills no batch. */
+  laterBriefly(run: () => void): void {
+    this.later(() => {
+      this.#turnMs = LONG_WORK_TURN_MS;
+      run();
+      if (this.#small.length > 0) this.#turnMs = WORK_MS;
+    });
   }
 
   /** Runs a short step at the end of this turn, even if the turn is spent. Raft would take a delay for a failure. */
@@ -139,6 +151,7 @@ export class Scheduler {
     do this.#runNext();
     while (this.#waiting > 0 && !this.isSpent);
     this.#isInTurn = false;
+    this.#turnMs = WORK_MS;
     if (this.#waiting > 0) this.#planTurn();
   };
 

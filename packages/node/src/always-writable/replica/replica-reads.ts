@@ -124,6 +124,6 @@ export function buildLongReply(
     return done(undefined, error);
   }
   if (results === undefined)
-    diskWait.whenLoaded(() => scheduler.later(() => buildLongReply(scheduler, unfinished, done)));
+    diskWait.whenLoaded(() => scheduler.laterBriefly(() => buildLongReply(scheduler, unfinished, done)));
   else done(encodeResults(results));
 }

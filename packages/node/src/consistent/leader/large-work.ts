@@ -19,6 +19,10 @@ export class LargeWork {
     return this.#ready.length > 0;
   }
 
+  get hasJobs(): boolean {
+    return this.#jobs.size > 0;
+  }
+
   get isIdle(): boolean {
     return this.#ready.length + this.#jobs.size === 0;
   }

@@ -310,10 +310,12 @@ export class Leader {
     if (this.#hasAdvanced && backlogOf(this.#consensus.engine).flush > FLUSH.backlogMax)
       return this.#flushWait.after(FLUSH.pollMs);
     this.#isLargePlanned = true;
-    this.#context.scheduler.later(() => {
+    const step = (): void => {
       this.#isLargePlanned = false;
       this.#consensus.enter(() => this.#runLarge());
-    });
+    };
+    if (this.#large.hasJobs) this.#context.scheduler.laterBriefly(step);
+    else this.#context.scheduler.later(step);
   }
 
   #checkSweep(): void {
@@ -336,12 +338,15 @@ export class Leader {
   }
 
   #sweep(): void {
-    const [{ executor }, { scheduler, caches, database }] = [this, this.#context];
+    const { executor } = this;
     this.#isSweepDue = executor.sweep();
     executor.waiters.serve(this.#blocked.attempt);
-    if (!this.#isSweepDue) return;
-    const isBehind = executor.nowMs - executor.options.sweptUntilMs > EXPIRY_LAG_MS || caches[database]?.isBehind();
-    scheduler.maintenance.noteBacklog(isBehind ? 'blocking' : 'transfer');
+    if (this.#isSweepDue && this.#isSweepBehind) this.#context.scheduler.maintenance.noteBacklog('blocking');
+  }
+
+  get #isSweepBehind(): boolean {
+    const [{ nowMs, options }, { caches, database }] = [this.executor, this.#context];
+    return nowMs - options.sweptUntilMs > EXPIRY_LAG_MS || caches[database]?.isBehind() === true;
   }
 
   #aheadLog(): AheadLog {
@@ -385,7 +390,9 @@ export class Leader {
     if (isProposing) return this.#context.soon();
     if (this.#isFull) return void (this.#isLargeOwed = this.#large.isReady);
     if (this.#large.isReady && !this.#isLargePlanned) this.#planLarge();
-    if (this.#isSweepDue && !this.#isSweepPlanned) this.#planSweep();
+    // A request would wait for all removals before it in the log.
+    const maySweep = this.#sealed.length === 0 || this.#isSweepBehind;
+    if (this.#isSweepDue && !this.#isSweepPlanned && maySweep) this.#planSweep();
   }
 
   #send({ node, id }: Session, index: number, answers: readonly Answer[]): void {

@@ -153,7 +153,7 @@ export class LongWrites {
     this.#replayLater.stop();
   }
 
-  readonly #later = (): void => this.#deps.scheduler.later(this.#step);
+  readonly #later = (): void => this.#deps.scheduler.laterBriefly(this.#step);
 
   readonly #step = (): void => {
     const { scheduler, clock, announceLongWork } = this.#deps;
