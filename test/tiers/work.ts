@@ -21,6 +21,12 @@ export const SIMULATIONS: readonly SeedRange[] = [
   { script: 'sim', flags: ['--blobs', '--consistent'], seeds: 20 },
   { script: 'sim', flags: ['--evicts', '--operations', '300'], seeds: 40 },
   { script: 'sim', flags: ['--evicts', '--consistent'], seeds: 30 },
+  // Writes of a few elements run in steps, as long ones do.
+  {
+    script: 'sim',
+    flags: '--tiny-steps --workloads owned,collections,pops,streams --operations 200'.split(' '),
+    seeds: 40,
+  },
   // Commands wait for the disk, and are run again.
   { script: 'sim', flags: ['--cold-reads', '--operations', '120'], seeds: 20 },
   // A consistent database is strictly serializable under all faults.

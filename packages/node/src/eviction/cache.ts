@@ -167,6 +167,12 @@ export class Cache {
     return overflowBytes - this.#leastOverflow > this.#limit.maxBytes * SLACK_SHARE;
   }
 
+  /** Whether the overflow is left from a higher limit, and hardly grows. Eviction then takes short steps, and no hurry. */
+  get isShrinking(): boolean {
+    const grownBytes = this.overflowBytes - this.#leastOverflow;
+    return this.#leastOverflow > 0 && grownBytes < (this.#limit.maxBytes * SLACK_SHARE) / 4;
+  }
+
   get isFull(): boolean {
     const isExhausted = this.eviction === 'exhausted' && this.#elsewhere?.isExhausted !== false;
     return (!this.evicts || isExhausted) && this.overflowBytes > 0;
@@ -238,11 +244,8 @@ export class Cache {
 
   /** How many candidates to draw from `keys` keys, in order to free the bytes. */
   sampleSize(bytes: number, keys: number): number {
-    // After a limit is lowered, the overflow is old and no write waits for it, so the steps stay short.
-    const isOld =
-      this.#leastOverflow > 0 && this.overflowBytes - this.#leastOverflow < (this.#limit.maxBytes * SLACK_SHARE) / 4;
     const victims = Math.min(
-      isOld ? VICTIMS_MAX / 16 : VICTIMS_MAX,
+      this.isShrinking ? VICTIMS_MAX / 16 : VICTIMS_MAX,
       Math.ceil((bytes * keys) / Math.max(1, this.local.bytes)),
     );
     return Math.max(SAMPLES_MIN, victims * SAMPLES);

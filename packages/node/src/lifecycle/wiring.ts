@@ -49,7 +49,7 @@ import { RecordRules } from '../always-writable/replica/records/record-rules.ts'
 import { type ClusterFacts, Summaries } from '../always-writable/replica/collections/summaries.ts';
 import { OpenReads } from '../requests/open-reads.ts';
 import type { OpenRead } from '../always-writable/replica/replica-contract.ts';
-import { LONG_WRITE_SIZES, TINY_LONG_WRITES } from '../always-writable/replica/long-writes/long-writes.ts';
+import { LONG_WRITE_SIZES, TINY_LONG_WRITES } from '../always-writable/replica/long-writes/step-sizes.ts';
 import { CoordinatorMemory } from '../always-writable/replica/coordinator-memory.ts';
 import { Replica } from '../always-writable/replica/replica.ts';
 import type { Applicants } from '../membership/applicants.ts';

@@ -114,12 +114,16 @@ export class CurrentSlots {
     }
   }
 
-  /** All holders of these slots have been compared with since they began to move. */
-  areCompared(fromSlot: number, toSlot: number): boolean {
-    for (let slot = fromSlot; slot <= toSlot; slot++) {
-      if (!(this.#earliestOf(slot, this.#ring.holders(slot)) > (this.#movedMs[slot] as number))) return false;
-    }
-    return true;
+  /** For the slots of one run: whether all holders have been compared with since the slot began to move. */
+  comparedInRunOf(first: number): (slot: number) => boolean {
+    const holders = this.#ring.holders(first);
+    const own = holders.indexOf(this.#self);
+    return (slot) => {
+      for (let at = 0; at < holders.length; at++)
+        if (at !== own && !((this.#agreedMs[slot * this.#width + at] as number) > (this.#movedMs[slot] as number)))
+          return false;
+      return true;
+    };
   }
 
   linked(id: string, direction: LinkDirection): void {

@@ -250,6 +250,7 @@ export class ReplicaStates implements Filling {
   /** Whether all copies from `fromSlot` to `toSlot`, inclusive, are in sync. */
   areInSync(fromSlot: number, toSlot = fromSlot): boolean {
     if (this.#left + this.#coming === 0) return true;
+    if (fromSlot === toSlot) return this.#states[fromSlot] === IN_SYNC;
     return this.#all(fromSlot, toSlot, (slot) => this.#states[slot] === IN_SYNC);
   }
 

@@ -159,7 +159,7 @@ export class NodeCaches {
       sweep: () => expiry.hurry(),
       isStale: () => failed() || engine.state === 'full' || currentSlots.isAwaitingHints,
       write: (key, operation, done) => sendEviction(services, key, operation, done),
-      onUrgent: () => this.#hurry(),
+      onUrgent: () => (cache.isShrinking ? this.#tickWithin(0) : this.#hurry()),
     });
   }
 

@@ -393,6 +393,8 @@ export class MemoryServices implements NodeServices {
       valueBytesMax: this.config.maxValueBytes,
       budget: new RequestBudget(UNLIMITED),
       records: { hasChangedKeys: false },
+      onLongWork: 'throw',
+      isLong: () => false,
       run: (command: () => unknown) => command(),
       write: keyWriter(change),
       peek: (key: Uint8Array) => shown(key)?.bytes,

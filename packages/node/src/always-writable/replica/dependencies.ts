@@ -5,7 +5,7 @@ import type { BackgroundGroup } from '../../resources/background.ts';
 import type { Timers } from '../../runtime/runtime.ts';
 import type { Scheduler } from '../../resources/scheduler.ts';
 import type { CoordinatorMemory } from './coordinator-memory.ts';
-import type { LongWriteSizes } from './long-writes/long-writes.ts';
+import type { LongWriteSizes } from './long-writes/step-sizes.ts';
 import type { DatabaseEngine } from './records/databases-in-use.ts';
 import type { RecordStoreDependencies } from './records/record-store.ts';
 import type { SlotSums } from './records/slot-sums.ts';

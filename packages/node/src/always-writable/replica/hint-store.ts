@@ -124,7 +124,7 @@ export class HintStore {
 
   /** Deletes the slot's hints by reference, in the batch that drops the records they refer to. */
   dropReferences(slot: number, batch: WriteBatch): void {
-    if (!this.#anyIn(slot)) return;
+    if (!this.anyIn(slot)) return;
     for (const prefix of this.#prefixes(slot)) {
       this.#scan(prefix, (key, value) => {
         if (value.length === ID_BYTES) batch.delete(key);
@@ -158,7 +158,7 @@ export class HintStore {
   records(address: Uint8Array): Buffer[] {
     const found: Buffer[] = [];
     // This runs for every record that this node does not own. Usually the slot has no hints, so skip the scan.
-    if (!this.#anyIn(slotOfAddress(address)) || !fitsEngine(address)) return found;
+    if (!this.anyIn(slotOfAddress(address)) || !fitsEngine(address)) return found;
     this.#scan(hintPrefix(address), (_key, value) => {
       const record = value.length > ID_BYTES ? this.#recent(idOf(value), recordOfHint(value)) : undefined;
       if (record !== undefined) found.push(record);
@@ -271,7 +271,7 @@ export class HintStore {
     return id >= firstId ? record : recentBytes(record, old?.() ?? 0);
   }
 
-  #anyIn(slot: number): boolean {
+  anyIn(slot: number): boolean {
     for (const slots of this.#slots.values()) if (slots.has(slot)) return true;
     return false;
   }

@@ -19,7 +19,6 @@ import {
   type RingVoteMessage,
   type RingVoteReplyMessage,
   SLOT_MAX,
-  type SlotsOfRun,
 } from '@kvd/replication';
 import { type MemberNews, type MoveProgress, nextStep, noteNews, Ring } from '@kvd/ring';
 import type { Placement, RingChanged } from '../placement.ts';
@@ -346,15 +345,14 @@ export class RingChanges {
     const { ring } = placement;
     const standing = ring.standings.get(placement.datacenter ?? '');
     const isNewHere = standing === 'filling' && copies.areInSync(0, SLOT_MAX);
-    const filled: SlotsOfRun[] = isNewHere ? [{ from: 0, to: SLOT_MAX }] : [];
+    const filled = isNewHere ? [{ from: 0, to: SLOT_MAX }] : [];
     for (const { from, to, row, move } of ring.runs()) {
       if (move?.phase !== 'filling' || !move.row.includes(self)) continue;
-      const isReady = (slot: number): boolean =>
-        copies.areInSync(slot) && (!row.includes(self) || currentSlots.areCompared(slot, slot));
+      const isCompared = row.includes(self) ? currentSlots.comparedInRunOf(from) : undefined;
       for (let slot = from; slot <= to; slot++) {
-        const last = filled.at(-1);
-        if (!isReady(slot)) continue;
-        if (last?.to === slot - 1) filled[filled.length - 1] = { from: last.from, to: slot };
+        if (!copies.areInSync(slot) || isCompared?.(slot) === false) continue;
+        const last = filled[filled.length - 1];
+        if (last?.to === slot - 1) last.to = slot;
         else filled.push({ from: slot, to: slot });
       }
     }

@@ -39,7 +39,7 @@ import { type LocalState, openLocalState } from '../../../src/always-writable/re
 import { Summaries } from '../../../src/always-writable/replica/collections/summaries.ts';
 import { RecordKeeper } from '../../../src/always-writable/replica/records/record-keeper.ts';
 import { RecordRules } from '../../../src/always-writable/replica/records/record-rules.ts';
-import { LONG_WRITE_SIZES } from '../../../src/always-writable/replica/long-writes/long-writes.ts';
+import { LONG_WRITE_SIZES } from '../../../src/always-writable/replica/long-writes/step-sizes.ts';
 import { Scheduler } from '../../../src/resources/scheduler.ts';
 import { MemoryAccount } from '../../../src/resources/memory-account.ts';
 import { CoordinatorMemory } from '../../../src/always-writable/replica/coordinator-memory.ts';

@@ -113,9 +113,9 @@ export class FormerSlots {
 
   /** The ranges of neighbouring slots leave no gap, so the engine removes their tables without rewriting them. */
   #deleteAllButHints(slot: number, batch: WriteBatch, cursor: Cursor): void {
-    const { databases, generations } = this.#deps;
+    const { databases, generations, hints } = this.#deps;
     let from = slotPrefix(slot);
-    for (const prefix of databases.prefixes(slot, FAMILY.hints, generations)) {
+    for (const prefix of hints.anyIn(slot) ? databases.prefixes(slot, FAMILY.hints, generations) : []) {
       cursor.seek(prefix);
       if (!cursor.next() || !prefix.equals(cursor.key.subarray(0, prefix.length))) continue;
       batch.deleteRange(from, prefix);

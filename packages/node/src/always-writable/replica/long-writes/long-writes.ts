@@ -23,15 +23,6 @@ import { unappliedBundles, unappliedKey } from './unapplied-bundles.ts';
 /** A job yields after each step. If it yields a function, its next step waits until that calls back. */
 export type Job<Value = void> = Generator<undefined | ((resume: () => void) => void), Value>;
 
-export interface LongWriteSizes {
-  /** A write of more elements is long. */
-  readonly longItems: number;
-  /** The elements or commands of one step: about a millisecond. */
-  readonly items: number;
-}
-
-export const LONG_WRITE_SIZES: LongWriteSizes = { longItems: 1024, items: 32 };
-export const TINY_LONG_WRITES: LongWriteSizes = { longItems: 2, items: 1 };
 /** A larger bundle is stored at once, because the memory plan has no room for another copy of it. */
 const LOGGED_BYTES_MAX = 16 * 1024 * 1024;
 const REPLAY_AFTER_MS = 1000;

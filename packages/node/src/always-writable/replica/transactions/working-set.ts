@@ -47,7 +47,7 @@ import {
 import { Refused, TooMuch } from '@kvd/redis';
 import { textOf } from '../collections/order-cache.ts';
 import { hasHeader, isOfCounter, removedIn } from '../collections/visibility.ts';
-import type { LongWriteSizes } from '../long-writes/long-writes.ts';
+import type { LongWriteSizes } from '../long-writes/step-sizes.ts';
 import type { KnownRecords } from '../records/record-keeper.ts';
 import type { BudgetLimits, RequestBudget } from '../../../resources/request-budget.ts';
 import type { Touched } from './touched-order.ts';

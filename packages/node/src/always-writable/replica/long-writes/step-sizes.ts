@@ -1,0 +1,11 @@
+/** How a long write is cut into steps. An item is a command or an element. */
+export interface LongWriteSizes {
+  /** A write of more items is long. */
+  readonly longItems: number;
+  /** The items of one step: about a millisecond. */
+  readonly items: number;
+}
+
+export const LONG_WRITE_SIZES: LongWriteSizes = { longItems: 1024, items: 32 };
+/** For the simulator, whose collections are small. */
+export const TINY_LONG_WRITES: LongWriteSizes = { longItems: 2, items: 1 };

@@ -1,0 +1,48 @@
+import { LsmError } from '@kvd/lsm';
+import { slotOf } from '@kvd/ring';
+import { expect, test } from 'vitest';
+import { BackupReader } from '../../../src/backup/backup-reader.ts';
+import { commandsAtCoordinator } from '../../../src/commands/execution/coordinator.ts';
+import { OpenReads } from '../../../src/requests/open-reads.ts';
+import { bareServices } from '../../fakes/bare-services.ts';
+import { LocalNode } from './local-node.ts';
+
+const SLOT = slotOf(Buffer.from('z'));
+
+/** The engine takes the bundle and the first records of a trim, and refuses the rest. */
+async function withPartialTrim() {
+  const node = await LocalNode.start();
+  node.commands = commandsAtCoordinator(bareServices, new OpenReads({ timers: node.time, clock: node.time }));
+  const run = (...args) => {
+    const commands = [args.map((arg) => Buffer.from(`${arg}`))];
+    const operation = { type: 'commands', commands, protocol: 2, isReadOnly: false, watched: [] };
+    const told = node.coordinate('z', undefined, { operation });
+    for (let turns = 0; turns < 300; turns++) {
+      node.time.advance(0);
+      node.settle();
+    }
+    return told;
+  };
+  run('ZADD', 'z', ...Array.from({ length: 1500 }, (_, i) => [i, `m${i}`]).flat());
+  let steps = 0;
+  const allow = node.refuseCommits(new LsmError('LSM_NO_SPACE', 'full'), (batch) => batch.count > 30 && ++steps > 5);
+  expect(run('ZREMRANGEBYSCORE', 'z', 0, 1199).events).toEqual(['merged', 'lost']);
+  return { node, run, allow };
+}
+
+test('a slot with a part of a long write is not read until the disk has taken the rest', async () => {
+  const { node, run, allow } = await withPartialTrim();
+  expect(run('ZCARD', 'z').events).toEqual(['failed engine']);
+  allow();
+  node.time.advance(2000);
+  expect(String(run('ZCARD', 'z').result.value)).toContain(':300\r\n');
+  expect(node.store.leaf(SLOT)).toEqual(node.scannedLeaf(SLOT));
+});
+
+test('a backup with a part of a long write is read with all of it', async () => {
+  const { node } = await withPartialTrim();
+  await node.stop();
+  await using reader = await BackupReader.open(['/n1'], node.wallMs, node.disk.fork({ deferAsync: queueMicrotask }));
+  const [set] = reader.keys({ prefixes: [Buffer.from('z')], database: 0 });
+  expect([...set.elements()]).toHaveLength(300);
+});
