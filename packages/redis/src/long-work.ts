@@ -5,10 +5,27 @@ import type { Collection, Limits, Rest } from './store.ts';
 
 /** So many elements are read in the time that one takes to change. */
 export const READS_PER_ITEM = 8;
+/** The storage may start deferred work again, so work that has begun goes on for this many times as long. */
+const RESTART_FACTOR = 2;
 
 /** The reply of work on about `items` elements, which the storage may defer. The command must return it at once. */
 export function inSteps(limits: Limits, items: number, work: Rest<RespValue>): RespValue {
   return limits.defer !== undefined && limits.isLong?.(items) ? limits.defer(work) : atOnce(work);
+}
+
+/** Like `inSteps`, for work of unknown size. It must not defer anything itself. */
+export function inStepsIfLong<Value>(limits: Limits, work: Rest<Value>): Value | null {
+  for (let items = 0; limits.defer === undefined || !limits.isLong?.(items / RESTART_FACTOR); ) {
+    const next = work.next();
+    if (next.done) return next.value;
+    items += next.value;
+  }
+  try {
+    return limits.defer(work);
+  } catch (error) {
+    work.return(undefined as Value);
+    throw error;
+  }
 }
 
 export function atOnce<Value>(work: Generator<unknown, Value>): Value {

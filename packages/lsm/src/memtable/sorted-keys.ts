@@ -36,7 +36,7 @@ export class SortedKeys {
     this.#unsorted = unsorted.length > most ? unsorted.subarray(most) : undefined;
     sortKeys(arena, keys);
     if (this.count === 0) this.#leaves = leavesOf(keys);
-    else for (const key of keys) this.#insert(key);
+    else this.#insertAll(keys);
     this.count += keys.length;
   }
 
@@ -51,7 +51,7 @@ export class SortedKeys {
     // Insertions in order touch the same leaves and keys one after another, which is faster.
     sortKeys(arena, keys);
     if (sortsAll) this.#leaves = leavesOf(keys);
-    else for (const key of keys) this.#insert(key);
+    else this.#insertAll(keys);
     this.count = arena.keys;
   }
 
@@ -97,15 +97,26 @@ export class SortedKeys {
     return (low << LEAF_BITS) + index;
   }
 
-  /** There must be a leaf. */
-  #insert(key: number): void {
+  /** The keys must ascend, and there must be a leaf. */
+  #insertAll(keys: Int32Array): void {
+    for (let i = 0, previous = -1; i < keys.length; i++) previous = this.#insert(keys[i] as number, previous);
+  }
+
+  /** `previous` is the position of a lower key, or -1. Returns the same for the next key. */
+  #insert(key: number, previous: number): number {
     const arena = this.#arena;
-    const found = this.search(arena.bytes, arena.keyStart(key), arena.keyLength(key));
+    const start = arena.keyStart(key);
+    const length = arena.keyLength(key);
+    // The keys of an index often follow each other.
+    const next = previous < 0 ? -1 : this.after(previous);
+    const follows = next === this.end || (next >= 0 && arena.compareKey(this.at(next), arena.bytes, start, length) > 0);
+    const found = follows ? next : this.search(arena.bytes, start, length);
     const position = found === this.end ? this.before(found) + 1 : found;
     const leaf = this.#leaf(position >> LEAF_BITS);
     leaf.splice(position & IN_LEAF, 0, key);
-    if (leaf.length === LEAF_KEYS_MAX)
-      this.#leaves.splice((position >> LEAF_BITS) + 1, 0, leaf.splice(LEAF_KEYS_MAX / 2));
+    if (leaf.length < LEAF_KEYS_MAX) return position;
+    this.#leaves.splice((position >> LEAF_BITS) + 1, 0, leaf.splice(LEAF_KEYS_MAX / 2));
+    return -1;
   }
 
   #leaf(index: number): number[] {

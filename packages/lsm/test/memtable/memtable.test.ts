@@ -201,3 +201,17 @@ describe('a memtable', () => {
     expect(find(second, Buffer.from('a'), 9).value).toBeUndefined();
   });
 });
+
+it.each([1, 7919])('is sorted in steps for a first scan, while writes go on (stride %i)', (stride) => {
+  const [memtable, written] = [newMemtable(), []];
+  const write = () => {
+    const key = `${(written.length * stride) % 10_007}`;
+    add(memtable, Buffer.from(key), written.push(key), KIND_PUT, Buffer.alloc(0));
+  };
+  while (written.length < 5000) write();
+  while (!memtable.prepareScan()) for (let i = 0; i < 5; i++) write();
+  const [iterator, found] = [memtable.iterator(), []];
+  for (iterator.seekToFirst(); iterator.valid(); iterator.next()) found.push(String(iterator.key().subarray(0, -8)));
+  expect(written.length).toBeGreaterThan(5200);
+  expect(found).toEqual(written.sort());
+});

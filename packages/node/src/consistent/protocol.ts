@@ -282,6 +282,9 @@ export function bytesOfRequest(request: Request, overheadBytes = ARGUMENT_OVERHE
   return bytes;
 }
 
+/** Each 4 KiB of a value cost as much as a short command. */
+const VALUE_SHIFT = 12;
+
 /** For the scheduler. A short command costs 1. */
 export function costOfRequest(request: Request): number {
   if (request.kind === 'watch') return request.keys.length;
@@ -293,7 +296,14 @@ export function costOfRequest(request: Request): number {
   let cost = 0;
   for (let i = 0; i < request.transactions.length; i++) {
     const { commands } = request.transactions[i] as Transaction;
-    cost += commands.length === 1 ? 1 + ((commands.at(0) as Command).length >>> 3) : commands.length;
+    const lone = commands.length === 1 ? (commands.at(0) as Command) : undefined;
+    if (lone === undefined) cost += commands.length;
+    // A large value is usually the third or the last argument.
+    else
+      cost +=
+        1 +
+        (lone.length >>> 3) +
+        (Math.max(lone[2]?.length ?? 0, (lone[lone.length - 1] as Buffer).length) >>> VALUE_SHIFT);
   }
   return cost;
 }

@@ -3,7 +3,8 @@
  * members is looked for in the others. So the cost follows the size of that set, however large the others are.
  */
 import { Buffer } from 'node:buffer';
-import type { Member, Members } from '../store.ts';
+import type { Member, Members, Rest } from '../store.ts';
+import { READS_PER_ITEM } from '../long-work.ts';
 import { after } from './ranks.ts';
 
 /** Looking up one member takes as long as walking past this many. */
@@ -41,9 +42,12 @@ export function* difference([first, ...rest]: readonly Members[]): Generator<Mem
     yield others.every((_, i) => finders.find(i, member.name) === undefined) ? member : undefined;
 }
 
-export function countUpTo(items: Iterable<unknown>, limit: number): number {
+export function* countUpTo(items: Iterable<unknown>, limit: number): Rest<number> {
   let count = 0;
-  for (const item of items) if (item !== undefined && ++count === limit) break;
+  for (const item of items) {
+    if (item !== undefined && ++count === limit) break;
+    yield 1 / READS_PER_ITEM;
+  }
   return count;
 }
 

@@ -1,8 +1,8 @@
 /** GEOADD GEOPOS GEODIST GEOHASH GEOSEARCH GEORADIUS and their like: sorted sets whose scores are places on the globe (geohash.ts). */
-import { inSteps } from '../long-work.ts';
+import { gathered, inStepsIfLong } from '../long-work.ts';
 import { NOT_A_FLOAT, Refused, SYNTAX } from '../errors.ts';
 import { NO_ARRAY, NOTHING, type RespValue } from '../resp/value.ts';
-import type { Scored, SortedSet, Store } from '../store.ts';
+import type { Rest, Scored, SortedSet, Store } from '../store.ts';
 import { sliceOf } from '../collections/ranks.ts';
 import { type DataCommand, type Run, runFamily } from '../command.ts';
 import { FLOAT_LENGTH_MAX, integerOf, keysWithStore, optionName } from '../arguments/arguments.ts';
@@ -183,10 +183,10 @@ function readSearch(
   return { middle, ...shape, order, count, isAny, withs, storesDistance, store: target };
 }
 
-function search(set: SortedSet, wanted: Search): readonly Found[] {
+function* search(set: SortedSet, wanted: Search): Rest<readonly Found[]> {
   const { count, isAny } = wanted;
   const all = placesWithin(set, wanted);
-  const found = set.limits.gather(isAny ? sliceOf(all, 0, count as number) : all);
+  const found = yield* gathered(set.limits, isAny ? sliceOf(all, 0, count as number) : all);
   // COUNT selects the nearest members, in whatever order they are returned.
   const order = wanted.order ?? (count === undefined || isAny ? undefined : 'ASC');
   if (order !== undefined) found.sort((a, b) => (order === 'ASC' ? a.distance - b.distance : b.distance - a.distance));
@@ -220,25 +220,28 @@ function replyOf(found: readonly Found[], { withs, unit }: Search): RespValue {
   });
 }
 
-function keep(store: Store, key: Buffer, found: readonly Found[], { storesDistance, unit }: Search): RespValue {
+/** Replies with the members that are found, or stores them under the key. */
+function* answer(store: Store, set: SortedSet, wanted: Search, key?: Buffer): Rest<RespValue> {
+  const [found, { storesDistance, unit }] = [yield* search(set, wanted), wanted];
+  if (key === undefined) return replyOf(found, wanted);
   const scored = found.map(({ member, score, distance }) => ({
     member,
     score: storesDistance ? distance / unit : score,
   }));
-  return inSteps(store, scored.length, storeMembers(store, key, scored));
+  return yield* storeMembers(store, key, scored);
 }
 
 const geosearch: Run = (store, args) => {
   const set = sortedSetAt(store, args[1]);
   const wanted = readSearch(set, args, 2);
   if (wanted.storesDistance) throw new Refused(SYNTAX);
-  return replyOf(search(set, wanted), wanted);
+  return inStepsIfLong(store, answer(store, set, wanted));
 };
 
 const geosearchstore: Run = (store, args) => {
   const set = sortedSetAt(store, args[2]);
   const wanted = readSearch(set, args, 3);
-  return keep(store, args[1] as Buffer, search(set, wanted), wanted);
+  return inStepsIfLong(store, answer(store, set, wanted, args[1]));
 };
 
 function georadius(isByMember: boolean, isReadOnly: boolean): Run {
@@ -249,9 +252,8 @@ function georadius(isByMember: boolean, isReadOnly: boolean): Run {
     // As in Redis, the radius is not read if the set has no members.
     const shape = isByMember && set.size === 0 ? POINT : circleOf(args[at], args[at + 1]);
     const wanted = readSearch(set, args, at + 2, { middle: given ?? middleAt(set, args[2]), shape });
-    if (wanted.store === undefined) return replyOf(search(set, wanted), wanted);
-    if (isReadOnly) throw new Refused(SYNTAX);
-    return keep(store, wanted.store, search(set, wanted), wanted);
+    if (isReadOnly && wanted.store !== undefined) throw new Refused(SYNTAX);
+    return inStepsIfLong(store, answer(store, set, wanted, wanted.store));
   };
 }
 

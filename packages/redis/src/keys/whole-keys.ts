@@ -3,7 +3,8 @@ import { Buffer } from 'node:buffer';
 import { NO_SUCH_KEY, Refused, SYNTAX, WRONG_TYPE } from '../errors.ts';
 import { NOTHING, OK, type RespValue } from '../resp/value.ts';
 import { type DataCommand, type Run, runFamily } from '../command.ts';
-import type { Store } from '../store.ts';
+import { atOnce, gathered, inStepsIfLong } from '../long-work.ts';
+import type { Rest, Store } from '../store.ts';
 import { dump, restore } from './dump.ts';
 import { integerOf, isFloat, keysWithStore, optionName } from '../arguments/arguments.ts';
 
@@ -103,12 +104,16 @@ function lookUp(store: Store, pattern: Buffer, element: Buffer): Buffer | undefi
   return value ? Buffer.from(value.buffer, value.byteOffset, value.length) : undefined;
 }
 
-const sort: Run = (store, args) => {
+/** Keys that are named by a pattern cannot be locked in advance. */
+const sort: Run = (store, args) =>
+  readsKeysByPattern('sort', args) ? atOnce(sorting(store, args)) : inStepsIfLong(store, sorting(store, args));
+
+function* sorting(store: Store, args: readonly Buffer[]): Rest<RespValue> {
   const wanted = readSort(args);
   const key = args[1] as Buffer;
   const type = store.typeOf(key);
   if (type === 'string' || type === 'hash' || type === 'stream') throw new Refused(WRONG_TYPE);
-  const sorted = order(store, type === undefined ? [] : elementsOf(store, key, type), wanted);
+  const sorted = order(store, type === undefined ? [] : yield* elementsOf(store, key, type), wanted);
   const { offset = 0, count = -1 } = wanted.limit ?? {};
   const first = Math.max(0, offset);
   const shown = sorted.slice(first, count < 0 ? undefined : first + count);
@@ -119,16 +124,20 @@ const sort: Run = (store, args) => {
   store.mayChange(found.length);
   store.delete(wanted.store);
   if (found.length === 0) return 0;
-  const values = found.map((value) => value ?? NOTHING);
-  store.collection(wanted.store, 'list').push('right', values);
+  const list = store.collection(wanted.store, 'list');
+  for (const value of found) {
+    list.push('right', [value ?? NOTHING]);
+    yield 1;
+  }
   return found.length;
-};
+}
 
-function elementsOf(store: Store, key: Buffer, type: 'set' | 'zset' | 'list'): readonly Buffer[] {
+function* elementsOf(store: Store, key: Buffer, type: 'set' | 'zset' | 'list'): Rest<readonly Buffer[]> {
   if (type === 'zset')
-    return store.gather(store.collection(key, type).byScore()).map(({ member }) => Buffer.from(member));
-  if (type === 'set') return store.gather(store.collection(key, type).members()).map(({ name }) => Buffer.from(name));
-  return store.gather(store.collection(key, type).values(0, Infinity)).map((value) => Buffer.from(value));
+    return (yield* gathered(store, store.collection(key, type).byScore())).map(({ member }) => Buffer.from(member));
+  if (type === 'set')
+    return (yield* gathered(store, store.collection(key, type).members())).map(({ name }) => Buffer.from(name));
+  return (yield* gathered(store, store.collection(key, type).values(0, Infinity))).map((value) => Buffer.from(value));
 }
 
 function order(store: Store, elements: readonly Buffer[], wanted: SortWanted): readonly Buffer[] {

@@ -1,8 +1,8 @@
 /** Sets: SADD and its family. */
 import { Refused, SYNTAX } from '../errors.ts';
 import { NOTHING, setOf } from '../resp/value.ts';
-import { present } from '../long-read.ts';
-import { gathered, inSteps, READS_PER_ITEM, totalSize } from '../long-work.ts';
+import type { RespValue } from '../resp/value.ts';
+import { gathered, inSteps, inStepsIfLong, READS_PER_ITEM, totalSize } from '../long-work.ts';
 import type { Members, Rest, Hash, Store } from '../store.ts';
 import { allAfterKey, COUNTED_KEYS, type DataCommand, type Lookup, type Run } from '../command.ts';
 import { collectionSpecs, oneByOne } from '../collections/collection-specs.ts';
@@ -84,7 +84,17 @@ function setsAt(store: Store, keys: readonly Buffer[]): readonly Members[] {
   return keys.map((key) => setAt(store, key));
 }
 
-const sunion: Run = (store, args) => setOf(inSetOrder([...present(unionOf(setsAt(store, args.slice(1))))]));
+/** `unionOf` has counted the members towards the limits. */
+function* united(sets: Parameters<Combine>[0]): Rest<RespValue> {
+  const members: Buffer[] = [];
+  for (const member of unionOf(sets)) {
+    if (member !== undefined) members.push(member);
+    yield 1 / READS_PER_ITEM;
+  }
+  return setOf(inSetOrder(members));
+}
+
+const sunion: Run = (store, args) => inStepsIfLong(store, united(setsAt(store, args.slice(1))));
 
 function* storeAll(store: Store, key: Buffer, found: Iterable<Buffer | undefined>): Rest<number> {
   const members: Buffer[] = [];
@@ -112,7 +122,10 @@ function stored(combine: Combine): Run {
 }
 
 function combined(combine: Combine): Run {
-  return (store, args) => setOf(inSetOrder(store.gather(present(combine(setsAt(store, args.slice(1)))))));
+  function* work(store: Store, keys: readonly Buffer[]): Rest<RespValue> {
+    return setOf(inSetOrder(yield* gathered(store, combine(setsAt(store, keys)))));
+  }
+  return (store, args) => inStepsIfLong(store, work(store, args.slice(1)));
 }
 
 /** SINTERCARD numkeys key … [LIMIT limit]. Throws Refused. */
@@ -123,7 +136,7 @@ export function readCardinality(args: readonly Buffer[]): { readonly keys: reado
 
 const sintercard: Run = (store, args) => {
   const { keys, limit } = readCardinality(args);
-  return countUpTo(intersectionOf(setsAt(store, keys)), limit);
+  return inStepsIfLong(store, countUpTo(intersectionOf(setsAt(store, keys)), limit));
 };
 
 const { adds, looksUp, readAll, reads, removeNamed, size, stores, takes } = collectionSpecs('set');

@@ -6,7 +6,7 @@ import { int64Of, lastCount, numberedKeys, optionName } from '../arguments/argum
 import { bySize, countUpTo, difference, intersection } from '../collections/set-algebra.ts';
 import { compareEdges, membersAndScores, readScore, storeMembers } from './scores.ts';
 import { collectionSpecs } from '../collections/collection-specs.ts';
-import { atOnce, gathered, inSteps, READS_PER_ITEM, totalSize } from '../long-work.ts';
+import { inStepsIfLong, gathered, inSteps, READS_PER_ITEM, totalSize } from '../long-work.ts';
 import type { RespValue } from '../resp/value.ts';
 
 interface Source {
@@ -98,12 +98,13 @@ function combine(store: Store, args: readonly Buffer[], at: number, how: Combine
   // Smallest set first, as in Redis. The order of additions matters, because infinities of both signs add up to 0.
   if (how !== differenceOf) sources.sort((left, right) => bySize(left.set, right.set));
   const combining = how(store, sources, AGGREGATES[aggregate]);
-  if (at === 1) return membersAndScores(atOnce(combining).toSorted(compareEdges), withScores);
-  function* work(): Rest<number> {
+  function* work(): Rest<RespValue> {
     const members = yield* combining;
+    if (at === 1) return membersAndScores(members.toSorted(compareEdges), withScores);
     // Sorting has no steps, and only helps a storage that is slow to seek.
     return yield* storeMembers(store, args[1] as Buffer, store.seeksQuickly ? members : members.toSorted(compareEdges));
   }
+  if (at === 1) return inStepsIfLong(store, work());
   return inSteps(store, how === unionOf ? totalSize(sets) : (sources[0] as Source).set.size, work());
 }
 
@@ -118,7 +119,8 @@ function stored(how: Combine): Run {
 /** ZINTERCARD numkeys key … [LIMIT limit]. */
 const zintercard: Run = (store, args) => {
   const sets = setsAt(store, args, 1);
-  return countUpTo(intersection(sets.sort(bySize)), lastCount(args, 2 + sets.length, 'LIMIT') || Infinity);
+  const limit = lastCount(args, 2 + sets.length, 'LIMIT') || Infinity;
+  return inStepsIfLong(store, countUpTo(intersection(sets.sort(bySize)), limit));
 };
 
 const { reads, stores } = collectionSpecs('zset');

@@ -1,4 +1,5 @@
 /** SET SETEX PSETEX SETNX GETSET GETDEL GETEX MSETNX DELIFEQ. */
+import { inSteps, READS_PER_ITEM } from '../long-work.ts';
 import { refuse, SYNTAX, unlessRefused, wrongArity } from '../errors.ts';
 import { failure, OK, type RespValue } from '../resp/value.ts';
 import {
@@ -11,7 +12,7 @@ import {
 import type { DataCommand, KeyFlag, KeyOperation, Read, Run } from '../command.ts';
 import { noElements, operationFamily, runFamily } from '../command.ts';
 import { spells } from '../arguments/arguments.ts';
-import { NEVER_MS, type SetOptions, type Store, type WriteResult } from '../store.ts';
+import { NEVER_MS, type SetOptions, type Store, type WriteResult, type Rest } from '../store.ts';
 
 const oldValue = ({ value }: WriteResult): RespValue => value ?? null;
 
@@ -92,11 +93,20 @@ const getexWithoutChange: Read = (reader, args) => {
 /** All keys or none. */
 const msetnx: Run = (store, args) => {
   if (args.length % 2 === 0) refuse(wrongArity('msetnx'));
-  const keys = args.filter((_, i) => i % 2 === 1);
-  if (keys.some((key) => store.typeOf(key) !== undefined)) return 0;
-  for (const [i, key] of keys.entries()) store.write.set(key, args[2 * i + 2] as Buffer);
-  return 1;
+  return inSteps(store, args.length / 2, setAllIfNew(store, args));
 };
+
+function* setAllIfNew(store: Store, args: readonly Buffer[]): Rest<number> {
+  for (let i = 1; i < args.length; i += 2) {
+    if (store.typeOf(args[i] as Buffer) !== undefined) return 0;
+    yield 1 / READS_PER_ITEM;
+  }
+  for (let i = 1; i < args.length; i += 2) {
+    store.write.set(args[i] as Buffer, args[i + 1] as Buffer);
+    yield 1;
+  }
+  return 1;
+}
 
 function keyFlagsOfSet(args: readonly Buffer[]): readonly KeyFlag[] {
   return readValueOptions(args, 'SET')?.get ? ['RW', 'access', 'update'] : ['OW', 'update'];

@@ -62,3 +62,31 @@ test.each([1, 3])('long reads run on snapshots of %i shards', async (shards) => 
   expect(lists.map(({ length }) => length)).toEqual(range(6).map(() => 1500));
   expect(cluster.probes.get(shards === 1 ? 'long-read' : 'keys-listed')).toBeGreaterThanOrEqual(6);
 });
+
+test('searches, sorts and set algebra give the same replies in steps as at once', async () => {
+  const numbers = range(300).map(String);
+  const lines = [
+    'SINTER s s',
+    'SUNION s t',
+    'SINTERCARD 2 s s',
+    'ZDIFF 2 g t',
+    'SORT s DESC STORE l',
+    'LINSERT l AFTER 1 x',
+    'LINSERT l AFTER y x',
+    'SORT_RO l ALPHA',
+    'GEOSEARCH g FROMLONLAT 0 0 BYRADIUS 900 km ASC',
+    'MSETNX a 1 b 2',
+    'MSETNX c 1 a 2',
+  ];
+  const runs = [];
+  for (const tinySteps of [false, true]) {
+    const { cluster, say } = await start({ tinySteps });
+    await say('SADD', 's', ...numbers);
+    await say('GEOADD', 'g', ...numbers.flatMap((i) => [`${i / 100}`, '0', i]));
+    const [before, replies] = [cluster.probes.get('long-transaction'), []];
+    for (const line of lines) replies.push(await say(...line.split(' ')));
+    if (tinySteps) expect(cluster.probes.get('long-transaction') - before).toBe(lines.length);
+    runs.push(replies);
+  }
+  expect(runs[1]).toEqual(runs[0]);
+});

@@ -49,7 +49,7 @@ import { isCurrent } from './records/known-address.ts';
 import { recentBytes } from './records/old-values.ts';
 import type { KnownRecords } from './records/record-keeper.ts';
 import { checkDuration, TAKES_LONG, UNLIMITED, WORK_BYTES_MAX } from '../../resources/request-budget.ts';
-import { DELETE_HELD, isSame } from './transactions/touched-record.ts';
+import { DELETE_HELD } from './transactions/touched-record.ts';
 import type { ReceivedRun } from '../retries/receipts.ts';
 import type { Changed, TransactionDependencies } from './transactions/working-set.ts';
 import { changedSince, StillCounting } from './transactions/transaction-limits.ts';
@@ -412,7 +412,8 @@ export class WriteRunner {
   #putLater(request: Planned, batch: WriteBatch, item: Changed): void {
     const { address, held, record, known } = item;
     for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, record);
-    if (isSame(held, this.#store.held(address, true, TRANSIENT)))
+    // An ingestion may have added the record meanwhile, but it replaces none.
+    if (held !== undefined || this.#store.held(address, true, TRANSIENT) === undefined)
       this.#deps.keeper.put(batch, address, held, record, known);
     else this.#longWrites.mergeRecord(batch, item);
   }

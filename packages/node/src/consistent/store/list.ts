@@ -1,5 +1,5 @@
 /** A list is one tree whose elements have ranks and no names. */
-import { atOnce, type List, NOTHING, type RdbElement, type Rest, type Side } from '@kvd/redis';
+import { inStepsIfLong, type List, NOTHING, type RdbElement, type Rest, type Side } from '@kvd/redis';
 import { viewOf } from '@kvd/replication/internal';
 import { binaryOf, bufferOf } from '../pages/binary.ts';
 import { PagedCollection } from './collection.ts';
@@ -42,23 +42,21 @@ export class PagedList extends PagedCollection implements List {
     this.removeEnds(first, this.size - first - count);
   }
 
+  /** If the work is deferred, its result replaces the reply. The same holds for `removeEqual`. */
   insert(value: Buffer, side: Side, pivot: Buffer): boolean {
-    const [rank] = atOnce(this.#ranksOf(pivot, 1, false));
-    if (rank !== undefined) this.elements.insertAt(side === 'left' ? rank : rank + 1, this.limits.stored(value));
-    return rank !== undefined;
+    return inStepsIfLong(this.limits, this.#insert(value, side, pivot)) !== -1;
   }
 
+  *#insert(value: Buffer, side: Side, pivot: Buffer): Rest<number> {
+    const [rank] = yield* this.#ranksOf(pivot, 1, false);
+    if (rank === undefined) return -1;
+    this.elements.insertAt(side === 'left' ? rank : rank + 1, this.limits.stored(value));
+    return this.size;
+  }
+
+  /** Queues remove elements near an end, which is quick however long the list is. */
   removeEqual(value: Buffer, most: number, reverse: boolean): number {
-    const removal = this.#removeEqual(value, most, reverse);
-    // Queues remove elements near an end, which is quick however long the list is.
-    for (let items = 0; !this.limits.isLong(items); ) {
-      const { done, value: count } = removal.next();
-      if (done) return count;
-      items += count;
-    }
-    // The count of the deferred work replaces this one in the reply.
-    this.limits.defer(removal);
-    return 0;
+    return Number(inStepsIfLong(this.limits, this.#removeEqual(value, most, reverse)));
   }
 
   *#removeEqual(value: Buffer, most: number, reverse: boolean): Rest<number> {

@@ -6,6 +6,8 @@ import {
   failure,
   refuse,
   atOnce,
+  inStepsIfLong,
+  type Rest,
   Refused,
   LongRead,
   type Glob,
@@ -157,13 +159,19 @@ export class PagedStore extends Scope implements Store {
     };
   }
 
-  restore(key: Buffer, { type, elements }: RedisValue, deadlineMs: number | undefined): void {
+  restore(key: Buffer, value: RedisValue, deadlineMs: number | undefined): void {
+    inStepsIfLong(this, this.#restore(key, value, deadlineMs));
+  }
+
+  *#restore(key: Buffer, { type, elements }: RedisValue, deadlineMs: number | undefined): Rest {
     this.delete(key);
     const collection = type === 'string' ? undefined : this.collection(key, type);
     try {
-      for (const element of elements())
+      for (const element of elements()) {
         if (collection === undefined) this.write.set(key, element.value);
         else collection.import(element);
+        yield 1 / 2;
+      }
     } catch (error) {
       if (error instanceof StringTooLarge) refuse(valueTooLarge(error.sizeBytes, this.valueBytesMax));
       throw asRefusal(error);

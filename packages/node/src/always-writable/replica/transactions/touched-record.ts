@@ -117,7 +117,3 @@ export class TouchedKey {
 export function subkeyOf(code: number, name: Uint8Array): string {
   return String.fromCharCode(code) + Buffer.prototype.latin1Slice.call(name);
 }
-
-export function isSame(a: Buffer | undefined, b: Buffer | undefined): boolean {
-  return a === undefined || b === undefined ? a === b : a.equals(b);
-}

@@ -52,7 +52,7 @@ import type { KnownRecords } from '../records/record-keeper.ts';
 import type { BudgetLimits, RequestBudget } from '../../../resources/request-budget.ts';
 import type { Touched } from './touched-order.ts';
 import { StringDraft } from './string-draft.ts';
-import { blindPut, isSame, subkeyOf, TouchedKey } from './touched-record.ts';
+import { blindPut, subkeyOf, TouchedKey } from './touched-record.ts';
 import { fitsEngine } from '../records/known-address.ts';
 import type { RecordStore, RecordStoreDependencies } from '../records/record-store.ts';
 import { changedSince, NAME_TOO_LONG } from './transaction-limits.ts';
@@ -142,8 +142,11 @@ export class WorkingSet {
     return Array.from(this.#keys.values(), (key) => key.address);
   }
 
+  /** False if an ingestion has added one of the keys since it was read. */
   areKeysAsRead(): boolean {
-    return [...this.#keys.values()].every(({ own }) => isSame(own.held, this.#deps.own.held(own.address, true)));
+    return [...this.#keys.values()].every(
+      ({ own }) => own.held !== undefined || this.#deps.own.held(own.address, true) === undefined,
+    );
   }
 
   key(address: Uint8Array): TouchedKey {
