@@ -77,9 +77,9 @@ async function time(): Promise<void> {
   const [port, checkout] = [numberOf('port', 7600), values.checkout ?? rootDirectory];
   const latencies: Latency[] = [];
   const report = (latency: Latency): void => {
-    const { system, event, maxMs, errors } = latency;
+    const { system, event, maxMs, elections, errors } = latency;
     latencies.push(latency);
-    console.error(`${system}, ${event}: ${cellOf(latency)}, longest ${maxMs.toFixed(0)} ms`);
+    console.error(`${system}, ${event}: ${cellOf(latency)}, longest ${maxMs.toFixed(0)} ms, ${elections} elections`);
     if (errors.length === 0) return;
     console.error(`${errors.length} requests failed, the first with ${errors[0]}`);
     process.exitCode = 1;

@@ -1,6 +1,6 @@
 /** The process that counts for one system. It takes a `Task` as its argument, and prints `Counted[]`, both as JSON. */
 import { Bystanders } from '../client.ts';
-import { runEvents, setUp } from '../events.ts';
+import { EVENTS, runEvents, setUp } from '../events.ts';
 import { samples, stacksBetween, work } from './count-work.ts';
 import type { Counted, Task, Wait } from './counts.ts';
 import { SimulatedSite, WORK_PER_MS } from './simulated-site.ts';
@@ -11,11 +11,23 @@ const AFTERMATH_MS = 750;
 const IDLE_WORK = 0.1 * WORK_PER_MS * AFTERMATH_MS;
 
 const { system, keys, events, hasStacks } = JSON.parse(process.argv[2] as string) as Task;
-const [small, large] = [await count(keys), await count(10 * keys)];
-const counted = [...small].map(([event, most]): Counted => ({ event, small: most, large: large.get(event) as Wait }));
+const counted: Counted[] = [];
+// Each family of events has clusters of its own, so that what one leaves in memory does not count for the next.
+for (const [family, names] of Map.groupBy(events, familyOf)) {
+  // Even the smaller set must be large enough for its changes to be logged ahead.
+  const size = family === 'fill-set' && !system.startsWith('default') ? 2 * keys : keys;
+  const [small, large] = [await count(size, names), await count(10 * size, names)];
+  for (const [event, most] of small) counted.push({ event, small: most, large: large.get(event) as Wait });
+}
 console.log(JSON.stringify(counted));
 
-async function count(keys: number): Promise<ReadonlyMap<string, Wait>> {
+/** The event that has made the data which this one uses. */
+function familyOf(name: string): string {
+  const after = EVENTS.find((event) => event.name === name)?.after;
+  return after === undefined ? name : familyOf(after);
+}
+
+async function count(keys: number, events: readonly string[]): Promise<ReadonlyMap<string, Wait>> {
   const site = new SimulatedSite(Number(system.at(-1)));
   const most = new Map<string, Wait>();
   let isOver = false;

@@ -2,7 +2,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { runEvents, setUp } from '../events.ts';
+import { runEvents, setUp, type Stage } from '../events.ts';
 import { type Place, RealSite } from './real-site.ts';
 
 export const AT_REST = 'at rest';
@@ -22,6 +22,8 @@ export interface Latency {
   readonly workSeconds: number;
   readonly p99Ms: number;
   readonly maxMs: number;
+  /** The new Raft terms, in all shards together. */
+  readonly elections: number;
   readonly errors: readonly string[];
 }
 
@@ -34,6 +36,7 @@ export async function measureLatencies(place: Place, plan: Plan, report: (latenc
     return (await once(others, 'message'))[0];
   };
   const measure = async (event: string, work: () => Promise<unknown>): Promise<void> => {
+    const termsBefore = await termsOf(stage);
     await collect();
     const startMs = performance.now();
     await work();
@@ -48,6 +51,10 @@ export async function measureLatencies(place: Place, plan: Plan, report: (latenc
       workSeconds,
       p99Ms,
       maxMs,
+      elections: [...(await termsOf(stage))].reduce(
+        (sum, [database, term]) => sum + term - (termsBefore.get(database) ?? term),
+        0,
+      ),
       errors: seen.filter((each) => typeof each === 'string'),
     });
   };
@@ -59,4 +66,11 @@ export async function measureLatencies(place: Place, plan: Plan, report: (latenc
   await site.wait(WARM_UP_MS);
   await measure(AT_REST, () => site.wait(Math.max(0, WARM_UP_MS - plan.aftermathMs)));
   await runEvents(stage, plan.events, measure);
+}
+
+/** By consistent database, the sum of its shards' terms. */
+async function termsOf({ heavy, site }: Stage): Promise<ReadonlyMap<number, number>> {
+  if (site.nodes === 0) return new Map();
+  const stats = await heavy.ask<{ consistent: readonly { database: number; term: number }[] }>('KVD.STATS');
+  return new Map(stats.consistent.map(({ database, term }) => [database, term]));
 }

@@ -28,7 +28,7 @@ const KEY_INDEX_BYTES = 24;
 export const ENTRY_OVERHEAD_BYTES_MAX = ARENA_OVERHEAD_BYTES_MAX + KEY_INDEX_BYTES;
 /** What a range delete takes in memory, beside its keys and fragments. */
 const RANGE_DELETE_BYTES = 64;
-const SORTED_AT_ONCE = 128;
+const SORTED_AT_ONCE = 32;
 /** A scan sorts up to this many keys itself. */
 const UNSORTED_MAX = 512;
 
@@ -170,7 +170,7 @@ export class Memtable {
   prepareScan(): boolean {
     if (this.#entries.keys - this.#sorted.count <= UNSORTED_MAX) return true;
     this.#expectScans();
-    this.#sorted.updateSome(SORTED_AT_ONCE / 4);
+    this.#sorted.updateSome(SORTED_AT_ONCE);
     return false;
   }
 

@@ -151,9 +151,13 @@ class CoordinatedCommands implements Context {
   }
 
   #inPieces(read: LongRead): OpenRead {
-    const [{ budget, diskWait }, { openReads }, { id }] = [this.#transaction, this.#shared, this.services.config];
+    const [{ budget, diskWait }, { openReads }, { services }] = [this.#transaction, this.#shared, this];
     budget.lift();
-    return inPieces(read, { protocol: this.#protocol, diskWait, keep: (open) => `${id} ${openReads.put(open)}` });
+    return inPieces(read, {
+      protocol: this.#protocol,
+      diskWait,
+      keep: (open) => `${services.config.id} ${openReads.put(open)}`,
+    });
   }
 
   #add(args: readonly Buffer[], reply: RespValue): void {

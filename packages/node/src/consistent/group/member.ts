@@ -292,7 +292,7 @@ export class Member {
   #applyLater(): void {
     if (this.#isApplyPlanned) return;
     this.#isApplyPlanned = true;
-    this.#context.scheduler.later(() => {
+    this.#context.scheduler.laterBriefly(() => {
       this.#isApplyPlanned = false;
       this.#setup.enter(() => this.#run(() => {}));
     });

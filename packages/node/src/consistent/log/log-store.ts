@@ -31,7 +31,7 @@ const KINDS = { last: 0, more: 1, ahead: 2, 'last-with-ahead': 3 } as const;
 export type PieceKind = keyof typeof KINDS;
 /** 0.4.0 takes the two zeros for an empty batch, and refuses the bytes after it. So it never applies a part. */
 const AHEAD_HEAD = Buffer.of(KINDS.ahead, 0, 0);
-const AHEAD_STEP_BYTES = 64 * 1024;
+const AHEAD_STEP_BYTES = 16 * 1024;
 const APPLIED_BYTES_AT_ONCE = 512 * 1024;
 /** Each range delete slows reads a little, so fewer entries than this are deleted one by one. */
 const RANGE_DELETE_FROM = 4096;
