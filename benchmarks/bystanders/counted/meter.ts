@@ -6,6 +6,12 @@ import type { Counted, Task, Wait } from './counts.ts';
 import { SimulatedSite, WORK_PER_MS } from './simulated-site.ts';
 
 const INTERVAL_MS = 7;
+/**
+ * The larger run has ten times as many requests, and so as many more chances to meet the worst moment. The smaller one is
+ * repeated with other timings, up to the same number of requests, as long as that can change the verdict.
+ */
+const SMALL_RUNS = 10;
+const SHIFT_MS = 211;
 /** The work that an event leaves behind counts too, until the nodes are nearly idle for this long. */
 const AFTERMATH_MS = 750;
 const IDLE_WORK = 0.1 * WORK_PER_MS * AFTERMATH_MS;
@@ -16,7 +22,13 @@ const counted: Counted[] = [];
 for (const [family, names] of Map.groupBy(events, familyOf)) {
   // Even the smaller set must be large enough for its changes to be logged ahead.
   const size = family === 'fill-set' && !system.startsWith('default') ? 2 * keys : keys;
-  const [small, large] = [await count(size, names), await count(10 * size, names)];
+  const large = await count(10 * size, names, 0);
+  const small = await count(size, names, 0);
+  const hasGrown = (): boolean =>
+    [...large].some(([event, { waited }]) => waited > 2 * (small.get(event) as Wait).waited);
+  for (let run = 1; run < SMALL_RUNS && hasGrown(); run++)
+    for (const [event, most] of await count(size, names, run))
+      if (most.waited > (small.get(event) as Wait).waited) small.set(event, most);
   for (const [event, most] of small) counted.push({ event, small: most, large: large.get(event) as Wait });
 }
 console.log(JSON.stringify(counted));
@@ -27,7 +39,7 @@ function familyOf(name: string): string {
   return after === undefined ? name : familyOf(after);
 }
 
-async function count(keys: number, events: readonly string[]): Promise<ReadonlyMap<string, Wait>> {
+async function count(keys: number, events: readonly string[], run: number): Promise<Map<string, Wait>> {
   const site = new SimulatedSite(Number(system.at(-1)));
   const most = new Map<string, Wait>();
   let isOver = false;
@@ -38,6 +50,7 @@ async function count(keys: number, events: readonly string[]): Promise<ReadonlyM
   await runEvents(stage, events, async (name, largeWork) => {
     const requests: Promise<{ from: number; waited: number }>[] = [];
     let isDone = false;
+    await site.wait(run * SHIFT_MS);
     samples.length = 0;
     if (hasStacks) work[1] = 0;
     const done = largeWork().then(async () => {
@@ -45,6 +58,7 @@ async function count(keys: number, events: readonly string[]): Promise<ReadonlyM
         before = work[0] as number;
       isDone = true;
     });
+    await site.wait((run * INTERVAL_MS) / SMALL_RUNS);
     while (!isDone) {
       const [dueMs, before] = [site.world.nowMs + INTERVAL_MS, work[0] as number];
       await site.wait(INTERVAL_MS);

@@ -111,6 +111,20 @@ export class Arena {
     return keys;
   }
 
+  /**
+   * The length of the prefix that the key shares with `length` bytes of `source`, which is at least `known`. If the key
+   * is the lower one, it returns the complement, which is negative.
+   */
+  match(key: number, source: Buffer, start: number, length: number, known: number): number {
+    const { bytes } = this;
+    const from = (key + KEY_WORDS) * 4;
+    const limit = Math.min(length, this.#word(key + KEY_LENGTH));
+    let at = known;
+    while (at < limit && bytes[from + at] === source[start + at]) at++;
+    const isLower = at < limit ? (bytes[from + at] as number) < (source[start + at] as number) : at < length;
+    return isLower ? ~at : at;
+  }
+
   /** The offset of the key in `bytes`. */
   keyStart(key: number): number {
     return (key + KEY_WORDS) * 4;

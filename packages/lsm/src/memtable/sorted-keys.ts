@@ -79,20 +79,42 @@ export class SortedKeys {
   /** The position of the first key that is not below `length` bytes of `source`. */
   search(source: Buffer, start: number, length: number): number {
     const arena = this.#arena;
+    const leaves = this.#leaves;
+    // All keys between the bounds share the prefix that both bounds share with the sought key.
+    let sharedBelow = 0;
+    let sharedAbove = 0;
     let low = 0;
-    for (let high = this.#leaves.length; low < high; ) {
+    for (let high = leaves.length; low < high; ) {
       const middle = (low + high) >>> 1;
-      const leaf = this.#leaf(middle);
-      if (arena.compareKey(leaf[leaf.length - 1] as number, source, start, length) < 0) low = middle + 1;
-      else high = middle;
+      const leaf = leaves[middle] as number[];
+      const shared = arena.match(
+        leaf[leaf.length - 1] as number,
+        source,
+        start,
+        length,
+        Math.min(sharedBelow, sharedAbove),
+      );
+      if (shared < 0) {
+        low = middle + 1;
+        sharedBelow = ~shared;
+      } else {
+        high = middle;
+        sharedAbove = shared;
+      }
     }
-    if (low === this.#leaves.length) return this.end;
-    const leaf = this.#leaf(low);
+    if (low === leaves.length) return this.end;
+    const leaf = leaves[low] as number[];
     let index = 0;
     for (let high = leaf.length - 1; index < high; ) {
       const middle = (index + high) >>> 1;
-      if (arena.compareKey(leaf[middle] as number, source, start, length) < 0) index = middle + 1;
-      else high = middle;
+      const shared = arena.match(leaf[middle] as number, source, start, length, Math.min(sharedBelow, sharedAbove));
+      if (shared < 0) {
+        index = middle + 1;
+        sharedBelow = ~shared;
+      } else {
+        high = middle;
+        sharedAbove = shared;
+      }
     }
     return (low << LEAF_BITS) + index;
   }

@@ -60,6 +60,8 @@ export class Scheduler {
   #isTurnPlanned = false;
   #isInTurn = false;
   #turnMs = WORK_MS;
+  /** Set by the first step of long work in a turn. */
+  #longWorkEndMs: number | undefined;
 
   constructor(runtime: SchedulerRuntime, keepAlive = (): void => {}) {
     this.keepAlive = keepAlive;
@@ -103,9 +105,12 @@ export class Scheduler {
   /** Like `later`, for a long read or write. It gains nothing from a full turn, because it fills no batch. */
   laterBriefly(run: () => void): void {
     this.later(() => {
-      this.#turnMs = LONG_WORK_TURN_MS;
+      const workedMs = this.#runtime.workedMs?.() ?? 0;
+      // If other clients fill every turn, long work still gets its share.
+      this.#longWorkEndMs ??= workedMs + (workedMs < WORK_MS ? LONG_WORK_TURN_MS : WORK_MS);
+      this.#turnMs = this.#longWorkEndMs;
       run();
-      if (this.#small.length > 0) this.#turnMs = WORK_MS;
+      if (this.#small.length > 0) this.#turnMs = Math.max(this.#turnMs, WORK_MS);
     });
   }
 
@@ -152,6 +157,7 @@ export class Scheduler {
     while (this.#waiting > 0 && !this.isSpent);
     this.#isInTurn = false;
     this.#turnMs = WORK_MS;
+    this.#longWorkEndMs = undefined;
     if (this.#waiting > 0) this.#planTurn();
   };
 

@@ -114,3 +114,17 @@ test('within a group, cheap and expensive steps get the same time', () => {
   expect(used[0] / used[399]).toBeGreaterThan(0.6);
   expect(used[0] / used[399]).toBeLessThan(1.4);
 });
+
+test.each([
+  [0, 2],
+  [5, 8],
+])('after %i ms of other work in a turn, long work gets %i quarters of a millisecond', (beforeMs, steps) => {
+  let [workedMs, turn, count] = [beforeMs, undefined, 0];
+  const timers = { defer: (callback) => (turn = callback) };
+  const scheduler = new Scheduler({ clock: { monotonicMs: () => workedMs }, timers, workedMs: () => workedMs });
+  scheduler.laterBriefly(() => {
+    for (; !scheduler.isSpent; count++) workedMs += 0.25;
+  });
+  turn();
+  expect(count).toBe(steps);
+});

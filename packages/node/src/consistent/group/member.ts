@@ -57,6 +57,8 @@ export class Member {
   #leadersBaseIndex = 0;
   #isSynced = false;
   #isApplyPlanned = false;
+  /** True within the step that was planned. */
+  #isApplyDue = false;
   /** True from the installation of a snapshot until its engine is durably the replica. No sync counts meanwhile. */
   #isSwitching = false;
   #unappliedMs = 0;
@@ -277,6 +279,8 @@ export class Member {
       this.#isSynced = false;
       raft.synced(now);
     }
+    // Answers and acknowledgements do not need the engine, so they go first in a busy turn.
+    if (log.appliedIndex < this.#applyIndex && !this.#isApplyDue && this.#context.scheduler.isSpent) this.#applyLater();
     if (!this.#isApplyPlanned) log.apply(this.#applyIndex, this.#applied);
     if (log.isTorn) this.#context.keepAlive();
     if (this.#leader === undefined && log.appliedIndex >= this.#readyIndex) this.#lead();
@@ -293,8 +297,9 @@ export class Member {
     if (this.#isApplyPlanned) return;
     this.#isApplyPlanned = true;
     this.#context.scheduler.laterBriefly(() => {
-      this.#isApplyPlanned = false;
+      [this.#isApplyPlanned, this.#isApplyDue] = [false, true];
       this.#setup.enter(() => this.#run(() => {}));
+      this.#isApplyDue = false;
     });
   }
 

@@ -51,7 +51,7 @@ const GATHERING_MS = 0.25;
 const LARGE_BATCH_BYTES = 512 * 1024;
 const PREFETCHED_KEYS_MAX = 1024;
 /** More parts enter the log while fewer entries are uncommitted. Other requests wait behind those that go `ahead`. */
-const UNCOMMITTED_MAX = { batch: 32, ahead: 8 };
+const UNCOMMITTED_MAX = { batch: 32, ahead: 24 };
 /** At a backlog of 2 memtables, the log's sync waits for a flush. Large work pauses earlier, and leaves the rest to others. */
 const FLUSH = { backlogMax: 1.5, pollMs: 5 };
 /** Expiry that is this late does not keep up with the writes. */

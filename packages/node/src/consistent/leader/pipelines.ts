@@ -107,7 +107,7 @@ export class Pipelines {
     executor.waiters.serve(blocked.attempt);
     if (task.state === 'closed' || isBehind()) return 'end';
     if (!mayPause(task)) return executor.elapsedMs > OVERRUN_TURNS * WORK_MS ? 'end' : 'continue';
-    return ran >= 2 * executor.sizes.items || executor.elapsedMs > OVERRUN_TURNS * WORK_MS ? 'pause' : 'continue';
+    return ran >= executor.sizes.transactions || executor.elapsedMs > OVERRUN_TURNS * WORK_MS ? 'pause' : 'continue';
   }
 
   #pause({ task, results }: Pipeline): void {

@@ -13,7 +13,7 @@ import type { PagedStore } from '../store/paged-store.ts';
 import type { Shard } from './shard.ts';
 import type { ListStep } from './steps.ts';
 
-const NAMES_PER_ITEM = 4;
+const NAMES_PER_ITEM = 8;
 
 /** Its first step takes the snapshot. */
 export function* listKeys({ context, executor, partition, hold }: Shard, task: Task, step: ListStep): Job {

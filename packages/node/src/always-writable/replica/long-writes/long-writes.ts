@@ -147,12 +147,14 @@ export class LongWrites {
   readonly #later = (): void => this.#deps.scheduler.laterBriefly(this.#step);
 
   readonly #step = (): void => {
-    const { scheduler, clock, announceLongWork } = this.#deps;
+    const { scheduler, clock, announceLongWork, longWriteSizes: sizes } = this.#deps;
     const { slot, job } = this.#queue.first as { readonly slot: number; readonly job: Job };
     if (this.#replayLater.isStopped) return void job.return();
     this.runningSlot = slot;
     scheduler.pauseBackground();
-    const { done, value: wait } = job.next();
+    let { done, value: wait } = job.next();
+    for (let steps = 1; steps < sizes.stepsPerTurn && !done && wait === undefined && !scheduler.isSpent; steps++)
+      ({ done, value: wait } = job.next());
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#announcedMs >= LONG_WORK_MS) {
       this.#announcedMs = nowMs;
