@@ -44,8 +44,8 @@ async function count(keys: number, events: readonly string[], run: number): Prom
   const most = new Map<string, Wait>();
   let isOver = false;
   const running = site.world.run(() => isOver, Infinity);
-  // Even the smaller run has to fill a memtable with large values.
-  const stage = { ...(await setUp(site, system, keys)), largeValues: keys / 100 };
+  // Even the smaller run has to flush several memtables with large values.
+  const stage = { ...(await setUp(site, system, keys)), largeValues: keys / 50 };
   const bystanders = new Bystanders(site.dial(0), 16);
   await runEvents(stage, events, async (name, largeWork) => {
     const requests: Promise<{ from: number; waited: number }>[] = [];

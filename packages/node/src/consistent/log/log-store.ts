@@ -33,6 +33,8 @@ export type PieceKind = keyof typeof KINDS;
 const AHEAD_HEAD = Buffer.of(KINDS.ahead, 0, 0);
 const AHEAD_STEP_BYTES = 16 * 1024;
 const APPLIED_BYTES_AT_ONCE = 512 * 1024;
+/** The bytes of an entry that is read back from the engine count this often, because they may have to be decompressed. */
+const READ_BACK_COST = 16;
 /** Each range delete slows reads a little, so fewer entries than this are deleted one by one. */
 const RANGE_DELETE_FROM = 4096;
 /** Dropped entries of this size get a range delete too, which frees their tables without a compaction. */
@@ -264,7 +266,7 @@ export class LogStore implements RaftStorage {
       if (this.#reader === undefined) {
         if (this.#scannedIndex >= target) return;
         const entry = this.#entryAt(++this.#scannedIndex);
-        bytes += entryBytes(entry);
+        bytes += entryBytes(entry) * (this.#recent[entry.index % RECENT_ENTRIES] === entry ? 1 : READ_BACK_COST);
         if (!this.#scan(entry)) continue;
       }
       const [reader, index] = [this.#reader, this.#scannedIndex];

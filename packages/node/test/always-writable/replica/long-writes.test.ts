@@ -25,7 +25,7 @@ async function withPartialTrim() {
   };
   run('ZADD', 'z', ...Array.from({ length: 1500 }, (_, i) => [i, `m${i}`]).flat());
   let steps = 0;
-  const allow = node.refuseCommits(new LsmError('LSM_NO_SPACE', 'full'), (batch) => batch.count > 30 && ++steps > 5);
+  const allow = node.refuseCommits(new LsmError('LSM_NO_SPACE', 'full'), (batch) => batch.count > 15 && ++steps > 5);
   expect(run('ZREMRANGEBYSCORE', 'z', 0, 1199).events).toEqual(['merged', 'lost']);
   return { node, run, allow };
 }

@@ -2,12 +2,12 @@
 export interface LongWriteSizes {
   /** A write of more items is long. */
   readonly longItems: number;
-  /** The items of one step: about half a millisecond. */
+  /** The items of one step: a fraction of a millisecond. */
   readonly items: number;
   /** A turn has no more steps than this, even if it has time left. */
   readonly stepsPerTurn: number;
 }
 
-export const LONG_WRITE_SIZES: LongWriteSizes = { longItems: 1024, items: 16, stepsPerTurn: 16 };
+export const LONG_WRITE_SIZES: LongWriteSizes = { longItems: 1024, items: 8, stepsPerTurn: 32 };
 /** For the simulator, whose collections are small. */
 export const TINY_LONG_WRITES: LongWriteSizes = { longItems: 2, items: 1, stepsPerTurn: 1 };
