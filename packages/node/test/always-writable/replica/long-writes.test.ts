@@ -1,11 +1,13 @@
-import { LsmError } from '@kvd/lsm';
+import { LsmError, WriteBatch } from '@kvd/lsm';
+import { encodeBundle, hybridTimeOf } from '@kvd/replication';
+import { unappliedBundles, unappliedKey } from '../../../src/always-writable/replica/long-writes/unapplied-bundles.ts';
 import { slotOf } from '@kvd/ring';
 import { expect, test } from 'vitest';
 import { BackupReader } from '../../../src/backup/backup-reader.ts';
 import { commandsAtCoordinator } from '../../../src/commands/execution/coordinator.ts';
 import { OpenReads } from '../../../src/requests/open-reads.ts';
 import { bareServices } from '../../fakes/bare-services.ts';
-import { LocalNode } from './local-node.ts';
+import { addressOf, LocalNode } from './local-node.ts';
 
 const SLOT = slotOf(Buffer.from('z'));
 
@@ -45,4 +47,17 @@ test('a backup with a part of a long write is read with all of it', async () => 
   await using reader = await BackupReader.open(['/n1'], node.wallMs, node.disk.fork({ deferAsync: queueMicrotask }));
   const [set] = reader.keys({ prefixes: [Buffer.from('z')], database: 0 });
   expect([...set.elements()]).toHaveLength(300);
+});
+
+test('a bundle from before the stable time is dropped, because its values may have been deleted since', async () => {
+  const [source, node] = [await LocalNode.start(), await LocalNode.start()];
+  const written = source.coordinate('z', 'deleted since');
+  source.settle();
+  const address = addressOf('z');
+  const batch = new WriteBatch().put(unappliedKey(address), encodeBundle([{ address, record: written.state }]));
+  node.engine.commit(batch, 'memory', () => {});
+  node.stable = hybridTimeOf(source.wallMs + 1000);
+  node.replica.longWrites.replay();
+  node.time.advance(10);
+  expect([node.read('z'), unappliedBundles(node.engine)]).toEqual([undefined, []]);
 });

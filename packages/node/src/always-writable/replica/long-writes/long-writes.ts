@@ -11,7 +11,7 @@
  * - Once the bundle is logged, the write happens. After a crash or a refused batch, it is replayed (unapplied-bundles.ts).
  */
 import { type Durability, type Engine, WriteBatch } from '@kvd/lsm';
-import { type ReplicaItem, slotOfAddress } from '@kvd/replication';
+import { decodeRecord, newestTimeOf, type ReplicaItem, slotOfAddress } from '@kvd/replication';
 import { LONG_WORK_MS } from '../../../peers/peer-health.ts';
 import { Fifo } from '../../../runtime/fifo.ts';
 import { NextStep } from '../../../runtime/next-step.ts';
@@ -83,15 +83,19 @@ export class LongWrites {
 
   /** Finishes the bundles that are logged, but not completely stored. Call it before the first request. */
   replay(): void {
-    const { engine, generations, unreadable, probe } = this.#deps;
+    const { engine, generations, unreadable, probe, stable } = this.#deps;
     const { partialSlots } = this.#store;
-    if ([...partialSlots.keys()].some((slot) => this.holds(slot))) return this.#replayLater.after(REPLAY_AFTER_MS);
+    const interrupted = new Set(partialSlots.keys());
+    if ([...interrupted].some((slot) => this.holds(slot))) return this.#replayLater.after(REPLAY_AFTER_MS);
     partialSlots.clear();
     try {
-      for (const { address, items } of unappliedBundles(engine)) {
+      for (const { address, items: logged } of unappliedBundles(engine)) {
         const slot = slotOfAddress(address);
         if (!isCurrent(address, generations) || this.holds(slot)) continue;
         probe('long-write-replayed');
+        // Corruption may bring an old bundle back. Its values may have been deleted, and the deletes forgotten.
+        const isRecent = logged.some(({ record }) => newestTimeOf(decodeRecord(record)) >= stable());
+        const items = isRecent || interrupted.has(slot) ? logged : [];
         this.start(
           slot,
           this.apply({ address, items, put: this.mergeRecord }, 'memory', () => {}),
