@@ -58,9 +58,11 @@ test('other slots are read during a long write, and its own slot waits', async (
 });
 
 test('an owner that has a part of a long write does not show it', async () => {
-  const { scenario, owners, say } = await duringTrim(2, 1);
-  scenario.cluster.crash(owners[0], 'drop-all', false);
-  expect(await say('KVD.WITH R 1 ZCARD u{z}')).toBe('300');
+  const { scenario, owners } = await duringTrim(2, 1);
+  const reader = scenario.open(owners[1]);
+  reader.send(['KVD.WITH', 'R', '1', 'HEXISTS', 'u{z}log', 'trimmed']);
+  await scenario.wait(1000);
+  expect(reader.received).toEqual([1]);
 });
 
 test.each([
