@@ -1,5 +1,5 @@
 /** GEOADD GEOPOS GEODIST GEOHASH GEOSEARCH GEORADIUS and their like: sorted sets whose scores are places on the globe (geohash.ts). */
-import { gathered, inStepsIfLong } from '../long-work.ts';
+import { gathered, inSteps, inStepsIfLong, READS_PER_ITEM } from '../long-work.ts';
 import { NOT_A_FLOAT, Refused, SYNTAX } from '../errors.ts';
 import { NO_ARRAY, NOTHING, type RespValue } from '../resp/value.ts';
 import type { Rest, Scored, SortedSet, Store } from '../store.ts';
@@ -46,13 +46,24 @@ const geoadd: Run = (store, args) => {
   const { given, at } = leadingFlags(args, ['NX', 'XX', 'CH']);
   if (args.length === at || (args.length - at) % 3 !== 0 || (given.has('NX') && given.has('XX')))
     throw new Refused(SYNTAX);
-  const pairs: [number, Buffer][] = [];
-  for (let i = at; i < args.length; i += 3)
-    pairs.push([scoreOfPlace(placeFrom(args[i], args[i + 1])), args[i + 2] as Buffer]);
-  const options = { nx: given.has('NX'), xx: given.has('XX') };
-  const { added, changed } = addMembers(sortedSetAt(store, args[1]), pairs, options);
-  return given.has('CH') ? added + changed : added;
+  return inSteps(store, (args.length - at) / 3, addPlaces(store, args, at, given));
 };
+
+function* addPlaces(store: Store, args: readonly Buffer[], from: number, flags: ReadonlySet<string>): Rest<number> {
+  const pairs: [number, Buffer][] = [];
+  for (let i = from; i < args.length; i += 3) {
+    pairs.push([scoreOfPlace(placeFrom(args[i], args[i + 1])), args[i + 2] as Buffer]);
+    yield 1 / READS_PER_ITEM;
+  }
+  const [set, options] = [sortedSetAt(store, args[1]), { nx: flags.has('NX'), xx: flags.has('XX') }];
+  let count = 0;
+  for (const pair of pairs) {
+    const { added, changed } = addMembers(set, [pair], options);
+    count += flags.has('CH') ? added + changed : added;
+    yield 1;
+  }
+  return count;
+}
 
 function placeAt(set: SortedSet, member: Buffer | undefined): Place | undefined {
   const score = set.score(member as Buffer);

@@ -14,12 +14,15 @@ const elementOf = (i, bytes) => nameOf(i).padEnd(bytes, 'v');
 function evict(engine) {
   const { dependencies, tables } = partsOf(engine);
   const open = dependencies.fileSystem.open.bind(dependencies.fileSystem);
-  const cached = new Set();
+  const [cached, written] = [new Set(), new Set()];
   const reads = { blocking: 0, inBackground: 0 };
   tables.close();
   dependencies.fileSystem.open = (path, mode) => {
     const file = open(path, mode);
     if (!/\.(sst|blob)$/.test(path) || !path.startsWith(`${partsOf(engine).directory}/0`)) return file;
+    // What a compaction has just written is in the page cache.
+    if (mode === 'create') written.add(path);
+    if (written.has(path)) return file;
     const cache = (position, length) => {
       const before = cached.size;
       for (let at = position - (position % PAGE_BYTES); at < position + length; at += PAGE_BYTES)

@@ -95,7 +95,7 @@ export class ExpiryReports {
     const { events, keeper, replica } = this.#deps;
     if (!events.isOn) return;
     const atMs = shownUntilMs(record);
-    if (atMs < this.#sinceMs || atMs > replica.nowMs()) return;
+    if (atMs < this.#sinceMs || atMs > (replica.longWrites.effectiveMs ?? replica.nowMs())) return;
     if (!this.#isReported(address, atMs)) this.#publish(address, atMs);
     if (isElement(address) && keeper.stores.summaries.liveOf(keyAddressOf(address), KEY_TYPES.indexOf('hash')) === 0)
       this.#publish(address, atMs, DELETED);

@@ -42,7 +42,7 @@ import { Refused } from '@kvd/redis';
 import { isOfPipeline, MOVE_FROM } from '../../requests/internal-operations.ts';
 import { hasHeader } from './collections/visibility.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
-import { type LongRun, runInSteps } from './long-writes/long-run.ts';
+import { type LongRun, runLong } from './long-writes/long-run.ts';
 import type { Application, Job, LongWrites } from './long-writes/long-writes.ts';
 import { logBundle } from './long-writes/unapplied-bundles.ts';
 import { isCurrent } from './records/known-address.ts';
@@ -147,9 +147,7 @@ export class WriteRunner {
 
   /** For commands that have thrown TAKES_LONG. `run` takes the result. */
   *runInSteps(request: Planned): Job<LongRun> {
-    const transaction = this.#transactionOf(request, new WriteBatch());
-    transaction.onLongWork = 'defer';
-    const long = yield* runInSteps(this.#deps, transaction);
+    const long = yield* runLong(this.#deps, (nowMs) => this.#transactionOf(request, new WriteBatch(), nowMs));
     // That batch is never committed.
     this.#deps.dots.unsaved(request.slot);
     return long;
@@ -264,7 +262,7 @@ export class WriteRunner {
     return this.#transactionOf(request, batch).hasNoElements(Buffer.from(address));
   }
 
-  #transactionOf(request: Planned, batch: WriteBatch): ReplicatedStore {
+  #transactionOf(request: Planned, batch: WriteBatch, nowMs: number = this.#deps.clock.wallMs()): ReplicatedStore {
     const { dots, engine, summaries, rules, clock, placement, maxValueBytes: valueBytesMax, changesMax } = this.#deps;
     const { slot, operation, received } = request;
     const isJoined = operation.type === 'commands' && isOfPipeline(operation);
@@ -275,7 +273,7 @@ export class WriteRunner {
       if (++changes > atOnceMax) throw tooManyChanges(changesMax);
       return dots.issue(slot, batch, after);
     };
-    const [stable, nowMs] = [this.#deps.stable(), clock.wallMs()];
+    const stable = this.#deps.stable();
     const isUncounted = this.#deps.isUncounted(slot);
     const memoryBytes = this.#deps.transactionBytes;
     const workBytes = isJoined ? PIPELINED_WORK_BYTES_MAX : WORK_BYTES_MAX;

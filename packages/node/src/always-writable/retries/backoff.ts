@@ -102,5 +102,7 @@ function isTemporary({ status, reason, detail }: Outcome, { tries, operation }: 
 }
 
 function mayBeDueToPause({ status, reason = '' }: Outcome): boolean {
-  return status === 'failed' && ['unreachable', 'quorum', 'refused', 'busy', 'filling', 'outdated'].includes(reason);
+  return (
+    status === 'failed' && ['unreachable', 'quorum', 'refused', 'busy', 'filling', 'outdated', 'late'].includes(reason)
+  );
 }

@@ -61,3 +61,32 @@ test('a bundle from before the stable time is dropped, because its values may ha
   node.time.advance(10);
   expect([node.read('z'), unappliedBundles(node.engine)]).toEqual([undefined, []]);
 });
+
+test.each([
+  [100, ':0'],
+  [100_000, ':1'],
+])('a long write that renews a key with %i ms left replies %s', async (leftMs, reply) => {
+  const node = await LocalNode.start();
+  node.commands = commandsAtCoordinator(bareServices, new OpenReads({ timers: node.time, clock: node.time }));
+  const begin = (...lines) => {
+    const commands = lines.map((line) => line.split(' ').map((arg) => Buffer.from(arg)));
+    const operation = { type: 'commands', commands, protocol: 2, isReadOnly: false, watched: [] };
+    const told = node.coordinate('z', undefined, { operation });
+    node.settle();
+    return told;
+  };
+  begin(`SET z v PX ${leftMs}`);
+  // The time passes once the long run has begun.
+  const { commands } = node;
+  node.commands = (transaction, operation) => {
+    if (transaction.onLongWork === 'defer') node.wallMs += 200;
+    return commands(transaction, operation);
+  };
+  const told = begin('PERSIST z', ...Array(1100).fill('SET {z}other v'));
+  for (let turns = 0; turns < 100; turns++) {
+    node.wallMs += 5;
+    node.time.advance(5);
+    node.settle();
+  }
+  expect(String(told.result.value)).toContain(reply);
+});

@@ -9,6 +9,9 @@ import type { Job } from './long-writes.ts';
 
 /** So many records are encoded in the time that one takes to change. */
 const ENCODED_PER_ITEM = 8;
+/** A run that has taken longer was probably paused. */
+const AHEAD_MS_MAX = 8000;
+const POLL_MS = 5;
 
 export interface CommandsRun {
   /** Undefined if a watched key has changed. */
@@ -22,9 +25,31 @@ export interface LongRun {
   readonly outcome: () => CommandsRun;
 }
 
+/**
+ * The other owners go on expiring keys while the commands run, and may tell readers so. If the commands have changed
+ * something that has expired since, they run again as of a time in the future, and the write waits for that time.
+ */
+export function* runLong(deps: ReplicaDependencies, begin: (nowMs: number) => ReplicatedStore): Job<LongRun> {
+  const { clock, timers } = deps;
+  const startMs = clock.monotonicMs();
+  let run: LongRun | undefined = yield* runInSteps(deps, begin(clock.wallMs()));
+  // A large bundle takes a while to reach the other owners.
+  const marginMs = Math.min(AHEAD_MS_MAX, clock.monotonicMs() - startMs) / 4;
+  if (run.transaction.records.firstDeadlineMs > clock.wallMs() + marginMs) return run;
+  // The memory plan has no room for two runs.
+  run = undefined;
+  const aheadMs = Math.ceil(5 * marginMs);
+  const dueMs = clock.monotonicMs() + aheadMs;
+  deps.probe('long-write-ran-again');
+  run = yield* runInSteps(deps, begin(clock.wallMs() + aheadMs));
+  while (clock.monotonicMs() < dueMs) yield (resume) => void timers.set(POLL_MS, resume);
+  return run;
+}
+
 /** Between two steps, the transaction's memory counts, and a slow disk reads ahead. */
-export function* runInSteps(deps: ReplicaDependencies, transaction: ReplicatedStore): Job<LongRun> {
+function* runInSteps(deps: ReplicaDependencies, transaction: ReplicatedStore): Job<LongRun> {
   const { diskWait, budget } = transaction;
+  transaction.onLongWork = 'defer';
   const [steps, memory] = [stepsOf(deps, transaction), new Holding(deps.memory.account, 'changes')];
   try {
     for (;;) {

@@ -11,6 +11,7 @@
  * - Once the bundle is logged, the write happens. After a crash or a refused batch, it is replayed (unapplied-bundles.ts).
  */
 import { type Durability, type Engine, WriteBatch } from '@kvd/lsm';
+import { backlogOf } from '@kvd/lsm/internal';
 import { decodeRecord, newestTimeOf, type ReplicaItem, slotOfAddress } from '@kvd/replication';
 import { LONG_WORK_MS } from '../../../peers/peer-health.ts';
 import { Fifo } from '../../../runtime/fifo.ts';
@@ -26,6 +27,8 @@ export type Job<Value = void> = Generator<undefined | ((resume: () => void) => v
 /** A larger bundle is stored at once, because the memory plan has no room for another copy of it. */
 const LOGGED_BYTES_MAX = 16 * 1024 * 1024;
 const REPLAY_AFTER_MS = 1000;
+/** A long write leaves the last memtables to other writes, which the engine would refuse. A flush may fail for long. */
+const FLUSH = { backlogMax: 1.5, pollMs: 5, waitMsMax: 10_000 };
 
 /** The records of a logged bundle, and how to store each. */
 export interface Application<Item extends ReplicaItem = ReplicaItem> {
@@ -39,6 +42,8 @@ export class LongWrites {
   isIdle = true;
   /** The slot of the write that is running. */
   runningSlot: number | undefined;
+  /** While records are stored: when their write took effect. What they replace has not expired since. */
+  effectiveMs: number | undefined;
   /** Stores a record whose stored state is unknown. */
   readonly mergeRecord: Application['put'];
   readonly #deps: ReplicaDependencies;
@@ -48,6 +53,8 @@ export class LongWrites {
   readonly #held = new Map<number, (() => void)[]>();
   readonly #replayLater: NextStep;
   #announcedMs = 0;
+  /** How long the running write has waited for flushes. */
+  #flushWaitMs = 0;
 
   constructor(dependencies: ReplicaDependencies, store: RecordStore, mergeRecord: Application['put']) {
     this.#deps = dependencies;
@@ -114,6 +121,7 @@ export class LongWrites {
   ): Job {
     const { engine, keeper, generations, longWriteSizes: sizes } = this.#deps;
     const [slot, batch] = [slotOfAddress(address), new WriteBatch()];
+    const loggedMs = this.#deps.clock.wallMs();
     let failure: Error | undefined;
     const store = (some: readonly Item[]): Error | undefined => {
       try {
@@ -132,7 +140,9 @@ export class LongWrites {
       yield;
       // After a flush, the bundle stays for the kept copy. It is dropped with its generation.
       if (!isCurrent(address, generations)) return engine.commit(batch.clear(), durability, done);
+      this.effectiveMs = loggedMs;
       const refusal = store(items.slice(at, at + sizes.items));
+      this.effectiveMs = undefined;
       if (refusal === undefined) continue;
       this.#store.undo(slot);
       this.#store.partialSlots.set(slot, refusal);
@@ -151,19 +161,23 @@ export class LongWrites {
   readonly #later = (): void => this.#deps.scheduler.laterBriefly(this.#step);
 
   readonly #step = (): void => {
-    const { scheduler, clock, announceLongWork, longWriteSizes: sizes } = this.#deps;
+    const { engine, scheduler, timers, clock, announceLongWork, longWriteSizes: sizes } = this.#deps;
     const { slot, job } = this.#queue.first as { readonly slot: number; readonly job: Job };
     if (this.#replayLater.isStopped) return void job.return();
     this.runningSlot = slot;
     scheduler.pauseBackground();
-    let { done, value: wait } = job.next();
-    for (let steps = 1; steps < sizes.stepsPerTurn && !done && wait === undefined && !scheduler.isSpent; steps++)
-      ({ done, value: wait } = job.next());
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#announcedMs >= LONG_WORK_MS) {
       this.#announcedMs = nowMs;
       announceLongWork();
     }
+    if (this.#flushWaitMs < FLUSH.waitMsMax && backlogOf(engine).flush > FLUSH.backlogMax) {
+      this.#flushWaitMs += FLUSH.pollMs;
+      return void timers.set(FLUSH.pollMs, this.#later);
+    }
+    let { done, value: wait } = job.next();
+    for (let steps = 1; steps < sizes.stepsPerTurn && !done && wait === undefined && !scheduler.isSpent; steps++)
+      ({ done, value: wait } = job.next());
     if (done) this.#end(slot);
     else if (wait === undefined) this.#later();
     else wait(this.#later);
@@ -174,6 +188,7 @@ export class LongWrites {
     this.#held.delete(slot);
     this.#queue.shift();
     this.runningSlot = undefined;
+    this.#flushWaitMs = 0;
     for (const resume of waiting) resume();
     this.#deps.scheduler.resumeBackground();
     this.isIdle = this.#queue.length === 0;

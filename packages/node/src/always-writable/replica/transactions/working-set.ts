@@ -35,6 +35,7 @@ import {
   type ReplicaItem,
   type RequestId,
   type Rerun,
+  shownUntilMs,
   type SingleOperation,
   type Stamp,
   storageKey,
@@ -114,6 +115,8 @@ export class WorkingSet {
   readonly #seen: Map<string, ReplicaItem[]> | undefined;
   readonly #keys = new Map<string, TouchedKey>();
   writtenRecords = 0;
+  /** After `changesInSteps`: the first deadline that a live key or element had before the commands changed it. */
+  firstDeadlineMs = Infinity;
   /** The previous state of each record that the current command has changed. */
   #undo: { readonly key: TouchedKey; readonly touched: Touched; readonly record: DottedRecord | undefined }[] = [];
 
@@ -422,14 +425,21 @@ export class WorkingSet {
     let seen = 0;
     for (const key of this.#keys.values()) {
       this.#addKey(changes, key);
+      this.#noteDeadline(key.own);
       if (++seen % recordsPerStep === 0) yield;
     }
     for (const key of this.#keys.values())
       for (const element of key.elements.values()) {
         addElement(changes, key, element);
+        this.#noteDeadline(element);
         if (++seen % recordsPerStep === 0) yield;
       }
     return changes;
+  }
+
+  #noteDeadline({ before, record }: Touched): void {
+    const untilMs = before === undefined || before === record ? 0 : shownUntilMs(before);
+    if (untilMs > this.#deps.nowMs) this.firstDeadlineMs = Math.min(this.firstDeadlineMs, untilMs);
   }
 
   #addKey(changes: Changed[], key: TouchedKey): void {
