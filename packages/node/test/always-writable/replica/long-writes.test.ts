@@ -62,31 +62,45 @@ test('a bundle from before the stable time is dropped, because its values may ha
   expect([node.read('z'), unappliedBundles(node.engine)]).toEqual([undefined, []]);
 });
 
-test.each([
-  [100, ':0'],
-  [100_000, ':1'],
-])('a long write that renews a key with %i ms left replies %s', async (leftMs, reply) => {
+/** Sets a key, and then runs a long write that begins with `first`. Each of its runs takes 200 ms. */
+async function replyOfLongWrite({ leftMs, first, isWatched = false }) {
   const node = await LocalNode.start();
   node.commands = commandsAtCoordinator(bareServices, new OpenReads({ timers: node.time, clock: node.time }));
-  const begin = (...lines) => {
+  const begin = (watched, ...lines) => {
     const commands = lines.map((line) => line.split(' ').map((arg) => Buffer.from(arg)));
-    const operation = { type: 'commands', commands, protocol: 2, isReadOnly: false, watched: [] };
-    const told = node.coordinate('z', undefined, { operation });
+    const operation = { type: 'commands', commands, protocol: 2, isReadOnly: false, watched };
+    const sending = { since: hybridTimeOf(node.wallMs), repeated: false };
+    const told = node.coordinate('z', undefined, { operation, sending });
     node.settle();
     return told;
   };
-  begin(`SET z v PX ${leftMs}`);
-  // The time passes once the long run has begun.
+  const { context } = begin([], `SET z v PX ${leftMs}`, 'SET {z}brief v PX 50');
   const { commands } = node;
   node.commands = (transaction, operation) => {
     if (transaction.onLongWork === 'defer') node.wallMs += 200;
     return commands(transaction, operation);
   };
-  const told = begin('PERSIST z', ...Array(1100).fill('SET {z}other v'));
-  for (let turns = 0; turns < 100; turns++) {
+  const watched = isWatched ? [{ address: addressOf('z'), context }] : [];
+  const told = begin(watched, first, ...Array(1100).fill('SET {z}brief v'));
+  for (let turns = 0; turns < 200 && told.result === undefined; turns++) {
     node.wallMs += 5;
     node.time.advance(5);
     node.settle();
   }
-  expect(String(told.result.value)).toContain(reply);
+  return String(told.result.value ?? 'aborted');
+}
+
+test.each([
+  [100, ':0'],
+  [300, ':0'],
+  [100_000, ':1'],
+])('a long write that renews a key with %i ms left replies %s', async (leftMs, reply) => {
+  expect(await replyOfLongWrite({ leftMs, first: 'PERSIST z' })).toContain(reply);
+});
+
+test.each([
+  [300, 'aborted'],
+  [100_000, ':1'],
+])('a long write that watches a key with %i ms left replies %s', async (leftMs, reply) => {
+  expect(await replyOfLongWrite({ leftMs, first: 'INCR {z}n', isWatched: true })).toContain(reply);
 });

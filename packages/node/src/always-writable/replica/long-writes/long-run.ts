@@ -26,24 +26,27 @@ export interface LongRun {
 }
 
 /**
- * The other owners go on expiring keys while the commands run, and may tell readers so. If the commands have changed
- * something that has expired since, they run again as of a time in the future, and the write waits for that time.
+ * The other owners go on expiring keys while the commands run, and may tell readers so. If the commands have changed or
+ * watched something that has expired since, they run again as of a time in the future, and the write waits for it.
  */
 export function* runLong(deps: ReplicaDependencies, begin: (nowMs: number) => ReplicatedStore): Job<LongRun> {
   const { clock, timers } = deps;
   const startMs = clock.monotonicMs();
-  let run: LongRun | undefined = yield* runInSteps(deps, begin(clock.wallMs()));
-  // A large bundle takes a while to reach the other owners.
-  const marginMs = Math.min(AHEAD_MS_MAX, clock.monotonicMs() - startMs) / 4;
-  if (run.transaction.records.firstDeadlineMs > clock.wallMs() + marginMs) return run;
-  // The memory plan has no room for two runs.
-  run = undefined;
-  const aheadMs = Math.ceil(5 * marginMs);
-  const dueMs = clock.monotonicMs() + aheadMs;
-  deps.probe('long-write-ran-again');
-  run = yield* runInSteps(deps, begin(clock.wallMs() + aheadMs));
-  while (clock.monotonicMs() < dueMs) yield (resume) => void timers.set(POLL_MS, resume);
-  return run;
+  for (let runs = 1, aheadMs = 0; ; runs++) {
+    const dueMs = clock.monotonicMs() + aheadMs;
+    let run: LongRun | undefined = yield* runInSteps(deps, begin(clock.wallMs() + aheadMs));
+    const spentMs = Math.min(runs * AHEAD_MS_MAX, clock.monotonicMs() - startMs);
+    // A large bundle takes a while to reach the other owners. Among many deadlines, no run would keep that margin.
+    const marginMs = runs === 1 ? spentMs / 4 : 0;
+    if (run.transaction.records.firstDeadlineMs > clock.wallMs() + marginMs) {
+      while (clock.monotonicMs() < dueMs) yield (resume) => void timers.set(POLL_MS, resume);
+      return run;
+    }
+    // The memory plan has no room for two runs.
+    run = undefined;
+    aheadMs = Math.ceil(1.25 * spentMs);
+    deps.probe('long-write-ran-again');
+  }
 }
 
 /** Between two steps, the transaction's memory counts, and a slow disk reads ahead. */

@@ -4,7 +4,15 @@
  * without elements does not exist.
  */
 import type { DottedRecord, KeyType, LiveValue, OperationResult, SeenKey, SingleOperation } from '@kvd/replication';
-import { databaseOfAddress, decodeSeen, encodeRecord, generationOfAddress, VersionVector } from '@kvd/replication';
+import {
+  databaseOfAddress,
+  deadlineMsOf,
+  wallMsOf,
+  decodeSeen,
+  encodeRecord,
+  generationOfAddress,
+  VersionVector,
+} from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
 import { Refused, WRONG_TYPE } from '@kvd/redis';
 import { onlySlotOf } from '../../../keyspaces/database-layout.ts';
@@ -24,13 +32,22 @@ type CollectionClass<Opened> = new (
 ) => Opened;
 
 export class Transaction extends TransactionScope {
-  /** Whether these keys have not been written to since they were seen. */
+  /** Whether these keys have neither been written to since they were seen, nor expired while the request waited. */
   areUnchanged(keys: readonly SeenKey[]): boolean {
     return keys.every(({ address, context }) => {
-      const { record } = this.records.key(address).own;
+      const { own, value } = this.records.key(address);
+      const { record } = own;
       if (record === undefined) return true;
+      if (value === undefined && this.#wasLiveWhenSent(record)) return false;
       return context !== undefined && VersionVector.decode(context).includes(record.context);
     });
+  }
+
+  /** The entry node has checked earlier deadlines. A repeated write may have run in time at another coordinator. */
+  #wasLiveWhenSent({ values }: DottedRecord): boolean {
+    const { sending } = this.request;
+    if (sending?.repeated !== false) return false;
+    return values.map(deadlineMsOf).some((atMs = 0) => atMs > wallMsOf(sending.since) && atMs <= this.nowMs);
   }
 
   /** The key's value, or the header of its collection. */

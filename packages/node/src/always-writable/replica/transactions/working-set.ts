@@ -115,7 +115,7 @@ export class WorkingSet {
   readonly #seen: Map<string, ReplicaItem[]> | undefined;
   readonly #keys = new Map<string, TouchedKey>();
   writtenRecords = 0;
-  /** After `changesInSteps`: the first deadline that a live key or element had before the commands changed it. */
+  /** After `changesInSteps`: the first deadline that a changed or watched record had before the commands. */
   firstDeadlineMs = Infinity;
   /** The previous state of each record that the current command has changed. */
   #undo: { readonly key: TouchedKey; readonly touched: Touched; readonly record: DottedRecord | undefined }[] = [];
@@ -425,7 +425,7 @@ export class WorkingSet {
     let seen = 0;
     for (const key of this.#keys.values()) {
       this.#addKey(changes, key);
-      this.#noteDeadline(key.own);
+      this.#noteDeadline(key.own, key.isWatched);
       if (++seen % recordsPerStep === 0) yield;
     }
     for (const key of this.#keys.values())
@@ -437,8 +437,8 @@ export class WorkingSet {
     return changes;
   }
 
-  #noteDeadline({ before, record }: Touched): void {
-    const untilMs = before === undefined || before === record ? 0 : shownUntilMs(before);
+  #noteDeadline({ before, record }: Touched, isWatched = false): void {
+    const untilMs = before === undefined || (before === record && !isWatched) ? 0 : shownUntilMs(before);
     if (untilMs > this.#deps.nowMs) this.firstDeadlineMs = Math.min(this.firstDeadlineMs, untilMs);
   }
 
