@@ -52,7 +52,10 @@ export function runtimeOf(world: World, id: string): Runtime {
 
 export interface Exchange {
   readonly request: Uint8Array;
+  /** Matches all replies together. */
   readonly reply: RegExp;
+  /** The number of commands in the request. @default 1 */
+  readonly commands?: number;
 }
 
 /** One exchange for each client. */
@@ -63,10 +66,11 @@ export class Clients {
   readonly #world: World;
   readonly #connections: readonly { readonly socket: Socket; readonly received: Bytes }[];
   #waiting = 0;
+  #round: Round = [];
 
   constructor(world: World) {
     this.#world = world;
-    this.#connections = Array.from({ length: CLIENTS }, (_, i) => this.#connect(PORT + (i % NODES)));
+    this.#connections = Array.from({ length: CLIENTS }, (_, i) => this.#connect(i));
   }
 
   /** Keeps the replies for `check`, so that checking them is not counted. */
@@ -77,6 +81,7 @@ export class Clients {
       const round = rounds[next++];
       if (round === undefined) return true;
       this.#waiting = CLIENTS;
+      this.#round = round;
       for (let i = 0; i < CLIENTS; i++) this.#connections[i]?.socket.write((round[i] as Exchange).request);
       return false;
     });
@@ -88,8 +93,8 @@ export class Clients {
       const text = Buffer.from(received.array.buffer).toString('latin1', 0, received.length);
       let start = 0;
       for (const round of rounds) {
-        const found = text.slice(start, endOfReply(received, start));
-        const { reply } = round[client] as Exchange;
+        const { reply, commands } = round[client] as Exchange;
+        const found = text.slice(start, endOfReplies(received, start, commands));
         if (!reply.test(found)) throw new Error(`expected ${reply}, but the reply is ${JSON.stringify(found)}`);
         start += found.length;
       }
@@ -97,13 +102,14 @@ export class Clients {
     }
   }
 
-  #connect(port: number) {
+  #connect(client: number) {
+    const port = PORT + (client % NODES);
     const received = new Bytes();
     let start = 0;
     const data = (chunk: Buffer): void => {
       if (received.length === 0) start = 0;
       received.append(chunk);
-      if (endOfReply(received, start) > received.length) return;
+      if (endOfReplies(received, start, this.#round[client]?.commands) > received.length) return;
       start = received.length;
       this.#waiting--;
     };
@@ -116,10 +122,10 @@ export class Clients {
 
 const [CR, BULK, ARRAY, MINUS, ZERO] = [0x0d, 0x24, 0x2a, 0x2d, 0x30];
 
-/** The offset after the RESP2 reply at `start`. It is beyond `length` if the reply is incomplete. */
-function endOfReply({ array, length }: Bytes, start: number): number {
+/** The offset after the RESP2 replies at `start`. It is beyond `length` if they are incomplete. */
+function endOfReplies({ array, length }: Bytes, start: number, count = 1): number {
   let at = start;
-  for (let values = 1; values > 0 && at <= length; values--) {
+  for (let values = count; values > 0 && at <= length; values--) {
     const type = array[at++];
     const hasSize = (type === BULK || type === ARRAY) && array[at] !== MINUS;
     let size = 0;

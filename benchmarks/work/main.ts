@@ -20,7 +20,8 @@ import {
 
 const HELP = `npm run bench -- work [flags]
 
-Counts the JavaScript calls and heap bytes of a request, summed over three nodes in simulated time.
+Counts the work of a request, summed over three nodes in simulated time: JavaScript calls, heap bytes, engine reads,
+cursors, messages, syncs and logged bytes.
 
   --commands A,B  some of ${COMMANDS.join(',')}
                   Earlier commands warm up shared code, so compare only runs with the same list.

@@ -2,9 +2,10 @@
 import type { HeapProfiler } from 'node:inspector';
 import { Session } from 'node:inspector/promises';
 import { getHeapStatistics } from 'node:v8';
+import { Engine } from '@kvd/lsm';
 import { CLIENTS, Clients, type Exchange, NODES, type Round, startCluster } from './cluster.ts';
-import { type Command, type Kind, type Site, sumOf, type Work } from './report.ts';
-import { WORKLOADS } from './workloads.ts';
+import { type Command, type IoCounts, type Kind, type Site, sumOf, type Work } from './report.ts';
+import { workloadOf } from './workloads.ts';
 
 export interface Task {
   readonly kind: Kind;
@@ -22,6 +23,14 @@ const REST_MS = 3000;
 /** The simulated world, and the parts of Node.js that only it uses. */
 const HARNESS =
   /\/(benchmarks\/work|test\/simulation\/world|lsm\/src\/testing)\/|^node:.*(timers|inspector|async_|task_queues)/;
+
+const engines: Engine[] = [];
+const { open } = Engine;
+Engine.open = async (...args) => {
+  const engine = await open.apply(Engine, args);
+  engines.push(engine);
+  return engine;
+};
 
 // As in startNode.
 Buffer.poolSize = 8 * 1024;
@@ -74,6 +83,24 @@ const callSites: Instrument<Site[]> = async (run, operations) => {
     );
 };
 
+const callsAndIo: Instrument<{ calls: Site[]; io: IoCounts }> = async (run, operations) => {
+  const logged = (count: 'syncs' | 'bytesWritten'): number =>
+    engines.reduce((sum, engine) => sum + engine.stats().log[count], 0) / operations;
+  const [syncs, bytes] = [logged('syncs'), logged('bytesWritten')];
+  const calls = await callSites(run, operations);
+  const rounded = (count: number): number => Number(count.toFixed(2));
+  const callsOf = (module: string, wanted: string): number =>
+    rounded(sumOf(calls.filter(({ file, name }) => name === wanted && file.endsWith(module))));
+  const io = {
+    engineReads: callsOf('/read-path.ts', 'get'),
+    cursors: callsOf('/read-path.ts', 'walk'),
+    messages: callsOf('/message-codec.ts', 'encodeMessage'),
+    syncs: rounded(logged('syncs') - syncs),
+    loggedBytes: Math.round(logged('bytesWritten') - bytes),
+  };
+  return { calls, io };
+};
+
 function siteOf(url: string, name: string, amount: number): Site {
   const file = url.replace(/.*\/(packages|node_modules|benchmarks)\//, '');
   return { file: file || '(no file)', name: name || '(anonymous)', amount };
@@ -86,7 +113,7 @@ function roundsOf(exchangesOf: (client: number) => Exchange[]): Round[] {
 
 /** Sets the command's data up. Returns a function that takes its next samples. */
 async function samplerOf(command: Command) {
-  const { repeats, setUp, operation } = WORKLOADS[command];
+  const { repeats, setUp, operation } = workloadOf(command);
   const operations = repeats * Object.values(SAMPLES).reduce((sum, count) => sum + count);
   const first = roundsOf((client) => setUp?.(client, operations) ?? []);
   await clients.run(first);
@@ -119,8 +146,9 @@ await inspector.post('Profiler.enable');
 await inspector.post('Profiler.startPreciseCoverage', { callCount: true });
 const results: Work[] = [];
 for (const { command, sample, bytes, allocations } of measured) {
-  const [calls = []] = (await sample(SAMPLES.calls, callSites)).sort((a, b) => sumOf(a) - sumOf(b));
-  const counts = { calls: Math.round(sumOf(calls)), heapBytes: Math.round(bytes) };
+  const samples = await sample(SAMPLES.calls, callsAndIo);
+  const { calls, io } = samples.reduce((a, b) => (sumOf(b.calls) < sumOf(a.calls) ? b : a));
+  const counts = { calls: Math.round(sumOf(calls)), heapBytes: Math.round(bytes), ...io };
   results.push({ kind, command, ...counts, ...(withSites && { sites: { calls, heapBytes: allocations } }) });
 }
 console.log(JSON.stringify(results));

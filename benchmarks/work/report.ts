@@ -1,13 +1,30 @@
 /** The counts of a run, as text and compared with the recorded ones. */
 import { table } from '../shared/report.ts';
+import { EVERYDAY } from './everyday.ts';
 
 export const KINDS = ['default', 'consistent'] as const;
-export const COMMANDS = ['SET', 'GET', 'INCR', 'HSET', 'SADD', 'LPUSH', 'RPOP', 'LRANGE', 'BullMQ'] as const;
+export const COMMANDS = [
+  ...(['SET', 'GET', 'INCR', 'HSET', 'SADD', 'LPUSH', 'RPOP', 'LRANGE', 'BullMQ'] as const),
+  ...(Object.keys(EVERYDAY) as (keyof typeof EVERYDAY)[]),
+] as const;
 export const RISE_PERCENT_MAX = 3;
 /** The heap bytes of a consistent database differ by this much between runs of one commit. */
 export const UNSTEADY_PERCENT_MAX = 10;
 const MEASURES = ['calls', 'heapBytes'] as const;
-const UNITS = { calls: 'calls', heapBytes: 'heap bytes' };
+const IO_MEASURES = ['engineReads', 'cursors', 'messages', 'syncs', 'loggedBytes'] as const;
+const UNITS = {
+  calls: 'calls',
+  heapBytes: 'heap bytes',
+  engineReads: 'engine reads',
+  cursors: 'cursors',
+  messages: 'messages',
+  syncs: 'syncs',
+  loggedBytes: 'logged bytes',
+};
+/** A periodic job may add this much to a request's share of a rare operation. */
+const RISE_MIN = 0.1;
+
+export type IoCounts = Readonly<Record<(typeof IO_MEASURES)[number], number>>;
 
 export type Kind = (typeof KINDS)[number];
 export type Command = (typeof COMMANDS)[number];
@@ -20,7 +37,7 @@ export interface Site {
 }
 
 /** The work of one request or job, summed over the nodes. */
-export interface Work {
+export interface Work extends IoCounts {
   readonly kind: Kind;
   readonly command: Command;
   readonly calls: number;
@@ -33,12 +50,16 @@ export function sumOf(sites: readonly Site[]): number {
 }
 
 export function workTable(work: readonly Work[]): string {
-  const kinds = [...new Set(work.map(({ kind }) => kind))];
-  const rows = Array.from(
-    Map.groupBy(work, ({ command }) => command),
-    ([command, each]) => [command, ...each.flatMap((counts) => MEASURES.map((measure) => `${counts[measure]}`))],
-  );
-  return table(['request', ...kinds.flatMap((kind) => MEASURES.map((measure) => `${kind}: ${UNITS[measure]}`))], rows);
+  const measures = [...MEASURES, ...IO_MEASURES];
+  const tableOf = ([kind, rows]: readonly [Kind, readonly Work[]]): string =>
+    table(
+      [`${kind} database`, ...measures.map((measure) => UNITS[measure])],
+      rows.map((row) => [row.command, ...measures.map((measure) => `${row[measure]}`)]),
+    );
+  return Array.from(
+    Map.groupBy(work, ({ kind }) => kind),
+    tableOf,
+  ).join('\n\n');
 }
 
 /** The `count` largest sites of each measure, by file. A file's total includes the functions that are not listed. */
@@ -63,7 +84,8 @@ export function regressions(work: readonly Work[], recorded: readonly Work[]): s
     const name = `${now.command}, ${now.kind}`;
     const before = recorded.find(({ kind, command }) => kind === now.kind && command === now.command);
     if (before === undefined) return [`${name}: nothing is recorded`];
-    return MEASURES.flatMap((measure) => {
+    return [...MEASURES, ...IO_MEASURES].flatMap((measure) => {
+      if (now[measure] - before[measure] <= RISE_MIN) return [];
       const percent = (100 * (now[measure] - before[measure])) / before[measure];
       const isUnsteady = now.kind === 'consistent' && measure === 'heapBytes';
       if (percent <= (isUnsteady ? UNSTEADY_PERCENT_MAX : RISE_PERCENT_MAX)) return [];

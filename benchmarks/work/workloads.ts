@@ -1,7 +1,8 @@
-/** The requests that are counted. As in redis-benchmark, strings have many keys, and each collection command has one. */
+/** The requests that are counted. In the first ones, as in redis-benchmark, each collection command has one key. */
 import { createHash } from 'node:crypto';
 import { createRequire } from 'node:module';
 import { CLIENTS, type Exchange, START_MS } from './cluster.ts';
+import { EVERYDAY, type EverydayRequest, type Words } from './everyday.ts';
 import type { Command } from './report.ts';
 
 export interface Workload {
@@ -65,7 +66,34 @@ function job(n: number): Exchange[] {
   ];
 }
 
-export const WORKLOADS: Readonly<Record<Command, Workload>> = {
+/** All are in memory, so more keys would only make the run longer. */
+const EVERYDAY_KEYS_PER_CLIENT = 3;
+
+function pipeline(reply: RegExp, commands: readonly Words[]): Exchange {
+  const request = Buffer.concat(commands.map((words) => exchange(reply, ...words.map(String)).request));
+  return { request, reply, commands: commands.length };
+}
+
+function everyday({ load, send, reply }: EverydayRequest): Workload {
+  let draws = 0;
+  const draw = (): number => draws++ % (EVERYDAY_KEYS_PER_CLIENT * CLIENTS);
+  return {
+    repeats: 2,
+    setUp: (client) =>
+      load
+        ? Array.from({ length: EVERYDAY_KEYS_PER_CLIENT }, (_, i) => pipeline(/^[^-]/, load(i * CLIENTS + client)))
+        : [],
+    operation: () => [pipeline(reply, send(draw))],
+  };
+}
+
+export function workloadOf(command: Command): Workload {
+  return command in EVERYDAY
+    ? everyday(EVERYDAY[command as keyof typeof EVERYDAY])
+    : PLAIN[command as keyof typeof PLAIN];
+}
+
+const PLAIN: Readonly<Record<Exclude<Command, keyof typeof EVERYDAY>, Workload>> = {
   SET: { repeats: 2 * KEYS_PER_CLIENT, operation: (n) => [set(n)] },
   GET: {
     repeats: 2 * KEYS_PER_CLIENT,
