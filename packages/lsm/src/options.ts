@@ -58,6 +58,12 @@ export interface EngineOptions {
    */
   readonly blobValueBytesMin?: number;
   /**
+   * This many first bytes of a value in a blob file stay beside its key, if the value is at least 32 times as long.
+   * `cursor.valueHead` then reads no blob file. Costs: larger tables.
+   * @default 0
+   */
+  readonly blobHeadBytes?: number;
+  /**
    * Memory for decompressed blocks. 0 caches none. Larger: fewer reads and decompressions.
    * @default 33554432
    */
@@ -193,6 +199,7 @@ export const DEFAULTS: ResolvedOptions = Object.freeze({
   tableSizeBytes: 4_194_304,
   tablePrefixBytes: 0,
   blobValueBytesMin: 1000,
+  blobHeadBytes: 0,
   blockCacheSizeBytes: 33_554_432,
   openTablesMax: 2048,
   openTablesSizeBytes: 67_108_864,
@@ -224,6 +231,7 @@ const RANGES = {
   tableSizeBytes: [1024, 0x40000000],
   tablePrefixBytes: [0, 1024],
   blobValueBytesMin: [0, 0x40000000],
+  blobHeadBytes: [0, 512],
   blockCacheSizeBytes: [0, 2 ** 40],
   openTablesMax: [1, 1_000_000],
   openTablesSizeBytes: [0, 2 ** 40],

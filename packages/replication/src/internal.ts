@@ -48,3 +48,4 @@ export { TransferThrottle } from './transfer-throttle.ts';
 export { LIBRARIES_BYTES_MAX } from './keyspaces/libraries.ts';
 export type { LoadKeysMessage, LoadMessage, LoadOutcome, LoadTable, LoadTableMessage } from './wire/messages.ts';
 export { sizeOfBundle } from './records/bundle.ts';
+export { decodeRecordHead } from './records/record-codec.ts';

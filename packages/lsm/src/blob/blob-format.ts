@@ -5,7 +5,7 @@
  *   record      stored bytes | codec u8 | checksum u32
  *   index page  for up to 128 records: id u32, offset u32
  *   summary     for each page: its first id u32, its checksum u32
- *   reference   id varint | size of the record varint | offset varint | codec u8 | checksum u32
+ *   reference   id varint | size of the record varint | offset varint | codec u8 | checksum u32 | the value's head, if any
  *
  * Values are numbered as they are written, and the files of a version hold disjoint ranges of these ids. So garbage collection can
  * move values to another file without changing any table. The offset in a reference holds until then, and saves the index.
@@ -63,12 +63,18 @@ export interface TableReferences extends IdRange {
   readonly length: number;
 }
 
-export function encodeReference({ id, recordBytes, offset, codec, checksum }: BlobReference): Buffer {
-  const bytes = Buffer.allocUnsafe(varintLength(id) + varintLength(recordBytes) + varintLength(offset) + 5);
+export function encodeReference(reference: BlobReference, head?: Buffer): Buffer {
+  const { id, recordBytes, offset, codec, checksum } = reference;
+  const bytes = Buffer.allocUnsafe(referenceBytesOf(reference));
   const at = writeVarint(bytes, writeVarint(bytes, writeVarint(bytes, 0, id), recordBytes), offset);
   bytes[at] = codec;
   bytes.writeUInt32LE(checksum, at + 1);
-  return bytes;
+  return head === undefined ? bytes : Buffer.concat([bytes, head]);
+}
+
+/** The length of the encoded reference without its head. */
+export function referenceBytesOf({ id, recordBytes, offset }: BlobReference): number {
+  return varintLength(id) + varintLength(recordBytes) + varintLength(offset) + RECORD_TRAILER_BYTES;
 }
 
 export function decodeReference(bytes: Buffer, at = 0): BlobReference {

@@ -9,10 +9,14 @@ import { encodeReference, RECORD_TRAILER_BYTES, recordChecksum } from './blob-fo
 import type { Directory } from './blob-file.ts';
 import { BlobWriter } from './blob-writer.ts';
 
+/** Heads take at most this share of their values. */
+const HEAD_SHARE_MAX = 1 / 32;
+
 export class ValueSeparator {
   readonly writer: BlobWriter;
   readonly #compressor: BlockCompressor;
   readonly #valueBytesMin: number;
+  readonly #headBytes: number;
   readonly #lastId: number;
   #nextId: number;
 
@@ -20,6 +24,7 @@ export class ValueSeparator {
     this.writer = new BlobWriter(fileSystem, directory, separation);
     this.#compressor = new BlockCompressor(separation.codec);
     this.#valueBytesMin = separation.valueBytesMin;
+    this.#headBytes = separation.headBytes ?? 0;
     this.#lastId = separation.lastId;
     this.#nextId = separation.firstId;
   }
@@ -35,9 +40,11 @@ export class ValueSeparator {
     const offset = this.writer.add({ id, stored, codec, checksum });
     const referenceKey = copyOf(key);
     referenceKey[key.length - 1] = KIND_BLOB_REFERENCE;
+    const hasHead = this.#headBytes > 0 && this.#headBytes <= HEAD_SHARE_MAX * value.length;
+    const head = hasHead ? value.subarray(0, this.#headBytes) : undefined;
     table.add(
       referenceKey,
-      encodeReference({ id, recordBytes: stored.length + RECORD_TRAILER_BYTES, offset, codec, checksum }),
+      encodeReference({ id, recordBytes: stored.length + RECORD_TRAILER_BYTES, offset, codec, checksum }, head),
     );
   }
 }

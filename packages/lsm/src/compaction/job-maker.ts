@@ -88,7 +88,8 @@ export class JobMaker {
     const codec = codecOfLevel(options.codec, LEVELS - 1);
     const firstId = Math.max(this.#nextBlobId, currentVersion().nextBlobId);
     this.#nextBlobId = firstId + Math.ceil(dataBytes / valueBytesMin);
-    return { valueBytesMin, fileSizeBytes, fileNumbers, codec, firstId, lastId: this.#nextBlobId - 1 };
+    const headBytes = options.blobHeadBytes;
+    return { valueBytesMin, headBytes, fileSizeBytes, fileNumbers, codec, firstId, lastId: this.#nextBlobId - 1 };
   }
 
   /** Whether these neighbours may become one file: its ids must fit the index, and must not enclose a running flush. */

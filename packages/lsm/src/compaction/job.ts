@@ -65,6 +65,7 @@ export interface FlushJob extends JobBase {
 /** Which values of a job go to blob files, and how. */
 export interface Separation extends BlobOutputs, IdRange {
   readonly valueBytesMin: number;
+  readonly headBytes?: number;
   readonly codec: CodecName;
 }
 

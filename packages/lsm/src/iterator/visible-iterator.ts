@@ -12,7 +12,7 @@
  * goes on, now or in a later turn of the event loop.
  */
 import { Buffer } from 'node:buffer';
-import { type BlobReference, decodeReference } from '../blob/blob-format.ts';
+import { type BlobReference, decodeReference, referenceBytesOf } from '../blob/blob-format.ts';
 import {
   KIND_BLOB_REFERENCE,
   KIND_DELETE,
@@ -71,7 +71,7 @@ const DEAD_KEYS_PER_STEP = 2048;
 const END_BYTES = 8;
 
 /** A value in a blob file is read only if somebody asks for it. */
-type Value = Buffer | (() => Buffer);
+type Value = Buffer | ((takesHead?: boolean) => Buffer);
 
 export type Found = boolean | undefined;
 
@@ -143,6 +143,11 @@ export class VisibleIterator {
     return this.#value as Buffer;
   }
 
+  /** The head that is stored with a blob reference, or else the whole value. Throws as `value`. */
+  get head(): Buffer {
+    return typeof this.#value === 'function' ? this.#value(true) : (this.#value as Buffer);
+  }
+
   get isValueLoaded(): boolean {
     return typeof this.#value !== 'function';
   }
@@ -155,8 +160,11 @@ export class VisibleIterator {
   /** The value of the source's entry, which is a delete or a reference. */
   #blobValue(kind: number): Value | undefined {
     if (kind === KIND_DELETE) return undefined;
-    const reference = decodeReference(this.#source.value());
-    return () => this.#readBlob(reference);
+    const entry = this.#source.value();
+    const reference = decodeReference(entry);
+    const headAt = referenceBytesOf(reference);
+    const head = headAt < entry.length ? copyRange(entry, headAt, entry.length - headAt) : undefined;
+    return (takesHead) => (takesHead && head) || this.#readBlob(reference);
   }
 
   #startForward(from: Buffer | undefined, included: boolean): Found {

@@ -171,6 +171,12 @@ export class Cursor implements Disposable {
     return this.#walk.value;
   }
 
+  /** Like `valueView`, but of a large value it may have only the first bytes: see the option `blobHeadBytes`. */
+  get valueHead(): Buffer {
+    this.#assertAtEntry();
+    return this.#walk.head;
+  }
+
   /** False if the value is a large one that `value` has yet to read from its blob file. */
   get isValueLoaded(): boolean {
     this.#assertAtEntry();

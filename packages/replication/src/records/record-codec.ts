@@ -223,6 +223,25 @@ function verifyValue({ bytes, checksum, delta }: LiveValue): void {
   if (delta) decodeDelta(bytes);
 }
 
+/**
+ * What the first bytes of a trusted record say, if it is a string with one value. That value's bytes are left empty.
+ * Undefined for other records, and if the header is longer.
+ */
+export function decodeRecordHead(head: Uint8Array): DottedRecord | undefined {
+  const reader = new ByteReader(head, 'REPLICATION_BAD_RECORD');
+  try {
+    const prefix = readPrefix(reader);
+    const values = readHeaders(reader, prefix.context);
+    const value = values[0] as MutableValue;
+    if (values.length > 1 || value.tombstone || value.delta || value.collection !== undefined) return undefined;
+    if (value.deadlines.length === 0 || reader.uint8() === BODY_HELD) value.bytes = reader.view(0);
+    return { ...prefix, values };
+  } catch {
+    // The caller reads the whole record, and finds out then if it is corrupt.
+    return undefined;
+  }
+}
+
 /** The context alone: what a coordinator wants of another replica. Only the bytes up to there are checked. */
 export function decodeRecordContext(bytes: Uint8Array): VersionVector {
   return readPrefix(new ByteReader(bytes, 'REPLICATION_BAD_RECORD')).context;

@@ -3,7 +3,7 @@ import { Refused, TooMuch } from '@kvd/redis';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
 import { splitAddress } from '../pages/addresses.ts';
-import { type Binary, bufferOf } from '../pages/binary.ts';
+import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import { isEmptied } from '../pages/key-table.ts';
 import { PagedHash } from './hash.ts';
 import type { Scope } from './scope.ts';
@@ -83,6 +83,18 @@ export function countExpired(scope: Scope): readonly [count: number, validUntilM
     else validUntilMs = nowMs + 1;
   }
   return [count, validUntilMs];
+}
+
+/** Like `liveAddress`, for keys that are known to be stored. It reads their records only while something is due. */
+export function existenceCheck(scope: Scope): (key: Buffer) => boolean {
+  const { keys, nowMs, sweptUntilMs } = scope;
+  const [due] = sweptUntilMs > nowMs ? [] : keys.list('x', sweptUntilMs, nowMs + 1);
+  return (key) => {
+    if (due !== undefined || scope.guard?.isLocked(binaryOf(key)))
+      return keys.get(liveAddress(scope, key)) !== undefined;
+    scope.guard?.admit(key, scope.access);
+    return true;
+  };
 }
 
 /** Whether something of a stored key has not expired. It changes nothing. */

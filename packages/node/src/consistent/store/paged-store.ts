@@ -20,7 +20,7 @@ import {
 import { bufferOf } from '../pages/binary.ts';
 import type { KeyRecord } from '../pages/records.ts';
 import type { PagedCollection } from './collection.ts';
-import { isLive, liveAddress } from './expiry.ts';
+import { existenceCheck, isLive, liveAddress } from './expiry.ts';
 import { PagedHash } from './hash.ts';
 import { PagedList } from './list.ts';
 import { FIRST_PIECE_BYTES, ReplyBuilder } from './reply-builder.ts';
@@ -86,13 +86,14 @@ export class PagedStore extends Scope implements Store {
   scan(cursor: number, count: number, match?: Glob): readonly [cursor: number, keys: readonly Buffer[]] {
     return this.keys.run(() => {
       const found: Buffer[] = [];
+      const exists = existenceCheck(this);
       let [seen, lastHash] = [0, -1];
       for (const [hash, key] of this.keys.list('k', Math.min(cursor, CURSORS_PER_SHARD))) {
         if (seen++ >= count && hash !== lastHash) return [hash, found];
         lastHash = hash;
         const name = bufferOf(key);
         this.budget.work(SCANNED_KEY_WORK_BYTES + (match?.stepsFor(name) ?? 0));
-        if (match?.matches(name) !== false && this.find(name) !== undefined) found.push(...this.gather([name]));
+        if (match?.matches(name) !== false && exists(name)) found.push(...this.gather([name]));
       }
       return [0, found];
     });

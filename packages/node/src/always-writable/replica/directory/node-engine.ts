@@ -3,6 +3,9 @@ import { Engine, type EngineDependencies, type EngineOptions } from '@kvd/lsm';
 import { FEATURE_NODE_FORMAT_3, FEATURE_NODE_FORMAT_4, FEATURE_NODE_FORMAT_6, withFeatures } from '@kvd/lsm/internal';
 import { type DataDirectory, FORMAT_FILE, recordFormat } from './directory-format.ts';
 
+/** Enough for the header of a record with a deadline and seven actors. */
+const RECORD_HEAD_BYTES = 128;
+
 /** The caller must have called `checkFormat`. Rejects as `Engine.open` does. */
 export async function openNodeEngine(
   directory: DataDirectory,
@@ -10,7 +13,10 @@ export async function openNodeEngine(
   dependencies: Partial<EngineDependencies> = {},
 ): Promise<Engine> {
   const { fileSystem, path } = directory;
-  const marked = withFeatures(options, FEATURE_NODE_FORMAT_3 | FEATURE_NODE_FORMAT_4 | FEATURE_NODE_FORMAT_6);
+  const marked = withFeatures(
+    { blobHeadBytes: RECORD_HEAD_BYTES, ...options },
+    FEATURE_NODE_FORMAT_3 | FEATURE_NODE_FORMAT_4 | FEATURE_NODE_FORMAT_6,
+  );
   const engine = await Engine.open(`${path}/engine`, marked, { ...dependencies, fileSystem });
   const record = (): void => {
     try {

@@ -11,6 +11,7 @@ import type { Engine } from '@kvd/lsm';
 import {
   addressOfStorageKey,
   decodeTrustedRecord,
+  type DottedRecord,
   FAMILY,
   familyPrefix,
   isElement,
@@ -27,6 +28,7 @@ import {
   typeOfValue,
   winner,
 } from '@kvd/replication';
+import { decodeRecordHead } from '@kvd/replication/internal';
 import type { Scheduler } from '../../../resources/scheduler.ts';
 import { PLACE_BYTES } from './known-address.ts';
 
@@ -117,10 +119,16 @@ function scanSlots(
       cursor.seek(prefixEnd(storageKey(keyAddressOf(address), FAMILY.records)) as Buffer);
       continue;
     }
-    if (range.after.length > 0 && Buffer.compare(addressOfStorageKey(key, FAMILY.records), range.after) <= 0) continue;
+    if (range.after.length > 0 && Buffer.compare(address, range.after) <= 0) continue;
     if (records.length === limit || page.bytes > PAGE_BYTES_MAX) return records.at(-1)?.address ?? NOTHING;
-    const value = cursor.valueView;
-    const record = scanned(seed, address, value, nowMs);
+    const head = cursor.isValueLoaded ? undefined : cursor.valueHead;
+    const outline = head && decodeRecordHead(head);
+    const value = (outline && head) ?? cursor.valueView;
+    const record = scanned(
+      { address, hash: recordHash(seed, address, value) },
+      outline ?? decodeTrustedRecord(value),
+      nowMs,
+    );
     const isGone = record.type !== RECORD_TYPE_STRING && isEmptied?.(address, record.type) === true;
     records.push(isGone ? { ...record, live: false } : record);
     page.bytes += key.length + value.length;
@@ -128,12 +136,15 @@ function scanSlots(
   return undefined;
 }
 
-function scanned(seed: number, address: Buffer, bytes: Uint8Array, nowMs: number): ScannedRecord {
-  const record = decodeTrustedRecord(bytes);
+function scanned(
+  { address, hash }: Pick<ScannedRecord, 'address' | 'hash'>,
+  record: DottedRecord,
+  nowMs: number,
+): ScannedRecord {
   const value = winner(record, nowMs);
   const type = value === undefined ? RECORD_TYPE_STRING : KEY_TYPES.indexOf(typeOfValue(value));
   const expires = value !== undefined && value.deadlines.length > 0;
-  return { address, hash: recordHash(seed, address, bytes), live: value !== undefined, expires, type };
+  return { address, hash, live: value !== undefined, expires, type };
 }
 
 /** A key at or before the first key of the range, but past `after`, whose record may be megabytes long. */
