@@ -12,6 +12,8 @@ import type { Refusal } from './refusals.ts';
 export interface Origin {
   readonly id: RequestId;
   readonly consistency: Consistency;
+  /** What the entry node holds of each request's key: see entry-votes.ts. */
+  readonly votes?: { readonly ringEpoch: number; readonly contexts: readonly (Uint8Array | undefined)[] } | undefined;
   answer(request: Received, outcome: WriteOutcome): void;
   /** Whether the client may have been answered by way of another coordinator. */
   isAbandoned?(operation: WriteOperation): boolean;

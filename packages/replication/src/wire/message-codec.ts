@@ -36,6 +36,7 @@ import { sizeHint } from './message-size.ts';
 import {
   type Consistency,
   type FetchMessage,
+  type ForwardBatchMessage,
   type ForwardedOutcome,
   type ForwardedWrite,
   type MemberDigest,
@@ -150,7 +151,10 @@ const runs = list(structure<SlotsOfRun>({ from: short, to: short }));
 const scanned = structure<ScannedRecord>({ address: bytes, hash, live: flag, expires: flag, type: byte });
 
 /** In the order of their types: messages are only ever appended. */
-const MESSAGES: Variants<Exclude<Message, FetchMessage> | Omit<FetchMessage, 'held'>, 'kind'> = {
+const MESSAGES: Variants<
+  Exclude<Message, FetchMessage | ForwardBatchMessage> | Omit<FetchMessage, 'held'> | Omit<ForwardBatchMessage, 'held'>,
+  'kind'
+> = {
   forward: {
     stream: number,
     header,
@@ -339,7 +343,7 @@ const CODECS = new Map(
   }),
 );
 const EXTENSION_BYTES_MIN = 2;
-/** The tag of the extension with the `held` of a fetch. */
+/** The tag of the extension with the `held` of a fetch or a forwarded batch. */
 const HELD_TAG = 1;
 const held = list(optional(bytes));
 
@@ -353,7 +357,7 @@ export function encodeMessage(message: Message, hybridTime: HybridTime): Buffer 
   const writer = new ByteWriter(sizeHint(message));
   writer.uint64(hybridTime);
   (CODECS.get(messageType(message)) as Field<Message>).write(writer, message);
-  const headers = message.kind === 'fetch' ? message.held : undefined;
+  const headers = message.kind === 'fetch' || message.kind === 'forward-batch' ? message.held : undefined;
   writer.varint(headers === undefined ? 0 : 1);
   if (headers !== undefined) {
     writer.varint(HELD_TAG);
@@ -375,7 +379,8 @@ export function decodeMessage(type: number, payload: Uint8Array): { message: Mes
   let message = codec.read(reader);
   for (let left = reader.count(EXTENSION_BYTES_MIN); left > 0; left--) {
     const [tag, extension] = [reader.varint(), new ByteReader(reader.sized(), 'REPLICATION_BAD_MESSAGE')];
-    if (tag === HELD_TAG && message.kind === 'fetch') message = { ...message, held: held.read(extension) };
+    if (tag === HELD_TAG && (message.kind === 'fetch' || message.kind === 'forward-batch'))
+      message = { ...message, held: held.read(extension) };
   }
   reader.end();
   return { message, hybridTime };

@@ -141,6 +141,11 @@ export interface ForwardBatchMessage extends BaseMessage<'forward-batch'> {
   readonly header: RequestHeader;
   readonly consistency: Consistency;
   readonly writes: readonly ForwardedWrite[];
+  /**
+   * By request, for reads that an in-sync owner sends: the context of its own record of the key. It stands for that owner's
+   * answer to a pre-read. Nodes before protocol 7 ignore it.
+   */
+  readonly held?: readonly (Uint8Array | undefined)[];
 }
 
 export interface ForwardedOutcome {

@@ -17,6 +17,7 @@ import {
 import { isReadOnly, type LookedAt, type Received, type Scope } from '../../../requests/stages.ts';
 import { afterWait } from '../../retries/request-ids.ts';
 import { type CollectionSync, ADVANCING } from '../reads/collection-sync.ts';
+import { isVoteEnough } from '../reads/entry-votes.ts';
 import type { SlotComparison } from '../reads/slot-comparison.ts';
 import { planWrite, type WritePlan, type WriteReplicas } from '../routing/planner.ts';
 import { UndeclaredKeys } from './undeclared-keys.ts';
@@ -90,7 +91,9 @@ export class CommandPlans {
     }
     if (!this.#deps.replica.memory.admitsPreRead(request, request.operation as CommandsOperation))
       return void this.#out.refuse(request, NO_MEMORY);
-    const { records, collections, hasScripts } = suspect ?? this.#look(request);
+    const lookedAt = suspect ?? this.#look(request);
+    if (behind.length === 0 && isVoteEnough(this.#deps, request, replicas, lookedAt)) return ON_OWN_COPY;
+    const { records, collections, hasScripts } = lookedAt;
     const acceptsKeys = hasScripts ? undeclared.guard(request, header, collections, () => true) : undefined;
     const stale = collections.filter((each) => replicas.freshness !== 'current' || collectionSync.isBehind(each));
     // A node with a full disk could not even store what the others have. Another node will answer.

@@ -97,6 +97,7 @@ export class ForwardedWrites {
     const batch: ReceivedBatch = {
       id: header.id,
       consistency,
+      votes: message.held && { ringEpoch: header.ringEpoch, contexts: message.held },
       from,
       message,
       receivedMs: now,

@@ -21,7 +21,8 @@ import { type Batch, OpenBatches } from '../../../requests/open-batches.ts';
 import { failed, UNSURE_AND_ALONE, STOPPING, type Refusal } from '../../../requests/refusals.ts';
 import type { Failover, Routed } from '../../../requests/request.ts';
 import { STREAM_FORWARD } from '../../../requests/stream-ids.ts';
-import type { Origin } from '../../../requests/stages.ts';
+import { voteFor } from '../reads/entry-votes.ts';
+import { isReadOnly, type Origin } from '../../../requests/stages.ts';
 import type { StageDependencies } from '../stage.ts';
 
 /** Nodes that can reach each other reconnect within this time. */
@@ -152,7 +153,9 @@ export class WriteRouter {
     });
     this.#deadlines.schedule(now + patience, stream);
     this.#forwarded += writes.length;
-    deps.send(node, { kind: 'forward-batch', stream, header, consistency, writes });
+    const message = { kind: 'forward-batch', stream, header, consistency, writes } as const;
+    const held = isReadOnly(first.operation) ? writes.map((read) => voteFor(deps, read)) : undefined;
+    deps.send(node, held?.some(Boolean) ? { ...message, held } : message);
   }
 
   receive(from: string, { stream, outcomes, isLast }: ForwardBatchReplyMessage): void {
