@@ -63,6 +63,7 @@ Each figure is an upper bound. The parts overlap, and are rarely full at the sam
 | answered writes that await a slow owner | ${size((p) => 2 * p.awaitingBytes)} | Hints replace them. |
 | hints that wait for the engine | ${size(() => WAITING_HINTS_BYTES)} | The newest are dropped, and repair delivers their writes. |
 | messages queued for one peer | ${size((p) => p.peerQueueBytes)} | Further ones are dropped, and the request uses another node or a hint. |
+| summaries of collections, and the elements of small ones | ${size((p) => p.summariesBytes + p.elementsBytes)} | The least recently used are evicted. |
 | tracked keys | ${size((p) => p.trackingBytes)} | The oldest are invalidated. |
 | subscriptions | ${size((p) => p.subscriptionBytes)} | Further ones are refused. |
 | uses of keys, while a database has a size limit | ${size((p) => p.keyUsesBytes)} | Old uses are forgotten. |

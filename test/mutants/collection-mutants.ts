@@ -21,6 +21,20 @@ export const SEEDED_COLLECTION_MUTANTS: readonly Mutant[] = [
     flags: '--workloads mixed-collections --faults partition --nodes 4 --datacenters 2 --operations 400'.split(' '),
   },
   {
+    name: 'cache-outlives-delete',
+    bug: 'collections: the cached elements stay when the key is deleted',
+    edits: [
+      {
+        file: 'packages/node/src/always-writable/replica/collections/summaries.ts',
+        find: '    known.removed = removed;\n    known.cached = undefined;\n',
+        replace: '    known.removed = removed;\n',
+      },
+    ],
+    foundBy: ['I54'],
+    seed: 1,
+    flags: '--workloads mixed-collections --faults partition --nodes 3 --operations 400'.split(' '),
+  },
+  {
     name: 'order-by-key',
     bug: 'pipelines: a command waits only for earlier ones on its own key, and overtakes others of its slot',
     edits: [

@@ -47,6 +47,7 @@
  *   I52            At rest the cache is within its limit. Its size equals a new count after a restart.
  *   I53            Every reply of the shards equals that of a single store, which runs the same requests one by one at
  *                  their times (`--replay`).
+ *   I54            The cached elements of a small collection equal those in its stored records.
  *   P              Durable data survives every restart.
  */
 import { areHarmless } from './final/appends.ts';
@@ -166,6 +167,7 @@ export const CHECKERS = {
   'I53 replies': isReplay,
   'I53 watches': isReplay,
   'I53 woken clients': isReplay,
+  'I54 cached collections': running('collections'),
   'P records after a restart': running('registers'),
 } satisfies Record<string, Scope>;
 

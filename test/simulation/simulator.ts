@@ -15,6 +15,7 @@ import { CacheLoad } from './cache-load.ts';
 import { DATABASE } from './consistent/workload.ts';
 import type { DrillWorld } from './drills/drill.ts';
 import { DRILLS } from './drills/index.ts';
+import { installCacheTap } from './observers/cache-tap.ts';
 import { installEngineTap } from './observers/engine-tap.ts';
 import { takeExamined } from './observers/examined.ts';
 import { FaultPlan } from './fault-plan.ts';
@@ -160,6 +161,7 @@ class Simulation {
     const uninstallEngineTap = installEngineTap((found) => {
       this.#tap.violation ??= found;
     });
+    const uninstallCacheTap = installCacheTap(this.#tap);
     let violation: Violation | undefined;
     try {
       await (this.#schedule.settings.consistent ? this.#consistentPhases() : this.#phases());
@@ -169,6 +171,7 @@ class Simulation {
     } finally {
       uninstall();
       uninstallEngineTap();
+      uninstallCacheTap();
     }
     return this.#report(violation);
   }

@@ -10,7 +10,7 @@ import { type RespProtocol, RespWriter } from './resp/encoder.ts';
 import { mapOf, type RespValue, setOf } from './resp/value.ts';
 import type { Collection, Element } from './store.ts';
 
-/** A collection with fewer elements than this is returned in one piece, unless they are large. */
+/** A reply that goes through fewer elements than this is built at once, unless they are large. */
 const LONG = 1024;
 const ITEMS_AT_ONCE = 64;
 /** Steps of work that a read does before it first lets others run. */
@@ -37,6 +37,8 @@ export interface LongReadOptions<Item> {
   readonly reply?: (item: Item) => readonly RespValue[];
   /** The number of items, if it is known for certain. */
   readonly count?: number | undefined;
+  /** The most elements that `items` goes through. @default the size of the collection */
+  readonly visited?: number | undefined;
 }
 
 export class LongRead<Item = Element> {
@@ -147,7 +149,7 @@ export function begun<Item>(items: Iterable<Item>): Iterator<Item> {
 
 /** The reply of a command that may return many elements: a plain value if it is small, otherwise a LongRead. */
 export function inSlices<Item>(collection: Collection, options: LongReadOptions<Item>): RespValue | LongRead<Item> {
-  const isLong = collection.size >= LONG || (options.count ?? 0) >= LONG;
+  const isLong = Math.min(collection.size, options.visited ?? Infinity) >= LONG || (options.count ?? 0) >= LONG;
   const { shape, items, reply } = options;
   const { limits } = collection;
   const few = limits.isLoneRead && !isLong ? allIfSmall(items()) : undefined;

@@ -141,7 +141,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     isOnlyFirst: (slot) =>
       placement.isFirst(slot) && placement.ring.datacenters.size <= 1 && placement.near.run(slot).move === undefined,
   };
-  const summaries = new Summaries({ engine, expiry: index, gone, emptied, cluster });
+  const summaries = new Summaries({ engine, expiry: index, gone, emptied, cluster, memory: memoryPlan(config) });
   const keeper = new RecordKeeper({ ...known, sums, expiry: index, over, summaries, seed, clock });
   // Use the ring's value, not this node's configuration: all owners must compute the same sums.
   const group = ring.replicas;

@@ -32,6 +32,9 @@ export interface MemoryPlan extends MemoryShares, MemorySettings {
   readonly leaderArguments: number;
   /** What a transaction across shards may read, and what it may change. */
   readonly acrossShardsBytes: number;
+  /** The next two are in the heap, for the collections of always-writable databases. */
+  readonly summariesBytes: number;
+  readonly elementsBytes: number;
   readonly trackingBytes: number;
   readonly subscriptionBytes: number;
   /** For each peer. */
@@ -48,6 +51,8 @@ export function memoryPlan({ maxMemoryBytes, maxValueBytes }: MemorySettings): M
   if (latest !== undefined && latest.maxMemoryBytes === maxMemoryBytes && latest.maxValueBytes === maxValueBytes)
     return latest;
   const shares = memoryShares(maxMemoryBytes);
+  // A refused write searches all summaries, so their number is bounded.
+  const collectionShare = MEBIBYTE * Math.max(1, Math.min(6, maxMemoryBytes / (128 * MEBIBYTE) - 2));
   latest = {
     ...{ ...shares, maxMemoryBytes, maxValueBytes },
     // The program itself takes much of a small budget.
@@ -57,6 +62,8 @@ export function memoryPlan({ maxMemoryBytes, maxValueBytes }: MemorySettings): M
     assuredReceiptBytes: Math.max(maxMemoryBytes / 16, maxValueBytes + MEBIBYTE),
     leaderArguments: Math.floor(maxMemoryBytes / BYTES_PER_ARGUMENT),
     acrossShardsBytes: Math.floor(consistentShares(maxMemoryBytes, 1).transactionBytes / 5),
+    summariesBytes: 9 * collectionShare,
+    elementsBytes: 4 * collectionShare,
     trackingBytes: maxMemoryBytes / 8,
     subscriptionBytes: maxMemoryBytes / 8,
     peerQueueBytes: Math.max(64 * MEBIBYTE, shares.accountBytes),

@@ -47,7 +47,7 @@ const lrange: Run = (store, args) => {
   const { first, count } = ranksIn(list, from, to);
   const known = list.certainSize === undefined ? undefined : count;
   const items = () => list.values(first, count);
-  return inSlices(list, { shape: 'array', items, count: known });
+  return inSlices(list, { shape: 'array', items, count: known, visited: count });
 };
 
 /** Undefined if the index is out of range. */

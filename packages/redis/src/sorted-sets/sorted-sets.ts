@@ -185,10 +185,18 @@ function range(fixed?: Partial<RangeWanted>): Run {
     checkBounds(wanted);
     const set = sortedSetAt(store, args[1]);
     const items = (): Iterable<Scored> => membersIn(set, wanted);
+    const visited = visitedBy(set, wanted);
     return wanted.withScores
-      ? inSlices(set, { shape: 'pairs', items, reply: ({ member, score }) => [member, double(score)] })
-      : inSlices(set, { shape: 'array', items, reply: ({ member }) => [member] });
+      ? inSlices(set, { shape: 'pairs', items, visited, reply: ({ member, score }) => [member, double(score)] })
+      : inSlices(set, { shape: 'array', items, visited, reply: ({ member }) => [member] });
   };
+}
+
+/** Undefined if only a scan can tell. */
+function visitedBy(set: SortedSet, wanted: RangeWanted): number | undefined {
+  const { by, limit } = wanted;
+  if (by === 'rank') return countIn(set, wanted);
+  return limit === undefined || limit.count < 0 ? undefined : limit.offset + limit.count;
 }
 
 /** Invalid bounds are reported before the key is read. */

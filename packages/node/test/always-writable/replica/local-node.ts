@@ -231,6 +231,7 @@ export class LocalNode {
     const over = new ExpiryIndex({ ...known, name: 'over/' });
     const gone = new ExpiryIndex({ ...known, name: 'gone/' });
     this.summaries = new Summaries({
+      memory: { summariesBytes: 9 << 20, elementsBytes: 4 << 20 },
       engine,
       expiry: index,
       gone,

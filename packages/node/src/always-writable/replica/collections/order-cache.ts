@@ -3,8 +3,8 @@
  * the write path keeps it current (summaries.ts).
  *
  * - Position indexes of large collections (position-index.ts).
- * - The whole score order of small sorted sets whose scores change often. Each change leaves a deleted entry in the
- *   engine's score index until a compaction, and a read of that index would have to skip them all.
+ * - The whole score order of small sorted sets, and of medium ones whose scores change often. Each change leaves a
+ *   deleted entry in the engine's score index until a compaction, and a read of that index would have to skip them all.
  */
 import { Buffer } from 'node:buffer';
 import { KEY_TYPES } from '@kvd/replication';

@@ -25,9 +25,11 @@ import {
   winner,
 } from '@kvd/replication';
 import { after as nameAfter } from '@kvd/redis';
+import type { MemoryPlan } from '../../../resources/memory-plan.ts';
 import type { ExpiryIndex } from '../records/expiry-index.ts';
 import { LARGE, StillCounting } from '../transactions/transaction-limits.ts';
 import { ENTRIES_AT_ONCE, ExpiredFields } from './expired-fields.ts';
+import { ElementCache } from './element-cache.ts';
 import { ListSearches } from './list-search.ts';
 import { setName } from './live-names.ts';
 import { moveEnds, splitGap } from './live-ranges.ts';
@@ -69,6 +71,7 @@ export interface SummariesDependencies {
   /** Keys whose header may have outlived their last element (maintenance/expiry/emptied-collections.ts). */
   readonly emptied: ExpiryIndex;
   readonly cluster: ClusterFacts;
+  readonly memory: Pick<MemoryPlan, 'summariesBytes' | 'elementsBytes'>;
 }
 
 /** The live elements that a sweep has passed. Writes to them keep the number exact between its steps. */
@@ -83,11 +86,12 @@ export type OrderKind = 'names' | 'scores';
 
 export class Summaries {
   readonly orders: OrderCache = new OrderCache();
+  readonly elements: ElementCache;
   readonly searches: ListSearches = new ListSearches();
   /** Called when a key is added to the index `emptied`, before the batch is committed. */
   onEmptied: () => void = () => {};
   readonly #deps: SummariesDependencies;
-  readonly #cache = new SummaryCache();
+  readonly #cache: SummaryCache;
   /** By key, for the sweeps that are under way. */
   readonly #tallies = new Map<string, SweepTally>();
   /** Summaries to write once for a batch that changes many elements. If undefined, each change is written separately. */
@@ -95,6 +99,8 @@ export class Summaries {
 
   constructor(dependencies: SummariesDependencies) {
     this.#deps = dependencies;
+    this.#cache = new SummaryCache(dependencies.memory.summariesBytes);
+    this.elements = new ElementCache(dependencies.memory.elementsBytes);
   }
 
   get cluster(): ClusterFacts {
@@ -104,6 +110,11 @@ export class Summaries {
   /** The summary of the collection under the key. Throws what the engine throws. */
   of(keyAddress: Uint8Array): Readonly<Summary> {
     return this.#of(keyAddress);
+  }
+
+  /** Like `of`, but it loads nothing. */
+  inMemory(keyAddress: Uint8Array): Readonly<Summary> | undefined {
+    return this.#cache.get(cacheNameOf(keyAddress));
   }
 
   /** The number of live elements of one type; undefined: they are to be counted. Throws what the engine throws. */
@@ -190,7 +201,8 @@ export class Summaries {
 
   /** Called when the set has turned out to be too large for its scores to be cached. */
   resetVolatility(keyAddress: Uint8Array): void {
-    Object.assign(this.#of(keyAddress), { isVolatile: false, scoreChanges: 0 });
+    const known = this.#of(keyAddress);
+    Object.assign(known, { isVolatile: false, scoreChanges: 0, tooLargeAt: known.live });
   }
 
   /**
@@ -221,7 +233,7 @@ export class Summaries {
     const reruns = rerunsIn(record?.values ?? []);
     const seen = VersionVector.EMPTY;
     const flags = { types: 0, mayExpire: false, mayCount: false, isVolatile: false };
-    return { live: 0, entries: 0, stored: 0, seen, removed, reruns, ...flags };
+    return { live: 0, entries: 0, stored: 0, seen, removed, reruns, cached: undefined, ...flags };
   }
 
   /** Notes the first or last live element, found by skipping removed elements. The next reader starts there. */
@@ -258,6 +270,8 @@ export class Summaries {
     const removed = removedIn(after);
     if (removed.equals(known.removed)) return;
     known.removed = removed;
+    known.cached = undefined;
+    known.tooLargeAt = undefined;
     known.from = undefined;
     known.until = undefined;
     known.upcoming = undefined;
@@ -350,6 +364,9 @@ export class Summaries {
       if (held === undefined && after.record === undefined) known.names = undefined;
       else setName(known, address.subarray(keyAddress.length), mayBeShown(after.record, known.removed));
     }
+    if (held === undefined && after.record === undefined) known.cached = undefined;
+    if (known.cached !== undefined)
+      this.elements.changed(keyAddress, known, viewOf(address, keyAddress.length, address.length), shown);
     if (code === SCORED) updateScoreIndex(batch, this.orders, keyAddress, name, known, { held, old, shown });
     this.#save(batch, keyAddress, known);
   }
@@ -362,6 +379,7 @@ export class Summaries {
       known.mayExpire = false;
       known.mayCount = false;
       known.isVolatile = false;
+      known.cached = undefined;
     }
     if (this.#gathered !== undefined) this.#gathered.set(cacheNameOf(keyAddress), { keyAddress, known });
     else if (known.stored > 0) batch.put(transientKey(keyAddress, FAMILY.parts), encodeSummary(known));

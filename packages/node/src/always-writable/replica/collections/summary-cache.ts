@@ -2,8 +2,6 @@
 import { SizedCache } from '../../../runtime/sized-cache.ts';
 import { SKIPPED_MAX, type Summary } from './summary.ts';
 
-/** About 8000 summaries; others are read again. */
-const RECENT_BYTES_MAX = 9 * 1024 * 1024;
 /** More than one engine batch uses. Its summaries must stay, because the engine does not have their changes yet. */
 const USES_KEPT = 4096;
 /** The memory for more summaries that would take a scan to rebuild: about 15,000 of them. */
@@ -14,16 +12,20 @@ const NAME_BYTES = 48;
 export class SummaryCache {
   /** Summaries that were evicted from `#recent`, and hold something that took a scan to find. */
   readonly #costly = new SizedCache<Summary>({ bytesMax: COSTLY_BYTES_MAX });
-  readonly #recent = new SizedCache<Summary>({
-    bytesMax: RECENT_BYTES_MAX,
-    usesKept: USES_KEPT,
-    // With long keys, the kept summaries alone may exceed the bytes. Eviction must still find others.
-    entriesMin: 1.5 * USES_KEPT,
-    onEvicted: (name, summary) => {
-      if (isCostly(summary))
-        this.#costly.set(name, summary, SUMMARY_BYTES + NAME_BYTES * (summary.names?.sorted.length ?? 0));
-    },
-  });
+  readonly #recent: SizedCache<Summary>;
+
+  constructor(bytesMax: number) {
+    this.#recent = new SizedCache({
+      bytesMax,
+      usesKept: USES_KEPT,
+      // With long keys, the kept summaries alone may exceed the bytes. Eviction must still find others.
+      entriesMin: 1.5 * USES_KEPT,
+      onEvicted: (name, summary) => {
+        if (isCostly(summary))
+          this.#costly.set(name, summary, SUMMARY_BYTES + NAME_BYTES * (summary.names?.sorted.length ?? 0));
+      },
+    });
+  }
 
   get(name: string): Summary | undefined {
     const recent = this.#recent.get(name);

@@ -73,6 +73,12 @@ export interface Summary {
   tooManyOf?: number;
   /** Records that were deleted from the engine. A scan passes its tombstones until they are compacted. Not stored. */
   dropped?: number;
+  /** The form of the current entry in element-cache.ts. Not stored. */
+  cached?: 'values' | 'records' | undefined;
+  /** The value of `live` when the elements had too many bytes for that cache. Not stored. */
+  tooLargeAt?: number | undefined;
+  /** Whether a command has gone through the elements since the summary was loaded. Not stored. */
+  wasScanned?: boolean;
 }
 
 /**

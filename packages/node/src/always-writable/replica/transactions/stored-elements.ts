@@ -2,19 +2,24 @@
 import { Buffer } from 'node:buffer';
 import { NOTHING, type Range } from '@kvd/redis';
 import type { Cursor } from '@kvd/lsm';
-import type { LiveValue, VersionVector } from '@kvd/replication';
+import type { DottedRecord, VersionVector } from '@kvd/replication';
 import {
   decodeTrustedRecord,
   elementAddress,
+  encodeRecord,
   FAMILY,
   plainValue,
   prefixEnd,
   storageKey,
+  visibleElement,
   withoutFirstRuns,
 } from '@kvd/replication';
+import { NO_DEADLINES, SMALL_COLLECTION, unpacked } from '../collections/element-cache.ts';
+import type { Summary } from '../collections/summary.ts';
 import { findNames, namesWithin } from '../collections/live-names.ts';
 import { dotOf, scoreKey, scoreOf } from '../collections/score-index.ts';
 import { memberAt, orderOfScore, type ScoredMember } from '../../../keyspaces/score-order.ts';
+import { isReadOnly } from '../../../requests/stages.ts';
 import { elementValue } from '../collections/visibility.ts';
 import type { StoredElement } from './touched-order.ts';
 import type { ScannedCollection } from './transaction-scope.ts';
@@ -25,17 +30,72 @@ import { LARGE, StillCounting } from './transaction-limits.ts';
 const REMOVED_AT_ONCE = 512;
 /** Lets a transaction pass a few million such records. */
 const REMOVED_WORK_BYTES = 256;
-const NO_DEADLINES: LiveValue['deadlines'] = [];
 
 /** Without `needsNames`, the names may be empty. */
-export function* storedByName(
+export function storedByName(collection: ScannedCollection, range: Range, needsNames = true): Generator<StoredElement> {
+  const { summaries, nowMs } = collection.transaction;
+  const known = summaries.of(collection.keyAddress);
+  const packed = packedElements(collection, known);
+  if (packed === undefined) return scanByName(collection, range, needsNames, nowMs);
+  const elements = unpacked(packed, range, known.mayExpire ? nowMs : undefined);
+  return collection.transaction.hasSeveralCommands ? charged(elements, collection) : elements;
+}
+
+function* charged(elements: Iterable<StoredElement>, { transaction }: ScannedCollection): Generator<StoredElement> {
+  for (const element of elements) {
+    transaction.budget.work(element.value.length);
+    yield element;
+  }
+}
+
+/** All elements of a small collection, from the cache or into it. Undefined if the engine must be scanned. */
+function packedElements(collection: ScannedCollection, known: Readonly<Summary>): string | undefined {
+  const { transaction, keyAddress, key, code } = collection;
+  const { summaries } = transaction;
+  if (transaction.isUncounted || !isWorthCaching(collection, known)) return undefined;
+  if (key.reruns.size > 0 || !key.removed.equals(known.removed)) return undefined;
+  return (
+    summaries.elements.get(keyAddress, known, code) ??
+    summaries.elements.load(keyAddress, known, code, payloadsOf(collection, known))
+  );
+}
+
+/** A write often needs only one element, so its first scan loads no others. */
+function isWorthCaching({ transaction }: ScannedCollection, known: Summary): boolean {
+  const { live = 0, tooLargeAt = Infinity, wasScanned = false } = known;
+  known.wasScanned = true;
+  const isSmall = live > 0 && live <= SMALL_COLLECTION.elements && 2 * live <= tooLargeAt;
+  return isSmall && (wasScanned || isReadOnly(transaction.request.operation));
+}
+
+/** It includes expired elements, because another reader may have an earlier time. */
+function* payloadsOf(
+  collection: ScannedCollection,
+  known: Readonly<Summary>,
+): Generator<readonly [Buffer, Uint8Array]> {
+  const { transaction, keyAddress, code } = collection;
+  // Many tombstones may follow the last element.
+  let left = known.live as number;
+  for (const { name, value } of scanByName(collection, {}, true, 0)) {
+    if (known.mayExpire) {
+      const held = transaction.engine.getSync(storageKey(elementAddress(keyAddress, code, name), FAMILY.records));
+      yield [name, encodeRecord(visibleElement(decodeTrustedRecord(held as Buffer), known.removed) as DottedRecord)];
+    } else {
+      yield [name, value];
+      if (--left === 0) return;
+    }
+  }
+}
+
+function* scanByName(
   collection: ScannedCollection,
   range: Range,
-  needsNames = true,
+  needsNames: boolean,
+  nowMs: number,
 ): Generator<StoredElement> {
   const { from, until, reverse = false } = range;
   const { transaction, keyAddress, code } = collection;
-  const { engine, summaries, nowMs, isUncounted } = transaction;
+  const { engine, summaries, isUncounted } = transaction;
   const { removed, reruns } = collection.key;
   const known = summaries.of(keyAddress);
   // All that is still there was deleted, and is yet to be taken away.
@@ -138,8 +198,10 @@ function isShown({ transaction, key, keyAddress, code }: ScannedCollection, name
 export function cachedScores(collection: ScannedCollection, { from = NOTHING, until }: Range): string[] | undefined {
   const { transaction, keyAddress, key } = collection;
   const { summaries, isUncounted } = transaction;
-  const { isVolatile, live, removed } = summaries.of(keyAddress);
-  if (!isVolatile || isUncounted || live === undefined || !removed.equals(key.removed)) return undefined;
+  const known = summaries.of(keyAddress);
+  const { isVolatile, live, removed } = known;
+  if (isUncounted || live === undefined || !removed.equals(key.removed)) return undefined;
+  if (!isVolatile && !isWorthCaching(collection, known)) return undefined;
   const texts = summaries.orders.scoresWithin(keyAddress, { from, until }, () =>
     indexedScores(collection, {}, removed),
   );

@@ -58,7 +58,7 @@ test('every part is found by its place, and its place by its name, whatever come
 
 test('what was found out about a collection in use is kept, however many others are read (the end of its list was looked for again)', () => {
   const engine = { getSync: () => undefined };
-  const summaries = new Summaries({ engine } as unknown as SummariesDependencies);
+  const summaries = new Summaries({ engine, memory: { summariesBytes: 9 << 20 } } as unknown as SummariesDependencies);
   const [list, first] = [addressOf('list'), Buffer.from('a')];
   summaries.endsAt(list, false, first);
   for (let i = 0; i < 20_000; i++) {

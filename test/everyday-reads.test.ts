@@ -1,0 +1,92 @@
+/** The work of everyday reads, counted on three nodes whose messages take one turn each. */
+import { Engine } from '@kvd/lsm';
+import { afterAll, expect, test, vi } from 'vitest';
+import { NODES, startCluster } from '../benchmarks/work/cluster.ts';
+import { ReadPath } from '../packages/lsm/src/reads/read-path.ts';
+import { Outbox } from '../packages/node/src/always-writable/driver/outbox.ts';
+import { ReplicaReads } from '../packages/node/src/always-writable/replica/replica-reads.ts';
+
+const times = (length, make) => Array.from({ length }, (_, i) => make(i));
+const opens = vi.spyOn(Engine, 'open');
+const world = await startCluster(NODES, { consistentDatabases: '1' });
+const engines = await Promise.all(opens.mock.results.map(({ value }) => value));
+afterAll(() => vi.restoreAllMocks());
+
+/** Returns a function that sends a pipeline through that node, and gives the replies as text. */
+function connect(node) {
+  let text = '';
+  const data = (chunk) => void (text += chunk.toString('latin1'));
+  const socket = world.network.connect({ host: '127.0.0.1', port: 7379 + node }, { data, closed() {} });
+  return async (...lines) => {
+    text = '';
+    socket.write(Buffer.from(`${lines.join('\r\n')}\r\nECHO end\r\n`));
+    await world.run(() => text.endsWith('end\r\n'));
+    return text
+      .replaceAll(/\$\d+\r\n/g, '')
+      .split('\r\n')
+      .slice(0, -2)
+      .join(' ');
+  };
+}
+
+test.each([
+  [['HSET h b 2 a 1'], 'HINCRBY h b 5', 'HGETALL h', '*4 a 1 b 7'],
+  [['HSET e a 1 b 2', 'HEXPIRE e 100 FIELDS 1 a'], 'HPEXPIRE e 5 FIELDS 1 b', 'HGETALL e', '*2 a 1'],
+  [['SADD s a b c'], 'SREM s b', 'SMEMBERS s', '*2 a c'],
+  [['RPUSH l a b c'], 'LPUSH l z', 'LRANGE l 0 2', '*3 z a b'],
+  [['ZADD z 1 a 2 b'], 'ZADD z 3 a', 'ZREVRANGE z 0 0 WITHSCORES', '*2 a 3'],
+  [['XADD x 1-1 f v', 'XADD x 2-1 g w'], 'XDEL x 1-1', 'XRANGE x - +', '*1 *2 2-1 *2 g w'],
+])('after %s and %s, a repeated %s opens no cursor', async (writes, change, read, reply) => {
+  const send = connect(0);
+  for (const line of [...writes, read, change]) await send(line);
+  await world.wait(10);
+  using walks = vi.spyOn(ReadPath.prototype, 'walk');
+  const { run } = ReplicaReads.prototype;
+  const cursors = [];
+  using _ = vi.spyOn(ReplicaReads.prototype, 'run').mockImplementation(function (...args) {
+    walks.mockClear();
+    run.apply(this, args);
+    cursors.push(walks.mock.calls.length);
+  });
+  expect([await send(read), cursors]).toEqual([reply, [0]]);
+});
+
+test.each([0, 1, 2])('a pipeline of 20 reads through node %i takes one round trip', async (node) => {
+  const send = connect(node);
+  const reads = times(20, (i) => `HGETALL user:${i}`);
+  await send(...times(20, (i) => `HSET user:${i} f v`));
+  await send(...reads);
+  const requests = [];
+  const { send: real } = Outbox.prototype;
+  using _ = vi.spyOn(Outbox.prototype, 'send').mockImplementation(function (to, message) {
+    if (message.kind === 'fetch' || message.kind === 'forward-batch') requests.push(world.nowMs);
+    real.call(this, to, message);
+  });
+  expect(await send(...reads)).toBe(times(20, () => '*2 f v').join(' '));
+  // Each peer gets the reads that it coordinates, and a pre-read for those of the entry node.
+  expect(requests).toEqual(times(4, () => requests[0]));
+});
+
+test.each([0, 1])(
+  'SCAN reads no large value of database %i',
+  async (database) => {
+    const send = connect(0);
+    await send(`SELECT ${database}`);
+    // Together they exceed the cache of a leader.
+    const count = database === 0 ? 20 : 400;
+    for (let i = 0; i < count; i++) await send(`SET doc:${i} ${'v'.repeat(60_000)} EX 1000`);
+    await world.wait(100);
+    let flushed = 0;
+    for (const engine of engines) void engine.flush().then(() => flushed++);
+    await world.run(() => flushed === engines.length);
+    const blobsRead = () => engines.reduce((sum, engine) => sum + engine.stats().reads.blobsRead, 0);
+    const before = blobsRead();
+    let [cursor, found] = ['0', 0];
+    do {
+      const [, next, , ...keys] = (await send(`SCAN ${cursor} MATCH doc:* COUNT 1000`)).split(' ');
+      [cursor, found] = [next, found + keys.length];
+    } while (cursor !== '0');
+    expect([found, blobsRead() - before]).toEqual([count, 0]);
+  },
+  60_000,
+);
