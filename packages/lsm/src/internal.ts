@@ -20,3 +20,4 @@ export type { Backlog } from './background.ts';
 export { backlogOf, favourSmallWrites, prepareCursor } from './sharing.ts';
 export type { Shares, WorkShares } from './task-runner/work-shares.ts';
 export { workSharesOf } from './task-runner/worker-runner.ts';
+export { SPLICE_MARK, SPLICE_OPERATOR } from './encoding/splice.ts';

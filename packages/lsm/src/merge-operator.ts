@@ -5,6 +5,7 @@
 import { Buffer } from 'node:buffer';
 import { messageOf } from './file-system/file-error.ts';
 import { isBytes } from './encoding/encoding.ts';
+import { mergeSplices, SPLICE_OPERATOR } from './encoding/splice.ts';
 import { LsmError } from './errors.ts';
 
 export interface MergeOperator {
@@ -54,7 +55,10 @@ function addLanes(sum: DataView, part: Uint8Array): void {
     sum.setInt32(at, (sum.getInt32(at, true) + view.getInt32(at, true)) | 0, true);
 }
 
-const operators = new Map<string, MergeOperator>([[uint32Add.name, uint32Add]]);
+const operators = new Map<string, MergeOperator>([
+  [uint32Add.name, uint32Add],
+  [SPLICE_OPERATOR, { name: SPLICE_OPERATOR, merge: mergeSplices }],
+]);
 
 /** Throws LSM_OPTIONS unless it has a name and a function, or when another one has the name. See extensions.ts. */
 export function registerMergeOperator(operator: MergeOperator): void {

@@ -4,6 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { Engine, type FileSystem } from '@kvd/lsm';
+import { SPLICE_OPERATOR } from '@kvd/lsm/internal';
 import { DATABASES, type KeyspaceSettings, KeyspaceTable } from '@kvd/replication';
 import { rulesOf, type User } from '../commands/access/user.ts';
 import { type DatabaseLayout, layoutOf, shardOfKey, shardsOf } from '../keyspaces/database-layout.ts';
@@ -95,7 +96,7 @@ export class BackupReader implements AsyncDisposable {
     fileSystem?: FileSystem,
     shards: readonly StoredShard[] = ONLY_SHARD,
   ): Promise<void> {
-    const options = { ...ENGINE_OPTIONS, mergeOperatorName: '' };
+    const options = { ...ENGINE_OPTIONS, mergeOperatorName: SPLICE_OPERATOR };
     const engine = await Engine.open(directory, options, fileSystem && { fileSystem });
     this.#replicas.push(engine);
     const all = [...(this.#consistent.get(database) ?? []), ...shards.map((each) => ({ ...each, engine }))];

@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { Engine, type FileSystem } from '@kvd/lsm';
-import { directoryImage, type FileImage } from '@kvd/lsm/internal';
+import { directoryImage, type FileImage, SPLICE_OPERATOR } from '@kvd/lsm/internal';
 import { encodeRecord, FAMILY, KeyspaceTable, storageKey } from '@kvd/replication';
 import { afterPrefix, bufferOf } from '../consistent/pages/binary.ts';
 import { loadKeyspaces, TABLE_KEY } from '../keyspaces/registry.ts';
@@ -29,7 +29,7 @@ export async function* compactCheckpoint(
   fileSystem: FileSystem,
   prefixes: readonly string[] = [''],
 ): AsyncGenerator<FileImage> {
-  const mergeOperatorName = kind === 'members' ? MERGE_OPERATOR : '';
+  const mergeOperatorName = kind === 'members' ? MERGE_OPERATOR : SPLICE_OPERATOR;
   const engines: Engine[] = [];
   try {
     for (const directory of directories)

@@ -21,7 +21,7 @@ export const WATCHED_LOCKS_VERSION = 7;
 export const LEADER_TIME_VERSION = 7;
 /** The first version in which a blocked client's next attempt may have several keys. */
 export const WHOLE_ATTEMPTS_VERSION = 7;
-/** The first version with changes that enter the log ahead of their batch, and with the step `list`. */
+/** The first version with changes that enter the log ahead of their batch, with splices, and with the step `list`. */
 export const STEPS_VERSION = 7;
 
 export interface Transaction {

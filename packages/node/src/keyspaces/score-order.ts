@@ -1,7 +1,9 @@
 /** The order in which both kinds of database store the members of a sorted set. */
 import { Buffer } from 'node:buffer';
+import { viewOf } from '@kvd/replication/internal';
 
 const SCORE_BYTES = 8;
+const SCORE = new DataView(new ArrayBuffer(SCORE_BYTES));
 
 /**
  * A member's sort key: its score, then its name. The score's bytes sort like numbers: the sign bit is flipped, and so are
@@ -25,8 +27,7 @@ export interface ScoredMember {
 }
 
 export function memberAt(order: Buffer): ScoredMember {
-  const bytes = Buffer.from(order.subarray(0, SCORE_BYTES));
-  if ((bytes[0] as number) >= 0x80) bytes[0] = (bytes[0] as number) & 0x7f;
-  else for (let i = 0; i < SCORE_BYTES; i++) bytes[i] = ~(bytes[i] as number);
-  return { member: order.subarray(SCORE_BYTES), score: bytes.readDoubleBE(), order };
+  const flipped = (order[0] as number) >= 0x80 ? 0 : 0xff;
+  for (let i = 0; i < SCORE_BYTES; i++) SCORE.setUint8(i, (order[i] as number) ^ (i === 0 ? flipped | 0x80 : flipped));
+  return { member: viewOf(order, SCORE_BYTES, order.length), score: SCORE.getFloat64(0), order };
 }

@@ -1,6 +1,6 @@
 /** Opens the engine of a data directory. A corrupt directory is moved aside, and what is readable is salvaged. */
 import { Engine, type EngineDependencies, type EngineOptions } from '@kvd/lsm';
-import { favourSmallWrites } from '@kvd/lsm/internal';
+import { favourSmallWrites, SPLICE_OPERATOR } from '@kvd/lsm/internal';
 import type { Ring } from '@kvd/ring';
 import { isCausedBy } from '../errors.ts';
 import { DiskShares } from '../resources/disk-shares.ts';
@@ -132,7 +132,7 @@ function sizesForSmallDisk(diskBytes: number, memtableBytes: number): EngineOpti
 export async function openDatabaseEngine(node: NodeContext, path: string, options: EngineOptions): Promise<Engine> {
   const openTablesMax = Math.min(DATABASE_TABLES_MAX, Math.ceil((node.runtime.openFilesMax ?? Infinity) / 64));
   const all = { level0CompactionTables: LEVEL_0_TABLES, ...options, ...node.config.engine, openTablesMax };
-  const engine = await Engine.open(path, all, engineDependencies(node));
+  const engine = await Engine.open(path, { ...all, mergeOperatorName: SPLICE_OPERATOR }, engineDependencies(node));
   diskSharesOf(node).add(engine);
   return engine;
 }

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Engine, WriteBatch } from '@kvd/lsm';
+import { SPLICE_OPERATOR } from '@kvd/lsm/internal';
 import { DATA_COMMANDS, type DataCommand, failure, wrongArity } from '@kvd/redis';
 import { EffectsReader } from '../../src/consistent/pages/effects.ts';
 import { RecordCache } from '../../src/consistent/pages/record-cache.ts';
@@ -58,7 +59,11 @@ export class PagedDatabase {
   /** The default cache holds a few pages, so most reads decode what was encoded. */
   static async open(cacheBytes = 32 * 1024) {
     const directory = mkdtempSync(join(tmpdir(), 'kvd-paged-'));
-    return new PagedDatabase(await Engine.open(directory), directory, cacheBytes);
+    return new PagedDatabase(
+      await Engine.open(directory, { mergeOperatorName: SPLICE_OPERATOR }),
+      directory,
+      cacheBytes,
+    );
   }
 
   constructor(engine: Engine, directory: string, cacheBytes: number) {

@@ -22,7 +22,7 @@ import { comparePositions, isFromRecovery, nextEpoch } from './survey.ts';
 const RETRY_MS = 1000;
 /** A replica of less data is filled at once, however many others are being filled. */
 const SMALL_BYTES = 1024 * 1024;
-const CORRUPTION = ['LSM_CORRUPTION', 'NODE_BAD_STATE', 'REPLICATION_BAD_RECORD'];
+const CORRUPTION = ['LSM_CORRUPTION', 'LSM_MERGE', 'NODE_BAD_STATE', 'REPLICATION_BAD_RECORD'];
 const NO_SPACE = ['LSM_NO_SPACE', 'ENOSPC', 'EDQUOT'];
 const DISK_FULL = { repeatMs: 500, validMs: 2000 };
 /** Stands for a group whose epoch cannot be read or trusted. Every real one is higher. */

@@ -22,7 +22,7 @@ const APPEND_BYTES_MAX = 2.5 * PIECE_BYTES;
 /** Entries are kept for a member that lacks them, until the log is larger than both this and the data, or space is short. */
 const KEPT_LOG_BYTES = 256 * 1024 * 1024;
 const DROPPED_AT_ONCE = 16;
-const UNREADABLE = ['LSM_CORRUPTION', 'LSM_IO'];
+const UNREADABLE = ['LSM_CORRUPTION', 'LSM_MERGE', 'LSM_IO'];
 const STALLED_MS = 2000;
 
 export interface MemberSetup {

@@ -562,7 +562,7 @@ export class Leader {
     if (cache.openBytes + batch.raw.length > 0 || batch.commitsAhead || tasks.some(({ hasEffects }) => hasEffects)) {
       const stamp = fields.encode(STAMP, { nowMs, epoch: this.#consensus.epoch });
       const receipts = this.#sessions.changesFor(tasks, this.#context.takesOffers());
-      const effects = cache.seal([[STAMP_ADDRESS, stamp], ...receipts, ...batch.raw]);
+      const effects = cache.seal([[STAMP_ADDRESS, stamp], ...receipts, ...batch.raw], this.#context.runsInSteps());
       batch.index = Infinity;
       this.#proposal = { batch, parts: (effects as Iterable<EffectsPart>)[Symbol.iterator]() };
       this.#proposePart();

@@ -4,7 +4,8 @@
  * they are still in the memtable. Keys: docs/reference/formats.md "Consistent databases".
  *
  * A batch of effects takes one entry for each piece, and is applied once its last one is committed. A large batch is
- * applied in steps. Until the last step the state is torn: nothing may copy it, and a crash repeats the whole batch.
+ * applied in steps. Until the last step the state is torn: nothing may copy it. After a crash the log is read again
+ * from the applied index, and the records that the state already has are skipped.
  *
  * The changes of a long transaction go ahead of their batch, between other batches:
  *
@@ -102,6 +103,8 @@ export class LogStore implements RaftStorage {
   #aheadReader: EffectsReader | undefined;
   /** The last entry of the latest batch that took several steps. */
   #tornUntil: number;
+  /** How many records of that batch are applied. */
+  #tornRecords: number;
   /** Reads the batch that ends at `#scannedIndex`. */
   #reader: EffectsReader | undefined;
   #awaitsFlush = false;
@@ -135,6 +138,7 @@ export class LogStore implements RaftStorage {
     this.appliedIndex = indexAt(this.#keys.applied);
     this.#scannedIndex = this.#passedIndex = this.appliedIndex;
     this.#tornUntil = indexAt(this.#keys.tornUntil);
+    this.#tornRecords = indexAt(this.#keys.tornRecords);
   }
 
   get engine(): Engine {
@@ -276,7 +280,7 @@ export class LogStore implements RaftStorage {
       const wasTorn = this.#tornUntil === index;
       this.#reader = undefined;
       this.#passedIndex = index;
-      if (this.#ahead.length > 0) this.#writeTorn(index);
+      if (this.#ahead.length > 0) this.#writeTorn(index, reader);
       else {
         this.#write(this.#batch.put(this.#keys.applied, fields.encode(fields.number, index)));
         this.appliedIndex = index;
@@ -298,13 +302,23 @@ export class LogStore implements RaftStorage {
     const [kind, { prefix }] = [entry.data[0], this.partition];
     if (kind === KINDS.ahead) this.#ahead.push((this.#passedIndex = entry.index));
     if (kind === KINDS.ahead || kind === KINDS.more) return false;
-    if (kind !== KINDS.last) this.#aheadReader = new EffectsReader(this.#piecesAhead(this.#ahead.splice(0)), prefix);
-    this.#reader = new EffectsReader(this.#piecesUntil(entry), prefix);
+    const applied = this.#recordsAppliedOf(entry.index);
+    const ahead = kind === KINDS.last ? undefined : this.#ahead.splice(0);
+    // The pieces ahead have no splices, so they may be applied again until their batch has begun.
+    if (ahead !== undefined && applied === 0) this.#aheadReader = new EffectsReader(this.#piecesAhead(ahead), prefix);
+    this.#reader = new EffectsReader(this.#piecesUntil(entry), prefix, applied);
     return true;
   }
 
+  #recordsAppliedOf(index: number): number {
+    if (index === this.#tornUntil) return this.#tornRecords;
+    return index < this.#tornUntil ? Infinity : 0;
+  }
+
   /** After a crash, the state may already have later batches. */
-  #writeTorn(index: number): void {
+  #writeTorn(index: number, reader: EffectsReader | undefined): void {
+    if (index >= this.#tornUntil) this.#tornRecords = reader?.recordsRead ?? 0;
+    this.#batch.put(this.#keys.tornRecords, fields.encode(fields.number, this.#tornRecords));
     this.#tornUntil = Math.max(this.#tornUntil, index);
     this.#write(this.#batch.put(this.#keys.tornUntil, fields.encode(fields.number, this.#tornUntil)));
   }
@@ -315,7 +329,7 @@ export class LogStore implements RaftStorage {
 
   /** The next step waits for the flushes, which would otherwise fall behind by the whole batch, or for `keepFlushed`. */
   #applyPart(lastIndex: number): void {
-    this.#writeTorn(lastIndex);
+    this.#writeTorn(lastIndex, this.#reader);
     this.#awaitsFlush = true;
     const resume = (): void => {
       this.#awaitsFlush = false;
@@ -382,7 +396,13 @@ export class LogStore implements RaftStorage {
   }
 }
 
-function keysUnder(prefix: Binary): Record<'applied' | 'lastIndex' | 'state' | 'tornUntil', Buffer> {
+function keysUnder(prefix: Binary): Record<'applied' | 'lastIndex' | 'state' | 'tornUntil' | 'tornRecords', Buffer> {
   const key = (name: string): Buffer => bufferOf(prefix + name);
-  return { applied: key('a'), lastIndex: key(FIRST_LOCAL_KEY), state: key('v'), tornUntil: key('x') };
+  return {
+    applied: key('a'),
+    lastIndex: key(FIRST_LOCAL_KEY),
+    state: key('v'),
+    tornUntil: key('x'),
+    tornRecords: key('y'),
+  };
 }

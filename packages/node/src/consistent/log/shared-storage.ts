@@ -165,7 +165,7 @@ export class SharedStorage implements ReplicaStorage {
     this.#isDeleted = false;
     const guard = await openGuarded(this.#context, `${this.directory.path}/a`, this.#corrupted).catch(
       (error: unknown) => {
-        if (isCausedBy(error, ['LSM_CORRUPTION'])) this.#corruption = error;
+        if (isCausedBy(error, ['LSM_CORRUPTION', 'LSM_MERGE'])) this.#corruption = error;
         throw (this.#openFailure = error);
       },
     );

@@ -4,6 +4,7 @@
  *
  *   records | for each: address, length u32 (0: deleted), record | prefixes | each prefix
  *
+ * If the top bit of the length is set, a splice (splices.ts) stands for the record. It must be applied exactly once.
  * Both directions work in steps, so the bytes of a large batch are never in memory together.
  */
 import { Buffer } from 'node:buffer';
@@ -14,12 +15,14 @@ import { badState } from '../../errors.ts';
 import { flushTagOfPrefix, generationOfPrefix } from './addresses.ts';
 import { afterPrefix, type Binary, binaryOf, bufferOf, writeBinary } from './binary.ts';
 import { writePagedRecord } from './record-codec.ts';
-import type { PagedRecord } from './records.ts';
+import type { KeyRecord, Page, PagedRecord } from './records.ts';
+import { spliceOf } from './splices.ts';
 
 /** A step ends with the record that passes this size. */
 export const STEP_BYTES = 1024 * 1024;
 /** What a record adds to the work of a step. */
 const RECORD_BYTES = 128;
+const IS_SPLICE = 2 ** 31;
 
 export interface Change {
   /** Undefined for a deleted record. */
@@ -31,6 +34,8 @@ export interface Change {
 export interface Effects {
   readonly changes: ReadonlyMap<Binary, Change>;
   readonly removedPrefixes: readonly Binary[];
+  /** The stored records whose changes may be logged as splices. */
+  readonly bases?: ReadonlyMap<Binary, Page | KeyRecord> | undefined;
 }
 
 /** A change of an address that holds no `PagedRecord`. */
@@ -51,7 +56,7 @@ export function pacedBy(keepAlive: (() => void) | undefined): () => void {
 
 /** `memoryBytes`: that of all changes. They must not change until the last part is taken. */
 export function* encodeEffects(
-  { changes, removedPrefixes }: Effects,
+  { changes, removedPrefixes, bases }: Effects,
   raw: readonly RawChange[],
   memoryBytes: number,
   partBytes: number = STEP_BYTES,
@@ -76,8 +81,14 @@ export function* encodeEffects(
       [out, records] = [newWriter(), 0];
     }
     writeBinary(out, address);
+    const base = bases?.get(address);
+    const splice = base && record && spliceOf(base, record);
     if (record === undefined) out.uint32(0);
-    else out.framed(writePagedRecord, record);
+    else if (splice === undefined) out.framed(writePagedRecord, record);
+    else {
+      out.uint32(IS_SPLICE + splice.length);
+      out.latin1(splice);
+    }
   }
   out.varint(removedPrefixes.length);
   for (const prefix of removedPrefixes) writeBinary(out, prefix);
@@ -89,6 +100,8 @@ export class EffectsReader {
   /** Set if the last step has ended before the removal of this generation. */
   flushedGeneration: number | undefined;
   flushTag: number | undefined;
+  recordsRead = 0;
+  readonly #recordsApplied: number;
   readonly #pieces: Iterator<Uint8Array>;
   readonly #keyPrefix: Binary;
   #piece: Uint8Array = NOTHING;
@@ -97,8 +110,9 @@ export class EffectsReader {
   #prefixesLeft: number | undefined;
   #nextPrefix: Binary | undefined;
 
-  /** The addresses are stored under `keyPrefix`. */
-  constructor(pieces: Iterable<Uint8Array>, keyPrefix: Binary = '') {
+  /** The addresses are stored under `keyPrefix`. The engine has the first `recordsApplied` records already. */
+  constructor(pieces: Iterable<Uint8Array>, keyPrefix: Binary = '', recordsApplied = 0) {
+    this.#recordsApplied = recordsApplied;
     this.#keyPrefix = keyPrefix;
     this.#pieces = pieces[Symbol.iterator]();
     this.#recordsLeft = this.#varint();
@@ -131,7 +145,9 @@ export class EffectsReader {
     this.#recordsLeft--;
     const address = this.#keyOf(this.#bytes(this.#varint()));
     const length = this.#byte() * 2 ** 24 + (this.#byte() << 16) + (this.#byte() << 8) + this.#byte();
-    if (length === 0) batch.delete(address);
+    if (this.recordsRead++ < this.#recordsApplied) this.#copy(length % IS_SPLICE, undefined);
+    else if (length === 0) batch.delete(address);
+    else if (length >= IS_SPLICE) batch.merge(address, this.#bytes(length - IS_SPLICE));
     else if (length <= VALUE_BYTES_MAX) batch.put(address, this.#bytes(length));
     // 0.3.0 could log receipts that no engine takes. They ended the nodes, so no client waits for them any more.
     else this.#copy(length, undefined);

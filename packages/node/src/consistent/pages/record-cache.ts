@@ -13,7 +13,8 @@ import { SizedCache } from '../../runtime/sized-cache.ts';
 import { type Binary, binaryOf, bufferOf } from './binary.ts';
 import { type Change, type Effects, type EffectsPart, encodeEffects, pacedBy, type RawChange } from './effects.ts';
 import { decodePagedRecord } from './record-codec.ts';
-import { memoryOf, type PagedRecord } from './records.ts';
+import { type KeyRecord, memoryOf, type Page, type PagedRecord } from './records.ts';
+import { isSpliced } from './splices.ts';
 
 export interface EngineReader extends Pick<Engine, 'cursor'> {
   getSync(key: Buffer): Buffer | undefined;
@@ -26,6 +27,11 @@ interface CacheOptions {
 }
 
 const FROZEN_CACHE_BYTES = 256 * 1024;
+/** One change in this many is logged whole, so that a read has few splices to apply. */
+const WHOLE_ONE_IN = 32;
+/** Bases stay in memory until their batch is logged. */
+const BASES_MAX = 2048;
+const GOLDEN_RATIO = 0.618_033_988_75;
 
 export class RecordCache {
   /** The memory of changes that are not applied yet. The caller must stop taking writes while it is too much. */
@@ -48,6 +54,10 @@ export class RecordCache {
   /** The latest unapplied change of each address. */
   #pinned = new Map<Binary, Change>();
   #open = new Map<Binary, Change>();
+  /** Records as they were before the open batch. */
+  #bases: Map<Binary, Page | KeyRecord> | undefined;
+  /** Runs through [0, 1) without a period, which a workload could share. */
+  #phase = 0;
   #removedPrefixes: Binary[] = [];
   /** Oldest first. */
   readonly #sealed: Effects['changes'][] = [];
@@ -130,17 +140,36 @@ export class RecordCache {
 
   #pin(change: Change, address: Binary): void {
     this.#onRecord();
-    const more = change.bytes - (this.#open.get(address)?.bytes ?? 0);
+    const earlier = this.#open.get(address);
+    if (earlier === undefined && isSpliced(change.record)) this.#noteBase(address);
+    const more = change.bytes - (earlier?.bytes ?? 0);
     this.pinnedBytes += more;
     this.openBytes += more;
     this.#open.set(address, change);
     this.#pinned.set(address, change);
   }
 
-  /** Ends the open batch, and returns its effects. Undefined if it has changed nothing; otherwise `applied` must follow. */
-  seal(raw: readonly RawChange[] = []): Iterable<EffectsPart> | undefined {
+  #noteBase(address: Binary): void {
+    this.#phase = (this.#phase + GOLDEN_RATIO) % 1;
+    if (this.#phase < 1 / WHOLE_ONE_IN || this.#bases?.size === BASES_MAX) return;
+    const pinned = this.#pinned.get(address) ?? this.#ahead?.get(address);
+    const base = pinned === undefined ? this.#clean.get(address) : pinned.record;
+    if (isSpliced(base)) (this.#bases ??= new Map()).set(address, base);
+  }
+
+  /**
+   * Ends the open batch, and returns its effects. Undefined if it has changed nothing; otherwise `applied` must follow.
+   * `maySplice` is false while a member would not understand splices.
+   */
+  seal(raw: readonly RawChange[] = [], maySplice = true): Iterable<EffectsPart> | undefined {
     if (this.#open.size + raw.length === 0) return undefined;
-    const effects = encodeEffects({ changes: this.#open, removedPrefixes: this.#removedPrefixes }, raw, this.openBytes);
+    const bases = maySplice ? this.#bases : undefined;
+    const effects = encodeEffects(
+      { changes: this.#open, removedPrefixes: this.#removedPrefixes, bases },
+      raw,
+      this.openBytes,
+    );
+    this.#bases = undefined;
     this.openBytes = 0;
     this.#sealed.push(this.#open);
     this.#open = new Map();

@@ -6,6 +6,8 @@
  *   page    2 | height | items | for each: name length, then value length or child and count | all names, all values
  *   key     3 | type | deadline or 0 | value | object id | last page | roots | each root as a page, without the 2
  *           [| element bytes]
+ *
+ * splices.ts edits these bytes in place, so a record must have only one encoding.
  */
 import { ByteReader, type ByteWriter } from '@kvd/replication/internal';
 import { type Binary, binaryOf, writeBinary } from './binary.ts';
