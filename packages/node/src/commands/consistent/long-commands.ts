@@ -33,10 +33,11 @@ export function splitOf(store: PagedStore, spec: CommandSpec, args: Command): Sp
 export function* inParts(store: PagedStore, run: Run, args: Command, { from, width, total }: Split): Rest<RespValue> {
   const [head, { items }, replies] = [args.slice(0, from), store.sizes, [] as RespValue[]];
   for (let at = from; at < args.length; at += width * items) {
-    replies.push(run(store, [...head, ...args.slice(at, at + width * items)]) as RespValue);
+    const reply = run(store, [...head, ...args.slice(at, at + width * items)]) as RespValue;
+    replies.push(...(total === 'list' ? (reply as RespValue[]) : [reply]));
     yield items;
   }
-  if (total === 'list') return ([] as RespValue[]).concat(...(replies as RespValue[][]));
+  if (total === 'list') return replies;
   return total === 'last' ? (replies.at(-1) as RespValue) : (replies as number[]).reduce((sum, each) => sum + each);
 }
 
