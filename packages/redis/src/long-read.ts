@@ -203,10 +203,11 @@ const ITEM_BYTES = 8;
 
 /** About how many bytes a reply or an element holds. A buffer counts each time it occurs. O(values in it). */
 export function bytesIn(value: unknown): number {
-  if (value instanceof Uint8Array || typeof value === 'string') return value.length + ITEM_BYTES;
+  if (ArrayBuffer.isView(value)) return (value as Uint8Array).length + ITEM_BYTES;
+  if (typeof value === 'string') return value.length + ITEM_BYTES;
   if (typeof value !== 'object' || value === null) return ITEM_BYTES;
   let bytes = 0;
-  if (Array.isArray(value)) for (const each of value) bytes += bytesIn(each);
+  if (Array.isArray(value)) for (let i = 0; i < value.length; i++) bytes += bytesIn(value[i]);
   else for (const name in value) bytes += bytesIn(value[name as keyof object]);
   return bytes;
 }

@@ -71,7 +71,11 @@ const DEAD_KEYS_PER_STEP = 2048;
 const END_BYTES = 8;
 
 /** A value in a blob file is read only if somebody asks for it. */
-type Value = Buffer | ((takesHead?: boolean) => Buffer);
+type Value = Buffer | { readonly read: () => Buffer; readonly head: Buffer | undefined };
+
+function isInBlob(value: Value | undefined): value is Exclude<Value, Buffer> {
+  return value !== undefined && !ArrayBuffer.isView(value);
+}
 
 export type Found = boolean | undefined;
 
@@ -139,22 +143,22 @@ export class VisibleIterator {
 
   /** Throws LSM_CORRUPTION, LSM_IO if it is in a blob file that cannot be read. The walk can go on after that. */
   get value(): Buffer {
-    if (typeof this.#value === 'function') this.#value = this.#value();
+    if (isInBlob(this.#value)) this.#value = this.#value.read();
     return this.#value as Buffer;
   }
 
   /** The head that is stored with a blob reference, or else the whole value. Throws as `value`. */
   get head(): Buffer {
-    return typeof this.#value === 'function' ? this.#value(true) : (this.#value as Buffer);
+    return (isInBlob(this.#value) && this.#value.head) || this.value;
   }
 
   get isValueLoaded(): boolean {
-    return typeof this.#value !== 'function';
+    return !isInBlob(this.#value);
   }
 
   /** The value in memory of its own. Throws as `value`. */
   copyValue(): Buffer {
-    return typeof this.#value === 'function' ? this.#value() : copyOf(this.#value as Buffer);
+    return isInBlob(this.#value) ? this.#value.read() : copyOf(this.#value as Buffer);
   }
 
   /** The value of the source's entry, which is a delete or a reference. */
@@ -164,7 +168,7 @@ export class VisibleIterator {
     const reference = decodeReference(entry);
     const headAt = referenceBytesOf(reference);
     const head = headAt < entry.length ? copyRange(entry, headAt, entry.length - headAt) : undefined;
-    return (takesHead) => (takesHead && head) || this.#readBlob(reference);
+    return { read: () => this.#readBlob(reference), head };
   }
 
   #startForward(from: Buffer | undefined, included: boolean): Found {
@@ -373,7 +377,8 @@ export class VisibleIterator {
 
   #settle(base: Value | undefined, operands: Buffer[] | undefined): boolean {
     if (operands === undefined) this.#value = base;
-    else if (typeof base === 'function') this.#value = () => copyOf(this.#resolve(base(), operands));
+    else if (isInBlob(base))
+      this.#value = { read: () => copyOf(this.#resolve(base.read(), operands)), head: undefined };
     else this.#value = this.#resolve(base, operands);
     return this.#value !== undefined;
   }

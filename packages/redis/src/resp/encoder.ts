@@ -96,7 +96,7 @@ export class RespWriter {
       case 'push':
         return this.#items(is3 ? '>' : '*', value.items, protocol);
       case 'pairs':
-        return this.#items('*', is3 ? value.pairs : value.pairs.flat(), protocol);
+        return is3 ? this.#items('*', value.pairs, protocol) : this.#map(value.pairs, protocol);
       case 'encoded':
         this.#reserve(value.bytes.length);
         this.#chunk.set(value.bytes, this.#end);

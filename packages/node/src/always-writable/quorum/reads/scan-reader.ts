@@ -219,13 +219,28 @@ function merge({ pages, toSlot, needed, request }: Page): ScanOutcome {
   const all = [...pages.values()];
   const ends = all.map(({ covered }) => covered).filter(({ length }) => length > 0);
   const [covered = NOTHING] = ends.sort(Buffer.compare);
-  const isCovered = ({ address }: ScannedRecord): boolean =>
-    covered.length === 0 || Buffer.compare(address, covered) <= 0;
-  const records = all.flatMap((page) => page.records).filter(isCovered);
-  const byAddress = Map.groupBy(records, ({ address }) => Buffer.from(address).toString('latin1'));
-  const names = [...byAddress.keys()].sort();
-  const keys = names.map((name) => keyOf(byAddress.get(name) as ScannedRecord[], needed));
+  // Each page is in order, so their least remaining address comes next.
+  const rests = all.map((page) => page.records.toReversed());
+  const keys: ScannedKey[] = [];
+  for (let least = withLeastAddress(rests); least.length > 0; least = withLeastAddress(rests)) {
+    const records = least.map((rest) => rest.pop() as ScannedRecord);
+    if (covered.length > 0 && Buffer.compare((records[0] as ScannedRecord).address, covered) > 0) break;
+    keys.push(keyOf(records, needed));
+  }
   return { status: 'ok', keys, next: nextPlace(covered, toSlot, request.toSlot ?? SLOT_MAX) };
+}
+
+/** The lists that end with the least address. */
+function withLeastAddress(lists: readonly ScannedRecord[][]): readonly ScannedRecord[][] {
+  let least: ScannedRecord[][] = [];
+  for (const list of lists) {
+    const [own, other] = [list.at(-1), least[0]?.at(-1)];
+    if (own === undefined) continue;
+    const order = other === undefined ? -1 : Buffer.compare(own.address, other.address);
+    if (order < 0) least = [list];
+    else if (order === 0) least.push(list);
+  }
+  return least;
 }
 
 function keyOf(records: readonly ScannedRecord[], needed: number): ScannedKey {
