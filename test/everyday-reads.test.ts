@@ -1,9 +1,11 @@
 /** The work of everyday reads, counted on three nodes whose messages take one turn each. */
 import { Engine } from '@kvd/lsm';
+import { applyWrite, decodeRecord, encodeRecord, itemsOf } from '@kvd/replication';
 import { afterAll, expect, test, vi } from 'vitest';
 import { NODES, startCluster } from '../benchmarks/work/cluster.ts';
 import { ReadPath } from '../packages/lsm/src/reads/read-path.ts';
 import { Outbox } from '../packages/node/src/always-writable/driver/outbox.ts';
+import { ReplicaMerge } from '../packages/node/src/always-writable/replica/replica-merge.ts';
 import { ReplicaReads } from '../packages/node/src/always-writable/replica/replica-reads.ts';
 
 const times = (length, make) => Array.from({ length }, (_, i) => make(i));
@@ -90,3 +92,17 @@ test.each([0, 1])(
   },
   60_000,
 );
+
+test.each([0, 1, 2])('a read through node %i shows a delete that only the coordinator has missed', async (node) => {
+  const [send, key] = [connect(node), `{missed}${node}`];
+  using replicate = vi.spyOn(ReplicaMerge.prototype, 'replicate');
+  await send(`HSET ${key} f v`);
+  await world.wait(10);
+  const [{ address, record }] = itemsOf(replicate.mock.calls[0][1].items[0]);
+  const header = decodeRecord(record);
+  const [{ dot, hybridTime }] = header.values;
+  const foreign = { dot: { actor: `\0\x09${dot.actor.slice(2)}`, counter: 1 }, hybridTime: hybridTime + 1 };
+  const deleted = applyWrite(header, { ...foreign, stable: 0, value: 'tombstone', supersedes: 'held' });
+  for (const owner of replicate.mock.contexts) owner.merge([{ address, record: encodeRecord(deleted) }], () => {});
+  expect(await send(`HGETALL ${key}`)).toBe('*0');
+});

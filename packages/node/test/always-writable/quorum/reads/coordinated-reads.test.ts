@@ -29,15 +29,19 @@ async function start() {
 
 const replyOf = ([outcome]) => String(sequenceResults(outcome.result)[0].value);
 
-it('a read asks other replicas, and writes nothing', async () => {
+it.each([
+  ['n1', 2, ['fetch', 'fetch-reply']],
+  ['n2', 2, ['forward-batch', 'forward-batch-reply']],
+  ['n2', 3, ['fetch', 'fetch-reply', 'forward-batch', 'forward-batch-reply']],
+])('a read through %s rests on %i replicas, and writes nothing', async (entry, r, messages) => {
   const { cluster, count, sent } = await start();
   const { driver, local } = cluster.node('n1');
   const before = { ...driver.machines.writes.counters };
   const commit = vi.spyOn(local.engine, 'commit');
-  const outcomes = count('n2');
+  const outcomes = count(entry, { r });
   cluster.settle();
   expect(replyOf(outcomes)).toBe(':2\r\n');
-  expect(sent()).toEqual(['fetch', 'fetch-reply', 'forward-batch', 'forward-batch-reply']);
+  expect(sent()).toEqual(messages);
   expect(driver.machines.writes.counters).toEqual(before);
   expect(commit).not.toHaveBeenCalled();
 });

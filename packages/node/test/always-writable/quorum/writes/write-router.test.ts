@@ -92,7 +92,7 @@ class Scene {
       this.sent.push('here');
       this.#replies.set(self, (outcome) => origin.answer({ item: 0 }, outcome));
     };
-    this.router = new WriteRouter(context, { coordinate });
+    this.router = new WriteRouter({ ...context, prefetches: { isNeeded: true } }, { coordinate });
   }
 
   start(candidates = ['n1', 'n2', 'n3'], operation: WriteOperation = PUT): this {
