@@ -16,7 +16,8 @@ const NODES = [1, 2, 3];
 const MARGIN = 1.2;
 const COPIES = 5;
 const SCRIPT_MEMORY_BYTES = 64 * MIB;
-const TIMEOUT_MS = 600_000;
+/** Eight of the longest pushes store 23 million records, which takes about ten minutes on two slow cores. */
+const TIMEOUT_MS = 1_200_000;
 /** The clients of a consistent trial use these in turn, so that they meet both in one database and in one node. */
 const CONSISTENT = [1, 2, 3, 4];
 
