@@ -718,6 +718,8 @@ function isCatchUp(message: Message): boolean {
 
 /** Milliseconds that the sender of a message still waits for its effect. */
 function remainingMs(message: Message): number {
+  // The outcome of a dropped write would be unknown. Its coordinator refuses one that comes too late.
+  if (message.kind === 'forward-batch' || message.kind === 'forward-batch-reply') return Infinity;
   return 'header' in message ? message.header.remainingMs : QUEUE_MS;
 }
 

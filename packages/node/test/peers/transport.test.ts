@@ -621,6 +621,19 @@ describe('a slow peer', () => {
     expect(sizes).toEqual([200_000, 3]);
     expect(a.transport.counters.expired).toBe(1);
   });
+
+  test('gets a forwarded write even after its deadline, because its sender needs the answer', () => {
+    const { cluster, a, b } = pair();
+    cluster.network.cut('a', 'b');
+    a.transport.send('b', fetch(1, { bytes: Buffer.alloc(200_000), remainingMs: 60_000 }));
+    cluster.time.advance(10);
+    const consistency = { n: 3, r: 2, w: 2, pr: 0, pw: 0, dw: 0, mode: 'sloppy', durability: 'sync', timeoutMs: 100 };
+    a.transport.send('b', { ...fetch(2, { remainingMs: 100 }), kind: 'forward-batch', consistency, writes: [] });
+    cluster.time.advance(1000);
+    cluster.network.heal('a', 'b');
+    cluster.time.advance(2000);
+    expect(b.received.map(({ message }) => message.kind)).toContain('forward-batch');
+  });
 });
 
 test('a request is answered once', () => {

@@ -236,6 +236,7 @@ export class Failovers {
       return;
     }
     const mayHaveBegun = mayHaveRun(failover);
+    if (!mayHaveBegun && this.#needsMoreTime(failover, now)) return this.#end(failover, detail);
     if (!mayHaveBegun) {
       failover.since = this.#out.hybridNow();
       failover.unwarned = node;
@@ -258,6 +259,15 @@ export class Failovers {
     attempt.sending = { since: failover.since, repeated: mayHaveBegun || failover.lateCount > LATE_MAX };
     attempt.failover = failover;
     this.#out.send(node, attempt, now);
+  }
+
+  /**
+   * In a busy cluster, commands that start with little time left may end with an unknown outcome. After a clear failure,
+   * backoff.ts sends them again with a whole timeout.
+   */
+  #needsMoreTime({ write, deadline }: Failover, now: number): boolean {
+    const isShort = changesElements(write.operation) && deadline - now < write.consistency.timeoutMs / 2;
+    return isShort && this.#out.mayOverrun(deadline, write.timeoutMs, now);
   }
 
   /** Ends the write, unless a node still has it and the cluster is only busy. */

@@ -45,6 +45,7 @@ class Scene {
   readonly router: WriteRouter;
   now = 0;
   hybrid = 100;
+  isBusy = false;
   #wakeAt = Number.POSITIVE_INFINITY;
 
   /** By node: gives the router that node's outcome for the attempt that it got last. */
@@ -73,7 +74,7 @@ class Scene {
       nextStream: () => ++streams,
       refusal: () => undefined,
       noticePause: () => -Infinity,
-      mayOverrun: () => false,
+      mayOverrun: () => this.isBusy,
       flushSoon: () => {},
       send: (to, { stream, writes: [{ n, operation, sending }] }) => {
         this.sent.push(to);
@@ -200,6 +201,21 @@ describe('a routed write', () => {
     scene.answer('n2', read);
     expect(scene.outcomes).toEqual([read]);
   });
+
+  it.each([
+    [false, ['n1', 'n1'], []],
+    [true, ['n1'], ['failed']],
+  ])(
+    'that has little time left is given back for a new attempt if the cluster is busy: %s',
+    (isBusy, sent, statuses) => {
+      const operation = { type: 'commands', isReadOnly: false, watched: [], commands: [[Buffer.from('SPOP')]] };
+      const scene = new Scene().start(undefined, operation);
+      scene.isBusy = isBusy;
+      scene.advance(3500);
+      scene.answer('n1', failed('late'));
+      expect([scene.sent, scene.outcomes.map(({ status }) => status)]).toEqual([sent, statuses]);
+    },
+  );
 
   it('goes to the next when the coordinator stays silent, and takes what is ok of either', () => {
     const scene = new Scene().start();
