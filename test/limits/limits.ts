@@ -138,6 +138,8 @@ export const LIMITS: readonly Limit[] = [
   {
     name: 'MiB of a MULTI',
     size: () => 65,
+    // Values that it replaced would count towards its memory.
+    prepare: (size, key) => times(size, (i) => ['DEL', key + i]),
     request: (size, key) => multi(times(size, (i) => ['SET', key + i, VALUE])),
     error: /^ERR kvd: the commands of a transaction exceed/,
     unbudgetedBytes: mebibytesIn('default'),
