@@ -1,10 +1,13 @@
-/** I54: between two events, the cached elements of each small collection are those that its stored records show. */
+/** I54: between two events, the cached elements and scores of each collection are those that its stored records show. */
 import { LsmError } from '@kvd/lsm';
 import { decodeRecord, FAMILY, prefixEnd, storageKey, VersionVector } from '@kvd/replication';
 import {
   ElementCache,
   unpacked,
 } from '../../../packages/node/src/always-writable/replica/collections/element-cache.ts';
+import { OrderCache } from '../../../packages/node/src/always-writable/replica/collections/order-cache.ts';
+import { SCORED, scoreOf } from '../../../packages/node/src/always-writable/replica/collections/score-index.ts';
+import { orderOfScore } from '../../../packages/node/src/keyspaces/score-order.ts';
 import { elementValue, removedIn } from '../../../packages/node/src/always-writable/replica/collections/visibility.ts';
 import { RecordKeeper } from '../../../packages/node/src/always-writable/replica/records/record-keeper.ts';
 import { InvariantViolation } from '../invariant.ts';
@@ -15,17 +18,25 @@ import type { StoreTap } from './store-tap.ts';
 
 /** A stale entry stays stale, so not every event needs a check. */
 const EVENTS_PER_CHECK = 200;
+const NOT_CACHED = new Error('not cached');
+const { scoresWithin } = OrderCache.prototype;
+const textOf = (bytes) => Buffer.from(bytes).toString('latin1');
 
 /** Returns the function that ends the checks. */
 export function installCacheTap(tap: StoreTap): () => void {
   const [{ load }, { together }, { step }] = [ElementCache.prototype, RecordKeeper.prototype, Scheduler.prototype];
   const nodes = new Map<RecordKeeper['stores'], { sequence: number }>();
-  const loaded = new WeakMap<ElementCache, Map<string, { address: Buffer; code: number }>>();
+  const loaded = new WeakMap<ElementCache | OrderCache, Map<string, { address: Buffer; code: number }>>();
   let events = 0;
+  const note = (cache, address, code) =>
+    loaded.set(cache, (loaded.get(cache) ?? new Map()).set(textOf(address), { address: Buffer.from(address), code }));
   ElementCache.prototype.load = function (address, known, code, elements) {
-    const own = { address: Buffer.from(address), code };
-    loaded.set(this, (loaded.get(this) ?? new Map()).set(own.address.toString('hex'), own));
+    note(this, address, code);
     return load.call(this, address, known, code, elements);
+  };
+  OrderCache.prototype.scoresWithin = function (address, range, all) {
+    note(this, address, SCORED);
+    return scoresWithin.call(this, address, range, all);
   };
   RecordKeeper.prototype.together = function (batch, work) {
     if (!nodes.has(this.stores)) nodes.set(this.stores, { sequence: 0 });
@@ -33,14 +44,15 @@ export function installCacheTap(tap: StoreTap): () => void {
   };
   const checkAll = () => {
     for (const [stores, last] of nodes) {
-      const collections = loaded.get(stores.summaries.elements);
-      if (!collections?.size || !tap.holdings.some(({ engine, isCorrupt }) => engine === stores.engine && !isCorrupt))
-        continue;
+      const [elements, scores] = [loaded.get(stores.summaries.elements), loaded.get(stores.summaries.orders)];
+      if (!elements?.size && !scores?.size) continue;
+      if (!tap.holdings.some(({ engine, isCorrupt }) => engine === stores.engine && !isCorrupt)) continue;
       try {
         const { lastSequence, state } = stores.engine.stats();
         if (lastSequence === last.sequence || state === 'failed') continue;
         last.sequence = lastSequence;
-        for (const [name, collection] of collections) if (!check(stores, collection)) collections.delete(name);
+        for (const [name, each] of elements ?? []) if (!checkElements(stores, each)) elements.delete(name);
+        for (const [name, each] of scores ?? []) if (!checkScores(stores, each)) scores.delete(name);
       } catch (error) {
         if (error instanceof InvariantViolation) tap.violation ??= error;
         else if (!(error instanceof LsmError)) throw error;
@@ -53,32 +65,53 @@ export function installCacheTap(tap: StoreTap): () => void {
   };
   return () => {
     ElementCache.prototype.load = load;
+    OrderCache.prototype.scoresWithin = scoresWithin;
     RecordKeeper.prototype.together = together;
     Scheduler.prototype.step = step;
   };
 }
 
 /** Returns false if the collection is no longer cached. */
-function check({ engine, summaries, clock }, { address, code }): boolean {
-  const known = summaries.inMemory(address);
-  const packed = known && summaries.elements.get(address, known, code);
+function checkElements(stores, { address, code }): boolean {
+  const known = stores.summaries.inMemory(address);
+  const packed = known && stores.summaries.elements.get(address, known, code);
   if (packed === undefined) return false;
-  const nowMs = clock.wallMs();
+  const pair = ({ name, value }) => [name, value].map(textOf);
+  const cached = unpacked(packed, {}, known.mayExpire ? stores.clock.wallMs() : undefined);
+  compare(address, Array.from(cached, pair), storedElements(stores, address, code).map(pair));
+  return true;
+}
+
+/** Like `checkElements`. */
+function checkScores(stores, { address, code }): boolean {
+  try {
+    const cached = scoresWithin.call(stores.summaries.orders, address, { from: Buffer.alloc(0) }, () => {
+      throw NOT_CACHED;
+    });
+    const orderOf = ({ name, value }) => textOf(orderOfScore(scoreOf(value), name));
+    compare(address, cached, storedElements(stores, address, code).map(orderOf).sort());
+    return true;
+  } catch (error) {
+    if (error === NOT_CACHED) return false;
+    throw error;
+  }
+}
+
+function storedElements({ engine, clock }, address, code) {
   const header = engine.getSync(storageKey(address, FAMILY.records));
   const removed = header === undefined ? VersionVector.EMPTY : removedIn(decodeRecord(header));
   const prefix = storageKey(address, FAMILY.records, Buffer.of(code));
-  const pair = (name, value) => JSON.stringify([name, value].map((bytes) => Buffer.from(bytes).toString('latin1')));
-  const stored = [];
   using cursor = engine.cursor({ gte: prefix, lt: prefixEnd(prefix), fillCache: false });
-  for (const [key, record] of cursor.nextMany(Number.MAX_SAFE_INTEGER)) {
-    const value = elementValue(decodeRecord(record), removed, nowMs);
-    if (value !== undefined) stored.push(pair(key.subarray(prefix.length), value.bytes));
-  }
-  const cached = Array.from(unpacked(packed, {}, known.mayExpire ? nowMs : undefined), ({ name, value }) =>
-    pair(name, value),
-  );
+  return cursor.nextMany(Number.MAX_SAFE_INTEGER).flatMap(([key, record]) => {
+    const value = elementValue(decodeRecord(record), removed, clock.wallMs());
+    return value === undefined ? [] : { name: key.subarray(prefix.length), value: value.bytes };
+  });
+}
+
+function compare(address, ...lists): void {
+  const [cached, stored] = lists.map((list) => JSON.stringify(list));
   examined('I54 cached collections');
-  if (`${cached}` === `${stored}`) return true;
+  if (cached === stored) return;
   throw new InvariantViolation(
     'I54 cache',
     `${nameOfAddress(address)} is cached as ${cached}, but stored as ${stored}`,
