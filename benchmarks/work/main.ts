@@ -9,6 +9,7 @@ import { resultsDirectory } from '../shared/places.ts';
 import type { Task } from './meter.ts';
 import {
   COMMANDS,
+  EVERYDAY_PERCENT_MAX,
   KINDS,
   RISE_PERCENT_MAX,
   regressions,
@@ -31,7 +32,7 @@ cursors, messages, syncs and logged bytes.
   --json          print JSON; with --top, it has all functions
   --record        write benchmarks/results/work.json and the table in docs/performance.md
   --check         fail if a count is more than ${RISE_PERCENT_MAX} % above the recorded one;
-                  ${UNSTEADY_PERCENT_MAX} % for the heap bytes of a consistent database`;
+                  ${UNSTEADY_PERCENT_MAX} % for the heap bytes of a consistent database, and ${EVERYDAY_PERCENT_MAX} % for those of the everyday requests`;
 
 const RECORD = join(resultsDirectory, 'work.json');
 const ENGINE = `Node.js ${process.versions.node} on ${process.arch}`;

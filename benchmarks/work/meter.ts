@@ -17,7 +17,7 @@ export interface Task {
 const { kind, commands, withSites, isOptimized } = JSON.parse(process.argv[2] as string) as Task;
 
 /** The samples of each stage. The lowest counts, because the compiler and periodic jobs add to some. */
-const SAMPLES = { ...(isOptimized ? { warmUp: 6, heap: 6 } : { warmUp: 4, heap: 2 }), sites: 1, calls: 2 };
+const SAMPLES = { ...(isOptimized ? { warmUp: 6, heap: 6 } : { warmUp: 4, heap: 2 }), sites: 1, calls: 3 };
 /** The background work that a command has caused ends within this time. */
 const REST_MS = 3000;
 /** The simulated world, and the parts of Node.js that only it uses. */
@@ -94,7 +94,7 @@ const callsAndIo: Instrument<{ calls: Site[]; io: IoCounts }> = async (run, oper
   const io = {
     engineReads: callsOf('/read-path.ts', 'get'),
     cursors: callsOf('/read-path.ts', 'walk'),
-    messages: callsOf('/message-codec.ts', 'encodeMessage'),
+    messages: callsOf('/message-codec.ts', 'decodeMessage'),
     syncs: rounded(logged('syncs') - syncs),
     loggedBytes: Math.round(logged('bytesWritten') - bytes),
   };
@@ -150,5 +150,6 @@ for (const { command, sample, bytes, allocations } of measured) {
   const { calls, io } = samples.reduce((a, b) => (sumOf(b.calls) < sumOf(a.calls) ? b : a));
   const counts = { calls: Math.round(sumOf(calls)), heapBytes: Math.round(bytes), ...io };
   results.push({ kind, command, ...counts, ...(withSites && { sites: { calls, heapBytes: allocations } }) });
+  await world.wait(REST_MS);
 }
 console.log(JSON.stringify(results));
