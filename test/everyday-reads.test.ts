@@ -3,12 +3,15 @@ import { Engine } from '@kvd/lsm';
 import { applyWrite, decodeRecord, encodeRecord, itemsOf } from '@kvd/replication';
 import { afterAll, expect, test, vi } from 'vitest';
 import { NODES, startCluster } from '../benchmarks/work/cluster.ts';
+import { ReadLatency } from '../packages/lsm/src/reads/read-latency.ts';
 import { ReadPath } from '../packages/lsm/src/reads/read-path.ts';
 import { Outbox } from '../packages/node/src/always-writable/driver/outbox.ts';
 import { ReplicaMerge } from '../packages/node/src/always-writable/replica/replica-merge.ts';
 import { ReplicaReads } from '../packages/node/src/always-writable/replica/replica-reads.ts';
 
 const times = (length, make) => Array.from({ length }, (_, i) => make(i));
+// An earlier scenario in this process may have declared all disks slow.
+vi.spyOn(ReadLatency.prototype, 'isSlow', 'get').mockReturnValue(false);
 const opens = vi.spyOn(Engine, 'open');
 const world = await startCluster(NODES, { consistentDatabases: '1' });
 const engines = await Promise.all(opens.mock.results.map(({ value }) => value));

@@ -78,7 +78,8 @@ export class Executor {
     const { cacheBytes, transactionBytes } = context.shares();
     this.#context = context;
     this.#onError = onError;
-    this.cache = new RecordCache(engine, cacheBytes, { prefix, keepAlive });
+    // Splices add work to a batch, and the counted waits of a database with several shards have no room for it.
+    this.cache = new RecordCache(engine, cacheBytes, { prefix, keepAlive, splices: context.shards === 1 });
     this.eviction = new Eviction(this.cache, context, (work) => this.#transact(work));
     this.longReplies = new LongReplies(runtime);
     this.#engine = engine;

@@ -24,6 +24,8 @@ interface CacheOptions {
   /** The engine has the addresses under this prefix. */
   readonly prefix?: Binary | undefined;
   readonly keepAlive?: () => void;
+  /** With false, every change is logged whole. */
+  readonly splices?: boolean;
 }
 
 const FROZEN_CACHE_BYTES = 256 * 1024;
@@ -48,6 +50,7 @@ export class RecordCache {
   #shared: ((address: Binary) => PagedRecord | null | undefined) | undefined;
   readonly #engine: EngineReader;
   readonly #prefix: Binary;
+  readonly #splices: boolean;
   readonly #onRecord: () => void;
   /** Null: the engine has no such record. */
   readonly #clean: SizedCache<PagedRecord | null>;
@@ -63,7 +66,8 @@ export class RecordCache {
   readonly #sealed: Effects['changes'][] = [];
 
   /** A leader that steps down must drop this object, because its unapplied changes may never be committed. */
-  constructor(engine: EngineReader, bytesMax: number, { prefix = '', keepAlive }: CacheOptions = {}) {
+  constructor(engine: EngineReader, bytesMax: number, { prefix = '', keepAlive, splices = true }: CacheOptions = {}) {
+    this.#splices = splices;
     this.#prefix = prefix;
     this.#onRecord = pacedBy(keepAlive);
     this.#engine = engine;
@@ -141,7 +145,7 @@ export class RecordCache {
   #pin(change: Change, address: Binary): void {
     this.#onRecord();
     const earlier = this.#open.get(address);
-    if (earlier === undefined && isSpliced(change.record)) this.#noteBase(address);
+    if (this.#splices && earlier === undefined && isSpliced(change.record)) this.#noteBase(address);
     const more = change.bytes - (earlier?.bytes ?? 0);
     this.pinnedBytes += more;
     this.openBytes += more;
