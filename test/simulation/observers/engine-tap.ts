@@ -16,15 +16,19 @@ export function installEngineTap(onViolation: (violation: InvariantViolation) =>
   report = onViolation;
   return () => {
     report = undefined;
-    Object.defineProperty(ReadLatency.prototype, 'isSlow', realIsSlow);
+    endSlowDisks();
   };
 }
 
 const realIsSlow = Object.getOwnPropertyDescriptor(ReadLatency.prototype, 'isSlow') as PropertyDescriptor;
 
-/** No virtual time passes in a synchronous read, so no engine would find its disk slow. This ends with the tap. */
+/** No virtual time passes in a synchronous read, so no engine would find its disk slow. */
 export function declareDisksSlow(): void {
   Object.defineProperty(ReadLatency.prototype, 'isSlow', { get: () => true });
+}
+
+export function endSlowDisks(): void {
+  Object.defineProperty(ReadLatency.prototype, 'isSlow', realIsSlow);
 }
 
 Version.prototype.apply = function apply(this: Version, added, removed) {
