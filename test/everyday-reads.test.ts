@@ -3,15 +3,12 @@ import { Engine } from '@kvd/lsm';
 import { applyWrite, decodeRecord, encodeRecord, itemsOf } from '@kvd/replication';
 import { afterAll, expect, test, vi } from 'vitest';
 import { NODES, startCluster } from '../benchmarks/work/cluster.ts';
-import { ReadLatency } from '../packages/lsm/src/reads/read-latency.ts';
 import { ReadPath } from '../packages/lsm/src/reads/read-path.ts';
 import { Outbox } from '../packages/node/src/always-writable/driver/outbox.ts';
 import { ReplicaMerge } from '../packages/node/src/always-writable/replica/replica-merge.ts';
 import { ReplicaReads } from '../packages/node/src/always-writable/replica/replica-reads.ts';
 
 const times = (length, make) => Array.from({ length }, (_, i) => make(i));
-// An earlier scenario in this process may have declared all disks slow.
-vi.spyOn(ReadLatency.prototype, 'isSlow', 'get').mockReturnValue(false);
 const opens = vi.spyOn(Engine, 'open');
 const world = await startCluster(NODES, { consistentDatabases: '1' });
 const engines = await Promise.all(opens.mock.results.map(({ value }) => value));
@@ -108,4 +105,19 @@ test.each([0, 1, 2])('a read through node %i shows a delete that only the coordi
   const deleted = applyWrite(header, { ...foreign, stable: 0, value: 'tombstone', supersedes: 'held' });
   for (const owner of replicate.mock.contexts) owner.merge([{ address, record: encodeRecord(deleted) }], () => {});
   expect(await send(`HGETALL ${key}`)).toBe('*0');
+});
+
+test.each([
+  ['elements', 126, 5],
+  ['bytes', 14, 1000],
+])("a list is read whole while it crosses the cache's limit on %s", async (key, count, length) => {
+  const send = connect(0);
+  const list = times(count, (i) => `${i}`.padEnd(length, 'v'));
+  await send(`RPUSH ${key} ${list.join(' ')}`);
+  for (let step = 0; step < 11; step++) {
+    expect(await send(`LRANGE ${key} 0 -1`)).toBe(`*${list.length} ${list.join(' ')}`);
+    if (step < 5) list.push(`n${step}`.padEnd(length, 'v'));
+    else list.shift();
+    await send(step < 5 ? `RPUSH ${key} ${list.at(-1)}` : `LPOP ${key}`);
+  }
 });
