@@ -66,12 +66,12 @@ export function blobBytesOf(tables: readonly { readonly properties: PropertyBag 
   }, 0);
 }
 
-/** The same for a table's data blocks before the offset. */
-export function blobBytesBefore(properties: PropertyBag, offset: number): number {
+/** The same for a table's data blocks before the offset, and for the block at it. */
+export function blobBytesAt(properties: PropertyBag, offset: number): Record<'before' | 'within', number> {
   const blocks = decodeNumbers(properties.get(PROPERTY_BLOB_BYTES) as Buffer);
-  let sum = 0;
-  for (let i = 0; i < blocks.length && (blocks[i] as number) < offset; i += 2) sum += blocks[i + 1] as number;
-  return sum;
+  let [before, i] = [0, 0];
+  for (; i < blocks.length && (blocks[i] as number) < offset; i += 2) before += blocks[i + 1] as number;
+  return { before, within: blocks[i] === offset ? (blocks[i + 1] as number) : 0 };
 }
 
 /** Throws LSM_CORRUPTION, LSM_IO. */

@@ -8,7 +8,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { decodeReference } from '../blob/blob-format.ts';
-import { blobBytesBefore } from '../blob/table-references.ts';
+import { blobBytesAt } from '../blob/table-references.ts';
 import type { BlockCache, TableBlocks } from '../cache/block-cache.ts';
 import { LsmError } from '../errors.ts';
 import { copyBytes } from '../encoding/copy-bytes.ts';
@@ -291,8 +291,9 @@ export class TableReader implements BlockSource {
     const offset = cursor.valid ? cursor.offset : this.#dependencies.sizeBytes;
     const { bag } = this.properties;
     if (!bag.has(properties.PROPERTY_REFERENCES)) return offset;
-    const block = cursor.valid && !cursor.isLone ? unlessLost(() => this.block(cursor, true)) : undefined;
-    return offset + blobBytesBefore(bag, offset) + blobBytesInBlock(block, userKey);
+    const { before, within } = blobBytesAt(bag, offset);
+    const block = within > 0 && !cursor.isLone ? unlessLost(() => this.block(cursor, true)) : undefined;
+    return offset + before + blobBytesInBlock(block, userKey);
   }
 
   get isOpen(): boolean {

@@ -32,7 +32,7 @@ const KINDS = { last: 0, more: 1, ahead: 2, 'last-with-ahead': 3 } as const;
 export type PieceKind = keyof typeof KINDS;
 /** 0.4.0 takes the two zeros for an empty batch, and refuses the bytes after it. So it never applies a part. */
 const AHEAD_HEAD = Buffer.of(KINDS.ahead, 0, 0);
-const AHEAD_STEP_BYTES = 16 * 1024;
+const AHEAD_STEP_BYTES = 8 * 1024;
 const APPLIED_BYTES_AT_ONCE = 512 * 1024;
 /** The bytes of an entry that is read back from the engine count this often, because they may have to be decompressed. */
 const READ_BACK_COST = 16;
@@ -101,6 +101,8 @@ export class LogStore implements RaftStorage {
   /** The indexes of the pieces that wait for their batch. */
   #ahead: number[] = [];
   #aheadReader: EffectsReader | undefined;
+  /** The kinds of the appended pieces that end no batch, by index, so that `apply` passes them without reading them. */
+  readonly #openKinds = new Map<number, number>();
   /** The last entry of the latest batch that took several steps. */
   #tornUntil: number;
   /** How many records of that batch are applied. */
@@ -219,6 +221,9 @@ export class LogStore implements RaftStorage {
       batch.put(this.#keyOf(entry.index), fields.encode(raftFields.entry, entry, entryBytes(entry)));
       this.#recent[entry.index % RECENT_ENTRIES] = entry;
       this.lastIndex = entry.index;
+      const kind = openKindOf(entry);
+      if (kind === undefined) this.#openKinds.delete(entry.index);
+      else this.#openKinds.set(entry.index, kind);
     }
     this.#write(batch.put(this.#keys.lastIndex, fields.encode(fields.number, this.lastIndex)));
   }
@@ -241,6 +246,7 @@ export class LogStore implements RaftStorage {
     this.#marks = [];
     this.#scannedIndex = this.#passedIndex = base.index;
     [this.#ahead, this.#aheadReader] = [[], undefined];
+    this.#openKinds.clear();
     this.#tornUntil = 0;
     this.#reader = undefined;
     this.#write(this.#withState(this.#batch).put(this.#keys.lastIndex, fields.encode(fields.number, base.index)));
@@ -269,9 +275,11 @@ export class LogStore implements RaftStorage {
     for (let bytes = 0; bytes < APPLIED_BYTES_AT_ONCE; ) {
       if (this.#reader === undefined) {
         if (this.#scannedIndex >= target) return;
-        const entry = this.#entryAt(++this.#scannedIndex);
+        if (this.#passOpenPiece(this.#openKinds.get(++this.#scannedIndex))) continue;
+        const entry = this.#entryAt(this.#scannedIndex);
         bytes += entryBytes(entry) * (this.#recent[entry.index % RECENT_ENTRIES] === entry ? 1 : READ_BACK_COST);
-        if (!this.#scan(entry)) continue;
+        if (this.#passOpenPiece(openKindOf(entry))) continue;
+        this.#beginBatch(entry);
       }
       const [reader, index] = [this.#reader, this.#scannedIndex];
       if (this.#aheadReader?.addTo(this.#batch, false, AHEAD_STEP_BYTES) === false) return this.#applyPart(index);
@@ -292,22 +300,27 @@ export class LogStore implements RaftStorage {
     if (this.#scannedIndex < target) this.onUnapplied();
   }
 
-  /** Returns true if the entry can be applied now. */
-  #scan(entry: RaftEntry): boolean {
+  /** For the entry at `#scannedIndex`. Returns false if no kind is given. */
+  #passOpenPiece(kind: number | undefined): boolean {
+    if (kind === undefined) return false;
+    this.#openKinds.delete(this.#scannedIndex);
+    if (kind === KINDS.ahead) this.#ahead.push((this.#passedIndex = this.#scannedIndex));
+    return true;
+  }
+
+  /** Prepares the readers for the batch that ends with the entry. */
+  #beginBatch(entry: RaftEntry): void {
     if (entry.type !== 'data') {
       // The pieces before it are from a leader that failed within a batch.
       this.#ahead = [];
-      return true;
+      return;
     }
     const [kind, { prefix }] = [entry.data[0], this.partition];
-    if (kind === KINDS.ahead) this.#ahead.push((this.#passedIndex = entry.index));
-    if (kind === KINDS.ahead || kind === KINDS.more) return false;
     const applied = this.#recordsAppliedOf(entry.index);
     const ahead = kind === KINDS.last ? undefined : this.#ahead.splice(0);
     // The pieces ahead have no splices, so they may be applied again until their batch has begun.
     if (ahead !== undefined && applied === 0) this.#aheadReader = new EffectsReader(this.#piecesAhead(ahead), prefix);
     this.#reader = new EffectsReader(this.#piecesUntil(entry), prefix, applied);
-    return true;
   }
 
   #recordsAppliedOf(index: number): number {
@@ -394,6 +407,12 @@ export class LogStore implements RaftStorage {
     batch.clear();
     if (refusal !== undefined) throw refusal;
   }
+}
+
+/** Undefined unless the entry is a piece that ends no batch. */
+function openKindOf(entry: RaftEntry): number | undefined {
+  const kind = entry.type === 'data' ? entry.data[0] : undefined;
+  return kind === KINDS.ahead || kind === KINDS.more ? kind : undefined;
 }
 
 function keysUnder(prefix: Binary): Record<'applied' | 'lastIndex' | 'state' | 'tornUntil' | 'tornRecords', Buffer> {
