@@ -51,7 +51,7 @@ import type { TreeView } from './reads/tree.ts';
 import { WorkerRunner } from './task-runner/worker-runner.ts';
 import { WriteBatch } from './writes/write-batch.ts';
 import { transientRange } from './encoding/copy-bytes.ts';
-import { TRANSIENT } from './reads/lookup.ts';
+import { TRANSIENT, HEAD, TRANSIENT_HEAD } from './reads/lookup.ts';
 
 export interface ReadOptions {
   /** Read from this state. @default the newest */
@@ -165,16 +165,20 @@ export class Engine implements AsyncDisposable {
   /**
    * Calls `done` when `getSync` of these keys is unlikely to wait for the disk: within this call, unless `isDiskSlow` and
    * a block is not cached. Of a range, it loads the first blocks that a cursor would read. It leaves read errors to the
-   * reads. `done` must not throw.
+   * reads. With `values: false`, it loads no value whose head the tables have (`blobHeadBytes`). `done` must not throw.
    */
-  prefetch(keys: readonly (Data | { readonly gte: Data; readonly lt: Data })[], done: () => void): void {
+  prefetch(
+    keys: readonly (Data | { readonly gte: Data; readonly lt: Data })[],
+    done: () => void,
+    options?: { readonly values?: boolean },
+  ): void {
     if (!Array.isArray(keys)) throw new TypeError('keys must be a list');
     if (typeof done !== 'function') throw new TypeError('done must be a function');
     const { prefetcher, tree } = this.#parts;
     const userKeys = keys.map((key) =>
       key instanceof Object && 'gte' in key ? { gte: keyBytesOf(key.gte), lt: keyBytesOf(key.lt) } : keyBytesOf(key),
     );
-    if (this.isDiskSlow) prefetcher.prefetch(tree, tree.lastSequence, userKeys, () => done());
+    if (this.isDiskSlow) prefetcher.prefetch(tree, tree.lastSequence, userKeys, () => done(), options?.values);
     else done();
   }
 
@@ -225,15 +229,28 @@ export class Engine implements AsyncDisposable {
     const userKey = keyBytesOf(key);
     if (options === undefined) return this.#read(userKey, undefined);
     if (options === TRANSIENT) return this.#read(userKey, undefined, transientRange);
+    if (options === HEAD || options === TRANSIENT_HEAD)
+      return this.#read(
+        userKey,
+        undefined,
+        options === HEAD ? undefined : transientRange,
+        this.#parts.options.blobHeadBytes,
+      );
     checkCallOptions('read', options);
     const value = this.#read(userKey, options?.snapshot);
     return wantsText(options) ? value?.toString() : value;
   }
 
-  #read(userKey: Buffer, snapshot: Snapshot | undefined, copy?: typeof transientRange): Buffer | undefined {
+  #read(
+    userKey: Buffer,
+    snapshot: Snapshot | undefined,
+    copy?: typeof transientRange,
+    headBytes = 0,
+  ): Buffer | undefined {
     const { health, reads } = this.#parts;
     health.assertReadable();
-    return reads.get(userKey, sequenceOf(snapshot, this.#parts), undefined, copy);
+    // Only `readHead` asks for a head, and its type says so.
+    return reads.get(userKey, sequenceOf(snapshot, this.#parts), undefined, copy, headBytes) as Buffer | undefined;
   }
 
   /** Whether `key` has a value. Cheaper than `get`: nothing is copied. Rejects as `get`. */

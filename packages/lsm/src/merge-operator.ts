@@ -7,6 +7,7 @@ import { messageOf } from './file-system/file-error.ts';
 import { isBytes } from './encoding/encoding.ts';
 import { mergeSplices, SPLICE_OPERATOR } from './encoding/splice.ts';
 import { LsmError } from './errors.ts';
+import { isHeadPatch } from './encoding/head-patch.ts';
 
 export interface MergeOperator {
   readonly name: string;
@@ -46,6 +47,11 @@ const uint32Add: MergeOperator = {
     return sum;
   },
 };
+
+/** Whether the operand is a head patch, which the engine resolves without the operator. */
+export function isPatchOf(operator: MergeOperator | undefined, operand: Buffer): boolean {
+  return operator === uint32Add && isHeadPatch(operand);
+}
 
 function addLanes(sum: DataView, part: Uint8Array): void {
   if (part.length !== sum.byteLength)

@@ -8,9 +8,7 @@ import type { TableWriter } from '../sstable/table-writer.ts';
 import { encodeReference, RECORD_TRAILER_BYTES, recordChecksum } from './blob-format.ts';
 import type { Directory } from './blob-file.ts';
 import { BlobWriter } from './blob-writer.ts';
-
-/** Heads take at most this share of their values. */
-const HEAD_SHARE_MAX = 1 / 32;
+import { HEADS_PER_VALUE_MIN } from '../encoding/head-patch.ts';
 
 export class ValueSeparator {
   readonly writer: BlobWriter;
@@ -40,7 +38,7 @@ export class ValueSeparator {
     const offset = this.writer.add({ id, stored, codec, checksum });
     const referenceKey = copyOf(key);
     referenceKey[key.length - 1] = KIND_BLOB_REFERENCE;
-    const hasHead = this.#headBytes > 0 && this.#headBytes <= HEAD_SHARE_MAX * value.length;
+    const hasHead = this.#headBytes > 0 && value.length >= HEADS_PER_VALUE_MIN * this.#headBytes;
     const head = hasHead ? value.subarray(0, this.#headBytes) : undefined;
     table.add(
       referenceKey,

@@ -20,7 +20,7 @@ import { Buffer } from 'node:buffer';
 import { LsmError } from '../errors.ts';
 import { KIND_BLOB_REFERENCE, KIND_DELETE, KIND_MERGE, KIND_PUT, makeInternalKey } from '../encoding/internal-key.ts';
 import type { CompactionFilter } from './compaction-filter.ts';
-import { type MergeOperator, mergeWith } from '../merge-operator.ts';
+import { type MergeOperator, mergeWith, isPatchOf } from '../merge-operator.ts';
 import { stripeOf } from '../range-delete/fragment.ts';
 
 export interface KeyFoldOptions {
@@ -139,6 +139,7 @@ export class KeyFold {
 
   /** Reads the value only for a merge or a filter. A lost value keeps its reference, so that reads go on reporting it. */
   #addReference(key: Buffer, stripe: number, sequence: number, reference: Buffer): void {
+    if (this.#hasPatch) return this.#addPut(key, stripe, reference);
     const { filter, readBlob } = this.#options;
     const value = filter !== undefined || this.#operands.length > 0 ? readBlob?.(reference) : undefined;
     if (value !== undefined && this.#isFiltered(stripe, value)) return this.#addDelete(stripe, sequence);
@@ -179,11 +180,13 @@ export class KeyFold {
    * they cannot be folded, and were emitted one by one.
    */
   #emitOperands(kind: typeof KIND_PUT | typeof KIND_MERGE, base: Buffer | undefined): boolean {
-    const [operands, sequences] = [this.#operands, this.#operandSequences];
+    const [operands, sequences, isPatch] = [this.#operands, this.#operandSequences, this.#hasPatch];
     this.#operands = [];
     this.#operandSequences = [];
+    // Only the newest head patch counts, and none without a base.
+    if (isPatch) this.dropped += operands.splice(kind === KIND_PUT && base === undefined ? 0 : 1).length;
     this.#emitHeldDeletes();
-    const value = this.#folded(operands, kind, base);
+    const value = isPatch ? undefined : this.#folded(operands, kind, base);
     if (value === undefined) {
       for (const [i, operand] of operands.entries())
         this.#options.emit(makeInternalKey(this.#userKey, sequences[i] as number, KIND_MERGE), operand);
@@ -192,6 +195,10 @@ export class KeyFold {
     this.folded += operands.length - 1;
     this.#options.emit(makeInternalKey(this.#userKey, sequences[0] as number, kind), value);
     return true;
+  }
+
+  get #hasPatch(): boolean {
+    return this.#operands.length > 0 && isPatchOf(this.#options.operator, this.#operands[0] as Buffer);
   }
 
   #folded(operands: readonly Buffer[], kind: number, base: Buffer | undefined): Buffer | undefined {

@@ -29,6 +29,7 @@ import { compareRanges } from '../encoding/key-order.ts';
 import type { SpanCover } from '../range-delete/span-cover.ts';
 import type { DeadSpans } from './dead-spans.ts';
 import type { InternalIterator } from './iterator.ts';
+import { ValueHead } from '../encoding/head-patch.ts';
 
 export interface Bounds {
   readonly gte?: Uint8Array | undefined;
@@ -37,7 +38,8 @@ export interface Bounds {
   readonly lt?: Uint8Array | undefined;
 }
 
-export type Resolve = (base: Buffer | undefined, operandsNewestFirst: readonly Buffer[]) => Buffer;
+/** Undefined only for a head patch without a base. */
+export type Resolve = (base: Buffer | undefined, operandsNewestFirst: readonly Buffer[]) => Buffer | undefined;
 
 export interface VisibleIteratorOptions extends Bounds {
   readonly sequence: number;
@@ -378,7 +380,10 @@ export class VisibleIterator {
   #settle(base: Value | undefined, operands: Buffer[] | undefined): boolean {
     if (operands === undefined) this.#value = base;
     else if (isInBlob(base))
-      this.#value = { read: () => copyOf(this.#resolve(base.read(), operands)), head: undefined };
+      this.#value = {
+        read: () => copyOf(this.#resolve(base.read(), operands) as Buffer),
+        head: base.head && ValueHead.of(base.head, operands)?.bytes,
+      };
     else this.#value = this.#resolve(base, operands);
     return this.#value !== undefined;
   }

@@ -1,12 +1,25 @@
 import { Buffer } from 'node:buffer';
-import { type BlobReference, decodeReference } from '../blob/blob-format.ts';
+import { type BlobReference, decodeReference, referenceBytesOf } from '../blob/blob-format.ts';
 import { copyRange } from '../encoding/copy-bytes.ts';
 import { KIND_BLOB_REFERENCE, KIND_DELETE, KIND_MERGE, KIND_PUT } from '../encoding/internal-key.ts';
+import { HEADS_PER_VALUE_MIN, type ValueHead } from '../encoding/head-patch.ts';
 
 const NOT_COPIED = Buffer.alloc(0);
 
 /** The options of a `getSync` whose value is valid only until the next such read, unless it is `retained`. */
 export const TRANSIENT = Object.freeze({});
+/** The options with which `readHead` calls `getSync`. */
+export const HEAD = Object.freeze({});
+export const TRANSIENT_HEAD = Object.freeze({});
+
+/** Like `getSync`, but of a large value it returns only the head, if there is one: see the option `blobHeadBytes`. */
+export function readHead(
+  engine: { getSync(key: Uint8Array, options: object): Buffer | undefined },
+  key: Uint8Array,
+  isTransient: boolean,
+): Buffer | ValueHead | undefined {
+  return engine.getSync(key, isTransient ? TRANSIENT_HEAD : HEAD);
+}
 
 /**
  * The state of one point read while it goes from the memtable down through the tables. Each source calls `add` with the
@@ -26,6 +39,9 @@ export class Lookup {
   cover = 0;
   /** Merge operands met above the base value, newest first. */
   operands: Buffer[] | undefined;
+  /** If above 0, only so many first bytes of a large value are wanted. They go into `head`. */
+  headBytes = 0;
+  head: Buffer | undefined;
   readonly #needsBytes: boolean;
   #copy = copyRange;
 
@@ -52,11 +68,16 @@ export class Lookup {
     if (sequence < this.cover) return true;
     switch (kind) {
       case KIND_PUT:
-        this.value = this.#needsBytes ? this.#copy(source, start, length) : NOT_COPIED;
+        if (this.headBytes > 0 && length >= HEADS_PER_VALUE_MIN * this.headBytes)
+          this.head = copyRange(source, start, this.headBytes);
+        else this.value = this.#needsBytes ? this.#copy(source, start, length) : NOT_COPIED;
         return true;
-      case KIND_BLOB_REFERENCE:
+      case KIND_BLOB_REFERENCE: {
         this.reference = decodeReference(source, start);
+        const headAt = this.headBytes > 0 ? referenceBytesOf(this.reference) : length;
+        if (headAt < length) this.head = copyRange(source, start + headAt, length - headAt);
         return true;
+      }
       case KIND_DELETE:
         return true;
       case KIND_MERGE:

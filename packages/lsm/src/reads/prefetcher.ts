@@ -69,10 +69,16 @@ export class Prefetcher {
   }
 
   /** `done` gets the state at the time of this call. It runs within the call if nothing is missing. */
-  prefetch(tree: Tree, sequence: number, keys: readonly (Buffer | KeyRange)[], done: Request['done']): void {
+  prefetch(
+    tree: Tree,
+    sequence: number,
+    keys: readonly (Buffer | KeyRange)[],
+    done: Request['done'],
+    values = true,
+  ): void {
     this.#latency.notePrefetch(keys.length);
     const view = tree.view(sequence);
-    const searches = keys.flatMap((key) => this.#searchesFor(view, key)).filter((missing) => quietly(missing));
+    const searches = keys.flatMap((key) => this.#searchesFor(view, key, values)).filter((missing) => quietly(missing));
     const request: Request = { tree, view, done, searchesLeft: searches.length };
     this.#requests.add(request);
     if (searches.length === 0) return this.#finish(request);
@@ -122,22 +128,24 @@ export class Prefetcher {
   }
 
   /** A cursor starts in one table of each sorted run. */
-  #searchesFor(view: TreeView, wanted: Buffer | KeyRange): readonly Missing[] {
-    if (!('gte' in wanted)) return [() => this.#loadForKey(view, wanted)];
+  #searchesFor(view: TreeView, wanted: Buffer | KeyRange, values: boolean): readonly Missing[] {
+    if (!('gte' in wanted)) return [() => this.#loadForKey(view, wanted, values)];
     const { version } = view;
     return version.levels
       .flatMap((_, level) => version.overlapping(level, wanted.gte, wanted.lt).slice(0, level === 0 ? undefined : 1))
       .map((table) => () => this.#loadForRange(table, wanted));
   }
 
-  #loadForKey(view: TreeView, key: Buffer): Load | undefined {
+  #loadForKey(view: TreeView, key: Buffer, values: boolean): Load | undefined {
     const lookup = new Lookup(key, view.sequence, filterHash(key), false);
+    lookup.headBytes = values ? 0 : 1;
     if (view.memtables.some(({ memtable }) => memtable.find(lookup))) return undefined;
     for (const table of tablesFor(view.version, key)) {
       const reader = this.#tables.getIfOpen(table);
       if (reader === undefined) return (done) => this.#tables.load(table, done);
       const found = reader.findCached(lookup);
-      if (found === true) return lookup.reference && this.#loadForBlob(view, lookup.reference);
+      if (found === true)
+        return lookup.head ? undefined : lookup.reference && this.#loadForBlob(view, lookup.reference);
       if (found !== false) return (done) => reader.load(found, done);
     }
     return undefined;

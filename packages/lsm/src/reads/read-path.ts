@@ -15,7 +15,7 @@ import { LevelIterator } from '../iterator/level-iterator.ts';
 import { MergingIterator } from '../iterator/merging-iterator.ts';
 import { type Bounds, type Resolve, VisibleIterator } from '../iterator/visible-iterator.ts';
 import { Lookup } from './lookup.ts';
-import { mergeOperator, mergeWith } from '../merge-operator.ts';
+import { mergeOperator, mergeWith, isPatchOf } from '../merge-operator.ts';
 import { LsmError } from '../errors.ts';
 import { FragmentList } from '../range-delete/fragment-list.ts';
 import { type CoverSource, LevelCover, SpanCover } from '../range-delete/span-cover.ts';
@@ -29,6 +29,7 @@ import {
   type Version,
 } from '../version/version.ts';
 import { copyRange, retained } from '../encoding/copy-bytes.ts';
+import { ValueHead, withHeadPatch } from '../encoding/head-patch.ts';
 
 /** What the read path needs of an open table. */
 export interface OpenTable {
@@ -67,7 +68,22 @@ export class ReadPath {
   }
 
   /** The value of a key at a sequence, as a copy; `undefined` when absent. Without a view, it reads the present tree. */
-  get(userKey: Buffer, sequence: number, view?: TreeView, copy = copyRange): Buffer | undefined {
+  get(userKey: Buffer, sequence: number, view?: TreeView, copy?: typeof copyRange): Buffer | undefined;
+  /** With `headBytes` above 0, it returns the head of a large value that has one. */
+  get(
+    userKey: Buffer,
+    sequence: number,
+    view: undefined,
+    copy: typeof copyRange | undefined,
+    headBytes: number,
+  ): Buffer | ValueHead | undefined;
+  get(
+    userKey: Buffer,
+    sequence: number,
+    view?: TreeView,
+    copy = copyRange,
+    headBytes = 0,
+  ): Buffer | ValueHead | undefined {
     const hash = filterHash(userKey);
     // The row cache holds only the newest state.
     const rows = view === undefined && sequence === this.#tree.lastSequence ? this.#rows : undefined;
@@ -75,7 +91,10 @@ export class ReadPath {
     if (cached !== undefined) return cached;
     const lookup = this.#spare?.reset(userKey, sequence, hash, copy) ?? new Lookup(userKey, sequence, hash);
     this.#spare = undefined;
+    lookup.headBytes = headBytes;
     const isInMemtable = this.#find(lookup, view);
+    if (lookup.head !== undefined)
+      return ValueHead.of(lookup.head, lookup.operands) ?? this.get(userKey, sequence, view);
     if (lookup.reference !== undefined)
       lookup.value = this.#tables.readBlob((view?.version ?? this.#tree.versions.current).blobs, lookup.reference);
     const value =
@@ -226,6 +245,8 @@ export function resolverOf(name: string): Resolve {
   return (base, operandsNewestFirst) => {
     if (operator === undefined)
       throw new LsmError('LSM_OPTIONS', 'the directory holds merges: open it with mergeOperatorName');
+    const newest = operandsNewestFirst[0] as Buffer;
+    if (isPatchOf(operator, newest)) return withHeadPatch(base, newest);
     return mergeWith(operator, base, operandsNewestFirst.toReversed());
   };
 }
