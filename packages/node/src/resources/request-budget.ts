@@ -89,6 +89,7 @@ export class RequestBudget {
   keptBytes = 0;
   #writtenBytes = 0;
   #overheadBytes = 0;
+  #keptAsOverhead = 0;
   #commandBytes = 0;
   #workBytes = 0;
   /** The work since `keepAlive` was last called. */
@@ -116,6 +117,12 @@ export class RequestBudget {
   keepOverhead(bytes: number): void {
     this.#overheadBytes += bytes;
     this.#checkMemory();
+  }
+
+  /** So much of the kept memory does not reduce the limit on data. */
+  countAsOverhead(bytes: number): void {
+    this.#keptAsOverhead += bytes;
+    this.keepOverhead(bytes);
   }
 
   /** Counts memory that is needed until the current command ends, and the work of filling it. */
@@ -153,7 +160,7 @@ export class RequestBudget {
 
   #checkMemory(): void {
     const { memoryBytes, onLarge } = this.#limits;
-    const dataBytes = this.keptBytes + this.#commandBytes;
+    const dataBytes = this.keptBytes - this.#keptAsOverhead + this.#commandBytes;
     const bytes = dataBytes + this.#overheadBytes;
     if (dataBytes <= memoryBytes && this.#overheadBytes <= memoryBytes)
       return bytes > SMALL_REQUEST_BYTES ? onLarge?.(bytes) : undefined;

@@ -19,6 +19,11 @@ export function isOverfull(page: Page): boolean {
   return weightOf(page) > PAGE_BYTES && page.names.length >= (page.height === 0 ? 2 : 4);
 }
 
+/** Such a leaf is never a root, so that the key's record can be read and changed without it. */
+export function isLargeLeaf({ height, bytes }: Page): boolean {
+  return height === 0 && bytes > 2 * PAGE_BYTES;
+}
+
 export function isSparse(page: Page): boolean {
   return weightOf(page) < PAGE_BYTES / 4;
 }

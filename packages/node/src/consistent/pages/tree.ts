@@ -13,6 +13,7 @@ import {
   childWithName,
   childWithRank,
   countBefore,
+  isLargeLeaf,
   isOverfull,
   isSparse,
   joined,
@@ -147,6 +148,7 @@ export class Tree {
     this.#removeBelow(root, first, first + count);
     while (root.height > 0 && root.children.length <= 1) {
       const [only] = root.children;
+      if (only !== undefined && isLargeLeaf(this.pages.get(only))) break;
       root = only === undefined ? pageOf(0) : this.pages.edit(only);
       if (only !== undefined) this.pages.delete(only);
       this.pages.set(ROOT, root);
@@ -177,7 +179,7 @@ export class Tree {
   #write(place: Binary | number, value: Binary): boolean {
     let root = this.pages.edit(ROOT);
     const isNew = this.#writeBelow(root, place, value);
-    while (isOverfull(root)) {
+    while (isOverfull(root) || isLargeLeaf(root)) {
       root = pageOf(root.height + 1, [''], [], [this.pages.add(root)], [root.size]);
       this.#splitChild(root, 0);
       this.pages.set(ROOT, root);

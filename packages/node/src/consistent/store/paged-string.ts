@@ -14,8 +14,10 @@ const LARGE_PART_BYTES = 64 * 1024;
 /** A long write is made in steps, so that it needs no second copy of its bytes. */
 const STEP_BYTES = 4 * LARGE_PART_BYTES;
 
+const START = binaryOfNumber(0);
+
 /** The size of the parts that a write of this many bytes makes. */
-export function partBytesFor(writtenBytes: number): number {
+function partBytesFor(writtenBytes: number): number {
   return writtenBytes > 2 * STRING_BLOCK_BYTES ? LARGE_PART_BYTES : STRING_BLOCK_BYTES;
 }
 
@@ -29,6 +31,9 @@ export class PagedString implements StringView {
   }
 
   slice(from: number, until: number): Buffer {
+    // SET stores a string of up to one part's size as that part, unless it has many zeros.
+    const only = until - from === this.length && this.#tree.size === 1 ? this.#tree.get(START) : undefined;
+    if (only?.length === this.length) return bufferOf(only);
     const bytes = Buffer.allocUnsafe(until - from).fill(0);
     for (const [offset, value] of this.#stored(from, until))
       bytes.write(value.slice(Math.max(0, from - offset)), Math.max(0, offset - from), 'latin1');
@@ -43,6 +48,10 @@ export class PagedString implements StringView {
   /** It leaves the length to the caller. */
   write([offset, bytes]: StringPart): void {
     const partBytes = partBytesFor(bytes.length);
+    if (offset === 0 && this.#tree.size === 0) {
+      for (const [at, part] of nonZeroParts(bytes, partBytes)) this.#tree.put(binaryOfNumber(at), binaryOf(part));
+      return;
+    }
     for (let at = 0; at < bytes.length; at += STEP_BYTES)
       this.#rewrite(offset + at, bytes.subarray(at, at + STEP_BYTES), partBytes);
   }

@@ -1,4 +1,4 @@
-/** Strings, and the deadlines of keys. A string that would fill more than two parts is paged (paged-string.ts). */
+/** Strings, and the deadlines of keys. A large string is paged (paged-string.ts). */
 import type {
   ExpireCondition,
   KeyWriter,
@@ -23,9 +23,14 @@ import { mayExpire } from '@kvd/replication/internal';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import { isPagedString, type KeyRecord, newKey, pageOf } from '../pages/records.ts';
 import { liveAddress } from './expiry.ts';
-import { InlineString, PagedString, partBytesFor } from './paged-string.ts';
+import { InlineString, PagedString } from './paged-string.ts';
 import type { Scope } from './scope.ts';
 import { sumOf } from './sums.ts';
+
+/** A longer string is stored apart from its key's record, so that TTL, EXPIRE and DEL do not touch it. */
+const INLINE_BYTES_MAX = 8192;
+/** The memory of the root and of the changes to two pages. */
+const PAGING_BYTES = 1024;
 
 export class PagedStrings implements KeyWriter, StringParts {
   readonly #scope: Scope;
@@ -61,7 +66,7 @@ export class PagedStrings implements KeyWriter, StringParts {
     if (length > this.bytesMax) refuse(this.#scope.pagesStrings() ? TOO_LONG : resultTooLarge(this.bytesMax));
     budget.work(inline?.length ?? 0);
     if (inline === undefined) this.#writeParts(address, length, parts);
-    else if (this.#shouldPage(length, 0)) this.#writeParts(address, length, [[0, inline], ...parts]);
+    else if (this.#shouldPage(length)) this.#writeParts(address, length, [[0, inline], ...parts]);
     else keys.edit(address, 'string').value = binaryOf(withParts(inline, parts));
     return length;
   }
@@ -76,7 +81,8 @@ export class PagedStrings implements KeyWriter, StringParts {
     const isPast = deadlineMs !== undefined && deadlineMs <= nowMs;
     if (!applied) return { applied, value: old };
     if (isPast) keys.replace(address, undefined);
-    else if (this.#shouldPage(value.length, value.length)) {
+    else if (this.#shouldPage(value.length)) {
+      this.#scope.budget.countAsOverhead(PAGING_BYTES);
       keys.replace(address, newKey('string', '', deadlineMs));
       this.#writeParts(address, value.length, [[0, this.#scope.checked(value)]]);
     } else keys.replace(address, newKey('string', this.#scope.stored(value), deadlineMs));
@@ -131,8 +137,8 @@ export class PagedStrings implements KeyWriter, StringParts {
     return { applied: true, value: bufferOf(String(this.edit(key, [[offset, this.#scope.checked(value)]]))) };
   }
 
-  #shouldPage(length: number, writtenBytes: number): boolean {
-    return length > 2 * partBytesFor(writtenBytes) && this.#scope.pagesStrings();
+  #shouldPage(length: number): boolean {
+    return length > INLINE_BYTES_MAX && this.#scope.pagesStrings();
   }
 
   #writeParts(address: Binary, length: number, parts: readonly StringPart[]): void {

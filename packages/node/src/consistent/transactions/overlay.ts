@@ -26,6 +26,8 @@ import { LAST_STORED_OBJECT, objectAcrossShards, placeOfObject } from './writes.
 export const NOT_FETCHED: Refused = new Refused('TRYAGAIN kvd: the data has not been fetched from its shard yet');
 /** What a read takes beside its name and its answer. */
 const READ_BYTES = 128;
+/** A longer string is fetched like a collection, since a command may need only a part of it. */
+const VALUE_BYTES_MAX = 128 * 1024;
 /** Its counts are differences. */
 const HEADER: Header = {
   kind: 'header',
@@ -64,6 +66,8 @@ export class Overlay implements Records {
   /** By shard. */
   readonly #surveys = new Map<number, Survey>();
   readonly #paged = new Map<number, Paged>();
+  /** The objects that are one value stored apart from its key, until their pages are asked for. */
+  readonly #values = new Set<number>();
   readonly #missedObjects = new Set<number>();
   readonly #bytesMax: number;
 
@@ -156,16 +160,25 @@ export class Overlay implements Records {
 
   /** Call it after a run. Once a key's misses have cost about as much as the next level of its trees, it asks for that. */
   readAhead(): void {
+    // A command such as MGET fails at its first miss, and would take a round for each value.
+    if ([...this.#missedObjects].some((object) => this.#values.has(object))) {
+      for (const object of this.#values) this.#askForChildren(object);
+      this.#values.clear();
+    }
     let { spareBytes } = this;
     for (const object of this.#missedObjects) {
       const paged = this.#paged.get(object) as Paged;
       const count = paged.branches.reduce((sum, [, { children }]) => sum + children.length, 0);
       if (count > 4 * (++paged.misses) ** 2 || count * paged.pageBytes > spareBytes) continue;
       spareBytes -= count * paged.pageBytes;
-      for (const [tree, { children }] of paged.branches.splice(0))
-        for (const number of children) this.#askAbout('page', pageAddress(0, object, tree, number));
+      this.#askForChildren(object);
     }
     this.#missedObjects.clear();
+  }
+
+  #askForChildren(object: number): void {
+    for (const [tree, { children }] of (this.#paged.get(object) as Paged).branches.splice(0))
+      for (const number of children) this.#askAbout('page', pageAddress(0, object, tree, number));
   }
 
   #need(shard: number, name: string, read: Read): void {
@@ -188,6 +201,8 @@ export class Overlay implements Records {
     if (record.kind === 'key' && record.objectId !== 0) {
       record.objectId = objectAcrossShards(record.objectId, shard);
       this.#paged.set(record.objectId, { branches: [...record.roots.entries()], misses: 0, pageBytes: 0 });
+      const isValue = record.type === 'string' ? Number(record.value) <= VALUE_BYTES_MAX : record.roots[0]?.size === 1;
+      if (isValue) this.#values.add(record.objectId);
     }
     if (record.kind !== 'page') return;
     const { object, tree } = splitPageAddress(address);
