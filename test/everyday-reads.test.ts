@@ -1,35 +1,17 @@
 /** The work of everyday reads, counted on three nodes whose messages take one turn each. */
-import { Engine } from '@kvd/lsm';
 import { applyWrite, decodeRecord, encodeRecord, itemsOf } from '@kvd/replication';
-import { afterAll, expect, test, vi } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { NODES, startCluster } from '../benchmarks/work/cluster.ts';
 import { ReadPath } from '../packages/lsm/src/reads/read-path.ts';
 import { Outbox } from '../packages/node/src/always-writable/driver/outbox.ts';
 import { ReplicaMerge } from '../packages/node/src/always-writable/replica/replica-merge.ts';
 import { ReplicaReads } from '../packages/node/src/always-writable/replica/replica-reads.ts';
+import { connectIn } from './inline-client.ts';
 
 const times = (length, make) => Array.from({ length }, (_, i) => make(i));
-const opens = vi.spyOn(Engine, 'open');
-const world = await startCluster(NODES, { consistentDatabases: '1' });
-const engines = await Promise.all(opens.mock.results.map(({ value }) => value));
-afterAll(() => vi.restoreAllMocks());
+const world = await startCluster(NODES, {});
 
-/** Returns a function that sends a pipeline through that node, and gives the replies as text. */
-function connect(node) {
-  let text = '';
-  const data = (chunk) => void (text += chunk.toString('latin1'));
-  const socket = world.network.connect({ host: '127.0.0.1', port: 7379 + node }, { data, closed() {} });
-  return async (...lines) => {
-    text = '';
-    socket.write(Buffer.from(`${lines.join('\r\n')}\r\nECHO end\r\n`));
-    await world.run(() => text.endsWith('end\r\n'));
-    return text
-      .replaceAll(/\$\d+\r\n/g, '')
-      .split('\r\n')
-      .slice(0, -2)
-      .join(' ');
-  };
-}
+const connect = (node) => connectIn(world, node);
 
 test.each([
   [['HSET h b 2 a 1'], 'HINCRBY h b 5', 'HGETALL h', '*4 a 1 b 7'],
@@ -68,30 +50,6 @@ test.each([0, 1, 2])('a pipeline of 20 reads through node %i takes one round tri
   // Each peer gets the reads that it coordinates, and a pre-read for those of the entry node.
   expect(requests).toEqual(times(4, () => requests[0]));
 });
-
-test.each([0, 1])(
-  'SCAN reads no large value of database %i',
-  async (database) => {
-    const send = connect(0);
-    await send(`SELECT ${database}`);
-    // Together they exceed the cache of a leader.
-    const count = database === 0 ? 20 : 400;
-    for (let i = 0; i < count; i++) await send(`SET doc:${i} ${'v'.repeat(60_000)} EX 1000`);
-    await world.wait(100);
-    let flushed = 0;
-    for (const engine of engines) void engine.flush().then(() => flushed++);
-    await world.run(() => flushed === engines.length);
-    const blobsRead = () => engines.reduce((sum, engine) => sum + engine.stats().reads.blobsRead, 0);
-    const before = blobsRead();
-    let [cursor, found] = ['0', 0];
-    do {
-      const [, next, , ...keys] = (await send(`SCAN ${cursor} MATCH doc:* COUNT 1000`)).split(' ');
-      [cursor, found] = [next, found + keys.length];
-    } while (cursor !== '0');
-    expect([found, blobsRead() - before]).toEqual([count, 0]);
-  },
-  60_000,
-);
 
 test.each([0, 1, 2])('a read through node %i shows a delete that only the coordinator has missed', async (node) => {
   const [send, key] = [connect(node), `{missed}${node}`];

@@ -15,6 +15,8 @@ export interface KeyReader {
   find(key: Buffer): { readonly type: ValueType; readonly deadlineMs: number | undefined } | undefined;
   /** Throws Refused if the key has another type. */
   stringOf(key: Buffer): Uint8Array | undefined;
+  /** The length of the string, or 0. Set if that costs less than `stringOf`. */
+  lengthOf?(key: Buffer): number;
   /** Like `stringOf`, but returns null for another type, and charges nothing to the budget. */
   peek(key: Buffer): Uint8Array | null | undefined;
   /** Set if the storage reads and changes parts of a string without handling all of it. */

@@ -48,4 +48,14 @@ export { TransferThrottle } from './transfer-throttle.ts';
 export { LIBRARIES_BYTES_MAX } from './keyspaces/libraries.ts';
 export type { LoadKeysMessage, LoadMessage, LoadOutcome, LoadTable, LoadTableMessage } from './wire/messages.ts';
 export { sizeOfBundle } from './records/bundle.ts';
-export { decodeRecordHead } from './records/record-codec.ts';
+export {
+  hasOmitted,
+  isOmitted,
+  isOutline,
+  lengthOfValue,
+  needsNoValue,
+  NO_VALUE,
+  outlineIn,
+  withValuesOf,
+} from './records/outline.ts';
+export { decodeOutline, OMITTED_BYTES_MIN, verifiedBeside } from './records/record-codec.ts';

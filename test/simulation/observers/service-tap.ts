@@ -18,6 +18,7 @@ import {
   VersionVector,
   type WriteOperation,
   type WriteOutcome,
+  decodeRecordContext,
 } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
 import type { RequestOptions } from '../../../packages/node/src/requests/request.ts';
@@ -35,6 +36,7 @@ import { latestRing } from '../members.ts';
 import { checkTime } from '../final/deadlines.ts';
 import { addressOfName, isLookedAtApart, keyName } from '../models/key-names.ts';
 import { BEGINNING_MS } from '../world/simulated-runtime.ts';
+import { isOutline } from '@kvd/replication/internal';
 
 /** What one connection has seen of each key. Undefined: it is not causal. */
 type Seen = Map<string, VersionVector> | undefined;
@@ -157,6 +159,7 @@ export class ServiceTap {
   #checkRead({ name: key, machine, consistency, startMs }: Asked, outcome: ReadOutcome): string {
     if (outcome.status !== 'ok') return `${outcome.status} (${outcome.detail})`;
     if (outcome.record === undefined) return 'nothing';
+    if (isOutline(outcome.record)) return 'an outline';
     const { history, acknowledgements } = this.#world;
     const record = decodeRecord(outcome.record);
     for (const value of record.values) {
@@ -252,7 +255,7 @@ function note(seen: Seen, key: string, context: VersionVector): void {
 }
 
 function contextOf(record: Uint8Array | undefined): VersionVector {
-  return record === undefined ? VersionVector.EMPTY : decodeRecord(record).context;
+  return record === undefined ? VersionVector.EMPTY : decodeRecordContext(record);
 }
 
 type Meaning = Pick<WriteRecord, 'type' | 'value' | 'supersedes' | 'condition' | 'deadlineMs' | 'amount' | 'requestId'>;

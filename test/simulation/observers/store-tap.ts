@@ -42,6 +42,8 @@ import { InvariantViolation } from '../invariant.ts';
 import { isCollection, nameOfAddress, placeOf } from '../models/key-names.ts';
 import { hasLost } from '../models/last-write-wins.ts';
 import { mark, type Probes } from './probes.ts';
+import { KIND_MERGE } from '../../../packages/lsm/src/encoding/internal-key.ts';
+import { headIn, isHeadPatch } from '../../../packages/lsm/src/encoding/head-patch.ts';
 
 /** Entry kinds of the engine (docs/reference/formats.md). */
 const KIND_DELETE = 0;
@@ -244,9 +246,11 @@ export class StoreTap {
         dropped.push(
           [reader.key, reader.value].map(({ start, length }) => latin1(reader.source.subarray(start, start + length))),
         );
-      if (reader.kind !== KIND_PUT && reader.kind !== KIND_DELETE) continue;
       const key = reader.source.subarray(reader.key.start, reader.key.start + reader.key.length);
       const value = reader.source.subarray(reader.value.start, reader.value.start + reader.value.length);
+      if (reader.kind === KIND_MERGE && isHeadPatch(value))
+        this.#record(engine, holdings, addressOfStorageKey(key, FAMILY.records), patched(engine, key, value), order);
+      if (reader.kind !== KIND_PUT && reader.kind !== KIND_DELETE) continue;
       if (key.readUInt16BE(0) === LOCAL_SLOT) {
         if (reader.kind === KIND_PUT && HeldTable.isAt(key)) holdings.table.committing(value, order);
         continue;
@@ -526,4 +530,10 @@ function areAllRecordsIn(ranges: readonly string[][], address: string): boolean 
 
 function latin1(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
+}
+
+/** The record after a head patch. Its checksum shows whether the patch has met the right value. */
+function patched(engine: Engine, key: Buffer, patch: Buffer): Buffer {
+  const { values } = decodeRecord(engine.getSync(key) as Buffer);
+  return Buffer.concat([headIn(patch), values[0]?.bytes as Uint8Array]);
 }

@@ -12,6 +12,7 @@ import type { DiskShares } from '../resources/disk-shares.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { RespServer } from '../clients/server.ts';
 import type { NodeServices } from '../services/services.ts';
+import type { MemberVersions } from '../peers/member-versions.ts';
 import type { Transport } from '../peers/transport.ts';
 
 const POLL_MS = 5;
@@ -22,6 +23,7 @@ export interface Running {
   diskShares?: DiskShares;
   driver?: Driver;
   transport?: Transport;
+  versions?: MemberVersions;
   consistent?: ConsistentDatabases;
   server?: RespServer;
   services?: NodeServices;

@@ -68,6 +68,7 @@ import { keepConsistentFlush, keepFlushes } from './flush-keeping.ts';
 import { type NodeContext, reportHealth, type Running } from './node-context.ts';
 import { hasOtherCopies, openDatabaseEngine } from './open-directory.ts';
 import { memoryPlan } from '../resources/memory-plan.ts';
+import { OUTLINES_VERSION } from '../always-writable/replica/records/stored-outlines.ts';
 
 /** The hint ids of an incarnation start at this number times the incarnation. */
 const HINT_IDS_PER_INCARNATION = 2 ** 32;
@@ -236,6 +237,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     countNow: (slot) => counting.countNow(slot),
     commands: commandsAtCoordinator(() => host.services(), openReads),
     areRepeatable,
+    sendsOutlines: () => (running.versions?.lowest ?? 0) >= OUTLINES_VERSION && placement.ring.datacenters.size <= 1,
     stable: () => stable.now,
     settled: () => stable.said,
     probe: (name) => runtime.probe?.(name),
@@ -309,6 +311,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     running.rebuildWatch?.wake();
     if (placement.isOut) host.onLeft(change.after);
   });
+  running.versions = versions;
   running.transport = makeTransport(node, state, shard, { versions, forced });
   const throttle = new TransferThrottle(() => currentLimit(placement.ring, keyspaces.table) * 2 ** 20);
   const fileTransfer = new FileTransfer({ clock: runtime.clock, background: scheduler.catchUp, throttle });

@@ -66,6 +66,7 @@ function mayShareBatch(a: Read | Routed, b: Read | Routed): boolean {
     a.traceId === b.traceId &&
     a.ringEpoch === b.ringEpoch &&
     a.keyspaceVersion === b.keyspaceVersion &&
+    a.options?.takesOutline === b.options?.takesOutline &&
     a.database === b.database &&
     (a.consistency === b.consistency || areEqual(a.consistency, b.consistency))
   );

@@ -109,6 +109,8 @@ export interface RequestOptions {
    * appends to the key's address. The outcome has their records in `elements`. Only for sloppy reads in one data centre.
    */
   readonly subkeys?: readonly Uint8Array[];
+  /** For a read that needs no value: the outcome may have the outline of the record in its place. */
+  readonly takesOutline?: boolean;
   /** The node that has to coordinate it, and no other. */
   readonly at?: string;
 }

@@ -56,6 +56,8 @@ export interface LookedAt {
   readonly collections: readonly Uint8Array[];
   /** Whether any of the commands returns what it removes. */
   readonly isTaking: boolean;
+  /** False if the outlines of the keys are enough for all commands. */
+  readonly needsValues: boolean;
   /** Scripts may also read keys that they have not declared. */
   readonly hasScripts: boolean;
 }

@@ -54,7 +54,7 @@ function show(name: string, { fromNow, inSeconds }: TimeUnit): DataCommand {
   return reads(name, 2, read);
 }
 
-const GENERIC = { group: 'generic', elementsOf: noElements } as const;
+const GENERIC = { group: 'generic', elementsOf: noElements, needsNoValue: true } as const;
 const reads = readFamily({ ...GENERIC, flags: ['readonly', 'fast'], keyFlags: ['RO', 'access'] });
 const writes = operationFamily({ ...GENERIC, flags: ['write', 'fast'], keyFlags: ['RW', 'update'] });
 

@@ -8,7 +8,7 @@ export const exists: Read = (reader, args) => args.slice(1).filter((key) => read
 
 const type: Read = (reader, args) => simple(reader.find(args[1] as Buffer)?.type ?? 'none');
 
-const KEYS = { lastKey: -1, group: 'generic' } as const;
+const KEYS = { lastKey: -1, group: 'generic', needsNoValue: true } as const;
 const reads = readFamily({ ...KEYS, flags: ['readonly', 'fast'], keyFlags: ['RO'] });
 const deletes = runFamily({ ...KEYS, flags: ['write'], keyFlags: ['RM', 'delete'], elementsOf: noElements });
 

@@ -11,7 +11,7 @@ import { EMPTY_STRING, viewOfBytes } from './parts.ts';
 const PIECE_BYTES = 256 * 1024;
 
 const get: Read = (reader, args) => reader.stringOf(args[1] as Buffer) ?? null;
-const strlen: Read = (reader, args) => viewOf(reader, args).length;
+const strlen: Read = (reader, args) => reader.lengthOf?.(args[1] as Buffer) ?? viewOf(reader, args).length;
 
 const getrange: Read = (reader, args) => {
   const [view, from, until] = rangeOf(reader, args);
@@ -77,7 +77,7 @@ export const STRING_COMMANDS: readonly DataCommand[] = [
   { ...reads('get', 2, get), run: getInPieces },
   { ...reads('getrange', 4, getrange, { flags: ['readonly'] }), run: getrangeInPieces },
   { ...reads('substr', 4, getrange, { flags: ['readonly'] }), run: getrangeInPieces },
-  reads('strlen', 2, strlen, { keyFlags: ['RO'] }),
+  reads('strlen', 2, strlen, { keyFlags: ['RO'], needsNoValue: true }),
   reads('mget', -2, mget, { lastKey: -1 }),
   writes('mset', -3, mset, { lastKey: -1, keyStep: 2 }),
 ];

@@ -11,7 +11,7 @@ import { asBuffer } from '../wire/encoding.ts';
 import type { Hash128 } from '../wire/messages.ts';
 import { murmur3, murmur3Into, hashInput } from '../wire/murmur3.ts';
 import type { PlainRecord } from '../records/plain-record.ts';
-import { decodeTrustedRecord, recordHeaderBytes, headerLengthIn } from '../records/record-codec.ts';
+import { decodeOutline, recordHeaderBytes, headerLengthIn } from '../records/record-codec.ts';
 
 export { murmur3 } from '../wire/murmur3.ts';
 
@@ -41,7 +41,7 @@ export function hashedRecord(
   seed: number,
   address: Uint8Array,
   recordBytes: Uint8Array,
-  record: DottedRecord = decodeTrustedRecord(recordBytes),
+  record: DottedRecord = decodeOutline(recordBytes),
 ): HashedRecord {
   return { hash: hashOfHeader(seed, address, recordBytes, headerLengthIn(record, recordBytes)), record };
 }

@@ -11,14 +11,7 @@ import { crc32, crc32From } from '../wire/checksum.ts';
 import { ACTOR_BYTES, type Dot, formatDot } from '../clocks/dot.ts';
 import type { HybridTime } from '../clocks/hybrid-clock.ts';
 import { actorIn, VersionVector } from '../clocks/version-vector.ts';
-import {
-  decodeTrustedRecord,
-  FLAG_HEADER,
-  FLAG_PART,
-  FORMAT,
-  NO_DEADLINES,
-  TYPE_WITH_REMOVED,
-} from './record-codec.ts';
+import { decodeOutline, FLAG_HEADER, FLAG_PART, FORMAT, NO_DEADLINES, TYPE_WITH_REMOVED } from './record-codec.ts';
 import { type DottedRecord, type DottedValue, RECORD_TYPE_STRING } from './record-types.ts';
 import { uint32At, varintLength, viewOf, writeUint32, writeUint64, writeVarint } from '../wire/encoding.ts';
 import { ReplicationError } from '../errors.ts';
@@ -37,6 +30,7 @@ export class PlainRecord {
   bytes: Uint8Array = NOTHING;
   /** The offset of the value. The record's hash covers the bytes before it. */
   headerBytes = 0;
+  valueBytes = 0;
   actors = 0;
   /** Whether the value is the header of a collection. */
   isHeader = false;
@@ -51,8 +45,8 @@ export class PlainRecord {
   #checksumAt = 0;
   #at = 0;
 
-  /** True if the record is plain, and `decodeTrustedRecord` would accept it. Allocates nothing. */
-  read(bytes: Uint8Array): boolean {
+  /** True if the record is plain, and `decodeTrustedRecord` would accept it, or `decodeOutline` if asked. Allocates nothing. */
+  read(bytes: Uint8Array, takesOutline = false): boolean {
     const hasRemoved = bytes[1] === TYPE_WITH_REMOVED;
     if (bytes[0] !== FORMAT || (bytes[1] !== RECORD_TYPE_STRING && !hasRemoved)) return false;
     this.bytes = bytes;
@@ -72,7 +66,9 @@ export class PlainRecord {
     if (flags !== FLAG_HEADER && (hasRemoved || (flags !== 0 && flags !== FLAG_PART))) return false;
     this.#at = at + FIXED_BYTES;
     const length = this.#varint();
-    if (length < 0 || this.#at + length !== bytes.length) return false;
+    if (length < 0 || (this.#at + length !== bytes.length && !(takesOutline && this.#at === bytes.length)))
+      return false;
+    this.valueBytes = length;
     this.headerBytes = this.#at;
     this.isHeader = flags === FLAG_HEADER;
     this.hybridTime = uint32At(bytes, at + 1) * 2 ** 32 + uint32At(bytes, at + 5);
@@ -140,10 +136,10 @@ export class PlainRecord {
     return target;
   }
 
-  /** What `decodeTrustedRecord` returns, without reading the bytes again. */
+  /** What `decodeOutline` returns, without reading the bytes again. */
   decoded(): DottedRecord {
     const { bytes, hybridTime, headerBytes } = this;
-    if (this.actors > 1 || this.isHeader || this.#dotCounter !== this.#counters[0]) return decodeTrustedRecord(bytes);
+    if (this.actors > 1 || this.isHeader || this.#dotCounter !== this.#counters[0]) return decodeOutline(bytes);
     const dot = { actor: actorIn(bytes, ENTRIES_AT), counter: this.#dotCounter };
     const value: DottedValue = {
       dot,
@@ -152,7 +148,7 @@ export class PlainRecord {
       delta: false,
       collection: bytes[this.#checksumAt - 9] === FLAG_PART ? 'part' : undefined,
       checksum: uint32At(bytes, this.#checksumAt),
-      lengthBytes: bytes.length - headerBytes,
+      lengthBytes: this.valueBytes,
       deadlines: NO_DEADLINES,
       extensions: undefined,
       bytes: viewOf(bytes, headerBytes, bytes.length),

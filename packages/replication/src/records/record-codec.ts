@@ -58,6 +58,9 @@ export const TYPE_WITH_REMOVED = 1;
 const BODY_HELD = 0;
 const BODY_STRIPPED = 1;
 
+/** On the wire: only a string of at least this length is left out of an outline. */
+export const OMITTED_BYTES_MIN = 4096;
+
 /** Format, type. */
 const PREFIX_BYTES = 2;
 /** The size of the shortest value, a tombstone: index, delta, flags, hybrid time. */
@@ -101,7 +104,7 @@ function headerLengthOf(value: DottedValue, context: VersionVector): number {
 }
 
 function bodyLengthOf(value: DottedValue): number {
-  return (value.deadlines.length > 0 ? 1 : 0) + (value.bytes === undefined ? 0 : value.lengthBytes);
+  return (value.deadlines.length > 0 ? 1 : 0) + (value.bytes?.length ?? 0);
 }
 
 function writeDot(target: Buffer, at: number, dot: Dot, context: VersionVector): number {
@@ -138,7 +141,7 @@ function writeBody(target: Buffer, at: number, value: DottedValue): number {
   if (value.deadlines.length > 0) target[at++] = value.bytes === undefined ? BODY_STRIPPED : BODY_HELD;
   if (value.bytes === undefined) return at;
   target.set(value.bytes, at);
-  return at + value.lengthBytes;
+  return at + value.bytes.length;
 }
 
 /** A value before its bytes are known. */
@@ -188,11 +191,16 @@ function behindVarint(bytes: Uint8Array, at: number): number {
   return at + 1;
 }
 
-function decode(bytes: Uint8Array, verify: boolean): DottedRecord {
+/** Like `decodeTrustedRecord`, but it also takes an outline (outline.ts). */
+export function decodeOutline(bytes: Uint8Array): DottedRecord {
+  return decode(bytes, false, true);
+}
+
+function decode(bytes: Uint8Array, verify: boolean, takesOutline = false): DottedRecord {
   const reader = new ByteReader(bytes, 'REPLICATION_BAD_RECORD');
   const { type, context, removed } = readPrefix(reader);
   const values = readHeaders(reader, context);
-  for (const value of values) readBody(reader, value, verify);
+  for (const value of values) readBody(reader, value, verify, takesOutline && hasOutline(values));
   reader.end();
   return removed === undefined ? { type, context, values } : { type, context, removed, values };
 }
@@ -202,9 +210,13 @@ function decode(bytes: Uint8Array, verify: boolean): DottedRecord {
  * accepted: comparing large values costs a fraction of computing their checksums.
  */
 export function decodeRecordBeside(held: DottedRecord, bytes: Uint8Array): DottedRecord {
-  const record = decode(bytes, false);
+  return verifiedBeside(held, decode(bytes, false));
+}
+
+/** Verifies the values of a record or outline that was decoded as trusted, and returns it. */
+export function verifiedBeside(held: DottedRecord | undefined, record: DottedRecord): DottedRecord {
   for (const value of record.values) {
-    if (value.bytes === undefined || held.values.some((each) => isSameValue(each, value))) continue;
+    if (value.bytes?.length !== value.lengthBytes || held?.values.some((each) => isSameValue(each, value))) continue;
     verifyValue(value as LiveValue);
   }
   return record;
@@ -223,19 +235,19 @@ function verifyValue({ bytes, checksum, delta }: LiveValue): void {
   if (delta) decodeDelta(bytes);
 }
 
-/**
- * What the first bytes of a trusted record say, if it is a string with one value. That value's bytes are left empty.
- * Undefined for other records, and if the header is longer.
- */
-export function decodeRecordHead(head: Uint8Array): DottedRecord | undefined {
+function hasOutline(values: readonly DottedValue[]): boolean {
+  const { lengthBytes, delta, collection } = values[0] as DottedValue;
+  return lengthBytes >= OMITTED_BYTES_MIN && values.length === 1 && !delta && collection === undefined;
+}
+
+/** The lengths of the outline that the bytes begin with, and of its value. Undefined if they begin with none. */
+export function readOutline(head: Uint8Array): Record<'length' | 'valueBytes', number> | undefined {
   const reader = new ByteReader(head, 'REPLICATION_BAD_RECORD');
   try {
-    const prefix = readPrefix(reader);
-    const values = readHeaders(reader, prefix.context);
-    const value = values[0] as MutableValue;
-    if (values.length > 1 || value.tombstone || value.delta || value.collection !== undefined) return undefined;
-    if (value.deadlines.length === 0 || reader.uint8() === BODY_HELD) value.bytes = reader.view(0);
-    return { ...prefix, values };
+    const values = readHeaders(reader, readPrefix(reader).context);
+    const { deadlines, lengthBytes } = values[0] as DottedValue;
+    if (!hasOutline(values) || (deadlines.length > 0 && reader.uint8() !== BODY_HELD)) return undefined;
+    return { length: reader.at, valueBytes: lengthBytes };
   } catch {
     // The caller reads the whole record, and finds out then if it is corrupt.
     return undefined;
@@ -353,13 +365,14 @@ function readExtensions(reader: ByteReader): Uint8Array {
   return bag;
 }
 
-function readBody(reader: ByteReader, value: MutableValue, verify: boolean): void {
+function readBody(reader: ByteReader, value: MutableValue, verify: boolean, mayEnd: boolean): void {
   if (value.tombstone) return;
   if (value.deadlines.length > 0) {
     const state = reader.uint8();
     if (state === BODY_STRIPPED && !value.delta) return;
     if (state !== BODY_HELD) reader.fail(`unknown state ${state} of a value's bytes`);
   }
-  value.bytes = reader.view(value.lengthBytes);
-  if (verify) verifyValue(value as LiveValue);
+  const isOmitted = mayEnd && reader.remaining === 0;
+  value.bytes = reader.view(isOmitted ? 0 : value.lengthBytes);
+  if (verify && !isOmitted) verifyValue(value as LiveValue);
 }

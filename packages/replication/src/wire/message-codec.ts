@@ -152,7 +152,9 @@ const scanned = structure<ScannedRecord>({ address: bytes, hash, live: flag, exp
 
 /** In the order of their types: messages are only ever appended. */
 const MESSAGES: Variants<
-  Exclude<Message, FetchMessage | ForwardBatchMessage> | Omit<FetchMessage, 'held'> | Omit<ForwardBatchMessage, 'held'>,
+  | Exclude<Message, FetchMessage | ForwardBatchMessage>
+  | Omit<FetchMessage, 'held' | 'takesOutlines'>
+  | Omit<ForwardBatchMessage, 'held'>,
   'kind'
 > = {
   forward: {
@@ -345,6 +347,8 @@ const CODECS = new Map(
 const EXTENSION_BYTES_MIN = 2;
 /** The tag of the extension with the `held` of a fetch or a forwarded batch. */
 const HELD_TAG = 1;
+/** The tag of the empty extension that stands for `takesOutlines`. */
+const OUTLINES_TAG = 2;
 const held = list(optional(bytes));
 
 /** The type of the frame that carries this message. */
@@ -358,10 +362,15 @@ export function encodeMessage(message: Message, hybridTime: HybridTime): Buffer 
   writer.uint64(hybridTime);
   (CODECS.get(messageType(message)) as Field<Message>).write(writer, message);
   const headers = message.kind === 'fetch' || message.kind === 'forward-batch' ? message.held : undefined;
-  writer.varint(headers === undefined ? 0 : 1);
+  const takesOutlines = message.kind === 'fetch' && message.takesOutlines === true;
+  writer.varint(Number(headers !== undefined) + Number(takesOutlines));
   if (headers !== undefined) {
     writer.varint(HELD_TAG);
     writer.sized(encode(held, headers));
+  }
+  if (takesOutlines) {
+    writer.varint(OUTLINES_TAG);
+    writer.varint(0);
   }
   return writer.finish();
 }
@@ -381,6 +390,7 @@ export function decodeMessage(type: number, payload: Uint8Array): { message: Mes
     const [tag, extension] = [reader.varint(), new ByteReader(reader.sized(), 'REPLICATION_BAD_MESSAGE')];
     if (tag === HELD_TAG && (message.kind === 'fetch' || message.kind === 'forward-batch'))
       message = { ...message, held: held.read(extension) };
+    else if (tag === OUTLINES_TAG && message.kind === 'fetch') message = { ...message, takesOutlines: true };
   }
   reader.end();
   return { message, hybridTime };

@@ -248,6 +248,8 @@ export interface FetchMessage extends BaseMessage<'fetch'> {
    * answer with an empty one.
    */
   readonly held?: readonly (Uint8Array | undefined)[];
+  /** The receiver may answer with outlines (records/outline.ts). */
+  readonly takesOutlines?: true;
 }
 
 /**

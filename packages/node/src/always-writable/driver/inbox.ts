@@ -178,7 +178,7 @@ export class Inbox {
         message.keys.slice(0, 1).map(({ address }) => address),
         0,
         answer,
-        spanReads(message),
+        { further: spanReads(message) },
       );
   }
 

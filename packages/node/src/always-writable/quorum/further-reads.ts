@@ -1,14 +1,8 @@
 /** What requests read beyond their own records, for the prefetch queue. */
 import { type Engine, KEY_BYTES_MAX } from '@kvd/lsm';
-import {
-  decodeTrustedRecord,
-  FAMILY,
-  prefixEnd,
-  type SlotSpan,
-  storageKey,
-  typeOfValue,
-  winner,
-} from '@kvd/replication';
+import { FAMILY, prefixEnd, type SlotSpan, storageKey, typeOfValue, winner } from '@kvd/replication';
+import { decodeOutline } from '@kvd/replication/internal';
+import { storedOutline } from '../replica/records/stored-outlines.ts';
 
 /** Each range is sought in every sorted run. */
 const COLLECTIONS_MAX = 64;
@@ -23,8 +17,8 @@ export function collectionReads(keyAddresses: readonly Uint8Array[]): FurtherRea
   return (engine) =>
     keyAddresses.slice(0, COLLECTIONS_MAX).flatMap((address) =>
       orNothing(() => {
-        const header = engine.getSync(storageKey(address, FAMILY.records));
-        const value = header && winner(decodeTrustedRecord(header), 0);
+        const header = storedOutline(engine, storageKey(address, FAMILY.records));
+        const value = header && winner(decodeOutline(header), 0);
         const type = value === undefined ? 'string' : typeOfValue(value);
         if (type === 'string') return [];
         const families = type === 'zset' ? [FAMILY.records, FAMILY.scores] : [FAMILY.records];

@@ -9,7 +9,7 @@
  * their senders down.
  */
 import { type Engine, KEY_BYTES_MAX } from '@kvd/lsm';
-import { FAMILY, slotOfAddress, storageKey } from '@kvd/replication';
+import { FAMILY, isElement, slotOfAddress, storageKey } from '@kvd/replication';
 import { isAddress } from '../replica/records/known-address.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import type { Timers } from '../../runtime/runtime.ts';
@@ -23,6 +23,13 @@ export const WAITING_BYTES_MAX = 16 * 1024 * 1024;
 const RECORD_BYTES = 4096;
 /** Searching the caches for more records of one request would hold the event loop. */
 const RECORDS_MAX = 1024;
+
+interface Loads {
+  /** False if the outlines of the keys are enough. */
+  readonly values?: boolean;
+  /** It is asked once the records are loaded. */
+  readonly further?: FurtherReads;
+}
 
 interface Waiting {
   readonly run: () => void;
@@ -61,9 +68,13 @@ export class PrefetchQueue {
 
   /**
    * Call it within an event. `run` is called once, within an event. `valueBytes`: the size of the request's values.
-   * `further` is asked once the records are loaded.
    */
-  add(addresses: readonly Uint8Array[], valueBytes: number, run: () => void, further?: FurtherReads): void {
+  add(
+    addresses: readonly Uint8Array[],
+    valueBytes: number,
+    run: () => void,
+    { values = true, further }: Loads = {},
+  ): void {
     const valid = addresses.filter((address) => address.length < KEY_BYTES_MAX && isAddress(address));
     const keys = valid.slice(0, RECORDS_MAX).map((address) => storageKey(address, FAMILY.records));
     const slots = new Set(valid.map((address) => slotOfAddress(address)));
@@ -79,7 +90,8 @@ export class PrefetchQueue {
     }
     this.#waiting.add(request);
     this.#bytes += bytes;
-    this.#engine.prefetch(keys, () => this.#loadFurther(request, further));
+    // Elements have no outlines.
+    this.#engine.prefetch(keys, () => this.#loadFurther(request, further), { values: values || valid.some(isElement) });
     this.#runOverdue();
   }
 

@@ -40,7 +40,7 @@ export class ReplicaRequests {
     if (!prefetches.isNeeded || message.purpose === 'handoff' || message.purpose === 'exchange')
       return this.#replicate(from, message);
     const bytes = message.items.reduce((sum, { record }) => sum + record.length, 0);
-    prefetches.add(message.items.flatMap(addressesIn), bytes, () => this.#replicate(from, message));
+    prefetches.add(message.items.flatMap(addressesIn), bytes, () => this.#replicate(from, message), { values: false });
   }
 
   #replicate(from: string, message: ReplicateMessage): void {
@@ -78,19 +78,20 @@ export class ReplicaRequests {
 
   fetch(from: string, message: FetchMessage): void {
     const { prefetches } = this.#deps;
-    if (prefetches.isNeeded) prefetches.add(message.addresses, 0, () => this.#fetch(from, message));
-    else this.#fetch(from, message);
+    if (!prefetches.isNeeded) return this.#fetch(from, message);
+    const values = !message.takesOutlines && message.held === undefined;
+    prefetches.add(message.addresses, 0, () => this.#fetch(from, message), { values });
   }
 
   /** A strict reader sees only what has reached the disk. */
   #fetch(from: string, message: FetchMessage): void {
-    const { stream, header, addresses, durability, isBatch, held } = message;
+    const { stream, header, addresses, durability, isBatch } = message;
     if (!this.#deps.replica.longWrites.isIdle && this.#waitsForLongWrite(from, message)) return;
     const { status, reason, role, doubt, records } = this.#deps.replica.fetch(
       addresses,
       header.ringEpoch,
       isBatch,
-      held,
+      message,
     );
     const isFenced = status === 'ok' && this.#deps.status.isSlow(from) && this.#isFenced(from, addresses);
     const reply = {

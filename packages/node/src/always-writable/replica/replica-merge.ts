@@ -8,7 +8,6 @@ import { type Durability, WriteBatch } from '@kvd/lsm';
 import {
   decodeBundle,
   decodeRecord,
-  decodeRecordBeside,
   decodeRecordContext,
   type DottedRecord,
   encodeRecord,
@@ -28,7 +27,17 @@ import {
   wallMsOf,
   type WatchedState,
 } from '@kvd/replication';
-import { asBuffer, PlainRecord, sizeOfBundle } from '@kvd/replication/internal';
+import {
+  asBuffer,
+  PlainRecord,
+  sizeOfBundle,
+  decodeOutline,
+  hasOmitted,
+  isOutline,
+  NO_VALUE,
+  verifiedBeside,
+  withValuesOf,
+} from '@kvd/replication/internal';
 import { removedIn } from './collections/visibility.ts';
 import { hasChanged, isConflict, type Writer, writerOfResumed } from './conflicts.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
@@ -248,9 +257,12 @@ export class ReplicaMerge {
     const { placement } = this.#deps;
     const isHolder = placement.holds(slot);
     if (hintFor === undefined ? !isHolder : !placement.isHolder(slot, hintFor)) return 'not-owner';
+    if (hintFor !== undefined && isOutline(record)) return NO_VALUE;
     if (!isHolder) this.#checkHint(batch, address, record);
-    else if (hasReceipt) this.#mergeInto(batch, address, record);
-    else this.#mergeWithoutReceipt(batch, address, record);
+    else if (
+      !(hasReceipt ? this.#mergeInto(batch, address, record) : this.#mergeWithoutReceipt(batch, address, record))
+    )
+      return NO_VALUE;
     if (hintFor !== undefined) this.#store.putHint(batch, hintFor, address, record);
     return '';
   }
@@ -269,10 +281,11 @@ export class ReplicaMerge {
       return '';
     }
     if (receipt !== undefined && this.#writer !== undefined)
-      this.#writer = writerOfResumed(this.#writer, () => items.map(({ record }) => decodeRecord(record)));
+      this.#writer = writerOfResumed(this.#writer, () => items.map(({ record }) => decodeOutline(record)));
     if (watched.some((key) => this.#hasChanged(key))) this.#isOvertaken = true;
     expectBytes(batch, bundle.record.length);
     if (this.#onLogged !== undefined && coordinator !== undefined && items.every((item) => isPartOf(bundle, item))) {
+      if (items.some(this.#lacksValue, this)) return NO_VALUE;
       logBundle(this.#deps.databases, batch, bundle);
       const conclude = (): void => receipt && this.#keepReceipt(coordinator, receipt, bundle);
       this.#onLogged({ items, writer: this.#writer, hasReceipt: receipt !== undefined, conclude });
@@ -294,6 +307,12 @@ export class ReplicaMerge {
     return refusal;
   }
 
+  #lacksValue({ address, record }: ReplicaItem): boolean {
+    if (isElement(address) || !isOutline(record)) return false;
+    const held = this.#store.held(address, true, undefined, 'outline');
+    return withValuesOf(held && this.#store.decode(address, held), decodeOutline(record)) === undefined;
+  }
+
   #keepReceipt(coordinator: string, receipt: Receipt, bundle: ReplicaItem): void {
     const { receipts } = this.#store;
     const slot = slotOfAddress(bundle.address);
@@ -305,7 +324,7 @@ export class ReplicaMerge {
   /** Whether another coordinator has changed a key that the incoming transaction has watched. */
   #hasChanged({ address, context }: WatchedState): boolean {
     const writer = this.#writer;
-    const held = writer && this.#store.held(address, true);
+    const held = writer && this.#store.held(address, true, undefined, 'outline');
     if (writer === undefined || held === undefined) return false;
     return hasChanged(this.#store.decode(address, held), VersionVector.decode(context), writer);
   }
@@ -319,47 +338,60 @@ export class ReplicaMerge {
     this.#store.checkTenure(batch, slotOfAddress(address), mine, theirs);
   }
 
-  #mergeWithoutReceipt(batch: WriteBatch, address: Uint8Array, incoming: Uint8Array): void {
+  #mergeWithoutReceipt(batch: WriteBatch, address: Uint8Array, incoming: Uint8Array): boolean {
     const { count } = batch;
-    this.#mergeInto(batch, address, incoming);
+    const isMerged = this.#mergeInto(batch, address, incoming);
     if (batch.count > count) this.#store.receipts.changed(address);
+    return isMerged;
   }
 
-  /** Puts the merge of what is held and what came into the batch; leaves it empty when nothing changes. */
-  #mergeInto(batch: WriteBatch, address: Uint8Array, incoming: Uint8Array): void {
+  /**
+   * Puts the merge of what is held and what came into the batch; leaves it empty when nothing changes. Returns false if
+   * an outline has come, and its value is not held.
+   */
+  #mergeInto(batch: WriteBatch, address: Uint8Array, incoming: Uint8Array): boolean {
     this.#store.counters.merges++;
-    const stored = this.#store.held(address, true, TRANSIENT);
+    const stored = this.#store.held(address, true, TRANSIENT, 'outline');
     const isReplaced = this.#supersedes(incoming, stored) && this.#replace(batch, address, stored);
     this.#incoming.release();
     this.#held.release();
-    if (isReplaced) return;
+    if (isReplaced) return true;
     const held = stored && retained(stored);
     if (held?.equals(incoming)) {
       this.#store.counters.mergesWithoutChange++;
-      return;
+      return true;
     }
     const mine = held === undefined ? undefined : this.#store.decode(address, held);
     const known = mine === undefined || this.#store.mayForget(address, mine) ? undefined : this.#store.present(mine);
-    const came = mine === undefined ? decodeRecord(incoming) : decodeRecordBeside(mine, incoming);
+    const came = verifiedBeside(mine, decodeOutline(incoming));
     const theirs = this.#store.notRemoved(address, mine === undefined ? came : this.#store.present(came));
-    const bytes = theirs === undefined || theirs === came ? incoming : encodeRecord(theirs);
     if (theirs === undefined || (known === undefined && this.#store.isForgotten(theirs))) {
       this.#store.counters.mergesWithoutChange++;
-      return;
+      return true;
     }
+    const joined = this.#deps.rules.mergeIncoming(address, known, theirs, this.#deps.clock.passedMs());
+    const merged = hasOmitted(joined) ? this.#completed(address, mine, joined) : joined;
+    if (merged === undefined) return false;
     this.#store.noteOthers(slotOfAddress(address), theirs);
     this.#store.checkTenure(batch, slotOfAddress(address), mine, theirs);
     if (known !== undefined && this.#isConflict(address, theirs, known)) this.#isOvertaken = true;
     this.#reportForeign(address, theirs, known);
-    const state = this.#deps.rules.mergeBytes(address, known, theirs, { bytes, nowMs: this.#deps.clock.passedMs() });
-    if (held?.equals(state)) this.#store.counters.mergesWithoutChange++;
+    const state = merged === came ? incoming : encodeRecord(merged);
+    // An outline has the checksum of its value, so a record that begins with it is the stored one.
+    if (held?.equals(state.subarray(0, held.length))) this.#store.counters.mergesWithoutChange++;
     else
       this.#deps.keeper.put(batch, address, held, state, {
         before: mine,
         state: state === incoming ? came : undefined,
       });
     if (known?.values.some(isExpiredHeader) && this.#isBack(address, known)) this.#store.events.onBehind(address);
-    if (held !== undefined && state.length < held.length) batch.countAsDeletes();
+    return true;
+  }
+
+  /** A merged record with omitted bytes, as it can be stored. Undefined if this node lacks those bytes. */
+  #completed(address: Uint8Array, mine: DottedRecord | undefined, merged: DottedRecord): DottedRecord | undefined {
+    const record = withValuesOf(mine, merged);
+    return record !== undefined && record.values.length > 1 ? this.#store.withValue(address, record) : record;
   }
 
   #isConflict(address: Uint8Array, incoming: DottedRecord, held: DottedRecord): boolean {
@@ -376,7 +408,7 @@ export class ReplicaMerge {
     const incoming = this.#incoming;
     if (!incoming.read(bytes)) return false;
     if (held !== undefined) {
-      if (!this.#held.read(held) || !incoming.supersedes(this.#held)) return false;
+      if (!this.#held.read(held, true) || !incoming.supersedes(this.#held)) return false;
       // An old record may have to lose its former actors.
       if (incoming.actors > 1 && incoming.hybridTime < this.#deps.stable()) return false;
     }
@@ -401,7 +433,6 @@ export class ReplicaMerge {
     if (state === undefined) this.#store.events.onForeign(address);
     else if (this.#writer === undefined) this.#reportForeign(address, state);
     keeper.putPlain(batch, address, held && this.#held, incoming, state && { before: undefined, state });
-    if (held !== undefined && bytes.length < held.length) batch.countAsDeletes();
     return true;
   }
 

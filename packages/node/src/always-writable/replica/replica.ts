@@ -17,8 +17,9 @@ import {
   slotOfAddress,
   type SlotsOfRun,
   type FetchMessage,
+  isElement,
 } from '@kvd/replication';
-import { MIXED, headerToCheck, unlessHeld } from '@kvd/replication/internal';
+import { MIXED, headerToCheck, unlessHeld, isOutline, OMITTED_BYTES_MIN, outlineIn } from '@kvd/replication/internal';
 import type { ReplicaDependencies } from './dependencies.ts';
 import { LongWrites } from './long-writes/long-writes.ts';
 import { type AddressProblem, addressProblem } from './records/known-address.ts';
@@ -97,7 +98,7 @@ export class Replica {
     addresses: readonly Uint8Array[],
     ringEpoch: number = Number.POSITIVE_INFINITY,
     isBatch = false,
-    headers?: FetchMessage['held'],
+    { held: headers, takesOutlines }: Pick<FetchMessage, 'held' | 'takesOutlines'> = {},
   ): Omit<FetchReplyMessage, 'kind' | 'stream'> {
     this.counters.fetches++;
     const [first] = addresses;
@@ -114,10 +115,11 @@ export class Replica {
     try {
       for (let at = 0; at < addresses.length; at++) {
         const address = addresses[at] as Uint8Array;
-        const held = this.store.held(address, standing !== 'fallback');
+        const header = headers?.[at];
+        const mayOmit = standing === 'owner' && (takesOutlines || header !== undefined);
+        const held = mayOmit ? this.#shortest(address, header) : this.store.held(address, standing !== 'fallback');
         if (isKeepAliveDue(at + 1, held ?? NOTHING)) this.#deps.scheduler.keepAlive();
         const record = shown.doubt ? recentBytes(held, this.store.doubtedBefore(slotOfAddress(address))) : held;
-        const header = headers?.[at];
         records[at] = record && header ? unlessHeld(record, header) : record;
         bytes += held?.length ?? 0;
         if (isBatch && bytes > BATCH_REPLY_BYTES_MAX) return refusedFetch(MIXED);
@@ -130,12 +132,21 @@ export class Replica {
     return { status: 'ok', reason: '', role: shown.role, doubt: shown.doubt, records };
   }
 
+  /** The record's outline, unless the coordinator has another header and so needs the value. */
+  #shortest(address: Uint8Array, header: Uint8Array | undefined): Buffer | undefined {
+    const held = this.store.held(address, true, undefined, 'outline');
+    if (held === undefined) return undefined;
+    if (header !== undefined) return unlessHeld(held, header) === held ? this.store.held(address, true) : held;
+    // An earlier release has stored this value without a head. Equal records must give equal answers.
+    return (held.length > OMITTED_BYTES_MIN ? outlineIn(held) : undefined) ?? held;
+  }
+
   /** For the `held` of a pre-read. The request itself reports an unreadable record. */
   headerToCheck(address: Uint8Array): Uint8Array | undefined {
     try {
-      const record = this.store.read(address, TRANSIENT);
+      const record = this.store.read(address, TRANSIENT, 'outline');
       if (record !== undefined && isKeepAliveDue(1, record)) this.#deps.scheduler.keepAlive();
-      return headerToCheck(record);
+      return headerToCheck(record, record !== undefined && !isElement(address) && isOutline(record));
     } catch {
       return undefined;
     }

@@ -37,7 +37,7 @@ import {
   type WriteOperation,
   type PutOperation,
 } from '@kvd/replication';
-import { WHY_OVERTAKEN, MADE, PlainRecord, timeOfWrite } from '@kvd/replication/internal';
+import { WHY_OVERTAKEN, MADE, PlainRecord, timeOfWrite, needsNoValue, hasOmitted } from '@kvd/replication/internal';
 import { Refused } from '@kvd/redis';
 import { isOfPipeline, MOVE_FROM } from '../../requests/internal-operations.ts';
 import { hasHeader } from './collections/visibility.ts';
@@ -188,7 +188,8 @@ export class WriteRunner {
 
   #runOperation(request: Planned, batch: WriteBatch): Ran {
     const isHolder = this.#deps.placement.holds(request.slot);
-    const stored = this.#store.held(request.address, isHolder, TRANSIENT);
+    const extent = needsNoValue(request.operation) ? 'outline' : 'whole';
+    const stored = this.#store.held(request.address, isHolder, TRANSIENT, extent);
     if (isHolder && this.#mayOverwrite(request, stored)) return this.#overwrite(request, stored, batch);
     const held = stored && retained(stored);
     const mine = held === undefined ? undefined : this.#store.decode(request.address, held);
@@ -211,11 +212,24 @@ export class WriteRunner {
       records.replace(records.key(request.address), record);
       return { state: this.#putChanges(batch, request, records.changes()), context, result, keyExisted, ranAtMs };
     }
-    const state = record === undefined ? newlySeen(request, held, found) : encodeRecord(record);
-    if (state !== undefined && isHolder) this.#storeAsOwner(batch, request, held, state, { before: mine, state: now });
+    const changed = record ?? newlySeen(request, held, found);
+    const sent = changed && this.#toSend(request, changed);
+    const state = sent && encodeRecord(sent);
+    if (state !== undefined && isHolder) this.#storeAsOwner(batch, request, held, state, { before: mine, state: sent });
     else if (state !== undefined) this.#storeAsFallback(batch, request, state);
     return { state, context, result, keyExisted, ranAtMs };
   }
+
+  /** The record as it is stored and replicated. It gets its value back if it cannot stay an outline. */
+  #toSend(request: Planned, record: DottedRecord): DottedRecord {
+    if (!hasOmitted(record)) return record;
+    const mayStay = record.values.length === 1 && this.#sendsOutline(request);
+    return mayStay ? record : this.#store.withValue(request.address, record);
+  }
+
+  /** A trace shows whole records. */
+  readonly #sendsOutline = ({ batch }: Planned): boolean =>
+    this.#deps.sendsOutlines() && !batch?.request.header.traceId;
 
   /** Whether the write replaces a plain string with another one, so that nothing has to be merged. Sets `#old`. */
   #mayOverwrite({ operation, seen, sending }: Planned, held: Buffer | undefined): boolean {
@@ -227,7 +241,7 @@ export class WriteRunner {
     )
       return false;
     if (held === undefined) this.#old.readAbsent();
-    return held === undefined || (this.#old.read(held) && this.#old.mayOverwrite(this.#deps.stable()));
+    return held === undefined || (this.#old.read(held, true) && this.#old.mayOverwrite(this.#deps.stable()));
   }
 
   #overwrite(request: Planned, held: Buffer | undefined, batch: WriteBatch): Ran {
@@ -241,7 +255,6 @@ export class WriteRunner {
     this.#new.read(state);
     for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, state);
     keeper.putPlain(batch, address, held && old, this.#new);
-    if (held !== undefined && state.length < held.length) batch.countAsDeletes();
     return { state, context: this.#new.context(), result: held ? REPLACED : MADE, keyExisted: held !== undefined };
   }
 
@@ -305,6 +318,7 @@ export class WriteRunner {
         sizes: this.#deps.longWriteSizes,
         limits,
         isUncounted,
+        sendsOutline: this.#sendsOutline,
         mayRepeatOn: this.#mayRepeatOn(request),
       },
       request,
@@ -431,7 +445,6 @@ export class WriteRunner {
         if (isKeepAliveDue(++count, record)) this.#deps.scheduler.keepAlive();
         for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, record);
         keeper.put(batch, address, held, record, known);
-        if (held !== undefined && record.length < held.length) batch.countAsDeletes();
       }
     };
     expectBytes(
@@ -457,7 +470,7 @@ export class WriteRunner {
       for (const item of itemsOf({ address, record })) {
         const theirs = decodeRecord(item.record);
         if (this.#store.isForgotten(theirs)) continue;
-        const held = this.#store.held(item.address, true);
+        const held = this.#store.held(item.address, true, undefined, 'outline');
         const mine = held === undefined ? undefined : this.#store.decode(item.address, held);
         this.#store.noteOthers(slot, theirs);
         this.#store.checkTenure(batch, slot, mine, theirs);
@@ -514,7 +527,6 @@ export class WriteRunner {
   ): void {
     for (const target of hintTargets(request)) this.#store.putHint(batch, target, request.address, state);
     if (!held?.equals(state)) this.#deps.keeper.put(batch, request.address, held, state, known);
-    if (held !== undefined && state.length < held.length) batch.countAsDeletes();
   }
 
   #storeAsFallback(batch: WriteBatch, request: Planned, state: Buffer): void {
@@ -536,11 +548,14 @@ export class WriteRunner {
  * before the client is answered. Strict mode does this for everything that an answer relies on, because a value held by
  * only one owner may still be lost.
  */
-function newlySeen(request: Planned, held: Uint8Array | undefined, base: DottedRecord | undefined): Buffer | undefined {
+function newlySeen(
+  request: Planned,
+  held: Uint8Array | undefined,
+  base: DottedRecord | undefined,
+): DottedRecord | undefined {
   if (base === undefined || (request.seen.length === 0 && !isStrict(request))) return undefined;
-  const state = encodeRecord(base);
-  const isHeld = !isStrict(request) && held !== undefined && state.equals(held);
-  return isHeld ? undefined : state;
+  const isHeld = !isStrict(request) && held !== undefined && encodeRecord(base).equals(held);
+  return isHeld ? undefined : base;
 }
 
 /** A record from another data centre is not passed on to a third. */

@@ -6,7 +6,7 @@ import type { Call } from '../command-spec.ts';
 import { READ_RECORDS, recordsIn, SEEN_LIVE } from '../execution/internal-commands.ts';
 import { scatter, type Settled } from '../common/scatter.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
-import { areOneKey, consistencyOf, readRecord, spansDatacenters } from '../common/records.ts';
+import { areOneKey, consistencyOf, readOutline, spansDatacenters } from '../common/records.ts';
 import { orElse, runThere } from '../execution/at-coordinator.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
 
@@ -63,7 +63,7 @@ export function findLive(
   settled: Settled<readonly (readonly Buffer[])[]>,
 ): void {
   const readOne = (i: number, done: Settled<readonly Buffer[]>): void =>
-    readRecord(call, consistency, keys[i] as Buffer, (record, failed) => {
+    readOutline(call, consistency, keys[i] as Buffer, (record, failed) => {
       const isThere = record !== undefined && isLive(record, call.services.nowMs());
       done(isThere ? [keys[i] as Buffer, Buffer.from(encodeSeen(seenIn(record)))] : [], failed);
     });

@@ -3,7 +3,7 @@ import { exists, mget, OK, REPLY_BYTES_MAX, replyTooLarge, type RespValue, wrong
 import { encodeSeen, isLive, seenIn } from '@kvd/replication';
 import { blindPut, DELETE_HELD } from '../../always-writable/replica/transactions/touched-record.ts';
 import type { Call } from '../command-spec.ts';
-import { keyProblem, operate, readRecord, sizeProblem } from '../common/records.ts';
+import { keyProblem, operate, readOutline, sizeProblem, OUTLINE } from '../common/records.ts';
 import { readAtEntry } from '../execution/at-entry.ts';
 import { writeAtomically, type WriteOne } from './atomic-writes.ts';
 import { runBySlot, summed } from './by-slot.ts';
@@ -44,7 +44,7 @@ const deleteOne: WriteOne = (call, consistency, at, settled) => {
   const key = call.args[at] as Buffer;
   operate(call, consistency, key, DELETE_HELD, (outcome, failed) => {
     if (outcome === undefined || outcome.result.applied) return settled(outcome !== undefined, failed);
-    readRecord(call, consistency, key, (record, unread) => {
+    readOutline(call, consistency, key, (record, unread) => {
       if (record === undefined || !isLive(record, call.services.nowMs())) return settled(false, unread);
       const seen = { ...DELETE_HELD, supersedes: encodeSeen(seenIn(record)) };
       operate(call, consistency, key, seen, (again, unwritten) => settled(again?.result.applied, unwritten));
@@ -61,6 +61,6 @@ export function delBySlot(call: Call): void {
 }
 
 export function existsBySlot(call: Call): void {
-  const runGroup = (group: Call, keys: readonly Buffer[]): void => readAtEntry(group, exists, keys);
+  const runGroup = (group: Call, keys: readonly Buffer[]): void => readAtEntry(group, exists, keys, OUTLINE);
   runBySlot(call, { width: 1, isWrite: false, runGroup, ...summed() });
 }

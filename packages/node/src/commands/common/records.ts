@@ -7,7 +7,7 @@ import type {
   WriteOperation,
   WriteOutcome,
 } from '@kvd/replication';
-import { decodeRecordContext, decodeSeen, decodeTrustedRecord, VersionVector } from '@kvd/replication';
+import { decodeRecordContext, decodeSeen, VersionVector } from '@kvd/replication';
 import { errorOf, failure, type RespValue, valueTooLarge } from '@kvd/redis';
 import { textOf } from '../../messaging/broker.ts';
 import type { RequestOptions } from '../../requests/request.ts';
@@ -19,6 +19,10 @@ import { CLIENT_GONE, keyTooLarge, NOT_HERE_YET, readFailed, replyOfError, write
 import type { Settled } from './scatter.ts';
 import type { NodeServices } from '../../services/services.ts';
 import { scopeOf } from '../../keyspaces/consistency.ts';
+import { decodeOutline } from '@kvd/replication/internal';
+
+/** The options of a read that needs no value. */
+export const OUTLINE: RequestOptions = { takesOutline: true };
 
 /** The command's consistency for a key, or for the default keyspace if no key is given; or the error for the client. */
 export function consistencyOf(call: Call, key?: Buffer): Consistency | { readonly refusal: RespValue } {
@@ -122,31 +126,50 @@ export function operate(
 }
 
 /** Reads the key's encoded record. Behind KVD.LOCAL it is the one that this node holds. */
-export function readBytes(call: Call, consistency: Consistency, key: Buffer, settled: Settled<Uint8Array>): void {
+export function readBytes(
+  call: Call,
+  consistency: Consistency,
+  key: Buffer,
+  settled: Settled<Uint8Array>,
+  options?: RequestOptions,
+): void {
   const problem = keyProblem(key);
   if (problem !== undefined) return settled(undefined, problem);
   if (call.local) {
     const held = call.services.readLocal(key);
     return settled(held ?? undefined, held === null ? NOT_HERE_YET : undefined);
   }
-  sendRead(call, key, consistency, (outcome) => {
+  const done = (outcome: ReadOutcome): void => {
     if (outcome.status !== 'ok') return settled(undefined, readFailed(outcome));
     noteIfWatched(call, key, outcome.record);
     settled(outcome.record);
-  });
+  };
+  sendRead(call, key, consistency, done, options);
 }
 
 /** Like `readBytes`, but decodes the record. */
-export function readRecord(call: Call, consistency: Consistency, key: Buffer, settled: Settled<DottedRecord>): void {
-  readBytes(call, consistency, key, (bytes, failed) => {
+export function readRecord(
+  call: Call,
+  consistency: Consistency,
+  key: Buffer,
+  settled: Settled<DottedRecord>,
+  options?: RequestOptions,
+): void {
+  const decode: Settled<Uint8Array> = (bytes, failed) => {
     let record: DottedRecord | undefined;
     try {
-      record = bytes && decodeTrustedRecord(bytes);
+      record = bytes && decodeOutline(bytes);
     } catch (error) {
       return settled(undefined, replyOfError(error));
     }
     settled(record, failed);
-  });
+  };
+  readBytes(call, consistency, key, decode, options);
+}
+
+/** Like `readRecord`, but a large string may lack its bytes. */
+export function readOutline(call: Call, consistency: Consistency, key: Buffer, settled: Settled<DottedRecord>): void {
+  readRecord(call, consistency, key, settled, OUTLINE);
 }
 
 export function noteIfWatched(call: Call, key: Buffer, record: Uint8Array | undefined): void {

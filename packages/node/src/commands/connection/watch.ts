@@ -1,13 +1,13 @@
 /** WATCH and UNWATCH, and what EXEC needs to know of the watched keys. */
-import { decodeRecord, type SeenKey, shownUntilMs, VersionVector } from '@kvd/replication';
-import { addressOfKey } from '@kvd/replication/internal';
+import { type ReadOutcome, type SeenKey, shownUntilMs, VersionVector } from '@kvd/replication';
+import { addressOfKey, decodeOutline } from '@kvd/replication/internal';
 import { failure, OK, ONE_KEY, type RespValue } from '@kvd/redis';
 import type { Request } from '../../consistent/protocol.ts';
 import { shardOfKey, shardsOf, slotIn } from '../../keyspaces/database-layout.ts';
 import type { WatchedKey } from '../../sessions/watched-key.ts';
 import { SHORT_OF_MEMORY } from '../../resources/request-budget.ts';
 import type { Call, CommandSpec } from '../command-spec.ts';
-import { consistencyOf, keyProblem, sendRead } from '../common/records.ts';
+import { consistencyOf, keyProblem, sendRead, OUTLINE } from '../common/records.ts';
 import { readFailed } from '../common/reply-errors.ts';
 import { scatter } from '../common/scatter.ts';
 import { toLeaders } from '../consistent/requests.ts';
@@ -51,15 +51,16 @@ function watch(call: Call, keys: readonly WatchedKey[]): void {
       if (problem !== undefined) return settled(undefined, problem);
       const consistency = consistencyOf(call, key);
       if ('refusal' in consistency) return settled(undefined, consistency.refusal);
-      sendRead(call, key, consistency, (outcome) => {
+      const note = (outcome: ReadOutcome): void => {
         if (outcome.status !== 'ok') return settled(undefined, readFailed(outcome));
-        const record = outcome.record && decodeRecord(outcome.record);
+        const record = outcome.record && decodeOutline(outcome.record);
         const untilMs = record === undefined ? 0 : shownUntilMs(record);
         watched.noteRead(record?.context ?? VersionVector.EMPTY);
         watched.untilMs = untilMs > services.nowMs() ? untilMs : 0;
         watched.isSeen = true;
         settled(true);
-      });
+      };
+      sendRead(call, key, consistency, note, OUTLINE);
     },
     (_, failed) => call.reply(failed ?? OK),
     { mayRepeat: true },

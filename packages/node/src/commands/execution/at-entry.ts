@@ -20,15 +20,18 @@ import {
   readBytes,
   sendRead,
   spansDatacenters,
+  OUTLINE,
 } from '../common/records.ts';
 import type { Call, CommandSpec, Handler } from '../command-spec.ts';
 import { noteLookup } from './cache-use.ts';
-import { READ_RECORDS, recordsIn } from './internal-commands.ts';
+import { READ_RECORDS, recordsIn, READ_OUTLINES } from './internal-commands.ts';
+import type { RequestOptions } from '../../requests/request.ts';
 import { scatter, type Settled } from '../common/scatter.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 import { readFailed, replyFrom } from '../common/reply-errors.ts';
 import { elementView, type EncodedRecords, RecordView } from './record-view.ts';
 import { argumentProblem, atCoordinator, orElse, runOneThere } from './at-coordinator.ts';
+import { OUTLINES_VERSION } from '../../always-writable/replica/records/stored-outlines.ts';
 
 const EXISTS = Buffer.from('EXISTS');
 
@@ -44,14 +47,14 @@ export function atEntry(spec: CommandSpec, read: Read): CommandSpec {
     const key = call.args[1] as Buffer;
     const consistency = consistencyOf(call, key);
     if (call.local || 'refusal' in consistency || keyProblem(key) !== undefined) readAtEntry(call, read, [key]);
-    else sendRead(call, key, consistency, answer.bind(call));
+    else sendRead(call, key, consistency, answer.bind(call), spec.needsNoValue ? OUTLINE : undefined);
   };
   return { ...spec, local: true, handler };
 }
 
 /** `keys` must share a slot and a keyspace. */
-export function readAtEntry(call: Call, read: Read, keys: readonly Buffer[]): void {
-  readRecords(call, keys, (records, failed) =>
+export function readAtEntry(call: Call, read: Read, keys: readonly Buffer[], options?: RequestOptions): void {
+  readRecords(call, { keys, options }, (records, failed) =>
     records === undefined
       ? call.reply(failed as RespValue)
       : replyFromView(call, read, new RecordView(call, records, keys), keys),
@@ -113,51 +116,63 @@ function confirmCollections(call: Call, read: Read, keys: readonly Buffer[], rep
   });
 }
 
+interface WantedRecords {
+  readonly keys: readonly Buffer[];
+  readonly options: RequestOptions | undefined;
+}
+
 /**
  * Reads the records of keys that share a slot and a keyspace, at one moment. If no owner can do that, or the records are
  * too large for one request, `otherwise` is called. By default it reads the keys separately.
  */
 export function readRecords(
   call: Call,
-  keys: readonly Buffer[],
+  { keys, options }: WantedRecords,
   settled: Settled<EncodedRecords>,
-  otherwise = readSeparately,
+  otherwise = (): void => readSeparately(call, { keys, options }, settled),
 ): void {
   const { services, session } = call;
   const first = keys[0] as Buffer;
   const consistency = consistencyOf(call, first);
   if ('refusal' in consistency) return settled(undefined, consistency.refusal);
   if (areOneKey(keys)) {
-    return readBytes(call, consistency, first, (record, failed) =>
-      settled(failed === undefined ? keys.map(() => record) : undefined, failed),
-    );
+    const forAll: Settled<Uint8Array> = (record, failed) =>
+      settled(failed === undefined ? keys.map(() => record) : undefined, failed);
+    return readBytes(call, consistency, first, forAll, options);
   }
-  if (call.local || spansDatacenters(services, consistency)) return otherwise(call, keys, settled);
-  const recover = orElse(() => otherwise(call, keys, settled), consistency.mode === 'sloppy');
+  if (call.local || spansDatacenters(services, consistency)) return otherwise();
+  const recover = orElse(otherwise, consistency.mode === 'sloppy');
   const madeIn = { generation: services.generation() };
-  const request = { commands: [[READ_RECORDS, ...keys]], keys, isReadOnly: true, options: { madeIn }, recover };
+  const name = options?.takesOutline && services.versions.lowest >= OUTLINES_VERSION ? READ_OUTLINES : READ_RECORDS;
+  const request = { commands: [[name, ...keys]], keys, isReadOnly: true, options: { madeIn }, recover };
   runOneThere(call, request, (reply) => {
     if (errorOf(reply) !== undefined) return settled(undefined, reply);
     const records = recordsIn(reply);
     const isStale = keys.some(
       (key, i) => session.causal?.observe(services, madeIn.generation, key, records[i]) === false,
     );
-    if (isStale) return otherwise(call, keys, settled);
+    if (isStale) return otherwise();
     for (const [i, key] of keys.entries()) noteIfWatched(call, key, records[i]);
     settled(records);
   });
 }
 
 /** Reads each key from R replicas. */
-function readSeparately(call: Call, keys: readonly Buffer[], settled: Settled<EncodedRecords>): void {
+function readSeparately(call: Call, { keys, options }: WantedRecords, settled: Settled<EncodedRecords>): void {
   const consistency = consistencyOf(call, keys[0]);
   if ('refusal' in consistency) return settled(undefined, consistency.refusal);
   let bytes = 0;
   const readOne = (i: number, done: Settled<Uint8Array>): void =>
-    readBytes(call, consistency, keys[i] as Buffer, (record, failed) => {
-      bytes += record?.length ?? 0;
-      done(record, bytes > 2 * REPLY_BYTES_MAX ? replyTooLarge(REPLY_BYTES_MAX) : failed);
-    });
+    readBytes(
+      call,
+      consistency,
+      keys[i] as Buffer,
+      (record, failed) => {
+        bytes += record?.length ?? 0;
+        done(record, bytes > 2 * REPLY_BYTES_MAX ? replyTooLarge(REPLY_BYTES_MAX) : failed);
+      },
+      options,
+    );
   const finish = (records: EncodedRecords, failed: RespValue | undefined): void =>
     settled(failed === undefined ? records : undefined, failed);
   scatter(call.services.scheduler, keys.length, readOne, finish, { mayRepeat: true });

@@ -306,12 +306,14 @@ export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): 
   const keys = new Map<string, Uint8Array>();
   let hasWhole = false;
   let isTaking = false;
+  let needsValues = false;
   for (const command of commands) {
     const { args } = unwrapped(argumentsOf(command));
     const spec = internalSpec(args) ?? resolve(args).spec;
     if (spec === undefined || isPublish(spec)) continue;
     const isWhole = spec.elementsOf === undefined;
     hasWhole ||= isWhole;
+    needsValues ||= !spec.needsNoValue;
     isTaking ||= isWhole && TAKES.every((flag) => spec.keyFlags?.includes(flag) === true);
     for (const key of keysOf(spec, args)) {
       const text = key.toString('latin1');
@@ -330,5 +332,5 @@ export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): 
   }
   // A transaction that reads a whole collection runs only on a node that is not behind on any of its keys (write-runner.ts).
   const collections = hasWhole ? [...keys.values()] : [];
-  return { records: [...records.values()], collections, isTaking, hasScripts: commands.some(isShipped) };
+  return { records: [...records.values()], collections, isTaking, needsValues, hasScripts: commands.some(isShipped) };
 }

@@ -77,6 +77,8 @@ import { declaredKeys, REPLY_ERROR, SHIPPED_COUNT_AT } from '../scripts/shipping
 export const NEXT_PIECE = 'next-piece';
 /** `read-records key …` replies with the encoded record of each key, empty if there is none. */
 export const READ_RECORDS: Buffer = Buffer.from('read-records');
+/** The same, with outlines in place of the records of large strings. */
+export const READ_OUTLINES: Buffer = Buffer.from('read-outlines');
 /** `seen-live key context …` names values that other replicas hold, so that a later DEL removes them too. */
 export const SEEN_LIVE: Buffer = Buffer.from('seen-live');
 
@@ -183,8 +185,11 @@ const SPECS: readonly CommandSpec[] = [
   internal(LAST_IDS, (store, [, ...keys]) =>
     keys.map((key) => textOfId(store.collection(key, 'stream').totals.lastId)),
   ),
-  internal(READ_RECORDS, (store, args) => args.slice(1).map((key) => store.exportRecord(key) ?? NOTHING)),
-  internal(SEEN_LIVE, seenLive, { keyStep: 2 }),
+  internal(READ_RECORDS, (store, args) => args.slice(1).map((key) => store.exportRecord(key, 'whole') ?? NOTHING)),
+  internal(READ_OUTLINES, (store, args) => args.slice(1).map((key) => store.exportRecord(key, 'outline') ?? NOTHING), {
+    needsNoValue: true,
+  }),
+  internal(SEEN_LIVE, seenLive, { keyStep: 2, needsNoValue: true }),
   // It has no `run`: coordinator.ts runs each command of the script by itself. A script may do anything to its keys.
   {
     name: RUN_SCRIPT,

@@ -13,7 +13,7 @@ import { type Consistency, sequenceResults, type SingleOperation } from '@kvd/re
 import { failure, type KeyOperation, type Read, type RespValue, unlessRefused } from '@kvd/redis';
 import { slotOf } from '@kvd/ring';
 import { isConsistent, shardOfKey, shardsOf, slotIn } from '../../keyspaces/database-layout.ts';
-import { consistencyOf, countLookup, keyProblem, sendWrite, settleWrite } from '../common/records.ts';
+import { consistencyOf, countLookup, keyProblem, sendWrite, settleWrite, OUTLINE } from '../common/records.ts';
 import { type Resolved, run } from '../command-table.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly } from '../command-spec.ts';
 import { type ClientTransaction, problemOf, runInOrder, transactionOf } from '../consistent/requests.ts';
@@ -222,7 +222,8 @@ function sendReads(group: Group): void {
     if (view.isUnsure) return regroup(group, 'none');
     for (const [i, call] of group.entries()) call.reply(replies[i] as RespValue);
   };
-  readRecords(first, keys, settled, () => regroup(group, 'key'));
+  const options = group.every((call) => specOf(call).needsNoValue) ? OUTLINE : undefined;
+  readRecords(first, { keys, options }, settled, () => regroup(group, 'key'));
 }
 
 /** `consistency` is needed only if the group deletes keys. */

@@ -15,6 +15,7 @@ import type { Cache } from '../../eviction/cache.ts';
 import { noteLookup } from './cache-use.ts';
 import type { Call } from '../command-spec.ts';
 import { scoreOf } from '../../always-writable/replica/collections/score-index.ts';
+import { decodeOutline, lengthOfValue } from '@kvd/replication/internal';
 
 export type EncodedRecords = readonly (Uint8Array | undefined)[];
 
@@ -40,9 +41,9 @@ export class RecordView implements KeyReader {
     return (this.#nowMs ??= this.call.services.nowMs());
   }
 
-  #valueOf(key: Buffer): LiveValue | undefined {
+  #valueOf(key: Buffer, decode = decodeTrustedRecord): LiveValue | undefined {
     const bytes = this.#bytesOf(key);
-    const value = bytes && winner(decodeTrustedRecord(bytes), this.nowMs);
+    const value = bytes && winner(decode(bytes), this.nowMs);
     if (value === undefined) this.call.session.clients.keyMisses++;
     else this.call.session.clients.keyHits++;
     if (this.#cache !== undefined) noteLookup(this.#cache, this.call, key, value !== undefined);
@@ -55,9 +56,16 @@ export class RecordView implements KeyReader {
   }
 
   find(key: Buffer): ReturnType<KeyReader['find']> {
-    const value = this.#valueOf(key);
+    const value = this.#valueOf(key, decodeOutline);
     this.isUnsure ||= value?.collection === 'mark';
     return value && { type: typeOfValue(value), deadlineMs: deadlineMsOf(value) };
+  }
+
+  lengthOf(key: Buffer): number {
+    const value = this.#valueOf(key, decodeOutline);
+    if (value?.collection !== 'mark') return lengthOfValue(value);
+    this.isUnsure = true;
+    throw new Refused(WRONG_TYPE);
   }
 
   stringOf(key: Buffer): Uint8Array | undefined {

@@ -8,7 +8,7 @@ import { type Consistency, type KeyType, typeOfValue, winner } from '@kvd/replic
 import { type Glob, MATCH_STEPS_MAX } from '@kvd/redis';
 import type { ScannedKey, ScanPlace } from '../../always-writable/quorum/reads/scan-reader.ts';
 import type { Call } from '../command-spec.ts';
-import { readRecord, withConsistency } from '../common/records.ts';
+import { readOutline, withConsistency } from '../common/records.ts';
 import { readFailed } from '../common/reply-errors.ts';
 import { scatter } from '../common/scatter.ts';
 
@@ -80,7 +80,7 @@ function settleDiffering(
     call.services.scheduler,
     differing.length,
     (i, settled) =>
-      readRecord(call, consistency, (differing[i] as ScannedKey).key, (record, failed) => {
+      readOutline(call, consistency, (differing[i] as ScannedKey).key, (record, failed) => {
         const value = record && winner(record, call.services.nowMs());
         settled(value && typeOfValue(value), failed);
       }),

@@ -102,7 +102,7 @@ test('transactions that wait in one queue share a request, and each gets its own
 test.each([
   ['MSET {t}a 1 {t}b 2 other 3', 'OK', ['MSET', 'put']],
   ['MGET {t}a other {t}b {t}a', ['1', '3', '2', '1'], ['read-records']],
-  ['EXISTS {t}a {t}none {t}a other', 3, ['read-records']],
+  ['EXISTS {t}a {t}none {t}a other', 3, ['read-outlines']],
   ['DEL {t}a {t}b {t}a {t}none', 2, ['seen-live DEL']],
   ['SINTER {t}x {t}y', [], ['SINTER']],
   ['PFCOUNT {t}x {t}y', 0, ['PFCOUNT']],

@@ -238,9 +238,9 @@ export class ReadBatches<Read extends BatchedRead> {
   }
 
   /** Queues each read as a batch of its own. They begin one after the other, because their records may be large. */
-  #split(entry: ReadEntry<Read>): void {
-    const { request, deadline } = entry;
-    this.#release(entry, request.stream);
+  #split(entry: ReadEntry<Read>, request = entry.request): void {
+    const { deadline } = entry;
+    this.#release(entry, entry.stream);
     if (request.reads.length === 1) return void this.#waiting.push({ request, deadline });
     for (const read of request.reads)
       this.#waiting.push({ request: { ...request, stream: this.#deps.nextStream(), reads: [read] }, deadline });
@@ -332,6 +332,7 @@ export class ReadBatches<Read extends BatchedRead> {
         durability: entry.sloppy ? undefined : entry.request.consistency.durability,
         isBatch: reads.length > 1 ? true : undefined,
       };
+      if (entry.request.takesOutlines) fetch = { ...fetch, takesOutlines: true };
       const { held } = entry;
       this.#out.send(asked.node, held === undefined ? fetch : { ...fetch, held });
     }
@@ -378,7 +379,12 @@ export class ReadBatches<Read extends BatchedRead> {
    * record, or if it is behind what the reader has seen.
    */
   #conclude(entry: ReadEntry<Read>, now: Millis): boolean {
-    this.#merge(entry);
+    if (!this.#merge(entry)) {
+      // The other reads of a batch may still do without values. Late outlines must not count for the new attempt.
+      const takesOutlines = entry.request.reads.length > 1;
+      this.#split(entry, { ...entry.request, takesOutlines, stream: this.#deps.nextStream() });
+      return true;
+    }
     const { merged, request, tally } = entry;
     if (tally.verdict() !== 'met' || isUnknown(entry) || isBehind(merged[0], request.includes)) {
       if (request.reads.length === 1) return false;
@@ -450,8 +456,10 @@ export class ReadBatches<Read extends BatchedRead> {
     this.#settle(entry, stream);
   }
 
-  #merge(entry: ReadEntry<Read>): void {
-    const { records, corrupt } = mergeBatch(entry.request.reads, entry.answers(), this.#deps.self);
+  /** Returns false, and changes nothing, if the merge needs values that outlines have left out. */
+  #merge(entry: ReadEntry<Read>): boolean {
+    const { records, corrupt, needsValues } = mergeBatch(entry.request, entry.answers(), this.#deps.self);
+    if (needsValues) return false;
     entry.merged = records;
     for (const asked of corrupt) {
       this.counters.corruptAnswers++;
@@ -461,13 +469,13 @@ export class ReadBatches<Read extends BatchedRead> {
       asked.records = [];
       entry.tally.withdraw(asked.node);
     }
+    return true;
   }
 
   /** A late answer: it may be behind, or ahead of what the others said. */
   #compare(entry: ReadEntry<Read>): void {
     const stream = entry.stream;
-    this.#merge(entry);
-    this.#repair(entry);
+    if (this.#merge(entry)) this.#repair(entry);
     this.#settle(entry, stream);
   }
 

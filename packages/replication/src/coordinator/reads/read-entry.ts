@@ -34,6 +34,8 @@ export interface ReadBatchRequest<Read extends BatchedRead = BatchedRead> {
   readonly repair: boolean;
   /** For a batch of one: replicas are asked until their merged records have seen all of this, or the read fails. */
   readonly includes?: VersionVector | undefined;
+  /** The outcomes may have outlines in place of records. If those differ, the whole records are read. */
+  readonly takesOutlines?: boolean;
   readonly reads: readonly Read[];
 }
 

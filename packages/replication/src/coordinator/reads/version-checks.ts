@@ -3,7 +3,7 @@
  * same header answers with an empty record. A header has the dots, checksums and lengths of all values, and says where
  * it ends, so a record that begins with it has nothing that the coordinator lacks.
  */
-import { decodeTrustedRecord, headerLengthIn } from '../../records/record-codec.ts';
+import { decodeOutline, headerLengthIn } from '../../records/record-codec.ts';
 import type { Records } from './read-entry.ts';
 import { Buffer } from 'node:buffer';
 
@@ -13,15 +13,16 @@ const SAME = new Uint8Array(0);
 
 /** The `held` of a fetch, for the coordinator's own records. */
 export function headersOf(own: Records): Records | undefined {
-  for (let at = 0; at < own.length; at++) if ((own[at]?.length ?? 0) >= RECORD_BYTES_MIN) return own.map(headerToCheck);
+  for (let at = 0; at < own.length; at++)
+    if ((own[at]?.length ?? 0) >= RECORD_BYTES_MIN) return own.map((record) => headerToCheck(record));
   return undefined;
 }
 
-/** Undefined if the record is to be sent in any case. */
-export function headerToCheck(bytes: Uint8Array | undefined): Uint8Array | undefined {
-  if (bytes === undefined || bytes.length < RECORD_BYTES_MIN) return undefined;
+/** Undefined if the record is to be sent in any case. `isLarge`: the bytes may be its outline. */
+export function headerToCheck(bytes: Uint8Array | undefined, isLarge = false): Uint8Array | undefined {
+  if (bytes === undefined || (bytes.length < RECORD_BYTES_MIN && !isLarge)) return undefined;
   try {
-    const record = decodeTrustedRecord(bytes);
+    const record = decodeOutline(bytes);
     // Another replica may still have the bytes that expiry has stripped here.
     return record.values.every((value) => value.tombstone || value.bytes)
       ? Buffer.from(bytes.subarray(0, headerLengthIn(record, bytes)))

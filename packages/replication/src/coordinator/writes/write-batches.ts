@@ -32,6 +32,7 @@ import {
   type ReplicateReplyMessage,
   type RequestHeader,
   type WriteOutcome,
+  type ReplicaItem,
 } from '../../wire/messages.ts';
 import { resolveCoordinatorOptions } from '../../options.ts';
 import { ByteBudget } from '../byte-budget.ts';
@@ -44,6 +45,7 @@ import type { BatchedWrite, Holders, WriteBatchRequest } from './write-batch.ts'
 import { isConditional, isCovered, isDoubted, isOnItsWay, type Place, WriteEntry } from './write-entry.ts';
 import { WHY_OVERTAKEN, WHY_UNCHECKED, whyGivenUp, whyLate, whyNotTried, whyStopped } from './write-failure.ts';
 import { assignRoles, hintsOfTheBatch, reassignRoles, replicateMessage, takeFallback } from './write-plan.ts';
+import { NO_VALUE, omittedBytesIn } from '../../records/outline.ts';
 
 /** After a pause, owners may seem unreachable for this long only because their connections have to be made again. */
 const RECONNECT_MS = 1000;
@@ -65,6 +67,8 @@ export interface WriteBatchEffects<Write extends BatchedWrite> extends Sender, W
 export interface WriteBatchesDependencies<Write extends BatchedWrite>
   extends Omit<PreReadsDependencies<Write>, 'out' | 'hasMoved'> {
   readonly out: WriteBatchEffects<Write>;
+  /** The item with whole records in place of its outlines. Undefined if the local replica no longer has them. */
+  readonly withValues?: (item: ReplicaItem) => ReplicaItem | undefined;
   /** The write's holders by the current ring; undefined if its slot has the same owners as when the batch began. */
   readonly reroute: (
     batch: WriteBatchRequest<Write>,
@@ -441,9 +445,20 @@ export class WriteBatches<Write extends BatchedWrite> {
       else if (isConflict && write !== undefined) entry.overtaken = [...entry.overtaken, write];
     }
     if (status === 'stored') this.#acknowledge(entry, from, now);
+    else if (reason === NO_VALUE && entry.writes.length > 1) this.#resendEach(entry, now);
+    else if (reason === NO_VALUE) this.#sendValues(entry, from, now);
     else if (refusals > 0 && refusals < entry.writes.length) this.#resendEach(entry, now);
     // A node with another ring gets the writes again as soon as this node uses that ring too.
     else if (reason !== 'epoch') this.#lose(entry, from, now);
+  }
+
+  /** For a batch of one, whose outline the node has refused. Once the client has its answer, a hint is enough. */
+  #sendValues(entry: WriteEntry<Write>, to: NodeId, now: Millis): void {
+    const [item, place] = [entry.items[0] as ReplicaItem, entry.placeOf(to)];
+    const whole = place && !entry.finished && entry.reserve(omittedBytesIn(item)) && this.#deps.withValues?.(item);
+    if (!whole) return this.#lose(entry, to, now);
+    entry.items = [whole];
+    this.#out.send(to, replicateMessage(entry, place.owner === to ? undefined : place.owner, now));
   }
 
   #acknowledge(entry: WriteEntry<Write>, from: NodeId, now: Millis): void {

@@ -291,6 +291,13 @@ export class WriteEntry<Write extends BatchedWrite = BatchedWrite> {
     return true;
   }
 
+  /** Reserves memory for values that outlines have left out. False if other writes leave no space. */
+  reserve(bytes: number): boolean {
+    if (bytes > 0 && !this.#awaiting.take(bytes, this.#awaitingBytes)) return false;
+    this.#awaitingBytes += bytes;
+    return true;
+  }
+
   #setDeadlines(): void {
     const { header, consistency, holders } = this.request;
     const timeoutMs = Math.min(header.remainingMs, consistency.timeoutMs);

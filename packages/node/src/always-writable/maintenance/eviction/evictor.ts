@@ -25,6 +25,7 @@ import type { Runtime } from '../../../runtime/runtime.ts';
 import { BackgroundJob, type BackgroundGroup } from '../../../resources/background.ts';
 import { KeyPool } from './key-pool.ts';
 import { type LocalDatabase, SizeMeter } from './size-meter.ts';
+import { storedOutline } from '../../replica/records/stored-outlines.ts';
 
 /** The pause after a round that has freed nothing here. It doubles with each such round. */
 const BACKOFF_MS = { min: 10, max: 5000 };
@@ -194,7 +195,8 @@ export class Evictor implements SizeObserver {
     let left = this.#counting.isStopped ? 0 : wantedBytes;
     return victims.filter(({ key, address }) => {
       if (left <= 0) return false;
-      const held = placement.holds(slotOfAddress(address)) && engine.getSync(storageKey(address, FAMILY.records));
+      const held =
+        placement.holds(slotOfAddress(address)) && storedOutline(engine, storageKey(address, FAMILY.records));
       const bytes = held ? keeper.sizeOf(address, held) : 0;
       if (bytes === 0) this.#pool?.changed(key, 0);
       else left -= bytes + this.#elementBytesOf(address);

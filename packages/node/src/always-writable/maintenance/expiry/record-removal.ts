@@ -20,6 +20,7 @@ import { isShown } from '../../replica/collections/element-types.ts';
 import type { DueRecord } from '../../replica/records/expiry-index.ts';
 import type { RecordKeeper } from '../../replica/records/record-keeper.ts';
 import { NO_SHARE, shareOf, shareOfOver } from '../../replica/records/record-share.ts';
+import { storedOutline, wholeLength } from '../../replica/records/stored-outlines.ts';
 
 /** The engine is shown the tombstones of so many steps at a time. */
 const STEPS_PER_RUN = 4;
@@ -51,7 +52,7 @@ export class RecordRemoval {
   expire(batch: WriteBatch, { address, atMs }: DueRecord, nowMs: number): number {
     const { engine, expiry, seed } = this.#keeper.stores;
     const key = storageKey(address, FAMILY.records);
-    const held = engine.getSync(key);
+    const held = storedOutline(engine, key);
     const old = held === undefined ? undefined : hashedRecord(seed, address, held);
     if (held === undefined || old === undefined || expiryDueMs(old.record) !== atMs) {
       // A copy was dropped, and its entries were not.
@@ -68,7 +69,7 @@ export class RecordRemoval {
     if (record === old.record) return 0;
     const state = encodeRecord(record);
     batch.put(key, state);
-    return held.length - state.length;
+    return wholeLength(held, old) - state.length;
   }
 
   /** Drops a record that has been over since `atMs`. Returns the bytes freed. */

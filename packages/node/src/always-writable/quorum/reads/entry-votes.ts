@@ -45,7 +45,7 @@ export function isVoteEnough(
 /** Undefined if the record is unreadable. The request itself reports that. */
 function contextOf({ replica }: StageDependencies, address: Uint8Array): VersionVector | undefined {
   try {
-    const held = replica.store.read(address, TRANSIENT);
+    const held = replica.store.read(address, TRANSIENT, 'outline');
     return held === undefined ? VersionVector.EMPTY : decodeRecordContext(held);
   } catch {
     return undefined;

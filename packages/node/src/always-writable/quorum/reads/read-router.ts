@@ -93,6 +93,9 @@ export class ReadRouter {
     const first = reads[0] as Read;
     const { row, fallbacks, isOwner } = replicas;
     const consistency = fitted(first.consistency, row.length);
+    // An owner that has not been asked may lack the value.
+    const mayWriteBack =
+      consistency.mode === 'strict' && (consistency.r < consistency.w || replicas.rows !== undefined);
     const batch = {
       stream: deps.nextStream(STREAM_READ),
       header: deps.ids.headerOf(first, Math.max(0, Math.ceil(deadline - now))),
@@ -103,6 +106,7 @@ export class ReadRouter {
       isOwner,
       repair: first.traceId === 0 && deps.runtime.random.uint32() % REPAIR_ONE_IN === 0,
       includes: first.includes,
+      takesOutlines: first.options?.takesOutline === true && first.traceId === 0 && !mayWriteBack,
       reads,
     };
     this.batches.start(batch, now);

@@ -16,7 +16,7 @@ import {
   type ForwardedWrite,
   type Consistency,
 } from '@kvd/replication';
-import { valueBytesOf, WriteBatches, NOT_RUN } from '@kvd/replication/internal';
+import { valueBytesOf, WriteBatches, NOT_RUN, needsNoValue } from '@kvd/replication/internal';
 import { collectionReads } from '../further-reads.ts';
 import { memoryShares } from '../../../settings/memory-shares.ts';
 import { isCurrent } from '../../replica/records/known-address.ts';
@@ -121,6 +121,7 @@ export class WriteCoordination {
       nextStream: () => deps.nextStream(STREAM_WRITE),
       mayOverrun: deps.mayOverrun,
       headerToCheck: (address) => deps.replica.headerToCheck(address),
+      withValues: (item) => deps.replica.store.withValues(item),
       reroute: ({ header, consistency }, { slot }) => {
         if (!placement.isOutdated(slot, header.ringEpoch)) return undefined;
         const { holders } = deps.routes.of(slot, consistency.n).writes;
@@ -144,7 +145,11 @@ export class WriteCoordination {
     const bytes = writes.reduce((sum, { operation }) => sum + valueBytesOf(operation), 0);
     const begunMs = this.#deps.now();
     const run = (): void => this.#receive(afterWait(header, this.#deps.now() - begunMs), writes, origin);
-    prefetches.add(addresses, bytes, run, collectionReads(reads.flatMap(({ collections }) => collections)));
+    const values =
+      reads.some(({ needsValues }) => needsValues) ||
+      writes.some(({ operation }) => operation.type !== 'commands' && !needsNoValue(operation));
+    const further = collectionReads(reads.flatMap(({ collections }) => collections));
+    prefetches.add(addresses, bytes, run, { values, further });
   }
 
   #receive(header: RequestHeader, writes: readonly ForwardedWrite[], origin: Origin): void {

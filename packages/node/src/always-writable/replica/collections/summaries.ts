@@ -47,7 +47,8 @@ import {
   removedIn,
   shownOf,
 } from './visibility.ts';
-import { transientKey, viewOf } from '@kvd/replication/internal';
+import { transientKey, viewOf, decodeOutline } from '@kvd/replication/internal';
+import { storedOutline } from '../records/stored-outlines.ts';
 
 const HASHED = KEY_TYPES.indexOf('hash');
 const LISTED = KEY_TYPES.indexOf('list');
@@ -227,8 +228,8 @@ export class Summaries {
   }
 
   #emptySummary(keyAddress: Uint8Array): Summary {
-    const held = this.#deps.engine.getSync(storageKey(keyAddress, FAMILY.records));
-    const record = held && decodeTrustedRecord(held);
+    const held = storedOutline(this.#deps.engine, storageKey(keyAddress, FAMILY.records));
+    const record = held && decodeOutline(held);
     const removed = record === undefined ? VersionVector.EMPTY : removedIn(record);
     const reruns = rerunsIn(record?.values ?? []);
     const seen = VersionVector.EMPTY;

@@ -28,7 +28,7 @@ import {
   slotOfAddress,
   storageKey,
 } from '@kvd/replication';
-import { addPlainHash, PlainRecord, transientKey } from '@kvd/replication/internal';
+import { addPlainHash, PlainRecord, transientKey, hasOmitted } from '@kvd/replication/internal';
 import type { DatabaseEngine } from './databases-in-use.ts';
 import { StillCounting } from '../transactions/transaction-limits.ts';
 import { dropUnapplied } from '../long-writes/unapplied-bundles.ts';
@@ -37,6 +37,7 @@ import type { ExpiryIndex } from './expiry-index.ts';
 import type { Summaries } from '../collections/summaries.ts';
 import { NO_SHARE, type Share, shareOf, shareOfOver, sizeOfPlain, sizeOfShare, uncounted } from './record-share.ts';
 import { EXPIRING_LANE, type KeyCount, KEYS_LANE, newSums, type SlotSums } from './slot-sums.ts';
+import { putOutline, wholeLength } from './stored-outlines.ts';
 
 /**
  * The most index entries that a count reads each time. With more expired records, it keeps a running count of the keys
@@ -102,7 +103,7 @@ export class RecordKeeper {
 
   /**
    * Stores the record's new state. `before` is the stored state, or undefined. The address must be in the current
-   * generation. `known` holds whichever of the two the caller has already decoded.
+   * generation. `known` holds whichever of the two the caller has already decoded. Either may be an outline.
    */
   put(
     batch: WriteBatch,
@@ -111,17 +112,18 @@ export class RecordKeeper {
     state: Uint8Array,
     known: KnownRecords = NOTHING_KNOWN,
   ): void {
-    if (this.#new.read(state) && (before === undefined || this.#old.read(before)))
+    if (this.#new.read(state) && (before === undefined || this.#old.read(before, true)))
       this.putPlain(batch, address, before && this.#old, this.#new, known);
     else this.#putDecoded(batch, address, before, state, known);
     this.#new.release();
     this.#old.release();
   }
 
-  #store(batch: WriteBatch, address: Uint8Array, before: Uint8Array | undefined, state: Uint8Array): void {
+  /** `outline` is the decoded state, if that is an outline. */
+  #store(batch: WriteBatch, address: Uint8Array, state: Uint8Array, outline?: DottedRecord): void {
     this.stores.databases.use(databaseOfAddress(address), batch);
-    batch.put(transientKey(address, FAMILY.records), state);
-    if (before !== undefined && state.length < before.length) this.freedBytes += before.length - state.length;
+    if (outline === undefined) batch.put(transientKey(address, FAMILY.records), state);
+    else putOutline(this.stores.engine, batch, storageKey(address, FAMILY.records), outline);
     this.onPut(address, state);
   }
 
@@ -133,15 +135,23 @@ export class RecordKeeper {
     known: KnownRecords,
   ): void {
     const { seed } = this.stores;
-    this.#store(batch, address, before, state);
     const old = before === undefined ? undefined : hashedRecord(seed, address, before, known.before);
     const present = hashedRecord(seed, address, state, known.state);
+    this.#store(batch, address, state, hasOmitted(present.record) ? present.record : undefined);
     if (!isElement(address)) this.stores.summaries.keyChanged(batch, address, old?.record, present.record);
     if (this.isCounted(transientKey(address, FAMILY.records)))
       this.move(batch, address, old && this.#heldShare(address, old), shareOf(present));
     else this.move(batch, address, old && uncounted(old), uncounted(present));
     // A tombstone may be larger than the header or the short value that it replaces. A full disk must take it.
     if (old !== undefined && shownUntilMs(present.record) === 0) batch.countAsDeletes();
+    if (old !== undefined) this.#noteFreed(batch, wholeLength(before as Uint8Array, old) - wholeLength(state, present));
+  }
+
+  /** A full disk takes a write that leaves less data. */
+  #noteFreed(batch: WriteBatch, bytes: number): void {
+    if (bytes <= 0) return;
+    this.freedBytes += bytes;
+    batch.countAsDeletes();
   }
 
   /** Like `put`, for records that the caller has read in place. Neither expires, so the indexes stay as they are. */
@@ -155,7 +165,7 @@ export class RecordKeeper {
     if (this.frontier !== undefined || this.#awaitsRecount(address))
       return this.#putDecoded(batch, address, old?.bytes, present.bytes, known);
     const { sums, summaries, seed } = this.stores;
-    this.#store(batch, address, old?.bytes, present.bytes);
+    this.#store(batch, address, present.bytes);
     const ofElement = isElement(address);
     // A header that replaces a header changes nothing in the collection's summary, unless it removes more.
     if (ofElement || (present.isHeader ? !old?.isHeader || !present.removesLike(old) : old?.isHeader)) {
@@ -178,11 +188,12 @@ export class RecordKeeper {
       sizeOfPlain(address, present),
       FOREVER_MS,
     );
+    if (old !== undefined) this.#noteFreed(batch, old.headerBytes + old.valueBytes - present.bytes.length);
   }
 
   /** What a stored record counts towards the size of its database. */
   sizeOf(address: Uint8Array, held: Uint8Array): number {
-    if (this.#old.read(held)) return sizeOfPlain(address, this.#old);
+    if (this.#old.read(held, true)) return sizeOfPlain(address, this.#old);
     return sizeOfShare(address, this.#heldShare(address, hashedRecord(this.stores.seed, address, held)));
   }
 

@@ -7,7 +7,6 @@
  */
 import {
   type DottedRecord,
-  encodeRecord,
   isElement,
   isLive,
   latestTimeOf,
@@ -40,16 +39,13 @@ export class RecordRules {
     return this.reduce(address, mergeRecords(base, other));
   }
 
-  /**
-   * Returns the encoded merge, with expired values stripped. If `mine` is undefined, only applies the rule to `theirs`.
-   * `bytes` is the encoding of `theirs`.
-   */
-  mergeBytes(
+  /** Returns the merge, with expired values stripped. If `mine` is undefined, only applies the rule to `theirs`. */
+  mergeIncoming(
     address: Uint8Array,
     mine: DottedRecord | undefined,
     theirs: DottedRecord,
-    { bytes, nowMs }: { readonly bytes: Uint8Array; readonly nowMs: number },
-  ): Uint8Array {
+    nowMs: number,
+  ): DottedRecord {
     // `theirs` usually contains `mine`, and is then stored as it is: a merge returns its left side if that is the
     // result.
     const joined = mine === undefined ? theirs : mergeRecords(theirs, mine);
@@ -58,7 +54,7 @@ export class RecordRules {
     const merged = stripExpired(reduced, nowMs);
     const endsKey = merged !== reduced && !isElement(address) && isLive(reduced) && !isLive(merged);
     if (endsKey && !mine?.context.includes(theirs.context)) this.expiredOnArrival++;
-    return merged === theirs ? bytes : encodeRecord(merged);
+    return merged;
   }
 
   reduce(address: Uint8Array, record: DottedRecord): DottedRecord {

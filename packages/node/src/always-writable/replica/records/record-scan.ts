@@ -10,7 +10,6 @@ import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import {
   addressOfStorageKey,
-  decodeTrustedRecord,
   type DottedRecord,
   FAMILY,
   familyPrefix,
@@ -28,7 +27,7 @@ import {
   typeOfValue,
   winner,
 } from '@kvd/replication';
-import { decodeRecordHead } from '@kvd/replication/internal';
+import { decodeOutline, outlineIn } from '@kvd/replication/internal';
 import type { Scheduler } from '../../../resources/scheduler.ts';
 import { PLACE_BYTES } from './known-address.ts';
 
@@ -121,14 +120,8 @@ function scanSlots(
     }
     if (range.after.length > 0 && Buffer.compare(address, range.after) <= 0) continue;
     if (records.length === limit || page.bytes > PAGE_BYTES_MAX) return records.at(-1)?.address ?? NOTHING;
-    const head = cursor.isValueLoaded ? undefined : cursor.valueHead;
-    const outline = head && decodeRecordHead(head);
-    const value = (outline && head) ?? cursor.valueView;
-    const record = scanned(
-      { address, hash: recordHash(seed, address, value) },
-      outline ?? decodeTrustedRecord(value),
-      nowMs,
-    );
+    const value = (cursor.isValueLoaded ? undefined : outlineIn(cursor.valueHead)) ?? cursor.valueView;
+    const record = scanned({ address, hash: recordHash(seed, address, value) }, decodeOutline(value), nowMs);
     const isGone = record.type !== RECORD_TYPE_STRING && isEmptied?.(address, record.type) === true;
     records.push(isGone ? { ...record, live: false } : record);
     page.bytes += key.length + value.length;

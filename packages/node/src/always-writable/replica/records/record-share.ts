@@ -56,9 +56,12 @@ const OVERHEAD_BYTES = 54;
 
 export function sizeOfShare(address: Uint8Array, share: Share | undefined): number {
   if (share?.record === undefined || share.keys === 0) return 0;
-  return share.record.values.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), address.length + OVERHEAD_BYTES);
+  return share.record.values.reduce(
+    (sum, { bytes, lengthBytes }) => sum + (bytes === undefined ? 0 : lengthBytes),
+    address.length + OVERHEAD_BYTES,
+  );
 }
 
 export function sizeOfPlain(address: Uint8Array, record: PlainRecord | undefined): number {
-  return record === undefined ? 0 : address.length + OVERHEAD_BYTES + record.bytes.length - record.headerBytes;
+  return record === undefined ? 0 : address.length + OVERHEAD_BYTES + record.valueBytes;
 }

@@ -7,7 +7,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, KEY_BYTES_MAX, WriteBatch, type ReadOptions } from '@kvd/lsm';
-import { ColdRead } from '@kvd/lsm/internal';
+import { ColdRead, TRANSIENT } from '@kvd/lsm/internal';
 import {
   decodeTrustedRecord,
   type DottedRecord,
@@ -23,6 +23,10 @@ import {
   withoutFormerActors,
   withoutFirstRuns,
   withoutRemoved,
+  decodeBundle,
+  encodeBundle,
+  isBundle,
+  type ReplicaItem,
 } from '@kvd/replication';
 import type { Placement } from '../../../membership/placement.ts';
 import type { ReplicaStates } from '../../../membership/replica-states.ts';
@@ -34,9 +38,13 @@ import type { HintStore } from '../hint-store.ts';
 import type { RecordKeeper } from './record-keeper.ts';
 import type { RecordRules } from './record-rules.ts';
 import type { Planned } from '../../../requests/stages.ts';
-import { transientKey } from '@kvd/replication/internal';
+import { transientKey, decodeOutline, isOutline, hasOmitted, withValuesOf } from '@kvd/replication/internal';
+import { storedOutline, withStoredValues } from './stored-outlines.ts';
 
 const NOTHING = Buffer.alloc(0);
+
+/** Whether a read may return the outline of a key's record, if it has one. */
+export type Extent = 'whole' | 'outline';
 
 /** What the replica reports to, and asks of, the request path. */
 export interface ReplicaEvents {
@@ -107,13 +115,15 @@ export class RecordStore {
   }
 
   /** The record held here as an owner. Throws what the engine throws. */
-  read(address: Uint8Array, options?: ReadOptions): Buffer | undefined {
+  read(address: Uint8Array, options?: ReadOptions, extent: Extent = 'whole'): Buffer | undefined {
     // No record has so long an address. The engine's error would be taken for corruption.
     if (address.length >= KEY_BYTES_MAX) return undefined;
     const refusal = this.partialSlots.size === 0 ? undefined : this.partialSlots.get(slotOfAddress(address));
     if (refusal !== undefined) throw refusal;
     try {
-      return this.#deps.engine.getSync(transientKey(address, FAMILY.records), options);
+      const key = transientKey(address, FAMILY.records);
+      if (extent === 'outline') return storedOutline(this.#deps.engine, key, options === TRANSIENT);
+      return this.#deps.engine.getSync(key, options);
     } catch (error) {
       this.#deps.unreadable(error);
       throw error;
@@ -121,9 +131,9 @@ export class RecordStore {
   }
 
   /** What this node has of the record: as a holder of its slot, or in hints. What cannot be read ends the tenure. */
-  held(address: Uint8Array, isHolder: boolean, options?: ReadOptions): Buffer | undefined {
+  held(address: Uint8Array, isHolder: boolean, options?: ReadOptions, extent?: Extent): Buffer | undefined {
     try {
-      return isHolder ? this.read(address, options) : this.#fromHints(address);
+      return isHolder ? this.read(address, options, extent) : this.#fromHints(address);
     } catch (error) {
       if (!(error instanceof ColdRead)) this.#retire(slotOfAddress(address));
       throw error;
@@ -133,11 +143,37 @@ export class RecordStore {
   /** The engine's checksums have vouched for these bytes. */
   decode(address: Uint8Array, held: Uint8Array): DottedRecord {
     try {
-      return decodeTrustedRecord(held);
+      return decodeOutline(held);
     } catch (error) {
       this.#retire(slotOfAddress(address));
       throw error;
     }
+  }
+
+  /** For a record that was made from the stored outline: the same record with the value's bytes. */
+  withValue(address: Uint8Array, record: DottedRecord): DottedRecord {
+    return hasOmitted(record) ? withStoredValues(this.held(address, true), record) : record;
+  }
+
+  /** A stored write with whole records in place of its outlines. Undefined if one of them cannot be read any more. */
+  withValues(item: ReplicaItem): ReplicaItem | undefined {
+    try {
+      if (!isBundle(item.record)) return this.#wholeOf(item);
+      const { items, watched, receipt } = decodeBundle(item.record);
+      return { address: item.address, record: encodeBundle(items.map(this.#wholeOf, this), watched, receipt) };
+    } catch {
+      return undefined;
+    }
+  }
+
+  /** If the value has been replaced since, the later record stands for the write. Throws if there is none. */
+  #wholeOf(item: ReplicaItem): ReplicaItem {
+    if (!isOutline(item.record)) return item;
+    const [{ address }, outline] = [item, decodeOutline(item.record)];
+    const stored = this.read(address);
+    const later = stored && decodeTrustedRecord(stored);
+    const whole = withValuesOf(later, outline) ?? (later?.context.includes(outline.context) ? later : undefined);
+    return { address, record: encodeRecord(whole ?? withStoredValues(stored, outline)) };
   }
 
   #fromHints(address: Uint8Array): Buffer | undefined {
@@ -233,9 +269,10 @@ export class RecordStore {
     if (!placement.isHolder(slot, target)) this.events.onMisplacedHint();
     const kept = hints.record(address, target);
     // A hint that this node stored before it became an owner may be the only copy.
-    const isByReference = kept === undefined && placement.holds(slot);
+    if (kept === undefined && placement.holds(slot)) return hints.put(batch, target, address, NOTHING);
+    const whole = this.#wholeOf({ address, record }).record;
     const state =
-      kept === undefined ? record : encodeRecord(mergeRecords(decodeTrustedRecord(kept), decodeTrustedRecord(record)));
-    hints.put(batch, target, address, isByReference ? NOTHING : state);
+      kept === undefined ? whole : encodeRecord(mergeRecords(decodeTrustedRecord(kept), decodeTrustedRecord(whole)));
+    hints.put(batch, target, address, state);
   }
 }

@@ -10,6 +10,7 @@ import { Transaction } from '../transactions/transaction.ts';
 import { keyWriter } from './key-writer.ts';
 import { StoredList } from './list.ts';
 import { StoredHash, StoredSortedSet } from './members.ts';
+import { isOmitted, lengthOfValue } from '@kvd/replication/internal';
 
 const CLASSES = { hash: StoredHash, set: StoredHash, zset: StoredSortedSet, list: StoredList, stream: StoredStream };
 
@@ -31,11 +32,17 @@ export class ReplicatedStore extends Transaction implements Store {
     return value && { type: typeOfValue(value), deadlineMs: deadlineMsOf(value) };
   }
 
+  lengthOf(key: Buffer): number {
+    const value = this.liveValueOf(key);
+    if (value?.collection === 'mark') throw new Refused(WRONG_TYPE);
+    return lengthOfValue(value);
+  }
+
   stringOf(key: Uint8Array): Uint8Array | undefined {
     const value = this.liveValueOf(key);
     if (value?.collection === 'mark') throw new Refused(WRONG_TYPE);
-    this.budget.borrow(value?.bytes.length ?? 0);
-    return value?.bytes;
+    this.budget.borrow(lengthOfValue(value));
+    return (value && isOmitted(value) ? this.winnerOf(key) : value)?.bytes;
   }
 
   peek(key: Buffer): Uint8Array | null | undefined {

@@ -13,11 +13,11 @@ const ONE_BY_ONE_MAX = 64;
 
 export interface Touched {
   readonly address: Buffer;
-  /** The stored bytes, and what they decode to. */
+  /** The stored bytes or their outline, and what they decode to. */
   readonly held: Buffer | undefined;
   readonly decoded: DottedRecord | undefined;
   /** What still counts of the stored record. */
-  readonly before: DottedRecord | undefined;
+  before: DottedRecord | undefined;
   record: DottedRecord | undefined;
   isWritten: boolean;
   /** The bytes of the values that this transaction has written here last. */

@@ -16,6 +16,7 @@ import {
 import { slotOf } from '@kvd/ring';
 import { Refused, WRONG_TYPE } from '@kvd/redis';
 import { onlySlotOf } from '../../../keyspaces/database-layout.ts';
+import type { Extent } from '../records/record-store.ts';
 import { hasHeader } from '../collections/visibility.ts';
 import { DELETE_HELD, type TouchedKey } from './touched-record.ts';
 import { StoredCollection } from './collection.ts';
@@ -52,7 +53,7 @@ export class Transaction extends TransactionScope {
 
   /** The key's value, or the header of its collection. */
   winnerOf(key: Uint8Array): LiveValue | undefined {
-    return this.records.withoutDraft(this.#touch(key)).value;
+    return this.#whole(key).value;
   }
 
   /** The bytes of a string that is being changed in place. The next change overwrites them. */
@@ -60,24 +61,24 @@ export class Transaction extends TransactionScope {
     return this.#touch(key).draft?.bytes;
   }
 
-  /** Like `winnerOf`, but a collection without elements does not exist. */
+  /** Like `winnerOf`, but a collection without elements does not exist, and a large string may lack its bytes. */
   liveValueOf(key: Uint8Array): LiveValue | undefined {
     const type = this.typeOf(key);
     // Elements may be missing here, unless the collection was just compared with the other owners.
     const isPartial = this.request.scope.collections === 'partial';
     const isEmpty =
       type !== undefined && type !== 'string' && isPartial && this.open(key, type, StoredCollection).size === 0;
-    return type === undefined || isEmpty ? undefined : this.winnerOf(key);
+    return type === undefined || isEmpty ? undefined : this.records.withoutDraft(this.#touch(key)).value;
   }
 
   /** All that is held of the key. */
   recordOf(key: Uint8Array): DottedRecord | undefined {
-    return this.records.withoutDraft(this.#touch(key)).own.record;
+    return this.#whole(key).own.record;
   }
 
   /** The key's encoded record, for the entry node. A strict request also replicates it, so that later reads see it. */
-  exportRecord(key: Uint8Array): Buffer | undefined {
-    const touched = this.records.withoutDraft(this.#touch(key));
+  exportRecord(key: Uint8Array, extent: Extent): Buffer | undefined {
+    const touched = extent === 'whole' ? this.#whole(key) : this.records.withoutDraft(this.#touch(key));
     const { record, decoded, held } = touched.own;
     touched.mustReplicate = isStrict(this.request) && !hasHeader(record);
     const bytes = record && (record === decoded ? held : encodeRecord(record));
@@ -137,6 +138,10 @@ export class Transaction extends TransactionScope {
     const key = this.#touch(name);
     if (this.mayEmpty && this.#isEmpty(key)) this.records.applyToKey(key, DELETE_HELD);
     return key;
+  }
+
+  #whole(key: Uint8Array): TouchedKey {
+    return this.records.withValue(this.records.withoutDraft(this.#touch(key)));
   }
 
   #touch(key: Uint8Array): TouchedKey {

@@ -59,6 +59,7 @@ import type { RecordStore, RecordStoreDependencies } from '../records/record-sto
 import { changedSince, NAME_TOO_LONG } from './transaction-limits.ts';
 import { tooManyChanges } from '../../../resources/request-budget.ts';
 import { type Planned, requestIdOf } from '../../../requests/stages.ts';
+import { hasOmitted, needsNoValue } from '@kvd/replication/internal';
 
 const NAMED_AT_ONCE = 64;
 /** A run that has touched this many keys asks whether it may go on. */
@@ -74,7 +75,8 @@ export interface TransactionDependencies
   extends Pick<RecordStoreDependencies, 'engine' | 'summaries' | 'rules' | 'clock' | 'placement'> {
   /** The same for each run of the request. */
   readonly diskWait: DiskWait;
-  readonly own: Pick<RecordStore, 'held' | 'decode'>;
+  readonly own: Pick<RecordStore, 'held' | 'decode' | 'withValue'>;
+  readonly sendsOutline: (request: Planned) => boolean;
   /** The slot's next dot. */
   readonly stamp: (after: HybridTime) => Stamp;
   readonly nowMs: number;
@@ -158,6 +160,8 @@ export class WorkingSet {
     if (known !== undefined) return known;
     const key = new TouchedKey(this.#read(Buffer.isBuffer(address) ? address : Buffer.from(address)), this.#deps.nowMs);
     this.#keys.set(name, key);
+    // Readers compare the bytes of siblings, and add counters to them.
+    if (this.#seen !== undefined && (key.own.record?.values.length ?? 0) > 1) this.withValue(key);
     if (this.isRepeated) this.#checkKey(key.own);
     if (this.#keys.size === MANY_KEYS && this.#request.scope.acceptsKeys?.(this.keyAddresses(), true) === false)
       throw new TooMuch('ERR kvd: the script uses many keys that it has not declared; pass them in KEYS');
@@ -198,7 +202,7 @@ export class WorkingSet {
   /** `key` is given for an element. */
   #read(address: Buffer, key?: TouchedKey): Touched {
     const { own, rules, summaries } = this.#deps;
-    const held = own.held(address, true);
+    const held = own.held(address, true, undefined, key === undefined ? 'outline' : 'whole');
     this.#budget.keep(TOUCHED_BYTES + address.length + (held?.length ?? 0));
     const decoded = held && own.decode(address, held);
     const mine = decoded && rules.reduce(address, decoded);
@@ -236,6 +240,7 @@ export class WorkingSet {
 
   /** Throws Refused. */
   applyToKey(key: TouchedKey, operation: SingleOperation): OperationResult {
+    if (!needsNoValue(operation)) this.withValue(key);
     if (operation.type === 'append' || operation.type === 'set-range') return this.#edit(key, operation);
     if (operation.type !== 'expire' || operation.answer !== 'presence') this.withoutDraft(key);
     return this.#applyToRecord(key, operation);
@@ -253,6 +258,17 @@ export class WorkingSet {
     const result = this.#applyToRecord(this.withoutDraft(key), operation);
     if (result.applied) key.draft = key.value && new StringDraft(key.value, this.#budget);
     return result;
+  }
+
+  /** A key with a large string is first read as its outline. This reads the string's bytes, which is no change. */
+  withValue(key: TouchedKey): TouchedKey {
+    const { own } = key;
+    if (own.record === undefined || !hasOmitted(own.record)) return key;
+    const whole = this.#deps.own.withValue(key.address, own.record);
+    this.#budget.keep(own.decoded?.values[0]?.lengthBytes ?? 0);
+    if (own.record === own.before) own.before = whole;
+    own.record = whole;
+    return key;
   }
 
   /** Writes the draft into the key's record. A failure of the current command does not undo that. */
@@ -401,7 +417,7 @@ export class WorkingSet {
     else if (++this.writtenRecords > changesMax) throw tooManyChanges(changesMax);
     touched.isWritten = true;
     let bytes = 0;
-    for (const value of record.values) bytes += value.bytes?.length ?? 0;
+    for (const value of record.values) bytes += value.bytes === undefined ? 0 : value.lengthBytes;
     this.#budget.write(bytes - touched.writtenBytes);
     // A new value was copied and summed.
     if (record.values.at(-1)?.bytes !== touched.record?.values.at(-1)?.bytes) this.#budget.work(2 * bytes);
@@ -445,7 +461,9 @@ export class WorkingSet {
   #addKey(changes: Changed[], key: TouchedKey): void {
     const { own, mustReplicate, type } = this.withoutDraft(key);
     if (key.hasUnnamedElements && type !== undefined && type !== 'string') this.writeHeader(key, type, true);
-    if (own.record !== own.before || mustReplicate) add(changes, own, own.record, mustReplicate);
+    if (own.record === own.before && !mustReplicate) return;
+    if (own.record && hasOmitted(own.record) && !this.#deps.sendsOutline(this.#request)) this.withValue(key);
+    add(changes, own, own.record, mustReplicate);
   }
 }
 
