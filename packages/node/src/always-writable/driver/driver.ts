@@ -135,7 +135,7 @@ export class Driver {
     if (this.#stopped) return;
     const now = this.now();
     this.parts.runtime.doing?.(received.kind, now);
-    this.machines.local.additions.heard(from);
+    this.machines.local.writes.additions.heard(from);
     const handle = (): void => this.#inbox.receive(from, received, sentAt);
     if (isBackgroundWork(received)) this.#inBackground(handle);
     else {
@@ -235,7 +235,7 @@ export class Driver {
       machines.groups.tick(now);
       machines.across.tick(now);
       machines.writes.tick(now);
-      machines.local.leases.tick(now);
+      machines.local.writes.leases.tick(now);
       machines.reads.tick(now);
       machines.preReads.tick(now);
       machines.scans.tick(now);
@@ -342,13 +342,13 @@ export class Driver {
     this.#events.run(() => {
       machines.router.flush();
       machines.forwarded.start();
-      machines.local.leases.start(this.now());
+      machines.local.writes.leases.start(this.now());
       machines.readRouter.flush();
     });
     // A second event: it must come after all that the first has caused.
     this.#events.run(() => {
       const now = this.now();
-      machines.local.leases.flush(now);
+      machines.local.writes.leases.flush(now);
       machines.forwarded.flush();
       machines.groups.flush(now);
       machines.across.writes.flush(now);

@@ -147,7 +147,7 @@ export class Inbox {
         return machines.status.slow.answered(from, message.stream);
       case 'lease':
       case 'lease-reply':
-        return machines.local.leases.receive(from, message, now);
+        return machines.local.writes.leases.receive(from, message, now);
       case 'load-keys':
       case 'load-table':
       case 'load-reply':

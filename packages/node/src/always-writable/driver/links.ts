@@ -56,7 +56,7 @@ export class Links {
         machines.handoff.unreachable(hintTargetOf(datacenter), now);
       }
       machines.writes.unreachable(node, now);
-      machines.local.leases.unreachable(node, now);
+      machines.local.writes.leases.unreachable(node, now);
       machines.reads.unreachable(node, now);
       machines.preReads.unreachable(node, now);
       machines.router.unreachable(node, now);

@@ -31,7 +31,7 @@ import { Routes } from '../quorum/routing/routes.ts';
 import { CopyCounter } from '../quorum/writes/copy-counter.ts';
 import { ForwardedWrites } from '../quorum/writes/forwarded-writes.ts';
 import { LEASE_VERSION } from '../quorum/writes/slot-leases.ts';
-import { WriteCoordination } from '../quorum/writes/write-coordination.ts';
+import { Coordination } from '../quorum/coordination.ts';
 import { WriteRouter } from '../quorum/writes/write-router.ts';
 import { PrefetchQueue } from '../quorum/prefetch-queue.ts';
 import type { RequestEffects } from '../../requests/effects.ts';
@@ -83,7 +83,7 @@ export class Machines {
   readonly keys: KeyCounter;
   readonly messaging: Messaging;
   readonly scripts: SharedScripts;
-  readonly local: WriteCoordination;
+  readonly local: Coordination;
   readonly forwarded: ForwardedWrites;
   readonly replicaRequests: ReplicaRequests;
   readonly gateway: DatacenterGateway;
@@ -226,7 +226,7 @@ export class Machines {
     const ofMachines = { status, routes, fence, prefetches: this.prefetches, ids, traces, spread, across };
     const stage = { ...effects, ...ofNode, ...ofMachines };
     const isOverloaded = (): boolean => this.inFlight > IN_FLIGHT_MAX;
-    this.local = new WriteCoordination({
+    this.local = new Coordination({
       ...{ ...stage, messages, failed, lookedAt, collectionSync, watch },
       slotComparison: this.slotComparison,
       bypasses: machines.bypasses,
@@ -235,7 +235,7 @@ export class Machines {
     });
     this.router = new WriteRouter({ ...stage, transport, hybridNow }, this.local);
     this.readRouter = new ReadRouter(stage);
-    this.writes = this.local.batches;
+    this.writes = this.local.writes.batches;
     this.reads = this.readRouter.batches;
     this.preReads = this.local.reads.preReads;
     this.forwarded = new ForwardedWrites({ ...stage, stable, changes }, this.local);

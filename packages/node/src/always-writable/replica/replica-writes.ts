@@ -92,7 +92,7 @@ export class ReplicaWrites {
     const ready: RunningWrite[] = [];
     for (const write of writes) {
       const isLate = this.#deps.clock.monotonicMs() >= write.batch.deadline;
-      const refusal = isLate ? TOO_LATE : this.#runner.refusalAfterWait(write, epoch);
+      const refusal = isLate ? TOO_LATE : this.#runner.commands.refusalAfterWait(write, epoch);
       const other = write.batch.refusalOf(write.received);
       if (error !== undefined) this.#refuse(write, reasonOfRefusal(error), error.message);
       else if (refusal !== undefined) this.#refuse(write, refusal.refused, refusal.detail);
@@ -106,7 +106,8 @@ export class ReplicaWrites {
   *#runLong(write: RunningWrite, { durability, epoch }: Terms): Job {
     if (this.#stillWanted([write], epoch).length === 0) return;
     const long = yield* this.#runner.runInSteps(write);
-    const refusal = write.received.status === 'answered' ? TOO_LATE : this.#runner.refusalAfterWait(write, epoch);
+    const refusal =
+      write.received.status === 'answered' ? TOO_LATE : this.#runner.commands.refusalAfterWait(write, epoch);
     if (refusal !== undefined) return this.#refuse(write, refusal.refused, refusal.detail);
     const run: Run = { durability, epoch, uncommitted: [], committed: [], open: 1, error: undefined };
     this.#batch.clear().waitForRoom();

@@ -4,11 +4,10 @@
  */
 import { Buffer } from 'node:buffer';
 import { WriteBatch } from '@kvd/lsm';
-import { ColdRead, DiskWait, retained, TRANSIENT, expectBytes } from '@kvd/lsm/internal';
+import { DiskWait, retained, TRANSIENT, expectBytes } from '@kvd/lsm/internal';
 import {
   type Applied,
   applyOperation,
-  buildsOnHeld,
   type CommandsOperation,
   databaseOfAddress,
   datacenterOf,
@@ -19,17 +18,10 @@ import {
   type DottedRecord,
   encodeBundle,
   encodeRecord,
-  encodeResults,
   encodeSeen,
-  type HybridTime,
   isLive,
-  itemsOf,
-  type SequenceResult,
-  type Stamp,
-  type FailureReason,
   type OperationResult,
   type Receipt,
-  restsOnHeld,
   seenByClient,
   seenByWriter,
   VersionVector,
@@ -38,52 +30,27 @@ import {
   type PutOperation,
 } from '@kvd/replication';
 import { WHY_OVERTAKEN, MADE, PlainRecord, timeOfWrite, needsNoValue, hasOmitted } from '@kvd/replication/internal';
-import { Refused } from '@kvd/redis';
-import { isOfPipeline, MOVE_FROM } from '../../requests/internal-operations.ts';
 import { hasHeader } from './collections/visibility.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
 import { type LongRun, runLong } from './long-writes/long-run.ts';
 import type { Application, Job, LongWrites } from './long-writes/long-writes.ts';
 import { logBundle } from './long-writes/unapplied-bundles.ts';
-import { isCurrent } from './records/known-address.ts';
-import { recentBytes } from './records/old-values.ts';
 import type { KnownRecords } from './records/record-keeper.ts';
-import { checkDuration, TAKES_LONG, UNLIMITED, WORK_BYTES_MAX } from '../../resources/request-budget.ts';
 import { DELETE_HELD } from './transactions/touched-record.ts';
 import type { ReceivedRun } from '../retries/receipts.ts';
-import type { Changed, TransactionDependencies } from './transactions/working-set.ts';
-import { changedSince, StillCounting } from './transactions/transaction-limits.ts';
-import { tooManyChanges } from '../../resources/request-budget.ts';
-import { type UnfinishedCommands, isKeepAliveDue } from './replica-contract.ts';
+import type { Changed } from './transactions/working-set.ts';
+import { StillCounting } from './transactions/transaction-limits.ts';
+import { isKeepAliveDue } from './replica-contract.ts';
 import type { RecordStore } from './records/record-store.ts';
-import { ReplicatedStore } from './store/replicated-store.ts';
 import { type Effect, isStrict, mayLackElements, type Planned, requestIdOf } from '../../requests/stages.ts';
-
-/**
- * The most records that a group of pipelined writes may change. The group runs in one turn of the event loop and blocks
- * all other work.
- */
-const PIPELINED_CHANGES_MAX = 1000;
-/** The most elements that a group of pipelined writes may visit. A single command can visit more, in slices. */
-const PIPELINED_PASSED_MAX = 5000;
-/** The work that they may do together: some milliseconds. */
-const PIPELINED_WORK_BYTES_MAX = 32 * 1024 * 1024;
+import { CommandRunner, isPlainSet, type NotRun } from './command-runner.ts';
 
 /** An operation that was run here. `state` undefined: there is nothing to write. */
-export type Ran =
-  | { readonly isToRunAgain: true; readonly diskWait: DiskWait }
-  | { readonly unfinished: UnfinishedCommands; readonly context: Buffer }
-  | LoggedEffect
-  | Refusal;
+export type Ran = LoggedEffect | NotRun;
 
 export interface LoggedEffect extends Effect {
   /** Set if the batch has only the bundle of a long write. */
   readonly unapplied?: Application<Changed>;
-}
-
-interface Refusal {
-  readonly refused: FailureReason;
-  readonly detail: string;
 }
 
 /** The write may have been given to another coordinator too, and others may have built on it there. It is sent again. */
@@ -92,42 +59,30 @@ const LATE: Ran = {
   detail: 'another node has written to the slot since the write was sent; try again',
 };
 
-const refusal = (refused: FailureReason, detail: string): Refusal => ({ refused, detail });
-const FLUSHED = refusal('outdated', 'the database was emptied while the write was on its way; try again');
-const CORRUPTED = refusal('outdated', 'the key was found corrupt while the request was in flight; try again');
-const MOVED = refusal('outdated', 'the slot has other owners now; try again');
-const REBUILDING = refusal(
-  'filling',
-  'the coordinator is rebuilding its replica, and has not heard from an owner that is in sync',
-);
-const UNDECLARED = refusal('outdated', 'the script keeps using new keys that it has not declared; pass them in KEYS');
-const BEHIND = refusal('outdated', 'others have written to the collection meanwhile; try again');
-const OUTRUN = refusal('outdated', 'others may have written to the key while the request waited here; try again');
-
-const CONFLICTED = refusal('unclear', WHY_OVERTAKEN);
+const CONFLICTED: Ran = { refused: 'unclear', detail: WHY_OVERTAKEN };
 
 const REPLACED: OperationResult = { applied: true, value: Buffer.alloc(0) };
 const NO_KEY: OperationResult = { applied: false, value: undefined };
 
 export class WriteRunner {
+  readonly commands: CommandRunner;
   readonly #deps: ReplicaDependencies;
   readonly #store: RecordStore;
   readonly #longWrites: LongWrites;
   readonly #old = new PlainRecord();
   readonly #new = new PlainRecord();
-  /** Of the requests that are to run again. */
-  readonly #diskWaits = new WeakMap<Planned, DiskWait>();
 
   constructor(dependencies: ReplicaDependencies, store: RecordStore, longWrites: LongWrites) {
     this.#longWrites = longWrites;
     this.#deps = dependencies;
     this.#store = store;
+    this.commands = new CommandRunner(dependencies, store);
   }
 
   /** Throws LeaseUsedUp, TAKES_LONG, and what the engine or the operation throws. */
   run(request: Planned, batch: WriteBatch, long?: LongRun): Ran {
     const { operation } = request;
-    const refusal = this.#refusalOf(request, request.slot);
+    const refusal = this.commands.refusalOf(request, request.slot);
     if (refusal !== undefined) return refusal;
     if (operation.type === 'commands') return this.#runCommands(request, operation, batch, long);
     const cache = this.#deps.caches[databaseOfAddress(request.address)];
@@ -147,43 +102,10 @@ export class WriteRunner {
 
   /** For commands that have thrown TAKES_LONG. `run` takes the result. */
   *runInSteps(request: Planned): Job<LongRun> {
-    const long = yield* runLong(this.#deps, (nowMs) => this.#transactionOf(request, new WriteBatch(), nowMs));
+    const long = yield* runLong(this.#deps, (nowMs) => this.commands.transactionOf(request, new WriteBatch(), nowMs));
     // That batch is never committed.
     this.#deps.dots.unsaved(request.slot);
     return long;
-  }
-
-  /** For a request that has waited here since the ring of `epoch`: the local copy may no longer be a sufficient base. */
-  refusalAfterWait({ slot, operation, freshness }: Planned, epoch: number): Refusal | undefined {
-    const mayLack =
-      (freshness === 'current' && this.#store.events.isApart(slot)) || this.#deps.placement.isOutdated(slot, epoch);
-    return mayLack && buildsOnHeld(operation) ? OUTRUN : undefined;
-  }
-
-  #refusalOf(write: Planned, slot: number): Refusal | undefined {
-    const { generations, copies, placement } = this.#deps;
-    const isCommands = write.operation.type === 'commands';
-    // After corruption, a sorted set would seem to have fewer members than it has.
-    if (isCommands) this.#deps.countNow(slot);
-    if (!isCurrent(write.address, generations)) {
-      this.#store.counters.otherGeneration++;
-      return FLUSHED;
-    }
-    // Lost data would look deleted, and the delete would spread to the nodes that still have it.
-    if (copies.isMissing(slot) && write.freshness !== 'incomplete' && write.freshness !== 'rebuilding')
-      return CORRUPTED;
-    // It waited here for dots or for a count, and the slot moved away meanwhile.
-    if (isCommands && !placement.holds(slot)) return MOVED;
-    return this.#mayBuildOnDeleted(write) ? REBUILDING : undefined;
-  }
-
-  /** Whether the operation would read a value that may have been deleted since. A plain SET reads none. */
-  #mayBuildOnDeleted({ slot, address, operation }: Planned): boolean {
-    const doubtedBefore = this.#store.doubtedBefore(slot);
-    if (doubtedBefore === 0 || isPlainSet(operation)) return false;
-    if (operation.type === 'commands') return true;
-    const held = this.#store.held(address, true);
-    return recentBytes(held, doubtedBefore) !== held;
   }
 
   #runOperation(request: Planned, batch: WriteBatch): Ran {
@@ -208,7 +130,7 @@ export class WriteRunner {
     const keyExisted = base !== undefined && isLive(base, ranAtMs);
     if (isHolder && base !== undefined && record !== undefined && this.#endsCounters(request.address, base, record)) {
       // It is already decided whether the write may be run again.
-      const { records } = this.#transactionOf({ ...request, sending: undefined }, batch);
+      const { records } = this.commands.transactionOf({ ...request, sending: undefined }, batch);
       records.replace(records.key(request.address), record);
       return { state: this.#putChanges(batch, request, records.changes()), context, result, keyExisted, ranAtMs };
     }
@@ -223,13 +145,9 @@ export class WriteRunner {
   /** The record as it is stored and replicated. It gets its value back if it cannot stay an outline. */
   #toSend(request: Planned, record: DottedRecord): DottedRecord {
     if (!hasOmitted(record)) return record;
-    const mayStay = record.values.length === 1 && this.#sendsOutline(request);
+    const mayStay = record.values.length === 1 && this.commands.sendsOutline(request);
     return mayStay ? record : this.#store.withValue(request.address, record);
   }
-
-  /** A trace shows whole records. */
-  readonly #sendsOutline = ({ batch }: Planned): boolean =>
-    this.#deps.sendsOutlines() && !batch?.request.header.traceId;
 
   /** Whether the write replaces a plain string with another one, so that nothing has to be merged. Sets `#old`. */
   #mayOverwrite({ operation, seen, sending }: Planned, held: Buffer | undefined): boolean {
@@ -262,7 +180,7 @@ export class WriteRunner {
   #withoutEmptied(request: Planned, base: DottedRecord | undefined, batch: WriteBatch): DottedRecord | undefined {
     const { address, operation } = request;
     if (!hasHeader(base) || mayLackElements(request) || isDel(operation) || operation.type === 'merge') return base;
-    if (!this.#transactionOf(request, batch).hasNoElements(Buffer.from(address))) return base;
+    if (!this.commands.transactionOf(request, batch).hasNoElements(Buffer.from(address))) return base;
     const emptied = this.#apply({ ...request, operation: DELETE_HELD }, base, batch);
     return 'record' in emptied ? (emptied.record ?? base) : base;
   }
@@ -272,63 +190,7 @@ export class WriteRunner {
     const { address, operation, sending } = request;
     if (!isDel(operation) || !hasHeader(found) || mayLackElements(request) || sending?.repeated === true) return false;
     if (!this.#deps.summaries.of(address).mayExpire) return false;
-    return this.#transactionOf(request, batch).hasNoElements(Buffer.from(address));
-  }
-
-  #transactionOf(request: Planned, batch: WriteBatch, nowMs: number = this.#deps.clock.wallMs()): ReplicatedStore {
-    const { dots, engine, summaries, rules, clock, placement, maxValueBytes: valueBytesMax, changesMax } = this.#deps;
-    const { slot, operation, received } = request;
-    const isJoined = operation.type === 'commands' && isOfPipeline(operation);
-    const atOnceMax = isJoined ? PIPELINED_CHANGES_MAX : Infinity;
-    const passedMax = isJoined ? PIPELINED_PASSED_MAX : undefined;
-    let changes = 0;
-    const stamp = (after: HybridTime): Stamp => {
-      if (++changes > atOnceMax) throw tooManyChanges(changesMax);
-      return dots.issue(slot, batch, after);
-    };
-    const stable = this.#deps.stable();
-    const isUncounted = this.#deps.isUncounted(slot);
-    const memoryBytes = this.#deps.transactionBytes;
-    const workBytes = isJoined ? PIPELINED_WORK_BYTES_MAX : WORK_BYTES_MAX;
-    let startedMs: number | undefined;
-    const keepAlive = (): void => {
-      this.#deps.scheduler.keepAlive();
-      checkDuration(clock.monotonicMs() - (startedMs ??= clock.monotonicMs()));
-    };
-    const { memory, checkWritten } = this.#deps;
-    const onLarge = (bytes: number): void => memory.check(received, bytes, memoryBytes);
-    const limits =
-      operation.type === 'commands' ? { memoryBytes, workBytes, checkWritten, keepAlive, onLarge } : UNLIMITED;
-    const own = this.#store;
-    return new ReplicatedStore(
-      {
-        engine,
-        diskWait: this.#diskWaits.get(request) ?? new DiskWait(engine),
-        summaries,
-        rules,
-        stamp,
-        own,
-        stable,
-        clock,
-        placement,
-        nowMs,
-        valueBytesMax,
-        changesMax,
-        passedMax,
-        sizes: this.#deps.longWriteSizes,
-        limits,
-        isUncounted,
-        sendsOutline: this.#sendsOutline,
-        mayRepeatOn: this.#mayRepeatOn(request),
-      },
-      request,
-    );
-  }
-
-  #mayRepeatOn({ operation, sending }: Planned): TransactionDependencies['mayRepeatOn'] {
-    if (sending?.repeated !== true || operation.type !== 'commands' || !this.#deps.areRepeatable(operation))
-      return undefined;
-    return (keyAddress) => this.#store.receipts.isUnseen(keyAddress, sending.since);
+    return this.commands.transactionOf(request, batch).hasNoElements(Buffer.from(address));
   }
 
   /** Another coordinator has run the request, and this copy has its records. They are replicated again. */
@@ -345,58 +207,17 @@ export class WriteRunner {
 
   /** Commands on keys that this node owns, and on the elements of their collections. */
   #runCommands(request: Planned, operation: CommandsOperation, batch: WriteBatch, long?: LongRun): Ran {
-    this.#observeSeen(request, batch);
+    this.commands.observeSeen(request, batch);
     const firstRun = request.sending?.repeated ? this.#store.receipts.find(requestIdOf(request.received)) : undefined;
     if (firstRun !== undefined) return this.#resumeRun(request, firstRun, batch);
     if (!operation.isReadOnly && this.#store.isLate(request)) return LATE;
-    const { commands } = this.#deps;
-    const transaction = long?.transaction ?? this.#transactionOf(request, batch);
-    const { diskWait } = transaction;
-    const mayWrite = !operation.isReadOnly || isStrict(request);
-    const isWhole = request.scope.collections !== undefined;
-    // If a key's record from other nodes were stored here, its elements would wrongly seem to be known here too.
-    let results: readonly SequenceResult[] | UnfinishedCommands | undefined;
-    let items: readonly Changed[] = [];
-    try {
-      if (long !== undefined) {
-        ({ results, items } = long.outcome());
-        // An ingestion is the only change that does not wait for the slot.
-        if (!transaction.records.areKeysAsRead()) return BEHIND;
-      } else {
-        const behind = isWhole || mayWrite ? transaction.records.behind() : [];
-        for (const address of behind) this.#store.events.onBehind(address);
-        if (isWhole && behind.length > 0) return BEHIND;
-        for (const { address } of operation.watched) transaction.watch(address);
-        if (transaction.areUnchanged(operation.watched))
-          results = diskWait.run(
-            () => commands(transaction, operation),
-            () => transaction.mayWaitForDisk,
-          );
-        // MOVE would delete its target, although a first coordinator may have deleted its source.
-        else if (transaction.records.isRepeated && String(operation.commands[0]?.[0]) === MOVE_FROM)
-          throw changedSince();
-      }
-      if (request.scope.acceptsKeys?.(transaction.records.keyAddresses()) === false) return UNDECLARED;
-      // The first elements of a missed write may have arrived since the comparison.
-      if (isWhole && transaction.records.keyAddresses().some(this.#store.events.isArriving)) return BEHIND;
-      if (long === undefined && mayWrite && !(results !== undefined && 'goOn' in results))
-        items = transaction.records.changes();
-    } catch (error) {
-      if (error instanceof StillCounting || error instanceof ColdRead) {
-        this.#diskWaits.set(request, diskWait);
-        return { isToRunAgain: true, diskWait };
-      }
-      if (error instanceof Refused && error !== TAKES_LONG)
-        return { refused: error.isUnclear ? 'unclear' : 'rejected', detail: error.message };
-      throw error;
-    }
-    const context = transaction.contextOf(request.address);
-    if (results !== undefined && 'goOn' in results) return { unfinished: results, context };
-    const result = { applied: items.length > 0, value: results && encodeResults(results) };
+    const ran = this.commands.run(request, operation, batch, long);
+    if (!('items' in ran)) return ran;
+    const { result, context, items, watched } = ran;
     const receipt =
       result.applied && result.value ? this.#store.receipts.issue(request.received, result.value) : undefined;
-    const logged = long && this.#logChanges(batch, request, items, transaction.watched, receipt);
-    const state = logged ?? this.#putChanges(batch, request, items, transaction.watched, receipt);
+    const logged = long && this.#logChanges(batch, request, items, watched, receipt);
+    const state = logged ?? this.#putChanges(batch, request, items, watched, receipt);
     if (receipt !== undefined && state !== undefined) this.#store.receipts.ran(receipt, state);
     if (logged === undefined) return { state, context, result };
     return {
@@ -462,20 +283,6 @@ export class WriteRunner {
   /** Whether the change deletes a collection that may contain counters. */
   #endsCounters(address: Uint8Array, before: DottedRecord, after: DottedRecord): boolean {
     return hasHeader(before) && !hasHeader(after) && this.#deps.summaries.of(address).mayCount;
-  }
-
-  /** Checks the records that other nodes hold for the commands' keys. */
-  #observeSeen({ slot, address, seen }: Planned, batch: WriteBatch): void {
-    for (const record of seen) {
-      for (const item of itemsOf({ address, record })) {
-        const theirs = decodeRecord(item.record);
-        if (this.#store.isForgotten(theirs)) continue;
-        const held = this.#store.held(item.address, true, undefined, 'outline');
-        const mine = held === undefined ? undefined : this.#store.decode(item.address, held);
-        this.#store.noteOthers(slot, theirs);
-        this.#store.checkTenure(batch, slot, mine, theirs);
-      }
-    }
   }
 
   /** What is held here and what others were seen to hold. */
@@ -567,11 +374,6 @@ function hintTargets({ batch, operation }: Planned): readonly string[] {
 function addsData(operation: WriteOperation): boolean {
   if (operation.type === 'sequence') return operation.operations.some(addsData);
   return operation.type !== 'delete' && operation.type !== 'expire' && operation.type !== 'merge';
-}
-
-function isPlainSet(operation: WriteOperation): boolean {
-  const isPut = operation.type === 'put' && operation.supersedes === 'held' && operation.deadline !== 'keep';
-  return isPut && !restsOnHeld(operation);
 }
 
 /** Whether the operation deletes a key of any type. */

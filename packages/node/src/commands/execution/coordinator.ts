@@ -330,7 +330,7 @@ export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): 
       }
     }
   }
-  // A transaction that reads a whole collection runs only on a node that is not behind on any of its keys (write-runner.ts).
+  // A transaction that reads a whole collection runs only on a node that is not behind on any of its keys (command-runner.ts).
   const collections = hasWhole ? [...keys.values()] : [];
   return { records: [...records.values()], collections, isTaking, needsValues, hasScripts: commands.some(isShipped) };
 }

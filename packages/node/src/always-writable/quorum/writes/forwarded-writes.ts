@@ -16,7 +16,7 @@ import type { RingChanges } from '../../../membership/consensus/ring-changes.ts'
 import { CLOCKS_APART_MS } from '../../../peers/agreed-clock.ts';
 import { isAddress } from '../../replica/records/known-address.ts';
 import { hasScripts } from '../../../requests/internal-operations.ts';
-import type { WriteCoordination } from './write-coordination.ts';
+import type { Coordination } from '../coordination.ts';
 import { BATCH_REQUESTS_MAX } from '../../../requests/open-batches.ts';
 import { NOT_UNDERSTOOD, STOPPING, FORWARD_AGE_MAX_MS, refusalOfAll } from '../../../requests/refusals.ts';
 import { RecentRequests, afterWait } from '../../retries/request-ids.ts';
@@ -45,7 +45,7 @@ export interface ForwardedWritesDependencies extends StageDependencies {
 
 export class ForwardedWrites {
   readonly #deps: ForwardedWritesDependencies;
-  readonly #local: WriteCoordination;
+  readonly #local: Coordination;
   readonly #recent = new RecentRequests();
   /** Batches that have unsent outcomes, and wait for more. */
   readonly #partlyDone = new Set<ReceivedBatch>();
@@ -53,7 +53,7 @@ export class ForwardedWrites {
   #waitingWrites = 0;
   #isLeaving = false;
 
-  constructor(deps: ForwardedWritesDependencies, local: WriteCoordination) {
+  constructor(deps: ForwardedWritesDependencies, local: Coordination) {
     this.#deps = deps;
     this.#local = local;
   }
@@ -138,7 +138,7 @@ export class ForwardedWrites {
   }
 
   #coordinated(batch: ReceivedBatch, write: Received, outcome: WriteOutcome): void {
-    this.#local.additions.answered(batch.from, write, batch.receivedMs + batch.message.header.remainingMs);
+    this.#local.writes.additions.answered(batch.from, write, batch.receivedMs + batch.message.header.remainingMs);
     batch.outcomes.push({ item: write.item, outcome });
     if (outcome.status === 'ok') batch.bytes += outcome.result.value?.length ?? 0;
     if (--batch.open === 0 || batch.bytes >= REPLY_BYTES_MAX) this.#reply(batch);

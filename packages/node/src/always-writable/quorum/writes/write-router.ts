@@ -2,7 +2,7 @@
  * The entry node's part of a write. The writes of one turn that have the same coordinator leave as one batch: in one
  * message, under one deadline. A write whose coordinator fails, is lost or is slow goes on alone (failovers.ts).
  *
- *   write ─► pending batch ─► end of the turn, or full ─┬─► write-coordination.ts
+ *   write ─► pending batch ─► end of the turn, or full ─┬─► coordination.ts
  *                                                       └─► forward-batch ─► another node ─► forward-batch-reply
  */
 import {
@@ -16,7 +16,7 @@ import {
 import { valueBytesOf, OVERRUN_STEP_MS } from '@kvd/replication/internal';
 import type { Transport } from '../../../peers/transport.ts';
 import { Failovers, failoverDelayOf } from '../../retries/failovers.ts';
-import type { WriteCoordination } from './write-coordination.ts';
+import type { Coordination } from '../coordination.ts';
 import { type Batch, OpenBatches } from '../../../requests/open-batches.ts';
 import { failed, UNSURE_AND_ALONE, STOPPING, type Refusal } from '../../../requests/refusals.ts';
 import type { Failover, Routed } from '../../../requests/request.ts';
@@ -50,7 +50,7 @@ export class WriteRouter {
   /** Client writes without an outcome. */
   inFlight = 0;
   readonly #deps: WriteRouterDependencies;
-  readonly #local: Pick<WriteCoordination, 'coordinate'>;
+  readonly #local: Pick<Coordination, 'coordinate'>;
   readonly #failovers: Failovers;
   readonly #sent = new Map<number, SentBatch>();
   readonly #deadlines: DeadlineQueue;
@@ -58,7 +58,7 @@ export class WriteRouter {
   #forwarded = 0;
   #isStopped = false;
 
-  constructor(deps: WriteRouterDependencies, local: Pick<WriteCoordination, 'coordinate'>) {
+  constructor(deps: WriteRouterDependencies, local: Pick<Coordination, 'coordinate'>) {
     this.#deps = deps;
     this.#local = local;
     this.#open = new OpenBatches(deps, (batch) => this.#start(batch));

@@ -1,0 +1,131 @@
+/**
+ * Takes the requests that this node coordinates, for its own clients and for other nodes, and gives each to its path.
+ *
+ *   prefetch ─┬─► reads/coordinated-reads.ts      commands that only read
+ *             └─► writes/write-coordination.ts    writes, and strict reads, which give W owners what they have read
+ */
+import { type RequestHeader, slotOfAddress, VersionVector, type ForwardedWrite } from '@kvd/replication';
+import { valueBytesOf, needsNoValue } from '@kvd/replication/internal';
+import { collectionReads } from './further-reads.ts';
+import { isCurrent } from '../replica/records/known-address.ts';
+import type { PermitAnswer } from '../replica/memory-permits.ts';
+import { isPermitRequest } from '../../requests/internal-operations.ts';
+import { CoordinatedReads } from './reads/coordinated-reads.ts';
+import {
+  ENGINE_FAILED,
+  OVERLOADED,
+  NO_MEMORY,
+  NOT_ACROSS,
+  OTHER_GENERATION,
+  type Refusal,
+} from '../../requests/refusals.ts';
+import type { Origin, Received } from '../../requests/stages.ts';
+import { afterWait } from '../retries/request-ids.ts';
+import { WriteCoordination, type WriteCoordinationDependencies } from './writes/write-coordination.ts';
+
+export interface CoordinationDependencies extends Omit<WriteCoordinationDependencies, 'refusalOf'> {
+  readonly failed: () => boolean;
+  readonly isOverloaded: () => boolean;
+}
+
+export class Coordination {
+  readonly reads: CoordinatedReads;
+  readonly writes: WriteCoordination;
+  readonly #deps: CoordinationDependencies;
+  #prefetching = 0;
+
+  constructor(deps: CoordinationDependencies) {
+    this.#deps = deps;
+    const ofPaths = { ...deps, refusalOf: this.#refusalOf.bind(this) };
+    this.reads = new CoordinatedReads(ofPaths);
+    this.writes = new WriteCoordination(ofPaths, this.reads);
+  }
+
+  /** Requests that have no answer yet. */
+  get inFlight(): number {
+    return this.#prefetching + this.reads.inFlight + this.writes.inFlight;
+  }
+
+  /** The origin gets one answer for each request. Call it within an event. */
+  coordinate(header: RequestHeader, writes: readonly ForwardedWrite[], origin: Origin): void {
+    const { prefetches, lookedAt } = this.#deps;
+    if (!prefetches.isNeeded) return this.#receive(header, writes, origin);
+    this.#prefetching += writes.length;
+    const reads = writes.flatMap(({ address, operation }) =>
+      operation.type === 'commands' ? lookedAt(operation, address) : [],
+    );
+    const addresses = [...writes.map(({ address }) => address), ...reads.flatMap(({ records }) => records)];
+    const bytes = writes.reduce((sum, { operation }) => sum + valueBytesOf(operation), 0);
+    const begunMs = this.#deps.now();
+    const run = (): void => {
+      this.#prefetching -= writes.length;
+      this.#receive(afterWait(header, this.#deps.now() - begunMs), writes, origin);
+    };
+    const values =
+      reads.some(({ needsValues }) => needsValues) ||
+      writes.some(({ operation }) => operation.type !== 'commands' && !needsNoValue(operation));
+    const further = collectionReads(reads.flatMap(({ collections }) => collections));
+    prefetches.add(addresses, bytes, run, { values, further });
+  }
+
+  #receive(header: RequestHeader, writes: readonly ForwardedWrite[], origin: Origin): void {
+    const { consistency } = origin;
+    const now = this.#deps.now();
+    this.#deps.noticePause(now);
+    for (let item = 0; item < writes.length; item++) {
+      const { n, address, operation, sending: sent } = writes[item] as ForwardedWrite;
+      const slot = slotOfAddress(address);
+      const sending = operation.type === 'merge' ? undefined : sent;
+      const request: Received = {
+        origin,
+        item,
+        n,
+        slot,
+        address,
+        operation,
+        consistency,
+        sending,
+        status: 'new',
+        remoteStream: 0,
+      };
+      if (operation.type !== 'commands' || !operation.isReadOnly) this.writes.begin(request, header, now);
+      else if (isPermitRequest(operation)) this.#askPermit(request);
+      else (consistency.mode === 'sloppy' ? this.reads : this.writes).begin(request, header, now);
+    }
+  }
+
+  #askPermit(request: Received): void {
+    this.reads.inFlight++;
+    this.#deps.replica.memory.permits.ask(request, this.#answerPermit.bind(this, request));
+  }
+
+  #answerPermit(request: Received, answer: PermitAnswer): void {
+    const result = { applied: answer === 'send', value: undefined };
+    const outcome = {
+      status: 'ok',
+      context: VersionVector.EMPTY.encode(),
+      acknowledged: 0,
+      hinted: 0,
+      result,
+    } as const;
+    this.#deps.run(() => this.reads.finish(request, answer === 'stuck' ? NO_MEMORY : outcome));
+  }
+
+  #refusalOf({ address, consistency, operation }: Received): Refusal | undefined {
+    const { keyspaces, lookedAt, across, failed, isOverloaded } = this.#deps;
+    if (failed()) return ENGINE_FAILED;
+    if (isOverloaded()) return OVERLOADED;
+    if (!isCurrent(address, keyspaces)) return OTHER_GENERATION;
+    if (operation.type !== 'commands' || !across.crosses(operation.isReadOnly ? 'read' : 'write', consistency, address))
+      return undefined;
+    // The client asks for an answer from all data centres, and these commands answer from only one.
+    const readsHere = operation.isReadOnly || operation.watched.length > 0 || lookedAt(operation, address).isTaking;
+    return readsHere ? NOT_ACROSS : undefined;
+  }
+
+  /** Refuses the requests that wait for a lease or for memory. */
+  stop(): void {
+    this.writes.stop();
+    this.#deps.replica.memory.permits.stop();
+  }
+}
