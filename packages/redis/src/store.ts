@@ -139,6 +139,8 @@ export interface KeyWriter<Result = WriteResult> {
 /** A set is a hash with empty values. */
 export type Collections = { hash: Hash; set: Hash; zset: SortedSet; list: List; stream: Stream };
 
+export type ElementParts = 'names' | 'values' | 'both';
+
 export interface Collection {
   readonly type: ValueType;
   readonly limits: Limits;
@@ -148,6 +150,11 @@ export interface Collection {
   readonly exactSize: number;
   /** How many elements an iterator will yield, if that is known without a scan. */
   readonly certainSize: number | undefined;
+  /**
+   * The parts of all elements in order, with one character for each byte. Undefined unless the collection is small and
+   * in memory in that form. A reply from these strings needs no buffer for each element.
+   */
+  strings(parts: ElementParts): readonly string[] | undefined;
   /** Declares that the reply is wrong if anybody else writes the collection at the same time. */
   watch(): void;
   export(): Iterable<RdbElement>;
@@ -192,6 +199,8 @@ export interface Hash extends Members<Uint8Array> {
   get(name: Buffer): Uint8Array | undefined;
   /** Returns true if the element is new. */
   put(name: Buffer, value: Buffer): boolean;
+  /** Set if the storage has a quicker way than `put` for each. Returns how many are new. */
+  putAll?(elements: Iterable<Element<Buffer>>): Rest<number>;
   increment(name: Buffer, delta: bigint | string): WriteResult;
   deadlineOf(name: Buffer): number | undefined;
   expire(name: Buffer, atMs: number, condition?: ExpireCondition): WriteResult;
@@ -209,6 +218,10 @@ export interface SortedSet extends Members<number> {
   score(member: Buffer): number | undefined;
   /** `only` is the condition of ZADD GT or LT, which the caller has checked. */
   setScore(member: Buffer, score: number, only?: 'greater' | 'less'): void;
+  /** Set if the storage has a quicker way than `setScore` for each. Returns how many are new. */
+  setScores?(members: Iterable<Scored>): Rest<number>;
+  /** The first or last members, from the end inwards, if the storage has a quicker way to them than `byScore`. */
+  fromEnd?(count: number, reverse: boolean): readonly Scored[] | undefined;
   /** Returns the sum, which must not be NaN. */
   addScore(member: Buffer, delta: number): number;
   /** The number of members before the edge. */

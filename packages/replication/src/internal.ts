@@ -58,4 +58,4 @@ export {
   outlineIn,
   withValuesOf,
 } from './records/outline.ts';
-export { decodeOutline, OMITTED_BYTES_MIN, verifiedBeside } from './records/record-codec.ts';
+export { decodeOutline, expiringValue, OMITTED_BYTES_MIN, verifiedBeside } from './records/record-codec.ts';

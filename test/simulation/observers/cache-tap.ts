@@ -19,7 +19,7 @@ import type { StoreTap } from './store-tap.ts';
 /** A stale entry stays stale, so not every event needs a check. */
 const EVENTS_PER_CHECK = 200;
 const NOT_CACHED = new Error('not cached');
-const { scoresWithin } = OrderCache.prototype;
+const { scoresWithin, endOf } = OrderCache.prototype;
 const textOf = (bytes) => Buffer.from(bytes).toString('latin1');
 
 /** Returns the function that ends the checks. */
@@ -37,6 +37,16 @@ export function installCacheTap(tap: StoreTap): () => void {
   OrderCache.prototype.scoresWithin = function (address, range, all) {
     note(this, address, SCORED);
     return scoresWithin.call(this, address, range, all);
+  };
+  OrderCache.prototype.endOf = function (address, wanted, all) {
+    const cached = endOf.call(this, address, wanted, all);
+    try {
+      if (cached !== undefined) compare(address, cached, all().take(wanted.count).map(textOf).toArray());
+    } catch (error) {
+      if (error instanceof InvariantViolation) tap.violation ??= error;
+      throw error;
+    }
+    return cached;
   };
   RecordKeeper.prototype.together = function (batch, work) {
     if (!nodes.has(this.stores)) nodes.set(this.stores, { sequence: 0 });
@@ -66,6 +76,7 @@ export function installCacheTap(tap: StoreTap): () => void {
   return () => {
     ElementCache.prototype.load = load;
     OrderCache.prototype.scoresWithin = scoresWithin;
+    OrderCache.prototype.endOf = endOf;
     RecordKeeper.prototype.together = together;
     Scheduler.prototype.step = step;
   };

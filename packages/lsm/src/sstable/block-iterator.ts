@@ -115,7 +115,7 @@ export class BlockIterator implements InternalIterator {
   }
 
   #growKey(length: number): void {
-    const larger = Buffer.allocUnsafeSlow(length * 2);
+    const larger = Buffer.allocUnsafe(length * 2);
     this.#key.copy(larger);
     this.#key = larger;
     this.#keyView = larger.subarray(0, this.#keyLength);
@@ -179,7 +179,7 @@ class Interval {
   }
 
   #grow(length: number): void {
-    const larger = Buffer.allocUnsafeSlow(Math.max(INTERVAL_BYTES, length * 2));
+    const larger = Buffer.allocUnsafe(Math.max(INTERVAL_BYTES, length * 2));
     this.keys.copy(larger);
     this.keys = larger;
   }

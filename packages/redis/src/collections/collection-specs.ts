@@ -1,15 +1,21 @@
 /** What the commands on hashes, sets, sorted sets and lists share: their traits, and the commands that each type has. */
 import { Refused, SYNTAX } from '../errors.ts';
-import { NO_ARRAY, type RespValue } from '../resp/value.ts';
-import type { Collections, Element, Hash, Members } from '../store.ts';
+import { NO_ARRAY, type RespValue, bulksOf } from '../resp/value.ts';
+import type { Collections, Element, ElementParts, Hash, Members } from '../store.ts';
 import type { CommandGroup, DataCommand, Run, Steps } from '../command.ts';
 import { COUNTED_KEYS, lookupFamily, runFamily } from '../command.ts';
 import { checkedKeys, lastCount, optionName } from '../arguments/arguments.ts';
 import { inSlices } from '../long-read.ts';
-import { inCompactOrder } from './compact-order.ts';
+import { inCompactOrder, mayBeInteger } from './compact-order.ts';
 
 /** Each argument after the key is one item to add or remove. The reply is the sum over all steps. */
 export const oneByOne = (): Steps => ({ from: 2, width: 1, total: 'sum' });
+
+const REPLIES: Record<ElementParts, (element: Element) => readonly RespValue[]> = {
+  names: ({ name }) => [name],
+  values: ({ value }) => [value],
+  both: ({ name, value }) => [name, value],
+};
 
 /** The spec builders for one type of collection. */
 export function collectionSpecs<Type extends 'hash' | 'set' | 'zset' | 'list'>(type: Type) {
@@ -30,11 +36,13 @@ export function collectionSpecs<Type extends 'hash' | 'set' | 'zset' | 'list'>(t
     });
 
   /** HGETALL, HKEYS, HVALS and SMEMBERS. */
-  const readAll = (name: string, shape: 'map' | 'array' | 'set', reply: (element: Element) => readonly RespValue[]) =>
+  const readAll = (name: string, shape: 'map' | 'array' | 'set', parts: ElementParts) =>
     reads(name, 2, (store, args) => {
       const collection = store.collection(args[1] as Buffer, type) as Hash;
+      const strings = store.isLoneRead ? collection.strings(parts) : undefined;
+      if (strings !== undefined && !(type === 'set' && strings.every(mayBeInteger))) return bulksOf(shape, strings);
       const items = (): Iterable<Element> => inCompactOrder(collection, collection.members());
-      return inSlices(collection, { shape, reply, items, count: collection.certainSize });
+      return inSlices(collection, { shape, reply: REPLIES[parts], items, count: collection.certainSize });
     });
 
   /** HDEL, SREM and ZREM. */

@@ -8,6 +8,11 @@ import type { Member, Members } from '../store.ts';
 /** Redis uses a compact encoding for collections up to this size. That of a set needs integers. */
 export const COMPACT_ELEMENTS_MAX = { hash: 512, zset: 128, set: 512 } as const;
 
+/** A set with any other member keeps its order. */
+export function mayBeInteger(name: string): boolean {
+  return /^-?\d+$/.test(name);
+}
+
 /** Sorts the members of a small set of integers by value. Other sets keep their order. */
 export function inSetOrder(names: readonly Buffer[]): readonly Buffer[] {
   return names.length > COMPACT_ELEMENTS_MAX.set ? names : [...byValue(names, (name) => name)];

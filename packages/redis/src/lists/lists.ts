@@ -1,7 +1,7 @@
 /** Lists: LPUSH and its family. */
 import { NO_SUCH_KEY, refuse, Refused, SYNTAX, wrongArity } from '../errors.ts';
 import { INT64_MAX, INT64_MIN, readInt64 } from '../resp/decimal.ts';
-import { NO_ARRAY, OK, type RespValue } from '../resp/value.ts';
+import { NO_ARRAY, OK, type RespValue, bulksOf } from '../resp/value.ts';
 import { inSlices } from '../long-read.ts';
 import type { DataCommand, Run, Steps } from '../command.ts';
 import type { List, Side, Store } from '../store.ts';
@@ -45,6 +45,8 @@ const lrange: Run = (store, args) => {
   const [from, to] = [integerOf(args[2]), integerOf(args[3])];
   const list = listAt(store, args[1]);
   const { first, count } = ranksIn(list, from, to);
+  const strings = store.isLoneRead ? list.strings('values') : undefined;
+  if (strings !== undefined) return bulksOf('array', strings.slice(first, first + count));
   const known = list.certainSize === undefined ? undefined : count;
   const items = () => list.values(first, count);
   return inSlices(list, { shape: 'array', items, count: known, visited: count });

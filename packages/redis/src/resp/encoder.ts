@@ -97,6 +97,11 @@ export class RespWriter {
         return this.#items(is3 ? '>' : '*', value.items, protocol);
       case 'pairs':
         return is3 ? this.#items('*', value.pairs, protocol) : this.#map(value.pairs, protocol);
+      case 'bulks':
+        if (is3 && value.shape === 'map') this.#header('%', value.count / 2, value.text.length);
+        else this.#header(is3 && value.shape === 'set' ? '~' : '*', value.count, value.text.length);
+        this.#end += this.#chunk.write(value.text, this.#end, 'latin1');
+        return;
       case 'encoded':
         this.#reserve(value.bytes.length);
         this.#chunk.set(value.bytes, this.#end);

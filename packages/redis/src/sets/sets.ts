@@ -106,11 +106,16 @@ function* storeAll(store: Store, key: Buffer, found: Iterable<Buffer | undefined
   }
   store.delete(key);
   const target = setAt(store, key);
+  if (target.putAll !== undefined) return yield* target.putAll(asElements(members));
   for (const member of members) {
     target.put(member, NOTHING);
     yield 1;
   }
   return members.length;
+}
+
+function* asElements(members: readonly Buffer[]): Generator<Record<'name' | 'value', Buffer>> {
+  for (const name of members) yield { name, value: NOTHING };
 }
 
 function stored(combine: Combine): Run {
@@ -145,7 +150,7 @@ export const SET_COMMANDS: readonly DataCommand[] = [
   adds('sadd', -3, sadd, { keyFlags: ['RW', 'insert'], elementsOf: allAfterKey, steps: oneByOne }),
   removeNamed('srem'),
   size('scard'),
-  readAll('smembers', 'set', ({ name }) => [name]),
+  readAll('smembers', 'set', 'names'),
   reads('srandmember', -2, randomElements('set')),
   reads('sscan', -3, sscan),
   takes('spop', -2, spop, { pop: {} }),

@@ -42,6 +42,7 @@ export function* storeMembers(store: Store, key: Buffer, members: readonly Score
   store.mayChange(members.length);
   store.delete(key);
   const set = sortedSetAt(store, key);
+  if (set.setScores !== undefined) return yield* set.setScores(members);
   for (const { member, score } of members) {
     set.setScore(member, score);
     yield 1;

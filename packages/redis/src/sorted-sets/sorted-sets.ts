@@ -136,6 +136,8 @@ function membersIn(set: SortedSet, wanted: RangeWanted): Iterable<Scored> {
   const { by, min, max, reverse, limit } = wanted;
   if (by === 'rank') {
     const { first, count } = ranksIn(set, integerOf(min), integerOf(max));
+    const end = count > 0 ? set.fromEnd?.(first + count, reverse) : undefined;
+    if (end !== undefined) return end.slice(first);
     if (!reverse) return set.byRank(first, count);
     // In reverse order, only the members before the range are skipped one by one.
     if (first < (set.limits.seeksQuickly ? count : PASSED_MAX)) return sliceOf(set.byScore({ reverse }), first, count);

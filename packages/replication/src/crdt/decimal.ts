@@ -22,7 +22,7 @@ const INFINITE = /^[+-]?inf(?:inity)?$/i;
 /** The integer, or undefined when the bytes are no canonical 64-bit integer: what Redis takes for one. */
 export function parseInt64(bytes: Uint8Array): bigint | undefined {
   if (bytes.length === 0 || bytes.length > 20) return undefined;
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
+  const text = Buffer.prototype.latin1Slice.call(bytes);
   if (!INTEGER.test(text)) return undefined;
   const value = BigInt(text);
   return value < INT64_MIN || value > INT64_MAX ? undefined : value;
@@ -31,6 +31,7 @@ export function parseInt64(bytes: Uint8Array): bigint | undefined {
 /** In units; undefined when the text is no decimal number. What lies below 10^-17 is rounded, half away from zero. */
 export function parseDecimal(text: string): bigint | 'infinite' | undefined {
   if (text.length === 0 || text.length > TEXT_BYTES_MAX) return undefined;
+  if (INTEGER.test(text)) return BigInt(text) * ONE;
   const [, sign, whole = '', fraction = '', exponent = '0'] = DECIMAL.exec(text) ?? [];
   if (sign === undefined || whole.length + fraction.length === 0) return INFINITE.test(text) ? 'infinite' : undefined;
   const digits = (whole + fraction).replace(/^0+/, '');
@@ -61,6 +62,8 @@ export function formatDecimal(units: bigint): string {
 // On disk and on the wire: docs/reference/formats.md "Counters".
 const FLAG_NEGATIVE = 1;
 const FLAG_FRACTION = 2;
+/** A magnitude of up to this many bytes is a safe integer. */
+const SAFE_BYTES = 6;
 
 /** Flags, then a length and the magnitude, big-endian without leading zeros: of whole ones when there is no fraction. */
 export function writeDecimal(writer: ByteWriter, units: bigint): void {
@@ -76,7 +79,10 @@ export function readDecimal(reader: ByteReader): bigint {
   if (flags > (FLAG_NEGATIVE | FLAG_FRACTION)) reader.fail(`decimal with flags ${flags}`);
   const bytes = reader.sized();
   if (bytes[0] === 0) reader.fail('a decimal with a leading zero');
-  const magnitude = bytes.length === 0 ? 0n : BigInt(`0x${bytes.toString('hex')}`);
+  const magnitude =
+    bytes.length > SAFE_BYTES
+      ? BigInt(`0x${bytes.toString('hex')}`)
+      : BigInt(bytes.length && bytes.readUIntBE(0, bytes.length));
   const hasFraction = (flags & FLAG_FRACTION) !== 0;
   if (hasFraction && magnitude % ONE === 0n) reader.fail('a whole decimal written with a fraction');
   if (magnitude === 0n && flags !== 0) reader.fail('a zero with flags');

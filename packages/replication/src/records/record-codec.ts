@@ -170,20 +170,37 @@ export function decodeTrustedRecord(bytes: Uint8Array): DottedRecord {
  * `decodeTrustedRecord`.
  */
 export function plainValue(bytes: Uint8Array, kind: 'string' | 'part'): Buffer | undefined {
+  const at = flagsOfOnlyValue(bytes);
+  if (at < 0 || bytes[at] !== (kind === 'part' ? FLAG_PART : 0)) return undefined;
+  return viewOf(bytes, Math.min(bytes.length, behindVarint(bytes, at + 1 + TIME_BYTES + CHECKSUM_BYTES)), bytes.length);
+}
+
+/** Like `plainValue`, for a string with one deadline that has not passed. */
+export function expiringValue(bytes: Uint8Array, nowMs: number): Buffer | undefined {
+  let at = flagsOfOnlyValue(bytes);
+  if (at < 0 || bytes[at] !== FLAG_DEADLINES) return undefined;
+  at = behindVarint(bytes, at + 1 + TIME_BYTES + CHECKSUM_BYTES);
+  if (bytes[at] !== 1) return undefined;
+  at = behindVarint(bytes, behindVarint(bytes, at + 1));
+  const end = behindVarint(bytes, at);
+  let deadlineMs = 0;
+  for (let i = end - 1; i >= at; i--) deadlineMs = deadlineMs * 0x80 + ((bytes[i] as number) & 0x7f);
+  return nowMs < deadlineMs && bytes[end] === BODY_HELD ? viewOf(bytes, end + 1, bytes.length) : undefined;
+}
+
+/** The offset of the value's flags. -1 if the record has several values, gaps or removed elements. */
+function flagsOfOnlyValue(bytes: Uint8Array): number {
   const actorCount = bytes[PREFIX_BYTES] as number;
   // A count of 128 or more takes two bytes.
-  if (bytes[0] !== FORMAT || bytes[1] !== RECORD_TYPE_STRING || actorCount >= 0x80) return undefined;
+  if (bytes[0] !== FORMAT || bytes[1] !== RECORD_TYPE_STRING || actorCount >= 0x80) return -1;
   let at = PREFIX_BYTES + 1;
   for (let actors = actorCount; actors > 0; actors--) {
     at += ACTOR_BYTES;
     // Gaps follow.
-    if (bytes[at] === 0) return undefined;
+    if (bytes[at] === 0) return -1;
     at = behindVarint(bytes, at);
   }
-  if (bytes[at] !== 1) return undefined;
-  at = behindVarint(bytes, behindVarint(bytes, at + 1));
-  if (bytes[at] !== (kind === 'part' ? FLAG_PART : 0)) return undefined;
-  return viewOf(bytes, Math.min(bytes.length, behindVarint(bytes, at + 1 + TIME_BYTES + CHECKSUM_BYTES)), bytes.length);
+  return bytes[at] === 1 ? behindVarint(bytes, behindVarint(bytes, at + 1)) : -1;
 }
 
 function behindVarint(bytes: Uint8Array, at: number): number {

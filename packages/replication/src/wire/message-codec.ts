@@ -51,6 +51,7 @@ import {
   type SlotsOfRun,
   TRACE_WORDS,
   type TraceStep,
+  type ScanMessage,
 } from './messages.ts';
 import { operation, outcome } from './operation-codec.ts';
 
@@ -152,7 +153,8 @@ const scanned = structure<ScannedRecord>({ address: bytes, hash, live: flag, exp
 
 /** In the order of their types: messages are only ever appended. */
 const MESSAGES: Variants<
-  | Exclude<Message, FetchMessage | ForwardBatchMessage>
+  | Exclude<Message, FetchMessage | ForwardBatchMessage | ScanMessage>
+  | Omit<ScanMessage, 'pattern'>
   | Omit<FetchMessage, 'held' | 'takesOutlines'>
   | Omit<ForwardBatchMessage, 'held'>,
   'kind'
@@ -349,6 +351,8 @@ const EXTENSION_BYTES_MIN = 2;
 const HELD_TAG = 1;
 /** The tag of the empty extension that stands for `takesOutlines`. */
 const OUTLINES_TAG = 2;
+/** The tag of the extension with the `pattern` of a scan. */
+const PATTERN_TAG = 3;
 const held = list(optional(bytes));
 
 /** The type of the frame that carries this message. */
@@ -363,7 +367,8 @@ export function encodeMessage(message: Message, hybridTime: HybridTime): Buffer 
   (CODECS.get(messageType(message)) as Field<Message>).write(writer, message);
   const headers = message.kind === 'fetch' || message.kind === 'forward-batch' ? message.held : undefined;
   const takesOutlines = message.kind === 'fetch' && message.takesOutlines === true;
-  writer.varint(Number(headers !== undefined) + Number(takesOutlines));
+  const pattern = message.kind === 'scan' ? message.pattern : undefined;
+  writer.varint(Number(headers !== undefined) + Number(takesOutlines) + Number(pattern !== undefined));
   if (headers !== undefined) {
     writer.varint(HELD_TAG);
     writer.sized(encode(held, headers));
@@ -371,6 +376,10 @@ export function encodeMessage(message: Message, hybridTime: HybridTime): Buffer 
   if (takesOutlines) {
     writer.varint(OUTLINES_TAG);
     writer.varint(0);
+  }
+  if (pattern !== undefined) {
+    writer.varint(PATTERN_TAG);
+    writer.sized(pattern);
   }
   return writer.finish();
 }
@@ -391,6 +400,7 @@ export function decodeMessage(type: number, payload: Uint8Array): { message: Mes
     if (tag === HELD_TAG && (message.kind === 'fetch' || message.kind === 'forward-batch'))
       message = { ...message, held: held.read(extension) };
     else if (tag === OUTLINES_TAG && message.kind === 'fetch') message = { ...message, takesOutlines: true };
+    else if (tag === PATTERN_TAG && message.kind === 'scan') message = { ...message, pattern: extension.bytes };
   }
   reader.end();
   return { message, hybridTime };

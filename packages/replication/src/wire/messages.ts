@@ -499,6 +499,8 @@ export interface ScanMessage extends BaseMessage<'scan'> {
   readonly generation: number;
   /** Asks for the number of keys in these runs of slots, instead of a page. */
   readonly counted?: readonly SlotsOfRun[];
+  /** Leaves out the keys that do not match this glob. They count towards `limit` all the same. */
+  readonly pattern?: Uint8Array | undefined;
 }
 
 /** A run of slots, both ends included. */

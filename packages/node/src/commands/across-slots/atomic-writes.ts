@@ -18,6 +18,8 @@ export function writeAtomically(call: Call, keys: readonly Buffer[], writeOne: W
   const { services, session, args } = call;
   const consistency = consistencyOf(call, keys[0]);
   if ('refusal' in consistency) return call.reply(consistency.refusal);
+  if (keys.length === 1)
+    return writeOne(call, consistency, 1, (hasChanged, failed) => call.reply(failed ?? Number(hasChanged === true)));
   const separately = (): void => writeSeparately(call, consistency, keys, writeOne);
   const isTooLarge = !services.memory.affords(bytesIn(args), memoryPlan(services.config).assuredWrittenBytes);
   if (isTooLarge || areOneKey(keys) || spansDatacenters(services, consistency)) return separately();
@@ -44,7 +46,7 @@ function writeSeparately(call: Call, consistency: Consistency, keys: readonly Bu
   // Go from the last key to the first: if a key is named twice, its last value wins, as in Redis.
   const each = (i: number, settled: Settled<boolean>): void => {
     const at = call.args.length - width * (i + 1);
-    if (keys.length === 1 || isNew(call.args[at] as Buffer)) writeOne(call, consistency, at, settled);
+    if (isNew(call.args[at] as Buffer)) writeOne(call, consistency, at, settled);
     else settled(false);
   };
   const done = (changed: readonly (boolean | undefined)[], failed: RespValue | undefined): void =>

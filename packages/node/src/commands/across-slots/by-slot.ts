@@ -22,17 +22,21 @@ export interface BySlot {
   readonly isWrite: boolean;
   /** Runs the command on the keys of one group. */
   readonly runGroup: (call: Call, keys: readonly Buffer[]) => void;
+  /** A shorter way for a group of one key. It takes the reply itself. */
+  readonly runKey?: (position: number, settled: Settled<boolean>) => void;
   /** Takes the reply of a group; `positions` are those of its keys among all keys. May return an error. */
   readonly take: (reply: RespValue, positions: readonly number[]) => RespValue | undefined;
   readonly result: () => RespValue;
 }
 
-export function runBySlot(call: Call, { width, isWrite, runGroup, take, result }: BySlot): void {
+export function runBySlot(call: Call, { width, isWrite, runGroup, runKey, take, result }: BySlot): void {
   const { args, services } = call;
   const keyAt = (position: number): Buffer => args[1 + position * width] as Buffer;
   const runFrom = (group: readonly number[], from: number, hadEffect: boolean, settled: Settled<boolean>): void => {
+    if (group.length === 1 && runKey !== undefined) return runKey(group[0] as number, settled);
     const positions = group.slice(from, from + GROUP_KEYS_MAX);
-    const own = [args[0] as Buffer, ...positions.flatMap((at) => args.slice(1 + at * width, 1 + (at + 1) * width))];
+    const own = [args[0] as Buffer];
+    for (const at of positions) for (let i = 1; i <= width; i++) own.push(args[at * width + i] as Buffer);
     const reply = (value: RespValue): void => {
       const failed = errorOf(value) === undefined ? take(value, positions) : value;
       const hasEffect = hadEffect || (failed === undefined && value !== 0);

@@ -3,23 +3,38 @@ import { exists, mget, OK, REPLY_BYTES_MAX, replyTooLarge, type RespValue, wrong
 import { encodeSeen, isLive, seenIn } from '@kvd/replication';
 import { blindPut, DELETE_HELD } from '../../always-writable/replica/transactions/touched-record.ts';
 import type { Call } from '../command-spec.ts';
-import { keyProblem, operate, readOutline, sizeProblem, OUTLINE } from '../common/records.ts';
+import { keyProblem, operate, readOutline, sizeProblem, OUTLINE, consistencyOf, readBytes } from '../common/records.ts';
 import { readAtEntry } from '../execution/at-entry.ts';
 import { writeAtomically, type WriteOne } from './atomic-writes.ts';
-import { runBySlot, summed } from './by-slot.ts';
+import { runBySlot, summed, type BySlot } from './by-slot.ts';
+import { RecordView } from '../execution/record-view.ts';
+import { replyOfError } from '../common/reply-errors.ts';
 
 export function mgetBySlot(call: Call): void {
   const values = new Array<RespValue>(call.args.length - 1);
   let bytes = 0;
-  const take = (reply: RespValue, positions: readonly number[]): RespValue | undefined => {
-    for (const [i, value] of (reply as (Uint8Array | null)[]).entries()) {
-      values[positions[i] as number] = value;
-      bytes += value?.length ?? 0;
-    }
+  const takeValue = (value: Uint8Array | null, position: number): RespValue | undefined => {
+    values[position] = value;
+    bytes += value?.length ?? 0;
     return bytes > REPLY_BYTES_MAX ? replyTooLarge(REPLY_BYTES_MAX) : undefined;
   };
+  const take = (reply: RespValue, positions: readonly number[]): RespValue | undefined =>
+    (reply as (Uint8Array | null)[]).map((value, i) => takeValue(value, positions[i] as number)).at(-1);
   const runGroup = (group: Call, keys: readonly Buffer[]): void => readAtEntry(group, mget, keys);
-  runBySlot(call, { width: 1, isWrite: false, runGroup, take, result: () => values });
+  const runKey: BySlot['runKey'] = (position, settled) => {
+    const key = call.args[1 + position] as Buffer;
+    const consistency = consistencyOf(call, key);
+    if ('refusal' in consistency) return settled(false, consistency.refusal);
+    readBytes(call, consistency, key, (record, failed) => settled(false, failed ?? takeRecord(record, key, position)));
+  };
+  const takeRecord = (record: Uint8Array | undefined, key: Buffer, position: number): RespValue | undefined => {
+    try {
+      return takeValue(new RecordView(call, record).peek(key) ?? null, position);
+    } catch (error) {
+      return replyOfError(error);
+    }
+  };
+  runBySlot(call, { width: 1, isWrite: false, runGroup, runKey, take, result: () => values });
 }
 
 const setOne: WriteOne = (call, consistency, at, settled) =>

@@ -21,6 +21,9 @@ import type { NodeServices } from '../../services/services.ts';
 import { scopeOf } from '../../keyspaces/consistency.ts';
 import { decodeOutline } from '@kvd/replication/internal';
 
+/** Requests with the same object join a batch without a comparison. */
+let lastOfReads: Record<'from' | 'made', Consistency> | undefined;
+
 /** The options of a read that needs no value. */
 export const OUTLINE: RequestOptions = { takesOutline: true };
 
@@ -47,7 +50,9 @@ export function withConsistency(call: Call, key: Buffer | undefined, go: (consis
  */
 export function ofReads(consistency: Consistency): Consistency {
   if (consistency.mode === 'strict') return consistency;
-  return { ...consistency, w: 1, pw: 0, dw: 0, durability: 'memory' };
+  if (lastOfReads?.from !== consistency)
+    lastOfReads = { from: consistency, made: { ...consistency, w: 1, pw: 0, dw: 0, durability: 'memory' } };
+  return lastOfReads.made;
 }
 
 /** Whether requests with this consistency wait for other data centres. Those compare and merge only one record. */

@@ -32,7 +32,7 @@ import { deferPublish, isPublish } from '../pubsub/publish.ts';
 import { runScript, type Surroundings, WORK_BYTES_PER_STEP } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../scripts/shipping.ts';
 import { timeReply } from '../server/server.ts';
-import { finishCommand, inParts, splitOf } from './long-commands.ts';
+import { finishCommand, inParts, splitOf, inBulk } from './long-commands.ts';
 import { encoded, flushProblem } from './requests.ts';
 import { isForShard, usesAllKeys } from './shards.ts';
 
@@ -229,7 +229,10 @@ class LeaderTransaction implements Surroundings {
     const split = store.onLongWork === 'run' ? undefined : splitOf(store, spec, args);
     if (split === undefined || paged?.run === undefined || paged.operation !== undefined) return paged;
     if (store.onLongWork === 'throw') throw TAKES_LONG;
-    return { ...paged, run: () => store.defer(inParts(store, paged.run as Run, args, split)) };
+    return {
+      ...paged,
+      run: () => store.defer(inBulk(store, spec, args, split) ?? inParts(store, paged.run as Run, args, split)),
+    };
   }
 
   #noteReads(cacheUse: CacheUse, spec: CommandSpec, args: Command): void {

@@ -1,5 +1,15 @@
 /** Runs one command of a long transaction in steps. A command with many arguments becomes several short ones. */
-import { type Command, type DataCommand, errorOf, type RespValue, type Rest, type Run, type Steps } from '@kvd/redis';
+import {
+  type Command,
+  type DataCommand,
+  errorOf,
+  type RespValue,
+  type Rest,
+  type Run,
+  type Steps,
+  NOTHING,
+  readScore,
+} from '@kvd/redis';
 import type { PagedStore } from '../../consistent/store/paged-store.ts';
 import { INDIVISIBLE } from '../../consistent/store/scope.ts';
 import type { CommandSpec } from '../command-spec.ts';
@@ -27,6 +37,25 @@ export function splitOf(store: PagedStore, spec: CommandSpec, args: Command): Sp
   const items = (args.length - split.from) / split.width;
   const isLong = items > longItems * (spec.flags.includes('readonly') ? LOOKUPS_PER_ITEM : 1);
   return isLong && Number.isInteger(items) ? split : undefined;
+}
+
+/** The rest of a command that only adds elements, as one change of the key's trees. Undefined for other commands. */
+export function inBulk(
+  store: PagedStore,
+  { name }: CommandSpec,
+  args: Command,
+  { from, width }: Split,
+): Rest<number> | undefined {
+  const key = args[1] as Buffer;
+  function* items<Item>(itemOf: (first: Buffer, second: Buffer) => Item): Generator<Item> {
+    for (let at = from; at < args.length; at += width)
+      yield itemOf(args[at] as Buffer, width === 1 ? NOTHING : (args[at + 1] as Buffer));
+  }
+  if (name === 'hset' || name === 'sadd')
+    return store.collection(key, name === 'hset' ? 'hash' : 'set').putAll?.(items((name, value) => ({ name, value })));
+  // The options of ZADD come before its items.
+  if (name !== 'zadd' || from > 2) return undefined;
+  return store.collection(key, 'zset').setScores?.(items((score, member) => ({ score: readScore(score), member })));
 }
 
 /** The rest of a command that has done nothing yet. */

@@ -15,7 +15,7 @@ import type { Cache } from '../../eviction/cache.ts';
 import { noteLookup } from './cache-use.ts';
 import type { Call } from '../command-spec.ts';
 import { scoreOf } from '../../always-writable/replica/collections/score-index.ts';
-import { decodeOutline, lengthOfValue } from '@kvd/replication/internal';
+import { decodeOutline, lengthOfValue, expiringValue } from '@kvd/replication/internal';
 
 export type EncodedRecords = readonly (Uint8Array | undefined)[];
 
@@ -51,6 +51,13 @@ export class RecordView implements KeyReader {
   }
 
   peek(key: Buffer): Uint8Array | null | undefined {
+    const bytes = this.#bytesOf(key);
+    const plain = bytes && (plainValue(bytes, 'string') ?? expiringValue(bytes, this.nowMs));
+    if (plain !== undefined) {
+      this.call.session.clients.keyHits++;
+      if (this.#cache !== undefined) noteLookup(this.#cache, this.call, key, true);
+      return plain;
+    }
     const value = this.#valueOf(key);
     return value?.collection === 'mark' ? null : value?.bytes;
   }
@@ -69,13 +76,6 @@ export class RecordView implements KeyReader {
   }
 
   stringOf(key: Buffer): Uint8Array | undefined {
-    const bytes = this.#bytesOf(key);
-    const plain = bytes && plainValue(bytes, 'string');
-    if (plain !== undefined) {
-      this.call.session.clients.keyHits++;
-      if (this.#cache !== undefined) noteLookup(this.#cache, this.call, key, true);
-      return plain;
-    }
     const value = this.peek(key);
     if (value !== null) return value;
     this.isUnsure = true;

@@ -29,6 +29,8 @@ export interface PageWanted {
   readonly limit: number;
   readonly toSlot?: number;
   readonly match?: Glob | undefined;
+  /** That of `match`, if the page need not have the other keys at all. */
+  readonly pattern?: Uint8Array | undefined;
 }
 
 /** Reads one page. If that fails, the client gets the error and `done` is not called. */
@@ -109,7 +111,7 @@ export function walkPages(
   const walk = (consistency: Consistency, place: ScanPlace): void =>
     readPage(call, consistency, { ...wanted, place }, (page) => {
       const { next } = page;
-      call.session.usage.total += page.visited.length;
+      call.session.usage.total += wanted.pattern === undefined ? page.visited.length : wanted.limit;
       if (!more(page) || next === undefined) return done(next);
       // Read the next page in a later turn: others are served in between, and the stack stays short.
       call.services.scheduler.request(() => walk(consistency, next), call.session.usage.cost);

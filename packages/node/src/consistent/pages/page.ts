@@ -29,7 +29,7 @@ export function isSparse(page: Page): boolean {
 }
 
 /** The index of the first name that is not below `name`. */
-export function lowerBound({ names }: Page, name: Binary, from = 0): number {
+export function lowerBound({ names }: Pick<Page, 'names'>, name: Binary, from = 0): number {
   let low = from;
   for (let high = names.length; low < high; ) {
     const middle = (low + high) >>> 1;

@@ -6,7 +6,7 @@
  * - An element moves only into the root, or to a page with a higher number. So a scan in the order of page numbers misses
  *   none, and its cursor needs no state.
  */
-import type { Range } from '@kvd/redis';
+import type { Range, Rest } from '@kvd/redis';
 import type { Binary } from './binary.ts';
 import {
   type Bounded,
@@ -28,7 +28,20 @@ export type Item = readonly [name: Binary, value: Binary];
 /** Neighbouring elements of one leaf. */
 type Run = Pick<Page, 'names' | 'values'>;
 
+/** Returns the new value of an element. Undefined stands for an absent one. It must not change the same tree. */
+export type Update = (name: Binary, value: Binary | undefined) => Binary | undefined;
+
+interface ChangedLeaf {
+  readonly names: Binary[];
+  readonly values: Binary[];
+  bytes: number;
+}
+
 export const ROOT = 0;
+/** The most names of one step of `update`. All that are appended to a tree lie in its last leaf. */
+const UPDATES_AT_ONCE = 64;
+/** So many updates of one leaf take as long as one `put`. */
+export const UPDATES_PER_ITEM = 8;
 /** For the budget: the work of passing one element, beside its bytes. */
 const ITEM_WORK_BYTES = 256;
 
@@ -136,16 +149,86 @@ export class Tree {
 
   /** Returns the value that the name had. */
   remove(name: Binary): Binary | undefined {
-    const value = this.get(name);
-    if (value !== undefined) this.removeAt(this.rankOf(name), 1);
-    return value;
+    let before: Binary | undefined;
+    this.#updateLeaf([name], 0, (_, value) => void (before = value));
+    return before;
+  }
+
+  /** Updates the elements with these names, and visits each leaf once. The names must be distinct, and ascend. */
+  *update(names: readonly Binary[], update: Update): Rest {
+    for (let from = 0; from < names.length; ) {
+      const next = this.#updateLeaf(names, from, update);
+      yield 1 / 2 + (next - from) / UPDATES_PER_ITEM;
+      from = next;
+    }
+  }
+
+  /** A step of `update`: the names from that index on that lie in one leaf. Returns the index after them. */
+  #updateLeaf(sorted: readonly Binary[], from: number, update: Update): number {
+    const path: number[] = [];
+    let leaf = this.pages.get(ROOT);
+    let until: Binary | undefined;
+    while (leaf.height > 0) {
+      const index = childWithName(leaf, sorted[from] as Binary);
+      until = leaf.names[index + 1] ?? until;
+      path.push(index);
+      leaf = this.#child(leaf, index);
+    }
+    let changed: ChangedLeaf | undefined;
+    let next = from;
+    for (const end = Math.min(sorted.length, from + UPDATES_AT_ONCE); next < end; next++) {
+      const [name, now] = [sorted[next] as Binary, changed ?? leaf];
+      if (until !== undefined && name >= until) break;
+      const index = lowerBound(now, name);
+      const before = now.names[index] === name ? now.values[index] : undefined;
+      const value = update(name, before);
+      if (value === before) continue;
+      changed ??= { names: leaf.names.slice(), values: leaf.values.slice(), bytes: leaf.bytes };
+      updateInLeaf(changed, index, [name, before, value]);
+    }
+    if (changed === undefined) return next;
+    const addedBytes = changed.bytes - leaf.bytes;
+    const root = this.pages.edit(ROOT);
+    if (this.pages.counted) addBytes(this.pages.counted, addedBytes);
+    this.#replaceLeaf(root, path, changed);
+    this.#grow(this.#shrink(root));
+    this.pages.charge((next - from) * ITEM_WORK_BYTES + Math.max(0, addedBytes));
+    return next;
+  }
+
+  /** `path` has the index of the child in each branch from the root on. Returns the number of added elements. */
+  #replaceLeaf(page: Page, path: readonly number[], { names, values, bytes }: ChangedLeaf): number {
+    if (page.height === 0) {
+      const added = names.length - page.size;
+      [page.names, page.values, page.bytes, page.size] = [names, values, bytes, names.length];
+      return added;
+    }
+    const index = path[path.length - page.height] as number;
+    const number = page.children[index] as number;
+    const child = this.pages.edit(number);
+    const added = this.#replaceLeaf(child, path, { names, values, bytes });
+    page.counts[index] = child.size;
+    page.size += added;
+    if (child.size === 0) {
+      this.pages.delete(number);
+      removeItems(page, index, 1);
+    } else if (isOverfull(child)) this.#splitChild(page, index);
+    else if (added < 0 && isSparse(child) && !this.#join(page, index)) this.#join(page, index - 1);
+    return added;
   }
 
   /** The ranks must exist. Leaves that go as a whole are read only if their bytes are counted. */
   removeAt(first: number, count: number): void {
     if (count === 0) return;
-    let root = this.pages.edit(ROOT);
+    const root = this.pages.edit(ROOT);
     this.#removeBelow(root, first, first + count);
+    this.#shrink(root);
+    this.pages.charge(ITEM_WORK_BYTES);
+  }
+
+  /** Replaces a root that has one child with that child, and returns the new root. */
+  #shrink(edited: Page): Page {
+    let root = edited;
     while (root.height > 0 && root.children.length <= 1) {
       const [only] = root.children;
       if (only !== undefined && isLargeLeaf(this.pages.get(only))) break;
@@ -153,7 +236,7 @@ export class Tree {
       if (only !== undefined) this.pages.delete(only);
       this.pages.set(ROOT, root);
     }
-    this.pages.charge(ITEM_WORK_BYTES);
+    return root;
   }
 
   #child(branch: Page, index: number): Page {
@@ -177,15 +260,20 @@ export class Tree {
   }
 
   #write(place: Binary | number, value: Binary): boolean {
-    let root = this.pages.edit(ROOT);
+    const root = this.pages.edit(ROOT);
     const isNew = this.#writeBelow(root, place, value);
-    while (isOverfull(root) || isLargeLeaf(root)) {
+    this.#grow(root);
+    this.pages.charge(ITEM_WORK_BYTES + value.length);
+    return isNew;
+  }
+
+  /** Adds levels until the root fits into the key's record. */
+  #grow(edited: Page): void {
+    for (let root = edited; isOverfull(root) || isLargeLeaf(root); ) {
       root = pageOf(root.height + 1, [''], [], [this.pages.add(root)], [root.size]);
       this.#splitChild(root, 0);
       this.pages.set(ROOT, root);
     }
-    this.pages.charge(ITEM_WORK_BYTES + value.length);
-    return isNew;
   }
 
   #writeBelow(page: Page, place: Binary | number, value: Binary): boolean {
@@ -276,6 +364,22 @@ function addBytes(counted: { elementBytes: number }, bytes: number): void {
 
 function itemsOf({ names, values }: Run): readonly Item[] {
   return names.map((name, i) => [name, values[i] as Binary]);
+}
+
+function updateInLeaf(
+  leaf: ChangedLeaf,
+  index: number,
+  [name, before, value]: readonly [Binary, Binary | undefined, Binary | undefined],
+): void {
+  leaf.bytes +=
+    (value === undefined ? 0 : name.length + value.length) - (before === undefined ? 0 : name.length + before.length);
+  if (value === undefined) {
+    leaf.names.splice(index, 1);
+    leaf.values.splice(index, 1);
+  } else if (before === undefined) {
+    leaf.names.splice(index, 0, name);
+    leaf.values.splice(index, 0, value);
+  } else leaf.values[index] = value;
 }
 
 function writeInLeaf(leaf: Page, place: Binary | number, value: Binary): boolean {

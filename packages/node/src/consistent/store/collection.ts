@@ -1,7 +1,18 @@
 /** What all collections have in common. The first tree of a key holds its elements. */
-import type { Collection, Element, Glob, Members, PageScan, Range, RdbElement, Rest, ValueType } from '@kvd/redis';
+import type {
+  Collection,
+  Element,
+  ElementParts,
+  Glob,
+  Members,
+  PageScan,
+  Range,
+  RdbElement,
+  Rest,
+  ValueType,
+} from '@kvd/redis';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
-import type { Item, Tree } from '../pages/tree.ts';
+import { type Item, ROOT, type Tree, UPDATES_PER_ITEM } from '../pages/tree.ts';
 import type { Scope } from './scope.ts';
 
 /** One reply of a scan ends after this many bytes, whatever COUNT says. */
@@ -11,6 +22,8 @@ const SCAN_COUNT_MAX = 50_000;
 const AT_ONCE_MAX = 512;
 /** Neighbours are removed by whole pages, so this many count as one item. */
 const RANKS_PER_ITEM = 32;
+/** A bulk change sorts this much at a time, which takes about a millisecond. */
+export const SORTED_AT_ONCE = { items: 2048, bytes: 256 * 1024 } as const;
 
 export abstract class PagedCollection implements Collection {
   readonly limits: Scope;
@@ -35,6 +48,16 @@ export abstract class PagedCollection implements Collection {
 
   get certainSize(): number {
     return this.size;
+  }
+
+  strings(parts: ElementParts): readonly Binary[] | undefined {
+    const { height, names, values, bytes } = this.elements.pages.get(ROOT);
+    if (height > 0) return undefined;
+    this.limits.budget.borrow(bytes);
+    if (parts !== 'both') return parts === 'names' ? names : values;
+    const both: Binary[] = [];
+    for (let i = 0; i < names.length; i++) both.push(names[i] as Binary, values[i] as Binary);
+    return both;
   }
 
   /** Nobody else writes at the same time. */
@@ -105,6 +128,25 @@ export abstract class PagedMembers<Value> extends PagedCollection implements Mem
       yield;
     }
     return ['0', found];
+  }
+
+  /** Cuts the items into parts, and sums what `change` returns for each. Of items with one name, the last counts. */
+  protected *inBulk<Given>(
+    all: Iterable<Given>,
+    itemOf: (given: Given) => Item,
+    change: (values: ReadonlyMap<Binary, Binary>, sortedNames: readonly Binary[]) => Rest<number>,
+  ): Rest<number> {
+    let [part, bytes, sum] = [new Map<Binary, Binary>(), 0, 0];
+    for (const given of all) {
+      const [name, value] = itemOf(given);
+      part.set(name, value);
+      bytes += name.length + value.length;
+      yield 1 / UPDATES_PER_ITEM;
+      if (part.size < SORTED_AT_ONCE.items && bytes < SORTED_AT_ONCE.bytes) continue;
+      sum += yield* change(part, [...part.keys()].sort());
+      [part, bytes] = [new Map(), 0];
+    }
+    return sum + (yield* change(part, [...part.keys()].sort()));
   }
 
   mayRemove(count: number): void {

@@ -7,6 +7,8 @@ import {
   type RdbElement,
   Refused,
   type WriteResult,
+  type Element,
+  type Rest,
 } from '@kvd/redis';
 import { mayExpire } from '@kvd/replication/internal';
 import { type Binary, binaryOf, binaryOfNumber, bufferOf, NUMBER_BYTES, numberAt } from '../pages/binary.ts';
@@ -33,6 +35,31 @@ export class PagedHash extends PagedMembers<Buffer> implements Hash {
     const isNew = this.elements.put(field, this.limits.stored(value));
     if (!isNew) this.#persist(field);
     return isNew;
+  }
+
+  putAll(elements: Iterable<Element<Buffer>>): Rest<number> {
+    const { limits } = this;
+    return this.inBulk(
+      elements,
+      ({ name, value }) => [limits.stored(name), limits.stored(value)],
+      this.#putSorted.bind(this),
+    );
+  }
+
+  *#putSorted(values: ReadonlyMap<Binary, Binary>, names: readonly Binary[]): Rest<number> {
+    const replaced: Binary[] = [];
+    yield* this.elements.update(names, (name, before) => {
+      if (before !== undefined) replaced.push(name);
+      return values.get(name);
+    });
+    if (this.type === 'set' || replaced.length === 0) return names.length - replaced.length;
+    // As in Redis, writing a field's value again is a change for WATCH.
+    const { roots } = this.limits.keys.edit(this.address, this.type);
+    for (const field of roots[DEADLINES] === undefined ? [] : replaced) {
+      this.#persist(field);
+      yield 1;
+    }
+    return names.length - replaced.length;
   }
 
   remove(name: Buffer): boolean {

@@ -9,11 +9,13 @@ import {
   type Scored,
   type ScoreEdge,
   type SortedSet,
+  atOnce,
 } from '@kvd/redis';
 import { memberAt, orderOfScore } from '../../keyspaces/score-order.ts';
 import { afterPrefix, type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
-import type { Item, Tree } from '../pages/tree.ts';
-import { PagedMembers } from './collection.ts';
+import { type Item, type Tree, UPDATES_PER_ITEM } from '../pages/tree.ts';
+import { PagedMembers, SORTED_AT_ONCE } from './collection.ts';
+import { lengthOf } from '../pages/records.ts';
 
 const SCORE_BYTES = 8;
 
@@ -36,6 +38,29 @@ export class PagedSortedSet extends PagedMembers<number> implements SortedSet {
     if (before !== undefined) this.#byScore.remove(before + name);
     this.elements.put(name, value);
     this.#byScore.put(nameAt({ score, member }), '');
+  }
+
+  setScores(members: Iterable<Scored>): Rest<number> {
+    const itemOf = ({ member, score }: Scored): Item => [
+      this.limits.stored(member),
+      binaryOf(orderOfScore(score, NOTHING)),
+    ];
+    return this.inBulk(members, itemOf, this.#setSorted.bind(this));
+  }
+
+  *#setSorted(scores: ReadonlyMap<Binary, Binary>, names: readonly Binary[]): Rest<number> {
+    const [removed, added]: [Binary[], Binary[]] = [[], []];
+    yield* this.elements.update(names, (name, before) => {
+      const score = scores.get(name) as Binary;
+      if (before === score) return score;
+      if (before !== undefined) removed.push(before + name);
+      // A joined string is one object, and a sum is three.
+      added.push([score, name].join(''));
+      return score;
+    });
+    yield* this.#byScore.update(removed.sort(), () => undefined);
+    yield* this.#byScore.update(added.sort(), () => '');
+    return added.length - removed.length;
   }
 
   addScore(member: Buffer, delta: number): number {
@@ -66,22 +91,26 @@ export class PagedSortedSet extends PagedMembers<number> implements SortedSet {
   removeRange(range: Range<ScoreEdge>): number {
     const [first, count] = this.#byScore.ranksOf(namesOf(range));
     if (count > 0 && count === this.size) this.limits.keys.replace(this.address, undefined);
-    else if (this.limits.isLong(count)) this.limits.defer(this.#removeInSteps(first, count));
-    else this.#removeRanks(first, count);
+    else if (this.limits.isLong(count)) this.limits.defer(this.#removeRanks(first, count));
+    else atOnce(this.#removeRanks(first, count));
     return count;
   }
 
-  *#removeInSteps(first: number, count: number): Rest {
-    const { items } = this.limits.sizes;
-    for (let left = count; left > 0; left -= items) {
-      this.#removeRanks(first, Math.min(left, items));
-      yield items;
+  /** Cuts the members out of the score order by whole leaves, and then removes their names in sorted parts. */
+  *#removeRanks(first: number, count: number): Rest {
+    let [members, bytes]: [Binary[], number] = [[], 0];
+    for (let left = count; left > 0; ) {
+      const [run] = this.#byScore.runs(first, left, false);
+      const { names } = run as NonNullable<typeof run>;
+      for (const name of names) members.push(name.slice(SCORE_BYTES));
+      bytes += lengthOf(names);
+      left -= names.length;
+      this.#byScore.removeAt(first, names.length);
+      yield 1 + names.length / UPDATES_PER_ITEM;
+      if (left > 0 && members.length < SORTED_AT_ONCE.items && bytes < SORTED_AT_ONCE.bytes) continue;
+      yield* this.elements.update(members.sort(), () => undefined);
+      [members, bytes] = [[], 0];
     }
-  }
-
-  #removeRanks(first: number, count: number): void {
-    for (const [name] of this.#byScore.slice(first, count)) this.elements.remove(name.slice(SCORE_BYTES));
-    this.#byScore.removeAt(first, count);
   }
 
   *export(): Generator<RdbElement> {

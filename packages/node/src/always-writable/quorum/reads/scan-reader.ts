@@ -53,6 +53,8 @@ export interface ScanRequest {
   /** @default the last slot */
   readonly toSlot?: number;
   readonly limit: number;
+  /** The owners leave out the keys that do not match this glob. */
+  readonly pattern?: Uint8Array | undefined;
   readonly consistency: Consistency;
 }
 
@@ -175,7 +177,7 @@ export class ScanReader {
     const { out, header } = this.#deps;
     const waiting = [...page.asked].filter(([node, at]) => !page.pages.has(node) && now - at < TIMEOUT_MS).length;
     let missing = page.needed - page.pages.size - waiting;
-    const { place, limit, database, generation } = page.request;
+    const { place, limit, database, generation, pattern } = page.request;
     const range = { fromSlot: place.slot, toSlot: page.toSlot, after: place.after, limit, database, generation };
     for (const node of page.candidates) {
       if (missing <= 0) break;
@@ -183,7 +185,13 @@ export class ScanReader {
       page.asked.set(node, now);
       missing--;
       out.wakeAt(now + TIMEOUT_MS);
-      out.send(node, { kind: 'scan', stream, header: header(page.untilMs - now), ...range });
+      out.send(node, {
+        kind: 'scan',
+        stream,
+        header: header(page.untilMs - now),
+        ...range,
+        ...(pattern && { pattern }),
+      });
     }
   }
 

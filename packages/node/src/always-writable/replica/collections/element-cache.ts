@@ -11,7 +11,7 @@
  * of an element on. So whatever drops or reloads a summary also invalidates its elements.
  */
 import { Buffer } from 'node:buffer';
-import type { Range } from '@kvd/redis';
+import type { ElementParts, Range } from '@kvd/redis';
 import { decodeTrustedRecord, type DottedRecord, encodeRecord, type LiveValue, winner } from '@kvd/replication';
 import { viewOf } from '@kvd/replication/internal';
 import { SizedCache } from '../../../runtime/sized-cache.ts';
@@ -104,6 +104,18 @@ export function* unpacked(packed: string, range: Range, recordsAtMs: number | un
       if (value !== undefined) yield { name, value: value.bytes, deadlines: value.deadlines };
     }
   }
+}
+
+/** See `Collection.strings`. The payloads must be values. */
+export function stringsIn(packed: string, parts: ElementParts): readonly string[] {
+  const strings: string[] = [];
+  for (let at = 1; at < packed.length; ) {
+    const valueAt = at + LENGTHS_BYTES + lengthAt(packed, at);
+    if (parts !== 'values') strings.push(packed.slice(at + LENGTHS_BYTES, valueAt));
+    at = valueAt + lengthAt(packed, at + 2);
+    if (parts !== 'names') strings.push(packed.slice(valueAt, at));
+  }
+  return strings;
 }
 
 function formOf({ mayExpire }: Readonly<Summary>): Summary['cached'] {

@@ -37,7 +37,15 @@ import { OrderCache } from './order-cache.ts';
 import { ALL_TYPES, countOfType, isShown, storedTypes } from './element-types.ts';
 import { SCORED, updateScoreIndex } from './score-index.ts';
 import { cacheNameOf, SummaryCache } from './summary-cache.ts';
-import { decodeSummary, encodeSummary, type Gap, STREAM, type Summary, type Upcoming } from './summary.ts';
+import {
+  decodeSummary,
+  encodeSummary,
+  type Gap,
+  STREAM,
+  type Summary,
+  type Upcoming,
+  STREAM_COUNTERS,
+} from './summary.ts';
 import {
   type ElementState,
   elementValue,
@@ -140,6 +148,10 @@ export class Summaries {
     let entries = 0;
     while (cursor.next()) entries += Number(isShown(decodeTrustedRecord(cursor.valueView), known.removed));
     return (known.entries = entries);
+  }
+
+  setWriters(known: Summary, actors: readonly string[]): void {
+    known.writers = actors;
   }
 
   setGaps(known: Summary, gaps: readonly Gap[]): void {
@@ -280,6 +292,7 @@ export class Summaries {
     known.ofType = undefined;
     known.expired = undefined;
     known.gaps = undefined;
+    known.writers = undefined;
     known.writes = (known.writes ?? 0) + 1;
     this.orders.forget(keyAddress);
     this.searches.endAll(keyAddress);
@@ -349,6 +362,7 @@ export class Summaries {
       this.searches.changed(keyAddress, viewOf(address, keyAddress.length, address.length), shown, known.reruns);
     if (code === LISTED) moveEnds(known, name, isLive);
     if (code === STREAM) {
+      if (name[0] === STREAM_COUNTERS && !(wasLive && isLive)) known.writers = undefined;
       if (name[0] === STREAM_ENTRY && known.entries !== undefined) known.entries += Number(isLive) - Number(wasLive);
       // Both records are undefined if the element is not counted yet; it may still exist.
       if (mayBeShown(after.record, known.removed) || (held ?? after.record) === undefined) splitGap(known, name);

@@ -16,6 +16,8 @@ import { writeUint32 } from '@kvd/replication/internal';
 /** Skipping more deleted records or index entries than this is costly. */
 export const SKIPPED_MAX = 64;
 export const STREAM = KEY_TYPES.indexOf('stream');
+/** On disk: the first byte in the names of a stream's counters and writers. */
+export const STREAM_COUNTERS = 1;
 const HEAD_BYTES = 13;
 const MAY_EXPIRE = 1;
 const MAY_COUNT = 2;
@@ -37,6 +39,8 @@ export interface Summary {
   entries: number | undefined;
   /** See stream-gaps.ts. Ascending and disjoint. Not stored. */
   gaps?: readonly Gap[] | undefined;
+  /** The actors of a stream's live writer elements. Not stored. */
+  writers?: readonly string[] | undefined;
   /** Changes with every write that may affect `gaps`. Not stored. */
   writes?: number;
   /** The number of element records, including deleted elements. */

@@ -26,12 +26,17 @@ import {
   storageKey,
   typeOfValue,
   winner,
+  decodeAddress,
 } from '@kvd/replication';
 import { decodeOutline, outlineIn } from '@kvd/replication/internal';
 import type { Scheduler } from '../../../resources/scheduler.ts';
 import { PLACE_BYTES } from './known-address.ts';
+import { Glob } from '@kvd/redis';
 
-export type ScanRange = Pick<ScanMessage, 'database' | 'generation' | 'fromSlot' | 'toSlot' | 'after' | 'limit'>;
+export type ScanRange = Pick<
+  ScanMessage,
+  'database' | 'generation' | 'fromSlot' | 'toSlot' | 'after' | 'limit' | 'pattern'
+>;
 
 export interface ScanPage {
   readonly records: readonly ScannedRecord[];
@@ -66,7 +71,11 @@ export interface RecordScanDependencies {
 
 interface PageInWork {
   readonly records: ScannedRecord[];
-  /** The bytes read so far. */
+  readonly match: Glob | undefined;
+  /** How many keys were looked at, and the last of them. */
+  visited: number;
+  last: Uint8Array;
+  /** The bytes read so far, and the steps of matching. */
   bytes: number;
   /** Slots without records. */
   passed: number;
@@ -74,7 +83,14 @@ interface PageInWork {
 
 /** Throws what the engine throws, and REPLICATION_BAD_RECORD. `nowMs`: what has expired by then is not live. */
 export function scanRecords(dependencies: RecordScanDependencies, range: ScanRange, nowMs: number): ScanPage {
-  const page: PageInWork = { records: [], bytes: 0, passed: 0 };
+  const page: PageInWork = {
+    records: [],
+    match: range.pattern && new Glob(Buffer.from(range.pattern)),
+    visited: 0,
+    last: NOTHING,
+    bytes: 0,
+    passed: 0,
+  };
   const { records } = page;
   let from = firstKey(range);
   const first = slotOfAddress(from);
@@ -118,8 +134,14 @@ function scanSlots(
       cursor.seek(prefixEnd(storageKey(keyAddressOf(address), FAMILY.records)) as Buffer);
       continue;
     }
-    if (range.after.length > 0 && Buffer.compare(address, range.after) <= 0) continue;
-    if (records.length === limit || page.bytes > PAGE_BYTES_MAX) return records.at(-1)?.address ?? NOTHING;
+    if (page.visited === 0 && range.after.length > 0 && Buffer.compare(address, range.after) <= 0) continue;
+    if (page.visited++ === limit || page.bytes > PAGE_BYTES_MAX) return page.last;
+    page.last = address;
+    if (page.match !== undefined) {
+      const name = decodeAddress(address).key as Buffer;
+      page.bytes += name.length + page.match.stepsFor(name);
+      if (!page.match.matches(name)) continue;
+    }
     const value = (cursor.isValueLoaded ? undefined : outlineIn(cursor.valueHead)) ?? cursor.valueView;
     const record = scanned({ address, hash: recordHash(seed, address, value) }, decodeOutline(value), nowMs);
     const isGone = record.type !== RECORD_TYPE_STRING && isEmptied?.(address, record.type) === true;

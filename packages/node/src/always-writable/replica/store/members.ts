@@ -16,11 +16,13 @@ import { formatDouble, NOTHING, READS_PER_ITEM, sliceOf } from '@kvd/redis';
 import { type Bound, deadlineMsOf, prefixEnd } from '@kvd/replication';
 import { scanPage } from './element-cursor.ts';
 import { scoreOf } from '../collections/score-index.ts';
-import { orderOfScore, type ScoredMember } from '../../../keyspaces/score-order.ts';
+import { orderOfScore, type ScoredMember, memberAt } from '../../../keyspaces/score-order.ts';
 import { StoredCollection } from '../transactions/collection.ts';
 import { DELETE_HELD } from '../transactions/touched-record.ts';
 import { LARGE, REMOVED } from '../transactions/transaction-limits.ts';
 import { AS_OPERATION } from './key-writer.ts';
+import { cachedEnd } from '../transactions/stored-elements.ts';
+import { SMALL_COLLECTION } from '../collections/element-cache.ts';
 
 /** Decimals that can be added exactly, in the units of a counter. */
 const EXACT = /^-?\d{1,17}(?:\.\d{1,17})?$/;
@@ -97,6 +99,12 @@ export class StoredSortedSet extends StoredCollection implements SortedSet {
 
   byScore({ from, until, reverse = false }: Range<ScoreEdge> = {}): Iterable<ScoredMember> {
     return this.scored({ from: from && sortKeyAt(from), until: until && sortKeyAt(until), reverse });
+  }
+
+  /** The whole order of a small set is in memory. */
+  fromEnd(count: number, reverse: boolean): readonly ScoredMember[] | undefined {
+    if (count > SMALL_COLLECTION.elements || (this.certainSize ?? 0) <= SMALL_COLLECTION.elements) return undefined;
+    return cachedEnd(this, count, reverse)?.map((order) => memberAt(Buffer.from(order, 'latin1')));
   }
 
   removeRange(range: Range<ScoreEdge>): number {

@@ -1,6 +1,15 @@
 /** A hash, set, sorted set, list or stream as a command sees it: the stored elements, with the transaction's changes on top. */
 import { Buffer } from 'node:buffer';
-import { after, type Collection, type Limits, type Range, type RdbElement, type Rest, sliceOf } from '@kvd/redis';
+import {
+  after,
+  type Collection,
+  type Limits,
+  type Range,
+  type RdbElement,
+  type Rest,
+  sliceOf,
+  type ElementParts,
+} from '@kvd/redis';
 import type { Bound, DottedRecord, KeyType, LiveValue, OperationResult, SingleOperation } from '@kvd/replication';
 import { deadlineMsOf, KEY_TYPES, siblings, STREAM_ENTRY, visibleElement } from '@kvd/replication';
 import { BY_SCORE } from '../collections/order-cache.ts';
@@ -10,7 +19,7 @@ import type { OrderKind } from '../collections/summaries.ts';
 import type { PositionIndex } from '../collections/position-index.ts';
 import { isShown } from '../collections/element-types.ts';
 import type { ExpiredFields } from '../collections/expired-fields.ts';
-import { cachedScores, storedByName, storedByScore } from './stored-elements.ts';
+import { cachedScores, storedByName, storedByScore, cachedStrings } from './stored-elements.ts';
 import { type Sorted, sortKeyOf, type StoredElement, type Touched, TouchedOrder } from './touched-order.ts';
 import { blindPut, DELETE_HELD, subkeyOf, type TouchedKey } from './touched-record.ts';
 import { GATHERED_MAX, LARGE, REMOVED, StillCounting } from './transaction-limits.ts';
@@ -225,6 +234,10 @@ export class StoredCollection implements Collection {
       this.remove(name);
       yield 1;
     }
+  }
+
+  strings(parts: ElementParts): readonly string[] | undefined {
+    return this.#isAbsent || this.key.elements.size > 0 ? undefined : cachedStrings(this, parts);
   }
 
   watch(): void {

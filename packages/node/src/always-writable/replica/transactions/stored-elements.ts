@@ -1,6 +1,6 @@
 /** Scans the elements of a collection that the engine holds, by name or by score, without a transaction's changes. */
 import { Buffer } from 'node:buffer';
-import { NOTHING, type Range } from '@kvd/redis';
+import { NOTHING, type Range, type ElementParts } from '@kvd/redis';
 import type { Cursor } from '@kvd/lsm';
 import type { DottedRecord, VersionVector } from '@kvd/replication';
 import {
@@ -14,7 +14,7 @@ import {
   visibleElement,
   withoutFirstRuns,
 } from '@kvd/replication';
-import { NO_DEADLINES, SMALL_COLLECTION, unpacked } from '../collections/element-cache.ts';
+import { NO_DEADLINES, SMALL_COLLECTION, unpacked, stringsIn } from '../collections/element-cache.ts';
 import type { Summary } from '../collections/summary.ts';
 import { findNames, namesWithin } from '../collections/live-names.ts';
 import { dotOf, scoreKey, scoreOf } from '../collections/score-index.ts';
@@ -39,6 +39,12 @@ export function storedByName(collection: ScannedCollection, range: Range, needsN
   if (packed === undefined) return scanByName(collection, range, needsNames, nowMs);
   const elements = unpacked(packed, range, known.mayExpire ? nowMs : undefined);
   return collection.transaction.hasSeveralCommands ? charged(elements, collection) : elements;
+}
+
+export function cachedStrings(collection: ScannedCollection, parts: ElementParts): readonly string[] | undefined {
+  const known = collection.transaction.summaries.of(collection.keyAddress);
+  const packed = known.mayExpire ? undefined : packedElements(collection, known);
+  return packed === undefined ? undefined : stringsIn(packed, parts);
 }
 
 function* charged(elements: Iterable<StoredElement>, { transaction }: ScannedCollection): Generator<StoredElement> {
@@ -207,6 +213,18 @@ export function cachedScores(collection: ScannedCollection, { from = NOTHING, un
   );
   if (texts === undefined) summaries.resetVolatility(keyAddress);
   return texts;
+}
+
+/** The sort keys at one end of a large sorted set, from the end inwards. The summary must apply, and be exact. */
+export function cachedEnd(
+  collection: ScannedCollection,
+  count: number,
+  reverse: boolean,
+): readonly string[] | undefined {
+  const { transaction, keyAddress, key } = collection;
+  return transaction.summaries.orders.endOf(keyAddress, { count, reverse }, () =>
+    indexedScores(collection, { reverse }, key.removed),
+  );
 }
 
 function* indexedScores(

@@ -54,6 +54,9 @@ export class TouchedKey {
   #derivedFrom: DottedRecord | undefined;
   #value: LiveValue | undefined;
   #removed = VersionVector.EMPTY;
+  /** A command asks for the same element several times, and a counter is costly to add up. */
+  #lastElement: DottedRecord | undefined;
+  #lastValue: LiveValue | undefined;
 
   constructor(own: Touched, nowMs: number) {
     this.own = own;
@@ -94,7 +97,10 @@ export class TouchedKey {
 
   /** What readers see of an element with this record. */
   valueIn(element: DottedRecord | undefined): LiveValue | undefined {
-    return elementValue(element, this.removed, this.#nowMs);
+    const { removed } = this;
+    if (element !== this.#lastElement) this.#lastValue = elementValue(element, removed, this.#nowMs);
+    this.#lastElement = element;
+    return this.#lastValue;
   }
 
   /** The element's record without the first run of any write that another coordinator has run again. */
@@ -108,6 +114,7 @@ export class TouchedKey {
     const { record } = this.own;
     if (record === this.#derivedFrom) return;
     this.#derivedFrom = record;
+    this.#lastElement = this.#lastValue = undefined;
     this.#value = record && winner(record, this.#nowMs);
     this.#removed = record === undefined ? VersionVector.EMPTY : removedAt(record, this.#nowMs);
   }

@@ -18,9 +18,10 @@ import { Buffer } from 'node:buffer';
 import { STREAM_ENTRY } from '@kvd/replication';
 import type { ConsumerTimes, Entry, Pending, StreamId, Totals } from '@kvd/redis';
 import { bytesOfId, greater, ID_BYTES, idAt, pack, Unpacker } from '@kvd/redis';
+import { STREAM_COUNTERS } from '../../collections/summary.ts';
 
 /** On disk. */
-export const KIND = { entry: STREAM_ENTRY, counters: 1, group: 2, consumer: 3, pending: 4 } as const;
+export const KIND = { entry: STREAM_ENTRY, counters: STREAM_COUNTERS, group: 2, consumer: 3, pending: 4 } as const;
 export const COUNTERS_NAME: Buffer = Buffer.of(KIND.counters);
 
 export interface StoredEntry extends Entry {

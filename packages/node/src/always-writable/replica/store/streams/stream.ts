@@ -25,6 +25,8 @@ const ACTORS = new WeakMap<TransactionScope, Actor>();
 
 export class StoredEntries extends StoredCollection implements StreamEntries {
   readonly exists: boolean = this.size > 0;
+  /** Whether the stored writers are those that this command begins with. A repeated write must not look them up. */
+  readonly #hasStoredWriters = this.exists && this.certainSize !== undefined && !this.transaction.records.isRepeated;
   #counters: Counters | undefined;
   #writers: Map<string, Writer> | undefined;
 
@@ -44,8 +46,18 @@ export class StoredEntries extends StoredCollection implements StreamEntries {
   get writers(): ReadonlyMap<string, Writer> {
     if (this.#writers !== undefined) return this.#writers;
     const writers = new Map<string, Writer>();
+    const { summaries } = this.transaction;
+    const known = this.#hasStoredWriters && !this.transaction.isLoneRead ? summaries.of(this.keyAddress) : undefined;
+    if (known?.writers !== undefined) {
+      for (const actor of known.writers) {
+        const value = this.get(writerName(actor));
+        if (value !== undefined) writers.set(actor, form.decodeWriter(value));
+      }
+      return (this.#writers = writers);
+    }
     for (const { name, value } of this.withPrefix(COUNTERS_NAME))
       if (name.length > 1) writers.set(name.toString('latin1', 1), form.decodeWriter(value));
+    if (known?.removed.equals(this.key.removed)) summaries.setWriters(known, [...writers.keys()]);
     return (this.#writers = writers);
   }
 
