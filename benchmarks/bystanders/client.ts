@@ -4,9 +4,20 @@ export type Command = readonly (string | number)[];
 /** Opens a connection, and returns the function that writes to it. */
 export type Dial = (received: (chunk: Buffer) => void, closed: () => void) => (bytes: Buffer) => void;
 
-const [LF, ERROR, BULK, ARRAY] = [0x0a, 0x2d, 0x24, 0x2a];
+const [LF, MINUS, BULK, ARRAY, ZERO] = [0x0a, 0x2d, 0x24, 0x2a, 0x30];
 const NOTHING: Buffer = Buffer.alloc(0);
 const KEPT_BYTES = 256 * 1024;
+
+export interface Pipeline {
+  readonly commands: number;
+  readonly bytes: Buffer;
+}
+
+export function encodePipeline(commands: readonly Command[]): Pipeline {
+  const encode = (argument: string | number): string => `$${`${argument}`.length}\r\n${argument}\r\n`;
+  const text = commands.map((args) => `*${args.length}\r\n${args.map(encode).join('')}`).join('');
+  return { commands: commands.length, bytes: Buffer.from(text) };
+}
 
 export class Client {
   readonly #write: (bytes: Buffer) => void;
@@ -26,10 +37,13 @@ export class Client {
 
   /** Resolves with the start of the encoded replies, or rejects with the first error among them. Arguments are ASCII. */
   send(commands: readonly Command[]): Promise<string> {
-    const encode = (argument: string | number): string => `$${`${argument}`.length}\r\n${argument}\r\n`;
-    [this.#valuesLeft, this.#text, this.#error] = [commands.length, '', undefined];
+    return this.sendEncoded(encodePipeline(commands));
+  }
+
+  sendEncoded({ commands, bytes }: Pipeline): Promise<string> {
+    [this.#valuesLeft, this.#text, this.#error] = [commands, '', undefined];
     this.#pending = Promise.withResolvers();
-    this.#write(Buffer.from(commands.map((args) => `*${args.length}\r\n${args.map(encode).join('')}`).join('')));
+    this.#write(bytes);
     return this.#pending.promise;
   }
 
@@ -44,10 +58,13 @@ export class Client {
     const bytes = this.#partialLine.length > 0 ? Buffer.concat([this.#partialLine, chunk]) : chunk;
     let at = this.#skippedBytes;
     for (let end = bytes.indexOf(LF, at); end >= 0; end = bytes.indexOf(LF, at)) {
-      const [type, line] = [bytes[at], bytes.toString('latin1', at + 1, end - 1)];
-      if (type === ERROR) this.#error ??= line;
-      this.#valuesLeft += (type === ARRAY ? Math.max(0, Number(line)) : 0) - 1;
-      at = end + 1 + (type === BULK && line !== '-1' ? Number(line) + 2 : 0);
+      const type = bytes[at];
+      if (type === MINUS) this.#error ??= bytes.toString('latin1', at + 1, end - 1);
+      const hasSize = (type === BULK || type === ARRAY) && bytes[at + 1] !== MINUS;
+      let size = 0;
+      for (let i = at + 1; hasSize && i < end - 1; i++) size = 10 * size + (bytes[i] as number) - ZERO;
+      this.#valuesLeft += (type === ARRAY ? size : 0) - 1;
+      at = end + 1 + (type === BULK && hasSize ? size + 2 : 0);
     }
     this.#skippedBytes = Math.max(0, at - bytes.length);
     this.#partialLine = at < bytes.length ? Buffer.from(bytes.subarray(at)) : NOTHING;

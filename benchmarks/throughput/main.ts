@@ -17,7 +17,8 @@ import { type Figures, type Load, respLoad } from '../shared/load.ts';
 import { type Cost, draw, type Results, type Throughput, tables } from './report.ts';
 import { kvd, PORTS, type System } from '../shared/systems.ts';
 import { COUNTERPARTS, external, ROWS, type Row, type Running, SYSTEMS } from './rows.ts';
-import { writeDocs } from './write-docs.ts';
+import { EVERYDAY_ROWS, EVERYDAY_SYSTEMS, everydaySummary } from './everyday.ts';
+import { writeDocs, writeEverydayDocs } from './write-docs.ts';
 
 const HELP = `npm run bench -- throughput [flags]
 
@@ -27,6 +28,7 @@ Kvrocks and Redis. A system that is not on the PATH is skipped.
   --systems A,B  some of ${Object.keys(SYSTEMS).join(',')}
   --rows A,B     some of ${ROWS.map(({ name }) => name).join(',')}
   --also NAME=PORT  also measures a running server on this host, and writes to it
+  --everyday     compares one node of each kind with Kvrocks instead, on the requests that applications send most
   --only cpu     compares the CPU time of kvd's commands instead
   --clients N    connections, each with one request in flight (default 64)
   --keys N       distinct keys (default 100000)
@@ -69,6 +71,7 @@ function parseSettings() {
       ...{ systems: text, rows: text, 'warm-up': text },
       also: { type: 'string', multiple: true, default: [] },
       'write-docs': { type: 'boolean' },
+      everyday: { type: 'boolean' },
       help: { type: 'boolean' },
     },
   });
@@ -85,17 +88,22 @@ function parseSettings() {
   const times = { seconds: number('seconds', 1), warmUpRequests: number('warm-up', 60_000) };
   if (values['write-docs'] && (values.only ?? values.systems ?? values.rows ?? values.also[0]) !== undefined)
     throw new Error('--write-docs needs a complete run: drop --only, --systems, --rows and --also');
-  const systems = choose(Object.keys(SYSTEMS) as (keyof typeof SYSTEMS)[], values.systems).map((name) => SYSTEMS[name]);
+  if (values.everyday && (values.systems ?? values.only ?? values.plot) !== undefined)
+    throw new Error('--everyday has its own systems and no plot: drop --systems, --only and --plot');
+  const allRows = values.everyday ? EVERYDAY_ROWS : ROWS;
+  const systems = values.everyday
+    ? [...EVERYDAY_SYSTEMS]
+    : choose(Object.keys(SYSTEMS) as (keyof typeof SYSTEMS)[], values.systems).map((name) => SYSTEMS[name]);
   for (const each of values.also) {
     const [, name, port] = /^(.+)=(\d+)$/.exec(each) ?? [];
     if (name === undefined) throw new Error(`--also takes NAME=PORT, not '${each}'`);
     systems.push(external(name, Number(port)));
   }
   const names = choose(
-    ROWS.map(({ name }) => name),
+    allRows.map(({ name }) => name),
     values.rows,
   );
-  const rows = ROWS.filter(({ name }) => names.includes(name));
+  const rows = allRows.filter(({ name }) => names.includes(name));
   return { ...values, ...load, ...times, systems, rows, rounds: number('rounds', 3), port: number('port', 0) };
 }
 
@@ -260,7 +268,8 @@ async function main(): Promise<void> {
   console.log(json === '-' ? JSON.stringify(results, undefined, 2) : `\n${tables(results)}`);
   if (json !== undefined && json !== '-') save(json, `${JSON.stringify(results, undefined, 2)}\n`);
   if (plot !== undefined) save(plot, draw(results));
-  if (settings['write-docs']) writeDocs(results);
+  if (settings.everyday && skipped.length === 0 && json !== '-') console.log(`\n${everydaySummary(results)}`);
+  if (settings['write-docs']) (settings.everyday ? writeEverydayDocs : writeDocs)(results);
 }
 
 await main().catch((error: Error) => {

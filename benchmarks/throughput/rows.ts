@@ -16,7 +16,8 @@ import {
 } from '../shared/systems.ts';
 
 const VALUE = 'x'.repeat(VALUE_BYTES);
-const PUSHED_MAX = 500;
+/** A row on collections has one for this many keys of a row on strings. */
+const KEYS_PER_COLLECTION = 100;
 
 function consistentKvd(): System {
   const cluster = kvd(3, ['--consistent-databases', '0']);
@@ -79,16 +80,17 @@ function strings(name: string, operation: 'write' | 'read'): Row[] {
   ];
 }
 
-/** `listLength`: the elements that the command's list must have before a run. */
+/** `listLength`: the elements that each of the command's lists must have before a run. */
 function collection(command: readonly [string, string, ...string[]], listLength?: (load: Load) => number): Row {
-  const [name, key] = command;
+  const [name, prefix, ...rest] = command;
   return {
     name,
     warmUpShare: 1 / 6,
     runsOn: (system) => system !== ETCD,
-    async measure(on, load) {
-      if (listLength !== undefined) await fillList(on.port, key, listLength(load));
-      return on.measure(name === 'LRANGE' ? 'read' : 'write', load, command);
+    async measure(on, all) {
+      const load = { ...all, keys: Math.ceil(all.keys / KEYS_PER_COLLECTION) };
+      if (listLength !== undefined) await fillLists(on.port, prefix, load.keys, listLength(load));
+      return on.measure(name === 'LRANGE' ? 'read' : 'write', load, [name, `${prefix}:__rand_int__`, ...rest]);
     },
   };
 }
@@ -100,7 +102,8 @@ export const ROWS: readonly Row[] = [
   // With two random numbers nearly every member is new, so a faster system does not get more requests that change nothing.
   collection(['SADD', 'set', '__rand_int__:__rand_int__']),
   collection(['LPUSH', 'list', VALUE]),
-  collection(['RPOP', 'list'], ({ requests, clients }) => requests + clients),
+  // The pops do not spread evenly, and none should find its list empty.
+  collection(['RPOP', 'list'], ({ requests, keys }) => Math.ceil((1.5 * requests) / keys) + 10),
   collection(['LRANGE', 'range', '0', '99'], () => 100),
   {
     name: 'BullMQ',
@@ -121,11 +124,17 @@ function withClient<Result>(port: number, use: (client: Redis) => Promise<Result
   return use(client).finally(() => client.disconnect());
 }
 
-function fillList(port: number, key: string, length: number): Promise<void> {
-  return withClient(port, async (client) => {
-    for (let missing = length - (await client.llen(key)); missing > 0; missing -= PUSHED_MAX)
-      await client.lpush(key, ...Array(Math.min(missing, PUSHED_MAX)).fill(VALUE));
-  });
+function fillLists(port: number, prefix: string, count: number, length: number): Promise<unknown> {
+  // redis-benchmark pads its random numbers to 12 digits.
+  const keys = Array.from({ length: count }, (_, i) => `${prefix}:${String(i).padStart(12, '0')}`);
+  return withClient(port, (client) =>
+    Promise.all(
+      keys.map(async (key) => {
+        const missing = length - (await client.llen(key));
+        if (missing > 0) await client.lpush(key, ...Array(missing).fill(VALUE));
+      }),
+    ),
+  );
 }
 
 /** The ports of a consistent database's leader and of one follower. The leader may change between two runs. */

@@ -6,15 +6,24 @@ import { hardwareLine } from '../shared/machine.ts';
 import { rootDirectory } from '../shared/places.ts';
 import { table } from '../shared/report.ts';
 import { draw, HEADLINES, type Results, tables } from './report.ts';
+import { everydaySummary } from './everyday.ts';
 
 export function writeDocs(results: Results): void {
+  writeFigures('throughput', results, ratioTable(results));
+  writeFileSync(join(rootDirectory, 'docs/images/cluster.svg'), draw(results));
+}
+
+export function writeEverydayDocs(results: Results): void {
+  writeFigures('everyday', results, everydaySummary(results));
+}
+
+function writeFigures(benchmark: string, results: Results, headlines: string): void {
   const versions = Object.entries(results.versions).map((entry) => entry.join(' '));
-  replaceFigures({ page: 'README.md', benchmark: 'throughput' }, ratioTable(results));
+  replaceFigures({ page: 'README.md', benchmark }, headlines);
   replaceFigures(
-    { page: 'docs/performance.md', benchmark: 'throughput' },
+    { page: 'docs/performance.md', benchmark },
     `${tables(results)}\n\n${hardwareLine(results.machine)}; ${versions.join(', ')}.`,
   );
-  writeFileSync(join(rootDirectory, 'docs/images/cluster.svg'), draw(results));
 }
 
 function ratioTable({ throughput }: Results): string {

@@ -18,7 +18,7 @@ import {
   WRONG_TYPE,
 } from '@kvd/redis';
 import { bufferOf } from '../pages/binary.ts';
-import type { KeyRecord } from '../pages/records.ts';
+import { isPagedString, type KeyRecord } from '../pages/records.ts';
 import type { PagedCollection } from './collection.ts';
 import { existenceCheck, isLive, liveAddress } from './expiry.ts';
 import { PagedHash } from './hash.ts';
@@ -128,6 +128,7 @@ export class PagedStore extends Scope implements Store {
 
   peek(key: Buffer): Uint8Array | null | undefined {
     const record = this.find(key);
+    if (record?.type === 'string' && !isPagedString(record)) return this.loaded(record.value);
     // The value is copied, so it has to be charged after all.
     return record && (record.type === 'string' ? this.write.get(key) : null);
   }
