@@ -59,3 +59,4 @@ export {
   withValuesOf,
 } from './records/outline.ts';
 export { decodeOutline, expiringValue, OMITTED_BYTES_MIN, verifiedBeside } from './records/record-codec.ts';
+export { hasLaterDeadline } from './records/record.ts';

@@ -417,7 +417,7 @@ function asOneWrite(values: readonly DottedValue[]): readonly DottedValue[] {
     const others = values.filter((other) => other !== value && areOneWrite(other, value));
     if (others.length === 0) return value;
     const runs = [value, ...others];
-    const told = isNewlyReported(value) ? [value] : others.filter(isNewlyReported);
+    const told = hasLaterDeadline(value) ? [value] : others.filter(hasLaterDeadline);
     const from = told.length > 0 ? told : runs;
     const deadlines = from.some((run) => run.deadlines.length === 0) ? [] : from.flatMap((run) => run.deadlines);
     // The run with the shorter deadline may have lost its bytes by now.
@@ -426,7 +426,7 @@ function asOneWrite(values: readonly DottedValue[]): readonly DottedValue[] {
 }
 
 /** Whether the value's deadline was changed after the value was written. */
-function isNewlyReported({ dot, deadlines }: DottedValue): boolean {
+export function hasLaterDeadline({ dot, deadlines }: DottedValue): boolean {
   return deadlines.some((deadline) => compareDots(deadline.dot, dot) !== 0);
 }
 

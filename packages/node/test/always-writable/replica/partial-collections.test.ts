@@ -248,6 +248,14 @@ describe('a transaction that another coordinator may have run, too', () => {
     expect([run(whole, 'TYPE l').reply, whole.read('l')]).toEqual(['+none\r\n', undefined]);
   });
 
+  test.each(['EXPIREAT l 4000000000 LT', 'PERSIST l', 'GETEX l EXAT 4000000000'])('does not run %s twice', (line) => {
+    run(whole, 'SET l 1 EXAT 4100000000');
+    expect(runAgain([line]).result?.applied).toBe(true);
+    expect(runAgain(['TTL l', line]).events).toEqual(['failed unclear']);
+    // A first run would have left its increment too.
+    expect(runAgain(['INCR l', line]).result?.applied).toBe(true);
+  });
+
   test('leaves what came in place of such a list', () => {
     runAgain([...many, 'LTRIM l 1 0', 'SETBIT l 1 1']);
     expect([run(whole, 'TYPE l').reply, whole.read('l')]).toEqual(['+string\r\n', '@']);

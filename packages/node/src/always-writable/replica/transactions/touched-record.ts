@@ -18,6 +18,8 @@ export function blindPut(value: Uint8Array): PutOperation {
 export class TouchedKey {
   readonly own: Touched;
   readonly address: Buffer;
+  /** Its record before the commands, merged with what other owners hold. */
+  readonly found: DottedRecord | undefined;
   /** The elements that were looked at, by `subkeyOf`. */
   readonly elements: Map<string, Touched> = new Map();
   /** An element is appended when it is first looked at, and with each change. */
@@ -60,6 +62,7 @@ export class TouchedKey {
 
   constructor(own: Touched, nowMs: number) {
     this.own = own;
+    this.found = own.record;
     this.address = own.address;
     this.#nowMs = nowMs;
   }
@@ -77,6 +80,11 @@ export class TouchedKey {
 
   set draft(draft: StringDraft | undefined) {
     this.#draft = draft;
+  }
+
+  /** Whether the commands have written a value, a header or a tombstone. */
+  get hasNewValue(): boolean {
+    return this.own.record?.values.some(({ dot }) => !this.found?.context.covers(dot)) === true;
   }
 
   get type(): KeyType | undefined {

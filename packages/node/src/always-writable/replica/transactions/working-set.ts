@@ -59,7 +59,7 @@ import type { RecordStore, RecordStoreDependencies } from '../records/record-sto
 import { changedSince, NAME_TOO_LONG } from './transaction-limits.ts';
 import { tooManyChanges } from '../../../resources/request-budget.ts';
 import { type Planned, requestIdOf } from '../../../requests/stages.ts';
-import { hasOmitted, needsNoValue } from '@kvd/replication/internal';
+import { hasOmitted, needsNoValue, hasLaterDeadline } from '@kvd/replication/internal';
 
 const NAMED_AT_ONCE = 64;
 /** A run that has touched this many keys asks whether it may go on. */
@@ -108,6 +108,8 @@ export class WorkingSet {
   hasScripts = false;
   /** A repeated write goes on although one of its keys has changed since it was first sent. */
   hasChangedKeys = false;
+  /** A repeated write has met a deadline that its first run may have set. */
+  #mayRepeatDeadline = false;
   readonly #deps: TransactionDependencies;
   readonly #request: Planned;
   readonly #budget: RequestBudget;
@@ -240,6 +242,8 @@ export class WorkingSet {
 
   /** Throws Refused. */
   applyToKey(key: TouchedKey, operation: SingleOperation): OperationResult {
+    if (this.isRepeated && operation.type === 'expire' && key.found?.values.some(hasLaterDeadline))
+      this.#mayRepeatDeadline = true;
     if (!needsNoValue(operation)) this.withValue(key);
     if (operation.type === 'append' || operation.type === 'set-range') return this.#edit(key, operation);
     if (operation.type !== 'expire' || operation.answer !== 'presence') this.withoutDraft(key);
@@ -427,8 +431,11 @@ export class WorkingSet {
     if (touched !== key.own) key.log.push(touched);
   }
 
-  /** The records that were changed, those of keys first. */
+  /** The records that were changed, those of keys first. Throws Refused. */
   changes(): readonly Changed[] {
+    // A deadline has no time, so `#checkKey` finds a first run only by the values that it has written.
+    if (this.#mayRepeatDeadline && ![...this.#keys.values()].some(({ hasNewValue }) => hasNewValue))
+      throw changedSince();
     const changes: Changed[] = [];
     for (const key of this.#keys.values()) this.#addKey(changes, key);
     for (const key of this.#keys.values())
