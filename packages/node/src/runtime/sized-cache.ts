@@ -51,6 +51,10 @@ export class SizedCache<Value> {
     return this.#list.length;
   }
 
+  get freeBytes(): number {
+    return this.#options.bytesMax - this.#bytes;
+  }
+
   get names(): readonly string[] {
     return [...this.#entries.keys()];
   }

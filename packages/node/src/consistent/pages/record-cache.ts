@@ -33,6 +33,8 @@ const FROZEN_CACHE_BYTES = 256 * 1024;
 const WHOLE_ONE_IN = 32;
 /** Bases stay in memory until their batch is logged. */
 const BASES_MAX = 2048;
+/** A large value would evict dozens of small records, so a full cache seldom takes one. A popular one soon gets in. */
+const LARGE_VALUE = { bytes: 8192, admittedOneIn: 16 };
 const GOLDEN_RATIO = 0.618_033_988_75;
 
 export class RecordCache {
@@ -83,8 +85,18 @@ export class RecordCache {
     if (shared) return shared;
     const bytes = this.#engine.getSync(bufferOf(this.#prefix + address));
     const record = bytes && decodePagedRecord(bytes);
-    this.#clean.set(address, record ?? null, memoryOf(record));
+    if (this.#admits(record)) this.#clean.set(address, record ?? null, memoryOf(record));
     return record;
+  }
+
+  #admits(record: PagedRecord | undefined): boolean {
+    if (record?.kind !== 'page' || record.values.length !== 1 || record.bytes < LARGE_VALUE.bytes) return true;
+    return this.#clean.freeBytes > 2 * record.bytes || this.#isOneIn(LARGE_VALUE.admittedOneIn);
+  }
+
+  #isOneIn(count: number): boolean {
+    this.#phase = (this.#phase + GOLDEN_RATIO) % 1;
+    return this.#phase < 1 / count;
   }
 
   /** The addresses in the range that have a record once `own` is applied, in order. It costs O(unapplied changes). */
@@ -154,8 +166,7 @@ export class RecordCache {
   }
 
   #noteBase(address: Binary): void {
-    this.#phase = (this.#phase + GOLDEN_RATIO) % 1;
-    if (this.#phase < 1 / WHOLE_ONE_IN || this.#bases?.size === BASES_MAX) return;
+    if (this.#isOneIn(WHOLE_ONE_IN) || this.#bases?.size === BASES_MAX) return;
     const pinned = this.#pinned.get(address) ?? this.#ahead?.get(address);
     const base = pinned === undefined ? this.#clean.get(address) : pinned.record;
     if (isSpliced(base)) (this.#bases ??= new Map()).set(address, base);
