@@ -124,7 +124,7 @@ describe.each([0, 1])('in database %i', (number) => {
   test('writes count as disk use before they are flushed', async () => {
     const diskBytes = async () => (await ask('cluster')).members[0].diskBytes;
     const before = await diskBytes();
-    await client.command('SET', 'unflushed', Buffer.alloc(10_000));
+    await client.command('SET', 'unflushed', Buffer.alloc(10_000, 'x'));
     expect(await diskBytes()).toBeGreaterThan(before + 10_000);
   });
 });

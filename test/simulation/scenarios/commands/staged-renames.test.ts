@@ -2,6 +2,7 @@
 import { stagedKeyOf } from '@kvd/node/internal';
 import { slotOf } from '@kvd/ring';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { localStrings } from '../../../../packages/node/src/always-writable/replica/records/local-strings.ts';
 import { renameInSteps } from '../../../../packages/node/src/commands/execution/staged-renames.ts';
 import { detachedCall } from '../../../../packages/node/src/commands/scripts/node-commands.ts';
 import { StagedRename } from '../../../../packages/node/src/keyspaces/staged-rename.ts';
@@ -33,10 +34,11 @@ beforeEach(async () => {
     );
   // RENAME takes steps only for a key that is ten times as large.
   const call = detachedCall(coordinator.node.services, new ClientRegistry(), { args: [], reply: () => {} });
-  coordinator.process.enter(() =>
-    renameInSteps(call, new StagedRename({ staged: Buffer.from(STAGED), target: Buffer.from('uk') })),
-  );
-  for (let tries = 0; !(await say('TYPE uk')).includes('hash'); tries++) expect(tries).toBeLessThan(1000);
+  const rename = new StagedRename({ staged: Buffer.from(STAGED), target: Buffer.from('uk') });
+  coordinator.process.enter(() => renameInSteps(call, rename));
+  // The progress names a next page once the first is copied. A client's read could take longer than all pages.
+  const [engine, { services }] = [survivor.engine, survivor.node];
+  await scenario.until(() => localStrings(engine, services, rename.progress).some(([, text]) => / \S/.test(text)));
   scenario.cluster.crash(coordinator, 'keep-all', false);
   await scenario.wait(3000);
   expect(Number(await say('HLEN uk'))).toBeLessThan(FIELDS);
