@@ -46,13 +46,13 @@ async function entriesOfNode(checkout: string, dataDirectory: string, place: str
   try {
     const entries: string[] = [];
     for (const line of KVCTL_LINES) entries.push(...(await jsonEntries(checkout, `kvctl ${line}`, ['-p', `${port}`])));
-    return [...entries, ...(await respEntries(port)), ...(await httpEntries(adminPort))];
+    return [...entries, ...(await servedEntries(port, adminPort))];
   } finally {
     await node.stop();
   }
 }
 
-async function respEntries(port: number): Promise<string[]> {
+async function servedEntries(port: number, adminPort: number): Promise<string[]> {
   const client = await createClient({ socket: { host: '127.0.0.1', port }, RESP: 2 }).connect();
   const send = <Reply = string>(line: string): Promise<Reply> => client.sendCommand<Reply>(line.split(' '));
   const names = (pairs: readonly string[]): string[] => pairs.filter((_, i) => i % 2 === 0);
@@ -68,7 +68,9 @@ async function respEntries(port: number): Promise<string[]> {
       const reply = await send(line).catch(() => 'null');
       entries.push(...fieldsOf(JSON.parse(reply), `json ${line} `));
     }
-    return entries;
+    // The metric of heavy clients has a sample only while a busy client is connected.
+    await Promise.all(Array.from({ length: 200 }, () => send('GET k')));
+    return [...entries, ...(await httpEntries(adminPort))];
   } finally {
     client.destroy();
   }
