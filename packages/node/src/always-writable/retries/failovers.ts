@@ -159,7 +159,8 @@ export class Failovers {
       failover.doubtful = true;
       // The lost node may have applied the write, although another node found nothing to do.
       if (certainty(failover.answer) === NOTHING_DONE) failover.answer = unknown(`the connection to ${node} was lost`);
-      if (failover.answer !== undefined || failover.at !== node) this.#settle(failover, now);
+      const awaitsOther = failover.at !== node && failover.open.length > 0;
+      if (failover.answer !== undefined || awaitsOther) this.#settle(failover, now);
       else this.#reroute(failover, now);
     }
   }
