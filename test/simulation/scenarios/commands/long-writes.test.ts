@@ -30,10 +30,11 @@ async function start(nodes, tinySteps = true) {
 }
 
 /** Returns once that owner has stored the first records of the trim. */
-async function duringTrim(nodes, position) {
+async function duringTrim(nodes, position, expiresLarge = false) {
   const started = await start(nodes);
+  if (expiresLarge) await started.say(`SET u{z}large ${'v'.repeat(5000)}`);
   const socket = started.scenario.open(started.owners[0]);
-  socket.send(...TRIM);
+  socket.send(...(expiresLarge ? TRIM.toSpliced(1, 0, ['EXPIRE', 'u{z}large', '1000']) : TRIM));
   await started.scenario.until(() => started.owners[position].node.services.readLocal(Buffer.from('u{z}log')));
   return { ...started, socket };
 }
@@ -66,18 +67,22 @@ test('an owner that has a part of a long write does not show it', async () => {
 });
 
 test.each([
-  [1, 0],
-  [2, 1],
-])('of %i owners, number %i finishes a long write after a crash', async (nodes, position) => {
-  const { scenario, owners, say } = await duringTrim(nodes, position);
-  const { cluster } = scenario;
-  // In these turns, the log reaches the operating system.
-  for (let i = 0; i < 60; i++) await say('KVD.WITH R 1 EXISTS uother');
-  for (const owner of owners) cluster.crash(owner, 'keep-all', false);
-  cluster.start(owners[position]);
-  await scenario.wait(8000);
-  expect([await say('KVD.WITH R 1 ZCARD u{z}'), cluster.probes.get('long-write-replayed')]).toEqual(['300', 1]);
-});
+  [1, 0, false],
+  [2, 1, false],
+  [1, 0, true],
+])(
+  'of %i owners, number %i finishes a long write after a crash; with an outline: %s',
+  async (nodes, position, expiresLarge) => {
+    const { scenario, owners, say } = await duringTrim(nodes, position, expiresLarge);
+    const { cluster } = scenario;
+    // In these turns, the log reaches the operating system.
+    for (let i = 0; i < 60; i++) await say('KVD.WITH R 1 EXISTS uother');
+    for (const owner of owners) cluster.crash(owner, 'keep-all', false);
+    cluster.start(owners[position]);
+    await scenario.wait(8000);
+    expect([await say('KVD.WITH R 1 ZCARD u{z}'), cluster.probes.get('long-write-replayed')]).toEqual(['300', 1]);
+  },
+);
 
 test('commands give the same replies, events and data in steps as at once', async () => {
   const lines = [

@@ -12,7 +12,7 @@
  */
 import { type Durability, type Engine, WriteBatch } from '@kvd/lsm';
 import { backlogOf } from '@kvd/lsm/internal';
-import { decodeRecord, newestTimeOf, type ReplicaItem, slotOfAddress } from '@kvd/replication';
+import { newestTimeOf, type ReplicaItem, slotOfAddress } from '@kvd/replication';
 import { LONG_WORK_MS } from '../../../peers/peer-health.ts';
 import { Fifo } from '../../../runtime/fifo.ts';
 import { NextStep } from '../../../runtime/next-step.ts';
@@ -20,6 +20,7 @@ import type { ReplicaDependencies } from '../dependencies.ts';
 import { isCurrent } from '../records/known-address.ts';
 import type { RecordStore } from '../records/record-store.ts';
 import { unappliedBundles, unappliedKey } from './unapplied-bundles.ts';
+import { decodeOutline } from '@kvd/replication/internal';
 
 /** A job yields after each step. If it yields a function, its next step waits until that calls back. */
 export type Job<Value = void> = Generator<undefined | ((resume: () => void) => void), Value>;
@@ -101,7 +102,7 @@ export class LongWrites {
         if (!isCurrent(address, generations) || this.holds(slot)) continue;
         probe('long-write-replayed');
         // Corruption may bring an old bundle back. Its values may have been deleted, and the deletes forgotten.
-        const isRecent = logged.some(({ record }) => newestTimeOf(decodeRecord(record)) >= stable());
+        const isRecent = logged.some(({ record }) => newestTimeOf(decodeOutline(record)) >= stable());
         const items = isRecent || interrupted.has(slot) ? logged : [];
         this.start(
           slot,
