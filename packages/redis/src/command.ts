@@ -116,7 +116,7 @@ export interface DataCommand {
   /** The same as `run`, for commands that need less than a whole store. */
   readonly read?: Read;
   readonly lookup?: Lookup;
-  /** Of a string, the command uses at most the length and the deadline. */
+  /** Of a string or a field, the command uses at most the length and the deadline. */
   readonly needsNoValue?: boolean;
   /** With `run`: the only elements of its key's collection that it reads. Absent: it may read all. */
   readonly elementsOf?: (args: readonly Buffer[]) => readonly Buffer[];

@@ -47,7 +47,7 @@ export interface StringParts {
 
 /** Enough for the commands that only look up fields or members by name. */
 export interface ElementReader {
-  collection(key: Buffer, type: 'hash' | 'set'): Pick<Hash, 'get'>;
+  collection(key: Buffer, type: 'hash' | 'set'): Pick<Hash, 'get' | 'lengthOf'>;
   collection(key: Buffer, type: 'zset'): Pick<SortedSet, 'score'>;
 }
 
@@ -173,6 +173,8 @@ export interface Range<Edge = Uint8Array> {
   readonly from?: Edge | undefined;
   readonly until?: Edge | undefined;
   readonly reverse?: boolean;
+  /** The caller needs only names, so large values may be empty. */
+  readonly omitsValues?: boolean;
 }
 
 /** Yields after each small step, and returns the client's next cursor with the elements of one page. */
@@ -185,8 +187,10 @@ export interface Members<Value = Uint8Array | number> extends Collection {
   has(name: Buffer): boolean;
   members(range?: Range): Iterable<Element<Value>>;
   memberAt(rank: number): Element<Value> | undefined;
+  /** Set if the storage can find a name without reading its value. */
+  nameAt?(rank: number): Buffer | undefined;
   /** Cursor 0 starts and ends a scan. An element that exists all that time is returned at least once. */
-  scan(cursor: number, count: number, match: Glob | undefined): PageScan<Value>;
+  scan(cursor: number, count: number, match: Glob | undefined, omitsValues?: boolean): PageScan<Value>;
   /** Returns true if the element existed. */
   remove(name: Buffer): boolean;
   /** Checks the limits before the elements to remove are read. */
@@ -197,6 +201,8 @@ export interface Members<Value = Uint8Array | number> extends Collection {
 
 export interface Hash extends Members<Uint8Array> {
   get(name: Buffer): Uint8Array | undefined;
+  /** Set if the storage can tell the length of a value without reading it. */
+  lengthOf?(name: Buffer): number | undefined;
   /** Returns true if the element is new. */
   put(name: Buffer, value: Buffer): boolean;
   /** Set if the storage has a quicker way than `put` for each. Returns how many are new. */

@@ -14,6 +14,8 @@ import { type FileShares, shareOpenFiles } from '../runtime/open-files.ts';
 import { type NodeContext, pause, reportHealth, throwIfStopped } from './node-context.ts';
 
 export const DISK_RETRY_MS = 500;
+/** Enough for the outline of a leaf whose one element has a name of 115 bytes. */
+const LEAF_HEAD_BYTES = 128;
 /** Keys are spread by their hash, so each compaction of level 0 rewrites all of level 1. A tall level 0 makes that rare. */
 const TIERED_LEVEL_0 = { level0CompactionTables: 16, level0TablesMax: 64 };
 /** For a small disk. */
@@ -131,7 +133,13 @@ function sizesForSmallDisk(diskBytes: number, memtableBytes: number): EngineOpti
 /** Opens the engine of a consistent database. It shares the node's worker thread. */
 export async function openDatabaseEngine(node: NodeContext, path: string, options: EngineOptions): Promise<Engine> {
   const openTablesMax = Math.min(DATABASE_TABLES_MAX, Math.ceil((node.runtime.openFilesMax ?? Infinity) / 64));
-  const all = { level0CompactionTables: LEVEL_0_TABLES, ...options, ...node.config.engine, openTablesMax };
+  const all = {
+    level0CompactionTables: LEVEL_0_TABLES,
+    blobHeadBytes: LEAF_HEAD_BYTES,
+    ...options,
+    ...node.config.engine,
+    openTablesMax,
+  };
   const engine = await Engine.open(path, { ...all, mergeOperatorName: SPLICE_OPERATOR }, engineDependencies(node));
   diskSharesOf(node).add(engine);
   return engine;

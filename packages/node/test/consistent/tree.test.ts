@@ -27,7 +27,7 @@ function checkedPages({ pages }, number = ROOT) {
 }
 
 function change(tree, model, random, hasNames) {
-  const value = `${random.below(1000)}`.padEnd(random.below(hasNames ? 20 : 2) === 0 ? random.below(3000) : 0, '\xff');
+  const value = `${random.below(1000)}`.padEnd(random.below(hasNames ? 20 : 2) === 0 ? random.below(8000) : 0, '\xff');
   const kind = random.below(1000);
   if (kind < 300 && model.length > 0) {
     const first = random.below(model.length);
@@ -73,9 +73,12 @@ test.each(
       const backwards = hasNames ? tree.range({ reverse: true }) : tree.slice(0, Infinity, true);
       expect(`${[...backwards].reverse()}` === `${model}`).toBe(true);
       if (hasNames)
-        expect(model.findIndex(([name, value], rank) => tree.get(name) !== value || tree.rankOf(name) !== rank)).toBe(
-          -1,
-        );
+        expect(
+          model.findIndex(
+            ([name, value], rank) =>
+              tree.get(name) !== value || tree.lengthOf(name) !== value.length || tree.rankOf(name) !== rank,
+          ),
+        ).toBe(-1);
       checkedPages(tree);
       height = Math.max(height, tree.pages.get(ROOT).height);
     });

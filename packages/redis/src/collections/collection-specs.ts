@@ -41,7 +41,8 @@ export function collectionSpecs<Type extends 'hash' | 'set' | 'zset' | 'list'>(t
       const collection = store.collection(args[1] as Buffer, type) as Hash;
       const strings = store.isLoneRead ? collection.strings(parts) : undefined;
       if (strings !== undefined && !(type === 'set' && strings.every(mayBeInteger))) return bulksOf(shape, strings);
-      const items = (): Iterable<Element> => inCompactOrder(collection, collection.members());
+      const items = (): Iterable<Element> =>
+        inCompactOrder(collection, collection.members({ omitsValues: parts === 'names' }));
       return inSlices(collection, { shape, reply: REPLIES[parts], items, count: collection.certainSize });
     });
 
@@ -51,7 +52,7 @@ export function collectionSpecs<Type extends 'hash' | 'set' | 'zset' | 'list'>(t
       const collection = store.collection(args[1] as Buffer, type) as Members;
       return args.slice(2).filter((element) => collection.remove(element)).length;
     };
-    return removes(name, -3, run, { flags: ['write', 'fast'], steps: oneByOne });
+    return removes(name, -3, run, { flags: ['write', 'fast'], steps: oneByOne, needsNoValue: true });
   };
 
   /** LMPOP and ZMPOP: `numkeys key … end [COUNT count]`. `ends` has the pop for each name of an end. */

@@ -55,7 +55,7 @@ export function scanElements<Value>(
   if (collection.size === 0) return ['0', []];
   const { count, match, hasValues } = readScanOptions(args, collection.type);
   function* page(): Generator<undefined, RespValue> {
-    const [next, found] = yield* collection.scan(Number(cursor), count, match);
+    const [next, found] = yield* collection.scan(Number(cursor), count, match, !hasValues);
     const elements = cursor === '0' && next === '0' ? [...inCompactOrder(collection, found)] : found;
     return [next, elements.flatMap(({ name, value }) => (show && hasValues ? [name, show(value)] : [name]))];
   }

@@ -1,6 +1,6 @@
 /** HRANDFIELD, SRANDMEMBER, SPOP and ZRANDMEMBER: random elements of a collection. */
 import { Refused, SYNTAX } from '../errors.ts';
-import type { RespValue } from '../resp/value.ts';
+import { NOTHING, type RespValue } from '../resp/value.ts';
 import { allIfSmall, begun, inSlices, type LongReadOptions } from '../long-read.ts';
 import type { Member, Members } from '../store.ts';
 import type { Run } from '../command.ts';
@@ -20,20 +20,21 @@ const FEW = 256;
 const PASSED_FOR_ONE = 128;
 
 /** Draws `count` distinct elements, or all if there are fewer. A negative count draws that many, with possible repeats. */
-export function* drawnFrom(collection: Members, count: number): Generator<Member> {
+export function* drawnFrom(collection: Members, count: number, omitsValues = false): Generator<Member> {
   const most = collection.size / PASSED_FOR_ONE;
   // If the positions are not known, each lookup would walk past all earlier elements.
   const few = count > FEW && count <= most && collection.hasRanks ? most : FEW;
-  for (const element of drawn(collection, count, few)) if (element !== undefined) yield element;
+  for (const element of drawn(collection, count, omitsValues, few)) if (element !== undefined) yield element;
 }
 
 /** Yields undefined for an element that was skipped. Up to `few` elements are looked up one by one. */
-function* drawn(collection: Members, count: number, few = FEW): Generator<Member | undefined> {
+function* drawn(collection: Members, count: number, omitsValues: boolean, few = FEW): Generator<Member | undefined> {
   const { size } = collection;
-  if (count >= size && size <= Math.max(few, COMPACT_ELEMENTS_MAX.set)) return yield* allOf(collection);
-  if (count > few) return yield* sampled(collection, count);
-  const all = size <= SMALL && Math.abs(count) > MANY ? allIfSmall(collection.members()) : undefined;
-  const at = (rank: number): Member | undefined => (all === undefined ? collection.memberAt(rank) : all[rank]);
+  if (count >= size && size <= Math.max(few, COMPACT_ELEMENTS_MAX.set)) return yield* allOf(collection, omitsValues);
+  if (count > few) return yield* sampled(collection, count, omitsValues);
+  const all = size <= SMALL && Math.abs(count) > MANY ? allIfSmall(collection.members({ omitsValues })) : undefined;
+  const at = (rank: number): Member | undefined =>
+    all === undefined ? memberAt(collection, rank, omitsValues) : all[rank];
   // Expired elements keep their positions for a while, so the last positions may be empty.
   let most = size;
   const draw = (taken: ReadonlyMap<number, Member> = new Map()): readonly [number, Member] | undefined => {
@@ -63,13 +64,19 @@ function* drawn(collection: Members, count: number, few = FEW): Generator<Member
   }
   // Expired elements keep their positions for a while, so two positions may have given the same element.
   const names = new Set([...elements.values()].map(({ name }) => name.toString('latin1')));
-  if (names.size < count) return yield* sampled(collection, count);
+  if (names.size < count) return yield* sampled(collection, count, omitsValues);
   yield* [...elements].sort(([left], [right]) => left - right).map(([, element]) => element);
 }
 
+function memberAt(collection: Members, rank: number, omitsValue: boolean): Member | undefined {
+  if (!omitsValue || collection.nameAt === undefined) return collection.memberAt(rank);
+  const name = collection.nameAt(rank);
+  return name && { name, value: NOTHING };
+}
+
 /** Redis returns a whole sorted set from the highest score down. */
-function allOf(collection: Members): Iterable<Member> {
-  const elements = inCompactOrder(collection, collection.members());
+function allOf(collection: Members, omitsValues: boolean): Iterable<Member> {
+  const elements = inCompactOrder(collection, collection.members({ omitsValues }));
   return collection.type === 'zset' && collection.size <= COMPACT_ELEMENTS_MAX.zset
     ? [...elements].reverse()
     : elements;
@@ -79,13 +86,13 @@ function allOf(collection: Members): Iterable<Member> {
  * Samples in one walk, each element with the same probability (Knuth, The Art of Computer Programming 2, 3.4.2, algorithm
  * S). If the size is not known, the elements are counted first.
  */
-function* sampled(collection: Members, count: number): Generator<Member | undefined> {
-  const elements = begun(collection.members());
+function* sampled(collection: Members, count: number, omitsValues: boolean): Generator<Member | undefined> {
+  const elements = begun(collection.members({ omitsValues }));
   try {
     let left = collection.certainSize;
     if (left === undefined) {
       left = 0;
-      for (const _ of collection.members()) {
+      for (const _ of collection.members({ omitsValues })) {
         left++;
         yield undefined;
       }
@@ -113,7 +120,7 @@ export function randomElements(type: 'hash' | 'set' | 'zset'): Run {
     // Only ZRANDMEMBER reports an invalid count before a key of the wrong type.
     if (type === 'zset' && argument !== undefined) countToDraw(argument, withValues);
     const collection = store.collection(args[1] as Buffer, type);
-    if (argument === undefined) return [...drawnFrom(collection, 1)][0]?.name ?? null;
+    if (argument === undefined) return [...drawnFrom(collection, 1, true)][0]?.name ?? null;
     const count = countToDraw(argument, withValues);
     return !withValues
       ? replyDrawn(collection, count, { shape: 'array', reply: ({ name }) => [name] })
@@ -138,11 +145,13 @@ function replyDrawn(
   if (-count > most)
     throw new Refused(`ERR kvd: ${-count} elements are too many for one reply; ask for at most ${most}`);
   const { size } = collection;
+  const omitsValues = how.shape !== 'pairs';
   const sure = collection.certainSize;
-  const known = count < 0 ? (collection.memberAt(0) === undefined ? 0 : -count) : sure && Math.min(count, sure);
+  const known = count < 0 ? (memberAt(collection, 0, true) === undefined ? 0 : -count) : sure && Math.min(count, sure);
   // The length of the reply is unknown if elements may have expired, and a second draw might give another number of elements.
   const isUncertain = count > 0 && count <= FEW && count < size && sure === undefined;
-  if (!isUncertain) return inSlices(collection, { ...how, items: () => drawn(collection, count), count: known });
-  const few = [...drawnFrom(collection, count)];
+  if (!isUncertain)
+    return inSlices(collection, { ...how, items: () => drawn(collection, count, omitsValues), count: known });
+  const few = [...drawnFrom(collection, count, omitsValues)];
   return inSlices(collection, { ...how, items: () => few, count: few.length });
 }

@@ -6,7 +6,6 @@ import { type DataCommand, type Run, runFamily } from '../command.ts';
 import { expiryTime, TIME_UNITS, type TimeUnit } from '../arguments/expiry-options.ts';
 import { countOf, nameOf, optionName } from '../arguments/arguments.ts';
 import { NEVER_MS } from '../store.ts';
-import { collectionSpecs } from '../collections/collection-specs.ts';
 
 /** As in Redis, where the deadline of a field has 46 bits. */
 const DEADLINE_MS_END = 2 ** 46;
@@ -76,8 +75,9 @@ function show({ fromNow, inSeconds }: TimeUnit): Run {
   };
 }
 
-const { fastReads: reads } = collectionSpecs('hash');
-const writes = runFamily({ group: 'hash', flags: ['write', 'fast'], keyFlags: ['RW', 'update'] });
+const FAMILY = { group: 'hash', needsNoValue: true } as const;
+const reads = runFamily({ ...FAMILY, flags: ['readonly', 'fast'], keyFlags: ['RO', 'access'] });
+const writes = runFamily({ ...FAMILY, flags: ['write', 'fast'], keyFlags: ['RW', 'update'] });
 
 export const FIELD_EXPIRY_COMMANDS: readonly DataCommand[] = [
   writes('hexpire', -6, expire(TIME_UNITS.EX)),

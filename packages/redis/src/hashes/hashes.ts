@@ -39,7 +39,7 @@ const hsetnx: Run = (store, args) => {
   return 1;
 };
 
-const fieldsOf = (reader: ElementReader, args: readonly Buffer[]): Pick<Hash, 'get'> =>
+const fieldsOf = (reader: ElementReader, args: readonly Buffer[]): Pick<Hash, 'get' | 'lengthOf'> =>
   reader.collection(args[1] as Buffer, 'hash');
 
 const hget: Lookup = (reader, args) => fieldsOf(reader, args).get(args[2] as Buffer) ?? null;
@@ -49,8 +49,13 @@ const hmget: Lookup = (reader, args) => {
   return args.slice(2).map((field) => hash.get(field) ?? null);
 };
 
-const hexists: Lookup = (reader, args) => Number(fieldsOf(reader, args).get(args[2] as Buffer) !== undefined);
-const hstrlen: Lookup = (reader, args) => fieldsOf(reader, args).get(args[2] as Buffer)?.length ?? 0;
+function lengthOfField(reader: ElementReader, args: readonly Buffer[]): number | undefined {
+  const [hash, field] = [fieldsOf(reader, args), args[2] as Buffer];
+  return hash.lengthOf === undefined ? hash.get(field)?.length : hash.lengthOf(field);
+}
+
+const hexists: Lookup = (reader, args) => Number(lengthOfField(reader, args) !== undefined);
+const hstrlen: Lookup = (reader, args) => lengthOfField(reader, args) ?? 0;
 
 const hincrby: Run = (store, args) => {
   const delta = int64Of(args[3]);
@@ -82,9 +87,17 @@ const one = (args: readonly Buffer[]): readonly Buffer[] => args.slice(2, 3);
 const INCREMENTS = { keyFlags: ['RW', 'access', 'update'], elementsOf: one } as const;
 
 export const HASH_COMMANDS: readonly DataCommand[] = [
-  adds('hset', -4, hset, { elementsOf: fieldsOfPairs, steps: () => ({ from: 2, width: 2, total: 'sum' }) }),
-  adds('hmset', -4, hmset, { elementsOf: fieldsOfPairs, steps: () => ({ from: 2, width: 2, total: 'last' }) }),
-  adds('hsetnx', 4, hsetnx, { keyFlags: ['RW', 'insert'], elementsOf: one }),
+  adds('hset', -4, hset, {
+    needsNoValue: true,
+    elementsOf: fieldsOfPairs,
+    steps: () => ({ from: 2, width: 2, total: 'sum' }),
+  }),
+  adds('hmset', -4, hmset, {
+    needsNoValue: true,
+    elementsOf: fieldsOfPairs,
+    steps: () => ({ from: 2, width: 2, total: 'last' }),
+  }),
+  adds('hsetnx', 4, hsetnx, { keyFlags: ['RW', 'insert'], elementsOf: one, needsNoValue: true }),
   adds('hincrby', 4, hincrby, INCREMENTS),
   adds('hincrbyfloat', 4, hincrbyfloat, INCREMENTS),
   size('hlen'),
@@ -96,6 +109,6 @@ export const HASH_COMMANDS: readonly DataCommand[] = [
   reads('hscan', -3, hscan),
   looksUp('hget', 3, hget),
   looksUp('hmget', -3, hmget),
-  looksUp('hexists', 3, hexists, { keyFlags: ['RO'] }),
-  looksUp('hstrlen', 3, hstrlen, { keyFlags: ['RO'] }),
+  looksUp('hexists', 3, hexists, { keyFlags: ['RO'], needsNoValue: true }),
+  looksUp('hstrlen', 3, hstrlen, { keyFlags: ['RO'], needsNoValue: true }),
 ];

@@ -1,6 +1,6 @@
 /**
- * The outline of a record with one large string is the record without the string's bytes. It has the type, the length, the
- * deadline and all that a merge compares. Commands that need no value read, merge and send only the outline.
+ * The outline of a key or element with one large value is its record without the value's bytes. It has the type, the
+ * length, the deadline and all that a merge compares. Commands that need no value read, merge and send only the outline.
  *
  * An encoded outline ends where the value's bytes would begin. `decodeRecord` rejects that, so code that does not expect an
  * outline cannot mistake one for a record. In a decoded outline, the value has empty `bytes` and its true `lengthBytes`.

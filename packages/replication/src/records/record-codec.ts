@@ -58,7 +58,7 @@ export const TYPE_WITH_REMOVED = 1;
 const BODY_HELD = 0;
 const BODY_STRIPPED = 1;
 
-/** On the wire: only a string of at least this length is left out of an outline. */
+/** On the wire: only a value of at least this length is left out of an outline. */
 export const OMITTED_BYTES_MIN = 4096;
 
 /** Format, type. */
@@ -254,7 +254,7 @@ function verifyValue({ bytes, checksum, delta }: LiveValue): void {
 
 function hasOutline(values: readonly DottedValue[]): boolean {
   const { lengthBytes, delta, collection } = values[0] as DottedValue;
-  return lengthBytes >= OMITTED_BYTES_MIN && values.length === 1 && !delta && collection === undefined;
+  return lengthBytes >= OMITTED_BYTES_MIN && values.length === 1 && !delta && collection !== 'mark';
 }
 
 /** The lengths of the outline that the bytes begin with, and of its value. Undefined if they begin with none. */

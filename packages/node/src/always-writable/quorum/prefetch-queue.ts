@@ -9,7 +9,7 @@
  * their senders down.
  */
 import { type Engine, KEY_BYTES_MAX } from '@kvd/lsm';
-import { FAMILY, isElement, slotOfAddress, storageKey } from '@kvd/replication';
+import { FAMILY, slotOfAddress, storageKey } from '@kvd/replication';
 import { isAddress } from '../replica/records/known-address.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import type { Timers } from '../../runtime/runtime.ts';
@@ -25,7 +25,7 @@ const RECORD_BYTES = 4096;
 const RECORDS_MAX = 1024;
 
 interface Loads {
-  /** False if the outlines of the keys are enough. */
+  /** False if the outlines of the records are enough. */
   readonly values?: boolean;
   /** It is asked once the records are loaded. */
   readonly further?: FurtherReads;
@@ -90,8 +90,7 @@ export class PrefetchQueue {
     }
     this.#waiting.add(request);
     this.#bytes += bytes;
-    // Elements have no outlines.
-    this.#engine.prefetch(keys, () => this.#loadFurther(request, further), { values: values || valid.some(isElement) });
+    this.#engine.prefetch(keys, () => this.#loadFurther(request, further), { values });
     this.#runOverdue();
   }
 

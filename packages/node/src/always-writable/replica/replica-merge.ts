@@ -308,7 +308,7 @@ export class ReplicaMerge {
   }
 
   #lacksValue({ address, record }: ReplicaItem): boolean {
-    if (isElement(address) || !isOutline(record)) return false;
+    if (!isOutline(record)) return false;
     const held = this.#store.held(address, true, undefined, 'outline');
     return withValuesOf(held && this.#store.decode(address, held), decodeOutline(record)) === undefined;
   }

@@ -17,7 +17,6 @@ import {
   slotOfAddress,
   type SlotsOfRun,
   type FetchMessage,
-  isElement,
 } from '@kvd/replication';
 import { MIXED, headerToCheck, unlessHeld, isOutline, OMITTED_BYTES_MIN, outlineIn } from '@kvd/replication/internal';
 import type { ReplicaDependencies } from './dependencies.ts';
@@ -146,7 +145,7 @@ export class Replica {
     try {
       const record = this.store.read(address, TRANSIENT, 'outline');
       if (record !== undefined && isKeepAliveDue(1, record)) this.#deps.scheduler.keepAlive();
-      return headerToCheck(record, record !== undefined && !isElement(address) && isOutline(record));
+      return headerToCheck(record, record !== undefined && isOutline(record));
     } catch {
       return undefined;
     }

@@ -94,7 +94,7 @@ export function lookUpAtEntry(spec: CommandSpec, lookup: Lookup): CommandSpec {
       if (cache !== undefined) noteLookup(cache, call, key, view.keyExists);
       call.reply(replyFrom(view, lookup, call.args));
     };
-    sendRead(call, key, consistency, done, { subkeys: [subkey] });
+    sendRead(call, key, consistency, done, { subkeys: [subkey], takesOutline: spec.needsNoValue === true });
   };
   return { ...spec, handler };
 }

@@ -57,8 +57,8 @@ const LREM_IN_STEPS: Removal<StoredList> = {
   reply: 'count',
   plan: (list, args) => {
     const count = integerOf(args[2]);
-    const [first, last] = [list.endOf('left'), list.endOf('right')];
-    const ranges = first && last ? [{ from: first.name, until: after(last.name), reverse: count < 0 }] : [];
+    const [first, last] = [list.nameAtEnd('left'), list.nameAtEnd('right')];
+    const ranges = first && last ? [{ from: first, until: after(last), reverse: count < 0 }] : [];
     return { ranges, most: count === 0 ? undefined : Math.abs(count) };
   },
 };
@@ -69,16 +69,16 @@ const LTRIM_IN_STEPS: Removal<StoredList> = {
   reply: 'ok',
   plan: (list, args) => {
     const { first, count } = ranksIn(list, integerOf(args[2]), integerOf(args[3]));
-    const [head, tail] = [list.endOf('left'), list.endOf('right')];
+    const [head, tail] = [list.nameAtEnd('left'), list.nameAtEnd('right')];
     if (head === undefined || tail === undefined) return { ranges: [] };
-    const [from, until] = [head.name, after(tail.name)];
-    const firstKept = count === 0 ? undefined : list.at(first);
+    const [from, until] = [head, after(tail)];
+    const firstKept = count === 0 ? undefined : list.nameAt(first);
     if (firstKept === undefined) return { ranges: [{ from, until }] };
-    const lastKept = list.at(first + count - 1) ?? tail;
+    const lastKept = list.nameAt(first + count - 1) ?? tail;
     return {
       ranges: [
-        { from, until: firstKept.name, reverse: true },
-        { from: after(lastKept.name), until },
+        { from, until: firstKept, reverse: true },
+        { from: after(lastKept), until },
       ],
     };
   },

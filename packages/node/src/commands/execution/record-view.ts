@@ -98,15 +98,19 @@ export function elementView(
   nowMs: number,
 ): (ElementReader & { readonly keyExists: boolean }) | undefined {
   if (degraded || elements === undefined) return undefined;
-  const header = record && decodeTrustedRecord(record);
+  const header = record && decodeOutline(record);
   const found = header && winner(header, nowMs);
   if (found !== undefined && typeOfValue(found) !== type) return undefined;
   // Element records outlive a deleted or expired key, and may arrive before their header.
-  const stored = found && elements[0] && decodeTrustedRecord(elements[0]);
+  const stored = found && elements[0] && decodeOutline(elements[0]);
   const element = header && stored && withoutFirstRuns(stored, rerunsIn(header.values), subkey);
   const value = header && element && elementValue(element, removedAt(header, nowMs), nowMs);
   return {
     keyExists: found !== undefined,
-    collection: () => ({ get: () => value?.bytes, score: () => value && scoreOf(value.bytes) }),
+    collection: () => ({
+      get: () => value?.bytes,
+      lengthOf: () => value && lengthOfValue(value),
+      score: () => value && scoreOf(value.bytes),
+    }),
   };
 }

@@ -44,6 +44,9 @@ export interface ExecutorHooks {
   readonly onLarge: (task: Task, bytes: number) => void;
 }
 
+/** Splices add work to a batch, and one turn may seal the batches of all shards. So only small batches have them. */
+const SPLICED_CHANGES_PER_SHARD = 24;
+
 export class Executor {
   readonly cache: RecordCache;
   readonly waiters = new Waiters();
@@ -78,8 +81,8 @@ export class Executor {
     const { cacheBytes, transactionBytes } = context.shares();
     this.#context = context;
     this.#onError = onError;
-    // Splices add work to a batch, and the counted waits of a database with several shards have no room for it.
-    this.cache = new RecordCache(engine, cacheBytes, { prefix, keepAlive, splices: context.shards === 1 });
+    const splicedChangesMax = context.shards === 1 ? Infinity : SPLICED_CHANGES_PER_SHARD;
+    this.cache = new RecordCache(engine, cacheBytes, { prefix, keepAlive, splicedChangesMax });
     this.eviction = new Eviction(this.cache, context, (work) => this.#transact(work));
     this.longReplies = new LongReplies(runtime);
     this.#engine = engine;

@@ -7,7 +7,7 @@ import type { RequestBudget } from '../../resources/request-budget.ts';
 import type { Binary } from './binary.ts';
 import type { Effects } from './effects.ts';
 import type { EngineReader, RecordCache } from './record-cache.ts';
-import { copyOf, memoryOf, type PagedRecord } from './records.ts';
+import { copyOf, memoryOf, type PagedRecord, type PageOutline } from './records.ts';
 
 /** What a change takes in the heap beside its address and its record. */
 const CHANGE_BYTES = 160;
@@ -15,7 +15,7 @@ const CHANGE_BYTES = 160;
 const ADDRESS_WORK_BYTES = 256;
 
 /** The records before the transaction. */
-export interface Records extends Pick<RecordCache, 'get' | 'addresses'> {
+export interface Records extends Pick<RecordCache, 'get' | 'addresses'>, Partial<Pick<RecordCache, 'outline'>> {
   frozen(snapshot: EngineReader): Records;
 }
 
@@ -68,6 +68,13 @@ export class Changes implements Effects {
       this.#lastAddress = address;
     }
     return this.#lastRecord as Kind | undefined;
+  }
+
+  /** See `RecordCache.outline`. */
+  outline(address: Binary): PageOutline | undefined {
+    if (address === this.#lastAddress || this.changes.has(address)) return undefined;
+    this.budget.work(ADDRESS_WORK_BYTES);
+    return this.#cache.outline?.(address);
   }
 
   /** The record for changes in place, until the command ends. `ifMissing` supplies a new one, or throws. */

@@ -17,7 +17,16 @@ import {
 import { type Binary, NUMBER_BYTES, numberAt } from './binary.ts';
 import type { Changes } from './changes.ts';
 import { ALL_COUNTED, estimatedBytes, rootBytesOf, sizeOfKey } from './key-size.ts';
-import { copyOf, type Header, INDEX_ENTRY, type KeyRecord, newKey, type Page, pageOf } from './records.ts';
+import {
+  copyOf,
+  type Header,
+  INDEX_ENTRY,
+  type KeyRecord,
+  newKey,
+  type Page,
+  pageOf,
+  type PageOutline,
+} from './records.ts';
 import { type Pages, ROOT, Tree } from './tree.ts';
 
 /** On disk: the tree of a hash that orders its fields by deadline. */
@@ -299,6 +308,10 @@ class KeyPages implements Pages {
   get(number: number): Page {
     if (number === ROOT) return this.#keys.get(this.#address)?.roots[this.#tree] ?? EMPTY;
     return this.#keys.changes.get<Page>(this.#addressOf(number)) ?? missingPage();
+  }
+
+  outline(number: number): PageOutline {
+    return this.#keys.changes.outline(this.#addressOf(number)) ?? this.get(number);
   }
 
   edit(number: number): Page {

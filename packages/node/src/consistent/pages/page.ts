@@ -20,7 +20,7 @@ export function isOverfull(page: Page): boolean {
 }
 
 /** Such a leaf is never a root, so that the key's record can be read and changed without it. */
-export function isLargeLeaf({ height, bytes }: Page): boolean {
+export function isLargeLeaf({ height, bytes }: Pick<Page, 'height' | 'bytes'>): boolean {
   return height === 0 && bytes > 2 * PAGE_BYTES;
 }
 
@@ -89,7 +89,7 @@ export function split(page: Page, bound: Binary = ''): readonly Bounded[] {
 }
 
 /** The shortest prefix of `right` that is above `left`, as a copy that does not keep a long name in memory. */
-function separator(left: Binary, right: Binary): Binary {
+export function separator(left: Binary, right: Binary): Binary {
   let shared = 0;
   while (shared < left.length && left[shared] === right[shared]) shared++;
   return binaryOf(bufferOf(right.slice(0, shared + 1)));

@@ -12,9 +12,10 @@ import type { Engine } from '@kvd/lsm';
 import { SizedCache } from '../../runtime/sized-cache.ts';
 import { type Binary, binaryOf, bufferOf } from './binary.ts';
 import { type Change, type Effects, type EffectsPart, encodeEffects, pacedBy, type RawChange } from './effects.ts';
-import { decodePagedRecord } from './record-codec.ts';
-import { type KeyRecord, memoryOf, type Page, type PagedRecord } from './records.ts';
+import { decodePagedRecord, outlineOfLeaf } from './record-codec.ts';
+import { type KeyRecord, memoryOf, type Page, type PagedRecord, type PageOutline } from './records.ts';
 import { isSpliced } from './splices.ts';
+import { isLargeLeaf } from './page.ts';
 
 export interface EngineReader extends Pick<Engine, 'cursor'> {
   getSync(key: Buffer): Buffer | undefined;
@@ -24,8 +25,8 @@ interface CacheOptions {
   /** The engine has the addresses under this prefix. */
   readonly prefix?: Binary | undefined;
   readonly keepAlive?: () => void;
-  /** With false, every change is logged whole. */
-  readonly splices?: boolean;
+  /** In a batch with more changes than this, each is logged whole. */
+  readonly splicedChangesMax?: number;
 }
 
 const FROZEN_CACHE_BYTES = 256 * 1024;
@@ -52,7 +53,7 @@ export class RecordCache {
   #shared: ((address: Binary) => PagedRecord | null | undefined) | undefined;
   readonly #engine: EngineReader;
   readonly #prefix: Binary;
-  readonly #splices: boolean;
+  readonly #splicedChangesMax: number;
   readonly #onRecord: () => void;
   /** Null: the engine has no such record. */
   readonly #clean: SizedCache<PagedRecord | null>;
@@ -68,8 +69,12 @@ export class RecordCache {
   readonly #sealed: Effects['changes'][] = [];
 
   /** A leader that steps down must drop this object, because its unapplied changes may never be committed. */
-  constructor(engine: EngineReader, bytesMax: number, { prefix = '', keepAlive, splices = true }: CacheOptions = {}) {
-    this.#splices = splices;
+  constructor(
+    engine: EngineReader,
+    bytesMax: number,
+    { prefix = '', keepAlive, splicedChangesMax = Infinity }: CacheOptions = {},
+  ) {
+    this.#splicedChangesMax = splicedChangesMax;
     this.#prefix = prefix;
     this.#onRecord = pacedBy(keepAlive);
     this.#engine = engine;
@@ -87,6 +92,17 @@ export class RecordCache {
     const record = bytes && decodePagedRecord(bytes);
     if (this.#admits(record)) this.#clean.set(address, record ?? null, memoryOf(record));
     return record;
+  }
+
+  /** Of a leaf with one large element that is not in memory. Otherwise undefined, and the caller must `get` the page. */
+  outline(address: Binary): PageOutline | undefined {
+    if (this.#pinned.has(address) || this.#ahead?.has(address) || this.#clean.get(address) !== undefined)
+      return undefined;
+    const key = bufferOf(this.#prefix + address);
+    // Unlike a point read, a cursor gives the head of a value in a snapshot too.
+    using cursor = this.#engine.cursor({ gte: key, lte: key });
+    const found = cursor.next() ? outlineOfLeaf(cursor.isValueLoaded ? cursor.valueView : cursor.valueHead) : undefined;
+    return found !== undefined && isLargeLeaf(found) ? found : undefined;
   }
 
   #admits(record: PagedRecord | undefined): boolean {
@@ -157,7 +173,8 @@ export class RecordCache {
   #pin(change: Change, address: Binary): void {
     this.#onRecord();
     const earlier = this.#open.get(address);
-    if (this.#splices && earlier === undefined && isSpliced(change.record)) this.#noteBase(address);
+    if (earlier === undefined && this.#open.size < this.#splicedChangesMax && isSpliced(change.record))
+      this.#noteBase(address);
     const more = change.bytes - (earlier?.bytes ?? 0);
     this.pinnedBytes += more;
     this.openBytes += more;
@@ -178,7 +195,7 @@ export class RecordCache {
    */
   seal(raw: readonly RawChange[] = [], maySplice = true): Iterable<EffectsPart> | undefined {
     if (this.#open.size + raw.length === 0) return undefined;
-    const bases = maySplice ? this.#bases : undefined;
+    const bases = maySplice && this.#open.size <= this.#splicedChangesMax ? this.#bases : undefined;
     const effects = encodeEffects(
       { changes: this.#open, removedPrefixes: this.#removedPrefixes, bases },
       raw,

@@ -11,11 +11,21 @@
  */
 import { ByteReader, type ByteWriter } from '@kvd/replication/internal';
 import { type Binary, binaryOf, writeBinary } from './binary.ts';
-import { type Header, INDEX_ENTRY, type KeyRecord, type Page, type PagedRecord, pageOf } from './records.ts';
+import {
+  type Header,
+  INDEX_ENTRY,
+  type KeyRecord,
+  type Page,
+  type PagedRecord,
+  pageOf,
+  type PageOutline,
+} from './records.ts';
 
 const KINDS = ['header', 'index', 'page', 'key'] as const;
 /** The last is a paged string, which an earlier release must not mistake for its value. */
 const TYPES = ['string', 'hash', 'set', 'zset', 'list', 'stream', 'string'] as const;
+/** Kind, height, items and three lengths. */
+const LEAF_NUMBERS_BYTES_MAX = 3 + 3 * 5;
 
 export function writePagedRecord(out: ByteWriter, record: PagedRecord): void {
   out.varint(KINDS.indexOf(record.kind));
@@ -35,6 +45,15 @@ export function decodePagedRecord(bytes: Uint8Array): PagedRecord {
   const record = readRecord(from);
   from.end();
   return record;
+}
+
+/** Undefined unless the bytes begin a leaf with one element, and include its name. */
+export function outlineOfLeaf(head: Buffer): PageOutline | undefined {
+  if (head.length < LEAF_NUMBERS_BYTES_MAX || KINDS[head[0] as number] !== 'page' || head[1] !== 0 || head[2] !== 1)
+    return undefined;
+  const from = new ByteReader(head.subarray(3), 'REPLICATION_BAD_RECORD');
+  const [nameBytes, , bytes] = [from.varint(), from.varint(), from.varint()];
+  return from.remaining < nameBytes ? undefined : { height: 0, names: [binaryOf(from.view(nameBytes))], bytes };
 }
 
 function readRecord(from: ByteReader): PagedRecord {

@@ -20,6 +20,9 @@ export interface Page {
   size: number;
 }
 
+/** What the first bytes of a leaf with one element tell. */
+export type PageOutline = Pick<Page, 'height' | 'names' | 'bytes'>;
+
 export interface KeyRecord {
   readonly kind: 'key';
   readonly type: ValueType;

@@ -20,8 +20,9 @@ import {
   lowerBound,
   removeItems,
   split,
+  separator,
 } from './page.ts';
-import { type Page, pageOf } from './records.ts';
+import { type Page, pageOf, type PageOutline } from './records.ts';
 
 export type Item = readonly [name: Binary, value: Binary];
 
@@ -50,6 +51,8 @@ export interface Pages {
   /** Set by `edit` of the root, if the bytes of the elements are counted. */
   readonly counted?: { elementBytes: number } | undefined;
   get(number: number): Page;
+  /** Like `get` for a page below the root, but it may leave a large value unread. */
+  outline(number: number): PageOutline;
   /** The page for changes in place. */
   edit(number: number): Page;
   set(number: number, page: Page): void;
@@ -80,6 +83,19 @@ export class Tree {
     return page.names[index] === name ? page.values[index] : undefined;
   }
 
+  /** The length of the element's value. Like all methods that return no value, it leaves a large one unread. */
+  lengthOf(name: Binary): number | undefined {
+    let page = this.pages.get(ROOT);
+    while (page.height > 0) {
+      const index = childWithName(page, name);
+      const large = this.#largeChild(page, index);
+      if (large !== undefined) return large.names[0] === name ? large.bytes - name.length : undefined;
+      page = this.#child(page, index);
+    }
+    const index = lowerBound(page, name);
+    return page.names[index] === name ? page.values[index]?.length : undefined;
+  }
+
   /** The number of elements below the name. */
   rankOf(name: Binary): number {
     let page = this.pages.get(ROOT);
@@ -87,6 +103,8 @@ export class Tree {
     while (page.height > 0) {
       const index = childWithName(page, name);
       rank += countBefore(page, index);
+      const large = this.#largeChild(page, index);
+      if (large !== undefined) return rank + lowerBound(large, name);
       page = this.#child(page, index);
     }
     return rank + lowerBound(page, name);
@@ -97,8 +115,8 @@ export class Tree {
     return [first, Math.max(0, (until === undefined ? this.size : this.rankOf(until)) - first)];
   }
 
-  at(rank: number): Item | undefined {
-    return rank >= 0 && rank < this.size ? itemsOf(this.#run(rank, 1, false))[0] : undefined;
+  at(rank: number, omitsValue = false): Item | undefined {
+    return rank >= 0 && rank < this.size ? itemsOf(this.#run(rank, 1, false, omitsValue))[0] : undefined;
   }
 
   /** The elements with these ranks, leaf by leaf. The tree must not change meanwhile. */
@@ -116,12 +134,14 @@ export class Tree {
   }
 
   /** The elements with these names. The caller may change or remove those that it has been given. */
-  *range({ from, until, reverse = false }: Range<Binary> = {}): Generator<Item> {
+  *range({ from, until, reverse = false, omitsValues }: Range<Binary> = {}): Generator<Item> {
     // Many callers want only the first element, so the runs grow.
     for (let most = 1; ; most *= 8) {
       const [first, count] = this.ranksOf({ from, until });
       if (count === 0) return;
-      const items = itemsOf(this.#run(reverse ? first + count - 1 : first, Math.min(count, most), reverse));
+      const items = itemsOf(
+        this.#run(reverse ? first + count - 1 : first, Math.min(count, most), reverse, omitsValues),
+      );
       yield* items;
       const [last] = items.at(-1) as Item;
       if (reverse) until = last;
@@ -130,9 +150,11 @@ export class Tree {
   }
 
   /** The leaves from that page number on, each with its number. */
-  *leavesFrom(first: number): Generator<readonly [number, Page]> {
+  *leavesFrom(first: number, omitsValues = false): Generator<readonly [number, Page]> {
     for (const number of this.pages.get(ROOT).height === 0 ? [ROOT] : this.pages.numbersFrom(first)) {
-      const page = this.pages.get(number);
+      const outline = omitsValues && number !== ROOT ? this.pages.outline(number) : undefined;
+      const isLarge = outline?.names.length === 1 && isLargeLeaf(outline);
+      const page = isLarge ? pageOf(0, outline.names, ['']) : this.pages.get(number);
       if (page.height === 0) yield [number, page];
     }
   }
@@ -152,6 +174,15 @@ export class Tree {
     let before: Binary | undefined;
     this.#updateLeaf([name], 0, (_, value) => void (before = value));
     return before;
+  }
+
+  /** Like `remove`. Returns true if the element existed. */
+  delete(name: Binary): boolean {
+    const bytes = this.lengthOf(name);
+    if (bytes === undefined) return false;
+    if (isLargeLeaf({ height: 0, bytes })) this.removeAt(this.rankOf(name), 1);
+    else this.remove(name);
+    return true;
   }
 
   /** Updates the elements with these names, and visits each leaf once. The names must be distinct, and ascend. */
@@ -231,7 +262,7 @@ export class Tree {
     let root = edited;
     while (root.height > 0 && root.children.length <= 1) {
       const [only] = root.children;
-      if (only !== undefined && isLargeLeaf(this.pages.get(only))) break;
+      if (only !== undefined && this.#largeChild(root, 0) !== undefined) break;
       root = only === undefined ? pageOf(0) : this.pages.edit(only);
       if (only !== undefined) this.pages.delete(only);
       this.pages.set(ROOT, root);
@@ -243,12 +274,21 @@ export class Tree {
     return this.pages.get(branch.children[index] as number);
   }
 
+  /** Undefined unless the child is the leaf of a large element. */
+  #largeChild({ height, counts, children }: Page, index: number): PageOutline | undefined {
+    if (height > 1 || counts[index] !== 1) return undefined;
+    const outline = this.pages.outline(children[index] as number);
+    return isLargeLeaf(outline) ? outline : undefined;
+  }
+
   /** Up to `most` elements from the rank on, as far as its leaf goes. */
-  #run(rank: number, most: number, reverse: boolean): Run {
+  #run(rank: number, most: number, reverse: boolean, omitsValues = false): Run {
     let page = this.pages.get(ROOT);
     let at = rank;
     while (page.height > 0) {
       const index = childWithRank(page, at);
+      const large = omitsValues ? this.#largeChild(page, index) : undefined;
+      if (large !== undefined) return { names: large.names, values: [''] };
       at -= countBefore(page, index);
       page = this.#child(page, index);
     }
@@ -285,12 +325,39 @@ export class Tree {
     }
     const isRank = typeof place === 'number';
     const index = isRank ? childWithRank(page, place) : childWithName(page, place);
+    const within = isRank ? place - countBefore(page, index) : place;
+    const large = this.#largeChild(page, index);
+    if (large !== undefined) return this.#writeAtLarge(page, index, large, [within, value]);
     const child = this.pages.edit(page.children[index] as number);
-    const isNew = this.#writeBelow(child, isRank ? place - countBefore(page, index) : place, value);
+    const isNew = this.#writeBelow(child, within, value);
     page.counts[index] = child.size;
     page.size += Number(isNew);
     if (isOverfull(child)) this.#splitChild(page, index);
     return isNew;
+  }
+
+  /** Replaces a large element, or gives the new one a leaf beside it. The large one is neither read nor rewritten. */
+  #writeAtLarge(
+    branch: Page,
+    index: number,
+    large: PageOutline,
+    [place, value]: readonly [Binary | number, Binary],
+  ): boolean {
+    const [name, largeName] = [typeof place === 'number' ? '' : place, large.names[0] as Binary];
+    const [leaf, isNew] = [pageOf(0, [name], [value]), place !== largeName];
+    if (this.pages.counted) addBytes(this.pages.counted, leaf.bytes - (isNew ? 0 : large.bytes));
+    if (!isNew) {
+      this.pages.set(branch.children[index] as number, leaf);
+      return false;
+    }
+    const isBefore = place === 0 || name < largeName;
+    const bound = isBefore ? separator(name, largeName) : separator(largeName, name);
+    branch.names = branch.names.toSpliced(index + 1, 0, bound);
+    branch.children = branch.children.toSpliced(isBefore ? index : index + 1, 0, this.pages.add(leaf));
+    branch.counts.splice(index, 0, 1);
+    branch.bytes += bound.length;
+    branch.size++;
+    return true;
   }
 
   #splitChild(branch: Page, index: number): void {
@@ -319,7 +386,7 @@ export class Tree {
       const [number, count] = [page.children[index] as number, page.counts[index] as number];
       start -= count;
       if (from <= start && start + count <= until) {
-        this.#deleteSubtree(number, page.height - 1);
+        this.#deleteChild(page, index);
         removeItems(page, index, 1);
         continue;
       }
@@ -334,10 +401,14 @@ export class Tree {
     }
   }
 
-  #deleteSubtree(number: number, height: number): void {
-    if (height > 0) for (const child of this.pages.get(number).children) this.#deleteSubtree(child, height - 1);
-    else if (this.pages.counted) addBytes(this.pages.counted, -this.pages.get(number).bytes);
-    this.pages.delete(number);
+  /** Deletes the child's pages, and leaves the branch to the caller. */
+  #deleteChild(branch: Page, index: number): void {
+    if (branch.height > 1) {
+      const child = this.#child(branch, index);
+      for (const each of child.children.keys()) this.#deleteChild(child, each);
+    } else if (this.pages.counted)
+      addBytes(this.pages.counted, -(this.#largeChild(branch, index) ?? this.#child(branch, index)).bytes);
+    this.pages.delete(branch.children[index] as number);
     this.pages.charge(ITEM_WORK_BYTES);
   }
 
@@ -345,6 +416,7 @@ export class Tree {
   #join(branch: Page, index: number): boolean {
     const [left, right] = [branch.children[index], branch.children[index + 1]];
     if (left === undefined || right === undefined) return false;
+    if (this.#largeChild(branch, index) ?? this.#largeChild(branch, index + 1)) return false;
     const page = joined(this.pages.get(left), [branch.names[index + 1] as Binary, this.pages.get(right)]);
     if (page === undefined) return false;
     const kept = Math.max(left, right);

@@ -98,12 +98,17 @@ export abstract class PagedMembers<Value> extends PagedCollection implements Mem
   protected abstract decode(value: Binary): Value;
 
   has(name: Buffer): boolean {
-    return this.elements.get(binaryOf(name)) !== undefined;
+    return this.elements.lengthOf(binaryOf(name)) !== undefined;
   }
 
-  *members({ from, until, reverse = false }: Range = {}): Generator<Element<Value>> {
+  *members({ from, until, reverse = false, omitsValues = false }: Range = {}): Generator<Element<Value>> {
     const edge = (bytes?: Uint8Array): Binary | undefined => bytes && binaryOf(Buffer.from(bytes));
-    for (const item of this.elements.range({ from: edge(from), until: edge(until), reverse }))
+    for (const item of this.elements.range({
+      from: edge(from),
+      until: edge(until),
+      reverse,
+      omitsValues: omitsValues && this.type === 'hash',
+    }))
       yield this.#elementOf(item);
   }
 
@@ -112,12 +117,17 @@ export abstract class PagedMembers<Value> extends PagedCollection implements Mem
     return item && this.#elementOf(item);
   }
 
+  nameAt(rank: number): Buffer | undefined {
+    const item = this.elements.at(rank, true);
+    return item && bufferOf(item[0]);
+  }
+
   /** The cursor is the number of the next leaf (tree.ts). */
-  *scan(cursor: number, count: number, match: Glob | undefined): PageScan<Value> {
+  *scan(cursor: number, count: number, match: Glob | undefined, omitsValues = false): PageScan<Value> {
     const most = this.size <= AT_ONCE_MAX ? Infinity : Math.min(count, SCAN_COUNT_MAX);
     const found: Element<Value>[] = [];
     let [seen, seenBytes] = [0, 0];
-    for (const [number, { names, values, bytes }] of this.elements.leavesFrom(cursor)) {
+    for (const [number, { names, values, bytes }] of this.elements.leavesFrom(cursor, omitsValues)) {
       if (seen >= most || seenBytes >= SCAN_BYTES_MAX) return [String(number), found];
       seen += names.length;
       seenBytes += bytes;

@@ -28,6 +28,10 @@ export class PagedHash extends PagedMembers<Buffer> implements Hash {
     return value === undefined ? undefined : this.limits.loaded(value);
   }
 
+  lengthOf(name: Buffer): number | undefined {
+    return this.elements.lengthOf(binaryOf(name));
+  }
+
   put(name: Buffer, value: Buffer): boolean {
     const field = this.limits.stored(name);
     // As in Redis, adding a member again is no change for WATCH.
@@ -65,7 +69,7 @@ export class PagedHash extends PagedMembers<Buffer> implements Hash {
   remove(name: Buffer): boolean {
     const field = binaryOf(name);
     this.#persist(field);
-    return this.elements.remove(field) !== undefined;
+    return this.elements.delete(field);
   }
 
   increment(name: Buffer, delta: bigint | string): WriteResult {
@@ -85,7 +89,7 @@ export class PagedHash extends PagedMembers<Buffer> implements Hash {
       return { applied: false, value: undefined };
     const field = binaryOf(name);
     this.#persist(field);
-    if (atMs <= this.limits.nowMs) this.elements.remove(field);
+    if (atMs <= this.limits.nowMs) this.elements.delete(field);
     else if (atMs !== NEVER_MS) {
       this.tree(DEADLINES).put(field, binaryOfNumber(atMs));
       this.tree(FIELDS_BY_DEADLINE).put(binaryOfNumber(atMs) + field, '');

@@ -50,7 +50,7 @@ export class PagedStream extends PagedCollection implements Stream {
 
   delete(ids: readonly StreamId[]): number {
     const { totals } = this;
-    const deleted = ids.filter((id) => this.elements.remove(nameOfId(id)) !== undefined);
+    const deleted = ids.filter((id) => this.elements.delete(nameOfId(id)));
     if (deleted.length > 0) this.setTotals({ ...totals, maxDeletedId: deleted.reduce(greater, totals.maxDeletedId) });
     return deleted.length;
   }

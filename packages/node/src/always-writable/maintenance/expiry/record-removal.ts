@@ -20,7 +20,7 @@ import { isShown } from '../../replica/collections/element-types.ts';
 import type { DueRecord } from '../../replica/records/expiry-index.ts';
 import type { RecordKeeper } from '../../replica/records/record-keeper.ts';
 import { NO_SHARE, shareOf, shareOfOver } from '../../replica/records/record-share.ts';
-import { storedOutline, wholeLength } from '../../replica/records/stored-outlines.ts';
+import { storedOutline, wholeLength, outlineAt } from '../../replica/records/stored-outlines.ts';
 
 /** The engine is shown the tombstones of so many steps at a time. */
 const STEPS_PER_RUN = 4;
@@ -117,13 +117,14 @@ export class RecordRemoval {
     using cursor = engine.cursor({ gt: before?.key ?? prefix, lt: prefixEnd(prefix) });
     while (cursor.next()) {
       const part = addressOfStorageKey(cursor.key, FAMILY.records);
-      const old = hashedRecord(seed, part, cursor.valueView);
+      const held = outlineAt(cursor);
+      const old = hashedRecord(seed, part, held);
       const own = withoutFirstRuns(old.record, reruns, part.subarray(address.length));
       const left = own && withoutRemoved(own, removed);
       if (left === undefined) {
-        this.#keeper.dropRecord(batch, part, cursor.valueView);
-        bytes += cursor.key.length + cursor.valueView.length;
-      } else if (left !== old.record) this.#keeper.put(batch, part, cursor.value, encodeRecord(left));
+        this.#keeper.dropRecord(batch, part, held);
+        bytes += cursor.key.length + wholeLength(held, old);
+      } else if (left !== old.record) this.#keeper.put(batch, part, Buffer.from(held), encodeRecord(left));
       tally.live += Number(left !== undefined && isShown(left, removed));
       tally.last = part;
       if (++looks < elementsMax) continue;

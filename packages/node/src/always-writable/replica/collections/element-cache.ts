@@ -42,16 +42,17 @@ export class ElementCache {
     return packed?.charCodeAt(0) === code ? packed : undefined;
   }
 
-  /** Takes all visible elements of the type. Returns them packed, or undefined if they are too large. */
+  /** Takes all visible elements of the type. Returns them packed, or undefined if they are too large or lack a payload. */
   load(
     keyAddress: Uint8Array,
     known: Summary,
     code: number,
-    elements: Iterable<readonly [name: Uint8Array, payload: Uint8Array]>,
+    elements: Iterable<readonly [name: Uint8Array, payload: Uint8Array | undefined]>,
   ): string | undefined {
     const parts = [String.fromCharCode(code)];
     let bytes = 0;
     for (const [name, payload] of elements) {
+      if (payload === undefined) return this.#giveUp(keyAddress, known);
       bytes += LENGTHS_BYTES + name.length + payload.length;
       if (bytes > SMALL_COLLECTION.bytes) return this.#giveUp(keyAddress, known);
       parts.push(pack(textOf(name), payload));

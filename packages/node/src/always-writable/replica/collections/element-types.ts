@@ -7,7 +7,6 @@
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import {
-  decodeTrustedRecord,
   type DottedRecord,
   FAMILY,
   KEY_TYPES,
@@ -17,6 +16,8 @@ import {
   storageKey,
   type VersionVector,
 } from '@kvd/replication';
+import { outlineAt } from '../records/stored-outlines.ts';
+import { decodeOutline } from '@kvd/replication/internal';
 
 const CODES: readonly number[] = KEY_TYPES.flatMap((type, code) => (type === 'string' ? [] : [code]));
 
@@ -59,7 +60,7 @@ export function countOfType(
   function* visibility(codes: readonly number[]): Generator<boolean, undefined> {
     for (const each of codes) {
       using cursor = engine.cursor(rangeOf(keyAddress, each));
-      while (cursor.next()) yield isShown(decodeTrustedRecord(cursor.valueView), removed);
+      while (cursor.next()) yield isShown(decodeOutline(outlineAt(cursor)), removed);
     }
   }
   const others = visibility(CODES.filter((each) => each !== code));

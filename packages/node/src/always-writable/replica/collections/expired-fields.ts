@@ -5,7 +5,6 @@
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import {
-  decodeTrustedRecord,
   type DottedRecord,
   expiryDueMs,
   FAMILY,
@@ -15,6 +14,8 @@ import {
   visibleElement,
 } from '@kvd/replication';
 import { type ExpiryIndex, type IndexPosition, isUpTo } from '../records/expiry-index.ts';
+import { storedOutline } from '../records/stored-outlines.ts';
+import { decodeOutline } from '@kvd/replication/internal';
 
 /** One turn passes at most this many index entries, if the caller can come again: some milliseconds. */
 export const ENTRIES_AT_ONCE = 1024;
@@ -41,8 +42,8 @@ export class ExpiredFields {
       const { address, atMs } = entry;
       const isOwn =
         address.length > keyAddress.length && Buffer.compare(address.subarray(0, keyAddress.length), keyAddress) === 0;
-      const held = isOwn ? engine.getSync(storageKey(address, FAMILY.records)) : undefined;
-      if (held !== undefined && endOf(decodeTrustedRecord(held), removed) === atMs) this.count++;
+      const held = isOwn ? storedOutline(engine, storageKey(address, FAMILY.records)) : undefined;
+      if (held !== undefined && endOf(decodeOutline(held), removed) === atMs) this.count++;
       this.#position = entry;
     }
     this.#position = { atMs: nowMs };

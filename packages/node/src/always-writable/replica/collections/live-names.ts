@@ -1,10 +1,12 @@
 /** Lists the live elements of a collection that consists mostly of tombstones: see `LiveNames`. */
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
-import { decodeTrustedRecord, FAMILY, prefixEnd, storageKey } from '@kvd/replication';
+import { FAMILY, prefixEnd, storageKey } from '@kvd/replication';
 import { indexIn, textOf } from './order-cache.ts';
 import type { LiveNames, Summary } from './summary.ts';
 import { mayBeShown } from './visibility.ts';
+import { outlineAt } from '../records/stored-outlines.ts';
+import { decodeOutline } from '@kvd/replication/internal';
 
 /**
  * Names of elements are kept only while there are at least this many records per name. Otherwise reading all records is
@@ -38,7 +40,7 @@ export function findNames(engine: Engine, keyAddress: Uint8Array, known: Summary
       break;
     }
     names.lookedUpTo = cursor.key.subarray(prefix.length);
-    if (mayBeShown(decodeTrustedRecord(cursor.valueView), removed)) setName(known, names.lookedUpTo, true);
+    if (mayBeShown(decodeOutline(outlineAt(cursor)), removed)) setName(known, names.lookedUpTo, true);
   }
   if (known.names === undefined) known.tooManyOf = stored;
   return known.names !== undefined;

@@ -55,8 +55,8 @@ import {
   removedIn,
   shownOf,
 } from './visibility.ts';
-import { transientKey, viewOf, decodeOutline } from '@kvd/replication/internal';
-import { storedOutline } from '../records/stored-outlines.ts';
+import { transientKey, viewOf, decodeOutline, hasOmitted } from '@kvd/replication/internal';
+import { storedOutline, outlineAt } from '../records/stored-outlines.ts';
 
 const HASHED = KEY_TYPES.indexOf('hash');
 const LISTED = KEY_TYPES.indexOf('list');
@@ -146,7 +146,7 @@ export class Summaries {
     const prefix = storageKey(keyAddress, FAMILY.records, Buffer.from([STREAM, STREAM_ENTRY]));
     using cursor = this.#deps.engine.cursor({ gte: prefix, lt: prefixEnd(prefix) });
     let entries = 0;
-    while (cursor.next()) entries += Number(isShown(decodeTrustedRecord(cursor.valueView), known.removed));
+    while (cursor.next()) entries += Number(isShown(decodeOutline(outlineAt(cursor)), known.removed));
     return (known.entries = entries);
   }
 
@@ -183,7 +183,7 @@ export class Summaries {
     // Expiry may not have processed the last elements yet.
     const prefix = storageKey(keyAddress, FAMILY.records, Buffer.from([code]));
     using cursor = this.#deps.engine.cursor({ gte: prefix, lt: prefixEnd(prefix) });
-    while (cursor.next()) if (elementValue(decodeTrustedRecord(cursor.valueView), removed, nowMs)) return false;
+    while (cursor.next()) if (elementValue(decodeOutline(outlineAt(cursor)), removed, nowMs)) return false;
     return true;
   }
 
@@ -358,6 +358,11 @@ export class Summaries {
     if (isLive && expired?.includes(address, after.record, removed)) expired.count++;
     const name = viewOf(address, keyAddress.length + 1, address.length);
     if (isLive !== wasLive) this.orders.changed(keyAddress, code, name, isLive ? 1 : -1);
+    // Searches and cached elements depend on the value.
+    if (shown !== undefined && hasOmitted(shown)) {
+      this.searches.endAll(keyAddress);
+      known.cached = undefined;
+    }
     if (code === LISTED)
       this.searches.changed(keyAddress, viewOf(address, keyAddress.length, address.length), shown, known.reruns);
     if (code === LISTED) moveEnds(known, name, isLive);

@@ -28,10 +28,11 @@ import {
   winner,
   decodeAddress,
 } from '@kvd/replication';
-import { decodeOutline, outlineIn } from '@kvd/replication/internal';
+import { decodeOutline } from '@kvd/replication/internal';
 import type { Scheduler } from '../../../resources/scheduler.ts';
 import { PLACE_BYTES } from './known-address.ts';
 import { Glob } from '@kvd/redis';
+import { outlineAt } from './stored-outlines.ts';
 
 export type ScanRange = Pick<
   ScanMessage,
@@ -142,7 +143,7 @@ function scanSlots(
       page.bytes += name.length + page.match.stepsFor(name);
       if (!page.match.matches(name)) continue;
     }
-    const value = (cursor.isValueLoaded ? undefined : outlineIn(cursor.valueHead)) ?? cursor.valueView;
+    const value = outlineAt(cursor);
     const record = scanned({ address, hash: recordHash(seed, address, value) }, decodeOutline(value), nowMs);
     const isGone = record.type !== RECORD_TYPE_STRING && isEmptied?.(address, record.type) === true;
     records.push(isGone ? { ...record, live: false } : record);

@@ -43,7 +43,7 @@ import { storedOutline, withStoredValues } from './stored-outlines.ts';
 
 const NOTHING = Buffer.alloc(0);
 
-/** Whether a read may return the outline of a key's record, if it has one. */
+/** Whether a read may return the outline of a record, if it has one. */
 export type Extent = 'whole' | 'outline';
 
 /** What the replica reports to, and asks of, the request path. */

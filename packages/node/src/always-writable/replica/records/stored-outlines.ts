@@ -1,6 +1,6 @@
 /** Reads and stores the outlines of records (replication records/outline.ts) without touching their large values. */
 import type { Buffer } from 'node:buffer';
-import type { Engine, WriteBatch } from '@kvd/lsm';
+import type { Cursor, Engine, WriteBatch } from '@kvd/lsm';
 import { readHead, ValueHead } from '@kvd/lsm/internal';
 import { decodeTrustedRecord, type DottedRecord, encodeRecord, type HashedRecord } from '@kvd/replication';
 import { outlineIn, withValuesOf, decodeOutline, isOmitted } from '@kvd/replication/internal';
@@ -17,6 +17,11 @@ type Reader = Pick<Engine, 'getSync'>;
 export function storedOutline(engine: Reader, key: Uint8Array, isTransient = false): Buffer | undefined {
   const found = readHead(engine, key, isTransient);
   return found instanceof ValueHead ? (outlineIn(found.bytes) ?? engine.getSync(key)) : found;
+}
+
+/** Like `storedOutline`, for the record at the cursor. It is valid until the cursor moves. */
+export function outlineAt(cursor: Cursor): Buffer {
+  return (cursor.isValueLoaded ? undefined : outlineIn(cursor.valueHead)) ?? cursor.valueView;
 }
 
 /** Stores an outline, whose value the stored record must have. */

@@ -9,10 +9,12 @@
  * scan starts again: elements may then be returned twice, but none is missed.
  */
 import { Buffer } from 'node:buffer';
-import { decodeTrustedRecord, FAMILY, KEY_TYPES, murmur3, prefixEnd, storageKey } from '@kvd/replication';
+import { FAMILY, KEY_TYPES, murmur3, prefixEnd, storageKey } from '@kvd/replication';
 import { type Element, type Glob, MATCH_STEPS_MAX, type PageScan } from '@kvd/redis';
 import { isShown } from '../collections/element-types.ts';
 import type { StoredCollection } from '../transactions/collection.ts';
+import { decodeOutline } from '@kvd/replication/internal';
+import { outlineAt } from '../records/stored-outlines.ts';
 
 const MARKS = 2 ** 35;
 /** Half of the position values count in fine steps, up to 8 million elements. The others count in coarse steps. */
@@ -78,13 +80,13 @@ function* locate(collection: StoredCollection, cursor: number): Generator<undefi
   while (walks.length > 0) {
     walks = walks.filter(({ records }) => records.next());
     for (const walk of walks) {
-      const { key, valueView } = walk.records;
-      transaction.budget.work(RECORD_BYTES + key.length + valueView.length);
+      const [{ key }, held] = [walk.records, outlineAt(walk.records)];
+      transaction.budget.work(RECORD_BYTES + key.length + held.length);
       const name = key.subarray(prefix.length);
       const mark = markOf(name);
       if (mark === cursor % MARKS) return { from: name, rank: walk.rank, passed: walk.step > 0 ? passed : [] };
       if (passed.length < PASSED_MAX) passed.push(mark);
-      if (isShown(decodeTrustedRecord(valueView), removed)) walk.rank += walk.step;
+      if (isShown(decodeOutline(held), removed)) walk.rank += walk.step;
     }
     yield;
   }
@@ -96,13 +98,14 @@ export function* scanPage(
   cursor: number,
   count: number,
   match?: Glob,
+  omitsValues = false,
 ): PageScan<Uint8Array> {
   const most = collection.size <= AT_ONCE_MAX ? Infinity : count;
   const { from, rank, passed: marks } = yield* locate(collection, cursor);
   const passed = new Set(marks);
   const items: Element[] = [];
   let [seen, bytes, steps] = [0, 0, 0];
-  for (const element of collection.elements({ from })) {
+  for (const element of collection.elements({ from, omitsValues })) {
     const { name, value } = element;
     const mark = markOf(name);
     const isFull = seen >= most || bytes >= PAGE_BYTES || steps >= MATCH_STEPS_MAX;

@@ -22,13 +22,13 @@ const AHEAD_VALUE_BYTES_MAX = 4096;
 export class StoredList extends StoredCollection implements List {
   declare readonly transaction: Transaction;
 
-  endOf(side: Side): StoredElement | undefined {
-    const [end] = this.#fromEnd(side, 1);
-    return end;
+  nameAtEnd(side: Side): Buffer | undefined {
+    const [end] = this.#fromEnd(side, 1, 'names');
+    return end?.name;
   }
 
-  #fromEnd(side: Side, count: number): Iterable<StoredElement> {
-    return sliceOf(this.elements({ reverse: side === 'right' }), 0, count);
+  #fromEnd(side: Side, count: number, only?: 'names'): Iterable<StoredElement> {
+    return sliceOf(this.elements({ reverse: side === 'right', omitsValues: only === 'names' }), 0, count);
   }
 
   /** All elements. Stops at the last one, so it does not scan the many deleted elements that may follow. */
@@ -44,7 +44,7 @@ export class StoredList extends StoredCollection implements List {
     const known = this.isAsStored ? this.transaction.summaries.of(this.keyAddress) : undefined;
     const { lastPush, log } = this.key;
     const pushed = lastPush?.side === side && lastPush.logLength === log.length ? lastPush.name : undefined;
-    let end = pushed ?? (side === 'left' ? known?.from : known?.until) ?? this.endOf(side)?.name;
+    let end = pushed ?? (side === 'left' ? known?.from : known?.until) ?? this.nameAtEnd(side);
     for (const value of values) {
       const mark = this.transaction.mark();
       end = side === 'left' ? positionBetween(undefined, end, mark) : positionBetween(end, undefined, mark);
@@ -84,9 +84,9 @@ export class StoredList extends StoredCollection implements List {
   }
 
   set(rank: number, value: Buffer): boolean {
-    const element = this.at(rank);
-    if (element !== undefined) this.put(element.name, value);
-    return element !== undefined;
+    const name = this.nameAt(rank);
+    if (name !== undefined) this.put(name, value);
+    return name !== undefined;
   }
 
   trim(first: number, count: number): void {
@@ -105,7 +105,7 @@ export class StoredList extends StoredCollection implements List {
 
   *#removeEnds(left: number, right: number): Rest {
     const names: Buffer[] = [];
-    for (const end of [this.#fromEnd('left', left), this.#fromEnd('right', right)])
+    for (const end of [this.#fromEnd('left', left, 'names'), this.#fromEnd('right', right, 'names')])
       for (const { name } of end) {
         names.push(name);
         yield 1 / READS_PER_ITEM;
@@ -165,7 +165,7 @@ export class StoredList extends StoredCollection implements List {
 
   /** The elements on one side of `name`, nearest first. */
   #beside(name: Buffer, side: Side): Iterable<StoredElement> {
-    const end = this.endOf(side)?.name;
+    const end = this.nameAtEnd(side);
     if (side === 'left') return this.elements({ from: end, until: name, reverse: true });
     return this.elements({ from: after(name), until: end && after(end) });
   }

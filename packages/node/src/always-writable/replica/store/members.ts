@@ -23,6 +23,7 @@ import { LARGE, REMOVED } from '../transactions/transaction-limits.ts';
 import { AS_OPERATION } from './key-writer.ts';
 import { cachedEnd } from '../transactions/stored-elements.ts';
 import { SMALL_COLLECTION } from '../collections/element-cache.ts';
+import { lengthOfValue } from '@kvd/replication/internal';
 
 /** Decimals that can be added exactly, in the units of a counter. */
 const EXACT = /^-?\d{1,17}(?:\.\d{1,17})?$/;
@@ -36,8 +37,13 @@ export class StoredHash extends StoredCollection implements Hash {
     return this.at(rank);
   }
 
-  scan(cursor: number, count: number, match?: Glob): PageScan<Uint8Array> {
-    return scanPage(this, cursor, count, match);
+  scan(cursor: number, count: number, match?: Glob, omitsValues?: boolean): PageScan<Uint8Array> {
+    return scanPage(this, cursor, count, match, omitsValues);
+  }
+
+  lengthOf(name: Buffer): number | undefined {
+    const value = this.outlineOf(name);
+    return value && lengthOfValue(value);
   }
 
   increment(name: Buffer, delta: bigint | string): WriteResult {
@@ -45,7 +51,7 @@ export class StoredHash extends StoredCollection implements Hash {
   }
 
   deadlineOf(name: Buffer): number | undefined {
-    const value = this.valueAt(name);
+    const value = this.outlineOf(name);
     return value && deadlineMsOf(value);
   }
 

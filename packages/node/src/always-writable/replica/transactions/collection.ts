@@ -29,6 +29,7 @@ import type { TransactionScope } from './transaction-scope.ts';
 const PASSED_MAX = 256;
 /** One turn counts fewer than twice this many names. */
 const COUNTED_AT_ONCE = 512;
+const NAMES: Range = { omitsValues: true };
 
 export class StoredCollection implements Collection {
   readonly transaction: TransactionScope;
@@ -115,7 +116,7 @@ export class StoredCollection implements Collection {
     const { size } = this;
     if (!this.key.countsHidden || !this.transaction.summaries.of(this.keyAddress).mayHaveFirstRuns) return size;
     let exact = 0;
-    for (const _ of this.elements()) exact++;
+    for (const _ of this.elements(NAMES)) exact++;
     this.key.countsHidden = false;
     return (this.key.size = exact);
   }
@@ -134,7 +135,7 @@ export class StoredCollection implements Collection {
     let size = 0;
     this.key.countsHidden = isKnown;
     if (isKnown) size = (summaries.liveOf(this.keyAddress, this.code) as number) - (this.#expired()?.count ?? 0);
-    else if (!isSure || !removed.includes(known.seen)) for (const _ of storedByName(this, {})) size++;
+    else if (!isSure || !removed.includes(known.seen)) for (const _ of storedByName(this, NAMES)) size++;
     for (const element of this.key.elements.values()) if (this.#isOwn(element)) size += this.#newIn(element);
     return size;
   }
@@ -161,6 +162,11 @@ export class StoredCollection implements Collection {
   }
 
   valueAt(name: Uint8Array): LiveValue | undefined {
+    return this.#isAbsent ? undefined : this.key.valueIn(this.transaction.records.wholeRecord(this.#touch(name)));
+  }
+
+  /** Like `valueAt`, but the bytes of a large value may be empty. */
+  outlineOf(name: Uint8Array): LiveValue | undefined {
     return this.#isAbsent ? undefined : this.key.valueIn(this.#touch(name).record);
   }
 
@@ -170,7 +176,7 @@ export class StoredCollection implements Collection {
 
   /** Like `valueAt`, with the values of all concurrent writes. */
   siblingsOf(name: Uint8Array): readonly LiveValue[] {
-    const record = this.#isAbsent ? undefined : this.#touch(name).record;
+    const record = this.#isAbsent ? undefined : this.transaction.records.wholeRecord(this.#touch(name));
     const shown = record && visibleElement(record, this.key.removed);
     return shown === undefined ? [] : siblings(shown, this.transaction.nowMs);
   }
@@ -185,7 +191,7 @@ export class StoredCollection implements Collection {
   }
 
   has(name: Uint8Array): boolean {
-    return this.get(name) !== undefined;
+    return this.outlineOf(name) !== undefined;
   }
 
   /** Runs the operation on one element. Throws Refused. */
@@ -313,7 +319,8 @@ export class StoredCollection implements Collection {
   #touchedOrder(kind: OrderKind): TouchedOrder {
     const { key } = this;
     const itemOf = (element: Touched, record: DottedRecord | undefined): Sorted | undefined => {
-      const value = this.#isOwn(element) ? key.valueIn(record) : undefined;
+      const whole = record === element.record ? this.transaction.records.wholeRecord(element) : record;
+      const value = this.#isOwn(element) ? key.valueIn(whole) : undefined;
       const name = element.address.subarray(key.address.length + 1);
       if (kind === 'names') return value && { name, value: value.bytes, deadlines: value.deadlines };
       return value && memberAt(orderOfScore(scoreOf(value.bytes), name));
@@ -332,6 +339,12 @@ export class StoredCollection implements Collection {
     return undefined;
   }
 
+  /** Like `at`, without reading large values. */
+  nameAt(rank: number): Buffer | undefined {
+    for (const element of this.#slice('names', rank, 1, 'names')) return (element as StoredElement).name;
+    return undefined;
+  }
+
   /** Up to `count` elements from position `rank` on, in name order. */
   slice(rank: number, count: number): Iterable<StoredElement> {
     return this.#slice('names', rank, count) as Iterable<StoredElement>;
@@ -344,15 +357,17 @@ export class StoredCollection implements Collection {
 
   /** Like `slice`, without the names. */
   *values(rank: number, count: number): Iterable<Uint8Array> {
-    for (const element of this.#slice('names', rank, count, false)) yield (element as StoredElement).value;
+    for (const element of this.#slice('names', rank, count, 'values')) yield (element as StoredElement).value;
   }
 
-  #slice(kind: OrderKind, rank: number, count: number, needsNames = true): Generator<Sorted> {
+  #slice(kind: OrderKind, rank: number, count: number, parts: ElementParts = 'both'): Generator<Sorted> {
     const { from, pass = rank } = (rank < PASSED_MAX ? undefined : this.#order(kind)?.find(rank)) ?? {};
     this.transaction.passes(Math.min(pass, this.size));
     const isUntouched = !this.#isAbsent && this.key.elements.size === 0;
     return sliceOf(
-      isUntouched && !needsNames ? storedByName(this, { from }, false) : this.#scan(kind, { from }),
+      isUntouched && parts === 'values'
+        ? storedByName(this, { from }, false)
+        : this.#scan(kind, { from, omitsValues: parts === 'names' }),
       pass,
       count,
     );
@@ -397,7 +412,7 @@ export class StoredCollection implements Collection {
     const held = touched.positions ?? this.#heldOrder(kind, true);
     const order = touched.positions ?? (held && touched.track(held));
     // The transaction may have added many in one place.
-    while (order?.uncounted !== undefined) order.count(firstNames(this.#scan(kind, order.uncounted)));
+    while (order?.uncounted !== undefined) order.count(firstNames(this.#scan(kind, { ...order.uncounted, ...NAMES })));
     return order;
   }
 
@@ -418,7 +433,7 @@ export class StoredCollection implements Collection {
       }
       // Scanning half of the elements is faster than counting all of them in one go.
       if (counted >= COUNTED_AT_ONCE && isChanged) return undefined;
-      const names = firstNames(this.#stored(kind, next));
+      const names = firstNames(this.#stored(kind, { ...next, ...NAMES }));
       order.count(names);
       counted += names.length;
       if (transaction.isPipelined) transaction.passes(names.length);

@@ -21,10 +21,12 @@ import { dotOf, scoreKey, scoreOf } from '../collections/score-index.ts';
 import { memberAt, orderOfScore, type ScoredMember } from '../../../keyspaces/score-order.ts';
 import { isReadOnly } from '../../../requests/stages.ts';
 import { elementValue } from '../collections/visibility.ts';
-import type { StoredElement } from './touched-order.ts';
+import { bytesOrOmitted, OMITTED, type StoredElement } from './touched-order.ts';
 import type { ScannedCollection } from './transaction-scope.ts';
 import { storedOfStream } from './stream-gaps.ts';
 import { LARGE, StillCounting } from './transaction-limits.ts';
+import { decodeOutline } from '@kvd/replication/internal';
+import { outlineAt } from '../records/stored-outlines.ts';
 
 /** Records of removed elements that a walk passes before it looks for a shorter way. */
 const REMOVED_AT_ONCE = 512;
@@ -35,7 +37,8 @@ const REMOVED_WORK_BYTES = 256;
 export function storedByName(collection: ScannedCollection, range: Range, needsNames = true): Generator<StoredElement> {
   const { summaries, nowMs } = collection.transaction;
   const known = summaries.of(collection.keyAddress);
-  const packed = packedElements(collection, known);
+  // Filling the cache must not read large values outside the range.
+  const packed = packedElements(collection, known, range.omitsValues === true || range.from !== undefined);
   if (packed === undefined) return scanByName(collection, range, needsNames, nowMs);
   const elements = unpacked(packed, range, known.mayExpire ? nowMs : undefined);
   return collection.transaction.hasSeveralCommands ? charged(elements, collection) : elements;
@@ -43,7 +46,7 @@ export function storedByName(collection: ScannedCollection, range: Range, needsN
 
 export function cachedStrings(collection: ScannedCollection, parts: ElementParts): readonly string[] | undefined {
   const known = collection.transaction.summaries.of(collection.keyAddress);
-  const packed = known.mayExpire ? undefined : packedElements(collection, known);
+  const packed = known.mayExpire ? undefined : packedElements(collection, known, parts === 'names');
   return packed === undefined ? undefined : stringsIn(packed, parts);
 }
 
@@ -55,14 +58,18 @@ function* charged(elements: Iterable<StoredElement>, { transaction }: ScannedCol
 }
 
 /** All elements of a small collection, from the cache or into it. Undefined if the engine must be scanned. */
-function packedElements(collection: ScannedCollection, known: Readonly<Summary>): string | undefined {
+function packedElements(
+  collection: ScannedCollection,
+  known: Readonly<Summary>,
+  omitsValues: boolean,
+): string | undefined {
   const { transaction, keyAddress, key, code } = collection;
   const { summaries } = transaction;
   if (transaction.isUncounted || !isWorthCaching(collection, known)) return undefined;
   if (key.reruns.size > 0 || !key.removed.equals(known.removed)) return undefined;
   return (
     summaries.elements.get(keyAddress, known, code) ??
-    summaries.elements.load(keyAddress, known, code, payloadsOf(collection, known))
+    summaries.elements.load(keyAddress, known, code, payloadsOf(collection, known, omitsValues))
   );
 }
 
@@ -78,12 +85,14 @@ function isWorthCaching({ transaction }: ScannedCollection, known: Summary): boo
 function* payloadsOf(
   collection: ScannedCollection,
   known: Readonly<Summary>,
-): Generator<readonly [Buffer, Uint8Array]> {
+  omitsValues: boolean,
+): Generator<readonly [Buffer, Uint8Array | undefined]> {
   const { transaction, keyAddress, code } = collection;
   // Many tombstones may follow the last element.
   let left = known.live as number;
-  for (const { name, value } of scanByName(collection, {}, true, 0)) {
-    if (known.mayExpire) {
+  for (const { name, value } of scanByName(collection, { omitsValues }, true, 0)) {
+    if (value === OMITTED) yield [name, undefined];
+    else if (known.mayExpire) {
       const held = transaction.engine.getSync(storageKey(elementAddress(keyAddress, code, name), FAMILY.records));
       yield [name, encodeRecord(visibleElement(decodeTrustedRecord(held as Buffer), known.removed) as DottedRecord)];
     } else {
@@ -125,17 +134,15 @@ function* scanByName(
   let passed = 0;
   const budget = transaction.hasSeveralCommands ? transaction.budget : undefined;
   while (names === undefined ? cursor.next() : seekLast(cursor, gte.subarray(0, typeAt), names)) {
-    budget?.work(cursor.valueView.length);
-    const bytes = isPlain ? plainValue(cursor.value, 'part') : undefined;
+    const mayOmit = range.omitsValues === true && !cursor.isValueLoaded;
+    const held = mayOmit ? Buffer.from(outlineAt(cursor)) : cursor.value;
+    budget?.work(held.length);
+    const bytes = isPlain && !mayOmit ? plainValue(held, 'part') : undefined;
     const name = needsNames || isAtEnd || bytes === undefined ? cursor.key.subarray(typeAt + 1) : NOTHING;
     const value = bytes
       ? undefined
-      : elementValue(
-          withoutFirstRuns(decodeTrustedRecord(cursor.value), reruns, cursor.key.subarray(typeAt)),
-          removed,
-          nowMs,
-        );
-    const shown = bytes ?? value?.bytes;
+      : elementValue(withoutFirstRuns(decodeOutline(held), reruns, cursor.key.subarray(typeAt)), removed, nowMs);
+    const shown = bytes ?? (value && bytesOrOmitted(value));
     if (shown === undefined) {
       budget?.work(REMOVED_WORK_BYTES);
       if (++passed % REMOVED_AT_ONCE === 0) shorten(collection, isAtEnd ? reverse : undefined, name);

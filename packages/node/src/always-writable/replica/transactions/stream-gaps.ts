@@ -6,15 +6,17 @@
  * only costs time. A gap that includes a live element would hide it.
  */
 import { Buffer } from 'node:buffer';
-import { decodeTrustedRecord, elementAddress, FAMILY, prefixEnd, storageKey, withoutFirstRuns } from '@kvd/replication';
+import { elementAddress, FAMILY, prefixEnd, storageKey, withoutFirstRuns } from '@kvd/replication';
 import type { Range } from '@kvd/redis';
 import type { Gap } from '../collections/summary.ts';
 import { elementValue, mayBeShown } from '../collections/visibility.ts';
-import type { StoredElement } from './touched-order.ts';
+import { bytesOrOmitted, type StoredElement } from './touched-order.ts';
 import type { ScannedCollection } from './transaction-scope.ts';
 import { textOf } from '../collections/order-cache.ts';
 import { countWhile } from '../collections/position-index.ts';
 import { StillCounting } from './transaction-limits.ts';
+import { decodeOutline } from '@kvd/replication/internal';
+import { outlineAt } from '../records/stored-outlines.ts';
 
 const GAPS_MAX = 64;
 /** Fewer tombstones in a row are not worth a gap. */
@@ -84,8 +86,9 @@ export function* storedOfStream(collection: ScannedCollection, range: Range): Ge
       else if (text !== gap.from) cursor.seek(keyOf(gap.from));
       continue;
     }
-    if (transaction.hasSeveralCommands) transaction.budget.work(cursor.valueView.length);
-    const record = decodeTrustedRecord(cursor.value);
+    const held = range.omitsValues && !cursor.isValueLoaded ? Buffer.from(outlineAt(cursor)) : cursor.value;
+    if (transaction.hasSeveralCommands) transaction.budget.work(held.length);
+    const record = decodeOutline(held);
     if (!mayBeShown(record, known.removed)) {
       run = joined(run, { from: reverse ? text : behindLive, until: `${text}\0`, records: 1 });
       if (++passed % PASSED_AT_ONCE === 0 && remember() && transaction.mayRunAgain) throw new StillCounting();
@@ -98,7 +101,7 @@ export function* storedOfStream(collection: ScannedCollection, range: Range): Ge
       removed,
       nowMs,
     );
-    if (value !== undefined) yield { name, value: value.bytes, deadlines: value.deadlines };
+    if (value !== undefined) yield { name, value: bytesOrOmitted(value), deadlines: value.deadlines };
   }
   remember();
 }

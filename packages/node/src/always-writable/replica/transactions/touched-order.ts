@@ -7,6 +7,7 @@ import type { DottedRecord, LiveValue, VersionVector } from '@kvd/replication';
 import type { Element, Range } from '@kvd/redis';
 import type { ScoredMember } from '../../../keyspaces/score-order.ts';
 import { placeIn, type PositionIndex } from '../collections/position-index.ts';
+import { isOmitted } from '@kvd/replication/internal';
 
 /** With more changes than this, all elements are sorted again. */
 const ONE_BY_ONE_MAX = 64;
@@ -29,6 +30,13 @@ export interface Touched {
 /** A field, a member, or an element of a list or stream. */
 export type StoredElement = Element & Pick<LiveValue, 'deadlines'>;
 export type Sorted = StoredElement | ScoredMember;
+
+/** Stands for a large value that a scan has not read. Its identity tells it from an empty value. */
+export const OMITTED: Uint8Array = Buffer.alloc(0);
+
+export function bytesOrOmitted(value: LiveValue): Uint8Array {
+  return isOmitted(value) ? OMITTED : value.bytes;
+}
 
 export function sortKeyOf(item: Sorted): Buffer {
   return 'order' in item ? item.order : item.name;

@@ -14,7 +14,6 @@ import {
   collectionHeaderBytes,
   deadlineMsOf,
   decodeRecord,
-  decodeTrustedRecord,
   type DottedRecord,
   elementAddress,
   encodeRecord,
@@ -59,7 +58,8 @@ import type { RecordStore, RecordStoreDependencies } from '../records/record-sto
 import { changedSince, NAME_TOO_LONG } from './transaction-limits.ts';
 import { tooManyChanges } from '../../../resources/request-budget.ts';
 import { type Planned, requestIdOf } from '../../../requests/stages.ts';
-import { hasOmitted, needsNoValue, hasLaterDeadline } from '@kvd/replication/internal';
+import { hasOmitted, needsNoValue, hasLaterDeadline, decodeOutline } from '@kvd/replication/internal';
+import { outlineAt } from '../records/stored-outlines.ts';
 
 const NAMED_AT_ONCE = 64;
 /** A run that has touched this many keys asks whether it may go on. */
@@ -162,8 +162,6 @@ export class WorkingSet {
     if (known !== undefined) return known;
     const key = new TouchedKey(this.#read(Buffer.isBuffer(address) ? address : Buffer.from(address)), this.#deps.nowMs);
     this.#keys.set(name, key);
-    // Readers compare the bytes of siblings, and add counters to them.
-    if (this.#seen !== undefined && (key.own.record?.values.length ?? 0) > 1) this.withValue(key);
     if (this.isRepeated) this.#checkKey(key.own);
     if (this.#keys.size === MANY_KEYS && this.#request.scope.acceptsKeys?.(this.keyAddresses(), true) === false)
       throw new TooMuch('ERR kvd: the script uses many keys that it has not declared; pass them in KEYS');
@@ -204,7 +202,7 @@ export class WorkingSet {
   /** `key` is given for an element. */
   #read(address: Buffer, key?: TouchedKey): Touched {
     const { own, rules, summaries } = this.#deps;
-    const held = own.held(address, true, undefined, key === undefined ? 'outline' : 'whole');
+    const held = own.held(address, true, undefined, 'outline');
     this.#budget.keep(TOUCHED_BYTES + address.length + (held?.length ?? 0));
     const decoded = held && own.decode(address, held);
     const mine = decoded && rules.reduce(address, decoded);
@@ -217,7 +215,10 @@ export class WorkingSet {
       if (other !== undefined) record = rules.merge(address, record, other);
     }
     const index = key?.elements.size ?? 0;
-    return { address, held, decoded, before, record, isWritten: false, writtenBytes: 0, index };
+    const touched = { address, held, decoded, before, record, isWritten: false, writtenBytes: 0, index };
+    // Readers compare the bytes of siblings, and add counters to them.
+    if (this.#seen !== undefined && (record?.values.length ?? 0) > 1) this.wholeRecord(touched);
+    return touched;
   }
 
   /** The record without former actors, as other nodes may already have it; undefined if it is over and forgotten. */
@@ -264,15 +265,19 @@ export class WorkingSet {
     return result;
   }
 
-  /** A key with a large string is first read as its outline. This reads the string's bytes, which is no change. */
   withValue(key: TouchedKey): TouchedKey {
-    const { own } = key;
-    if (own.record === undefined || !hasOmitted(own.record)) return key;
-    const whole = this.#deps.own.withValue(key.address, own.record);
-    this.#budget.keep(own.decoded?.values[0]?.lengthBytes ?? 0);
-    if (own.record === own.before) own.before = whole;
-    own.record = whole;
+    this.wholeRecord(key.own);
     return key;
+  }
+
+  /** A record with a large value is first read as its outline. This reads the value's bytes, which is no change. */
+  wholeRecord(touched: Touched): DottedRecord | undefined {
+    const { address, record, decoded } = touched;
+    if (record === undefined || !hasOmitted(record)) return record;
+    const whole = this.#deps.own.withValue(address, record);
+    this.#budget.keep(decoded?.values[0]?.lengthBytes ?? 0);
+    if (record === touched.before) touched.before = whole;
+    return (touched.record = whole);
   }
 
   /** Writes the draft into the key's record. A failure of the current command does not undo that. */
@@ -299,6 +304,7 @@ export class WorkingSet {
   /** Throws Refused. */
   applyToElement(key: TouchedKey, element: Touched, operation: SingleOperation, bound?: Bound): OperationResult {
     if (element.held === undefined && !fitsEngine(element.address)) throw new TooMuch(NAME_TOO_LONG);
+    if (!needsNoValue(operation)) this.wholeRecord(element);
     const base = element.record && baseOfElement(element.record, key.removed);
     const { result, record } = this.#apply(element.address, base, operation, true, bound);
     if (record !== undefined) this.#set(key, element, this.#deps.rules.reduce(element.address, record));
@@ -372,7 +378,7 @@ export class WorkingSet {
     const prefix = storageKey(key.address, FAMILY.records);
     using cursor = this.#deps.engine.cursor({ gt: prefix, lt: prefixEnd(prefix) });
     while (cursor.next()) {
-      if (!decodeTrustedRecord(cursor.valueView).values.some(isOfCounter)) continue;
+      if (!decodeOutline(outlineAt(cursor)).values.some(isOfCounter)) continue;
       this.element(key, cursor.key[prefix.length] as number, cursor.key.subarray(prefix.length + 1));
     }
   }
@@ -439,7 +445,7 @@ export class WorkingSet {
     const changes: Changed[] = [];
     for (const key of this.#keys.values()) this.#addKey(changes, key);
     for (const key of this.#keys.values())
-      for (const element of key.elements.values()) addElement(changes, key, element);
+      for (const element of key.elements.values()) this.#addElement(changes, key, element);
     return changes;
   }
 
@@ -453,7 +459,7 @@ export class WorkingSet {
     }
     for (const key of this.#keys.values())
       for (const element of key.elements.values()) {
-        addElement(changes, key, element);
+        this.#addElement(changes, key, element);
         this.#noteDeadline(element);
         if (++seen % recordsPerStep === 0) yield;
       }
@@ -469,14 +475,20 @@ export class WorkingSet {
     const { own, mustReplicate, type } = this.withoutDraft(key);
     if (key.hasUnnamedElements && type !== undefined && type !== 'string') this.writeHeader(key, type, true);
     if (own.record === own.before && !mustReplicate) return;
-    if (own.record && hasOmitted(own.record) && !this.#deps.sendsOutline(this.#request)) this.withValue(key);
-    add(changes, own, own.record, mustReplicate);
+    add(changes, own, this.#toSend(own), mustReplicate);
   }
-}
 
-/** What was removed with its collection is taken away by each node in its own time. */
-function addElement(changes: Changed[], key: TouchedKey, element: Touched): void {
-  if (element.record !== element.before) add(changes, element, notRemoved(key, element.address, element.record), false);
+  /** What was removed with its collection is taken away by each node in its own time. */
+  #addElement(changes: Changed[], key: TouchedKey, element: Touched): void {
+    if (element.record !== element.before)
+      add(changes, element, notRemoved(key, element.address, this.#toSend(element)), false);
+  }
+
+  #toSend(touched: Touched): DottedRecord | undefined {
+    const { record } = touched;
+    if (record === undefined || !hasOmitted(record)) return record;
+    return record.values.length === 1 && this.#deps.sendsOutline(this.#request) ? record : this.wholeRecord(touched);
+  }
 }
 
 function add(changes: Changed[], touched: Touched, state: DottedRecord | undefined, isForced: boolean): void {

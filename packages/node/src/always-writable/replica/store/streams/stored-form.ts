@@ -85,10 +85,14 @@ export function encodeEntry({ writer, previousId, fields }: Omit<StoredEntry, 'n
   return pack([actorBytes(writer), bytesOfId(previousId), ...fields]);
 }
 
+export function idOfEntry(name: Buffer): StreamId {
+  return idAt(name, 1);
+}
+
 export function decodeEntry(name: Buffer, value: Uint8Array): StoredEntry {
   const from = new Unpacker(value);
   const [writer, previousId] = [from.bytes().toString('latin1'), from.id()];
-  return { name, id: idAt(name, 1), writer, previousId, fields: from.rest() };
+  return { name, id: idOfEntry(name), writer, previousId, fields: from.rest() };
 }
 
 export function encodeCounters({ version, lastId, added, maxDeletedId, included }: Counters): Buffer {

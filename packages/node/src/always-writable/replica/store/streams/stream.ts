@@ -97,12 +97,15 @@ export class StoredEntries extends StoredCollection implements StreamEntries {
     return this.elements({ from: prefix, until: prefixEnd(prefix) });
   }
 
-  *entries({ first, last }: IdRange = ALL_IDS, reverse = false): Generator<StoredEntry> {
-    if (first > last) return;
-    // Entries come first among the elements. Without a lower bound, a scan skips what the transaction has trimmed.
-    const from = first === 0n ? undefined : nameOf(KIND.entry, bytesOfId(first));
-    const until = last === ID_MAX ? COUNTERS_NAME : nameOf(KIND.entry, bytesOfId(last + 1n));
+  *entries(ids: IdRange = ALL_IDS, reverse = false): Generator<StoredEntry> {
+    if (ids.first > ids.last) return;
+    const [from, until] = boundsOf(ids);
     for (const { name, value } of this.elements({ from, until, reverse })) yield form.decodeEntry(name, value);
+  }
+
+  *#entryNames(ids: IdRange): Generator<Pick<StoredEntry, 'id' | 'name'>> {
+    const [from, until] = boundsOf(ids);
+    for (const { name } of this.elements({ from, until, omitsValues: true })) yield { name, id: form.idOfEntry(name) };
   }
 
   add(id: StreamId, fields: readonly Buffer[]): void {
@@ -117,7 +120,7 @@ export class StoredEntries extends StoredCollection implements StreamEntries {
   }
 
   delete(ids: readonly StreamId[]): number {
-    const found = ids.flatMap((id) => [...this.entries({ first: id, last: id })]);
+    const found = ids.flatMap((id) => [...this.#entryNames({ first: id, last: id })]);
     const deleted = found.filter(({ name }) => this.remove(name));
     const maxDeletedId = deleted.reduce((most, { id }) => greater(most, id), 0n);
     if (maxDeletedId > this.counters.maxDeletedId) this.setCounters({ ...this.counters, maxDeletedId });
@@ -127,7 +130,7 @@ export class StoredEntries extends StoredCollection implements StreamEntries {
   trim(most: number, minId: StreamId | undefined, round: (count: number) => number): number {
     if (minId === undefined) this.transaction.mayChange(most * REMOVED);
     const names: Buffer[] = [];
-    for (const { id, name } of this.entries()) {
+    for (const { id, name } of this.#entryNames(ALL_IDS)) {
       if (minId !== undefined && id >= minId) break;
       this.transaction.mayChange(names.push(name) * REMOVED);
       if (names.length === most) break;
@@ -159,6 +162,14 @@ export class StoredEntries extends StoredCollection implements StreamEntries {
     this.put(COUNTERS_NAME, form.encodeCounters(counters));
     this.#counters = counters;
   }
+}
+
+/** Entries come first among the elements. Without a lower bound, a scan skips what the transaction has trimmed. */
+function boundsOf({ first, last }: IdRange): readonly [from: Buffer | undefined, until: Buffer] {
+  return [
+    first === 0n ? undefined : nameOf(KIND.entry, bytesOfId(first)),
+    last === ID_MAX ? COUNTERS_NAME : nameOf(KIND.entry, bytesOfId(last + 1n)),
+  ];
 }
 
 /** The least ID from `least` on that lies in the lane. It may exceed ID_MAX. */
