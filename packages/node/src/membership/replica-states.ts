@@ -291,10 +291,7 @@ export class ReplicaStates implements Filling {
 
   isFetched(peer: string, slot: number): boolean {
     const isRemote = this.#remote.isAny && this.#deps.placement.near.member(peer) === undefined;
-    if (isRemote) return this.#states[slot] === MISSING;
-    // Two future owners that both have an owner's data exchange only their differences.
-    const hasMovedHere = this.isConfirmed(slot) && !this.#deps.placement.near.isOwner(slot, this.#self);
-    return !(hasMovedHere && this.isWhole(peer)) && this.lacks(peer, slot);
+    return isRemote ? this.#states[slot] === MISSING : this.lacks(peer, slot);
   }
 
   isAnyMissing(): boolean {

@@ -136,19 +136,7 @@ export class Round {
     for (const { group, runs } of partsIn(shared, (span) => !toCompare.has(span))) {
       for (const [from, to] of runs) this.#agreed(group, from, to);
     }
-    // Missing copies come first, because the next ring may end the round early.
-    const lacked = new Set([...toCompare].filter((span) => this.#lacksIn(span)));
-    this.#compareParts([
-      ...partsIn(shared, (span) => lacked.has(span)),
-      ...partsIn(shared, (span) => toCompare.has(span) && !lacked.has(span)),
-    ]);
-  }
-
-  #lacksIn(span: number): boolean {
-    const { filling } = this.#context.deps;
-    if (!filling?.isAnyMissing()) return false;
-    for (let slot = span; slot < span + SPAN_SLOTS; slot++) if (filling.lacks(this.peer, slot)) return true;
-    return false;
+    this.#compareParts(partsIn(shared, (span) => toCompare.has(span)));
   }
 
   /** Compares the parts leaf by leaf, after a pause. The next group follows. */
@@ -276,23 +264,15 @@ export class Round {
   #takeToFetch(slots: number[], count: number): readonly number[] {
     const { deps, rebuild, counters } = this.#context;
     const taken: number[] = [];
-    const others = Array.from(deps.peers(), ({ peer }) => peer).filter((peer) => deps.reach.reachable(peer));
     while (taken.length < count && slots.length > 0) {
       const slot = slots.pop() as number;
-      const isFetched = deps.filling?.isConfirmed?.(slot) === true && deps.filling.isWhole(this.peer);
-      if (!isFetched && !rebuild.claimed.has(slot) && !this.#hasBetterSource(slot, others)) taken.push(slot);
+      const isFetched = deps.filling?.isConfirmed?.(slot) === true && deps.filling.isWhole(this.peer, slot);
+      if (!isFetched && !rebuild.claimed.has(slot)) taken.push(slot);
       else if (!this.#isConfirming) this.#toConfirm.push(slot);
       else if (isFetched) this.#differing.push(slot);
       else counters.slotsFailed++;
     }
     return taken;
-  }
-
-  /** Whether the slot is moving to the peer too. It would send, record by record, what an owner sends as a table. */
-  #hasBetterSource(slot: number, others: readonly NodeId[]): boolean {
-    const { filling, isFar } = this.#context.deps;
-    if (!filling?.isWhole(this.peer) || filling.isWhole(this.peer, slot)) return false;
-    return others.some((other) => !isFar?.(other) && filling.isWhole(other, slot) && filling.lacks(other, slot));
   }
 
   /** Goes through the slots that differ, a limited number at a time. */

@@ -427,10 +427,7 @@ describe('an exchange with a store that fails', () => {
 
 describe('an exchange with a peer that breaks the rules', () => {
   /** Asks alone, and is answered by hand. */
-  function asking(
-    filling?: Filling,
-    peers = ['b'],
-  ): {
+  function asking(filling?: Filling): {
     machine: AntiEntropy;
     store: MemoryReplicaStore;
     last: () => Message;
@@ -446,7 +443,7 @@ describe('an exchange with a peer that breaks the rules', () => {
       header,
       nextStream: () => ++stream,
       out: { send: (_to, message) => sent.push(message), wakeAt: () => {} },
-      peers: () => peers.map((peer) => ({ peer, group: 3, runs: [[0, SLOTS - 1]] })),
+      peers: () => [{ peer: 'b', group: 3, runs: [[0, SLOTS - 1]] }],
       ringEpoch: () => 1,
       reach: { reachable: () => true },
       options: { pauseMs: 0, returnedAfterMs: 0, confirmAfterMs: 0 },
@@ -500,21 +497,6 @@ describe('an exchange with a peer that breaks the rules', () => {
     const { machine, answer } = asking(filling);
     answer({ kind: 'exchange-leaves-reply', differing: [1] });
     expect(machine.counters).toMatchObject({ slotsDiffering: 0, ends: { complete: 1 } });
-  });
-
-  test('a future owner sends only its differences, after an owner has sent the slot', () => {
-    let isConfirmed = false;
-    const filling = {
-      ...{ isAnyMissing: () => true, lacks: () => true, waitsFor: () => false, isFetched: () => false },
-      isWhole: (peer, slot) => slot === undefined || peer === 'owner',
-      isConfirmed: () => isConfirmed,
-    };
-    const { last, answer } = asking(filling, ['b', 'owner']);
-    answer({ kind: 'exchange-leaves-reply', differing: [1] });
-    expect(last().kind).toBe('exchange-leaves');
-    isConfirmed = true;
-    answer({ kind: 'exchange-leaves-reply', differing: [1] });
-    expect(last()).toMatchObject({ kind: 'exchange-keys', keys: [{ address: address(1, 'k') }] });
   });
 
   test('differing slots that were not asked about are passed over', () => {
