@@ -143,7 +143,9 @@ function* removeFirst(
   const limit = Math.min(most, stepMax);
   const names: Buffer[] = [];
   let bytes = 0;
-  for (const each of collection.type === 'zset' ? collection.scored(range) : collection.elements(range)) {
+  for (const each of collection.type === 'zset'
+    ? collection.scored(range)
+    : collection.elements({ ...range, omitsValues: wanted === undefined })) {
     const [name, key, value] =
       'order' in each ? [each.member, each.order, NOTHING] : [each.name, each.name, each.value];
     if (wanted === undefined || wanted.equals(value)) names.push(name);
