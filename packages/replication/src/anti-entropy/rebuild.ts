@@ -41,6 +41,8 @@ const GIVE_WAY_MS_MAX = 250;
 const CROWDING_OF_ITS_OWN = 0.25;
 
 const WINDOW_BYTES = { min: 256 * 1024, max: 8 * 1024 * 1024, step: 16 * 1024 };
+/** After a page that has taken less than this share of the timeout, there is time for one of twice the size. */
+const QUICK_SHARE = 1 / 3;
 
 /** After this many refusals in a row, the peer is assumed to refuse everything. */
 const REFUSALS_MAX = 8;
@@ -114,7 +116,8 @@ export class SlotRebuild implements Lane {
 
   tick(): void {
     if (this.#isOver || this.#context.now < this.atMs) return;
-    if (this.#isPaced) return this.next();
+    // A slow merge is not the link's fault. A timeout would discard the next page, and make all later ones small.
+    if (this.#isPaced || this.#isMerging) return this.next();
     const { rebuild } = this.#context;
     rebuild.windowBytes = Math.max(WINDOW_BYTES.min, rebuild.windowBytes / 4);
     this.end('timeout');
@@ -167,12 +170,15 @@ export class SlotRebuild implements Lane {
     this.#refusals = 0;
     this.#fetched = this.#pageOf(page);
     if (this.#fetched === undefined) return this.end('protocol');
-    const { deps, counters, rebuild } = this.#context;
+    const { deps, options, counters, rebuild, now } = this.#context;
     const tableBytes = 'table' in page ? page.table.length + page.derived.length : 0;
     const bytes = page.items.reduce((sum, { address, record }) => sum + address.length + record.length, tableBytes);
     counters.recordsReceived += page.items.length + ('table' in page ? page.records : 0);
     deps.onFetched?.({ bytes, slots: this.#fetched.ends.length });
-    rebuild.windowBytes = Math.min(WINDOW_BYTES.max, rebuild.windowBytes + WINDOW_BYTES.step);
+    // A busy source causes timeouts too, and small pages cost it more. So a quick page undoes them soon.
+    const isQuick = now - this.#askedMs < QUICK_SHARE * options.replyTimeoutMs;
+    const growth = Math.max(WINDOW_BYTES.step, isQuick ? bytes : 0);
+    rebuild.windowBytes = Math.min(WINDOW_BYTES.max, rebuild.windowBytes + growth);
     this.#pace(bytes);
     this.next();
   }
