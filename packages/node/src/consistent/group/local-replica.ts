@@ -70,6 +70,8 @@ export class LocalReplica implements StorageUser {
   #steps: Promise<void>;
   #stepCount = 0;
   #retryInMs = Infinity;
+  /** When the last removal began. */
+  #removalMs = -Infinity;
   #isCreating = false;
 
   /** It touches the disk only after `earlier`, which closes the previous generation. */
@@ -171,7 +173,11 @@ export class LocalReplica implements StorageUser {
     if (!announcement.isSettled || members.some(({ member }) => nodeOf(member) === self)) return;
     const isDelayed = this.member !== undefined && comparePositions(announcement, this.stored as StoredReplica) < 0;
     const isUseful = isWanted ? this.member !== undefined && !isUnfit : !announcement.isServing;
-    if (!isDelayed && !isUseful) this.#step(() => this.#remove());
+    // Each step ends with this call, so a removal that fails at once would repeat without yielding.
+    const nowMs = this.#context.runtime.clock.monotonicMs();
+    if (isDelayed || isUseful || (this.failure !== undefined && nowMs < this.#removalMs + RETRY_MS)) return;
+    this.#removalMs = nowMs;
+    this.#step(() => this.#remove());
   }
 
   /** Starts a new group, with this node's data if it has any. */
