@@ -11,7 +11,7 @@ import { Cluster, Redis } from 'ioredis';
 import { ElasticCluster, nameOf } from '../../test/integration/support/elastic-cluster.ts';
 import { SteadyLoad } from '../../test/integration/support/steady-load.ts';
 import { describeMachine, hardwareLine, machineLine } from '../shared/machine.ts';
-import { removeDataAtExit, rootDirectory, withDirectory } from '../shared/places.ts';
+import { removeDataAtExit, rootDirectory, withDirectory, BUILT } from '../shared/places.ts';
 import { table } from '../shared/report.ts';
 import type { Mark } from '../shared/svg.ts';
 import { draw } from '../shared/elastic/drawing.ts';
@@ -149,7 +149,7 @@ async function main(): Promise<void> {
   console.log(machineLine(describeMachine()));
   removeDataAtExit();
   const run = async (data: string): Promise<void> => {
-    const cluster = await ElasticCluster.start(3, { port: Number(flags.port), data });
+    const cluster = await ElasticCluster.start(3, { port: Number(flags.port), data, installation: BUILT });
     try {
       const findings = await measure(cluster);
       const rows = findings.map(({ what, found, wanted, isMet }) => [what, found, wanted, isMet ? 'yes' : 'NO']);

@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ElasticCluster, nameOf } from '../../test/integration/support/elastic-cluster.ts';
-import { type Installation, Program } from '../../test/integration/support/program.ts';
+import { Program } from '../../test/integration/support/program.ts';
 import { describeMachine, machineLine } from '../shared/machine.ts';
-import { rootDirectory, withDirectory } from '../shared/places.ts';
+import { withDirectory, BUILT } from '../shared/places.ts';
 import { table } from '../shared/report.ts';
 import { DATABASE, LargeDatabase } from './data.ts';
 
@@ -17,10 +17,6 @@ Ends with 1 if a value is lost, or if a node exceeds the default max-memory-byte
 const BUDGET_MIB = 512;
 const SAMPLE_MS = 50;
 const NODES = [1, 2, 3, 4];
-const BUILT: Installation = {
-  kvd: [join(rootDirectory, 'packages/cli/dist/bin/kvd.js')],
-  kvctl: [join(rootDirectory, 'packages/cli/dist/bin/kvctl.js')],
-};
 
 const { values: flags } = parseArgs({
   options: {

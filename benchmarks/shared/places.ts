@@ -29,3 +29,9 @@ export async function withDirectory<Result>(body: (directory: string) => Promise
     rmSync(directory, { recursive: true, force: true });
   }
 }
+
+/** The programs as users run them. From the sources, they would take more memory. */
+export const BUILT: Record<'kvd' | 'kvctl', readonly string[]> = {
+  kvd: [join(rootDirectory, 'packages/cli/dist/bin/kvd.js')],
+  kvctl: [join(rootDirectory, 'packages/cli/dist/bin/kvctl.js')],
+};

@@ -289,6 +289,14 @@ export class ReplicaStates implements Filling {
     return position >= 0 ? this.isWhole(peer) : this.#remote.isToAsk(peer, slot);
   }
 
+  comesLater(peer: string, slot: number): boolean {
+    const { near } = this.#deps.placement;
+    const row = near.row(slot);
+    if (row.includes(this.#self) || this.#holders(slot).indexOf(peer) < row.length) return false;
+    const owners = this.#others(slot) & ((1 << row.length) - 1);
+    return owners !== 0 && ((this.#merged[slot] as number) & owners) === 0;
+  }
+
   isFetched(peer: string, slot: number): boolean {
     const isRemote = this.#remote.isAny && this.#deps.placement.near.member(peer) === undefined;
     return isRemote ? this.#states[slot] === MISSING : this.lacks(peer, slot);
@@ -309,7 +317,7 @@ export class ReplicaStates implements Filling {
     const states = this.#states;
     // This runs for every peer after every round, and in a large cluster a node holds few of the slots.
     for (let slot = states.indexOf(MISSING); slot >= 0; slot = states.indexOf(MISSING, slot + 1)) {
-      if (this.lacks(peer, slot)) return true;
+      if (this.lacks(peer, slot) && !this.comesLater(peer, slot)) return true;
     }
     for (let slot = states.indexOf(LEFT); slot >= 0; slot = states.indexOf(LEFT, slot + 1)) {
       if (!this.#handedOver.has(slot) && this.#deps.placement.near.isOwner(slot, peer)) return true;

@@ -14,7 +14,7 @@ import type {
   NodeId,
   TablePage,
 } from '../wire/messages.ts';
-import type { AntiEntropyContext } from './context.ts';
+import { type AntiEntropyContext, isStillShared } from './context.ts';
 import { type RebuildPage, readRebuildPage } from './rebuild.ts';
 import { compareKeys, isOfSlot, type KeyComparison, NO_BYTES } from './keys.ts';
 import { compareLeaves, LEFT_SLOTS, type SharedSlots, type SlotRun } from './leaves.ts';
@@ -61,7 +61,7 @@ export function answerTable(context: AntiEntropyContext, from: NodeId, message: 
   const { deps, counters } = context;
   const reply = (read?: TablePage): void => {
     // Under a later ring, this node may have dropped the slots between two steps.
-    const page = deps.ringEpoch() === message.ringEpoch ? read : undefined;
+    const page = isStillShared(context, { peer: from, ringEpoch: message.ringEpoch }, message.slots) ? read : undefined;
     counters[page === undefined ? 'refused' : 'answered']++;
     if (page !== undefined) counters.recordsAnswered += page.records + page.items.length;
     deps.out.send(from, { kind: 'exchange-table-reply', stream: message.stream, page });

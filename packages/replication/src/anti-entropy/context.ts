@@ -22,6 +22,11 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
    */
   readonly isFar?: (peer: NodeId) => boolean;
   /**
+   * Whether the slot's holders in this data centre have changed since the ring of that epoch.
+   * @default they change with every ring
+   */
+  readonly hasMoved?: (slot: number, ringEpoch: number) => boolean;
+  /**
    * This node holds all that `peer` held when asked, in every slot from `fromSlot` to `toSlot` (inclusive): the leaves were
    * equal, or the slot was gone through without any error.
    */
@@ -83,6 +88,8 @@ export interface Filling {
   lacks(peer: NodeId, slot: number): boolean;
   /** The copy has all that an owner in sync held, so other such owners need to send only their differences. */
   isConfirmed?(slot: number): boolean;
+  /** The peer is only becoming an owner, and would send what a present owner has yet to send too. */
+  comesLater?(peer: NodeId, slot: number): boolean;
   /** Some copy of a slot lacks what some peer holds. */
   isAnyMissing(): boolean;
   /** Whether the peer's copies are whole. With a slot: whether it has a whole copy of it. A future owner has none. */
@@ -150,4 +157,14 @@ export interface AntiEntropyContext {
   readonly rebuild: RebuildState;
   /** The latest time passed in. Callbacks of the store use it. */
   now: Millis;
+}
+
+/** Whether a page with these slots, asked for under that ring, is still valid between this node and the peer. */
+export function isStillShared(
+  { deps }: AntiEntropyContext,
+  { peer, ringEpoch }: { readonly peer: NodeId; readonly ringEpoch: number },
+  slots: readonly number[],
+): boolean {
+  if (deps.ringEpoch() === ringEpoch) return true;
+  return deps.isFar?.(peer) !== true && slots.every((slot) => deps.hasMoved?.(slot, ringEpoch) === false);
 }

@@ -21,7 +21,13 @@ import type {
 } from '../wire/messages.ts';
 import type { ReplicaStore, SlotSpan } from '../replica-store.ts';
 import { TransferThrottle } from '../transfer-throttle.ts';
-import type { AntiEntropyContext, AntiEntropyDependencies, RebuildState, RoundEnd } from './context.ts';
+import {
+  type AntiEntropyContext,
+  type AntiEntropyDependencies,
+  isStillShared,
+  type RebuildState,
+  type RoundEnd,
+} from './context.ts';
 import { isOfSlot, NO_BYTES } from './keys.ts';
 import type { Lane, LaneReply } from './slot-exchange.ts';
 
@@ -91,6 +97,8 @@ export class SlotRebuild implements Lane {
   #stream = 0;
   #fetched: FetchedPage | undefined;
   #isMerging = false;
+  /** The index of the first slot that the merged pages have not completed. */
+  #mergedUntil = 0;
   /** A slot that was merged only in part. It does not count as whole when its last page is merged. */
   #incomplete: number | undefined;
   #refusals = 0;
@@ -127,18 +135,23 @@ export class SlotRebuild implements Lane {
   next(): void {
     if (this.#isOver) return;
     const problem = this.#plan.problem();
-    if (problem !== undefined) return this.end(problem);
+    if (problem !== undefined && !(problem === 'epoch' && this.#arePagesValid)) return this.end(problem);
     const { options, alarm, now } = this.#context;
     this.#limitMs = now + options.replyTimeoutMs;
     alarm.set(this.#limitMs);
     const page = this.#isMerging ? undefined : this.#fetched;
     if (page !== undefined) this.#fetched = undefined;
-    this.#isPaced = this.#stream === 0 && this.#fetched === undefined && this.#paceMs > now;
+    const mayAsk = problem === undefined && this.#stream === 0 && this.#fetched === undefined;
+    this.#isPaced = mayAsk && this.#paceMs > now;
     if (this.#isPaced) alarm.set(this.#paceMs);
-    else if (this.#stream === 0 && this.#fetched === undefined) this.#ask();
+    else if (mayAsk) this.#ask();
     if (page !== undefined) this.#merge(page);
-    else if (this.#stream === 0 && this.#fetched === undefined && !this.#isMerging && !this.#isPaced)
-      this.end(undefined);
+    else if (this.#stream === 0 && this.#fetched === undefined && !this.#isMerging && !this.#isPaced) this.end(problem);
+  }
+
+  /** A new ring ends the fetch. The pages under way are merged first, or they would be sent twice. */
+  get #arePagesValid(): boolean {
+    return isStillShared(this.#context, this.#plan, this.#plan.slots.slice(this.#mergedUntil));
   }
 
   end(problem: RoundEnd | undefined): void {
@@ -238,12 +251,13 @@ export class SlotRebuild implements Lane {
     const merged = (error?: Error): void => {
       this.#isMerging = false;
       if (this.#isOver) return;
+      this.#mergedUntil += ends.length;
       // Otherwise the time of the merge would count as the peer's delay when the next page arrives.
       this.#context.now = this.#context.deps.now?.() ?? this.#context.now;
       if (error === undefined) {
         for (const slot of ends) {
           if (slot === this.#incomplete) this.#context.counters.slotsFailed++;
-          else this.#plan.merged(slot);
+          else if (isStillShared(this.#context, this.#plan, [slot])) this.#plan.merged(slot);
         }
       } else {
         this.#context.counters.storeErrors++;

@@ -214,7 +214,9 @@ export class Round {
     const mayDiffer = (slot: number): boolean => asked(slot) && (chunk.group !== LEFT_SLOTS || named.has(slot));
     const differing = new Set(reply.differing.filter(mayDiffer));
     const { filling } = this.#context.deps;
-    const lacked = [...differing].filter((slot) => filling?.lacks(this.peer, slot)).sort((a, b) => b - a);
+    const isDue = (slot: number): boolean =>
+      filling?.lacks(this.peer, slot) === true && !filling.comesLater?.(this.peer, slot);
+    const lacked = [...differing].filter(isDue).sort((a, b) => b - a);
     const isPassedOver = filling?.isAnyMissing() === true;
     const others = isPassedOver ? [] : [...differing].filter((slot) => !filling?.lacks(this.peer, slot));
     if (isPassedOver) this.#context.counters.slotsFailed += differing.size - lacked.length;
@@ -247,7 +249,7 @@ export class Round {
       const fetch: SlotRebuild = new SlotRebuild(this.#context, {
         ...{ peer: this.peer, ringEpoch: this.#epoch, group, slots: part, share: 1 / this.#lanesMax },
         problem: () => this.#problem(),
-        merged: (slot) => this.#agreed(group, slot, slot),
+        merged: (slot) => this.#report(group, slot, slot),
         ended: (problem) => {
           if (problem !== undefined) return this.#end(problem);
           this.#lanes = this.#lanes.filter((lane) => lane !== fetch);
@@ -301,10 +303,12 @@ export class Round {
   }
 
   #agreed(group: number, fromSlot: number, toSlot: number): void {
-    const { onAgreed, ringEpoch } = this.#context.deps;
     // Under the current ring the slot may belong to this node again, with an empty copy.
-    if (ringEpoch() !== this.#epoch) return;
-    onAgreed?.({ peer: this.peer, group, fromSlot, toSlot, sinceMs: this.#askedMs });
+    if (this.#context.deps.ringEpoch() === this.#epoch) this.#report(group, fromSlot, toSlot);
+  }
+
+  #report(group: number, fromSlot: number, toSlot: number): void {
+    this.#context.deps.onAgreed?.({ peer: this.peer, group, fromSlot, toSlot, sinceMs: this.#askedMs });
   }
 
   /** The next step follows after a pause, so that foreground work is not held up by a long round. */

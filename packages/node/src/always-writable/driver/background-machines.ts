@@ -110,6 +110,7 @@ export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
     self,
     peers: shared,
     ringEpoch: () => placement.ring.epoch,
+    hasMoved: (slot, epoch) => placement.isOutdated(slot, epoch),
     ownSlots: () => ownSlots(placement.ring, self),
     options: { intervalMs: config.antiEntropyIntervalMs, pauseMs: 0 },
     filling: copies,
