@@ -37,6 +37,16 @@ const FORMS = [
   ...['DUMP K', 'DUMP K', 'DBSIZE', 'KEYS k[1-5]'],
 ];
 
+/** KEYS and HSCAN promise no order. */
+function comparable(line, reply) {
+  if (!Array.isArray(reply) || !/^(KEYS|HSCAN)/.test(line)) return textOf(reply);
+  if (line.startsWith('KEYS')) return reply.map(textOf).sort();
+  const [cursor, pairs] = reply;
+  return `${cursor} ${range(pairs.length / 2)
+    .map((i) => `${pairs[2 * i]}=${pairs[2 * i + 1]}`)
+    .sort()}`;
+}
+
 test('random transactions have the replies of one shard', async () => {
   const { pipeline, say } = await start({ shards: 3, nodes: 1, n: 1, r: 1, w: 1 });
   expect(await say('KVD.DATABASE', 'SET', '2', 'CONSISTENT')).toSatisfy(isOk);
@@ -51,7 +61,7 @@ test('random transactions have the replies of one shard', async () => {
     const repliesIn = async (database) => {
       const replies = (await pipeline([['SELECT', database], ...multi(...lines)])).at(-1);
       expect(replies).toSatisfy(Array.isArray);
-      return replies.map((reply, i) => (lines[i].startsWith('KEYS') ? reply.map(textOf).sort() : textOf(reply)));
+      return replies.map((reply, i) => comparable(lines[i], reply));
     };
     expect(await repliesIn('1'), `${round}: ${lines.map((line) => line.slice(0, 30))}`).toEqual(await repliesIn('2'));
   }
@@ -128,11 +138,11 @@ test('above its limit a transaction writes nothing, and a pipeline runs command 
   const names = range(220).map((i) => key(i % 2, i));
   await say('SET', 'large', 'v'.repeat(100_000));
   await pipeline(names.map((name) => ['COPY', 'large', name]));
-  expect([await say('EXISTS', ...names.slice(0, 180)), await say('DEL', ...names)]).toEqual([
-    180,
-    errorLike(/across shards can read at most 19 MB/),
-  ]);
-  expect(await pipeline(names.map((name) => ['DEL', name]))).toEqual(names.map(() => 1));
+  const changes = names.map((name) => ['SETRANGE', name, '0', 'w']);
+  const script = "for _, key in ipairs(KEYS) do redis.call('getdel', key) end";
+  expect(await say('EVAL', script, '220', ...names)).toEqual(errorLike(/across shards can read at most/));
+  expect(await pipeline(changes)).toEqual(names.map(() => 100_000));
+  expect([await say('EXISTS', ...names), await say('DEL', ...names)]).toEqual([220, 220]);
 });
 
 test('a freeze delays only writes, and its end tells whether it has lasted', async () => {
