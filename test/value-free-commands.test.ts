@@ -11,6 +11,7 @@ import { connectIn } from './inline-client.ts';
 import { SizedCache } from '../packages/node/src/runtime/sized-cache.ts';
 import { CommandGenerator } from './integration/support/command-generator.ts';
 import { sized } from './size.ts';
+import { ElementCache } from '../packages/node/src/always-writable/replica/collections/element-cache.ts';
 
 const BYTES = 60_000;
 const VALUE = 'v'.repeat(BYTES);
@@ -93,6 +94,7 @@ const ELEMENT_CASES = [
   ['HEXISTS {e}h bb', ':0'],
   ['HSTRLEN {e}h c', `:${BYTES}`],
   ['HKEYS {e}h', '*5 a b c d e'],
+  [`EVAL "redis.call('HEXISTS',KEYS[1],'b') return #redis.call('HKEYS',KEYS[1])" 1 {e}h`, ':5'],
   ['HSCAN {e}h 0 NOVALUES', '*2 0 *5 a b c d e'],
   ['HRANDFIELD {e}h', /^[a-e]$/],
   ['HRANDFIELD {e}h 9', '*5 a b c d e'],
@@ -128,6 +130,16 @@ test.each([0, 1, 2])('commands that need no value leave large elements unread in
   for (const [line, reply] of ELEMENT_CASES)
     expect.soft(await valuesTouchedBy(async () => expect(await send(line), line).toMatch(reply)), line).toBe(0);
   expect((await send('HMGET {e}h a b c d')) === `*4 ${VALUE} small $-1 ${VALUE}`).toBe(true);
+});
+
+test('a small hash is still cached after HKEYS has passed over its large value', async () => {
+  const send = connectIn(world, 0);
+  await send(`HSET medium a ${'v'.repeat(8000)}`);
+  await onAllEngines((engine) => engine.flush());
+  for (const line of ['HKEYS medium', 'HVALS medium']) await send(line);
+  using cached = vi.spyOn(ElementCache.prototype, 'get');
+  await send('HVALS medium');
+  expect(cached.mock.results[0].value.length).toBeGreaterThan(8000);
 });
 
 test('all kinds of database give the same replies on large elements', async () => {

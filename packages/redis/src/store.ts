@@ -290,6 +290,8 @@ export interface Stream extends StreamEntries {
   add(id: StreamId, fields: readonly Buffer[]): void;
   /** Removes the entries with these distinct IDs, raises `maxDeletedId`, and returns their number. */
   delete(ids: readonly StreamId[]): number;
+  /** Called before the first change of a command that trims: until then, a long search can pause for other clients. */
+  prepareTrim?(maxLength: number): void;
   /** Counts the first entries below `minId`, up to `most`. Removes `round(count)` of them, and returns that number. */
   trim(most: number, minId: StreamId | undefined, round: (count: number) => number): number;
   setTotals(totals: Totals): void;

@@ -49,9 +49,7 @@ export const xadd: Run = (store, args) => {
     throw new Refused('ERR The ID specified in XADD must be greater than 0-0');
   const stream = store.collection(args[1] as Buffer, 'stream');
   if (!stream.exists && !mayCreate) return null;
-  // Until the first change, a long scan over trimmed entries can pause for other clients. This removes nothing.
-  if (trim !== undefined && !stream.limits.seeksQuickly && stream.length >= trim.maxLength)
-    stream.trim(1, undefined, () => 0);
+  if (trim !== undefined) stream.prepareTrim?.(trim.maxLength);
   const id = newId(stream, wanted);
   stream.add(id, fields);
   if (trim !== undefined) trimStream(stream, trim);

@@ -52,7 +52,7 @@ export class ElementCache {
     const parts = [String.fromCharCode(code)];
     let bytes = 0;
     for (const [name, payload] of elements) {
-      if (payload === undefined) return this.#giveUp(keyAddress, known);
+      if (payload === undefined) return undefined;
       bytes += LENGTHS_BYTES + name.length + payload.length;
       if (bytes > SMALL_COLLECTION.bytes) return this.#giveUp(keyAddress, known);
       parts.push(pack(textOf(name), payload));

@@ -20,7 +20,15 @@ import type { PositionIndex } from '../collections/position-index.ts';
 import { isShown } from '../collections/element-types.ts';
 import type { ExpiredFields } from '../collections/expired-fields.ts';
 import { cachedScores, storedByName, storedByScore, cachedStrings } from './stored-elements.ts';
-import { type Sorted, sortKeyOf, type StoredElement, type Touched, TouchedOrder } from './touched-order.ts';
+import {
+  type Sorted,
+  sortKeyOf,
+  type StoredElement,
+  type Touched,
+  TouchedOrder,
+  bytesOrOmitted,
+  OMITTED,
+} from './touched-order.ts';
 import { blindPut, DELETE_HELD, subkeyOf, type TouchedKey } from './touched-record.ts';
 import { GATHERED_MAX, LARGE, REMOVED, StillCounting } from './transaction-limits.ts';
 import type { TransactionScope } from './transaction-scope.ts';
@@ -300,29 +308,36 @@ export class StoredCollection implements Collection {
     const own = reverse ? order.within(range) : order.within(range).reverse();
     const isNext = (stored: Buffer): boolean =>
       own.length > 0 && Buffer.compare(sortKeyOf(own.at(-1) as Sorted), stored) !== (reverse ? -1 : 1);
+    const shown = (item: Sorted): Sorted => (range.omitsValues ? item : this.#withValue(item));
     let isAtEnd = (reverse ? range.until : range.from) === undefined;
     const rest = reverse ? { ...range, until: untouched.until } : { ...range, from: untouched.from };
     for (const each of this.#stored(kind, isAtEnd ? rest : range)) {
       const sortKey = sortKeyOf(each);
       if (isAtEnd && reverse) untouched.until = after(sortKey);
       else if (isAtEnd) untouched.from = sortKey;
-      while (isNext(sortKey)) yield own.pop() as Sorted;
+      while (isNext(sortKey)) yield shown(own.pop() as Sorted);
       const touched = elements.get(subkeyOf(this.code, 'member' in each ? each.member : each.name));
       // An element that is first looked at during the scan is not in `own`.
       if (touched !== undefined && touched.index < touchedCount) continue;
       isAtEnd = false;
       yield each;
     }
-    yield* own.reverse();
+    for (const item of own.reverse()) yield shown(item);
+  }
+
+  /** Reads the large value of an element that the transaction has only looked at. */
+  #withValue(item: Sorted): Sorted {
+    if ('member' in item || item.value !== OMITTED) return item;
+    const touched = this.key.elements.get(subkeyOf(this.code, item.name)) as Touched;
+    return { ...item, value: (this.key.valueIn(this.transaction.records.wholeRecord(touched)) as LiveValue).bytes };
   }
 
   #touchedOrder(kind: OrderKind): TouchedOrder {
     const { key } = this;
     const itemOf = (element: Touched, record: DottedRecord | undefined): Sorted | undefined => {
-      const whole = record === element.record ? this.transaction.records.wholeRecord(element) : record;
-      const value = this.#isOwn(element) ? key.valueIn(whole) : undefined;
+      const value = this.#isOwn(element) ? key.valueIn(record) : undefined;
       const name = element.address.subarray(key.address.length + 1);
-      if (kind === 'names') return value && { name, value: value.bytes, deadlines: value.deadlines };
+      if (kind === 'names') return value && { name, value: bytesOrOmitted(value), deadlines: value.deadlines };
       return value && memberAt(orderOfScore(scoreOf(value.bytes), name));
     };
     const id = kind === 'scores' ? BY_SCORE : this.code;

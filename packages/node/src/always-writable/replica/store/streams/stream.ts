@@ -127,6 +127,11 @@ export class StoredEntries extends StoredCollection implements StreamEntries {
     return deleted.length;
   }
 
+  /** Finding the first entry passes the tombstones of earlier trims. */
+  prepareTrim(maxLength: number): void {
+    if (this.length >= maxLength) for (const _ of this.#entryNames(ALL_IDS)) break;
+  }
+
   trim(most: number, minId: StreamId | undefined, round: (count: number) => number): number {
     if (minId === undefined) this.transaction.mayChange(most * REMOVED);
     const names: Buffer[] = [];
