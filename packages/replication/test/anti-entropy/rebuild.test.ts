@@ -24,6 +24,7 @@ function threeSlots(deps: Partial<AntiEntropyDependencies>) {
     deps: {
       out,
       nextStream: () => ++stream,
+      ringEpoch: () => 1,
       store: { merge: (_items: unknown, done: () => void) => done() },
       ...deps,
     },
