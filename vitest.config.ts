@@ -28,6 +28,7 @@ const SLOW = [
   'packages/node/test/always-writable/quorum/reads/scan-reader.test.ts',
   'packages/node/test/always-writable/replica/collection-copies.test.ts',
   'packages/ring/test/planner.test.ts',
+  'test/commands-across-shards.test.ts',
   'test/mutants/caught.test.ts',
   'test/simulation/checkers.test.ts',
   'test/simulation/scenarios/bystanders/counted-waits.test.ts',

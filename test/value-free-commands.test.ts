@@ -203,7 +203,7 @@ test('a key whose deadline is renewed all the time is seldom rewritten, and surv
 test('an MGET across shards fetches all large values in one round', async () => {
   const [send, keys] = [connectIn(world, 0), Array.from({ length: 12 }, (_, i) => `k${i}`)];
   await send('SELECT 2', ...keys.map((key) => `SET ${key} ${key.padEnd(9000, '.')}`));
-  using runs = vi.spyOn(Overlay.prototype, 'readAhead');
+  using runs = vi.spyOn(Overlay.prototype, 'plan');
   expect((await send(`MGET ${keys.join(' ')}`)).replaceAll('.', '')).toBe(`*12 ${keys.join(' ')}`);
   expect(runs.mock.calls.length).toBeLessThanOrEqual(2);
 });

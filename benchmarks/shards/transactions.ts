@@ -11,6 +11,7 @@ const ONE_SHARD = 2;
 const CLIENTS = 64;
 const ACCOUNTS = 100_000;
 const RUN_MS = 3000;
+const PIPELINED = 1000;
 const JOBS = 2000;
 const WARM_UP_ROUNDS = 2;
 const TRANSFER = "redis.call('decr', KEYS[1]) return redis.call('incr', KEYS[2])";
@@ -27,6 +28,23 @@ const pipeline: Operation = async (client) => {
   const replies = await client.pipeline(accounts(16).map((key) => ['set', key, 0])).exec();
   for (const [error] of replies ?? []) if (error !== null) throw error;
 };
+
+const checkAndSet: Operation = async (client) => {
+  const keys = accounts(5);
+  await client.watch(keys);
+  for (const key of keys.slice(0, 2)) await client.get(key);
+  await client.multi(keys.map((key) => ['incr', key])).exec();
+};
+
+/** Resolves to keys a second. */
+async function load([client]: readonly Redis[]): Promise<number> {
+  const startedMs = performance.now();
+  for (let from = 0; from < ACCOUNTS; from += PIPELINED) {
+    const commands = Array.from({ length: PIPELINED }, (_, i) => ['set', `loaded:${from + i}`, 'v'.repeat(100)]);
+    for (const [error] of (await client?.pipeline(commands).exec()) ?? []) if (error !== null) throw error;
+  }
+  return (1000 * ACCOUNTS) / (performance.now() - startedMs);
+}
 
 async function repeat(clients: readonly Redis[], operation: Operation): Promise<number> {
   const startedMs = performance.now();
@@ -63,7 +81,7 @@ async function runJobs(cluster: ShardedCluster, db: number): Promise<number> {
   return perSecond;
 }
 
-export function measureTransactions(rounds: number): Promise<string> {
+export function measureTransactions(rounds: number, wanted: RegExp): Promise<string> {
   return ShardedCluster.run(SHAPE, async (cluster) => {
     await cluster.client(0).call('KVD.DATABASE', 'SET', ONE_SHARD, 'CONSISTENT');
     const connect = (database: number): Redis[] =>
@@ -77,12 +95,14 @@ export function measureTransactions(rounds: number): Promise<string> {
     const pairs: Record<string, readonly [Run, Run]> = {
       'transfers, 100 000 accounts': beside(single, (client) => client.eval(TRANSFER, 2, ...accounts(2))),
       'transfers, 10 accounts': beside(single, (client) => client.eval(TRANSFER, 2, ...accounts(2, 10))),
+      'WATCH, two reads and a MULTI on five keys': beside(single, checkAndSet),
+      'one connection loads 100 000 keys': [() => load(sharded), () => load(single)],
       'MGET of ten keys': beside(single, (client) => client.mget(accounts(10))),
       'pipelines of 16 SET, beside ORDERED OFF': beside(unordered, pipeline),
       'BullMQ jobs with a hash tag': [() => runJobs(cluster, DATABASE), () => runJobs(cluster, ONE_SHARD)],
     };
     const rows: string[][] = [];
-    for (const [name, [own, peer]] of Object.entries(pairs)) {
+    for (const [name, [own, peer]] of Object.entries(pairs).filter(([name]) => wanted.test(name))) {
       const all: (readonly [number, number])[] = [];
       while (all.length < WARM_UP_ROUNDS + rounds) all.push([await own(), await peer()]);
       const of = (figure: (pair: readonly [number, number]) => number): number =>

@@ -6,6 +6,8 @@ import type { TestMutant } from './ring-mutants.ts';
 const SRC = 'packages/node/src/consistent';
 const test = 'test/simulation/scenarios/consistent/safety.test.ts';
 const shardsTest = 'test/simulation/scenarios/consistent/shards.test.ts';
+const shortcutsTest = 'test/simulation/scenarios/consistent/shortcuts.test.ts';
+const commandsTest = 'test/commands-across-shards.test.ts';
 const commitTest = 'test/simulation/scenarios/consistent/two-phase-commit.test.ts';
 
 function editsOf(raftMutant: string): readonly Edit[] {
@@ -184,5 +186,102 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
     edits: [{ file: `${SRC}/transactions/decisions.ts`, find: '--left === 0', replace: '--left >= 0' }],
     test: commitTest,
     only: 'decision stays',
+  },
+  {
+    name: 'shards-reads-not-validated',
+    bug: 'SHARDS: a read of several nodes overlooks a write between its rounds',
+    edits: [{ file: `${SRC}/leader/executor.ts`, find: 'this.#context.versions?.committed(store.keys);', replace: '' }],
+    test: shortcutsTest,
+    only: 'second of two',
+  },
+  {
+    name: 'shards-reads-pass-lock',
+    bug: 'SHARDS: a read overlooks a lock that was taken between its rounds',
+    edits: [
+      {
+        file: `${SRC}/transactions/participant.ts`,
+        find: 'if (!part.isShared) this.#inv',
+        replace: 'if (false) this.#inv',
+      },
+    ],
+    test: shortcutsTest,
+    only: 'only one shard',
+  },
+  {
+    name: 'shards-reads-two-times',
+    bug: 'SHARDS: a read shows a key that has expired by its time',
+    edits: [{ file: `${SRC}/reads/read-client.ts`, find: 'validUntilMs <= nowMs', replace: 'false' }],
+    test: shortcutsTest,
+    only: 'expire together',
+  },
+  {
+    name: 'shards-reads-uncommitted',
+    bug: 'SHARDS: an optimistic read does not wait for the commit',
+    edits: [{ file: `${SRC}/reads/read-server.ts`, find: 'reader.leader.whenCommitted(count);', replace: 'count();' }],
+    test: shortcutsTest,
+    only: 'uncommitted',
+  },
+  {
+    name: 'shards-reads-any-term',
+    bug: "SHARDS: a node's confirmation ignores the term of a shard",
+    edits: [{ file: `${SRC}/group/member.ts`, find: 'term === this.term && ', replace: '' }],
+    test: shortcutsTest,
+    only: 'deposed in one',
+  },
+  {
+    name: 'shards-whole-lock-waits',
+    bug: 'SHARDS: DBSIZE waits while it holds the other shards',
+    edits: [{ file: `${SRC}/transactions/participant.ts`, find: '!isWhole || endsSoon', replace: 'true' }],
+    test: shortcutsTest,
+    only: 'holds no shard',
+  },
+  {
+    name: 'shards-cut-passed',
+    bug: 'SHARDS: a replica applies later writes during its checkpoint',
+    edits: [
+      { file: `${SRC}/log/log-store.ts`, find: 'this.#awaitsFlush || this.isAtCut', replace: 'this.#awaitsFlush' },
+    ],
+    test: shortcutsTest,
+    only: 'writes go on',
+  },
+  {
+    name: 'shards-fetch-missed-run-counts',
+    bug: 'SHARDS: a run counts although it has missed a page',
+    edits: [{ file: `${SRC}/transactions/overlay.ts`, find: ' || this.#pages?.hasMissed === true', replace: '' }],
+    test: commandsTest,
+    only: 'of 100 el',
+  },
+  {
+    name: 'shards-fetch-stand-in-counts',
+    bug: 'SHARDS: a stand-in takes the place of its key for good',
+    edits: [
+      {
+        file: `${SRC}/transactions/overlay.ts`,
+        find: 'this.needKey(bufferOf(key));',
+        replace: 'if (!this.#standIns?.recordFor(key, String(this.command))) this.needKey(bufferOf(key));',
+      },
+    ],
+    test: commandsTest,
+    only: 'undeclared',
+  },
+  {
+    name: 'shards-fetch-heads-for-values',
+    bug: 'SHARDS: a command that needs values gets only heads',
+    edits: [{ file: `${SRC}/transactions/coordinator.ts`, find: "needsValues ? 'key' : 'head'", replace: "'head'" }],
+    test: commandsTest,
+    only: 'of 100 el',
+  },
+  {
+    name: 'shards-grant-changes-cache',
+    bug: "SHARDS: a coordinator changes a record in the cache of its own node's leader",
+    edits: [
+      {
+        file: `${SRC}/transactions/overlay.ts`,
+        find: 'record = { ...record, objectId: obj',
+        replace: 'record = { ...record, objectId: record.objectId = obj',
+      },
+    ],
+    test: commandsTest,
+    only: 'of 100 el',
   },
 ];

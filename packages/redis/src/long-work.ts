@@ -49,3 +49,6 @@ export function* gathered<Item>(limits: Limits, items: Iterable<Item | undefined
 export function totalSize(collections: readonly Collection[]): number {
   return collections.reduce((sum, { size }) => sum + size, 0);
 }
+
+/** The range of a command that reads every element. */
+export const WHOLE: { readonly expected: number } = { expected: Infinity };

@@ -73,6 +73,10 @@ export interface Limits {
   mayChange(count: number): void;
   /** A random integer in [0, count). */
   draw(count: number): number;
+  /** Checks a number of elements before they are read for `gather`. */
+  mayGather?(count: number): void;
+  /** Runs calls of `Members.expect` for elements that may turn out to be needless. */
+  guess?(expect: () => void): void;
   /** Counts visited elements. */
   passes(count: number): void;
   /** Collects the items in memory. */
@@ -175,6 +179,8 @@ export interface Range<Edge = Uint8Array> {
   readonly reverse?: boolean;
   /** The caller needs only names, so large values may be empty. */
   readonly omitsValues?: boolean;
+  /** How many elements the caller will read, if there are enough. A remote storage fetches them together. */
+  readonly expected?: number | undefined;
 }
 
 /** Yields after each small step, and returns the client's next cursor with the elements of one page. */
@@ -186,6 +192,11 @@ export interface Members<Value = Uint8Array | number> extends Collection {
   readonly hasRanks: boolean;
   has(name: Buffer): boolean;
   members(range?: Range): Iterable<Element<Value>>;
+  /**
+   * Tells a remote storage that all elements will be read, or those with the names of `among`. If it returns false, the
+   * command runs again once they are fetched.
+   */
+  expect?(among?: Members): boolean;
   memberAt(rank: number): Element<Value> | undefined;
   /** Set if the storage can find a name without reading its value. */
   nameAt?(rank: number): Buffer | undefined;
@@ -261,7 +272,7 @@ export interface Entry {
   readonly fields: readonly Buffer[];
 }
 
-export interface IdRange {
+export interface IdRange extends Pick<Range, 'expected'> {
   /** Both are inclusive. */
   readonly first: StreamId;
   readonly last: StreamId;

@@ -28,12 +28,13 @@ export function firstSlotOfShard(shard: number, shards: number): number {
   return Math.ceil((shard * SLOT_COUNT) / shards);
 }
 
-/** For each shard the ids of its voters, with the leader first. */
+/** For each shard the ids of its voters, with the leader first, and second the one that leads while that is down. */
 export function placeShards(members: readonly Member[], options: ShardOptions): readonly (readonly string[])[] {
   const placement = new Placement(members, options);
   while (placement.moveReplica());
   placement.chooseLeaders();
   while (placement.moveLeaders());
+  placement.chooseDeputies();
   return placement.rows.map((row) => row.map((member) => (members[member] as Member).id));
 }
 
@@ -83,6 +84,20 @@ class Placement {
     return this.#takers(this.rows.flatMap((row) => row.slice(0, 1))).some(
       (takers, from) => takers.length > 0 && passLeadership(led, from, takers),
     );
+  }
+
+  /** Gives each shard of a leader to the voter that would then lead the least for its weight. */
+  chooseDeputies(): void {
+    const led = Map.groupBy(this.rows, (row) => row[0] as number);
+    for (const rows of led.values()) {
+      const counts = this.#weights.map((_, member) => led.get(member)?.length ?? 0);
+      const load = (member: number): number => ((counts[member] as number) + 0.5) / (this.#weights[member] as number);
+      for (const row of rows) {
+        row.push(...row.splice(1).sort((a, b) => load(a) - load(b)));
+        const [, deputy] = row;
+        if (deputy !== undefined) counts[deputy] = (counts[deputy] as number) + 1;
+      }
+    }
   }
 
   /** For each member, those that have a better claim to one of its seats, by the method of Sainte-Laguë. */

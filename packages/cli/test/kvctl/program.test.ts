@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { runProgram } from '../../src/command-line.ts';
-import { progressLine } from '../../src/kvctl/commands/cluster.ts';
+import { progressLine, shardsLine } from '../../src/kvctl/commands/cluster.ts';
 import { createKvctlProgram } from '../../src/kvctl/program.ts';
 import { FakeTerminal } from '../fake-terminal.ts';
 import { bulk, startRespServer } from './resp-server.ts';
@@ -338,4 +338,9 @@ test('get prints what a collection holds, a line for each part', async () => {
   };
   expect(await run(sorted, 'get', 'k')).toMatchObject({ exitCode: 0, output: ['a  1.5'] });
   expect(await run(sorted, 'get', 'k', '--raw')).toMatchObject({ exitCode: 1, output: [] });
+});
+
+test('the progress of shards has a bar, and a time once one has moved', () => {
+  expect(shardsLine({ moved: 0, all: 12, elapsedMs: 500 })).toMatch(/^░{30} 0 %, 12 shards are still to move$/);
+  expect(shardsLine({ moved: 4, all: 12, elapsedMs: 5000 })).toMatch(/^█{10}░{20} 33 %, 8 shards .*, about 10 s left$/);
 });

@@ -16,6 +16,7 @@ import type { ShardRoute } from './pending.ts';
 import type { LedSizes } from './leader/led-sizes.ts';
 import type { Watches } from './leader/watches.ts';
 import type { Body } from './protocol.ts';
+import type { KeyVersions } from './reads/key-versions.ts';
 import type { PagedStore } from './store/paged-store.ts';
 
 /** Durations are counted in ticks, so that a pause of this node is not taken for the silence of another. */
@@ -50,6 +51,8 @@ export interface LeaderCommands {
   runInSteps(store: PagedStore, execution: Execution): Generator<undefined, List<Buffer>>;
   /** The keys that the command names. */
   keysOf(command: Command): readonly Buffer[];
+  /** Whether the command uses only the types and deadlines of the keys that it names. */
+  ignoresValues(command: Command): boolean;
   /** Undefined unless the command is a valid KEYS. */
   patternOfKeys(command: Command): Buffer | undefined;
   /** Whether the command is meant for all keys of only this shard. */
@@ -125,6 +128,8 @@ export interface GroupContext extends DatabaseContext {
   readonly wanted: (leader?: string, ring?: Ring) => readonly string[];
   readonly sizes: LedSizes;
   readonly watches: Watches;
+  /** Set if the database has several shards. */
+  readonly versions: KeyVersions | undefined;
   readonly totals: TransactionTotals;
   readonly forwarderOf: (shard: number) => ShardRoute;
   /** Shards move a few at a time. */

@@ -9,7 +9,8 @@ import {
 } from '@kvd/replication/internal';
 import { ARGUMENT_OVERHEAD_BYTES, type Command, type RespProtocol } from '@kvd/redis';
 import { BUFFER, COMMAND, type List, PackedList } from '../requests/packed-list.ts';
-import { STEP, type Step } from './transactions/steps.ts';
+import { type Grant, STEP, type Step } from './transactions/steps.ts';
+import { READS_BODIES, type ReadsBody, type ReadRequest } from './reads/messages.ts';
 
 const { byte, flag, list, nodeId, number, optional, structure, text, variants, word } = fields;
 
@@ -21,7 +22,10 @@ export const WATCHED_LOCKS_VERSION = 7;
 export const LEADER_TIME_VERSION = 7;
 /** The first version in which a blocked client's next attempt may have several keys. */
 export const WHOLE_ATTEMPTS_VERSION = 7;
-/** The first version with changes that enter the log ahead of their batch, with splices, and with the step `list`. */
+/**
+ * The first version with changes that enter the log ahead of their batch, splices, optimistic reads, the steps `list` and
+ * `cut`, and the reads `head` and `outline`.
+ */
 export const STEPS_VERSION = 7;
 
 export interface Transaction {
@@ -70,6 +74,8 @@ export interface Result {
    */
   readonly status: 'ok' | 'changed' | 'aborted' | 'partial' | 'trace';
   readonly replies: List<Buffer>;
+  /** Within one node, this takes the place of the encoded answer to a lock. */
+  readonly grant?: Grant;
 }
 
 export const CHANGED: Result = { status: 'changed', replies: [] };
@@ -172,6 +178,7 @@ export interface RaftBody {
 
 export type Body =
   | RaftBody
+  | ReadsBody
   | Requests
   | OpenRequests
   | Answers
@@ -201,7 +208,7 @@ const STEP_BYTES_PER_COST = 1024;
 const protocol = byte as fields.Field<RespProtocol>;
 const { member, message } = raftFields;
 
-export const RESULT = structure<Result>({
+export const RESULT = structure<Omit<Result, 'grant'>>({
   status: word(['ok', 'changed', 'aborted', 'partial', 'trace']),
   replies: PackedList.field(BUFFER),
 });
@@ -264,6 +271,7 @@ export const ENVELOPE = structure<Envelope>({
     'disk-full': {},
     'host-heartbeat': { led: BUFFER },
     wake: {},
+    ...READS_BODIES,
   }),
 });
 
@@ -312,9 +320,17 @@ export function costOfRequest(request: Request): number {
 export function sizeHintOf(body: Body): number {
   if (body.type === 'raft' && body.message.body.type === 'append')
     return body.message.body.entries.reduce((sum, entry) => sum + entryBytes(entry), 256);
+  if (body.type === 'read-answers')
+    return body.answers.reduce((sum, { replies = [] }) => sum + 32 + bytesOfAll(replies), 64);
+  if (body.type === 'reads') return body.requests.reduce((sum, request) => sum + bytesOfReads(request), 64);
   if (body.type === 'requests')
     return body.requests.reduce((sum, { request }) => sum + bytesOfRequest(request, 4), 256);
   return body.type === 'answers' ? body.answers.reduce((sum, { replyBytes = 0 }) => sum + 8 + replyBytes, 256) : 256;
+}
+
+function bytesOfReads(request: ReadRequest): number {
+  if (request.kind === 'validate') return 32 + 3 * request.readSet.buckets.length;
+  return request.reads.reduce((sum, { command }) => sum + bytesOfAll(command), 16);
 }
 
 export function bytesOfCommands(commands: List<Command>, overheadBytes = 8): number {

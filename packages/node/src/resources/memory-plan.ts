@@ -11,6 +11,8 @@ const BYTES_PER_CHANGE = 4096;
 const VALUES_IN_MEMORY = 5;
 /** A leader holds the arguments of a command beside its changes and its own clients' requests. */
 const BYTES_PER_ARGUMENT = 1280;
+/** A shard's part of a transaction travels in one message. */
+const PREPARED_BYTES_MAX = 240 * MEBIBYTE;
 /** The most bytes of hints that wait for the engine. It does not depend on the budget. */
 export const WAITING_HINTS_BYTES = 64 * MEBIBYTE;
 
@@ -30,7 +32,7 @@ export interface MemoryPlan extends MemoryShares, MemorySettings {
   readonly assuredReceiptBytes: number;
   /** The limit on one command of a consistent database. */
   readonly leaderArguments: number;
-  /** What a transaction across shards may read, and what it may change. */
+  /** The pages that a transaction across shards may read, and what it may change. */
   readonly acrossShardsBytes: number;
   /** The next two are in the heap, for the collections of always-writable databases. */
   readonly summariesBytes: number;
@@ -51,6 +53,7 @@ export function memoryPlan({ maxMemoryBytes, maxValueBytes }: MemorySettings): M
   if (latest !== undefined && latest.maxMemoryBytes === maxMemoryBytes && latest.maxValueBytes === maxValueBytes)
     return latest;
   const shares = memoryShares(maxMemoryBytes);
+  const { transactionBytes } = consistentShares(maxMemoryBytes, 1);
   // A refused write searches all summaries, so their number is bounded.
   const collectionShare = MEBIBYTE * Math.max(1, Math.min(6, maxMemoryBytes / (128 * MEBIBYTE) - 2));
   latest = {
@@ -61,7 +64,7 @@ export function memoryPlan({ maxMemoryBytes, maxValueBytes }: MemorySettings): M
     assuredWrittenBytes: Math.max(maxMemoryBytes / 16, 2 * maxValueBytes) + MEBIBYTE,
     assuredReceiptBytes: Math.max(maxMemoryBytes / 16, maxValueBytes + MEBIBYTE),
     leaderArguments: Math.floor(maxMemoryBytes / BYTES_PER_ARGUMENT),
-    acrossShardsBytes: Math.floor(consistentShares(maxMemoryBytes, 1).transactionBytes / 5),
+    acrossShardsBytes: Math.floor(Math.max(transactionBytes / 5, Math.min(transactionBytes / 2, PREPARED_BYTES_MAX))),
     summariesBytes: 9 * collectionShare,
     elementsBytes: 4 * collectionShare,
     trackingBytes: maxMemoryBytes / 8,

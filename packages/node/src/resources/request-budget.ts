@@ -99,6 +99,10 @@ export class RequestBudget {
     this.#limits = limits;
   }
 
+  get keptDataBytes(): number {
+    return this.keptBytes - this.#keptAsOverhead;
+  }
+
   /** Counts memory that is needed until the request ends; a negative number gives some back. */
   keep(bytes: number): void {
     this.keptBytes += bytes;
@@ -132,6 +136,11 @@ export class RequestBudget {
     this.work(bytes);
   }
 
+  /** Throws if so much could not be borrowed. */
+  checkSpare(bytes: number): void {
+    this.#checkMemory(bytes);
+  }
+
   endCommand(): void {
     this.#commandBytes = 0;
   }
@@ -158,9 +167,9 @@ export class RequestBudget {
     this.#limits.keepAlive?.();
   }
 
-  #checkMemory(): void {
+  #checkMemory(moreBytes = 0): void {
     const { memoryBytes, onLarge } = this.#limits;
-    const dataBytes = this.keptBytes - this.#keptAsOverhead + this.#commandBytes;
+    const dataBytes = this.keptDataBytes + this.#commandBytes + moreBytes;
     const bytes = dataBytes + this.#overheadBytes;
     if (dataBytes <= memoryBytes && this.#overheadBytes <= memoryBytes)
       return bytes > SMALL_REQUEST_BYTES ? onLarge?.(bytes) : undefined;

@@ -42,7 +42,7 @@ export function collectionSpecs<Type extends 'hash' | 'set' | 'zset' | 'list'>(t
       const strings = store.isLoneRead ? collection.strings(parts) : undefined;
       if (strings !== undefined && !(type === 'set' && strings.every(mayBeInteger))) return bulksOf(shape, strings);
       const items = (): Iterable<Element> =>
-        inCompactOrder(collection, collection.members({ omitsValues: parts === 'names' }));
+        inCompactOrder(collection, collection.members({ omitsValues: parts === 'names', expected: Infinity }));
       return inSlices(collection, { shape, reply: REPLIES[parts], items, count: collection.certainSize });
     });
 

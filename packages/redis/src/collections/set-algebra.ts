@@ -18,11 +18,17 @@ export function bySize(left: Members, right: Members): number {
   return left.size - right.size;
 }
 
-/** Yields each member that is in all sets, as each set has it, or else undefined. The smallest set should be first. */
-export function* intersection([first, ...others]: readonly Members[]): Generator<readonly Member[] | undefined> {
+/**
+ * Yields each member that is in all sets, as each set has it, or else undefined.
+ * The smallest set should be first. The caller stops after `limit` members.
+ */
+export function* intersection(
+  [first, ...others]: readonly Members[],
+  limit: number = Infinity,
+): Generator<readonly Member[] | undefined> {
   if (first === undefined) return;
   using finders = new Finders(first, others);
-  for (const member of finders.members()) {
+  for (const member of finders.members(limit)) {
     const found = [member];
     while (found.length <= others.length) {
       const other = finders.find(found.length - 1, member.name);
@@ -68,7 +74,14 @@ class Finders implements Disposable {
     this.#others = others;
   }
 
-  *members(): Generator<Member> {
+  *members(limit = Infinity): Generator<Member> {
+    const first = this.#first;
+    const expectAll = (): boolean =>
+      [first, ...this.#others]
+        .map((set) => set.expect?.(this.#isProbed(set) ? first : undefined) ?? true)
+        .every(Boolean);
+    if (limit < first.size) first.limits.guess?.(expectAll);
+    else if (!expectAll()) return;
     for (const member of this.#first.members()) {
       this.#count(1);
       yield member;
@@ -77,7 +90,7 @@ class Finders implements Disposable {
 
   find(index: number, name: Buffer): Member | undefined {
     const set = this.#others[index] as Members;
-    if (set.size > PASSED_FOR_ONE * this.#first.size) {
+    if (this.#isProbed(set)) {
       this.#count(PASSED_FOR_ONE);
       const [found] = set.members({ from: name, until: after(name) });
       return found;
@@ -89,6 +102,10 @@ class Finders implements Disposable {
       walk.current = walk.elements.next().value;
     }
     return walk.current?.name.equals(name) ? walk.current : undefined;
+  }
+
+  #isProbed({ size }: Members): boolean {
+    return size > PASSED_FOR_ONE * this.#first.size;
   }
 
   #begin(index: number): Walk {

@@ -204,7 +204,7 @@ function* search(set: SortedSet, wanted: Search): Rest<readonly Found[]> {
   return count === undefined ? found : found.slice(0, count);
 }
 
-function* placesWithin(set: SortedSet, { middle, widthM, heightM, isRound }: Search): Generator<Found> {
+function* placesWithin(set: SortedSet, { middle, widthM, heightM, isRound, isAny }: Search): Generator<Found> {
   const isWithin = (place: Place): boolean => {
     if (isRound) return distanceM(middle, place) <= widthM / 2;
     const aside = distanceM({ ...place, longitude: middle.longitude }, place);
@@ -212,7 +212,7 @@ function* placesWithin(set: SortedSet, { middle, widthM, heightM, isRound }: Sea
   };
   for (const [from, until] of rangesAround(middle, widthM, heightM)) {
     const range = { from: { score: from, member: NOTHING }, until: { score: until, member: NOTHING } };
-    for (const member of set.byScore(range)) {
+    for (const member of set.byScore({ ...range, expected: isAny ? undefined : Infinity })) {
       const place = placeOfScore(member.score);
       if (isWithin(place)) yield { ...member, place, distance: distanceM(middle, place) };
     }

@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { NO_SUCH_KEY, Refused, SYNTAX, WRONG_TYPE } from '../errors.ts';
 import { NOTHING, OK, type RespValue } from '../resp/value.ts';
 import { type DataCommand, type Run, runFamily } from '../command.ts';
-import { atOnce, gathered, inStepsIfLong } from '../long-work.ts';
+import { atOnce, gathered, inStepsIfLong, WHOLE } from '../long-work.ts';
 import type { Rest, Store } from '../store.ts';
 import { dump, restore } from './dump.ts';
 import { integerOf, isFloat, keysWithStore, optionName } from '../arguments/arguments.ts';
@@ -133,10 +133,13 @@ function* sorting(store: Store, args: readonly Buffer[]): Rest<RespValue> {
 }
 
 function* elementsOf(store: Store, key: Buffer, type: 'set' | 'zset' | 'list'): Rest<readonly Buffer[]> {
+  store.mayGather?.(store.collection(key, type).size);
   if (type === 'zset')
-    return (yield* gathered(store, store.collection(key, type).byScore())).map(({ member }) => Buffer.from(member));
+    return (yield* gathered(store, store.collection(key, type).byScore(WHOLE))).map(({ member }) =>
+      Buffer.from(member),
+    );
   if (type === 'set')
-    return (yield* gathered(store, store.collection(key, type).members())).map(({ name }) => Buffer.from(name));
+    return (yield* gathered(store, store.collection(key, type).members(WHOLE))).map(({ name }) => Buffer.from(name));
   return (yield* gathered(store, store.collection(key, type).values(0, Infinity))).map((value) => Buffer.from(value));
 }
 

@@ -2,7 +2,7 @@
 import { Refused, SYNTAX } from '../errors.ts';
 import { NOTHING, setOf } from '../resp/value.ts';
 import type { RespValue } from '../resp/value.ts';
-import { gathered, inSteps, inStepsIfLong, READS_PER_ITEM, totalSize } from '../long-work.ts';
+import { gathered, inSteps, inStepsIfLong, READS_PER_ITEM, totalSize, WHOLE } from '../long-work.ts';
 import type { Members, Rest, Hash, Store } from '../store.ts';
 import { allAfterKey, COUNTED_KEYS, type DataCommand, type Lookup, type Run } from '../command.ts';
 import { collectionSpecs, oneByOne } from '../collections/collection-specs.ts';
@@ -64,8 +64,9 @@ type Combine = (sets: readonly Members[]) => Iterable<Buffer | undefined>;
 
 function* unionOf(sets: readonly Members[]): Generator<Buffer | undefined> {
   const isFirst = firstsOf();
+  sets[0]?.limits.mayGather?.(totalSize(sets));
   for (const set of sets) {
-    const gathering = gathered(set.limits, set.members());
+    const gathering = gathered(set.limits, set.members(WHOLE));
     let step = gathering.next();
     for (; !step.done; step = gathering.next()) yield undefined;
     for (const { name } of step.value) yield isFirst(name) ? name : undefined;
@@ -141,7 +142,7 @@ export function readCardinality(args: readonly Buffer[]): { readonly keys: reado
 
 const sintercard: Run = (store, args) => {
   const { keys, limit } = readCardinality(args);
-  return inStepsIfLong(store, countUpTo(intersectionOf(setsAt(store, keys)), limit));
+  return inStepsIfLong(store, countUpTo(intersection(setsAt(store, keys).toSorted(bySize), limit), limit));
 };
 
 const { adds, looksUp, readAll, reads, removeNamed, size, stores, takes } = collectionSpecs('set');

@@ -6,7 +6,7 @@ import { int64Of, lastCount, numberedKeys, optionName } from '../arguments/argum
 import { bySize, countUpTo, difference, intersection } from '../collections/set-algebra.ts';
 import { compareEdges, membersAndScores, readScore, storeMembers } from './scores.ts';
 import { collectionSpecs } from '../collections/collection-specs.ts';
-import { inStepsIfLong, gathered, inSteps, READS_PER_ITEM, totalSize } from '../long-work.ts';
+import { inStepsIfLong, gathered, inSteps, READS_PER_ITEM, totalSize, WHOLE } from '../long-work.ts';
 import type { RespValue } from '../resp/value.ts';
 
 interface Source {
@@ -34,8 +34,9 @@ function weighted({ weight }: Source, { value }: Member): number {
 
 const unionOf: Combine = function* (store, sources, add) {
   const all = new Map<string, Scored>();
+  store.mayGather?.(totalSize(sources.map(({ set }) => set)));
   for (const source of sources) {
-    for (const element of yield* gathered(store, source.set.members())) {
+    for (const element of yield* gathered(store, source.set.members(WHOLE))) {
       const name = element.name.toString('latin1');
       const [before, score] = [all.get(name), numberOr0(weighted(source, element))];
       all.set(name, { member: element.name, score: before === undefined ? score : add(before.score, score) });
@@ -120,7 +121,7 @@ function stored(how: Combine): Run {
 const zintercard: Run = (store, args) => {
   const sets = setsAt(store, args, 1);
   const limit = lastCount(args, 2 + sets.length, 'LIMIT') || Infinity;
-  return inStepsIfLong(store, countUpTo(intersection(sets.sort(bySize)), limit));
+  return inStepsIfLong(store, countUpTo(intersection(sets.sort(bySize), limit), limit));
 };
 
 const { reads, stores } = collectionSpecs('zset');

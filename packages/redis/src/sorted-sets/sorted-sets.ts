@@ -140,13 +140,15 @@ function membersIn(set: SortedSet, wanted: RangeWanted): Iterable<Scored> {
     if (end !== undefined) return end.slice(first);
     if (!reverse) return set.byRank(first, count);
     // In reverse order, only the members before the range are skipped one by one.
-    if (first < (set.limits.seeksQuickly ? count : PASSED_MAX)) return sliceOf(set.byScore({ reverse }), first, count);
+    if (first < (set.limits.seeksQuickly ? count : PASSED_MAX))
+      return sliceOf(set.byScore({ reverse, expected: first + count }), first, count);
     return [...set.byRank(set.exactSize - first - count, count)].reverse();
   }
   const range = between(set, wanted);
   const { offset, count } = limit ?? { offset: 0, count: -1 };
   if (range === 'none' || offset < 0) return [];
-  return sliceOf(set.byScore({ ...range, reverse }), offset, count < 0 ? Infinity : count);
+  const most = count < 0 ? Infinity : count;
+  return sliceOf(set.byScore({ ...range, reverse, expected: offset + most }), offset, most);
 }
 
 /** The range of the score order between two scores or names; 'none' if it is empty. */
@@ -267,7 +269,7 @@ function removeRange(name: string, by: RangeWanted['by']): DataCommand {
 
 function pop(set: SortedSet, reverse: boolean, most: number): readonly Scored[] {
   set.mayRemove(most);
-  const popped = set.limits.gather(sliceOf(set.byScore({ reverse }), 0, most));
+  const popped = set.limits.gather(sliceOf(set.byScore({ reverse, expected: most }), 0, most));
   set.removeAll(popped.map(({ member }) => member));
   return popped;
 }

@@ -112,7 +112,7 @@ export function ranges(reverse: boolean): Run {
     if (count <= 0) return NO_ARRAY;
     return inSlices(stream, {
       shape: 'array',
-      items: () => sliceOf(stream.entries(range, reverse), 0, count),
+      items: () => sliceOf(stream.entries({ ...range, expected: count }, reverse), 0, count),
       reply: (entry) => [replyOfEntry(entry)],
     });
   };

@@ -77,7 +77,9 @@ function plainReader(stream: Stream, position: Buffer, count: number): Reader {
   }
   const after = isSign(position, '$') ? ID_MAX : idOf(position);
   return () => {
-    const entries = stream.limits.gather(sliceOf(stream.entries({ first: after + 1n, last: ID_MAX }), 0, count));
+    const entries = stream.limits.gather(
+      sliceOf(stream.entries({ first: after + 1n, last: ID_MAX, expected: count }), 0, count),
+    );
     return entries.length === 0 ? undefined : entries.map(replyOfEntry);
   };
 }

@@ -79,7 +79,8 @@ test('a script finds its keys as it goes, and its deadlines and scans work', asy
     [31, 1],
     3,
   ]);
-  expect(textOf(await say('KVD.EXPLAIN', 'MGET', 'a', 'b'))).toContain('shards,4,1,attempts,1,rounds,2');
+  expect(textOf(await say('KVD.EXPLAIN', 'MGET', 'a', 'b'))).toContain('shards,4,1,attempts,1,rounds,1');
+  expect(textOf(await say('KVD.EXPLAIN', 'MSET', 'a', '1', 'b', '1'))).toContain('shards,4,1,attempts,1,rounds,2');
   await scenario.wait(6000);
   expect(cluster.up[0].databases.host(1).status.keys).toBe(2);
 });
@@ -133,16 +134,16 @@ test('clients that compete for two accounts all get on', async () => {
   await scenario.verify();
 });
 
-test('above its limit a transaction writes nothing, and a pipeline runs command by command', async () => {
+test('above its limit a transaction writes nothing, and a pipeline runs in parts', async () => {
   const { key, pipeline, say } = await start({ shards: 2, nodes: 1, n: 1, r: 1, w: 1 });
-  const names = range(220).map((i) => key(i % 2, i));
+  const names = range(520).map((i) => key(i % 2, i));
   await say('SET', 'large', 'v'.repeat(100_000));
   await pipeline(names.map((name) => ['COPY', 'large', name]));
-  const changes = names.map((name) => ['SETRANGE', name, '0', 'w']);
-  const script = "for _, key in ipairs(KEYS) do redis.call('getdel', key) end";
-  expect(await say('EVAL', script, '220', ...names)).toEqual(errorLike(/across shards can read at most/));
+  const changes = names.map((name) => ['BITOP', 'NOT', name, name]);
+  const script = "redis.call('del', KEYS[1]) redis.call('mget', unpack(KEYS))";
+  expect(await say('EVAL', script, '520', ...names)).toEqual(errorLike(/across shards can read at most/));
   expect(await pipeline(changes)).toEqual(names.map(() => 100_000));
-  expect([await say('EXISTS', ...names), await say('DEL', ...names)]).toEqual([220, 220]);
+  expect([await say('EXISTS', ...names), await say('DEL', ...names)]).toEqual([520, 520]);
 });
 
 test('a freeze delays only writes, and its end tells whether it has lasted', async () => {

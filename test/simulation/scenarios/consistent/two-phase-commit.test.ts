@@ -84,7 +84,9 @@ test('a shard that was only read confirms its leader', async () => {
   const { scenario, leaders, key, pipeline } = await startThree();
   let isHeld = true;
   scenario.drops = (delivery) => isHeld && delivery.shard === 2 && hasStep(delivery, 'lock');
-  const read = scenario.client(leaders[0], (link) => link.send([['MGET', key(0), key(1), key(2)]]));
+  const read = scenario.client(leaders[0], (link) =>
+    link.send([['MULTI'], ['MGET', key(0), key(1), key(2)], ['EXEC']]),
+  );
   await scenario.wait(50);
   scenario.kill(leaders[1]);
   expect(
@@ -97,7 +99,7 @@ test('a shard that was only read confirms its leader', async () => {
     ),
   ).toEqual([1, 1]);
   isHeld = false;
-  expect((await scenario.finish(read))[0].map(Number)).toEqual([0, 1, 1]);
+  expect((await scenario.finish(read))[2][0].map(Number)).toEqual([0, 1, 1]);
 });
 
 test('a late commit does not hit a later attempt', async () => {

@@ -7,6 +7,7 @@
  * What had left a member before its first checkpoint has arrived before any second one. A first checkpoint is kept only if
  * it has such data.
  */
+import { randomInt } from 'node:crypto';
 import { shown } from '../../byte-text.ts';
 import { formatAddress } from '../../address.ts';
 import { CliError } from '../../errors.ts';
@@ -18,7 +19,7 @@ import { missingShards, shardNames } from '../shards.ts';
 import { bytesOf, holdsAll, isValidFile, type Manifest, type StoredCheckpoint, type StoredFile } from './manifest.ts';
 import { checkMergeable, type MemberFailure, storeCompact } from './compact.ts';
 import { readOrigins } from './clusters.ts';
-import { whileFrozen } from './freeze.ts';
+import { whileFrozen, withRetries } from './one-moment.ts';
 import type { Cluster } from './mount/member-checkpoints.ts';
 import { StorageError } from './storage/object-storage.ts';
 import type { StoreWriter } from './store-writer.ts';
@@ -42,6 +43,7 @@ interface Begun extends Omit<StoredCheckpoint, 'files'> {
   readonly keys: number;
   /** The consistent databases. Each of their shards is taken from one voter. */
   readonly consistent?: readonly number[];
+  readonly hasCuts?: boolean;
   /** By database. */
   readonly shardCounts?: Readonly<Record<number, number>>;
 }
@@ -91,6 +93,7 @@ class Collection {
   readonly #failures: DatabaseFailure[] = [];
   /** Why a database may have only a part of some transactions. */
   readonly #unfrozen = new Map<number, string>();
+  #hasCuts = false;
 
   constructor(connections: MemberConnections, cluster: Cluster, writer: StoreWriter, options: CollectOptions) {
     this.#connections = connections;
@@ -103,6 +106,7 @@ class Collection {
     const first = await this.#onEach(begin);
     const second = await this.#onEach(begin);
     this.#checkCoverage(second);
+    this.#hasCuts = second.every(({ hasCuts }) => hasCuts);
     const { isCompact } = this.#options;
     if (isCompact) checkMergeable(second);
     await this.#checkMembers();
@@ -193,19 +197,21 @@ class Collection {
    * Asks the members in a fixed order, so that successive backups share most files. Each supplies all that it has of the
    * remaining shards. `shards` is empty if the database has only one.
    */
-  async #beginDatabase(database: number, shards: readonly number[]): Promise<readonly BegunDatabase[]> {
-    const [found, left] = [[] as BegunDatabase[], new Set(shards)];
+  async #findSuppliers<Supply extends { readonly shards?: readonly { readonly shard: number }[] | undefined }>(
+    database: number,
+    shards: readonly number[],
+    ask: (connection: Connection, shards: readonly string[]) => Promise<Supply>,
+  ): Promise<readonly (Supply & Pick<BegunDatabase, 'member' | 'database'>)[]> {
+    const [found, left] = [[] as (Supply & Pick<BegunDatabase, 'member' | 'database'>)[], new Set(shards)];
     for (const { id } of this.#cluster.members.filter(({ id }) => !this.#absent.has(id))) {
       if (this.#failures.some((each) => each.database === database && each.member === id && each.isUnreadable))
         continue;
-      const reply = await this.#connections.ask(id, (connection) =>
-        connection.command('KVD.BACKUP', 'DATABASE', ...[database, ...left].map(String)),
-      );
+      const reply = await this.#connections.ask(id, (connection) => ask(connection, Array.from(left, String)));
       if (reply instanceof CliError) {
         this.#failures.push({ database, member: id, why: reply.message });
         continue;
       }
-      const begun = { ...(parseJson(reply) as Begun), member: id, database };
+      const begun = { ...reply, member: id, database };
       found.push(begun);
       for (const { shard } of begun.shards ?? []) left.delete(shard);
       if (left.size === 0) break;
@@ -214,11 +220,40 @@ class Collection {
     return found;
   }
 
+  #beginDatabase(database: number, shards: readonly number[]): Promise<readonly BegunDatabase[]> {
+    return this.#findSuppliers(
+      database,
+      shards,
+      async (connection, left) =>
+        parseJson(await connection.command('KVD.BACKUP', 'DATABASE', `${database}`, ...left)) as Begun,
+    );
+  }
+
+  /** Throws CliError. */
+  async #beginAtCut(cutter: Connection, database: number, count: number): Promise<readonly BegunDatabase[]> {
+    const cut = [`${database}`, `${randomInt(2 ** 47)}`];
+    const suppliers = await this.#findSuppliers(database, missingShards(count, []), async (connection, left) => {
+      const shards = parseJson(await connection.command('KVD.BACKUP', 'EXPECT', ...cut, ...left)) as number[];
+      return { connection, shards: shards.map((shard) => ({ shard })) };
+    });
+    await cutter.command('KVD.BACKUP', 'CUT', ...cut);
+    return allEnded(
+      suppliers.map(async ({ connection, member }) => {
+        const begun = parseJson(await connection.command('KVD.BACKUP', 'COLLECT')) as Begun;
+        return { ...begun, member, database };
+      }),
+    );
+  }
+
   async #beginAtOneMoment(database: number, count: number): Promise<readonly BegunDatabase[]> {
     if (count === 1) return this.#beginDatabase(database, []);
     const beginAll = (): Promise<readonly BegunDatabase[]> => this.#beginDatabase(database, missingShards(count, []));
     const { id } = this.#cluster.members.find((each) => !this.#absent.has(each.id)) as MemberStatus;
-    const begun = await this.#connections.ask(id, (connection) => whileFrozen(connection, database, beginAll));
+    const begun = await this.#connections.ask(id, (connection) =>
+      withRetries(() =>
+        this.#hasCuts ? this.#beginAtCut(connection, database, count) : whileFrozen(connection, database, beginAll),
+      ),
+    );
     if (!(begun instanceof CliError)) return begun;
     this.#unfrozen.set(database, `its shards could not be copied at one moment (${begun.message})`);
     return this.#options.allowsIncomplete ? beginAll() : [];

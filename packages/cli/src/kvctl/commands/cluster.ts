@@ -296,11 +296,17 @@ async function watch(context: CommandContext, target: ConnectionTarget): Promise
   const { terminal, json } = context;
   const beganMs = Date.now();
   let first = 1;
+  let mostShards = 0;
   let told = '';
   for (;;) {
     const state = await clusterStateOf(context.connection);
     const change = state.change?.state === 'staged' ? undefined : state.change;
-    const parts = state.movingShards === undefined ? [] : [movingShardsLine(state.movingShards)];
+    const { movingShards = 0 } = state;
+    mostShards = Math.max(mostShards, movingShards);
+    const parts =
+      movingShards === 0
+        ? []
+        : [shardsLine({ moved: mostShards - movingShards, all: mostShards, elapsedMs: Date.now() - beganMs })];
     if (change === undefined && parts.length === 0) {
       if (told !== '' && !json) terminal.err(`done in ${Math.round((Date.now() - beganMs) / 1000)} s`);
       return printState(context, state);
@@ -329,16 +335,25 @@ interface Progress {
   readonly change: NonNullable<ClusterState['change']>;
 }
 
+function barOf(share: number): string {
+  const done = Math.round(share * BAR_WIDTH);
+  return `${'█'.repeat(done)}${'░'.repeat(BAR_WIDTH - done)} ${Math.floor(share * 100)} %`;
+}
+
+/** Here the progress counts the shards of consistent databases. */
+export function shardsLine({ moved, all, elapsedMs }: Pick<Progress, 'moved' | 'all' | 'elapsedMs'>): string {
+  const left = moved === 0 ? '' : `, about ${Math.ceil((elapsedMs * (all - moved)) / moved / 1000)} s left`;
+  return `${barOf(moved / all)}, ${movingShardsLine(all - moved)}${left}`;
+}
+
 export function progressLine({ moved, all, elapsedMs, change, transfer }: Progress): string {
   const share = moved / all;
-  const done = Math.round(share * BAR_WIDTH);
-  const bar = `${'█'.repeat(done)}${'░'.repeat(BAR_WIDTH - done)}`;
   // Slots count as moved only in large steps. Before the first, the receivers' own rate is the better estimate.
   const perSecond = share > 0.02 ? (1000 * moved) / elapsedMs : (transfer?.slotsPerSecond ?? 0);
   const left =
     perSecond > 0 ? `, ${Math.round(perSecond)} slots/s, about ${Math.ceil((all - moved) / perSecond)} s left` : '';
   const waits = change.waitsFor.length === 0 ? '' : `, waits for ${awaited(change)}`;
-  return `${bar} ${Math.floor(share * 100)} %${change.state === 'paused' ? ', paused until kvctl cluster resume' : `${transferClause(transfer)}${left}${waits}`}`;
+  return `${barOf(share)}${change.state === 'paused' ? ', paused until kvctl cluster resume' : `${transferClause(transfer)}${left}${waits}`}`;
 }
 
 function mebibytes(bytes: number): string {

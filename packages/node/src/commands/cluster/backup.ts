@@ -10,6 +10,10 @@
  *       Makes a checkpoint of this member's replica of a consistent database, once that has every acknowledged write.
  *       JSON: `number name files member version format database`. If the database has several shards, name the wanted
  *       ones. `shards` then has the `shard` and key `prefix` of those that the checkpoint holds.
+ *   `KVD.BACKUP EXPECT n cut shard …`, `KVD.BACKUP CUT n cut`, `KVD.BACKUP COLLECT`
+ *       Checkpoints of several shards as of one moment, if `BEGIN` has said `hasCuts`. `cut` is a random number. `EXPECT`
+ *       returns those of the shards that this member can supply, as JSON. One `CUT`, at any member, chooses the moment.
+ *       `COLLECT` then replies like `DATABASE`, on each connection that has sent `EXPECT`.
  *   `KVD.BACKUP FREEZE n`, `KVD.BACKUP THAW n number`
  *       Delay the writes of all shards of a database, for at most 15 s. `FREEZE` returns the number, and `THAW` fails
  *       if the freeze has not lasted.
@@ -45,8 +49,10 @@ import { KVD_VERSION } from '../server/info.ts';
 import { ALL_DATABASES } from '../access/permissions.ts';
 import { keysIn } from '../keys/flush.ts';
 import { container, family } from '../spec-builders.ts';
-import { freeze, thaw } from './backup-freeze.ts';
+import { checkpointAtCut, expectCut, forgetCut } from './backup-cut.ts';
+import { cut, cutNumberOf, freeze, thaw } from './backup-freeze.ts';
 import { hostOf, inNamedDatabase } from './database.ts';
+import { STEPS_VERSION } from '../../consistent/protocol.ts';
 
 const FLUSH_CHECKPOINT_MS = 10_000;
 const CATCH_UP_MS = 5000;
@@ -69,6 +75,7 @@ async function begin({ services, session }: Call): Promise<RespValue> {
     format: DATA_FORMAT,
     consistent,
     shardCounts: Object.fromEntries(consistent.map((each) => [each, shardsOf(services.inDatabase(each).generation())])),
+    hasCuts: services.versions.lowest >= STEPS_VERSION,
     timeMs: services.nowMs(),
     isInTransit: wasInTransit || isInTransit(services),
     leastCopies: leastCopies(services),
@@ -76,20 +83,42 @@ async function begin({ services, session }: Call): Promise<RespValue> {
   });
 }
 
-/** `DATABASE n [shard …]`. A read through each leader shows how far the replicas here must have come. */
+/** `DATABASE n [shard …]`. */
 function beginDatabase(call: Call): void {
-  const groups = namedShards(call).filter(({ replica }) => replica.member !== undefined);
+  whenCaughtUp(call, 3, (groups) => checkpointShards(call, groups));
+}
+
+/** `EXPECT n cut shard …`. */
+function expectDatabase(call: Call): void {
+  const number = cutNumberOf(call);
+  forgetCut(call.session);
+  whenCaughtUp(call, 4, async (groups) => {
+    expectCut(call, number, groups, () => checkpointShards(call, groups));
+    return JSON.stringify(groups.map(({ shard }) => shard));
+  });
+}
+
+/**
+ * Replies with the result of the work on those of the named shards whose replicas here are up to date. A read through each
+ * leader shows how far they must have come.
+ */
+function whenCaughtUp(call: Call, shardsAt: number, work: (groups: readonly Group[]) => Promise<RespValue>): void {
+  const groups = namedShards(call, shardsAt).filter(({ replica }) => replica.member !== undefined);
   if (groups.length === 0)
     throw new Refused(
-      `ERR kvd: this member has no replica of ${call.args.length > 3 ? 'these shards' : 'the database'}`,
+      `ERR kvd: this member has no replica of ${call.args.length > shardsAt ? 'these shards' : 'the database'}`,
     );
   const [indexes, errors] = [new Map<Group, number>(), [] as RespValue[]];
   const areCurrent = (): boolean => [...indexes].every(([group, index]) => group.partitionAt(index) !== undefined);
-  const checkpoint = answering(() => checkpointShards(call, indexes));
+  const finish = answering(async () => {
+    const current = [...indexes].flatMap(([group, index]) => (group.partitionAt(index) === undefined ? [] : group));
+    if (current.length === 0) throw new Refused(BEHIND);
+    return work(current);
+  });
   const answered = (): void => {
     if (errors.length === groups.length) call.reply(errors[0] as RespValue);
     else if (errors.length + indexes.size === groups.length)
-      whenTrue(call, CATCH_UP_MS, areCurrent, () => checkpoint(call));
+      whenTrue(call, CATCH_UP_MS, areCurrent, () => finish(call));
   };
   const reply = (error: RespValue): void => {
     errors.push(error);
@@ -103,8 +132,8 @@ function beginDatabase(call: Call): void {
 }
 
 /** An older kvctl names none, and could not read the checkpoint of several. Throws Refused. */
-function namedShards({ services, args }: Call): readonly Group[] {
-  const [{ groups }, named] = [hostOf(services), new Set(args.slice(3).map((each) => integerOf(each)))];
+function namedShards({ services, args }: Call, shardsAt: number): readonly Group[] {
+  const [{ groups }, named] = [hostOf(services), new Set(args.slice(shardsAt).map((each) => integerOf(each)))];
   if (named.size === 0 && groups.length > 1)
     throw new Refused(`ERR kvd: the database has ${groups.length} shards; name them, or use kvctl ${KVD_VERSION}`);
   if ([...named].some((shard) => groups[shard] === undefined))
@@ -112,11 +141,11 @@ function namedShards({ services, args }: Call): readonly Group[] {
   return groups.filter(({ shard }) => named.size === 0 || named.has(shard));
 }
 
-/** The reply names the shards that have reached their index. */
-async function checkpointShards({ services, session }: Call, indexes: ReadonlyMap<Group, number>): Promise<RespValue> {
+/** The reply names the shards that the checkpoint holds. */
+async function checkpointShards({ services, session }: Call, groups: readonly Group[]): Promise<RespValue> {
   const [{ database, config }, isSharded] = [services, shardsOf(services.generation()) > 1];
-  const current = [...indexes].flatMap(([group, index]) => {
-    const partition = group.partitionAt(index);
+  const current = groups.flatMap((group) => {
+    const partition = group.partitionAt(0);
     return partition === undefined ? [] : { group, partition };
   });
   const engine = current[0]?.partition.engine;
@@ -191,6 +220,7 @@ const sum = async (call: Call): Promise<RespValue> => call.services.checkpoints.
 
 async function end({ services, session, args }: Call): Promise<RespValue> {
   if (args.length > 3 || (args.length === 3 && optionName(args[2]) !== 'COMPLETE')) throw new Refused(SYNTAX);
+  forgetCut(session);
   await services.checkpoints.end(session);
   if (args.length === 2) return OK;
   await services.checkpoints.recordBackup(services.nowMs());
@@ -206,8 +236,11 @@ const admin = family({ flags: ['admin', 'noscript'], categories: ['clusteradmin'
 
 export const BACKUP_COMMAND: CommandSpec = container('kvd.backup', [
   admin('begin', 2, answering(begin), { alone: true }),
+  admin('collect', 2, answering(checkpointAtCut), { alone: true }),
+  admin('cut', 4, (call) => cut(inNamedDatabase(call)), { alone: true }),
   admin('database', -3, (call) => beginDatabase(inNamedDatabase(call)), { alone: true }),
   admin('end', -2, answering(end), { alone: true }),
+  admin('expect', -5, (call) => expectDatabase(inNamedDatabase(call)), { alone: true }),
   admin('flushed', 3, answering(openFlushed), { alone: true }),
   admin('flushes', 2, listFlushes, { alone: true }),
   admin('freeze', 3, (call) => freeze(inNamedDatabase(call)), { alone: true }),

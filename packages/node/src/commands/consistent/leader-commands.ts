@@ -37,6 +37,7 @@ import { encoded, flushProblem } from './requests.ts';
 import { isForShard, usesAllKeys } from './shards.ts';
 
 const NOT_ON_KEYS = failure('ERR kvd: the command does not run on keys');
+const IGNORING_VALUES = new Set('exists touch type ttl pttl del unlink mset msetnx setnx setex psetex'.split(' '));
 
 export class CommandsAtLeader implements LeaderCommands {
   readonly isForShard = isForShard;
@@ -83,6 +84,11 @@ export class CommandsAtLeader implements LeaderCommands {
     const { args } = unwrapped(command);
     const spec = internalSpec(args) ?? resolve(args).spec;
     return spec === undefined || isPublish(spec) ? [] : keysOf(spec, args);
+  }
+
+  ignoresValues(command: Command): boolean {
+    const { name } = resolve(command);
+    return name === 'set' ? !command.some((each, i) => i > 2 && spells(each, 'get')) : IGNORING_VALUES.has(name);
   }
 
   patternOfKeys(command: Command): Buffer | undefined {

@@ -22,6 +22,9 @@ import { argumentProblem } from '../execution/at-coordinator.ts';
 import { afterEarlierMessages } from '../pubsub/publish.ts';
 import { BODY_NEEDED, isScript, ship } from '../scripts/shipping.ts';
 import { forShard, shardOfTransaction } from './shards.ts';
+import { ReadPlan } from './read-plan.ts';
+import { fields } from '@kvd/replication/internal';
+import { TRACE } from '../../consistent/transactions/steps.ts';
 
 /** A transaction across shards takes about as long as this many requests in a row. */
 const REQUESTS_PER_TRANSACTION = 3;
@@ -72,8 +75,6 @@ export interface ClientTransaction extends Transaction {
   readonly isReadOnly: boolean;
   /** Found from the keys, unless it is given. */
   shard?: number | undefined;
-  /** Set once its pipeline has failed as one transaction across shards. */
-  staysInShard?: boolean;
   /** False if none of the commands is a script. */
   readonly mayHaveScripts?: boolean;
   /** Gets the error if the whole transaction fails. */
@@ -132,13 +133,12 @@ function countInFirstShard(transactions: readonly ClientTransaction[]): number {
   return other < 0 ? transactions.length : other;
 }
 
-/** Whether they should run as one transaction across shards. Scripts run best where their keys are. */
+/** Whether they should run as one transaction across shards. */
 function areWorthJoining(transactions: readonly ClientTransaction[]): boolean {
   const { consistent, database } = (transactions[0] as ClientTransaction).call.services;
   let [requests, last] = [0, -1];
   for (const each of transactions) {
-    if (each.staysInShard || hasScripts(each) || !consistent.group(database, shardOf(each))?.forwarder.isServing)
-      return false;
+    if (!consistent.group(database, shardOf(each))?.forwarder.isServing) return false;
     if (shardOf(each) !== last) requests++;
     last = shardOf(each);
   }
@@ -150,22 +150,61 @@ function areWorthJoining(transactions: readonly ClientTransaction[]): boolean {
  * Each request waits for the one before, which keeps their order across shards.
  */
 export function runInOrder(transactions: readonly ClientTransaction[], most?: number, withBodies?: boolean): void {
-  afterEarlierMessages((transactions[0] as ClientTransaction).call, () => sendFirst(transactions, most, withBodies));
+  afterEarlierMessages((transactions[0] as ClientTransaction).call, () => {
+    if (most !== undefined || !tryReading(transactions)) sendFirst(transactions, most, withBodies);
+  });
+}
+
+/** Covers the first of the transactions. Undefined if one of those needs a request, which then takes the others along. */
+function planReads(transactions: readonly ClientTransaction[], shards: number): ReadPlan | undefined {
+  const plan = new ReadPlan(shards);
+  for (const { call, commands, isReadOnly, mayHaveScripts, shard, done } of transactions) {
+    const isPlain =
+      done === undefined && shard === undefined && call.overrides === undefined && optionProblem(call) === undefined;
+    const outcome = isReadOnly && isPlain && mayHaveScripts === false ? plan.add(commands.at(0) as Command) : 'unfit';
+    if (outcome === 'unfit') return undefined;
+    if (outcome === 'full') break;
+  }
+  return plan.length > 0 ? plan : undefined;
+}
+
+/** Starts an optimistic read, or returns false. */
+function tryReading(transactions: readonly ClientTransaction[]): boolean {
+  const { services, session, protocol } = (transactions[0] as ClientTransaction).call;
+  const host = services.consistent.host(services.database);
+  // An optimistic read has its own timeout, which may be the longer one.
+  if (host?.reads === undefined || session.overrides.timeoutMs !== undefined) return false;
+  const plan = planReads(transactions, host.groups.length);
+  if (plan === undefined) return false;
+  return host.reads.read(plan.reads, protocol, (outcome, rounds) => {
+    services.runtime.probe?.(outcome === undefined ? 'optimistic-read-failed' : 'optimistic-read');
+    if (outcome === undefined) return sendFirst(transactions);
+    if (typeof outcome === 'string') return failAll(transactions, failure(outcome));
+    if (plan.reads.length > plan.length) {
+      const shards = [...new Set(plan.reads.map(({ shard }) => shard))];
+      host.totals.transactions++;
+      session.lastTrace = fields.encode(TRACE, { shards, attempts: 1, rounds, waitedMs: 0 });
+    }
+    plan.join(outcome).forEach((bytes, i) => void replyWith((transactions[i] as ClientTransaction).call, bytes));
+    if (plan.length < transactions.length) runRest(transactions.slice(plan.length));
+  });
 }
 
 function sendFirst(transactions: readonly ClientTransaction[], most = transactions.length, withBodies = false): void {
-  const count = transactions.length === 1 ? 1 : Math.min(most, countInFirstShard(transactions));
+  const allowed = most < transactions.length ? transactions.slice(0, most) : transactions;
+  const count = allowed.length === 1 ? 1 : countInFirstShard(allowed);
+  const isJoined = count < allowed.length && areWorthJoining(allowed);
+  const first = isJoined || count === allowed.length ? allowed : allowed.slice(0, count);
   // A leader coordinates the whole request if it cannot run the first command itself.
-  if (count < most && count < transactions.length && areWorthJoining(transactions))
-    return send(transactions, transactions, shardOf(transactions[count] as ClientTransaction));
-  const first = transactions.length > count ? transactions.slice(0, count) : transactions;
-  if (first.some(hasScripts)) sendScripts(transactions, first, withBodies);
-  else send(transactions, first, shardOf(first[0] as ClientTransaction));
+  const shard = shardOf(allowed[isJoined ? count : 0] as ClientTransaction);
+  if (first.some(hasScripts)) sendScripts(transactions, first, shard, withBodies);
+  else send(transactions, first, shard);
 }
 
 function sendScripts(
   transactions: readonly ClientTransaction[],
   first: readonly ClientTransaction[],
+  shard: number,
   withBodies: boolean,
 ): void {
   const head = first[0] as ClientTransaction;
@@ -176,7 +215,7 @@ function sendScripts(
       while (commands.length < length) commands.push(all.next().value as Command);
       return { commands, watched, takesPieces };
     });
-    send(transactions, sent, shardOf(head));
+    send(transactions, sent, shard);
   });
 }
 
@@ -200,18 +239,15 @@ function send(transactions: readonly ClientTransaction[], sent: readonly Transac
     }
     const last = outcome.at(-1) as Result;
     const error = last.status === 'aborted' ? errorOf(encoded(last.replies.at(0) as Buffer)) : undefined;
-    if (error === ONE_BY_ONE)
-      return runRest(
-        transactions.map((each) => ({ ...each, staysInShard: true })),
-        1,
-      );
+    // Halving finds the command that has failed, or a size that fits. The coordinator may also lack a script.
+    if (error === ONE_BY_ONE) return runRest(transactions, Math.ceil(sent.length / 2), true);
     if (last.status === 'trace') call.session.lastTrace = last.replies.at(0);
     const needsBodies = error === BODY_NEEDED;
     const count = outcome.length - Number(needsBodies || last.status === 'trace');
     for (let i = 0; i < count; i++) settle(transactions[i] as ClientTransaction, outcome[i] as Result, shard);
     if (count === transactions.length) return;
     // The leader would cut a longer request short again.
-    const most = count < countInFirstShard(transactions) ? 2 * count : Infinity;
+    const most = last.status === 'trace' || count < countInFirstShard(transactions) ? 2 * count : Infinity;
     runRest(transactions.slice(count), needsBodies ? 1 : most, needsBodies);
   });
 }
@@ -231,6 +267,10 @@ function settle({ call, done }: ClientTransaction, { status, replies }: Result, 
   const bytes = replies.at(0) as Buffer;
   if (status === 'partial')
     return call.reply({ kind: 'pieces', bytes, rest: restOfReply(call, shard, String(replies.at(1))) });
+  replyWith(call, bytes);
+}
+
+function replyWith(call: Call, bytes: Buffer): void {
   const reply = encoded(bytes);
   if (spells(call.args[0] as Buffer, 'get')) countLookup(call, reply);
   call.reply(reply);

@@ -16,6 +16,8 @@ import type { SpaceGuard } from '../log/space-guard.ts';
 import type { Body, RaftBody, Report } from '../protocol.ts';
 import { RaftClock } from './raft-clock.ts';
 import { Steering } from './steering.ts';
+import { ShardReader } from '../reads/shard-reader.ts';
+import type { Claim } from '../reads/messages.ts';
 
 /** The transport keeps the order only of messages that fit one frame. */
 const APPEND_BYTES_MAX = 2.5 * PIECE_BYTES;
@@ -44,6 +46,7 @@ export class Member {
   readonly log: LogStore;
   readonly clock: RaftClock;
   steering: Steering | undefined;
+  reader: ShardReader | undefined;
   readonly #context: GroupContext;
   readonly #setup: MemberSetup;
   readonly #raft: Raft;
@@ -128,6 +131,18 @@ export class Member {
     return (
       this.#raft.isReady && this.#leader.isIdle && this.#snapshots.count === 0 && this.steering?.isIdle(hears) === true
     );
+  }
+
+  /** It checks what it would in a heartbeat from that leader. */
+  supports({ epoch, term, voter, heldIndex }: Claim): boolean {
+    const isMeant = epoch === this.#setup.epoch && voter === this.id && !this.clock.isStopped;
+    return isMeant && term === this.term && heldIndex <= this.log.lastIndex;
+  }
+
+  #claims(): readonly Claim[] {
+    const [{ shard }, { epoch }, { term, membership }] = [this.#context, this.#setup, this.#raft];
+    const others = membership.voters.filter((voter) => voter !== this.id);
+    return others.map((voter) => ({ shard, epoch, term, voter, heldIndex: this.log.heldBy(voter) }));
   }
 
   nextExpiryMs(): number {
@@ -349,6 +364,13 @@ export class Member {
       read: (readId) => void raft.read(readId, this.clock.nowMs),
     });
     this.#leader = leader;
+    this.reader = new ShardReader(this.#context, {
+      executor: leader.executor,
+      engine: log.engine,
+      isReady: () => this.#leader === leader && raft.isReady,
+      claims: () => this.#claims(),
+      whenCommitted: (done) => leader.whenCommitted(done),
+    });
     this.#confirmedReadId = 0;
     this.steering = new Steering(this.#context, { self: id, raft, log, leader });
     this.#limitWrites();
@@ -371,6 +393,7 @@ export class Member {
     this.#leader?.stop();
     this.#leader = undefined;
     this.steering = undefined;
+    this.reader = undefined;
     this.#readyIndex = Infinity;
     this.#snapshotRequests = [];
     this.#snapshots.abort();

@@ -156,7 +156,9 @@ export class Steering {
 
   #isBetterLeader(member: MemberId): boolean {
     const wanted = this.#wanted;
-    return wanted.includes(this.#context.self) ? nodeOf(member) === wanted[0] : wanted.includes(nodeOf(member));
+    const [own, other] = [wanted.indexOf(this.#context.self), wanted.indexOf(nodeOf(member))];
+    // While the first choice is down, the second ones spread its shards evenly. A single shard gains nothing by moving.
+    return other >= 0 && (own < 0 || other < (this.#context.shards > 1 ? own : 1));
   }
 
   #conditionOf(member: MemberId): Report['condition'] | undefined {

@@ -21,6 +21,8 @@ import { ENVELOPE } from '../protocol.ts';
 import { encodeLeaderships, HEARTBEAT_TICKS, Heartbeats } from './heartbeats.ts';
 import { Outbox } from './outbox.ts';
 import { summaryOf } from './summary.ts';
+import { OptimisticReads } from '../reads/optimistic-reads.ts';
+import { isReadsBody } from '../reads/messages.ts';
 
 /** So many shards end their turn together even if it is spent, because they share their sync and their messages. */
 const SHARDS_AT_ONCE = 16;
@@ -34,6 +36,8 @@ export class Host {
   /** By shard. */
   readonly groups: readonly Group[];
   readonly totals: TransactionTotals = { transactions: 0, retries: 0, preparedBytes: 0 };
+  /** Set if there are several shards. */
+  readonly reads: OptimisticReads | undefined;
   readonly #context: DatabaseContext;
   readonly #storage: ReplicaStorage;
   readonly #outbox: Outbox;
@@ -61,6 +65,7 @@ export class Host {
       onQueued: () => this.#endTurnSoon(),
       onLost: () => this.#wakeAll(),
     });
+    this.reads = shards === 1 ? undefined : this.#newReads(ofNode.network);
     const [voters, sizes] = [new WantedVoters(context), new LedSizes(shards)];
     const shared = {
       ...{ ...ofNode, storage: this.#storage, outbox: this.#outbox, heartbeats: this.#heartbeats },
@@ -72,6 +77,7 @@ export class Host {
     const ofAll = {
       ...{ ...context, sizes, shares: () => this.#sharesOfLeader() },
       watches: new Watches(randomId(runtime), () => this.#watchBytes),
+      versions: this.reads?.versions,
       totals: this.totals,
       forwarderOf: (shard: number) => (this.groups[shard] as Group).forwarder,
       maySendSnapshot: () =>
@@ -126,6 +132,7 @@ export class Host {
       const envelope = ENVELOPE.read(reader);
       if (this.groups.length === 1) reader.end();
       if (envelope.body.type === 'host-heartbeat') this.#heartbeats.receive(from, envelope.body.led);
+      else if (isReadsBody(envelope.body)) this.reads?.receive(from, envelope.body);
       else this.groups[shard]?.receive(from, envelope);
     }
   }
@@ -133,12 +140,29 @@ export class Host {
   disconnected(node: string): void {
     this.#heartbeats.forget(node);
     for (const group of this.groups) group.disconnected(node);
+    this.reads?.disconnected(node);
   }
 
   /** Requests in flight get an error with this prefix and text. The storage stays open until `released`. */
   async close(prefix: string, why: string, released: Promise<unknown>): Promise<void> {
     this.#ticks.stop();
+    this.reads?.stop(`${prefix} kvd: ${why}`);
     await Promise.all(this.groups.map((group) => group.close(prefix, why, released)));
+  }
+
+  #newReads(network: SharedParts['network']): OptimisticReads {
+    const { self } = this.#context;
+    return new OptimisticReads(this.#context, {
+      leaderOf: (shard) => {
+        const leader = this.groups[shard]?.forwarder.leader;
+        if (leader?.announcement.isServing !== true) return undefined;
+        return leader.node === self || this.#heartbeats.hears(leader.node) ? leader.node : undefined;
+      },
+      readerOf: (shard) => (network.isSuspect() ? undefined : this.groups[shard]?.replica.member?.reader),
+      supports: (claim) => this.groups[claim.shard]?.replica.member?.supports(claim) === true,
+      send: (to, body) => this.#outbox.send(to, 0, { epoch: 0, body }),
+      soon: () => this.#endTurnSoon(),
+    });
   }
 
   #tick(): void {
@@ -151,6 +175,7 @@ export class Host {
       group.tick();
       this.#led = undefined;
     }
+    this.reads?.tick();
     if (this.groups.length > 1 && this.#tickCount % HEARTBEAT_TICKS === 0) this.#sendHeartbeats();
   }
 
@@ -197,13 +222,14 @@ export class Host {
   }
 
   readonly #endTurn = (): void => {
+    this.reads?.endTurn();
     const due = this.#due;
     this.#due = [];
     for (let ended = 0; due.length > 0 && (ended < SHARDS_AT_ONCE || !this.#context.scheduler.isSpent); ended++)
       due.shift()?.endTurn();
     this.#due.unshift(...due);
     this.#isTurnEndDue = false;
-    if (this.#due.length > 0) this.#endTurnSoon();
+    if (this.#due.length > 0 || this.reads?.hasWork) this.#endTurnSoon();
     if (!this.#ticks.isStopped) this.#outbox.flush();
   };
 

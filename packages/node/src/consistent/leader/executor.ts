@@ -223,6 +223,8 @@ export class Executor {
       frozen: (snapshot) => cache.frozen(snapshot),
     });
     this.#headerBefore = header;
+    // A read with a later time must not be validated before it.
+    this.#context.versions?.changeAll();
     [store.guard, store.onLongWork, store.mayRunAgain] = [own, 'defer', true];
     // Clients may begin to watch or to track before it ends.
     [store.keys.changed, store.keys.expiries] = [new Set(), []];
@@ -444,6 +446,7 @@ export class Executor {
     this.noteExpired(store.keys);
     const limited = this.#context.caches[this.#context.database];
     if (limited !== undefined) this.eviction.committed(limited, store.keys);
+    this.#context.versions?.committed(store.keys);
     this.#signal(store);
     this.#notify(store, task);
     return true;

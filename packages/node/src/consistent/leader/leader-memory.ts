@@ -66,6 +66,12 @@ export class LeaderMemory {
     this.#postponed.set(task, () => this.reserveRun(task, done));
   }
 
+  tryReserveRun(task: Task): boolean {
+    const isFree = !this.#postponed.has(task) && this.#context.memory.admits('changes', this.#transactionBytes);
+    if (isFree) this.#holdingOf(task).set(this.#transactionBytes);
+    return isFree;
+  }
+
   /** A large answer counts until its entry node has it. */
   keepOutput(task: Task): void {
     if (!this.#isStopped) this.#holdingOf(task).set(task.outputBytes);

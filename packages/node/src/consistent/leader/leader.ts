@@ -97,6 +97,7 @@ export class Leader {
   /** The sealed batch that is not completely in the log. */
   #proposal: { readonly batch: Batch; readonly parts: Iterator<EffectsPart> } | undefined;
   #open = newBatch();
+  #lastSealed: Batch | undefined;
   #heldBytes = 0;
   /** The tasks whose messages are under way. */
   #publishing = 0;
@@ -123,6 +124,7 @@ export class Leader {
     this.#flushWait = new NextStep(context.runtime.timers, context.soon);
     this.#pendingBytesMax = context.shares().pendingBytes;
     context.watches.forget(context.shard);
+    context.versions?.changeAll();
     this.hasServed = stamp?.epoch === epoch;
     this.#memory = new LeaderMemory(context, consensus.failedPredecessor);
     const onLarge = (task: Task, bytes: number): void => this.#memory.check(task, bytes);
@@ -147,6 +149,7 @@ export class Leader {
         },
         store: (change) => this.#open.raw.push(change),
         reserve: (task, done) => this.#memory.reserveRun(task, done),
+        tryReserve: (task) => this.#memory.tryReserveRun(task),
       });
     const [{ commands }, { across }] = [context, this];
     this.#blocked = new BlockedClients({ executor, commands, across, hold, isFull: () => this.#isFull });
@@ -201,6 +204,14 @@ export class Leader {
       for (const task of session.tasks.values()) if (task.kind === 'wait' && task.state === 'done') this.#answer(task);
     }
     this.#context.soon();
+  }
+
+  /** Calls back once all that has run is committed. That may be within this call. */
+  whenCommitted(done: () => void): void {
+    const isOpenChanged = this.executor.cache.openBytes > 0 || this.#open.commitsAhead;
+    const batch = isOpenChanged ? this.#open : this.#lastSealed;
+    if (batch === undefined) done();
+    else batch.confirmed.push(done);
   }
 
   disconnected(node: string): void {
@@ -368,6 +379,7 @@ export class Leader {
     for (let batch = this.#sealed.first; batch !== undefined; batch = this.#sealed.first) {
       if (batch.index > commitIndex || batch.readId > readId) break;
       this.#sealed.shift();
+      if (batch === this.#lastSealed) this.#lastSealed = undefined;
       this.#heldBytes -= batch.replyBytes;
       for (let i = 0; i < batch.tasks.length; i++) {
         this.#publishExpiries(batch, i);
@@ -571,6 +583,7 @@ export class Leader {
       this.#consensus.read(batch.readId);
     } else return;
     this.#sealed.push(batch);
+    this.#lastSealed = batch;
     this.#open = newBatch();
   }
 

@@ -168,7 +168,8 @@ export class Pipelines {
   }
 
   *#runLong(pipeline: Pipeline): Job {
-    const [{ context, executor, log }, { task, request, diskWait, results }] = [this.#parts, pipeline];
+    const [{ context, executor, log, across }, { task, request, diskWait, results }] = [this.#parts, pipeline];
+    if (across?.isWholeWanted) yield () => !across.isWholeWanted;
     if (task.state !== 'running') return;
     const [transaction, { protocol }] = [request.transactions[results?.length ?? 0] as Transaction, request];
     const [held, { cache, sizes }] = [executor.holdKeys(), executor];

@@ -36,6 +36,10 @@ export class Waiters {
     return this.#byKey.size === 0;
   }
 
+  get hasWoken(): boolean {
+    return this.#ready.size > 0;
+  }
+
   wake(key: Binary): void {
     if (this.#byKey.has(key)) this.#ready.add(key);
   }

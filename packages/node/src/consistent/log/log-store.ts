@@ -22,6 +22,7 @@ import type { FlushedPages } from '../context.ts';
 import { type Binary, binaryOfNumber, bufferOf } from '../pages/binary.ts';
 import { EffectsReader } from '../pages/effects.ts';
 import type { Partition } from './replica-storage.ts';
+import { latestCut } from './cut.ts';
 
 /** The keys below this one are the same on all replicas, and make up a snapshot. */
 export const FIRST_LOCAL_KEY = 'u';
@@ -92,6 +93,9 @@ export class LogStore implements RaftStorage {
   onUnapplied: () => void = () => {};
   /** If set, `apply` pauses before it deletes what a FLUSHDB has removed, until `done` is called. */
   keepFlushed: ((pages: Omit<FlushedPages, 'database' | 'generation' | 'shard'>, done: () => void) => void) | undefined;
+  /** If set, `apply` stops after the batch with the marker of this cut, until `passCut`. */
+  expectedCut: number | undefined;
+  isAtCut = false;
   #marks: readonly RaftEntry[];
   #held: readonly Held[];
   #isHeldSaved = true;
@@ -271,7 +275,7 @@ export class LogStore implements RaftStorage {
 
   /** Applies some of the entries up to `target`, and calls `onBatch` after each batch. */
   apply(target: number, onBatch: () => void): void {
-    if (this.#awaitsFlush) return;
+    if (this.#awaitsFlush || this.isAtCut) return;
     for (let bytes = 0; bytes < APPLIED_BYTES_AT_ONCE; ) {
       if (this.#reader === undefined) {
         if (this.#scannedIndex >= target) return;
@@ -294,10 +298,21 @@ export class LogStore implements RaftStorage {
         this.appliedIndex = index;
       }
       if (reader !== undefined) onBatch();
+      this.isAtCut = this.#hasExpectedCut;
       // A snapshot may be waiting for this moment.
-      if (wasTorn) break;
+      if (wasTorn || this.isAtCut) break;
     }
     if (this.#scannedIndex < target) this.onUnapplied();
+  }
+
+  passCut(): void {
+    this.expectedCut = undefined;
+    this.isAtCut = false;
+    this.onUnapplied();
+  }
+
+  get #hasExpectedCut(): boolean {
+    return this.expectedCut !== undefined && latestCut(this.partition) === this.expectedCut;
   }
 
   /** For the entry at `#scannedIndex`. Returns false if no kind is given. */

@@ -7,7 +7,7 @@ import type { RequestBudget } from '../../resources/request-budget.ts';
 import type { Binary } from './binary.ts';
 import type { Effects } from './effects.ts';
 import type { EngineReader, RecordCache } from './record-cache.ts';
-import { copyOf, memoryOf, type PagedRecord, type PageOutline } from './records.ts';
+import { copyOf, memoryOf, type PagedRecord, type PageOutline, type PageNeed } from './records.ts';
 
 /** What a change takes in the heap beside its address and its record. */
 const CHANGE_BYTES = 160;
@@ -17,6 +17,8 @@ const ADDRESS_WORK_BYTES = 256;
 /** The records before the transaction. */
 export interface Records extends Pick<RecordCache, 'get' | 'addresses'>, Partial<Pick<RecordCache, 'outline'>> {
   frozen(snapshot: EngineReader): Records;
+  /** Set if pages have to be fetched (presence.ts). */
+  has?(address: Binary, need: PageNeed): boolean;
 }
 
 interface OwnChange {
@@ -68,6 +70,15 @@ export class Changes implements Effects {
       this.#lastAddress = address;
     }
     return this.#lastRecord as Kind | undefined;
+  }
+
+  get isPartial(): boolean {
+    return this.#cache.has !== undefined;
+  }
+
+  has(address: Binary, need: PageNeed): boolean {
+    this.budget.work(address.length);
+    return this.changes.has(address) || this.#cache.has?.(address, need) !== false;
   }
 
   /** See `RecordCache.outline`. */

@@ -26,6 +26,7 @@ import {
   type Page,
   pageOf,
   type PageOutline,
+  type PageNeed,
 } from './records.ts';
 import { type Pages, ROOT, Tree } from './tree.ts';
 
@@ -122,6 +123,7 @@ export class KeyTable {
   /** The source must exist, and differ from the target. */
   *copy(source: Binary, target: Binary): Rest {
     const record = copyOf(this.get(source) as KeyRecord);
+    for (const index of record.roots.keys()) this.tree(source, record.type, index).lacksNames({});
     if (record.objectId !== 0) record.objectId = this.newObjectId();
     for (const [index, root] of record.roots.entries()) {
       const [{ pages }, numbers] = [this.tree(source, record.type, index), [...root.children]];
@@ -308,6 +310,14 @@ class KeyPages implements Pages {
   get(number: number): Page {
     if (number === ROOT) return this.#keys.get(this.#address)?.roots[this.#tree] ?? EMPTY;
     return this.#keys.changes.get<Page>(this.#addressOf(number)) ?? missingPage();
+  }
+
+  get isPartial(): boolean {
+    return this.#keys.changes.isPartial;
+  }
+
+  has(number: number, need: PageNeed): boolean {
+    return this.#keys.changes.has(this.#addressOf(number), need);
   }
 
   outline(number: number): PageOutline {

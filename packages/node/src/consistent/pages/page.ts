@@ -3,7 +3,7 @@ import { type Binary, binaryOf, bufferOf } from './binary.ts';
 import { type Page, pageOf } from './records.ts';
 
 /** Each write copies its leaf and all branches above it, so pages are small. */
-const PAGE_BYTES = 2048;
+export const PAGE_BYTES = 2048;
 /** What an item takes in an encoded page beside its name and value, and the cost of handling it. */
 const ITEM_BYTES = 24;
 

@@ -47,10 +47,13 @@ export function decodePagedRecord(bytes: Uint8Array): PagedRecord {
   return record;
 }
 
+export function isEncodedLeaf(bytes: Buffer): boolean {
+  return KINDS[bytes[0] as number] === 'page' && bytes[1] === 0;
+}
+
 /** Undefined unless the bytes begin a leaf with one element, and include its name. */
 export function outlineOfLeaf(head: Buffer): PageOutline | undefined {
-  if (head.length < LEAF_NUMBERS_BYTES_MAX || KINDS[head[0] as number] !== 'page' || head[1] !== 0 || head[2] !== 1)
-    return undefined;
+  if (head.length < LEAF_NUMBERS_BYTES_MAX || !isEncodedLeaf(head) || head[2] !== 1) return undefined;
   const from = new ByteReader(head.subarray(3), 'REPLICATION_BAD_RECORD');
   const [nameBytes, , bytes] = [from.varint(), from.varint(), from.varint()];
   return from.remaining < nameBytes ? undefined : { height: 0, names: [binaryOf(from.view(nameBytes))], bytes };

@@ -23,6 +23,9 @@ export interface Page {
 /** What the first bytes of a leaf with one element tell. */
 export type PageOutline = Pick<Page, 'height' | 'names' | 'bytes'>;
 
+/** What is needed of a page. An `element` has a leaf to itself and may be large, and its `outline` leaves the value out. */
+export type PageNeed = 'page' | 'element' | 'outline';
+
 export interface KeyRecord {
   readonly kind: 'key';
   readonly type: ValueType;

@@ -5,6 +5,7 @@
  * - The root is part of the key's record. No other page is empty.
  * - An element moves only into the root, or to a page with a higher number. So a scan in the order of page numbers misses
  *   none, and its cursor needs no state.
+ * - Where pages have yet to be fetched (presence.ts), lookups find nothing and changes of single elements do nothing.
  */
 import type { Range, Rest } from '@kvd/redis';
 import type { Binary } from './binary.ts';
@@ -23,6 +24,7 @@ import {
   separator,
 } from './page.ts';
 import { type Page, pageOf, type PageOutline } from './records.ts';
+import { hasNames, hasRanks, type PartialPages } from './presence.ts';
 
 export type Item = readonly [name: Binary, value: Binary];
 
@@ -47,10 +49,11 @@ export const UPDATES_PER_ITEM = 8;
 const ITEM_WORK_BYTES = 256;
 
 /** The pages of one tree, by number. */
-export interface Pages {
+export interface Pages extends PartialPages {
+  /** Whether some may have yet to be fetched. */
+  readonly isPartial: boolean;
   /** Set by `edit` of the root, if the bytes of the elements are counted. */
   readonly counted?: { elementBytes: number } | undefined;
-  get(number: number): Page;
   /** Like `get` for a page below the root, but it may leave a large value unread. */
   outline(number: number): PageOutline;
   /** The page for changes in place. */
@@ -76,7 +79,36 @@ export class Tree {
     return this.pages.get(ROOT).size;
   }
 
+  /** Whether pages with these names, `until` included, have yet to be fetched. If so, the next round asks for them. */
+  lacksNames(range: Range<Binary>): boolean {
+    return this.pages.isPartial && !hasNames(this.pages, this.pages.get(ROOT), range);
+  }
+
+  /** The same for ranks. */
+  lacksRanks(first: number, count: number, omitsValues = false): boolean {
+    if (!this.pages.isPartial || first > this.size) return false;
+    return !hasRanks(this.pages, this.pages.get(ROOT), [first, count], omitsValues);
+  }
+
+  /** The same for one name or rank. */
+  lacks(place: Binary | number, omitsValues = false): boolean {
+    if (!this.pages.isPartial) return false;
+    if (typeof place === 'number') return this.lacksRanks(place, 1, omitsValues);
+    return this.lacksNames({ from: place, until: place, omitsValues });
+  }
+
+  /** The same for the first element of the range. If that is missing, it asks for `expected` elements. */
+  #lacksNext(range: Range<Binary>, expected: number): boolean {
+    const { from, until, reverse, omitsValues } = range;
+    const edges = reverse ? [from, until ?? this.size] : [from ?? 0, until];
+    if (edges.filter((edge) => edge !== undefined && this.lacks(edge, true)).length > 0) return true;
+    const [first, count] = this.ranksOf(range);
+    const lacks = (most: number): boolean => this.lacksRanks(reverse ? first + count - most : first, most, omitsValues);
+    return count > 0 && lacks(1) && lacks(Math.max(1, Math.min(count, expected)));
+  }
+
   get(name: Binary): Binary | undefined {
+    if (this.lacks(name)) return undefined;
     let page = this.pages.get(ROOT);
     while (page.height > 0) page = this.#child(page, childWithName(page, name));
     const index = lowerBound(page, name);
@@ -85,6 +117,7 @@ export class Tree {
 
   /** The length of the element's value. Like all methods that return no value, it leaves a large one unread. */
   lengthOf(name: Binary): number | undefined {
+    if (this.lacks(name, true)) return undefined;
     let page = this.pages.get(ROOT);
     while (page.height > 0) {
       const index = childWithName(page, name);
@@ -123,7 +156,10 @@ export class Tree {
   *runs(first: number, count: number, reverse: boolean): Generator<Run> {
     const total = Math.min(count, this.size - first);
     for (let done = 0; done < total; ) {
-      const run = this.#run(reverse ? first + total - 1 - done : first + done, total - done, reverse);
+      const rank = reverse ? first + total - 1 - done : first + done;
+      const ahead = Math.min(done, total - done);
+      if (this.lacks(rank)) this.lacksRanks(reverse ? rank + 1 - ahead : rank, ahead);
+      const run = this.#run(rank, total - done, reverse);
       done += run.names.length;
       yield run;
     }
@@ -134,15 +170,19 @@ export class Tree {
   }
 
   /** The elements with these names. The caller may change or remove those that it has been given. */
-  *range({ from, until, reverse = false, omitsValues }: Range<Binary> = {}): Generator<Item> {
+  *range({ from, until, reverse = false, omitsValues = false, expected }: Range<Binary> = {}): Generator<Item> {
+    if (expected === Infinity && this.lacksNames({ from, until, omitsValues })) return;
+    const mayLack = this.pages.isPartial && expected !== Infinity;
     // Many callers want only the first element, so the runs grow.
-    for (let most = 1; ; most *= 8) {
+    for (let most = 1, done = 0; ; most *= 8) {
+      if (mayLack && this.#lacksNext({ from, until, reverse, omitsValues }, (expected ?? 2 * done) - done)) return;
       const [first, count] = this.ranksOf({ from, until });
       if (count === 0) return;
       const items = itemsOf(
         this.#run(reverse ? first + count - 1 : first, Math.min(count, most), reverse, omitsValues),
       );
       yield* items;
+      done += items.length;
       const [last] = items.at(-1) as Item;
       if (reverse) until = last;
       else from = `${last}\0`;
@@ -196,6 +236,7 @@ export class Tree {
 
   /** A step of `update`: the names from that index on that lie in one leaf. Returns the index after them. */
   #updateLeaf(sorted: readonly Binary[], from: number, update: Update): number {
+    if (this.lacks(sorted[from] as Binary)) return from + 1;
     const path: number[] = [];
     let leaf = this.pages.get(ROOT);
     let until: Binary | undefined;
@@ -300,6 +341,7 @@ export class Tree {
   }
 
   #write(place: Binary | number, value: Binary): boolean {
+    if (this.lacks(place, true)) return true;
     const root = this.pages.edit(ROOT);
     const isNew = this.#writeBelow(root, place, value);
     this.#grow(root);

@@ -101,15 +101,24 @@ export abstract class PagedMembers<Value> extends PagedCollection implements Mem
     return this.elements.lengthOf(binaryOf(name)) !== undefined;
   }
 
-  *members({ from, until, reverse = false, omitsValues = false }: Range = {}): Generator<Element<Value>> {
+  *members({ from, until, reverse = false, omitsValues = false, expected }: Range = {}): Generator<Element<Value>> {
     const edge = (bytes?: Uint8Array): Binary | undefined => bytes && binaryOf(Buffer.from(bytes));
     for (const item of this.elements.range({
       from: edge(from),
       until: edge(until),
       reverse,
+      expected,
       omitsValues: omitsValues && this.type === 'hash',
     }))
       yield this.#elementOf(item);
+  }
+
+  expect(among?: Members): boolean {
+    const { elements } = this;
+    if (!elements.pages.isPartial || among === undefined) return !elements.lacksNames({});
+    let hasAll = true;
+    for (const { name } of among.members({ expected: Infinity })) if (elements.lacks(binaryOf(name))) hasAll = false;
+    return hasAll;
   }
 
   memberAt(rank: number): Element<Value> | undefined {

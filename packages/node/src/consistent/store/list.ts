@@ -19,8 +19,13 @@ export class PagedList extends PagedCollection implements List {
     return taken;
   }
 
+  values(first: number, count: number, reverse = false): Generator<Buffer> {
+    this.elements.lacksRanks(first, count);
+    return this.#values(first, count, reverse);
+  }
+
   /** The values of a leaf are converted together, which costs far less than one by one. */
-  *values(first: number, count: number, reverse = false): Generator<Buffer> {
+  *#values(first: number, count: number, reverse: boolean): Generator<Buffer> {
     for (const { values } of this.elements.runs(first, count, reverse)) {
       const bytes = bufferOf(values.join(''));
       for (let i = 0, at = 0; i < values.length; i++) yield viewOf(bytes, at, (at += (values[i] as string).length));
@@ -28,7 +33,7 @@ export class PagedList extends PagedCollection implements List {
   }
 
   *all(reverse: boolean): Iterable<{ readonly value: Buffer }> {
-    for (const value of this.values(0, this.size, reverse)) yield { value };
+    for (const value of this.#values(0, this.size, reverse)) yield { value };
   }
 
   set(rank: number, value: Buffer): boolean {

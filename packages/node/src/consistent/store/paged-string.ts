@@ -6,11 +6,11 @@
  * further changes there log only a block.
  */
 import { Buffer } from 'node:buffer';
-import { nonZeroParts, STRING_BLOCK_BYTES, type StringPart, type StringView } from '@kvd/redis';
+import { nonZeroParts, STRING_BLOCK_BYTES, type StringPart, type StringView, NOTHING } from '@kvd/redis';
 import { type Binary, binaryOf, binaryOfNumber, bufferOf, numberAt } from '../pages/binary.ts';
 import type { Tree } from '../pages/tree.ts';
 
-const LARGE_PART_BYTES = 64 * 1024;
+export const LARGE_PART_BYTES: number = 64 * 1024;
 /** A long write is made in steps, so that it needs no second copy of its bytes. */
 const STEP_BYTES = 4 * LARGE_PART_BYTES;
 
@@ -31,6 +31,7 @@ export class PagedString implements StringView {
   }
 
   slice(from: number, until: number): Buffer {
+    if (this.#lacks(from, until)) return NOTHING;
     // SET stores a string of up to one part's size as that part, unless it has many zeros.
     const only = until - from === this.length && this.#tree.size === 1 ? this.#tree.get(START) : undefined;
     if (only?.length === this.length) return bufferOf(only);
@@ -73,9 +74,14 @@ export class PagedString implements StringView {
     for (const at of old.keys()) this.#tree.remove(binaryOfNumber(at));
   }
 
+  #lacks(from: number, until: number): boolean {
+    const tree = this.#tree;
+    return tree.pages.isPartial && tree.lacksNames({ from: binaryOfNumber(from), until: binaryOfNumber(until) });
+  }
+
   /** The whole parts that overlap the range. */
   *#stored(from: number, until: number): Generator<readonly [offset: number, value: Binary]> {
-    if (from >= until) return;
+    if (from >= until || this.#lacks(from, until)) return;
     const tree = this.#tree;
     const first = Math.max(0, tree.rankOf(binaryOfNumber(from + 1)) - 1);
     for (const [name, value] of tree.slice(first, tree.rankOf(binaryOfNumber(until)) - first)) {

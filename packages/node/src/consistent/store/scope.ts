@@ -93,6 +93,10 @@ export class Scope implements Limits {
     if (count > this.changesMax) throw tooManyChanges(this.changesMax);
   }
 
+  mayGather(count: number): void {
+    this.budget.checkSpare(4 * ELEMENT_BYTES * count);
+  }
+
   passes(count: number): void {
     this.budget.work(count * ELEMENT_BYTES);
   }

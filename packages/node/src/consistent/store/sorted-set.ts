@@ -85,6 +85,7 @@ export class PagedSortedSet extends PagedMembers<number> implements SortedSet {
   }
 
   byRank(first: number, count: number): Iterable<Scored> {
+    this.#byScore.lacksRanks(first, count);
     return scored(this.#byScore.slice(first, count));
   }
 
@@ -98,6 +99,7 @@ export class PagedSortedSet extends PagedMembers<number> implements SortedSet {
 
   /** Cuts the members out of the score order by whole leaves, and then removes their names in sorted parts. */
   *#removeRanks(first: number, count: number): Rest {
+    this.#byScore.lacksRanks(first, count);
     let [members, bytes]: [Binary[], number] = [[], 0];
     for (let left = count; left > 0; ) {
       const [run] = this.#byScore.runs(first, left, false);
@@ -128,8 +130,8 @@ function nameAt({ score, member }: ScoreEdge): Binary {
   return member === undefined ? afterPrefix(name) : name;
 }
 
-function namesOf({ from, until, reverse = false }: Range<ScoreEdge>): Range<Binary> {
-  return { from: from && nameAt(from), until: until && nameAt(until), reverse };
+function namesOf({ from, until, reverse = false, expected }: Range<ScoreEdge>): Range<Binary> {
+  return { from: from && nameAt(from), until: until && nameAt(until), reverse, expected };
 }
 
 function* scored(items: Iterable<Item>): Generator<Scored> {

@@ -85,7 +85,9 @@ export class PagedGroup implements Group {
   takeNew(count: number): readonly Entry[] {
     const { stream } = this;
     const before = this.#position;
-    const taken = stream.limits.gather(sliceOf(stream.entries({ first: before.lastId + 1n, last: ID_MAX }), 0, count));
+    const taken = stream.limits.gather(
+      sliceOf(stream.entries({ first: before.lastId + 1n, last: ID_MAX, expected: count }), 0, count),
+    );
     if (taken.length === 0) return taken;
     const { lastId, entriesRead } = positionAfter(before, taken, extentOf(stream));
     this.moveTo(lastId, entriesRead);

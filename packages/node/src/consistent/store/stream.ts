@@ -34,7 +34,7 @@ export class PagedStream extends PagedCollection implements Stream {
   }
 
   *entries(range: IdRange = ALL_IDS, reverse = false): Generator<Entry> {
-    for (const [name, value] of this.elements.range({ ...namesOfIds(range), reverse }))
+    for (const [name, value] of this.elements.range({ ...namesOfIds(range), reverse, expected: range.expected }))
       yield { id: idAtEnd(name), fields: unpacked(value).rest() };
   }
 

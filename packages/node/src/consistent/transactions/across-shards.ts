@@ -34,11 +34,15 @@ export class AcrossShards {
 
   /** Whether requests may be waiting for other shards. */
   get isBusy(): boolean {
-    return this.#home.running.size + this.#home.participant.locks.holders.size > 0;
+    return this.#home.running.size + this.#home.participant.locks.holders.size > 0 || this.isWholeWanted;
   }
 
   get isIdle(): boolean {
     return !this.isBusy && !this.hasWork && this.#home.decisions.serials.size + this.#unserved.size === 0;
+  }
+
+  get isWholeWanted(): boolean {
+    return this.#home.participant.isWholeWanted;
   }
 
   get hasWork(): boolean {
@@ -78,6 +82,7 @@ export class AcrossShards {
     const { participant, decisions, running, hold, answer } = this.#home;
     if (step.kind === 'lock') return participant.lock(task, step);
     if (step.kind === 'list') return participant.list(task, step);
+    if (step.kind === 'cut') return participant.cut(task, step);
     if (step.kind === 'prepare') return hold(task, [participant.prepare(step)]);
     if (step.kind === 'inquire') {
       const { serial } = step.id;

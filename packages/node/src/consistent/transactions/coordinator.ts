@@ -19,7 +19,7 @@ import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { DISK_FULL } from '../context.ts';
 import type { Job } from '../leader/large-work.ts';
 import type { Task } from '../leader/sessions.ts';
-import { CHANGED, ONE_BY_ONE, type Result, type TransactionsRequest } from '../protocol.ts';
+import { CHANGED, ONE_BY_ONE, type Result, type TransactionsRequest, bytesOfAll } from '../protocol.ts';
 import { Attempt } from './attempt.ts';
 import { AttemptTime } from './attempt-time.ts';
 import type { Decisions } from './decisions.ts';
@@ -28,13 +28,14 @@ import { joinLists } from './key-list.ts';
 import { Overlay } from './overlay.ts';
 import type { Participant } from './participant.ts';
 import { refusal, type Shard } from './shard.ts';
-import { type AttemptId, GRANT, type Step, TRACE, type Trace } from './steps.ts';
-import { WRITES, type Writes, writesByShard } from './writes.ts';
+import { type AttemptId, GRANT, type Step, TRACE, type Trace, locksWholeShard, wholeRetryMs } from './steps.ts';
+import { encodeWrites, type Writes, writesByShard } from './writes.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
+import { some } from '../../requests/packed-list.ts';
 
 const RUNS_MAX = 1000;
 /** A pipeline that needs many pages runs faster where they are. */
-const PIPELINE_RUNS_MAX = 3;
+const PIPELINE_RUNS_MAX = 12;
 const ADVICE = 'send it in smaller parts, or give its keys one hash tag; nothing was done';
 
 export interface Coordination extends Shard {
@@ -53,6 +54,7 @@ export class Coordinator {
   readonly #trace: Trace = { shards: [], attempts: 0, rounds: 0, waitedMs: 0 };
   #attempt: Attempt;
   #isShared: boolean;
+  #wantsWholeShards = false;
   /** Set while the request runs as a list of keys (key-list.ts). */
   #pattern: Buffer | undefined;
 
@@ -69,8 +71,11 @@ export class Coordinator {
   }
 
   start(): void {
-    const [{ overlay }, { commands: handlers, locksWatched }] = [this.#attempt, this.#home.context];
-    const need = (key: Buffer): unknown => key.length <= KEY_BYTES_MAX && overlay.needKey(key);
+    const [{ overlay }, { commands: handlers, locksWatched, runsInSteps }] = [this.#attempt, this.#home.context];
+    const usesValues = (command: Command): boolean => !handlers.ignoresValues(command);
+    const needsValues = !runsInSteps() || this.#request.transactions.some(({ commands }) => some(commands, usesValues));
+    const need = (key: Buffer): unknown =>
+      key.length <= KEY_BYTES_MAX && overlay.needKey(key, needsValues ? 'key' : 'head');
     for (const { key } of this.#watched)
       if (locksWatched()) overlay.needWatched(key);
       else need(key);
@@ -91,14 +96,23 @@ export class Coordinator {
     return this.#request.transactions[0]?.watched ?? [];
   }
 
-  /** For what it fetches, and again for its run. The rest is for copies in messages, and for this node's part in other transactions. */
-  get #largeBytes(): number | undefined {
-    return this.#task.memory && memoryPlan(this.#home.context.config).acrossShardsBytes;
+  /** For what it fetches and its run together. */
+  get #memoryBytes(): number {
+    return this.#task.memory === undefined ? SMALL_REQUEST_BYTES : this.#home.executor.options.memoryBytes;
+  }
+
+  /** The limit on the pages that it reads, and on its changes. Both are copied into messages. */
+  get #movedBytesMax(): number {
+    return memoryPlan(this.#home.context.config).acrossShardsBytes;
   }
 
   #newAttempt(): Attempt {
     const { context, executor, steps, running, newId } = this.#home;
-    const overlay = new Overlay(context.shards, this.#largeBytes ?? SMALL_REQUEST_BYTES);
+    const overlay = new Overlay(context.shards, {
+      bytesMax: executor.options.memoryBytes,
+      pageBytesMax: this.#movedBytesMax,
+      hasOutlines: context.runsInSteps(),
+    });
     const time = new AttemptTime({ nowMs: executor.nowMs, monotonicMs: context.runtime.clock.monotonicMs() });
     const attempt = new Attempt(newId(), overlay, time, steps);
     running.set(attempt.id.serial, this);
@@ -111,7 +125,7 @@ export class Coordinator {
     const { nowMs } = time;
     if (nowMs >= overlay.watchedUntilMs) return this.#atItsTime(() => this.#giveUp(CHANGED));
     overlay.advanceTo(nowMs);
-    if (overlay.needs.size > 0) return this.#fetch();
+    if (!overlay.needs.isEmpty) return this.#fetch();
     if (this.#pattern !== undefined) return this.#list();
     if (++time.runs > (this.#request.transactions.length > 1 ? PIPELINE_RUNS_MAX : RUNS_MAX))
       return this.#failed(
@@ -125,26 +139,30 @@ export class Coordinator {
 
   *#run(): Job {
     const { id, overlay, time, draws } = this.#attempt;
-    const options = { overlay, nowMs: time.nowMs, draws, memoryBytes: this.#largeBytes };
+    const memoryBytes = this.#task.memory && Math.max(this.#memoryBytes / 2, this.#memoryBytes - overlay.bytes);
+    const options = { overlay, nowMs: time.nowMs, draws, memoryBytes };
     const draft = yield* runDraft(this.#home, this.#request, options);
     if (!this.#home.running.has(id.serial)) return;
-    overlay.readAhead();
     if (draft.error instanceof MemoryInUse) this.#outgrown();
-    else if (overlay.needs.size > 0) this.#fetch();
+    else if (!overlay.plan()) this.#refuse('read', this.#movedBytesMax);
+    else if (overlay.hasMissed) this.#fetch();
     else if (time.isBehind && draft.error === undefined) this.#beginPass();
     else this.#atItsTime(() => this.#prepare(draft));
   }
 
   /** If one shard has far more matches than its part of the memory, the command runs like any other. */
   #list(): void {
-    const { id, overlay, time, shards } = this.#attempt;
-    const [pattern, bytesMax] = [this.#pattern as Buffer, Math.floor(overlay.spareBytes / shards.size)];
+    const { id, time, shards } = this.#attempt;
+    const [pattern, bytesMax] = [
+      this.#pattern as Buffer,
+      Math.floor(Math.min(this.#memoryBytes, this.#movedBytesMax) / shards.size),
+    ];
     const step: Step = { kind: 'list', id, nowMs: time.nowMs, pattern, bytesMax };
     this.#round(new Map(Array.from(shards, (shard) => [shard, step])), (results) => {
       const reply = joinLists(results);
       if (this.#task.state !== 'queued') return this.#abort();
       if (reply !== undefined) return this.#answerList(reply);
-      if (this.#largeBytes === undefined) return this.#outgrown();
+      if (this.#task.memory === undefined) return this.#outgrown();
       this.#pattern = undefined;
       this.#restart();
     });
@@ -180,18 +198,17 @@ export class Coordinator {
     steps.after(delayMs, () => running.has(id.serial) && work());
   }
 
-  /** The first shard may use half of the memory, so that a large record fits however many shards are asked. */
   #fetch(): void {
     const { id, overlay, time, shards } = this.#attempt;
-    const [{ needs, spareBytes }, { nowMs }] = [overlay, time];
-    if (spareBytes < 0) return this.#outgrown();
-    if (this.#waitsForLeader(needs.keys())) return;
+    const [{ needs }, { nowMs }, spareBytes] = [overlay, time, this.#memoryBytes - overlay.bytes];
+    if (spareBytes < (this.#task.memory === undefined ? needs.expectedBytes : 0)) return this.#outgrown();
+    if (this.#waitsForLeader(needs.byShard.keys())) return;
     const [priority, isShared, steps] = [this.#priority, this.#isShared, new Map<number, Step>()];
     const watchedIn = Map.groupBy(shards.size === 0 ? this.#watched : [], ({ key }) => shardOfKey(key, overlay.shards));
-    for (const [shard, needed] of needs) {
-      const bytesMax = Math.floor(spareBytes / (steps.size === 0 ? Math.min(2, needs.size) : 2 * needs.size));
-      const [isFirst, watched, reads] = [!shards.has(shard), watchedIn.get(shard) ?? [], [...needed.values()]];
+    for (const [shard, reads, bytesMax] of needs.divide(spareBytes)) {
+      const [isFirst, watched] = [!shards.has(shard), watchedIn.get(shard) ?? []];
       steps.set(shard, { kind: 'lock', id, priority, isShared, isFirst, nowMs, watched, reads, bytesMax });
+      this.#wantsWholeShards ||= locksWholeShard({ reads });
     }
     this.#round(steps, (results) => this.#fetched(results));
   }
@@ -199,8 +216,8 @@ export class Coordinator {
   #fetched(results: ReadonlyMap<number, Result>): void {
     const attempt = this.#attempt;
     let [answered, longestMs] = [0, 0];
-    for (const [shard, { replies }] of results) {
-      const { nowMs, waitedMs, hasWatchedChanged, found } = fields.decode(GRANT, replies.at(0) as Buffer);
+    for (const [shard, { replies, grant }] of results) {
+      const { nowMs, waitedMs, hasWatchedChanged, found } = grant ?? fields.decode(GRANT, replies.at(0) as Buffer);
       if (hasWatchedChanged) return this.#giveUp(CHANGED);
       attempt.time.noteGrant(nowMs);
       attempt.overlay.add(shard, found);
@@ -220,13 +237,16 @@ export class Coordinator {
       this.#isShared = false;
       return this.#restart();
     }
+    const replyBytes = draft.finished.reduce((sum, { replies }) => sum + bytesOfAll(replies), 0);
+    if (writes.size > 0 && budget.keptDataBytes - replyBytes > this.#movedBytesMax)
+      return this.#refuse('change', this.#movedBytesMax);
     const addsData = draft.finished.some(({ execution }) => execution.addsData);
     if (addsData && !executor.hasSpaceFor(budget.keptBytes)) return this.#failed(refusal(DISK_FULL));
     const steps = new Map<number, Step>();
     for (const shard of shards) {
       const own = writes.get(shard);
       if (shard !== context.shard)
-        steps.set(shard, { kind: 'prepare', id, nowMs, addsData, writes: own && fields.encode(WRITES, own, 256) });
+        steps.set(shard, { kind: 'prepare', id, nowMs, addsData, writes: own && encodeWrites(own) });
       context.keepAlive();
     }
     this.#round(steps, () => this.#decide(draft, writes));
@@ -267,13 +287,18 @@ export class Coordinator {
 
   /** It waits for memory without locks, because the transaction that has the memory may need them. */
   #outgrown(): void {
-    const [{ reserve, steps }, bytesMax] = [this.#home, this.#largeBytes];
-    if (bytesMax !== undefined) {
-      const most = `${Math.floor(bytesMax / 2 ** 20)} MB`;
-      return this.#failed(refusal(`ERR kvd: a transaction across shards can read at most ${most} here; ${ADVICE}`));
-    }
+    const { reserve, tryReserve, steps } = this.#home;
+    if (this.#task.state !== 'queued') return this.#abort();
+    if (this.#task.memory !== undefined) return this.#refuse('read', this.#memoryBytes);
+    // A list of keys has released its locks.
+    if (this.#pattern === undefined && tryReserve(this.#task)) return this.#advance();
     this.#abort();
-    if (this.#task.state === 'queued') reserve(this.#task, () => steps.later(() => this.#restart()));
+    reserve(this.#task, () => steps.later(() => this.#restart()));
+  }
+
+  #refuse(verb: 'read' | 'change', bytesMax: number): void {
+    const most = `${Math.floor(bytesMax / 2 ** 20)} MB`;
+    this.#failed(refusal(`ERR kvd: a transaction across shards can ${verb} at most ${most} here; ${ADVICE}`));
   }
 
   /** Only an error ends the request. That of a pipeline must not hit its other commands. */
@@ -287,7 +312,8 @@ export class Coordinator {
     if (this.#task.state !== 'queued') return;
     this.#home.context.totals.retries++;
     this.#attempt = this.#newAttempt();
-    this.start();
+    if (this.#wantsWholeShards) this.#after(wholeRetryMs(this.#trace.attempts), () => this.start());
+    else this.start();
   }
 
   #giveUp(result: Result): void {

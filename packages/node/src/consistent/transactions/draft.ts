@@ -31,7 +31,9 @@ function needsTurn(): never {
 
 export function* runDraft(shard: Shard, request: TransactionsRequest, options: DraftOptions): Job<Draft> {
   const draft = yield* runCommands(shard, request, options, 'defer');
-  return draft.error === INDIVISIBLE ? yield* runCommands(shard, request, options, 'run') : draft;
+  return draft.error === INDIVISIBLE && !options.overlay.hasMissed
+    ? yield* runCommands(shard, request, options, 'run')
+    : draft;
 }
 
 function* runCommands(
@@ -42,6 +44,7 @@ function* runCommands(
 ): Job<Draft> {
   const { database, commands: handlers, runtime, caches } = context;
   let drawn = 0;
+  overlay.beginRun();
   const options: TransactionOptions = {
     ...executor.options,
     nowMs,

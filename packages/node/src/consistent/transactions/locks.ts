@@ -59,6 +59,10 @@ export class Locks<Own extends Holder> implements Guard {
     this.#place = place;
   }
 
+  get isWholeClaimed(): boolean {
+    return this.#wholeClaims.size > 0;
+  }
+
   owns(key: Buffer): boolean {
     return shardOfKey(key, this.#place.shards) === this.#place.shard;
   }

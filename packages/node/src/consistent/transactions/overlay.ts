@@ -1,8 +1,8 @@
 /**
  * The records that an attempt has fetched from all shards, shown as one database in generation 0.
  *
- * A run goes on after it has missed something, to find all that it needs in few rounds: a key that has not been fetched
- * looks absent, and any other miss fails its command. Such a run does not count.
+ * A run goes on after it has missed something, to find all that it needs in few rounds. A missed key gets a stand-in, a
+ * lookup in a missed page finds nothing, and any other miss fails its command. Such a run does not count.
  */
 import type { Buffer } from 'node:buffer';
 import { Refused } from '@kvd/redis';
@@ -18,16 +18,15 @@ import {
 import { type Binary, bufferOf } from '../pages/binary.ts';
 import type { Records } from '../pages/changes.ts';
 import type { Effects } from '../pages/effects.ts';
-import { type Header, memoryOf, type Page, type PagedRecord } from '../pages/records.ts';
-import { memoryOfFound, NUMBERS_AT_ONCE } from './reads.ts';
+import type { Header, KeyRecord, PagedRecord, PageNeed, PageOutline } from '../pages/records.ts';
+import { FetchedPages, type FetchLimits } from './fetched-pages.ts';
+import { Needs } from './needs.ts';
+import { memoryOfFound, NUMBERS_AT_ONCE, READ_BYTES } from './reads.ts';
+import { StandIns } from './stand-ins.ts';
 import type { Found, Read } from './steps.ts';
 import { LAST_STORED_OBJECT, objectAcrossShards, placeOfObject } from './writes.ts';
 
 export const NOT_FETCHED: Refused = new Refused('TRYAGAIN kvd: the data has not been fetched from its shard yet');
-/** What a read takes beside its name and its answer. */
-const READ_BYTES = 128;
-/** A longer string is fetched like a collection, since a command may need only a part of it. */
-const VALUE_BYTES_MAX = 128 * 1024;
 /** Its counts are differences. */
 const HEADER: Header = {
   kind: 'header',
@@ -37,15 +36,6 @@ const HEADER: Header = {
   expiringCount: 0,
 };
 
-/** A key with pages. */
-interface Paged {
-  /** The roots and branches that were fetched since the last read-ahead. */
-  readonly branches: (readonly [tree: number, Page])[];
-  /** The runs that have missed one of its pages. */
-  misses: number;
-  pageBytes: number;
-}
-
 /** The fetched count and scans of one shard. Unlike records, they depend on the time. */
 interface Survey {
   /** By name. */
@@ -53,47 +43,56 @@ interface Survey {
   validUntilMs: number;
 }
 
+export interface OverlayLimits extends FetchLimits {
+  readonly bytesMax: number;
+}
+
 export class Overlay implements Records {
   /** Of all that it has, and has asked for. */
   bytes = 0;
   /** When the first of the watched keys expires, which counts as a change. */
   watchedUntilMs = Infinity;
+  /** The name of the command that is running. */
+  command: Buffer | undefined = undefined;
   readonly shards: number;
-  /** By name; that of a record is its address. Undefined until it is fetched. */
-  readonly #found = new Map<string, Found | undefined>();
-  /** By shard and name. */
-  readonly #needs = new Map<number, Map<string, Read>>();
+  readonly needs = new Needs();
+  /** All but pages, by name. That of a key's record is its address. */
+  readonly #found = new Map<string, Found>();
   /** By shard. */
   readonly #surveys = new Map<number, Survey>();
-  readonly #paged = new Map<number, Paged>();
-  /** The objects that are one value stored apart from its key, until their pages are asked for. */
-  readonly #values = new Set<number>();
-  readonly #missedObjects = new Set<number>();
-  readonly #bytesMax: number;
+  readonly #limits: OverlayLimits;
+  /** Most transactions need neither of these two. */
+  #pages: FetchedPages | undefined;
+  #standIns: StandIns | undefined;
 
-  constructor(shards: number, bytesMax: number) {
+  constructor(shards: number, limits: OverlayLimits) {
     this.shards = shards;
-    this.#bytesMax = bytesMax;
+    this.#limits = limits;
   }
 
-  get spareBytes(): number {
-    return this.#bytesMax - this.bytes;
-  }
-
-  get needs(): ReadonlyMap<number, ReadonlyMap<string, Read>> {
-    return this.#needs;
+  /** If true, the present run does not count. */
+  get hasMissed(): boolean {
+    return !this.needs.isEmpty || this.#pages?.hasMissed === true;
   }
 
   get(address: Binary): PagedRecord | undefined {
     if (address === HEADER_ADDRESS) return HEADER;
     const found = this.#found.get(address);
-    if (found?.kind === 'record') return found.record;
+    if (found?.kind === 'record') return found.record as KeyRecord | undefined;
     const family = familyIn(0, address);
-    if (family === 'k') this.needKey(bufferOf(splitAddress(address)[1]));
+    if (family === 'k') return this.#missKey(splitAddress(address)[1]);
     if (family !== 'p') return undefined;
-    this.#missedObjects.add(splitPageAddress(address).object);
-    this.#askAbout('page', address);
-    throw NOT_FETCHED;
+    if (!this.has(address, 'page')) throw NOT_FETCHED;
+    return this.#pages?.get(address);
+  }
+
+  outline(address: Binary): PageOutline | undefined {
+    if (!this.has(address, 'outline')) throw NOT_FETCHED;
+    return this.#pages?.outline(address);
+  }
+
+  has(address: Binary, need: PageNeed): boolean {
+    return this.#pages?.has(address, need) ?? true;
   }
 
   /** Only of the pages of one tree. */
@@ -112,8 +111,8 @@ export class Overlay implements Records {
     return this;
   }
 
-  needKey(key: Buffer): void {
-    this.ask(shardOfKey(key, this.shards), keyAddress(0, key), { kind: 'key', key });
+  needKey(key: Buffer, kind: 'key' | 'head' = 'key'): void {
+    this.ask(shardOfKey(key, this.shards), keyAddress(0, key), { kind, key });
   }
 
   needWatched(key: Buffer): void {
@@ -127,67 +126,80 @@ export class Overlay implements Records {
     for (const [shard, { reads, validUntilMs }] of this.#surveys) {
       if (nowMs < validUntilMs) continue;
       this.#surveys.delete(shard);
-      for (const name of reads.keys()) this.bytes -= memoryOfFound(this.#found.get(name) as Found);
       // The count goes first again, so that no scan is older than it.
-      const others = this.#needs.get(shard) ?? [];
-      this.#needs.delete(shard);
-      for (const [name, read] of [...reads, ...others]) this.#need(shard, name, read);
+      const others = this.needs.take(shard);
+      for (const [name, read] of reads) {
+        this.bytes -= memoryOfFound(this.#found.get(name) as Found);
+        this.#found.delete(name);
+        this.needs.add(shard, name, { read });
+      }
+      for (const [name, need] of others) this.needs.add(shard, name, need);
     }
   }
 
   /** Undefined if the answer has yet to be fetched. */
   ask(shard: number, name: string, read: Read): Found | undefined {
-    if (this.#found.has(name) || this.spareBytes < 0) return this.#found.get(name);
-    this.#need(shard, name, read);
-    this.bytes += READ_BYTES + name.length;
+    const found = this.#found.get(name);
+    if (found !== undefined || (this.bytes > this.#limits.bytesMax && this.hasMissed)) return found;
+    if (this.needs.add(shard, name, { read })) this.bytes += READ_BYTES + name.length;
     return undefined;
   }
 
   /** Takes the answers to the first of the shard's needs. */
   add(shard: number, answers: readonly Found[]): void {
-    const needs = this.#needs.get(shard) as Map<string, Read>;
-    const names = needs.keys();
-    for (const found of answers) {
-      const name = names.next().value as string;
-      if (found.kind !== 'record') this.#noteValidity(shard, name, found);
-      needs.delete(name);
-      this.#found.set(name, found);
-      this.bytes += memoryOfFound(found);
-      if (found.kind === 'record' && found.record !== undefined) this.#adopt(shard, name, found.record);
+    let at = 0;
+    for (const [name, need] of this.needs.take(shard)) {
+      const [found, { read, isGuess = false }] = [answers[at++], need];
+      if (found === undefined) {
+        if (!isGuess) this.needs.add(shard, name, need);
+      } else if (read.kind === 'page' || read.kind === 'outline') {
+        this.#pages?.add(name, found, isGuess);
+        this.bytes += READ_BYTES + memoryOfFound(found);
+      } else {
+        if (found.kind !== 'record') this.#noteValidity(shard, [name, read], found);
+        this.#found.set(name, this.#adopted(shard, name, found));
+        this.bytes += memoryOfFound(found);
+      }
     }
-    if (needs.size === 0) this.#needs.delete(shard);
   }
 
-  /** Call it after a run. Once a key's misses have cost about as much as the next level of its trees, it asks for that. */
-  readAhead(): void {
-    // A command such as MGET fails at its first miss, and would take a round for each value.
-    if ([...this.#missedObjects].some((object) => this.#values.has(object))) {
-      for (const object of this.#values) this.#askForChildren(object);
-      this.#values.clear();
+  beginRun(): void {
+    this.#pages?.beginRun();
+    this.#standIns?.beginRun();
+  }
+
+  /** Call it after each command whose outcome later ones may depend on. Throws TooMuch. */
+  endCommand(): void {
+    if (this.#pages !== undefined) this.#pages.isGuessing = this.hasMissed;
+    this.#standIns?.countCommand();
+  }
+
+  /** What the work misses is fetched only if the run misses something else too. */
+  guess(work: () => void): void {
+    const pages = this.#pages;
+    if (pages === undefined) return;
+    const { isGuessing } = pages;
+    pages.isGuessing = true;
+    try {
+      work();
+    } finally {
+      pages.isGuessing = isGuessing;
     }
-    let { spareBytes } = this;
-    for (const object of this.#missedObjects) {
-      const paged = this.#paged.get(object) as Paged;
-      const count = paged.branches.reduce((sum, [, { children }]) => sum + children.length, 0);
-      if (count > 4 * (++paged.misses) ** 2 || count * paged.pageBytes > spareBytes) continue;
-      spareBytes -= count * paged.pageBytes;
-      this.#askForChildren(object);
-    }
-    this.#missedObjects.clear();
   }
 
-  #askForChildren(object: number): void {
-    for (const [tree, { children }] of (this.#paged.get(object) as Paged).branches.splice(0))
-      for (const number of children) this.#askAbout('page', pageAddress(0, object, tree, number));
+  /** Call it after a run, to complete the needs. Returns false if they cannot fit. */
+  plan(): boolean {
+    return !this.hasMissed || this.#pages?.plan() !== false;
   }
 
-  #need(shard: number, name: string, read: Read): void {
-    this.#found.set(name, undefined);
-    this.#needs.set(shard, (this.#needs.get(shard) ?? new Map()).set(name, read));
+  #missKey(key: Binary): KeyRecord | undefined {
+    this.needKey(bufferOf(key));
+    return this.bytes > this.#limits.bytesMax
+      ? undefined
+      : (this.#standIns ??= new StandIns()).recordFor(key, String(this.command));
   }
 
-  #noteValidity(shard: number, name: string, found: Found): void {
-    const read = this.#needs.get(shard)?.get(name) as Read;
+  #noteValidity(shard: number, [name, read]: readonly [string, Read], found: Found): void {
     const numbers = found.kind === 'numbers' ? found.numbers : [];
     if (read.kind === 'watched') this.watchedUntilMs = Math.min(this.watchedUntilMs, ...numbers);
     if (read.kind !== 'count' && read.kind !== 'scan') return;
@@ -197,30 +209,24 @@ export class Overlay implements Records {
     this.#surveys.set(shard, survey);
   }
 
-  #adopt(shard: number, address: Binary, record: PagedRecord): void {
-    if (record.kind === 'key' && record.objectId !== 0) {
-      record.objectId = objectAcrossShards(record.objectId, shard);
-      this.#paged.set(record.objectId, { branches: [...record.roots.entries()], misses: 0, pageBytes: 0 });
-      const isValue = record.type === 'string' ? Number(record.value) <= VALUE_BYTES_MAX : record.roots[0]?.size === 1;
-      if (isValue) this.#values.add(record.objectId);
+  /** The record may be in the cache of a leader on this node, so it must not change. */
+  #adopted(shard: number, address: Binary, found: Found): Found {
+    if (found.kind !== 'record') return found;
+    let record = found.record as KeyRecord | undefined;
+    if (record !== undefined && record.objectId !== 0) {
+      record = { ...record, objectId: objectAcrossShards(record.objectId, shard) };
+      (this.#pages ??= new FetchedPages(this.needs, this.#limits)).addKey(record);
     }
-    if (record.kind !== 'page') return;
-    const { object, tree } = splitPageAddress(address);
-    const paged = this.#paged.get(object) as Paged;
-    if (record.height > 0) paged.branches.push([tree, record]);
-    else paged.pageBytes = memoryOf(record);
+    this.#standIns?.fetched(splitAddress(address)[1], record);
+    return record === found.record ? found : { kind: 'record', record };
   }
 
   #numbersFrom(address: Binary): readonly number[] {
-    if (splitPageAddress(address).object > LAST_STORED_OBJECT) return [];
-    const found = this.#askAbout('numbers', address);
+    const page = splitPageAddress(address);
+    if (page.object > LAST_STORED_OBJECT) return [];
+    const [object, shard] = placeOfObject(page.object);
+    const found = this.ask(shard, `numbers${address}`, { kind: 'numbers', ...page, object });
     if (found?.kind !== 'numbers') throw NOT_FETCHED;
     return found.numbers;
-  }
-
-  #askAbout(kind: 'page' | 'numbers', address: Binary): Found | undefined {
-    const page = splitPageAddress(address);
-    const [object, shard] = placeOfObject(page.object);
-    return this.ask(shard, kind === 'page' ? address : kind + address, { kind, ...page, object });
   }
 }

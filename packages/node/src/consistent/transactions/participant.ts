@@ -12,31 +12,38 @@ import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { BUFFER } from '../../requests/packed-list.ts';
 import { DISK_FULL, TICK_MS } from '../context.ts';
 import { under } from '../leader/receipts.ts';
+import type { Job } from '../leader/large-work.ts';
 import type { Task } from '../leader/sessions.ts';
 import { type Binary, binaryOf, binaryOfNumber, numberAt } from '../pages/binary.ts';
 import { STEP_BYTES } from '../pages/effects.ts';
 import { CHANGED, type Result } from '../protocol.ts';
 import { listKeys } from './key-list.ts';
-import { Holder, Locks } from './locks.ts';
+import { Holder, Locks, type Blocker } from './locks.ts';
 import { memoryOfFound, readAll } from './reads.ts';
 import { DONE, refusal, type Shard } from './shard.ts';
 import {
   ATTEMPT_ID,
   type AttemptId,
   GRANT,
-  LEASE_MS,
+  leaseMs,
+  type CutStep,
   LEASED,
   type ListStep,
   type LockStep,
   type PrepareStep,
+  locksWholeShard,
+  WHOLE_RETRY_MS,
 } from './steps.ts';
 import { applyWrites, WRITES, type Writes } from './writes.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
+import { keyAddress } from '../pages/addresses.ts';
+import { markerOf } from '../log/cut.ts';
 
 /** On disk, in pieces under the serial and their offset. */
 const PREPARED_FAMILY = 'p';
 const PREPARED = fields.structure({ id: ATTEMPT_ID, writes: BUFFER });
 const INQUIRY_MS = 1000;
+const WHOLE_WANTED_MS = 3 * WHOLE_RETRY_MS.max;
 
 class Part extends Holder {
   prepared: { readonly writes: Buffer; readonly addresses: readonly Binary[] } | undefined = undefined;
@@ -51,6 +58,7 @@ class Part extends Holder {
 export class Participant {
   readonly locks: Locks<Part>;
   readonly #shard: Shard;
+  #wholeWantedMs = 0;
 
   /** Throws what the engine does. */
   constructor(shard: Shard) {
@@ -61,30 +69,58 @@ export class Participant {
   }
 
   lock(task: Task, step: LockStep): void {
-    const { context, executor, answer } = this.#shard;
+    const { context, executor, answer, large } = this.#shard;
     const part = this.locks.holders.get(step.id.serial) ?? (step.isFirst ? new Part(step) : undefined);
     if (part === undefined) return answer(task, CHANGED);
     part.task = task;
     this.locks.holders.set(step.id.serial, part);
-    const keys = step.reads.flatMap((read) => (read.kind === 'key' ? binaryOf(read.key) : []));
+    const keys: Binary[] = [];
+    for (const read of step.reads) if ('key' in read) keys.push(binaryOf(read.key));
     for (const { key } of step.watched) keys.push(binaryOf(key));
-    const isWhole = step.reads.some(({ kind }) => kind === 'count' || kind === 'scan');
-    const sinceMs = executor.nowMs;
+    const [isWhole, sinceMs] = [locksWholeShard(step), executor.nowMs];
     const attempt = (): void => {
       if (part.task !== task) return;
       const { held } = executor;
-      if (held !== undefined && (isWhole || keys.some((key) => held.has(key)))) return void held.waiting.push(attempt);
+      if (held !== undefined && (isWhole || keys.some((key) => held.has(key)))) return wait(held, false);
       const { blocker, victims } = this.locks.claim(part, keys, isWhole);
-      if (blocker?.doubt !== undefined) return this.#answer(part, refusal(blocker.doubt));
-      if (blocker !== undefined) return void blocker.waiting.push(attempt);
+      if (blocker !== undefined) return wait(blocker, this.#endsSoon(blocker));
       for (const victim of victims) this.#release(victim);
-      if (part.whole === 'wanted' && !executor.removeExpired()) return this.#shard.large.push(attempt);
+      if (part.whole === 'wanted' && !executor.removeExpired()) return large.push(attempt);
       if (part.whole !== 'held' && (isWhole || keys.length > 0)) part.lockedAtMs = executor.nowMs;
       this.locks.grant(part, keys);
+      if (!part.isShared) this.#invalidateReads(step, isWhole);
+      if (isWhole && this.isWholeWanted) this.#wholeWantedMs = WHOLE_WANTED_MS;
       context.keepAlive();
-      this.#answer(part, this.#read(part, step, executor.nowMs - sinceMs));
+      large.start(this.#read(part, step, executor.nowMs - sinceMs));
+    };
+    const wait = ({ doubt, waiting }: Blocker, endsSoon: boolean): void => {
+      if (doubt !== undefined) this.#answer(part, refusal(doubt));
+      else if (!isWhole || endsSoon || !context.runsInSteps()) waiting.push(attempt);
+      else this.#turnAway(part);
     };
     attempt();
+  }
+
+  /** While true, no long transaction begins. A series of them could keep a lock on all shards out for ever. */
+  get isWholeWanted(): boolean {
+    return this.#wholeWantedMs > 0;
+  }
+
+  #invalidateReads({ reads, watched }: LockStep, isWhole: boolean): void {
+    const { versions } = this.#shard.context;
+    if (isWhole) versions?.changeAll();
+    else for (const read of [...reads, ...watched]) if ('key' in read) versions?.change(keyAddress(0, read.key));
+  }
+
+  #endsSoon({ prepared, id }: Part): boolean {
+    return prepared !== undefined && this.#shard.steps.isServing(id.shard);
+  }
+
+  /** An attempt that waited here would hold all other shards meanwhile. So it gives them up, and comes back later. */
+  #turnAway(part: Part): void {
+    this.#shard.context.runtime.probe?.('whole-lock-turned-away');
+    if (this.#shard.executor.held !== undefined || this.isWholeWanted) this.#wholeWantedMs = WHOLE_WANTED_MS;
+    this.#release(part);
   }
 
   /** The result counts once the open batch is confirmed. */
@@ -94,6 +130,7 @@ export class Participant {
     if (part === undefined) return CHANGED;
     if (part.prepared !== undefined) return DONE;
     executor.adoptTime(nowMs);
+    if (part.whole === 'held') this.#wholeWantedMs = 0;
     if (writes === undefined) {
       this.#release(part);
       return DONE;
@@ -116,14 +153,27 @@ export class Participant {
     const part = this.locks.holders.get(step.id.serial);
     if (part?.whole !== 'held') return hold(task, [CHANGED]);
     executor.adoptTime(step.nowMs);
+    this.#wholeWantedMs = 0;
     large.start(listKeys(this.#shard, task, step));
     this.#release(part);
+  }
+
+  /** The lock lasts until the marker is committed, so that no later write shares its batch. */
+  cut(task: Task, { id, cut }: CutStep): void {
+    const { store, hold } = this.#shard;
+    const part = this.locks.holders.get(id.serial);
+    if (part?.whole !== 'held') return hold(task, [CHANGED]);
+    this.#wholeWantedMs = 0;
+    part.silentMs = -Infinity;
+    store(markerOf(cut));
+    hold(task, [DONE], () => this.#release(part));
   }
 
   /** It may be repeated. Throws what the engine does. */
   end(id: AttemptId, fate: 'commit' | 'abort'): void {
     const part = this.locks.holders.get(id.serial);
     if (part === undefined) return;
+    if (part.whole === 'held' && fate === 'commit') this.#wholeWantedMs = 0;
     if (part.prepared !== undefined && fate === 'commit') this.apply(id, fields.decode(WRITES, part.prepared.writes));
     this.#release(part);
   }
@@ -141,11 +191,15 @@ export class Participant {
 
   tick(): void {
     const { context, steps } = this.#shard;
+    this.#wholeWantedMs -= TICK_MS;
     for (const part of this.locks.holders.values()) {
       const { shard, term } = part.id;
       part.silentMs += TICK_MS;
+      // Those that want the whole shard must stop waiting for it.
+      if (part.prepared !== undefined && !this.#endsSoon(part) && this.locks.isWholeClaimed)
+        for (const resume of part.waiting.splice(0)) steps.later(resume);
       const hasNewLeader = term !== LEASED && (context.forwarderOf(shard).last?.announcement.term ?? 0) > term;
-      if (!hasNewLeader && part.silentMs < (term === LEASED ? LEASE_MS : INQUIRY_MS)) continue;
+      if (!hasNewLeader && part.silentMs < (term === LEASED ? leaseMs(part.id) : INQUIRY_MS)) continue;
       const isOrphan = term === LEASED || hasNewLeader || !steps.isServing(shard);
       if (isOrphan && part.prepared === undefined) this.#release(part);
       else if (!part.isInquiring) this.#inquire(part);
@@ -182,18 +236,23 @@ export class Participant {
     this.#shard.context.memory.add('buffered', bytes);
   }
 
-  #read({ lockedAtMs }: Part, step: LockStep, waitedMs: number): Result {
-    const { executor } = this.#shard;
+  /** The locks keep the data as it is between the steps. */
+  *#read(part: Part, step: LockStep, waitedMs: number): Job {
+    const [{ context, executor }, { task, lockedAtMs }] = [this.#shard, part];
     try {
       const hasWatchedChanged = step.watched.some((each) => executor.hasChanged(each, 'locked'));
-      const found = readAll(executor.viewAt(Math.max(step.nowMs, lockedAtMs)), step);
-      const sizeHint = found.reduce((sum, each) => sum + memoryOfFound(each), 64);
-      return {
-        status: 'ok',
-        replies: [fields.encode(GRANT, { nowMs: lockedAtMs, waitedMs, hasWatchedChanged, found }, sizeHint)],
-      };
+      const reading = readAll(this.#shard, executor.viewAt(Math.max(step.nowMs, lockedAtMs)), step);
+      let next = reading.next();
+      for (; !next.done; next = reading.next()) {
+        yield next.value;
+        if (part.task !== task) return;
+      }
+      const grant = { nowMs: lockedAtMs, waitedMs, hasWatchedChanged, found: next.value };
+      if (task?.session.node === context.self) return this.#answer(part, { status: 'ok', replies: [], grant });
+      const sizeHint = grant.found.reduce((sum, each) => sum + 8 + memoryOfFound(each), 64);
+      this.#answer(part, { status: 'ok', replies: [fields.encode(GRANT, grant, sizeHint)] });
     } catch (error) {
-      return executor.aborted(error);
+      this.#answer(part, executor.aborted(error));
     }
   }
 

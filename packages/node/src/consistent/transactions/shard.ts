@@ -33,6 +33,8 @@ export interface LeaderParts {
   readonly store: (change: RawChange) => void;
   /** Waits for the task's turn as a large transaction. */
   readonly reserve: (task: Task, done: () => void) => void;
+  /** Takes that turn if it needs no wait. */
+  readonly tryReserve: (task: Task) => boolean;
 }
 
 export interface Shard extends LeaderParts {

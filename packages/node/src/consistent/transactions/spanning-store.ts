@@ -1,6 +1,6 @@
 /** The store of a transaction across shards. It differs only in the commands that need more than the records of their keys. */
 import { Buffer } from 'node:buffer';
-import { atOnce, type Glob, type Store } from '@kvd/redis';
+import { atOnce, type Glob, type Store, type DataCommand, type RespProtocol, type RespValue } from '@kvd/redis';
 import { shardOfKey } from '../../keyspaces/database-layout.ts';
 import { familyIn, splitAddress } from '../pages/addresses.ts';
 import { binaryOf, bufferOf } from '../pages/binary.ts';
@@ -19,6 +19,18 @@ export class SpanningStore extends PagedStore {
     this.#overlay = overlay;
     // The shards leave expired keys out of their counts and scans.
     this.sweptUntilMs = Infinity;
+  }
+
+  override execute(command: DataCommand, args: readonly Buffer[], protocol?: RespProtocol): RespValue {
+    this.#overlay.command = args[0];
+    const reply = super.execute(command, args, protocol);
+    // The reply of a read goes only to the client.
+    if (protocol === undefined && !this.keys.changes.isCommandOpen) this.#overlay.endCommand();
+    return reply;
+  }
+
+  guess(expect: () => void): void {
+    this.#overlay.guess(expect);
   }
 
   override get keyCount(): number {

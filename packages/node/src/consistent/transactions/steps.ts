@@ -1,8 +1,8 @@
 /** What the coordinator of a transaction across shards and its participants say to each other, and its bytes. */
-import type { Buffer } from 'node:buffer';
+import { Buffer } from 'node:buffer';
 import { fields } from '@kvd/replication/internal';
 import { BUFFER } from '../../requests/packed-list.ts';
-import { decodePagedRecord, writePagedRecord } from '../pages/record-codec.ts';
+import { decodePagedRecord, writePagedRecord, isEncodedLeaf } from '../pages/record-codec.ts';
 import type { PagedRecord } from '../pages/records.ts';
 
 const { byte, flag, list, number, optional, structure, text, variants } = fields;
@@ -15,9 +15,14 @@ export interface AttemptId {
   readonly serial: number;
 }
 
-/** In place of a term: nobody coordinates, and the locks end after LEASE_MS. */
+/** In place of a term: nobody coordinates, and the locks end by themselves. */
 export const LEASED = 0;
-export const LEASE_MS = 15_000;
+/** In place of the shard of a leased attempt: its purpose. */
+export const LEASES = { freeze: 0, cut: 1 } as const;
+
+export function leaseMs({ shard }: AttemptId): number {
+  return shard === LEASES.cut ? 2000 : 15_000;
+}
 
 export interface PageName {
   readonly object: number;
@@ -28,7 +33,11 @@ export interface PageName {
 /** A key is locked for its read, and its lock covers its pages. `count` and `scan` lock the whole shard. */
 export type Read =
   | { readonly kind: 'key'; readonly key: Buffer }
+  /** Like `key`, but the record may have another value. Version 7. */
+  | { readonly kind: 'head'; readonly key: Buffer }
   | ({ readonly kind: 'page' } & PageName)
+  /** Like `page`, but a large element is answered with its outline. Version 7. */
+  | ({ readonly kind: 'outline' } & PageName)
   /** Some of the page numbers in use, from this one on. */
   | ({ readonly kind: 'numbers' } & PageName)
   /**
@@ -47,7 +56,9 @@ export type Read =
 
 /** `numbers` answers `count` and `watched` too. */
 export type Found =
-  | { readonly kind: 'record'; readonly record: PagedRecord | undefined }
+  /** A leaf may be left encoded. */
+  | { readonly kind: 'record'; readonly record: PagedRecord | Buffer | undefined }
+  | { readonly kind: 'outline'; readonly name: Buffer; readonly bytes: number }
   | { readonly kind: 'numbers'; readonly numbers: readonly number[] }
   | { readonly kind: 'keys'; readonly cursor: number; readonly keys: readonly Buffer[] };
 
@@ -65,6 +76,17 @@ export interface LockStep {
   readonly reads: readonly Read[];
   /** The reads that would pass this much memory are not answered. */
   readonly bytesMax: number;
+}
+
+/** An attempt that wants whole shards, and is turned away by one, tries again after a delay that doubles. */
+export const WHOLE_RETRY_MS = { min: 4, max: 200 } as const;
+
+export function wholeRetryMs(attempts: number): number {
+  return Math.min(WHOLE_RETRY_MS.max, WHOLE_RETRY_MS.min * 2 ** (attempts - 1));
+}
+
+export function locksWholeShard({ reads }: Pick<LockStep, 'reads'>): boolean {
+  return reads.some(({ kind }) => kind === 'count' || kind === 'scan');
 }
 
 export interface Grant {
@@ -96,11 +118,19 @@ export interface ListStep {
   readonly bytesMax: number;
 }
 
+/** Logs the marker of a backup's cut (log/cut.ts), and releases the lock on the whole shard. */
+export interface CutStep {
+  readonly kind: 'cut';
+  readonly id: AttemptId;
+  readonly cut: number;
+}
+
 /** A result with the status `changed` means that the attempt has lost its locks. */
 export type Step =
   | LockStep
   | PrepareStep
   | ListStep
+  | CutStep
   | { readonly kind: 'commit'; readonly id: AttemptId }
   | { readonly kind: 'abort'; readonly id: AttemptId }
   /** From a participant to the coordinator's shard. The reply is a `Fate`. */
@@ -121,6 +151,18 @@ export const RECORD = optional<PagedRecord>({
   write: (writer, record) => writer.framed(writePagedRecord, record),
   read: (reader) => decodePagedRecord(reader.view(reader.uint32())),
 });
+/** It has the same bytes as RECORD. */
+const FOUND_RECORD = optional<PagedRecord | Buffer>({
+  bytesMin: 5,
+  write: (writer, record) =>
+    Buffer.isBuffer(record)
+      ? writer.framed((out, bytes) => out.raw(bytes), record)
+      : writer.framed(writePagedRecord, record),
+  read: (reader) => {
+    const bytes = reader.view(reader.uint32());
+    return isEncodedLeaf(bytes) ? bytes : decodePagedRecord(bytes);
+  },
+});
 export const PAGE_NAME = { object: number, tree: byte, number };
 export const ATTEMPT_ID = structure<AttemptId>({ shard: byte, term: number, serial: number });
 export const TRACE = structure<Trace>({ shards: list(byte), attempts: number, rounds: number, waitedMs: number });
@@ -131,9 +173,10 @@ export const GRANT = structure<Grant>({
   hasWatchedChanged: flag,
   found: list(
     variants<Found, 'kind'>('kind', {
-      record: { record: RECORD },
+      record: { record: FOUND_RECORD },
       numbers: { numbers: list(number) },
       keys: { cursor: number, keys: list(BUFFER) },
+      outline: { name: BUFFER, bytes: number },
     }),
   ),
 });
@@ -150,6 +193,8 @@ export const STEP = variants<Step, 'kind'>('kind', {
         count: {},
         scan: { cursor: number, count: number, pattern: optional(fields.bytes) },
         watched: {},
+        head: { key: BUFFER },
+        outline: PAGE_NAME,
       }),
     ),
     bytesMax: number,
@@ -159,4 +204,5 @@ export const STEP = variants<Step, 'kind'>('kind', {
   abort: { id: ATTEMPT_ID },
   inquire: { id: ATTEMPT_ID },
   list: { id: ATTEMPT_ID, nowMs: number, pattern: BUFFER, bytesMax: number },
+  cut: { id: ATTEMPT_ID, cut: number },
 });

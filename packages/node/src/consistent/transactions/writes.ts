@@ -10,7 +10,7 @@ import { BUFFER } from '../../requests/packed-list.ts';
 import { addressIn, familyIn, pageAddress, splitAddress, splitPageAddress } from '../pages/addresses.ts';
 import { bufferOf } from '../pages/binary.ts';
 import type { KeyTable } from '../pages/key-table.ts';
-import type { KeyRecord, PagedRecord } from '../pages/records.ts';
+import { type KeyRecord, memoryOf, type PagedRecord } from '../pages/records.ts';
 import { PAGE_NAME, type PageName, RECORD } from './steps.ts';
 
 const { list, number, optional, structure, text } = fields;
@@ -46,6 +46,15 @@ export const WRITES = structure<Writes>({
   pages: list(structure({ ...PAGE_NAME, record: RECORD })),
   removedObjects: list(number),
 });
+
+/** It spares large writes the copies that it would take to grow their buffer. */
+export function encodeWrites(writes: Writes): Buffer {
+  let sizeHint = 64;
+  for (const { key, record } of writes.keys) sizeHint += 8 + key.length + memoryOf(record);
+  for (const { record } of writes.pages)
+    sizeHint += 32 + (record?.kind === 'page' ? record.bytes + 8 * record.names.length : 0);
+  return fields.encode(WRITES, writes, sizeHint);
+}
 
 type Lists = { [Name in 'keys' | 'pages' | 'removedObjects']: Writes[Name][number][] };
 

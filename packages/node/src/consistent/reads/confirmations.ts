@@ -1,0 +1,90 @@
+/**
+ * Confirms the leaderships of many shards with one message to each peer. Like Raft's own round of heartbeats, a round
+ * confirms only reads that ran before it began. Each shard needs a majority of its own voters, in its own term.
+ */
+import { nodeOf } from '@kvd/replication/internal';
+import type { Claim, ReadsBody } from './messages.ts';
+import type { ShardReader } from './shard-reader.ts';
+
+/** A round is forgotten after this many ticks. Its reads have a timeout of their own. */
+const ROUND_TICKS = 10;
+
+interface Tally {
+  /** The nodes of the voters that have not confirmed. */
+  awaited: readonly string[];
+  missing: number;
+  readonly waiting: readonly (() => void)[];
+}
+
+interface Round {
+  /** By shard, until it has its majority. */
+  readonly tallies: Map<number, Tally>;
+  ticks: number;
+}
+
+export class Confirmations {
+  readonly #send: (to: string, body: ReadsBody) => unknown;
+  readonly #rounds = new Map<number, Round>();
+  #next = new Map<ShardReader, (() => void)[]>();
+  #lastRound: number;
+  /** Reads gather while nobody has answered the last round. */
+  #isGathering = false;
+
+  /** `firstRound` must be random, so that no answer to an earlier process counts. */
+  constructor(firstRound: number, send: (to: string, body: ReadsBody) => unknown) {
+    this.#lastRound = firstRound;
+    this.#send = send;
+  }
+
+  get isRoundDue(): boolean {
+    return this.#next.size > 0 && !this.#isGathering;
+  }
+
+  /** If the shard gets no majority, `done` is never called. */
+  add(reader: ShardReader, done: () => void): void {
+    const waiting = this.#next.get(reader);
+    if (waiting === undefined) this.#next.set(reader, [done]);
+    else waiting.push(done);
+  }
+
+  startRound(): void {
+    const [tallies, all] = [new Map<number, Tally>(), [] as Claim[]];
+    for (const [{ shard, leader }, waiting] of this.#next) {
+      if (!leader.isReady()) continue;
+      const claims = leader.claims();
+      all.push(...claims);
+      if (claims.length === 0) for (const done of waiting) done();
+      else tallies.set(shard, { awaited: claims.map(nodeOfClaim), missing: Math.ceil(claims.length / 2), waiting });
+    }
+    this.#next = new Map();
+    if (tallies.size === 0) return;
+    const round = ++this.#lastRound;
+    this.#rounds.set(round, { tallies, ticks: 0 });
+    this.#isGathering = true;
+    for (const [node, claims] of Map.groupBy(all, nodeOfClaim)) this.#send(node, { type: 'claims', round, claims });
+  }
+
+  confirmed(node: string, round: number, shards: readonly number[]): void {
+    if (round === this.#lastRound) this.#isGathering = false;
+    const tallies = this.#rounds.get(round)?.tallies;
+    if (tallies === undefined) return;
+    for (const shard of shards) {
+      const tally = tallies.get(shard);
+      if (!tally?.awaited.includes(node)) continue;
+      tally.awaited = tally.awaited.filter((each) => each !== node);
+      if (--tally.missing > 0) continue;
+      tallies.delete(shard);
+      for (const done of tally.waiting) done();
+    }
+    if (tallies.size === 0) this.#rounds.delete(round);
+  }
+
+  tick(): void {
+    this.#isGathering = false;
+    for (const [number, round] of this.#rounds) if (++round.ticks > ROUND_TICKS) this.#rounds.delete(number);
+  }
+}
+
+function nodeOfClaim({ voter }: Claim): string {
+  return nodeOf(voter);
+}

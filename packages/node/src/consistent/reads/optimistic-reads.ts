@@ -1,0 +1,106 @@
+/**
+ * Small reads in a database with several shards. They cost a message for each node, and take no locks and no sessions.
+ *
+ *   one node leads their shards:   run, and confirm
+ *   several nodes:                 run at each ─► at each: validate that the keys are unchanged, and confirm
+ *
+ * Keys that did not change between the rounds had their values together, at the moment when the second round began. A
+ * transaction that had committed in only some shards by then had its locks in the others, and a lock counts as a change.
+ */
+import type { RespProtocol } from '@kvd/redis';
+import { type DatabaseContext, randomId } from '../context.ts';
+import { Confirmations } from './confirmations.ts';
+import { KeyVersions } from './key-versions.ts';
+import type { Claim, ReadsBody, ShardRead } from './messages.ts';
+import { ReadClient, type ReadDone } from './read-client.ts';
+import { ReadServer, type ServerParts } from './read-server.ts';
+
+export interface ReadsHost extends Pick<ServerParts, 'readerOf' | 'soon'> {
+  /** Undefined unless the shard's leader serves, and is this node or linked to it. */
+  readonly leaderOf: (shard: number) => string | undefined;
+  /** Whether this node has that voter, in that term. */
+  readonly supports: (claim: Claim) => boolean;
+  /** False if the message certainly does not arrive. */
+  readonly send: (to: string, body: ReadsBody) => boolean;
+}
+
+export class OptimisticReads {
+  readonly versions: KeyVersions;
+  readonly #context: DatabaseContext;
+  readonly #host: ReadsHost;
+  readonly #client: ReadClient;
+  readonly #server: ReadServer;
+  readonly #confirmations: Confirmations;
+
+  constructor(context: DatabaseContext, host: ReadsHost) {
+    const first = randomId(context.runtime);
+    this.#context = context;
+    this.#host = host;
+    this.versions = new KeyVersions(first);
+    this.#client = new ReadClient(first, host.leaderOf);
+    this.#confirmations = new Confirmations(first, host.send);
+    this.#server = new ReadServer({ ...host, context, versions: this.versions, confirmations: this.#confirmations });
+  }
+
+  /** Whether it needs `endTurn`. */
+  get hasWork(): boolean {
+    return (
+      this.#client.hasRequests || this.#server.hasRequests || this.#server.hasAnswers || this.#confirmations.isRoundDue
+    );
+  }
+
+  /** See `ReadClient.read`. */
+  read(reads: readonly ShardRead[], protocol: RespProtocol, done: ReadDone): boolean {
+    this.#host.soon();
+    return this.#context.runsInSteps() && this.#client.read(reads, protocol, done);
+  }
+
+  receive(from: string, body: ReadsBody): void {
+    const { supports, send, soon } = this.#host;
+    if (body.type === 'reads') this.#server.receive(from, body.requests);
+    else if (body.type === 'read-answers') this.#client.receive(body.answers);
+    else if (body.type === 'claims-confirmed') this.#confirmations.confirmed(from, body.round, body.shards);
+    else
+      send(from, {
+        type: 'claims-confirmed',
+        round: body.round,
+        shards: body.claims.filter(supports).map(({ shard }) => shard),
+      });
+    if (this.hasWork) soon();
+  }
+
+  endTurn(): void {
+    if (this.#client.hasRequests)
+      for (const [node, requests] of this.#client.takeRequests())
+        if (!this.#send(node, { type: 'reads', requests })) this.#client.lost(node);
+    if (this.#server.hasRequests) this.#context.scheduler.times.run('small-requests', this.#server.work);
+    if (this.#confirmations.isRoundDue) this.#confirmations.startRound();
+    this.#sendAnswers();
+  }
+
+  tick(): void {
+    this.#confirmations.tick();
+    this.#server.tick();
+    this.#client.tick();
+    if (this.hasWork) this.#host.soon();
+  }
+
+  disconnected(node: string): void {
+    this.#client.lost(node);
+  }
+
+  stop(error: string): void {
+    this.#client.stop(error);
+  }
+
+  #sendAnswers(): void {
+    if (!this.#server.hasAnswers) return;
+    for (const [node, answers] of this.#server.takeAnswers()) this.#send(node, { type: 'read-answers', answers });
+  }
+
+  #send(to: string, body: ReadsBody): boolean {
+    if (to !== this.#context.self) return this.#host.send(to, body);
+    this.receive(to, body);
+    return true;
+  }
+}

@@ -1,0 +1,152 @@
+/** Answers optimistic reads for all shards that this node leads. It keeps nothing between the two rounds of a read. */
+import type { Buffer } from 'node:buffer';
+import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
+import { WORK_MS } from '../../resources/scheduler.ts';
+import { Fifo } from '../../runtime/fifo.ts';
+import type { DatabaseContext } from '../context.ts';
+import { bytesOfAll } from '../protocol.ts';
+import { NEVER_MS } from '../store/expiry.ts';
+import type { Confirmations } from './confirmations.ts';
+import type { KeyVersions } from './key-versions.ts';
+import type { ReadAnswer, ReadRequest, RunRequest, ValidateRequest } from './messages.ts';
+import type { ShardReader } from './shard-reader.ts';
+
+/** Replies that wait for their confirmation, or for the end of the turn. */
+const HELD_BYTES_MAX = 4 * SMALL_REQUEST_BYTES;
+const HELD_TICKS_MAX = 10;
+const NONE: readonly Buffer[] = [];
+
+export interface ServerParts {
+  readonly context: DatabaseContext;
+  readonly versions: KeyVersions;
+  readonly confirmations: Confirmations;
+  /** Undefined unless this node leads the shard. */
+  readonly readerOf: (shard: number) => ShardReader | undefined;
+  readonly soon: () => void;
+}
+
+interface Held {
+  readonly from: string;
+  readonly id: number;
+  readonly readers: readonly ShardReader[];
+  readonly bytes: number;
+  ticks: number;
+}
+
+export class ReadServer {
+  readonly #parts: ServerParts;
+  readonly #queue = new Fifo<{ readonly from: string; readonly request: ReadRequest }>();
+  #held = new Set<Held>();
+  /** By entry node. */
+  #answers = new Map<string, ReadAnswer[]>();
+  #heldBytes = 0;
+  #unsentBytes = 0;
+
+  constructor(parts: ServerParts) {
+    this.#parts = parts;
+  }
+
+  get hasRequests(): boolean {
+    return this.#queue.length > 0;
+  }
+
+  get hasAnswers(): boolean {
+    return this.#answers.size > 0;
+  }
+
+  receive(from: string, requests: readonly ReadRequest[]): void {
+    for (const request of requests) this.#queue.push({ from, request });
+  }
+
+  readonly work = (): void => {
+    const { runtime, scheduler, nowMs } = this.#parts.context;
+    const [startMs, clockMs] = [runtime.clock.monotonicMs(), Math.floor(nowMs())];
+    scheduler.clients.noteRequest(startMs);
+    for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) {
+      const { from, request } = next;
+      const isTaken = request.kind === 'run' ? this.#run(from, request, clockMs) : this.#validate(from, request);
+      if (!isTaken) this.#answer(from, { id: request.id, replies: undefined, unvalidated: undefined });
+      if (this.#unsentBytes > SMALL_REQUEST_BYTES || runtime.clock.monotonicMs() > startMs + WORK_MS) return;
+    }
+  };
+
+  takeAnswers(): ReadonlyMap<string, readonly ReadAnswer[]> {
+    const answers = this.#answers;
+    this.#answers = new Map();
+    this.#unsentBytes = 0;
+    return answers;
+  }
+
+  tick(): void {
+    for (const held of this.#held)
+      if (++held.ticks > HELD_TICKS_MAX || !held.readers.every(({ leader }) => leader.isReady()))
+        this.#release(held, undefined);
+    // An old Set with many deletions keeps its former values alive until a major garbage collection.
+    this.#held = new Set(this.#held);
+  }
+
+  #run(from: string, { id, protocol, isWhole, reads }: RunRequest, clockMs: number): boolean {
+    const { versions } = this.#parts;
+    const shards: number[] = [];
+    for (const { shard } of reads) if (!shards.includes(shard)) shards.push(shard);
+    const readers = this.#readersOf(shards);
+    if (readers === undefined || this.#heldBytes > HELD_BYTES_MAX) return false;
+    const nowMs = readers.reduce((latest, { leader }) => Math.max(latest, leader.executor.nowMs), clockMs);
+    for (const { leader } of readers) leader.executor.adoptTime(nowMs);
+    const dependencies = isWhole ? undefined : { buckets: [], validUntilMs: NEVER_MS };
+    const replies: Buffer[] = [];
+    let bytes = 0;
+    for (const { shard, command } of reads) {
+      const reply = readers[shards.indexOf(shard)]?.read(command, protocol, dependencies);
+      if (reply === undefined || (bytes += reply.length) > SMALL_REQUEST_BYTES) return false;
+      replies.push(reply);
+    }
+    if (dependencies === undefined) this.#hold({ from, id, readers, bytes, ticks: 0 }, replies);
+    else {
+      const readSet = { version: versions.version, shards, buckets: dependencies.buckets };
+      this.#answer(from, { id, replies, unvalidated: { nowMs, validUntilMs: dependencies.validUntilMs, readSet } });
+    }
+    return true;
+  }
+
+  #validate(from: string, { id, nowMs, readSet }: ValidateRequest): boolean {
+    const readers = this.#readersOf(readSet.shards);
+    if (readers === undefined || !this.#parts.versions.isCurrent(readSet)) return false;
+    for (const { leader } of readers) leader.executor.adoptTime(nowMs);
+    this.#hold({ from, id, readers, bytes: 0, ticks: 0 }, NONE);
+    return true;
+  }
+
+  #readersOf(shards: readonly number[]): readonly ShardReader[] | undefined {
+    const readers = shards.map(this.#parts.readerOf);
+    return readers.every((reader): reader is ShardReader => reader?.leader.isReady() === true) ? readers : undefined;
+  }
+
+  /** What was read may be uncommitted, and its leader may be deposed. */
+  #hold(held: Held, replies: readonly Buffer[]): void {
+    let left = 2 * held.readers.length;
+    const count = (): void => {
+      if (--left === 0) this.#release(held, replies);
+    };
+    this.#held.add(held);
+    this.#heldBytes += held.bytes;
+    for (const reader of held.readers) {
+      reader.leader.whenCommitted(count);
+      this.#parts.confirmations.add(reader, count);
+    }
+  }
+
+  #release(held: Held, replies: readonly Buffer[] | undefined): void {
+    if (!this.#held.delete(held)) return;
+    this.#heldBytes -= held.bytes;
+    this.#answer(held.from, { id: held.id, replies, unvalidated: undefined });
+  }
+
+  #answer(to: string, answer: ReadAnswer): void {
+    const answers = this.#answers.get(to);
+    if (answers === undefined) this.#answers.set(to, [answer]);
+    else answers.push(answer);
+    this.#unsentBytes += bytesOfAll(answer.replies ?? NONE);
+    this.#parts.soon();
+  }
+}

@@ -1,0 +1,108 @@
+/** Runs optimistic reads on one leader's records. It changes nothing, and lives as long as that leadership. */
+import type { Buffer } from 'node:buffer';
+import type { Engine } from '@kvd/lsm';
+import { DiskWait } from '@kvd/lsm/internal';
+import type { Command, RespProtocol } from '@kvd/redis';
+import { TAKES_LONG } from '../../resources/request-budget.ts';
+import type { Execution, GroupContext } from '../context.ts';
+import type { Executor } from '../leader/executor.ts';
+import { PagedStore } from '../store/paged-store.ts';
+import { ELSEWHERE, type Guard, type TransactionOptions } from '../store/scope.ts';
+import { bucketOf } from './key-versions.ts';
+import type { Claim } from './messages.ts';
+
+const ALWAYS = (): boolean => true;
+
+/** What a reader needs from its leader. */
+export interface ReadLeader {
+  readonly executor: Executor;
+  readonly engine: Engine;
+  /** Whether it still leads, and runs requests. */
+  isReady(): boolean;
+  /** One for each other voter. */
+  claims(): readonly Claim[];
+  /** Calls back once all that has run is committed, and never if the leadership ends before. */
+  whenCommitted(done: () => void): void;
+}
+
+/** What the reads of one request have depended on. */
+export interface Dependencies {
+  readonly buckets: number[];
+  validUntilMs: number;
+}
+
+export class ShardReader implements Guard {
+  readonly shard: number;
+  readonly leader: ReadLeader;
+  readonly #context: GroupContext;
+  readonly #options: TransactionOptions & { nowMs: number };
+  /** Those of the present read, if its dependencies are wanted. */
+  #keys: Buffer[] | undefined;
+
+  constructor(context: GroupContext, leader: ReadLeader) {
+    this.shard = context.shard;
+    this.leader = leader;
+    this.#context = context;
+    const onLarge = (): never => {
+      throw TAKES_LONG;
+    };
+    this.#options = { ...leader.executor.options, guard: this, onLarge, keepAlive: undefined };
+  }
+
+  /** Undefined if the command meets a lock, an expired key, a cold disk or an error, or takes long. */
+  read(command: Command, protocol: RespProtocol, dependencies: Dependencies | undefined): Buffer | undefined {
+    const { database, caches, commands } = this.#context;
+    const { executor, engine } = this.leader;
+    // Blocked clients are served within the write that wakes them, but a full log can delay that.
+    if (executor.waiters.hasWoken) return undefined;
+    const execution: Execution = {
+      database,
+      protocol,
+      commands: [command],
+      isWrite: false,
+      outputBytesMax: Infinity,
+      isDiskFull: false,
+      addsData: false,
+      messages: undefined,
+    };
+    this.#options.nowMs = executor.nowMs;
+    this.#keys = dependencies && [];
+    try {
+      const store = new PagedStore(executor.cache, this.#options);
+      store.access = 'read';
+      store.onLongWork = 'throw';
+      store.cache = caches[database];
+      const replies = engine.isDiskSlow
+        ? new DiskWait(engine).run(() => commands.run(store, execution), ALWAYS)
+        : commands.run(store, execution);
+      if (execution.messages !== undefined || store.keys.changes.changes.size > 0) return undefined;
+      if (dependencies !== undefined) this.#note(store, dependencies);
+      return replies.at(0);
+    } catch {
+      // The ordinary request that follows meets the same obstacle, and handles it.
+      return undefined;
+    }
+  }
+
+  admit(key: Buffer, access: Parameters<Guard['admit']>[1]): void {
+    if (access === 'write') throw ELSEWHERE;
+    this.leader.executor.options.guard?.admit(key, access);
+    if (this.#keys?.at(-1) !== key) this.#keys?.push(key);
+  }
+
+  admitAll(): void {
+    throw ELSEWHERE;
+  }
+
+  isLocked(): boolean {
+    return true;
+  }
+
+  #note({ keys }: PagedStore, dependencies: Dependencies): void {
+    for (const key of this.#keys ?? []) {
+      const address = keys.addressOf(key);
+      dependencies.buckets.push(bucketOf(address));
+      dependencies.validUntilMs = Math.min(dependencies.validUntilMs, keys.dueMs(address));
+    }
+  }
+}

@@ -1,0 +1,62 @@
+/** The reads that an attempt has yet to send, and how the shards share its memory. */
+import type { Read } from './steps.ts';
+
+/** What is assumed of a key's record. */
+const USUAL_BYTES = 512;
+/** Half of what a message holds. */
+const GRANT_BYTES_MAX = 128 * 1024 * 1024;
+
+export interface Need {
+  readonly read: Read;
+  /** The expected size of the answer. */
+  readonly bytes?: number;
+  /** A guess may be needless. It is asked for only once, and never causes a refusal. */
+  readonly isGuess?: boolean;
+}
+
+export class Needs {
+  /** By shard and name. */
+  readonly byShard = new Map<number, Map<string, Need>>();
+
+  get isEmpty(): boolean {
+    return this.byShard.size === 0;
+  }
+
+  get expectedBytes(): number {
+    let bytes = 0;
+    for (const needs of this.byShard.values()) bytes += bytesOf(needs);
+    return bytes;
+  }
+
+  /** Returns false if the name was there already. */
+  add(shard: number, name: string, need: Need): boolean {
+    const needs = this.byShard.get(shard) ?? new Map<string, Need>();
+    if (needs.has(name)) return false;
+    this.byShard.set(shard, needs.set(name, need));
+    return true;
+  }
+
+  /** Removes and returns the shard's needs. */
+  take(shard: number): Iterable<readonly [string, Need]> {
+    const needs = this.byShard.get(shard) ?? [];
+    this.byShard.delete(shard);
+    return needs;
+  }
+
+  /** Divides half of the memory evenly, and half by the expected sizes. So if no shard can answer anything, it is too little. */
+  *divide(spareBytes: number): Generator<readonly [shard: number, reads: readonly Read[], bytesMax: number]> {
+    const { expectedBytes, byShard } = this;
+    for (const [shard, needs] of byShard) {
+      const share = (1 / byShard.size + bytesOf(needs) / expectedBytes) / 2;
+      const reads: Read[] = [];
+      for (const { read } of needs.values()) reads.push(read);
+      yield [shard, reads, Math.min(GRANT_BYTES_MAX, Math.floor(share * spareBytes))];
+    }
+  }
+}
+
+function bytesOf(needs: ReadonlyMap<string, Need>): number {
+  let sum = 0;
+  for (const { bytes = USUAL_BYTES } of needs.values()) sum += bytes;
+  return sum;
+}
