@@ -13,6 +13,10 @@ import { PagedStore } from '../../../packages/node/src/consistent/store/paged-st
 import { Attempt } from '../../../packages/node/src/consistent/transactions/attempt.ts';
 import type { Session } from '../../../packages/node/src/sessions/session.ts';
 import { RandomStream } from '../world/random.ts';
+import { ReadPlan } from '../../../packages/node/src/commands/consistent/read-plan.ts';
+import { ReadClient } from '../../../packages/node/src/consistent/reads/read-client.ts';
+import { ShardReader } from '../../../packages/node/src/consistent/reads/shard-reader.ts';
+import { ReadServer } from '../../../packages/node/src/consistent/reads/read-server.ts';
 
 /** One run of a transaction at a leader. */
 export interface Moment {
@@ -105,6 +109,7 @@ export class Moments {
         });
         return pending;
       }),
+      ...this.#tapOptimisticReads(() => number++),
       // Commands such as SPOP must draw the same numbers in the replay.
       tap(PagedStore, 'execute', (real, store, _, args) => {
         const random = new RandomStream(store.nowMs, crc32(args.at(-1)), 0);
@@ -115,6 +120,49 @@ export class Moments {
     return () => {
       for (const remove of removals) remove();
     };
+  }
+
+  /** A read at one node takes effect when it runs, and any other when its validation is sent. */
+  #tapOptimisticReads(nextNumber: () => number): readonly (() => void)[] {
+    const [ofReply, byId] = [new WeakMap(), new Map()];
+    let answered: Moment | undefined;
+    let followed: Moment[] | undefined;
+    return [
+      tap(ShardReader, 'read', (real, { leader }, command, _, dependencies) => {
+        // Here the random numbers depend on the time, which a validation may advance.
+        const reply = dependencies && /RAND/.test(command[0]) ? undefined : real();
+        if (reply !== undefined) ofReply.set(reply, { nowMs: leader.executor.nowMs, number: nextNumber() });
+        return reply;
+      }),
+      tap(ReadServer, 'takeAnswers', (real) => {
+        const answers = real();
+        for (const { id, replies } of [...answers.values()].flat())
+          if (replies?.length > 0) byId.set(`${id} ${joined(replies)}`, ofReply.get(replies[0]));
+        return answers;
+      }),
+      tap(ReadClient, 'takeRequests', (real) => {
+        const requests = real();
+        for (const { kind, id, nowMs } of [...requests.values()].flat())
+          if (kind === 'validate') byId.set(`${id} `, { nowMs, number: nextNumber() });
+        return requests;
+      }),
+      tap(ReadClient, 'receive', (real, _, answers) => {
+        for (const answer of answers) {
+          answered = byId.get(`${answer.id} ${joined(answer.replies ?? [])}`);
+          real([answer]);
+        }
+      }),
+      tap(ReadClient, 'read', (real, _, reads, protocol, timeoutMs, done) =>
+        real(reads, protocol, timeoutMs, (...outcome) => {
+          followed = this.#answered.get(timeoutMs);
+          done(...outcome);
+        }),
+      ),
+      tap(ReadPlan, 'join', (real, { length }) => {
+        followed?.push(...Array(length).fill(answered));
+        return real();
+      }),
+    ];
   }
 
   /** A request may have run at several leaders. The last one counts, because the others have left no receipt. */

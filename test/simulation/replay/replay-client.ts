@@ -6,6 +6,7 @@ import type { Command, CommandDraw } from './commands.ts';
 import type { Moment } from './moments.ts';
 import { difference, fail, type ReplayStep, type SerialReplay } from './serial-replay.ts';
 import type { SingleStore } from './single-store.ts';
+import { resolve } from '../../../packages/node/src/commands/command-table.ts';
 
 interface Request {
   readonly commands: readonly Command[];
@@ -36,6 +37,7 @@ export class ReplayClient {
     if (blocking) await this.#block(blocking);
     else if (draw.random.chance(0.2)) await this.#watch();
     else if (draw.random.chance(0.1)) await this.send(this.#some(6, () => ({ commands: [draw.creating()] })));
+    else if (draw.random.chance(0.1)) await this.send(this.#some(6, () => ({ commands: [this.#read()] })));
     else await this.send(this.#some(draw.random.pick([1, 1, 8]), () => this.#request()));
   }
 
@@ -58,6 +60,11 @@ export class ReplayClient {
 
   #some<Item>(most: number, make: () => Item): Item[] {
     return Array.from({ length: 1 + this.#setup.draw.random.below(most) }, make);
+  }
+
+  #read(): Command {
+    const command = this.#setup.draw.plain();
+    return resolve(command.map((word) => Buffer.from(word))).spec?.flags.includes('readonly') ? command : this.#read();
   }
 
   #request(isMulti = this.#setup.draw.random.chance(0.25)): Request {

@@ -10,6 +10,8 @@ import { resolve } from '../command-table.ts';
 /** A node runs its part of a plan in one step. */
 const PLAN_MAX = { arguments: 256, bytes: 32 * 1024 };
 const ARRAY_OF_ONE = '*1\r\n';
+/** Their replies hold only at the time of their own node. */
+const SHOWS_TIME = /^(?:h?p?ttl$|xpending|xinfo|object)/;
 
 type Join = (replies: readonly Buffer[]) => Buffer;
 
@@ -36,9 +38,15 @@ export class ReadPlan {
   #joins: Map<number, readonly [Join, count: number]> | undefined;
   #arguments = 0;
   #bytes = 0;
+  #showsTime = false;
 
   constructor(shards: number) {
     this.#shards = shards;
+  }
+
+  get isUsable(): boolean {
+    const { reads } = this;
+    return reads.length > 0 && (!this.#showsTime || reads.every(({ shard }) => shard === reads[0]?.shard));
   }
 
   /** The command must only read. Returns 'full' or 'unfit' if it was not added. */
@@ -58,6 +66,7 @@ export class ReadPlan {
       for (const [i, key] of keys.entries())
         this.reads.push({ shard: shards[i] as number, command: [command[0] as Buffer, key] });
     }
+    this.#showsTime ||= SHOWS_TIME.test(name);
     this.length++;
     return 'added';
   }

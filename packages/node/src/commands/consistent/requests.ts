@@ -46,22 +46,21 @@ function optionProblem({ overrides, requestToken, local }: Call): RespValue | un
   return hasQuorum || requestToken !== undefined ? notInConsistent('KVD.WITH, except for TIMEOUT,') : undefined;
 }
 
+function timeoutOf({ services, session, overrides }: Call): number {
+  return overrides?.timeoutMs ?? session.overrides.timeoutMs ?? (services.config.consistency as Consistency).timeoutMs;
+}
+
 export function toLeader(
   call: Call,
   shard: number,
   request: Request,
   done: (outcome: Outcome) => void,
 ): Pending | undefined {
-  const { services, session, overrides } = call;
+  const { services, session } = call;
   const group = services.consistent.group(services.database, shard);
   const problem = optionProblem(call);
   if (problem !== undefined || group === undefined) return void done(errorOf(problem ?? STOPPING) as string);
-  const { timeoutMs } = services.config.consistency as Consistency;
-  const pending = group.forwarder.request(
-    request,
-    overrides?.timeoutMs ?? session.overrides.timeoutMs ?? timeoutMs,
-    done,
-  );
+  const pending = group.forwarder.request(request, timeoutOf(call), done);
   if (session.tracker?.options.noLoop && request.kind !== 'read')
     session.tracker.noteOwn(group.forwarder.nameOf(pending));
   return pending;
@@ -159,24 +158,23 @@ export function runInOrder(transactions: readonly ClientTransaction[], most?: nu
 function planReads(transactions: readonly ClientTransaction[], shards: number): ReadPlan | undefined {
   const plan = new ReadPlan(shards);
   for (const { call, commands, isReadOnly, mayHaveScripts, shard, done } of transactions) {
-    const isPlain =
-      done === undefined && shard === undefined && call.overrides === undefined && optionProblem(call) === undefined;
+    const isPlain = done === undefined && shard === undefined && optionProblem(call) === undefined;
     const outcome = isReadOnly && isPlain && mayHaveScripts === false ? plan.add(commands.at(0) as Command) : 'unfit';
     if (outcome === 'unfit') return undefined;
     if (outcome === 'full') break;
   }
-  return plan.length > 0 ? plan : undefined;
+  return plan.isUsable ? plan : undefined;
 }
 
 /** Starts an optimistic read, or returns false. */
 function tryReading(transactions: readonly ClientTransaction[]): boolean {
-  const { services, session, protocol } = (transactions[0] as ClientTransaction).call;
+  const { call } = transactions[0] as ClientTransaction;
+  const { services, session, protocol } = call;
   const host = services.consistent.host(services.database);
-  // An optimistic read has its own timeout, which may be the longer one.
-  if (host?.reads === undefined || session.overrides.timeoutMs !== undefined) return false;
+  if (host?.reads === undefined) return false;
   const plan = planReads(transactions, host.groups.length);
   if (plan === undefined) return false;
-  return host.reads.read(plan.reads, protocol, (outcome, rounds) => {
+  return host.reads.read(plan.reads, protocol, timeoutOf(call), (outcome, rounds) => {
     services.runtime.probe?.(outcome === undefined ? 'optimistic-read-failed' : 'optimistic-read');
     if (outcome === undefined) return sendFirst(transactions);
     if (typeof outcome === 'string') return failAll(transactions, failure(outcome));

@@ -50,9 +50,9 @@ export class OptimisticReads {
   }
 
   /** See `ReadClient.read`. */
-  read(reads: readonly ShardRead[], protocol: RespProtocol, done: ReadDone): boolean {
+  read(reads: readonly ShardRead[], protocol: RespProtocol, timeoutMs: number, done: ReadDone): boolean {
     this.#host.soon();
-    return this.#context.runsInSteps() && this.#client.read(reads, protocol, done);
+    return this.#context.runsInSteps() && this.#client.read(reads, protocol, timeoutMs, done);
   }
 
   receive(from: string, body: ReadsBody): void {

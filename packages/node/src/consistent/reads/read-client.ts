@@ -2,8 +2,10 @@
 import type { Buffer } from 'node:buffer';
 import type { RespProtocol } from '@kvd/redis';
 import type { ReadAnswer, ReadRequest, ShardRead, Unvalidated } from './messages.ts';
+import { TICK_MS } from '../context.ts';
 
-const ROUND_TICKS_MAX = 10;
+/** A round ends after this time, or after this share of the request's timeout, which then begins anew. */
+const ROUND = { msMax: 1000, share: 1 / 4 };
 
 /** The replies in order, the text of an error reply, or undefined if the reads have to run as an ordinary request. */
 type ReadOutcome = readonly Buffer[] | string | undefined;
@@ -14,6 +16,7 @@ interface OpenRead {
   readonly parts: Part[];
   readonly replies: Buffer[];
   readonly done: ReadDone;
+  readonly roundMs: number;
   awaited: number;
 }
 
@@ -48,8 +51,9 @@ export class ReadClient {
   }
 
   /** Returns false if a shard has no leader in reach. Otherwise `done` is called once, in a later event. */
-  read(reads: readonly ShardRead[], protocol: RespProtocol, done: ReadDone): boolean {
-    const open: OpenRead = { parts: [], replies: new Array(reads.length), done, awaited: 0 };
+  read(reads: readonly ShardRead[], protocol: RespProtocol, timeoutMs: number, done: ReadDone): boolean {
+    const roundMs = Math.min(ROUND.msMax, ROUND.share * timeoutMs);
+    const open: OpenRead = { roundMs, parts: [], replies: new Array(reads.length), done, awaited: 0 };
     for (let place = 0; place < reads.length; place++) {
       const read = reads[place] as ShardRead;
       const node = this.#leaderOf(read.shard);
@@ -90,7 +94,7 @@ export class ReadClient {
 
   tick(): void {
     const hasMoved = ({ reads, node }: Part): boolean => reads.some(({ shard }) => this.#leaderOf(shard) !== node);
-    this.#endWhere((part) => ++part.ticks > ROUND_TICKS_MAX || hasMoved(part), undefined);
+    this.#endWhere((part) => TICK_MS * part.ticks++ >= part.of.roundMs || hasMoved(part), undefined);
     // An old Map with many deletions keeps its former values alive until a major garbage collection.
     this.#awaited = new Map(this.#awaited);
   }
