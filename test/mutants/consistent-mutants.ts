@@ -224,7 +224,7 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
   {
     name: 'shards-reads-any-term',
     bug: "SHARDS: a node's confirmation ignores the term of a shard",
-    edits: [{ file: `${SRC}/group/member.ts`, find: 'term === this.term && ', replace: '' }],
+    edits: [{ file: `${SRC}/group/member.ts`, find: 'support.term === term && ', replace: '' }],
     test: shortcutsTest,
     only: 'deposed in one',
   },

@@ -37,7 +37,7 @@ export class ReplayClient {
     if (blocking) await this.#block(blocking);
     else if (draw.random.chance(0.2)) await this.#watch();
     else if (draw.random.chance(0.1)) await this.send(this.#some(6, () => ({ commands: [draw.creating()] })));
-    else if (draw.random.chance(0.1)) await this.send(this.#some(6, () => ({ commands: [this.#read()] })));
+    else if (draw.random.chance(0.15)) await this.send(this.#some(6, () => ({ commands: [this.#read()] })));
     else await this.send(this.#some(draw.random.pick([1, 1, 8]), () => this.#request()));
   }
 

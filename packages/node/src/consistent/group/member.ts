@@ -17,7 +17,7 @@ import type { Body, RaftBody, Report } from '../protocol.ts';
 import { RaftClock } from './raft-clock.ts';
 import { Steering } from './steering.ts';
 import { ShardReader } from '../reads/shard-reader.ts';
-import type { Claim } from '../reads/messages.ts';
+import type { Support } from '../reads/messages.ts';
 
 /** The transport keeps the order only of messages that fit one frame. */
 const APPEND_BYTES_MAX = 2.5 * PIECE_BYTES;
@@ -133,16 +133,10 @@ export class Member {
     );
   }
 
-  /** It checks what it would in a heartbeat from that leader. */
-  supports({ epoch, term, voter, heldIndex }: Claim): boolean {
-    const isMeant = epoch === this.#setup.epoch && voter === this.id && !this.clock.isStopped;
-    return isMeant && term === this.term && heldIndex <= this.log.lastIndex;
-  }
-
-  #claims(): readonly Claim[] {
-    const [{ shard }, { epoch }, { term, membership }] = [this.#context, this.#setup, this.#raft];
-    const others = membership.voters.filter((voter) => voter !== this.id);
-    return others.map((voter) => ({ shard, epoch, term, voter, heldIndex: this.log.heldBy(voter) }));
+  get support(): Support | undefined {
+    if (this.clock.isStopped) return undefined;
+    const { id: voter, term, log } = this;
+    return { shard: this.#context.shard, epoch: this.#setup.epoch, term, voter, lastIndex: log.lastIndex };
   }
 
   nextExpiryMs(): number {
@@ -346,9 +340,10 @@ export class Member {
   #lead(): void {
     const [raft, { id, log }, { epoch }] = [this.#raft, this, this.#setup];
     const { runtime, keepAlive } = this.#context;
+    const { term } = raft;
     const cautiousUntilMs = runtime.clock.monotonicMs() + AFTER_DEATH_MS;
     const leader: Leader = new Leader(this.#context, {
-      ...{ ...log.partition, epoch, term: raft.term },
+      ...{ ...log.partition, epoch, term },
       onError: (error) => this.#transactionFailed(error),
       takesMore: (uncommittedMax) => raft.isReady && log.lastIndex < this.#applyIndex + uncommittedMax,
       enter: (event) => this.#setup.enter(() => this.#run(() => this.#leader === leader && raft.isReady && event())),
@@ -368,13 +363,15 @@ export class Member {
       executor: leader.executor,
       engine: log.engine,
       isReady: () => this.#leader === leader && raft.isReady,
-      claims: () => this.#claims(),
+      otherVoters: () => raft.membership.voters.filter((voter) => voter !== id),
+      accepts: (support) =>
+        support.epoch === epoch && support.term === term && support.lastIndex >= log.heldBy(support.voter),
       whenCommitted: (done) => leader.whenCommitted(done),
     });
     this.#confirmedReadId = 0;
     this.steering = new Steering(this.#context, { self: id, raft, log, leader });
     this.#limitWrites();
-    this.#context.log('info', 'database-leader-elected', { term: raft.term });
+    this.#context.log('info', 'database-leader-elected', { term });
   }
 
   /**

@@ -159,7 +159,7 @@ export class Host {
         return leader.node === self || this.#heartbeats.hears(leader.node) ? leader.node : undefined;
       },
       readerOf: (shard) => (network.isSuspect() ? undefined : this.groups[shard]?.replica.member?.reader),
-      supports: (claim) => this.groups[claim.shard]?.replica.member?.supports(claim) === true,
+      supportOf: (shard) => this.groups[shard]?.replica.member?.support,
       send: (to, body) => this.#outbox.send(to, 0, { epoch: 0, body }),
       soon: () => this.#endTurnSoon(),
     });

@@ -2,16 +2,17 @@
  * Confirms the leaderships of many shards with one message to each peer. Like Raft's own round of heartbeats, a round
  * confirms only reads that ran before it began. Each shard needs a majority of its own voters, in its own term.
  */
-import { nodeOf } from '@kvd/replication/internal';
-import type { Claim, ReadsBody } from './messages.ts';
-import type { ShardReader } from './shard-reader.ts';
+import { type MemberId, nodeOf } from '@kvd/replication/internal';
+import type { ReadsBody, Support } from './messages.ts';
+import type { ReadLeader, ShardReader } from './shard-reader.ts';
 
 /** A round is forgotten after this many ticks. Its reads have a timeout of their own. */
 const ROUND_TICKS = 10;
 
 interface Tally {
-  /** The nodes of the voters that have not confirmed. */
-  awaited: readonly string[];
+  readonly leader: ReadLeader;
+  /** The voters that have not confirmed. */
+  awaited: readonly MemberId[];
   missing: number;
   readonly waiting: readonly (() => void)[];
 }
@@ -48,30 +49,31 @@ export class Confirmations {
   }
 
   startRound(): void {
-    const [tallies, all] = [new Map<number, Tally>(), [] as Claim[]];
+    const [tallies, byNode] = [new Map<number, Tally>(), new Map<string, number[]>()];
     for (const [{ shard, leader }, waiting] of this.#next) {
       if (!leader.isReady()) continue;
-      const claims = leader.claims();
-      all.push(...claims);
-      if (claims.length === 0) for (const done of waiting) done();
-      else tallies.set(shard, { awaited: claims.map(nodeOfClaim), missing: Math.ceil(claims.length / 2), waiting });
+      const awaited = leader.otherVoters();
+      if (awaited.length === 0) for (const done of waiting) done();
+      else tallies.set(shard, { leader, awaited, missing: Math.ceil(awaited.length / 2), waiting });
+      for (const node of awaited.map(nodeOf)) byNode.set(node, [...(byNode.get(node) ?? []), shard]);
     }
     this.#next = new Map();
     if (tallies.size === 0) return;
     const round = ++this.#lastRound;
     this.#rounds.set(round, { tallies, ticks: 0 });
     this.#isGathering = true;
-    for (const [node, claims] of Map.groupBy(all, nodeOfClaim)) this.#send(node, { type: 'claims', round, claims });
+    for (const [node, shards] of byNode) this.#send(node, { type: 'support-wanted', round, shards });
   }
 
-  confirmed(node: string, round: number, shards: readonly number[]): void {
+  receive(round: number, all: readonly Support[]): void {
     if (round === this.#lastRound) this.#isGathering = false;
     const tallies = this.#rounds.get(round)?.tallies;
     if (tallies === undefined) return;
-    for (const shard of shards) {
+    for (const support of all) {
+      const { shard, voter } = support;
       const tally = tallies.get(shard);
-      if (!tally?.awaited.includes(node)) continue;
-      tally.awaited = tally.awaited.filter((each) => each !== node);
+      if (!tally?.awaited.includes(voter) || !tally.leader.accepts(support)) continue;
+      tally.awaited = tally.awaited.filter((each) => each !== voter);
       if (--tally.missing > 0) continue;
       tallies.delete(shard);
       for (const done of tally.waiting) done();
@@ -83,8 +85,4 @@ export class Confirmations {
     this.#isGathering = false;
     for (const [number, round] of this.#rounds) if (++round.ticks > ROUND_TICKS) this.#rounds.delete(number);
   }
-}
-
-function nodeOfClaim({ voter }: Claim): string {
-  return nodeOf(voter);
 }

@@ -51,21 +51,24 @@ export interface ReadAnswer {
   readonly unvalidated: Unvalidated | undefined;
 }
 
-/** Asks a voter whether it still is in the leader's term. `heldIndex` is as in a Raft message. */
-export interface Claim {
+/** A voter's word that it is in this term, and how long its log is. It confirms the reads that began before. */
+export interface Support {
   readonly shard: number;
   readonly epoch: number;
   readonly term: number;
   readonly voter: MemberId;
-  readonly heldIndex: number;
+  readonly lastIndex: number;
 }
 
 export type ReadsBody =
-  | { readonly type: 'reads'; readonly requests: readonly ReadRequest[] }
+  | { readonly type: 'reads'; readonly requests: readonly ReadRequest[]; readonly support: readonly Support[] }
   | { readonly type: 'read-answers'; readonly answers: readonly ReadAnswer[] }
-  | { readonly type: 'claims'; readonly round: number; readonly claims: readonly Claim[] }
-  | { readonly type: 'claims-confirmed'; readonly round: number; readonly shards: readonly number[] };
+  | { readonly type: 'support-wanted'; readonly round: number; readonly shards: readonly number[] }
+  | { readonly type: 'support'; readonly round: number; readonly support: readonly Support[] };
 
+const support = list(
+  structure<Support>({ shard: byte, epoch: number, term: number, voter: raftFields.member, lastIndex: number }),
+);
 const readSet = structure<ReadSet>({ version: number, shards: list(byte), buckets: list(number) });
 
 export const READS_BODIES: fields.Variants<ReadsBody, 'type'> = {
@@ -81,6 +84,7 @@ export const READS_BODIES: fields.Variants<ReadsBody, 'type'> = {
         validate: { id: number, nowMs: number, readSet },
       }),
     ),
+    support,
   },
   'read-answers': {
     answers: list(
@@ -91,13 +95,17 @@ export const READS_BODIES: fields.Variants<ReadsBody, 'type'> = {
       }),
     ),
   },
-  claims: {
-    round: number,
-    claims: list(structure({ shard: byte, epoch: number, term: number, voter: raftFields.member, heldIndex: number })),
-  },
-  'claims-confirmed': { round: number, shards: list(byte) },
+  'support-wanted': { round: number, shards: list(byte) },
+  support: { round: number, support },
 };
 
 export function isReadsBody(body: { readonly type: string }): body is ReadsBody {
   return body.type in READS_BODIES;
+}
+
+export function shardsOfRequest(request: ReadRequest): readonly number[] {
+  if (request.kind === 'validate') return request.readSet.shards;
+  const shards: number[] = [];
+  for (const { shard } of request.reads) if (!shards.includes(shard)) shards.push(shard);
+  return shards;
 }

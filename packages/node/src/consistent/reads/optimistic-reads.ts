@@ -11,15 +11,15 @@ import type { RespProtocol } from '@kvd/redis';
 import { type DatabaseContext, randomId } from '../context.ts';
 import { Confirmations } from './confirmations.ts';
 import { KeyVersions } from './key-versions.ts';
-import type { Claim, ReadsBody, ShardRead } from './messages.ts';
+import { type ReadRequest, type ReadsBody, type ShardRead, shardsOfRequest, type Support } from './messages.ts';
 import { ReadClient, type ReadDone } from './read-client.ts';
 import { ReadServer, type ServerParts } from './read-server.ts';
 
 export interface ReadsHost extends Pick<ServerParts, 'readerOf' | 'soon'> {
   /** Undefined unless the shard's leader serves, and is this node or linked to it. */
   readonly leaderOf: (shard: number) => string | undefined;
-  /** Whether this node has that voter, in that term. */
-  readonly supports: (claim: Claim) => boolean;
+  /** Undefined unless this node has a replica of the shard. */
+  readonly supportOf: (shard: number) => Support | undefined;
   /** False if the message certainly does not arrive. */
   readonly send: (to: string, body: ReadsBody) => boolean;
 }
@@ -56,23 +56,18 @@ export class OptimisticReads {
   }
 
   receive(from: string, body: ReadsBody): void {
-    const { supports, send, soon } = this.#host;
-    if (body.type === 'reads') this.#server.receive(from, body.requests);
+    const { send, soon } = this.#host;
+    if (body.type === 'reads') this.#server.receive(from, body.requests, body.support);
     else if (body.type === 'read-answers') this.#client.receive(body.answers);
-    else if (body.type === 'claims-confirmed') this.#confirmations.confirmed(from, body.round, body.shards);
-    else
-      send(from, {
-        type: 'claims-confirmed',
-        round: body.round,
-        shards: body.claims.filter(supports).map(({ shard }) => shard),
-      });
+    else if (body.type === 'support') this.#confirmations.receive(body.round, body.support);
+    else send(from, { type: 'support', round: body.round, support: this.#supportFor(body.shards) });
     if (this.hasWork) soon();
   }
 
   endTurn(): void {
     if (this.#client.hasRequests)
       for (const [node, requests] of this.#client.takeRequests())
-        if (!this.#send(node, { type: 'reads', requests })) this.#client.lost(node);
+        if (!this.#sendRequests(node, requests)) this.#client.lost(node);
     if (this.#server.hasRequests) this.#context.scheduler.times.run('small-requests', this.#server.work);
     if (this.#confirmations.isRoundDue) this.#confirmations.startRound();
     this.#sendAnswers();
@@ -91,6 +86,17 @@ export class OptimisticReads {
 
   stop(error: string): void {
     this.#client.stop(error);
+  }
+
+  #sendRequests(node: string, requests: readonly ReadRequest[]): boolean {
+    const shards = new Set<number>();
+    if (node !== this.#context.self)
+      for (const request of requests) for (const shard of shardsOfRequest(request)) shards.add(shard);
+    return this.#send(node, { type: 'reads', requests, support: this.#supportFor(shards) });
+  }
+
+  #supportFor(shards: Iterable<number>): readonly Support[] {
+    return [...shards].map(this.#host.supportOf).filter((support) => support !== undefined);
   }
 
   #sendAnswers(): void {

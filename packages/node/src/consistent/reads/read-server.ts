@@ -8,7 +8,14 @@ import { bytesOfAll } from '../protocol.ts';
 import { NEVER_MS } from '../store/expiry.ts';
 import type { Confirmations } from './confirmations.ts';
 import type { KeyVersions } from './key-versions.ts';
-import type { ReadAnswer, ReadRequest, RunRequest, ValidateRequest } from './messages.ts';
+import {
+  type ReadAnswer,
+  type ReadRequest,
+  type RunRequest,
+  shardsOfRequest,
+  type Support,
+  type ValidateRequest,
+} from './messages.ts';
 import type { ShardReader } from './shard-reader.ts';
 
 /** Replies that wait for their confirmation, or for the end of the turn. */
@@ -25,8 +32,14 @@ export interface ServerParts {
   readonly soon: () => void;
 }
 
+interface Sender {
+  readonly node: string;
+  /** The leaders that the entry node has confirmed with its requests, as one of their voters. */
+  readonly confirmed: readonly ShardReader[];
+}
+
 interface Held {
-  readonly from: string;
+  readonly from: Sender;
   readonly id: number;
   readonly readers: readonly ShardReader[];
   readonly bytes: number;
@@ -35,7 +48,7 @@ interface Held {
 
 export class ReadServer {
   readonly #parts: ServerParts;
-  readonly #queue = new Fifo<{ readonly from: string; readonly request: ReadRequest }>();
+  readonly #queue = new Fifo<{ readonly from: Sender; readonly request: ReadRequest }>();
   #held = new Set<Held>();
   /** By entry node. */
   #answers = new Map<string, ReadAnswer[]>();
@@ -54,7 +67,12 @@ export class ReadServer {
     return this.#answers.size > 0;
   }
 
-  receive(from: string, requests: readonly ReadRequest[]): void {
+  receive(node: string, requests: readonly ReadRequest[], all: readonly Support[]): void {
+    const from = { node, confirmed: [] as ShardReader[] };
+    for (const support of all) {
+      const reader = this.#parts.readerOf(support.shard);
+      if (reader?.leader.isReady() && reader.isConfirmedBy(support)) from.confirmed.push(reader);
+    }
     for (const request of requests) this.#queue.push({ from, request });
   }
 
@@ -85,10 +103,10 @@ export class ReadServer {
     this.#held = new Set(this.#held);
   }
 
-  #run(from: string, { id, protocol, isWhole, reads }: RunRequest, clockMs: number): boolean {
+  #run(from: Sender, request: RunRequest, clockMs: number): boolean {
     const { versions } = this.#parts;
-    const shards: number[] = [];
-    for (const { shard } of reads) if (!shards.includes(shard)) shards.push(shard);
+    const { id, protocol, isWhole, reads } = request;
+    const shards = shardsOfRequest(request);
     const readers = this.#readersOf(shards);
     if (readers === undefined || this.#heldBytes > HELD_BYTES_MAX) return false;
     const nowMs = readers.reduce((latest, { leader }) => Math.max(latest, leader.executor.nowMs), clockMs);
@@ -109,7 +127,7 @@ export class ReadServer {
     return true;
   }
 
-  #validate(from: string, { id, nowMs, readSet }: ValidateRequest): boolean {
+  #validate(from: Sender, { id, nowMs, readSet }: ValidateRequest): boolean {
     const readers = this.#readersOf(readSet.shards);
     if (readers === undefined || !this.#parts.versions.isCurrent(readSet)) return false;
     for (const { leader } of readers) leader.executor.adoptTime(nowMs);
@@ -132,7 +150,8 @@ export class ReadServer {
     this.#heldBytes += held.bytes;
     for (const reader of held.readers) {
       reader.leader.whenCommitted(count);
-      this.#parts.confirmations.add(reader, count);
+      if (held.from.confirmed.includes(reader)) count();
+      else this.#parts.confirmations.add(reader, count);
     }
   }
 
@@ -142,7 +161,7 @@ export class ReadServer {
     this.#answer(held.from, { id: held.id, replies, unvalidated: undefined });
   }
 
-  #answer(to: string, answer: ReadAnswer): void {
+  #answer({ node: to }: Sender, answer: ReadAnswer): void {
     const answers = this.#answers.get(to);
     if (answers === undefined) this.#answers.set(to, [answer]);
     else answers.push(answer);

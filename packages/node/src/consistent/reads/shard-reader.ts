@@ -9,7 +9,8 @@ import type { Executor } from '../leader/executor.ts';
 import { PagedStore } from '../store/paged-store.ts';
 import { ELSEWHERE, type Guard, type TransactionOptions } from '../store/scope.ts';
 import { bucketOf } from './key-versions.ts';
-import type { Claim } from './messages.ts';
+import type { Support } from './messages.ts';
+import type { MemberId } from '@kvd/replication/internal';
 
 const ALWAYS = (): boolean => true;
 
@@ -19,8 +20,9 @@ export interface ReadLeader {
   readonly engine: Engine;
   /** Whether it still leads, and runs requests. */
   isReady(): boolean;
-  /** One for each other voter. */
-  claims(): readonly Claim[];
+  otherVoters(): readonly MemberId[];
+  /** Whether it is for this leadership, from a replica that has lost nothing. */
+  accepts(support: Support): boolean;
   /** Calls back once all that has run is committed, and never if the leadership ends before. */
   whenCommitted(done: () => void): void;
 }
@@ -82,6 +84,12 @@ export class ShardReader implements Guard {
       // The ordinary request that follows meets the same obstacle, and handles it.
       return undefined;
     }
+  }
+
+  /** Whether this leader and that voter are a majority. */
+  isConfirmedBy(support: Support): boolean {
+    const others = this.leader.otherVoters();
+    return others.length <= 2 && others.includes(support.voter) && this.leader.accepts(support);
   }
 
   admit(key: Buffer, access: Parameters<Guard['admit']>[1]): void {
