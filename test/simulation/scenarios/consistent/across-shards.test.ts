@@ -80,7 +80,7 @@ test('a script finds its keys as it goes, and its deadlines and scans work', asy
     3,
   ]);
   expect(textOf(await say('KVD.EXPLAIN', 'MGET', 'a', 'b'))).toContain('shards,4,1,attempts,1,rounds,1');
-  expect(textOf(await say('KVD.EXPLAIN', 'MSET', 'a', '1', 'b', '1'))).toContain('shards,4,1,attempts,1,rounds,2');
+  expect(textOf(await say('KVD.EXPLAIN', 'DEL', 'a', 'b'))).toContain('shards,4,1,attempts,1,rounds,2');
   await scenario.wait(6000);
   expect(cluster.up[0].databases.host(1).status.keys).toBe(2);
 });
