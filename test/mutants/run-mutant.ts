@@ -65,6 +65,9 @@ export function runTestMutant(mutant: TestMutant): Promise<readonly string[]> {
       'test/quick-buffers.ts',
       'test/seeded-properties.ts',
       'test/size.ts',
+      'test/inline-client.ts',
+      'benchmarks/work',
+      test,
       'packages/node/test',
       'packages/replication/test',
     ];

@@ -56,6 +56,6 @@ export async function expectStopAfterKill(user: User): Promise<void> {
   await once(cluster, 'close', { signal: AbortSignal.timeout(120_000) });
 }
 
-async function untilSuccess(attempt: () => Promise<unknown>, triesLeft = 200): Promise<void> {
-  await attempt().catch((error) => (triesLeft === 0 ? Promise.reject(error) : untilSuccess(attempt, triesLeft - 1)));
+async function untilSuccess(attempt: () => Promise<unknown>, endMs = performance.now() + 180_000): Promise<void> {
+  await attempt().catch((error) => (performance.now() > endMs ? Promise.reject(error) : untilSuccess(attempt, endMs)));
 }

@@ -10,6 +10,9 @@ const REGISTRY_SETTING = /^npm_config_(registry|cache|userconfig|cafile|.*proxy)
 const isOfScript = (name: string): boolean =>
   name === 'INIT_CWD' || (name.startsWith('npm_') && !REGISTRY_SETTING.test(name));
 
+/** A program that takes longer hangs. It is killed, so that the check fails with its name and output. */
+const TIME_LIMIT = { timeout: 600_000, killSignal: 'SIGKILL' } as const;
+
 export class User {
   readonly folder: string;
   readonly #environment: NodeJS.ProcessEnv;
@@ -30,7 +33,7 @@ export class User {
 
   /** Returns the output of both streams, and throws with it if the program fails. */
   async run(program: string, ...args: readonly string[]): Promise<string> {
-    const options = { cwd: this.folder, env: this.#environment, maxBuffer: 2 ** 26 };
+    const options = { cwd: this.folder, env: this.#environment, maxBuffer: 2 ** 26, ...TIME_LIMIT };
     const { stdout, stderr } = await promisify(execFile)(program, args, options).catch((error) => {
       throw new Error(`${error.message}\n${error.stdout}`);
     });
@@ -43,6 +46,7 @@ export class User {
       cwd: this.folder,
       env: this.#environment,
       stdio: ['ignore', 'pipe', 'inherit'],
+      ...TIME_LIMIT,
     });
     await once(child, 'spawn');
     const printed: string[] = [];
