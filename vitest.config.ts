@@ -31,7 +31,7 @@ const SLOW = [
   'test/commands-across-shards.test.ts',
   'test/mutants/caught.test.ts',
   'test/simulation/checkers.test.ts',
-  'test/simulation/scenarios/bystanders/counted-waits.test.ts',
+  'test/simulation/scenarios/bystanders/counted-waits-*.test.ts',
   'test/simulation/scenarios/commands/collections.test.ts',
   'test/simulation/scenarios/cluster/bootstrap-by-tables.test.ts',
   'test/simulation/scenarios/cluster/busy-machines.test.ts',
@@ -70,9 +70,15 @@ const SLOW = [
 /** It replaces a built-in module, which needs Vite's module runner and a process of its own. */
 const MOCKING = ['packages/lsm/test/without-snappy.test.ts'];
 /** Long files start first, so that no core is idle at the end. */
-const LONG_FIRST = ['test/integration/', 'test/simulation/', 'test/mutants/', 'test/releases/'];
+const LONG_FIRST = ['bystanders/', 'test/integration/', 'test/simulation/', 'test/mutants/', 'test/releases/'];
 
 class LongFirst extends BaseSequencer {
+  /** Files with similar names take similar times, so dealing them out in order gives even shards. */
+  override async shard(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const { index = 1, count = 1 } = this.ctx.config.shard ?? {};
+    return files.toSorted((a, b) => (a.moduleId < b.moduleId ? -1 : 1)).filter((_, i) => i % count === index - 1);
+  }
+
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification): number => {
       const place = LONG_FIRST.findIndex((folder) => moduleId.includes(`/${folder}`));

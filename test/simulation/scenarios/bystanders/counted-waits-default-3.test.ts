@@ -1,0 +1,3 @@
+import { testCountedWaits } from './counted-waits.ts';
+
+testCountedWaits('default-3');
