@@ -229,6 +229,20 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
     only: 'deposed in one',
   },
   {
+    name: 'shards-reads-entry-always-confirms',
+    bug: 'SHARDS: an entry node confirms a leader of an earlier term',
+    edits: [{ file: `${SRC}/reads/shard-reader.ts`, find: ' && this.leader.accepts(support)', replace: '' }],
+    test: shortcutsTest,
+    only: 'old route',
+  },
+  {
+    name: 'shards-joined-error-spreads',
+    bug: "SHARDS: a script's error in a joined pipeline goes to another command",
+    edits: [{ file: `${SRC}/transactions/coordinator.ts`, find: '? refusal(ONE_BY_ONE)', replace: '? result' }],
+    test: commandsTest,
+    only: 'break up',
+  },
+  {
     name: 'shards-whole-lock-waits',
     bug: 'SHARDS: DBSIZE waits while it holds the other shards',
     edits: [{ file: `${SRC}/transactions/participant.ts`, find: '!isWhole || endsSoon', replace: 'true' }],

@@ -99,9 +99,13 @@ test('a read does not show an uncommitted write', async () => {
   expect(await textAfter(read)).toBe('old');
 });
 
-test('a node that is deposed in one shard cannot read there, although its peers answer', async () => {
+test.each([
+  ['its own client', 0],
+  ['a node with an old route', 2],
+])('a node that is deposed in one shard cannot read there for %s', async (_, entry) => {
   const { scenario, keys, leaders, begin, textAfter } = await startThree();
-  const [deposed, successor] = leaders.map((machine) => groupsOf(machine)[0]);
+  const [deposed, successor, { forwarder }] = leaders.map((machine) => groupsOf(machine)[0]);
+  const oldRoute = { ...forwarder.leader };
   const { id, term } = deposed.replica.member;
   scenario.drops = ({ shard, to, from }) => shard === 0 && (to === leaders[0] || from === leaders[0]);
   const message = { from: id, to: successor.replica.member.id, term, body: { type: 'timeout-now' } };
@@ -109,8 +113,10 @@ test('a node that is deposed in one shard cannot read there, although its peers 
   scenario.later(0, () => successor.receive(leaders[2].id, { epoch: successor.replica.epoch, body }));
   expect(await scenario.command(leaders[1], 'SET', keys[0], 'new')).toSatisfy(isOk);
   expect(deposed.leadership).toBeDefined();
-  const read = begin(leaders[0], 'GET', keys[0]);
+  const route = vi.spyOn(forwarder, 'leader', 'get').mockReturnValue(oldRoute);
+  const read = begin(leaders[entry], 'GET', keys[0]);
   await scenario.wait(300);
+  route.mockRestore();
   scenario.drops = () => false;
   expect(await textAfter(read)).toBe('new');
 });
