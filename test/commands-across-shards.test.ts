@@ -200,6 +200,10 @@ test('scripts do not break up a pipeline', async () => {
   await expectSame(...times(80, command), tooLarge, ['EVAL', 'error(1)', 1, 'n2'], ...times(20, command));
 });
 
+test.each(['IFEQ old', 'IFEQ ""', 'GET'])('SET with %s sees the old value', async (option) => {
+  await expectSame('MSET a old b old', 'MULTI', `SET a new ${option}`, `SET b new ${option}`, 'EXEC', 'MGET a b');
+});
+
 test.each([8000, 100_000])('commands that need no value move none of %i bytes', async (bytes) => {
   const [keys, value] = [times(30, (i) => `v${i}`), 'v'.repeat(bytes)];
   await onBoth(

@@ -17,7 +17,7 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
     bug: 'SHARDS: counts and scans are kept when the time of their transaction advances',
     edits: [{ file: `${TRANSACTIONS}/coordinator.ts`, find: 'overlay.advanceTo(nowMs);', replace: '' }],
     ...REPLAY,
-    seed: 1,
+    seed: 2,
   },
   {
     name: 'replay-reads-the-future',

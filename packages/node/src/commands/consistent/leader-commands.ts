@@ -87,8 +87,10 @@ export class CommandsAtLeader implements LeaderCommands {
   }
 
   ignoresValues(command: Command): boolean {
-    const { name } = resolve(command);
-    return name === 'set' ? !command.some((each, i) => i > 2 && spells(each, 'get')) : IGNORING_VALUES.has(name);
+    const { name, spec } = resolve(command);
+    if (name !== 'set') return IGNORING_VALUES.has(name);
+    // A SET that compares the old value is no operation.
+    return spec?.operation !== undefined && !command.some((each, i) => i > 2 && spells(each, 'get'));
   }
 
   patternOfKeys(command: Command): Buffer | undefined {
