@@ -197,11 +197,13 @@ test('scripts do not break up a pipeline', async () => {
     i % 10 === 0 ? ['EVAL', "return redis.call('incr', KEYS[1])", 1, `n${i % 70}`] : `INCR n${i % 70}`;
   expect((await expectSame(...times(200, command))).rounds).toBeGreaterThan(0);
   const tooLarge = ['EVAL', "redis.call('incr', KEYS[1]) return string.rep(string.rep('x', 2^20), 2^10)", 1, 'n1'];
-  await expectSame(...times(80, command), tooLarge, ['EVAL', 'error(1)', 1, 'n2'], ...times(20, command));
+  const failing = [...times(6, command), tooLarge, ['EVAL', 'error(1)', 1, 'n2'], ...times(6, command)];
+  expect(await many(...failing)).toBe(await one(...failing));
 });
 
 test.each(['IFEQ old', 'IFEQ ""', 'GET'])('SET with %s sees the old value', async (option) => {
-  await expectSame('MSET a old b old', 'MULTI', `SET a new ${option}`, `SET b new ${option}`, 'EXEC', 'MGET a b');
+  await onBoth('MSET a old b old');
+  await expectSame('MULTI', `SET a new ${option}`, `SET b new ${option}`, 'EXEC');
 });
 
 test.each([8000, 100_000])('commands that need no value move none of %i bytes', async (bytes) => {

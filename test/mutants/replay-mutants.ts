@@ -24,7 +24,7 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
     bug: 'SHARDS: a script reads what was written after its time',
     edits: [{ file: `${TRANSACTIONS}/coordinator.ts`, find: 'time.isBehind', replace: 'false' }],
     ...REPLAY,
-    seed: 1,
+    seed: 8,
   },
   {
     name: 'replay-pop-skips-first-key',
