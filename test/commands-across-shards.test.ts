@@ -201,6 +201,19 @@ test('scripts do not break up a pipeline', async () => {
   expect(await many(...failing)).toBe(await one(...failing));
 });
 
+test('a coordinator does not change the granted records, which may be in the cache of a leader', async () => {
+  await onBoth(['MSET', 'a', 'a'.repeat(100_000), 'b', 'b'.repeat(100_000)]);
+  const [{ add }, before, after] = [Overlay.prototype, [], []];
+  using _ = vi.spyOn(Overlay.prototype, 'add').mockImplementation(function (shard, answers) {
+    before.push(structuredClone(answers));
+    add.call(this, shard, answers);
+    after.push(structuredClone(answers));
+  });
+  await many('MULTI', 'STRLEN a', 'STRLEN b', 'EXEC');
+  expect(before).toHaveLength(2);
+  expect(after).toEqual(before);
+});
+
 test.each(['IFEQ old', 'IFEQ ""', 'GET'])('SET with %s sees the old value', async (option) => {
   await onBoth('MSET a old b old');
   await expectSame('MULTI', `SET a new ${option}`, `SET b new ${option}`, 'EXEC');

@@ -296,6 +296,6 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
       },
     ],
     test: commandsTest,
-    only: 'of 100 el',
+    only: 'granted records',
   },
 ];

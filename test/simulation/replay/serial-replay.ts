@@ -67,7 +67,13 @@ export function difference(commands: readonly Command[], got: readonly Reply[], 
 
 function shown(reply: Reply): string {
   // A scan follows the numbers of the pages, which depend on whether the elements were added in bulk.
-  if (Array.isArray(reply) && reply.length === 2 && textOf(reply[0]) === '0' && Array.isArray(reply[1]))
+  if (
+    Array.isArray(reply) &&
+    reply.length === 2 &&
+    textOf(reply[0]) === '0' &&
+    Array.isArray(reply[1]) &&
+    !reply[1].some(Array.isArray)
+  )
     return `[0,[${reply[1].map(shown).sort()}]]`;
   if (Array.isArray(reply)) return `[${reply.map(shown)}]`;
   return reply instanceof Uint8Array ? JSON.stringify(textOf(reply)) : textOf(reply);
