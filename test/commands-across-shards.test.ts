@@ -83,8 +83,11 @@ async function load(size) {
   await onBoth(['GEOADD', 'g1', ...times(size, (i) => [(i % 317) / 100, (i % 331) / 100, i]).flat()], 'SET short 1234');
 }
 
-/** KEYS and PAIRS stand for as many keys as an operand has elements. A command after `;` undoes the first, or checks it. */
+/** KEYS, PAIRS and DOCUMENTS stand for as many keys as an operand has elements. A command after `;` undoes the first, or checks it. */
 const FORMS = `MSETNX PAIRS ; DEL KEYS
+JSON.MSET DOCUMENTS
+JSON.MGET KEYS $[0]
+MSETEX SIZE PAIRS XX
 MSET PAIRS
 MGET KEYS
 MGET b0 b1 b2
@@ -159,7 +162,12 @@ test('the forms cover the command table', () => {
 });
 
 describe.each([100, sized({ full: 100_000, short: 3000 })])('operands of %i elements', (size) => {
-  const lists = { KEYS: times(size, (i) => `k${i}`), PAIRS: times(size, (i) => [`k${i}`, i]).flat() };
+  const lists = {
+    SIZE: [size],
+    DOCUMENTS: times(size, (i) => [`k${i}`, '$', `[${i}]`]).flat(),
+    KEYS: times(size, (i) => `k${i}`),
+    PAIRS: times(size, (i) => [`k${i}`, i]).flat(),
+  };
   const commandOf = (line) => (line.includes('"') ? line : line.split(' ').flatMap((word) => lists[word] ?? word));
   test('are loaded', () => load(size));
   test.each(FORMS)('%s', async (form) => {

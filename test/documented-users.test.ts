@@ -36,9 +36,10 @@ const USERS = [
     writesKeys: true,
     isConfined: true,
     needs: readFileSync(join(ROOT, 'packages/cli/src/console/edits.ts'), 'utf8')
-      .match(/(?<=(?:\[|command\()')(?!FIELDS)[A-Z]+/g)
+      .match(/(?<=(?:\[|command\()')(?!FIELDS)[A-Z.]+/g)
       .join(' ')
-      .toLowerCase(),
+      .toLowerCase()
+      .replace('json.debug', 'json.debug|memory'),
   },
 ];
 

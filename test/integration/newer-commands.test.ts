@@ -100,6 +100,16 @@ describe.each([
     expect(await published()).toBe('set set expire set del');
   });
 
+  test('the commands of Redis 8 publish their events, but only for changes', async () => {
+    await say(
+      'JSON.SET j $ [1]; JSON.SET j $ 1 NX; JSON.NUMINCRBY j $.* 1; JSON.NUMINCRBY j . 1; JSON.TOGGLE j $; JSON.FORGET j',
+    );
+    await say(
+      'MSETEX 1 k v EX 99; MSETEX 1 k v NX; SET k w IFNE w; DELEX k; XADD s 1 f v; XDELEX s IDS 1 1; XDELEX s IDS 1 1',
+    );
+    expect(await published()).toBe('json.set json.numincrby json.del set expire set del xadd xdel');
+  });
+
   test('HSETEX, HGETEX and HGETDEL change fields together with their lifetime', async () => {
     expect(await say(`HSETEX h FNX EXAT ${FAR} FIELDS 2 a 1 b 2; HSETEX h FXX FIELDS 2 a 0 c 0`)).toBe('1; 0');
     expect(await say('HSETEX h KEEPTTL FIELDS 1 a 3; HGETEX h PERSIST FIELDS 2 b c')).toBe('1; 2 nil');

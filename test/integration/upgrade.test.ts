@@ -1,4 +1,5 @@
 /** A rolling upgrade from an earlier commit to these sources. It needs the git history. */
+import { buildDumpPayload } from '@kvd/node/rdb';
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -85,6 +86,23 @@ async function useSeveralKeys(database, tag, [producer, worker]) {
   expect(await popped).toEqual({ key: c, element: 'job' });
 }
 
+/** Node 3 is old, and passes RESTORE on to coordinators and leaders that could store a document. */
+async function expectNoDocuments(cluster) {
+  const payload = buildDumpPayload('json', [{ value: Buffer.from('1') }]);
+  for (const node of [1, 3]) {
+    const channel = await connectTo(cluster.portOf(node));
+    for (let i = 0; i < 24; i++) {
+      await channel.send(['SELECT', `${i % 3}`]);
+      for (const command of [
+        ['JSON.SET', `d${i}`, '$', '1'],
+        ['RESTORE', `d${i}`, '0', payload],
+      ])
+        await expect(channel.send(command)).rejects.toThrow(/older release|module/);
+    }
+    channel.close();
+  }
+}
+
 test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no request fails', async () => {
   const started = await startCluster(RELEASE_BEFORE, ['--consistent-databases', '1']);
   const { cluster } = started;
@@ -96,6 +114,7 @@ test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no r
     await cluster.until(3, 'status');
     const { members } = JSON.parse((await cluster.kvctl(1, 'status', '--json')).output);
     versions.push(members.map(({ version }) => version).join(' '));
+    if (versions.length < 3) await expectNoDocuments(cluster);
     for (let i = 0; i < sized({ full: 9, short: 3 }); i++)
       await useFeatures(
         started,
@@ -105,6 +124,7 @@ test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no r
   });
   await rolling.finish();
   expect(versions).toEqual(['0.5.0 0.4.0 0.4.0', '0.5.0 0.5.0 0.4.0', '0.5.0 0.5.0 0.5.0']);
+  expect(await started.say(1, 'JSON.SET document $ 1')).toBe('OK');
   const backup = await cluster.kvctl(1, 'backup', join(cluster.folderOf(1), '..', 'backup'));
   expect(backup).toMatchObject({ code: 0, output: expect.not.stringContaining('without') });
 });

@@ -162,6 +162,7 @@ const CLI_FILE_READERS = [
   'kvctl/backup/storage/directory-storage.ts',
   'kvctl/backup/storage/s3-settings.ts',
   'kvctl/tls-files.ts',
+  'kvctl/transfer/export/output.ts',
   'kvctl/transfer/import/files/import-file.ts',
   'kvctl/transfer/writing/bulk/key-sorter.ts',
   'kvd/format-check.ts',

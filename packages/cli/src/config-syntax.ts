@@ -81,6 +81,9 @@ function parseRedisLines(text: string, path: string): ConfigFile {
     const [name = '', ...words] = Array.from(line.matchAll(REDIS_WORD), unquoted);
     if (words.length === 0 || line.replace(REDIS_WORD, '') !== '')
       throw new CliError('CLI_BAD_CONFIG', `line ${i + 1} of ${path} must be a name and a value, with balanced quotes`);
+    // Each of these lines names another module.
+    if (name.toLowerCase() === 'loadmodule')
+      words.splice(1, Infinity, ...([values.get('loadmodule') ?? []].flat() as string[]));
     values.set(name.toLowerCase(), words.length === 1 ? words[0] : words);
     lines.set(name.toLowerCase(), i + 1);
   }

@@ -3,7 +3,7 @@
  * not understood is refused, with the setting's name, where it came from, and what is allowed: a mistyped name must not
  * silently fall back to a default.
  */
-import { withoutCredentials } from './address.ts';
+import { formatAddress, withoutCredentials } from './address.ts';
 import { flagKey, type Flags } from './command-line.ts';
 import type { ConfigFile } from './config-syntax.ts';
 import { CliError } from './errors.ts';
@@ -30,6 +30,8 @@ export interface ConfigSources {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly file?: ConfigFile | undefined;
   readonly defaults?: ComputedDefaults | undefined;
+  /** Gets one summary of the settings of Redis that were ignored. */
+  readonly warnings?: string[] | undefined;
 }
 
 /** A setting as one source gives it. */
@@ -41,6 +43,12 @@ interface Found {
   /** The error if neither kvd nor Redis has this name. Undefined for a setting of kvd. */
   readonly unknown?: string | undefined;
 }
+
+/** By the name of a setting: what kvd does instead, if that is worth saying. */
+type Ignored = Map<string, string | undefined>;
+
+const CLUSTER_SETTINGS = ['id', 'initial-members', 'join'];
+const SINGLE_NODE = 'node-1';
 
 /** Names the config file. It can be a flag or a variable, but not a key of the file. */
 export const CONFIG_VARIABLE = 'KVD_CONFIG';
@@ -61,7 +69,13 @@ export function resolveSettings<Schema extends SettingsSchema>(
     fromEnvironment(sources.environment),
     fromFlags(names, sources.flags),
   ];
-  const given = new Map(lowestFirst.flatMap((source) => [...underOwnNames(source)]));
+  const ignored: Ignored = new Map();
+  const given = new Map(lowestFirst.flatMap((source) => [...underOwnNames(source, ignored)]));
+  if (ignored.size > 0) sources.warnings?.push(summaryOf(ignored));
+  // A redis.conf that says nothing about a cluster describes one server.
+  const isSingle =
+    sources.file?.lines !== undefined && CLUSTER_SETTINGS.every((name) => names.includes(name) && !given.has(name));
+  if (isSingle) given.set('id', { name: 'id', value: SINGLE_NODE, origin: 'the default' });
   const values: Record<string, unknown> = {};
   for (const setting of settings) {
     const found = given.get(setting.name);
@@ -70,13 +84,31 @@ export function resolveSettings<Schema extends SettingsSchema>(
     if (found !== undefined && !setting.accepts(value)) refuseValue(setting, found);
     if (value !== undefined) values[setting.name] = value;
   }
+  if (isSingle) values['initial-members'] = singleMember(values);
   for (const [name, compute] of Object.entries(sources.defaults ?? {}))
     if (!given.has(name)) values[name] = compute(values) ?? values[name];
   return values as SettingsOf<Schema>;
 }
 
+function singleMember({ host, port, 'peer-port': peerPort, cores }: Readonly<Record<string, unknown>>): string {
+  const address = formatAddress(
+    String(host)
+      .replace(/^0\.0\.0\.0$/, '127.0.0.1')
+      .replace(/^::$/, '::1'),
+    Number(port),
+  );
+  return `${SINGLE_NODE}=${address}${peerPort === undefined ? '' : `@${peerPort}`}${Number(cores) > 1 ? `x${cores}` : ''}`;
+}
+
+function summaryOf(ignored: Ignored): string {
+  const explained = [...ignored].flatMap(([name, instead]) => (instead === undefined ? [] : `${name}: ${instead}`));
+  const others = [...ignored.keys()].filter((name) => ignored.get(name) === undefined);
+  const rest = others.length === 0 ? [] : [`without a meaning here: ${others.join(', ')}`];
+  return [`ignoring ${ignored.size} of the settings of Redis:`, ...explained, ...rest].join('\n  ');
+}
+
 /** Translates the names of Redis. Reports all problems at once, because a redis.conf usually has several. */
-function underOwnNames(source: readonly Found[]): ReadonlyMap<string, Found> {
+function underOwnNames(source: readonly Found[], ignored: Ignored): ReadonlyMap<string, Found> {
   const byName = new Map<string, Found>();
   const problems: string[] = [];
   const add = (found: Found): void => {
@@ -90,6 +122,7 @@ function underOwnNames(source: readonly Found[]): ReadonlyMap<string, Found> {
     const translation = translateRedisSetting(name, value);
     if (unknown === undefined) add(found);
     else if (translation === undefined) problems.push(unknown);
+    else if (translation.kind === 'ignored') ignored.set(name, translation.instead);
     else if (translation.kind === 'renamed') add({ ...translation, origin });
     else if (translation.kind === 'refused') problems.push(`${origin} does not apply: ${translation.advice}`);
   }

@@ -1,6 +1,6 @@
 /** Where a command gets its settings: flags, variables, the config file, and files that hold secrets. */
 import { type Command, Option, typedFlags } from './command-line.ts';
-import { CONFIG_VARIABLE, type ComputedDefaults, resolveSettings } from './config.ts';
+import { CONFIG_VARIABLE, type ConfigSources, resolveSettings } from './config.ts';
 import { type ConfigFile, parseConfig } from './config-syntax.ts';
 import { localPath, InputFiles } from './input-files.ts';
 import { REDIS_FLAGS } from './redis-settings.ts';
@@ -30,12 +30,12 @@ export function settingsOf<Schema extends SettingsSchema>(
   schema: Schema,
   environment: NodeJS.ProcessEnv,
   files: InputFiles = new InputFiles(environment),
-  defaults?: ComputedDefaults,
+  more: Pick<ConfigSources, 'defaults' | 'warnings'> = {},
 ): SettingsOf<Schema> {
   const flags = typedFlags(command);
   const path = flags['config'] ?? environment[CONFIG_VARIABLE];
   const file = typeof path === 'string' ? readConfigFile(localPath(path), files) : undefined;
-  const settings: Record<string, unknown> = resolveSettings(schema, { flags, environment, file, defaults });
+  const settings: Record<string, unknown> = resolveSettings(schema, { flags, environment, file, ...more });
   for (const { name, form } of listSettings(schema)) {
     const value = settings[name];
     if (form === 'path' && typeof value === 'string') settings[name] = localPath(value);

@@ -52,7 +52,7 @@ function fromText(form: Setting['form'], written: string): string | number | boo
 }
 
 function wholeNumberOf(text: string): number | undefined {
-  return /^\d+$/.test(text) ? Number(text) : undefined;
+  return /^(?:\d+|-1)$/.test(text) ? Number(text) : undefined;
 }
 
 export function booleanOf(text: string): boolean | undefined {

@@ -88,7 +88,6 @@ test.each([
   ['# Redis\n\nrequirepass "hunter2\n', /line 3 of .* balanced quotes/],
   ['requirepass hunter2 # old\n', /in double quotes/],
   ['port 1\nhunter2 and more\n', /line 2 of .* is not a setting/],
-  ['masterauth hunter2\n', /peer-secret/],
   ['requirepass: hunter2\n', /looks like YAML/],
   ['KVD_REQUIREPASS=hunter2\n', /a list of variables/],
   ['\n', /is empty/],
@@ -170,15 +169,14 @@ test('a name of Redis has the precedence of its source', () => {
   expect(() => settings({ KVD_DIR: 'other' })).toThrow('both set data');
 });
 
-test('all lines of a redis.conf that do not apply are explained at once', () => {
-  expect(() => fromConfig('save 900 1\nport 1\nappendonly no\nhz 10')).toThrow(
-    /3 settings:\n.*line 1.*kvctl backup.*\n.*line 3.*--durability.*\n.*"hz".*remove it$/,
+test('all lines of a redis.conf that would change answers are explained at once', () => {
+  expect(() => fromConfig('maxmemory 2gb\nport 1\nreplicaof primary 6379\nhz 10')).toThrow(
+    /2 settings:\n.*line 1.*kvctl database set.*\n.*line 3.*initial-members.*$/,
   );
 });
 
 test.each([
   ['--maxmemory 2gb', /kvctl database set .* max-memory-bytes/],
-  ['--maxmemory-policy allkeys-lru', /kvctl database set .* --evict/],
   ['--replicaof primary 6379', /initial-members or join/],
   ['--bind 127.0.0.1 ::1', /one address/],
 ])('the flag %s is refused with its counterpart', async (flags, advice) => {

@@ -69,7 +69,7 @@ test('the page has every setting of kvd start, kvd dev and kvd autoscale with it
     ['kvd dev', devSettings],
     ['kvd autoscale', autoscaleSettings],
   ] as const) {
-    const settings = listSettings(schema);
+    const settings = listSettings(schema).filter(({ name }) => !LIVE_SETTINGS.has(name));
     const rows = rowsOf(heading);
     expect(breaches(settings, rows)).toEqual([]);
     const others = ['--supervised', '--config', 'KVD_CONFIG'];

@@ -17,7 +17,7 @@ export function size(bytes: number | undefined): string {
 }
 
 export function keySize(key: { readonly type: string; readonly size: number }): string {
-  return key.type === 'string' ? size(key.size) : `${count(key.size)} ${key.size === 1 ? 'item' : 'items'}`;
+  return hasOneValue(key.type) ? size(key.size) : `${count(key.size)} ${key.size === 1 ? 'item' : 'items'}`;
 }
 
 export function duration(ms: number): string {
@@ -33,4 +33,9 @@ export function milliseconds(ms: number | undefined): string {
 
 export function dateTime(ms: number): string {
   return new Date(ms).toLocaleString();
+}
+
+/** Whether a key of this type is a string or a JSON document. */
+export function hasOneValue(type: string | undefined): boolean {
+  return type === 'string' || type === 'ReJSON-RL';
 }

@@ -1,6 +1,21 @@
 /** What other kvd packages need from the node. Any release may change or remove these exports. */
 export { clusterIdOf } from './commands/cluster/cluster-id.ts';
-export { chunksOf, commandsToAdd, Glob, libraryOfCode, stringCommands, textOfScore } from '@kvd/redis/rdb';
+export {
+  canonicalJson,
+  isCollectionType,
+  nameOfType,
+  typeOfName,
+  NotInTarget,
+  type RdbTarget,
+  RdbWriter,
+  rdbTargetOf,
+  chunksOf,
+  commandsToAdd,
+  Glob,
+  libraryOfCode,
+  stringCommands,
+  textOfScore,
+} from '@kvd/redis/rdb';
 export { FORMAT_FILE, parseFormat } from './always-writable/replica/directory/directory-format.ts';
 export { LOADING_PREFIX, loadingMarkerOf } from './keyspaces/loading-markers.ts';
 export { isStagedKey, stagedKeyOf } from './keyspaces/staged-keys.ts';

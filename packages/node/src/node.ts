@@ -17,7 +17,7 @@ import { RenameRecovery } from './commands/execution/rename-recovery.ts';
 import { takeSettings } from './commands/server/config.ts';
 import { keysHere } from './commands/server/info.ts';
 import { Access } from './settings/access.ts';
-import { liveSettings } from './settings/live-settings.ts';
+import { type LiveSettings, liveSettings } from './settings/live-settings.ts';
 import { Driver } from './always-writable/driver/driver.ts';
 import { Entry } from './services/entry.ts';
 import { NodeError } from './errors.ts';
@@ -95,7 +95,7 @@ export class KvdNode {
   readonly #context: NodeContext;
   readonly #firstStarts: FirstStarts;
   /** Changes by CONFIG SET last until the process ends, even if the node restarts within the process. */
-  readonly #liveSettings = liveSettings();
+  readonly #liveSettings: LiveSettings;
   readonly #access: Access;
   #startedMs = 0;
   #files: FileShares = { tables: DEFAULTS.openTablesMax, clients: CONNECTIONS_MAX };
@@ -109,6 +109,7 @@ export class KvdNode {
       throw new NodeError('NODE_BAD_CONFIG', 'a certificate is given, but the runtime has no TLS; use startNode');
     }
     this.#runtime = runtime;
+    this.#liveSettings = liveSettings(this.config);
     this.#access = new Access(this.config, runtime);
     this.#applicants = new Applicants(runtime.clock);
     this.#context = {

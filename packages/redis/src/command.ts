@@ -20,6 +20,7 @@ export type CommandGroup =
   | 'geo'
   | 'hyperloglog'
   | 'stream'
+  | 'json'
   | 'pubsub'
   | 'scripting'
   | 'transactions';

@@ -15,6 +15,8 @@ import { STREAM_COMMANDS } from './streams/streams.ts';
 import { BIT_COMMANDS } from './strings/bits.ts';
 import { CHANGE_COMMANDS } from './strings/changes.ts';
 import { HYPERLOGLOG_COMMANDS } from './strings/hyperloglogs.ts';
+import { COMPARISON_COMMANDS } from './strings/comparisons.ts';
+import { JSON_COMMANDS } from './json/json.ts';
 import { LCS_COMMAND } from './strings/lcs.ts';
 import { STRING_WRITE_COMMANDS } from './strings/string-writes.ts';
 import { STRING_COMMANDS } from './strings/strings.ts';
@@ -27,6 +29,7 @@ export const DATA_COMMANDS: readonly DataCommand[] = [
   ...STRING_COMMANDS,
   ...STRING_WRITE_COMMANDS,
   ...CHANGE_COMMANDS,
+  ...COMPARISON_COMMANDS,
   ...BIT_COMMANDS,
   ...HYPERLOGLOG_COMMANDS,
   LCS_COMMAND,
@@ -38,4 +41,5 @@ export const DATA_COMMANDS: readonly DataCommand[] = [
   ...GEO_COMMANDS,
   ...LIST_COMMANDS,
   ...STREAM_COMMANDS,
+  ...JSON_COMMANDS,
 ];

@@ -44,3 +44,7 @@ export * from './strings/hyperloglogs.ts';
 export * from './strings/parts.ts';
 export { bytesChangedBy } from './strings/bit-fields.ts';
 export * from './strings/strings.ts';
+export { parsePath } from './json/path-parser.ts';
+export { canonicalJson } from './rdb/rdb-json.ts';
+export { comparisonHolds } from './strings/comparisons.ts';
+export { readManySets } from './strings/string-writes.ts';

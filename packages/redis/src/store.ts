@@ -100,6 +100,10 @@ export interface Store extends KeyReader, Limits {
   delete(key: Buffer): boolean;
   /** The collection, whether it exists or not. Throws Refused if the key has another type. */
   collection<Type extends keyof Collections>(key: Buffer, type: Type): Collections[Type];
+  /** The text of a JSON document. Throws Refused if the key has another type. */
+  documentOf(key: Buffer): Buffer | undefined;
+  /** The text must be canonical (json/parser.ts). The key keeps its deadline. */
+  setDocument(key: Buffer, text: Buffer): void;
   /** The string of an existing key, for a command that can merge strings. A storage may then yield several. */
   stringsToMerge(key: Buffer): Iterable<Uint8Array>;
   /** The key as a whole, if it exists. Its value and deadline replace those of the target. */
@@ -299,8 +303,8 @@ export interface Stream extends StreamEntries {
   /** The ID for a new entry: `least`, or a greater one. */
   chooseId(least: StreamId): StreamId;
   add(id: StreamId, fields: readonly Buffer[]): void;
-  /** Removes the entries with these distinct IDs, raises `maxDeletedId`, and returns their number. */
-  delete(ids: readonly StreamId[]): number;
+  /** Removes the entries with these distinct IDs, and returns their number. A trim does not raise `maxDeletedId`. */
+  delete(ids: readonly StreamId[], isTrim?: boolean): number;
   /** Called before the first change of a command that trims: until then, a long search can pause for other clients. */
   prepareTrim?(maxLength: number): void;
   /** Counts the first entries below `minId`, up to `most`. Removes `round(count)` of them, and returns that number. */

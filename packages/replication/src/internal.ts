@@ -60,3 +60,5 @@ export {
 } from './records/outline.ts';
 export { decodeOutline, expiringValue, OMITTED_BYTES_MIN, verifiedBeside } from './records/record-codec.ts';
 export { hasLaterDeadline } from './records/record.ts';
+export { isString } from './records/record.ts';
+export type { DocumentPut } from './records/operation-types.ts';

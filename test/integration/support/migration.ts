@@ -116,6 +116,7 @@ const READS: Readonly<Record<string, readonly string[]>> = {
   set: ['SMEMBERS'],
   zset: ['ZRANGE', '0', '-1', 'WITHSCORES'],
   hash: ['HGETALL'],
+  'ReJSON-RL': ['JSON.GET'],
 };
 
 /** All data of a Redis or kvd, read with plain commands, by `database:key`. */

@@ -20,6 +20,7 @@ const READS = {
   set: ['SMEMBERS'],
   zset: ['ZRANGE', '0', '-1', 'WITHSCORES'],
   hash: ['HGETALL'],
+  'ReJSON-RL': ['JSON.GET'],
   stream: ['XRANGE', '-', '+'],
 };
 
@@ -55,14 +56,14 @@ export function drawValue(random: RandomStream, key: string, soonMs: number, has
         stream: [`1-${i}`, 'f', value(i)],
       })[type] ?? [],
   );
-  const items = type === 'string' ? [tag] : elements.flat();
+  const items = { string: [tag], 'ReJSON-RL': [`{"2":1.0,"1":"${value(0)}"}`] }[type] ?? elements.flat();
   const add = { string: 'SET', list: 'RPUSH', set: 'SADD', zset: 'ZADD', hash: 'HSET', stream: 'XADD' }[type];
   const batches = type === 'stream' ? elements : [type === 'zset' ? items.toReversed() : items];
   const deadlineMs = random.pick([-1, -1, -1, soonMs + 86_400_000, soonMs]);
   return {
     commands: [
       ['DEL', key],
-      ...batches.map((batch) => [add, key, ...batch]),
+      ...batches.map((batch) => (add ? [add, key, ...batch] : ['JSON.SET', key, '$', ...batch])),
       ...(deadlineMs < 0 ? [] : [['PEXPIREAT', key, `${deadlineMs}`]]),
     ],
     summary: deadlineMs === soonMs ? undefined : summaryOf(type, items, deadlineMs),

@@ -20,11 +20,13 @@ const ANY_TYPE = lines(`DEL|UNLINK|EXISTS|TOUCH <key> <key>; RENAME|RENAMENX|COP
 /** The first template of `plain` creates a key. */
 export const FAMILIES = {
   string: {
-    plain: lines(`SET <key> <n> PX <ms>; SET <key> <n> NX|XX|GET|KEEPTTL; SET <key> <n> IFEQ <n>; MGET <key> <key> <key>
+    plain:
+      lines(`SET <key> <n> PX <ms>; SET <key> <n> NX|XX|GET|KEEPTTL; SET <key> <n> IFEQ|IFNE <n>; MGET <key> <key> <key>
       GET|GETDEL|INCR|DECR|STRLEN|BITCOUNT <key>; MSET|MSETNX <key> <n> <key> <n>; PSETEX <key> <ms> <n>
       APPEND|GETSET|SETNX|INCRBY|DECRBY|INCRBYFLOAT|DELIFEQ|GETBIT <key> <n>; SETEX <key> 1 <n>; GETEX <key> PX <ms>
       GETRANGE|SUBSTR <key> <n> <n>; SETRANGE <key> 0|3|3|200000 <n>; SETBIT <key> <n> 0|1; BITPOS <key> 0|1
-      BITOP AND|OR|XOR <key> <key> <key>; BITFIELD <key> INCRBY u8 <n> <n>; BITFIELD_RO <key> GET u8 <n>`),
+      DIGEST|DELEX <key>; DELEX <key> IFEQ|IFNE <n>; MSETEX 2 <key> <n> <key> <n> NX|XX PX <ms>
+      BITOP AND|OR|XOR|DIFF|DIFF1|ANDOR|ONE <key> <key> <key>; BITFIELD <key> INCRBY u8 <n> <n>; BITFIELD_RO <key> GET u8 <n>`),
   },
   text: { plain: lines('APPEND <short> <name>; LCS <short> <short>') },
   sketch: { plain: lines('PFADD <key> <name> <name>; PFCOUNT|PFMERGE <key> <key>; PFCOUNT|KVD.REGISTERS <key>') },
@@ -56,6 +58,13 @@ export const FAMILIES = {
       ZUNIONSTORE|ZINTERSTORE|ZDIFFSTORE <key> 2 <key> <key>; ZRANGESTORE <key> <key> <n> -1; ZSCAN <key> 0 COUNT 5000`),
     blocking: lines('BZPOPMIN|BZPOPMAX <key> <key> <key> 0.2; BZMPOP 0.2 2 <key> <key> MIN'),
   },
+  json: {
+    plain: lines(`JSON.SET <key> $ <document>; JSON.MSET <key> $ <document> <key> $.n <n>; JSON.MGET <key> <key> <path>
+      JSON.GET|JSON.TYPE|JSON.STRLEN|JSON.ARRLEN|JSON.OBJLEN|JSON.OBJKEYS|JSON.RESP <key> <path>; JSON.DEBUG MEMORY <key>
+      JSON.DEL|JSON.FORGET|JSON.CLEAR|JSON.TOGGLE|JSON.ARRPOP <key> <path>; JSON.STRAPPEND <key> <path> "x"
+      JSON.NUMINCRBY|JSON.NUMMULTBY|JSON.NUMPOWBY|JSON.ARRAPPEND|JSON.ARRINDEX <key> <path> <n>
+      JSON.ARRINSERT|JSON.ARRTRIM <key> <path> <n> <n>; JSON.SET|JSON.MERGE <key> <path> {"n":null}|[]`),
+  },
   geo: {
     plain: lines(`GEOADD <key> <n> <n> <name>; GEODIST|GEOHASH|GEOPOS <key> <name> <name>
       GEORADIUS_RO <key> <n> <n> 300 km; GEORADIUS <key> <n> <n> 300 km STORE <key>
@@ -67,6 +76,7 @@ export const FAMILIES = {
       XRANGE <key> - +; XREVRANGE <key> + -; XDEL|XSETID <key> <id>; XTRIM <key> MAXLEN <n>; XACK <key> g <id>
       XREAD STREAMS <key> <key> 0 +; XREADGROUP GROUP g <name> STREAMS <key> <key> > >|0; XPENDING <key> g - + 9
       XCLAIM|XAUTOCLAIM <key> g <name> <ms> <id>; XGROUP CREATECONSUMER|DELCONSUMER <key> g <name>
+      XDELEX <key> KEEPREF|DELREF|ACKED IDS 1 <id>; XACKDEL <key> g DELREF|ACKED IDS 1 <id>; XTRIM <key> MAXLEN <n> DELREF|ACKED
       XGROUP SETID <key> g 0; XGROUP DESTROY <key> g; XINFO STREAM|GROUPS <key>; XINFO CONSUMERS <key> g`),
     blocking: lines('XREAD BLOCK 200 STREAMS <key> <key> $ $; XREADGROUP GROUP g c BLOCK 200 STREAMS <key> <key> > >'),
   },
@@ -138,6 +148,8 @@ const PLACEHOLDERS: Record<string, (draw: CommandDraw) => unknown> = {
   '<ms>': (draw) => draw.shortMs(),
   '<at-ms>': (draw) => draw.nowMs() + draw.shortMs(),
   '<at-s>': (draw) => Math.ceil(draw.nowMs() / 1000),
+  '<path>': ({ random }) => random.pick(['$', '$.*', '$..n', '.list', '$.list[?@>1]']),
+  '<document>': ({ random }) => `{"n":2,"list":[1,2,3],"on":true,"text":"${'x'.repeat(random.pick([1, 1, 70_000]))}"}`,
   '<payload>': () => PAYLOAD,
   // The long list takes several pages.
   '<pairs>': ({ random }) => Array.from({ length: random.pick([4, 4, 4, 1200]) }, (_, i) => i),

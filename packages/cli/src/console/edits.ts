@@ -22,7 +22,7 @@ type Commands = readonly (readonly (string | Buffer)[])[];
 interface Target {
   readonly connection: Connection;
   readonly key: Buffer;
-  /** The field, member, index or ID. A string has none. */
+  /** The field, member, index or ID. A string or JSON document has none. */
   readonly element: Buffer;
 }
 
@@ -42,6 +42,14 @@ const EDITORS: Readonly<Record<string, Editor>> = {
       return connection.command('GET', key);
     },
     replace: ({ key }, value) => [['SET', key, value, 'KEEPTTL']],
+    remove: ({ key }) => [['DEL', key]],
+  },
+  'ReJSON-RL': {
+    async read({ connection, key }) {
+      requireEditableSize(Number(await connection.command('JSON.DEBUG', 'MEMORY', key)));
+      return connection.command('JSON.GET', key);
+    },
+    replace: ({ key }, value) => [['JSON.SET', key, '$', value]],
     remove: ({ key }) => [['DEL', key]],
   },
   hash: {
@@ -133,7 +141,11 @@ export async function expire({ connection, input }: Call): Promise<object> {
 
 async function current({ connection, input }: Call): Promise<{ editor: Editor; target: Target; bytes: Buffer }> {
   const [key, seenType] = [input.bytes('key'), input.text('type')];
-  const target = { connection, key, element: seenType === 'string' ? Buffer.alloc(0) : input.bytes('element') };
+  const target = {
+    connection,
+    key,
+    element: ['string', 'ReJSON-RL'].includes(seenType) ? Buffer.alloc(0) : input.bytes('element'),
+  };
   const type = textOf(await connection.command('TYPE', key));
   const editor = EDITORS[type];
   if (editor === undefined || type !== seenType) throw gone();

@@ -35,7 +35,7 @@ export interface Page {
 
 export interface KeyFacts {
   readonly type: string;
-  /** The bytes of a string, or the elements of a collection. */
+  /** The bytes of a string or JSON document, or the elements of a collection. */
   readonly size: number;
   /** Negative without a deadline. */
   readonly ttlMs: number;
@@ -49,6 +49,7 @@ interface TypeReader {
 
 const READERS: Readonly<Record<string, TypeReader>> = {
   string: { sizeCommand: 'STRLEN', columns: [], page: stringPage },
+  'ReJSON-RL': { sizeCommand: 'JSON.DEBUG MEMORY', columns: [], page: documentPage },
   hash: { sizeCommand: 'HLEN', columns: ['Field', 'Value'], page: hashPage },
   set: { sizeCommand: 'SCARD', columns: ['Member'], page: setPage },
   list: { sizeCommand: 'LLEN', columns: ['Index', 'Element'], page: listPage },
@@ -71,7 +72,7 @@ async function factsOf(connection: Connection, key: Buffer): Promise<KeyFacts> {
   const reader = READERS[type];
   if (reader === undefined) return { type, size: 0, ttlMs: -1 };
   const [size, ttlMs] = await Promise.all([
-    connection.command(reader.sizeCommand, key),
+    connection.command(...reader.sizeCommand.split(' '), key),
     connection.command('PTTL', key),
   ]);
   return { type, size: Number(size), ttlMs: Number(ttlMs) };
@@ -124,6 +125,13 @@ async function stringPage(call: Call, key: Buffer, size: number): Promise<Page> 
   )) as Buffer;
   const cells = [shown(bytes.subarray(0, PAGE_BYTES), '\n\t')];
   return { rows: [{ cells, json: isWhole ? indentedJson(bytes) : undefined }], next };
+}
+
+async function documentPage(call: Call, key: Buffer, size: number): Promise<Page> {
+  const { from, next } = range(call, { length: PAGE_BYTES, size });
+  const text = ((await call.connection.command('JSON.GET', key)) ?? Buffer.alloc(0)) as Buffer;
+  const json = from === 0 && text.length <= JSON_BYTES_MAX ? indentedJson(text) : undefined;
+  return { rows: [{ cells: [shown(text.subarray(from, from + PAGE_BYTES))], json }], next };
 }
 
 async function listPage(call: Call, key: Buffer, size: number): Promise<Page> {

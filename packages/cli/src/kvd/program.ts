@@ -16,6 +16,7 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
   const description =
     'Runs kvd nodes, and maintains their files. Settings come from flags, KVD_* variables and a config file, in this order.';
   const program = createProgram({ name: 'kvd', description, version: packageVersion() }, terminal);
+  const warnings: string[] = [];
 
   const start = addSettingFlags(program.command('start').description('run one node'), nodeSettings);
   start
@@ -24,8 +25,11 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
     .action(async () => {
       const files = new InputFiles(environment);
       const settings = settingsOf(start, nodeSettings, environment, files, {
-        'max-memory-bytes': ({ cores }) => defaultMemoryBytes(cores as number),
-        'cluster-state': (others) => recordedClusterState(others['cluster-state-file'] as string | undefined),
+        warnings,
+        defaults: {
+          'max-memory-bytes': ({ cores }) => defaultMemoryBytes(cores as number),
+          'cluster-state': (others) => recordedClusterState(others['cluster-state-file'] as string | undefined),
+        },
       });
       const supervised = start.opts()['supervised'] === true;
       const isHanded = start.opts()['handed'] === true;
@@ -34,12 +38,12 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
       if (!isHanded) refuseIdleWeight(settings);
       if (!isHanded) refuseBadDirectPort(settings);
       if (settings.cores > 1) {
-        guardSecrets('kvd start', settings, terminal);
+        announceStart('kvd start', settings, warnings, terminal);
         terminal.exitCode = await startCores(settings, { supervised }, terminal);
         return;
       }
       beginWithHeapFlags(settings['max-memory-bytes'], files.variables);
-      guardSecrets('kvd start', settings, terminal);
+      announceStart('kvd start', settings, warnings, terminal);
       const { processDependencies, start: runNode } = await import('./start.ts');
       const handedPort = isHanded ? settings.port : undefined;
       const dependencies = await processDependencies({ supervised, handedPort }, terminal);
@@ -50,8 +54,8 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
   dev.addOption(supervisedOption()).action(async () => {
     const [{ dev: runCluster }, { withDatacenters }] = await Promise.all([import('./dev.ts'), import('./dev-plan.ts')]);
     const supervised = dev.opts()['supervised'] === true;
-    const settings = withDatacenters(settingsOf(dev, devSettings, environment));
-    guardSecrets('kvd dev', settings, terminal);
+    const settings = withDatacenters(settingsOf(dev, devSettings, environment, undefined, { warnings }));
+    announceStart('kvd dev', settings, warnings, terminal);
     terminal.exitCode = await runCluster(settings, { supervised }, terminal);
   });
 
@@ -59,8 +63,8 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
   addSettingFlags(scale, autoscaleSettings);
   scale.addOption(supervisedOption()).action(async () => {
     const { autoscale } = await import('../scaling/autoscale.ts');
-    const settings = settingsOf(scale, autoscaleSettings, environment);
-    guardSecrets('kvd autoscale', settings, terminal);
+    const settings = settingsOf(scale, autoscaleSettings, environment, undefined, { warnings });
+    announceStart('kvd autoscale', settings, warnings, terminal);
     const supervised = scale.opts()['supervised'] === true;
     terminal.exitCode = await autoscale(settings, { supervised }, terminal);
   });
@@ -69,11 +73,17 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
   return program;
 }
 
-/** Replaces the process title, where a secret given as a flag is visible, and warns of secrets that look mistyped. */
-function guardSecrets(title: string, settings: SettingsOf<SettingsSchema>, terminal: Terminal): void {
+/** Replaces the process title, where a secret given as a flag is visible, and prints the warnings about settings. */
+function announceStart(
+  title: string,
+  settings: SettingsOf<SettingsSchema>,
+  warnings: readonly string[],
+  terminal: Terminal,
+): void {
   if (Object.keys(secretVariables(settings)).length > 0) process.title = title;
   // A parent that is kvd has warned already.
-  if (process.send === undefined) for (const warning of secretWarnings(settings)) terminal.err(`kvd: ${warning}`);
+  if (process.send === undefined)
+    for (const warning of [...warnings, ...secretWarnings(settings)]) terminal.err(`kvd: ${warning}`);
 }
 
 function supervisedOption(): Option {

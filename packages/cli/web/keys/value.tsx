@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks';
 import type { Row } from '../../src/console/values.ts';
 import { type Reply, useQuery } from '../api.ts';
-import { count, duration, keySize } from '../format.ts';
+import { hasOneValue, count, duration, keySize } from '../format.ts';
 import { Badge, Card, Empty, Loaded, Table, type usePages } from '../parts.tsx';
 import type { KeyAddress } from '../route.ts';
 import { type Change, ChangeDialog } from './changes.tsx';
@@ -19,7 +19,7 @@ export function Value({ address, pages: { cursor, pager }, changed }: Props) {
   const [isFormatted, setFormatted] = useState(true);
   const [change, ask] = useState<Change | undefined>(undefined);
   const facts = query.data?.type === 'none' ? undefined : query.data;
-  const isString = facts?.type === 'string';
+  const isOneValue = hasOneValue(facts?.type);
   const hasJson = facts?.rows.some(({ json }) => json !== undefined);
   const buttons = facts && (
     <div class="actions">
@@ -28,7 +28,7 @@ export function Value({ address, pages: { cursor, pager }, changed }: Props) {
           Format JSON
         </button>
       )}
-      {isString && (
+      {isOneValue && (
         <button type="button" onClick={() => ask({ action: 'edit' })}>
           Edit
         </button>
@@ -59,9 +59,11 @@ export function Value({ address, pages: { cursor, pager }, changed }: Props) {
             )
           }
         </Loaded>
-        {!(isString && hasJson && isFormatted) && pager(facts?.next)}
+        {!(isOneValue && hasJson && isFormatted) && pager(facts?.next)}
       </Card>
-      {isString && <Siblings address={address} resolved={() => changed('The siblings were resolved.')} />}
+      {facts?.type === 'string' && (
+        <Siblings address={address} resolved={() => changed('The siblings were resolved.')} />
+      )}
       {facts?.type === 'stream' && <Groups address={address} />}
       {change && facts && <ChangeDialog {...{ ...change, address, facts, changed }} closed={() => ask(undefined)} />}
     </>
@@ -79,7 +81,7 @@ function Contents({
 }) {
   const { type, columns, rows } = page;
   const textsOf = ({ cells, json }: Row) => (isFormatted && json !== undefined ? cells.with(-1, json) : cells);
-  if (type === 'string') return <pre class="data">{rows.flatMap(textsOf)[0] || <em>empty string</em>}</pre>;
+  if (hasOneValue(type)) return <pre class="data">{rows.flatMap(textsOf)[0] || <em>empty string</em>}</pre>;
   const hasDeadlines = rows.some(({ ttlMs = -1 }) => ttlMs >= 0);
   const deadline = ({ ttlMs = -1 }: Row) => (ttlMs < 0 ? '–' : duration(ttlMs));
   const button = (label: string, action: Change['action'], row: Row) => (

@@ -97,8 +97,8 @@ function read(store: PagedStore, key: Buffer, slot: number): PagedKey | undefine
   if (record === undefined) return undefined;
   const { type, deadlineMs } = record;
   const elements = (): Iterable<RdbElement> =>
-    type === 'string'
-      ? [{ name: NOTHING, value: store.write.get(key) as Buffer }]
+    type === 'string' || type === 'json'
+      ? [{ name: NOTHING, value: (type === 'json' ? store.documentOf(key) : store.write.get(key)) as Buffer }]
       : store.collection(key, type).export();
   return { slot, key, type, expiresAtMs: deadlineMs, elements };
 }

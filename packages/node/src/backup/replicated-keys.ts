@@ -1,4 +1,5 @@
 /** Reads the keys of always-writable databases from the members' checkpoints, as GET would have merged them. */
+import { isString } from '@kvd/replication/internal';
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import type { RdbElement } from '@kvd/redis';
@@ -144,6 +145,10 @@ export class ReplicatedKeys {
     if (value === undefined || typeOfValue(value) === 'string') return this.#stringOf(header, value);
     const type = typeOfValue(value);
     const collection = { type, expiresAtMs: deadlineMsOf(value), laterSiblings: NO_SIBLINGS };
+    if (type === 'json') {
+      const text = Buffer.from(value.bytes);
+      return { ...collection, elements: () => [{ name: NOTHING, value: text }] };
+    }
     const portable = (stored: () => Iterable<StoredElement>) =>
       type === 'stream' ? () => elementsOfStored(stored(), stored()) : stored;
     const kept: StoredElement[] = [];
@@ -187,11 +192,9 @@ export class ReplicatedKeys {
   }
 }
 
-/** The header of a collection that lost against a string is no value. */
+/** A value of another type that lost against a string is left out. */
 function isLoser(sibling: LiveValue, won: LiveValue | undefined): boolean {
-  return (
-    sibling.collection === undefined && !(sibling.hybridTime === won?.hybridTime && sibling.checksum === won.checksum)
-  );
+  return isString(sibling) && !(sibling.hybridTime === won?.hybridTime && sibling.checksum === won.checksum);
 }
 
 function elementOf(name: Buffer, value: LiveValue): StoredElement {

@@ -3,6 +3,7 @@
  * a command does depends on it.
  */
 import docs from './docs.json' with { type: 'json' };
+import jsonDocs from './json-docs.json' with { type: 'json' };
 import scriptDocs from './scripts/docs.json' with { type: 'json' };
 import sentinelDocs from './sentinel/docs.json' with { type: 'json' };
 import streamDocs from './stream-docs.json' with { type: 'json' };
@@ -49,7 +50,7 @@ const HELP: CommandDocs = {
   complexity: 'O(1)',
 };
 const DOCS = new Map(
-  Object.entries({ ...docs, ...scriptDocs, ...sentinelDocs, ...streamDocs }) as [string, CommandDocs][],
+  Object.entries({ ...docs, ...jsonDocs, ...scriptDocs, ...sentinelDocs, ...streamDocs }) as [string, CommandDocs][],
 );
 
 /** Throws for a command that is not documented. */

@@ -7,7 +7,7 @@ import { nameOf, notAvailable, type RespValue } from '@kvd/redis';
 const EXPLICIT_RING =
   'use KVD.CLUSTER or kvctl cluster to add and remove members; kvctl members and kvctl locate show them';
 const NO_MODULES = 'there are no modules';
-const MODULE_PREFIXES = ['json.', 'ft.', 'bf.', 'cf.', 'cms.', 'topk.', 'tdigest.', 'ts.'];
+const MODULE_PREFIXES = ['ft.', 'bf.', 'cf.', 'cms.', 'topk.', 'tdigest.', 'ts.'];
 
 /** The reason for each of the commands, or for each of these subcommands of `parent`. */
 function because(reason: string, names: string, parent?: string): readonly (readonly [string, string])[] {

@@ -8,6 +8,7 @@ import { atCoordinator } from './execution/at-coordinator.ts';
 import { atEntry, lookUpAtEntry } from './execution/at-entry.ts';
 import { REMOVALS } from './execution/large-removals.ts';
 import { delBySlot, existsBySlot, mgetBySlot, msetBySlot } from './across-slots/many-keys.ts';
+import { jsonMgetBySlot, jsonMsetBySlot, msetexBySlot } from './across-slots/in-parts.ts';
 import { allKeys, inOneSlotOr, overKeys } from './across-slots/over-keys.ts';
 import { withStagedRenames } from './execution/staged-renames.ts';
 import { withLargeRestores } from './execution/large-restores.ts';
@@ -30,6 +31,9 @@ const SPECIAL: readonly (readonly [names: readonly string[], route: Route])[] = 
   [['incr', 'decr', 'incrby', 'decrby', 'incrbyfloat'], withFields({ repeatable: true })],
   [['mget'], withFields({ handler: mgetBySlot })],
   [['mset'], withFields({ handler: msetBySlot })],
+  [['msetex'], msetexBySlot],
+  [['json.mget'], jsonMgetBySlot],
+  [['json.mset'], jsonMsetBySlot],
   [['del', 'unlink'], withFields({ handler: delBySlot, deletesKeys: true })],
   [['exists', 'touch'], withFields({ handler: existsBySlot })],
   [['pfcount'], withFields({ handler: overKeys('KVD.REGISTERS', countOfSketches) })],

@@ -5,6 +5,7 @@
  * `kvd` reads its settings before it loads a node, so this file is an entry point and imports little.
  */
 import { EVENT_FLAGS, readEventFlags } from './event-flags.ts';
+import { LIVE_DECLARATIONS } from './live-settings.ts';
 import { MAX_MEMORY_BYTES, MAX_MEMORY_BYTES_LEAST } from './memory-shares.ts';
 import {
   ANY_TEXT,
@@ -27,7 +28,7 @@ import {
   wholeNumber,
 } from './setting-kinds.ts';
 
-export { LIVE_SETTINGS, liveSettings } from './live-settings.ts';
+export type { LiveDeclaration } from './live-settings.ts';
 export {
   type Declaration,
   type Declarations,
@@ -283,6 +284,7 @@ export const SHARED_SETTINGS = {
   /** Metrics and health need neither a login nor TLS. */
   adminHost: { ...host('address of the console, metrics and health'), defaultValue: '127.0.0.1' },
   console: onByDefault('whether the admin port serves the web console; metrics and health stay on'),
+  ...LIVE_DECLARATIONS,
 } as const satisfies Declarations;
 
 export const NODE_SETTINGS: Declarations = { ...OWN_SETTINGS, ...SHARED_SETTINGS };

@@ -1,6 +1,6 @@
 /** The value of `notify-keyspace-events`. */
 
-/** The classes that `A` stands for. kvd has no events of modules (`d`). */
+/** The classes that `A` stands for. `d`, for modules, has the events of JSON documents. */
 const ALL = 'g$lshzxetd';
 export const EVENT_FLAGS = `A${ALL}nKE`;
 

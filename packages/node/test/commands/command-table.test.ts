@@ -1,3 +1,4 @@
+import jsonDocs from '../../src/commands/json-docs.json' with { type: 'json' };
 import { describe, expect, test } from 'vitest';
 import { arityFits, type CommandSpec, takesKeys } from '../../src/commands/command-spec.ts';
 import { CommandTable } from '../../src/commands/command-table.ts';
@@ -48,9 +49,9 @@ describe('specs', () => {
       name,
       ...subcommands.filter((sub) => sub.name !== 'help').map((sub) => `${name}|${sub.name}`),
     ]);
-    expect(Object.keys({ ...documented, ...scriptDocs, ...sentinelDocs, ...streamDocs }).toSorted()).toEqual(
-      names.toSorted(),
-    );
+    expect(
+      Object.keys({ ...documented, ...jsonDocs, ...scriptDocs, ...sentinelDocs, ...streamDocs }).toSorted(),
+    ).toEqual(names.toSorted());
     expect(() => commandDocs('nosuch')).toThrow('docs.json');
   });
 
@@ -142,7 +143,7 @@ describe('COMMAND, in the bytes of Redis', () => {
     expect(wire('COMMAND COUNT')).toBe(`:${commandTable().size}`);
     expect(wire('COMMAND LIST')).toMatch(new RegExp(`^\\*${everyRow().length} \\$3 acl \\$8 acl\\|list `));
     expect(wire('COMMAND')).toBe(wire('COMMAND INFO'));
-    expect(wire('COMMAND LIST FILTERBY ACLCAT string')).toMatch(/^\*28 \$6 append .* \$6 strlen \$6 substr$/);
+    expect(wire('COMMAND LIST FILTERBY ACLCAT string')).toMatch(/^\*31 \$6 append .* \$6 strlen \$6 substr$/);
   });
 
   test('INFO knows no subcommand of a subcommand', () => {

@@ -375,7 +375,7 @@ describe('connection', () => {
       'SAVE',
       '-ERR kvd: SAVE is not available: every write is on disk when it is answered; kvctl backup makes a backup of the running cluster',
     ],
-    ['JSON.GET k', '-ERR kvd: JSON.GET is not available: there are no modules'],
+    ['FT.SEARCH k', '-ERR kvd: FT.SEARCH is not available: there are no modules'],
     ['__proto__', "-ERR unknown command '__proto__', with args beginning with:"],
     ['CLUSTER __proto__', "-ERR unknown subcommand '__proto__'. Try CLUSTER HELP."],
   ])('%s', (words, reply) => {

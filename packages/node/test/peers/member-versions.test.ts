@@ -69,6 +69,18 @@ test.each([
   expect((await replyBeside(3, command)).text).toContain(`must support ${name}, but b runs an older release`);
 });
 
+test.each([
+  'JSON.SET k $ 1',
+  'JSON.MSET a $ 1 b $ 1',
+  'RESTORE k 0 \x07',
+  'DELEX k',
+  'SET k a IFNE b',
+  'BITOP ONE k k',
+  'XTRIM s MAXLEN 0 ACKED',
+])('%j is refused beside a member of 0.4.0', async (command) => {
+  expect((await replyBeside(6, command)).text).toContain('b runs an older release');
+});
+
 test('a node that is older than all members may not join', async () => {
   const address = { id: 'late', host: 'h', port: 1, peerPort: 2, weight: 1, directory: 1 };
   const apply = `KVD.CLUSTER APPLY ${JSON.stringify({ ...address, versionMin: OLD, versionMax: OLD })}`;

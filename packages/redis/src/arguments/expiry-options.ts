@@ -38,11 +38,22 @@ export function expiryTime(time: Buffer, unit: TimeUnit, nowMs: number, command:
   return atMs < 0n ? 0 : Number(atMs);
 }
 
+const COMPARISONS = ['IFEQ', 'IFNE', 'IFDEQ', 'IFDNE'] as const;
+
+/** A condition on the old value. The operand is a value or a digest. */
+export interface Comparison {
+  readonly option: (typeof COMPARISONS)[number];
+  readonly operand: Buffer;
+}
+
+export function isComparison(option: string): option is Comparison['option'] {
+  return (COMPARISONS as readonly string[]).includes(option);
+}
+
 /** The arguments of SET behind its value, or of GETEX behind its key. */
 export interface ValueOptions {
   readonly condition: 'absent' | 'present' | undefined;
-  /** The value after IFEQ. */
-  readonly expected: Buffer | undefined;
+  readonly comparison: Comparison | undefined;
   readonly get: boolean;
   /** KEEPTTL of SET or PERSIST of GETEX, given instead of a time. */
   readonly flag: 'KEEPTTL' | 'PERSIST' | undefined;
@@ -56,7 +67,7 @@ export function readValueOptions(args: readonly Buffer[], command: 'SET' | 'GETE
   const isSet = command === 'SET';
   const other = isSet ? 'KEEPTTL' : 'PERSIST';
   let condition: ValueOptions['condition'];
-  let expected: Buffer | undefined;
+  let comparison: Comparison | undefined;
   let get = false;
   let flag: ValueOptions['flag'];
   let unit: TimeUnit | undefined;
@@ -65,7 +76,8 @@ export function readValueOptions(args: readonly Buffer[], command: 'SET' | 'GETE
     const option = optionName(args[i]);
     if (isSet && isOf(CONDITIONS, option) && (condition ?? CONDITIONS[option]) === CONDITIONS[option]) {
       condition = CONDITIONS[option];
-    } else if (isSet && option === 'IFEQ' && expected === undefined && i + 1 < args.length) expected = args[++i];
+    } else if (isSet && isComparison(option) && comparison === undefined && i + 1 < args.length)
+      comparison = { option, operand: args[++i] as Buffer };
     else if (isSet && option === 'GET') get = true;
     else if (option === other && unit === undefined) flag = other;
     else if (isOf(TIME_UNITS, option) && flag === undefined && (unit ?? TIME_UNITS[option]) === TIME_UNITS[option]) {
@@ -74,8 +86,8 @@ export function readValueOptions(args: readonly Buffer[], command: 'SET' | 'GETE
       if (time === undefined) return undefined;
     } else return undefined;
   }
-  if (condition !== undefined && expected !== undefined) return undefined;
-  return { condition, expected, get, flag, time: unit && time && { unit, amount: time } };
+  if (condition !== undefined && comparison !== undefined) return undefined;
+  return { condition, comparison, get, flag, time: unit && time && { unit, amount: time } };
 }
 
 function isOf<T extends object>(names: T, name: string): name is keyof T & string {

@@ -1,6 +1,6 @@
 /** HSCAN, SSCAN and ZSCAN, and the options that they share with SCAN. */
 import { Refused, SYNTAX } from '../errors.ts';
-import type { ValueType } from '../rdb/rdb-format.ts';
+import { typeOfName, type ValueType } from '../rdb/rdb-format.ts';
 import type { RespValue } from '../resp/value.ts';
 import { inTurns } from '../long-read.ts';
 import type { Run } from '../command.ts';
@@ -36,7 +36,7 @@ export function readScanOptions(args: readonly Buffer[], over: 'keys' | ValueTyp
     const value = args[++i];
     if (value === undefined) throw new Refused(SYNTAX);
     if (option === 'MATCH') pattern = checkedPattern(value);
-    else if (option === 'TYPE' && over === 'keys') type = value.toString('latin1').toLowerCase();
+    else if (option === 'TYPE' && over === 'keys') type = typeOfName(value.toString('latin1').toLowerCase());
     else if (option === 'COUNT') count = Number(int64Of(value));
     else throw new Refused(SYNTAX);
     if (count < 1) throw new Refused(SYNTAX);

@@ -33,8 +33,8 @@ export const dump: Run = (store, args) => {
   const key = args[1] as Buffer;
   const type = store.typeOf(key);
   if (type === undefined) return null;
-  if (type === 'string') {
-    const value = Buffer.from(store.stringOf(key) ?? NOTHING);
+  if (type === 'string' || type === 'json') {
+    const value = Buffer.from((type === 'json' ? store.documentOf(key) : store.stringOf(key)) ?? NOTHING);
     store.budget.work(WORK_PER_BYTE * value.length);
     return buildDumpPayload(type, [{ name: NOTHING, value }]);
   }

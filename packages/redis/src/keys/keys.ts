@@ -1,4 +1,5 @@
 /** DEL UNLINK EXISTS TOUCH TYPE. */
+import { nameOfType } from '../rdb/rdb-format.ts';
 import { simple } from '../resp/value.ts';
 import { type DataCommand, noElements, type Read, readFamily, type Run, runFamily } from '../command.ts';
 
@@ -6,7 +7,10 @@ const del: Run = (store, args) => args.slice(1).filter((key) => store.delete(key
 
 export const exists: Read = (reader, args) => args.slice(1).filter((key) => reader.find(key) !== undefined).length;
 
-const type: Read = (reader, args) => simple(reader.find(args[1] as Buffer)?.type ?? 'none');
+const type: Read = (reader, args) => {
+  const found = reader.find(args[1] as Buffer);
+  return simple(found === undefined ? 'none' : nameOfType(found.type));
+};
 
 const KEYS = { lastKey: -1, group: 'generic', needsNoValue: true } as const;
 const reads = readFamily({ ...KEYS, flags: ['readonly', 'fast'], keyFlags: ['RO'] });

@@ -30,6 +30,7 @@ function ofKey(reply: (store: Store, key: Buffer, args: readonly Buffer[]) => Re
 function encodingOf(store: Store, key: Buffer): RespValue {
   const type = store.typeOf(key) ?? 'string';
   if (type === 'string') return encodingOfString(sliceWithin(stringView(store, key), 0, EMBEDDED_BYTES_MAX + 1));
+  if (type === 'json') return 'raw';
   if (type === 'list') return 'quicklist';
   if (type === 'stream') return 'stream';
   const collection = store.collection(key, type);

@@ -112,7 +112,7 @@ function* sorting(store: Store, args: readonly Buffer[]): Rest<RespValue> {
   const wanted = readSort(args);
   const key = args[1] as Buffer;
   const type = store.typeOf(key);
-  if (type === 'string' || type === 'hash' || type === 'stream') throw new Refused(WRONG_TYPE);
+  if (type === 'string' || type === 'json' || type === 'hash' || type === 'stream') throw new Refused(WRONG_TYPE);
   const sorted = order(store, type === undefined ? [] : yield* elementsOf(store, key, type), wanted);
   const { offset = 0, count = -1 } = wanted.limit ?? {};
   const first = Math.max(0, offset);

@@ -1,7 +1,7 @@
 /** The table `redis`, through which a script reaches its host. */
 import { Buffer } from 'node:buffer';
 import type { RespProtocol } from '../resp/encoder.ts';
-import { isFailure, type RespValue } from '../resp/value.ts';
+import { inProtocol, isFailure, type RespValue } from '../resp/value.ts';
 import { sha1Hex } from './system.ts';
 import { NUMBER, STRING } from './c-api.ts';
 import { FORMAT_STEPS, formatShortest } from './numbers.ts';
@@ -84,7 +84,7 @@ function call(stack: Stack, run: ScriptRun): boolean {
   stack.machine.spend(COMMAND_STEPS);
   let reply: RespValue;
   try {
-    reply = run.host.call(args, stack.machine);
+    reply = inProtocol(run.host.call(args, stack.machine), run.protocol);
   } catch (error) {
     run.failure = { error };
     return raise(stack, 'the script was aborted');

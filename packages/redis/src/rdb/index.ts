@@ -3,9 +3,20 @@ export { FormatError } from '../errors.ts';
 export { readDumpPayload } from './dump-payload.ts';
 export { buildDumpPayload } from './payload-builder.ts';
 export type { ByteSource } from './rdb-cursor.ts';
-export { type RdbElement, type RdbValue, StringTooLarge, type ValueType } from './rdb-format.ts';
+export {
+  isCollectionType,
+  nameOfType,
+  typeOfName,
+  type RdbElement,
+  type RdbValue,
+  StringTooLarge,
+  type ValueType,
+} from './rdb-format.ts';
 export { checkRdb, libraryOfCode, type RdbEntry, type RdbLibrary, type RdbSummary, readRdb } from './rdb-reader.ts';
+export { canonicalJson } from './rdb-json.ts';
 export * from './stream-elements.ts';
 export { chunksOf, commandsToAdd, stringCommands } from './value-commands.ts';
 export { formatDouble as textOfScore } from '../resp/encoder.ts';
 export { Glob } from '../arguments/glob.ts';
+export { NotInTarget, type RdbTarget, rdbTargetOf } from './rdb-targets.ts';
+export { RdbWriter } from './rdb-writer.ts';

@@ -4,6 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { Crc64 } from './crc64.ts';
+import { PLAIN_LAYOUTS, type PlainLayout } from './plain-layouts.ts';
 import { RdbBuilder } from './rdb-builder.ts';
 import { CHECKSUM_BYTES, type RdbElement, TYPE, type ValueType } from './rdb-format.ts';
 import { StreamBuilder } from './stream-builder.ts';
@@ -14,31 +15,23 @@ const VERSION = { plain: 9, stream: 10, fieldExpiry: 12, shortBackLengths: 14 } 
 const SUMMED_AT_ONCE_BYTES = 4096;
 
 export class PayloadBuilder {
-  readonly #type: ValueType;
-  readonly #hasFieldExpiry: boolean;
+  readonly #form: PlainLayout | StreamBuilder;
   readonly #body = new RdbBuilder();
-  readonly #stream: StreamBuilder | undefined;
   #count = 0;
 
   constructor(type: ValueType, { hasFieldExpiry }: { readonly hasFieldExpiry: boolean }) {
-    this.#type = type;
-    this.#hasFieldExpiry = hasFieldExpiry;
-    this.#stream = type === 'stream' ? new StreamBuilder() : undefined;
+    this.#form = type === 'stream' ? new StreamBuilder() : PLAIN_LAYOUTS[hasFieldExpiry ? 'expiringHash' : type];
   }
 
   /** About the size of the payload so far. */
   get sizeBytes(): number {
-    return (this.#stream ?? this.#body).sizeBytes;
+    return (this.#form instanceof StreamBuilder ? this.#form : this.#body).sizeBytes;
   }
 
   add(element: RdbElement): void {
-    if (this.#stream !== undefined) return this.#stream.add(itemOfElement(element));
-    const [type, body] = [this.#type, this.#body];
     this.#count++;
-    if (this.#hasFieldExpiry) body.length(element.expiresAtMs ?? 0);
-    if (type !== 'string' && type !== 'list') body.string(element.name);
-    if (type !== 'set' && type !== 'zset') body.string(element.value);
-    if (type === 'zset') body.double(element.score ?? 0);
+    if (this.#form instanceof StreamBuilder) this.#form.add(itemOfElement(element));
+    else this.#form.add(this.#body, element);
   }
 
   /** Yields while it computes the checksum, so that the caller can attend to other work. */
@@ -55,16 +48,18 @@ export class PayloadBuilder {
   }
 
   #parts(): readonly Buffer[] {
-    if (this.#stream !== undefined) {
-      const version = this.#stream.needsShortBackLengths ? VERSION.shortBackLengths : VERSION.stream;
-      return [Buffer.of(TYPE.stream2), ...this.#stream.parts(), Buffer.of(version, 0)];
+    const [form, head] = [this.#form, new RdbBuilder()];
+    if (form instanceof StreamBuilder) {
+      const version = form.hasAmbiguousSize ? VERSION.shortBackLengths : VERSION.stream;
+      return [head.byte(TYPE.stream2).length(form.nodeCount).view, form.take(), Buffer.of(version, 0)];
     }
-    const head = new RdbBuilder();
-    // Expiry times are stored relative to this time less 1, so with 1 they are stored as they are.
-    if (this.#hasFieldExpiry) head.byte(TYPE.hashWithExpiry).int64(1);
-    else head.byte(TYPE[this.#type]);
-    if (this.#type !== 'string') head.length(this.#count);
-    return [head.view, this.#body.view, Buffer.of(this.#hasFieldExpiry ? VERSION.fieldExpiry : VERSION.plain, 0)];
+    head.byte(form.code);
+    form.begin?.(head, this.#count);
+    return [
+      head.view,
+      this.#body.view,
+      Buffer.of(form.code === TYPE.hashWithExpiry ? VERSION.fieldExpiry : VERSION.plain, 0),
+    ];
   }
 }
 

@@ -26,13 +26,13 @@ const COMPRESSED = 0xc3;
 export class RdbCursor {
   position: number;
   readonly #source: ByteSource;
-  readonly #stringBytesMax: number;
+  readonly stringBytesMax: number;
   #window: Buffer = Buffer.alloc(0);
   #windowAt = 0;
 
   constructor(source: ByteSource, stringBytesMax = Infinity) {
     this.#source = source;
-    this.#stringBytesMax = stringBytesMax;
+    this.stringBytesMax = stringBytesMax;
     this.position = 0;
   }
 
@@ -42,7 +42,7 @@ export class RdbCursor {
 
   /** An independent cursor at the same position. */
   fork(): RdbCursor {
-    const copy = new RdbCursor(this.#source, this.#stringBytesMax);
+    const copy = new RdbCursor(this.#source, this.stringBytesMax);
     copy.position = this.position;
     copy.#window = this.#window;
     copy.#windowAt = this.#windowAt;
@@ -114,7 +114,7 @@ export class RdbCursor {
     if (storedBytes > this.bytesLeft) throw badRdb('the data ends too early');
     if (sizeBytes > storedBytes * LZF_EXPANSION_MAX) throw badRdb('a compressed string has an impossible length');
     const neededBytes = Math.max(sizeBytes, storedBytes);
-    if (neededBytes > this.#stringBytesMax) throw new StringTooLarge(neededBytes, this.#stringBytesMax);
+    if (neededBytes > this.stringBytesMax) throw new StringTooLarge(neededBytes, this.stringBytesMax);
     const stored = this.bytes(storedBytes);
     return first === COMPRESSED ? decompressLzf(stored, sizeBytes) : stored;
   }

@@ -62,12 +62,33 @@ export const OPCODE = {
   end: 255,
 } as const;
 
+export const MODULE_OPCODE = { end: 0, signed: 1, unsigned: 2, float: 3, double: 4, string: 5 } as const;
+
 export const CHECKSUM_BYTES = 8;
 
-export type ValueType = 'string' | 'hash' | 'set' | 'zset' | 'list' | 'stream';
+export type ValueType = 'string' | 'hash' | 'set' | 'zset' | 'list' | 'stream' | 'json';
+
+const JSON_TYPE_NAME = 'ReJSON-RL';
+
+/** The name that TYPE gives. */
+export function nameOfType(type: ValueType): string {
+  return type === 'json' ? JSON_TYPE_NAME : type;
+}
+
+/** The inverse of `nameOfType`, in any case. Other names stay as they are. */
+export function typeOfName(name: string): string {
+  return name.toLowerCase() === JSON_TYPE_NAME.toLowerCase() ? 'json' : name;
+}
+
+/** False for a key with one value, and for a missing key. */
+export function isCollectionType(type: ValueType | undefined): type is CollectionType {
+  return type !== undefined && type !== 'string' && type !== 'json';
+}
+
+export type CollectionType = Exclude<ValueType, 'string' | 'json'>;
 
 /**
- * A string and a list use `value`, a set `name`, a sorted set `name` and `score`, and a hash `name` and `value`. For a
+ * A string, a JSON document and a list use `value`, a set `name`, a sorted set `name` and `score`, and a hash `name` and `value`. For a
  * stream, see stream-elements.ts.
  */
 export interface RdbElement {
@@ -84,7 +105,7 @@ export type RdbValue =
       /** Decodes the value, anew on each call. Throws FormatError NODE_BAD_RDB, or StringTooLarge. */
       elements(): Iterable<RdbElement>;
     }
-  | { readonly type: 'unsupported' /** Such as `a value of the module ReJSON-RL`. */; readonly what: string };
+  | { readonly type: 'unsupported' /** Such as `a value of the module MBbloom--`. */; readonly what: string };
 
 /** A string is well formed, but longer than the reader may hold in memory. */
 export class StringTooLarge extends RangeError {

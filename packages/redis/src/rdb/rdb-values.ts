@@ -3,6 +3,7 @@ import type { Buffer } from 'node:buffer';
 import { intsetEntries, listpackEntries, ziplistEntries, zipmapEntries } from './packed-encodings.ts';
 import type { RdbCursor } from './rdb-cursor.ts';
 import { badRdb, isValkey, type RdbElement, type RdbValue, TYPE, type ValueType } from './rdb-format.ts';
+import { isDocumentAt, readDocument } from './rdb-json.ts';
 import { decodeStream, skipStream } from './rdb-streams.ts';
 import { NOTHING } from '../resp/value.ts';
 import { skipArray, skipModuleValue } from './unsupported-values.ts';
@@ -24,7 +25,8 @@ const SPECIAL_SCORES: Readonly<Record<number, number>> = { 253: Number.NaN, 254:
 
 /** Passes the value at the cursor, and returns it undecoded. Throws FormatError NODE_BAD_RDB. */
 export function readValue(cursor: RdbCursor, type: number, version: number): RdbValue {
-  if (type === TYPE.module) return { type: 'unsupported', what: `a value of the module ${skipModuleValue(cursor)}` };
+  if (type === TYPE.module && !isDocumentAt(cursor))
+    return { type: 'unsupported', what: `a value of the module ${skipModuleValue(cursor)}` };
   if (type === TYPE.array && !isValkey(version)) {
     skipArray(cursor);
     return { type: 'unsupported', what: 'an array' };
@@ -152,6 +154,7 @@ function stream(type: number): Layout {
 
 const LAYOUTS: Readonly<Record<number, Layout>> = {
   [TYPE.string]: { type: 'string', decode: (cursor) => [item(cursor.string())], skip: (cursor) => cursor.skipString() },
+  [TYPE.module]: { type: 'json', decode: (cursor) => [item(readDocument(cursor))], skip: skipModuleValue },
   [TYPE.list]: plain('list', ['string'], (cursor) => item(cursor.string())),
   [TYPE.listZiplist]: packed('list', ziplistEntries, item),
   [TYPE.listQuicklist]: QUICKLIST,

@@ -25,21 +25,26 @@ const COUNT_UNKNOWN = 0xffff;
 const AMBIGUOUS_SIZES = [16_378, 2_097_146];
 
 export class StreamBuilder {
-  /** An older server would misread the value. */
-  needsShortBackLengths = false;
-  readonly #nodes = new RdbBuilder();
-  readonly #tail = new RdbBuilder();
+  /** The caller writes it before the bytes of the value. */
+  nodeCount = 0;
+  /** Whether the value suits only servers with its kind of back lengths. */
+  hasAmbiguousSize = false;
+  readonly #out = new RdbBuilder();
+  readonly #hasLongBackLengths: boolean;
   readonly #groups: Group[] = [];
   /** The entries of the node that is being rebuilt. */
   #open: Item<'entry'>[] = [];
   #openBytes = 0;
-  #nodeCount = 0;
   #length = 0;
   #firstId: StreamId | undefined;
 
-  /** Without the groups. */
+  constructor(backLengths: 'short' | 'long' = 'short') {
+    this.#hasLongBackLengths = backLengths === 'long';
+  }
+
+  /** Without the groups, until the counters are added. */
   get sizeBytes(): number {
-    return this.#nodes.sizeBytes + this.#openBytes;
+    return this.#out.sizeBytes + this.#openBytes;
   }
 
   /** The items must come in the order of stream-elements.ts. */
@@ -51,15 +56,17 @@ export class StreamBuilder {
     else addToGroup(this.#groups.at(-1) as Group, item);
   }
 
-  /** The value, once the counters were added. */
-  parts(): readonly Buffer[] {
-    return [new RdbBuilder().length(this.#nodeCount).view, this.#nodes.view, this.#tail.view];
+  /** The bytes that are complete and were not taken before. They are valid until the next `add`. */
+  take(): Buffer {
+    const { view } = this.#out;
+    this.#out.sizeBytes = 0;
+    return view;
   }
 
   #addEntry(entry: Item<'entry'>): void {
     this.#firstId ??= entry.id;
     this.#length++;
-    this.needsShortBackLengths ||= entry.fields.some(({ length }) => AMBIGUOUS_SIZES.includes(length));
+    this.hasAmbiguousSize ||= entry.fields.some(({ length }) => AMBIGUOUS_SIZES.includes(length));
     for (const field of entry.fields) this.#openBytes += field.length + 2;
     if (this.#open.push(entry) === NODE_ENTRIES || this.#openBytes >= NODE_BYTES) this.#closeNode();
   }
@@ -67,14 +74,14 @@ export class StreamBuilder {
   #closeNode(): void {
     const [master] = this.#open;
     if (master === undefined) return;
-    this.#nodes.string(bytesOfId(master.id)).string(listpackOf(nodeItems(master, this.#open)));
-    this.#nodeCount++;
+    this.#out.string(bytesOfId(master.id)).string(listpackOf(nodeItems(master, this.#open), this.#hasLongBackLengths));
+    this.nodeCount++;
     [this.#open, this.#openBytes] = [[], 0];
   }
 
   #addCounters({ lastId, maxDeletedId, added }: Item<'counters'>): void {
     this.#closeNode();
-    const out = this.#tail.length(this.#length);
+    const out = this.#out.length(this.#length);
     for (const id of [lastId, this.#firstId ?? 0n, maxDeletedId]) writeId(out, id);
     out.length(added).length(this.#groups.length);
     for (const group of this.#groups) writeGroup(out, group);
@@ -122,7 +129,7 @@ function* nodeItems(master: Item<'entry'>, entries: readonly Item<'entry'>[]): G
 }
 
 /** packed-encodings.ts describes the layout. */
-function listpackOf(items: Iterable<Buffer | number | bigint>): Buffer {
+function listpackOf(items: Iterable<Buffer | number | bigint>, hasLongBackLengths: boolean): Buffer {
   const out = new RdbBuilder().integer(0, 6);
   let count = 0;
   for (const item of items) {
@@ -132,7 +139,11 @@ function listpackOf(items: Iterable<Buffer | number | bigint>): Buffer {
       else out.byte(0xf4).int64(item);
     } else if (item.length < 0x40) out.byte(0x80 | item.length).bytes(item);
     else out.byte(0xf0).integer(item.length, 4).bytes(item);
-    writeBackLength(out, out.sizeBytes - start);
+    writeBackLength(
+      out,
+      out.sizeBytes - start,
+      hasLongBackLengths && typeof item === 'object' && AMBIGUOUS_SIZES.includes(item.length),
+    );
     count++;
   }
   const bytes = out.byte(0xff).view;
@@ -141,9 +152,10 @@ function listpackOf(items: Iterable<Buffer | number | bigint>): Buffer {
   return bytes;
 }
 
-function writeBackLength(out: RdbBuilder, length: number): void {
+function writeBackLength(out: RdbBuilder, length: number, isPadded: boolean): void {
   let shift = 0;
   while (length >> shift >= 0x80) shift += 7;
+  if (isPadded) shift += 7;
   out.byte(length >> shift);
   for (shift -= 7; shift >= 0; shift -= 7) out.byte(0x80 | ((length >> shift) & 0x7f));
 }

@@ -1,9 +1,8 @@
 /** Passes over the RDB values that kvd has no type for, so that the keys after them can be read. */
 import type { RdbCursor } from './rdb-cursor.ts';
-import { badRdb } from './rdb-format.ts';
+import { badRdb, MODULE_OPCODE } from './rdb-format.ts';
 
 const MODULE_NAME_ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
-const MODULE_OPCODE = { end: 0, signed: 1, unsigned: 2, float: 3, double: 4, string: 5 } as const;
 const ARRAY_TAG = { string: 0, integer: 1, double: 2, shortString: 3 } as const;
 
 /** Returns the name of the module's type: nine characters of six bits, at the top of its 64-bit id. */

@@ -32,11 +32,13 @@ export function* stringCommands(key: Buffer, value: Buffer, partBytes: number): 
   for (const [offset, part] of nonZeroParts(value, partBytes)) yield ['SETRANGE', key, `${offset}`, part];
 }
 
-/** The commands that append a chunk to a key, or set a string. */
+/** The commands that append a chunk to a key, or set its only value. */
 export function commandsToAdd(key: Buffer, type: ValueType, chunk: readonly RdbElement[]): Command[] {
   switch (type) {
     case 'string':
       return chunk.map(({ value }) => ['SET', key, value]);
+    case 'json':
+      return chunk.map(({ value }) => ['JSON.SET', key, '$', value]);
     case 'list':
       return [['RPUSH', key, ...chunk.map(({ value }) => value)]];
     case 'set':

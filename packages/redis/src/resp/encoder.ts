@@ -97,6 +97,8 @@ export class RespWriter {
         return this.#items(is3 ? '>' : '*', value.items, protocol);
       case 'pairs':
         return is3 ? this.#items('*', value.pairs, protocol) : this.#map(value.pairs, protocol);
+      case 'by-protocol':
+        return this.write(is3 ? value.resp3 : value.resp2, protocol);
       case 'bulks':
         if (is3 && value.shape === 'map') this.#header('%', value.count / 2, value.text.length);
         else this.#header(is3 && value.shape === 'set' ? '~' : '*', value.count, value.text.length);

@@ -27,6 +27,8 @@ export type RespValue =
   | { readonly kind: 'push'; readonly items: readonly RespValue[] }
   /** An array of two-element arrays in RESP3; one flat array in RESP2. */
   | { readonly kind: 'pairs'; readonly pairs: readonly (readonly [RespValue, RespValue])[] }
+  /** A reply whose contents differ between the protocols. */
+  | { readonly kind: 'by-protocol'; readonly resp2: RespValue; readonly resp3: RespValue }
   /** `count` bulk strings, encoded with one character for each byte. Only the reply to a lone read may have this form. */
   | { readonly kind: 'bulks'; readonly shape: 'array' | 'set' | 'map'; readonly count: number; readonly text: string }
   /** A whole reply as it is to be sent, in the protocol of the connection: another node has made it. */
@@ -76,6 +78,12 @@ export function collectPieces(
     else rest.next(take);
   };
   take(bytes);
+}
+
+/** Chooses among the forms of a reply that has one for each protocol. */
+export function inProtocol(value: RespValue, protocol: 2 | 3): RespValue {
+  if (typeof value !== 'object' || value === null || !('resp3' in value)) return value;
+  return protocol === 3 ? value.resp3 : value.resp2;
 }
 
 export function isArray(value: RespValue): value is readonly RespValue[] {
@@ -156,6 +164,8 @@ export function weightOf(value: RespValue): number {
       return weightOfAll(value.items);
     case 'pairs':
       return value.pairs.reduce((sum, [key, item]) => sum + weightOf(key) + weightOf(item), 16);
+    case 'by-protocol':
+      return Math.max(weightOf(value.resp2), weightOf(value.resp3));
     case 'encoded':
     case 'pieces':
       return value.bytes.length;

@@ -3,6 +3,7 @@ import { type DataCommand, runFamily, type Steps, withSubcommands } from '../com
 import { ranges, xadd, xdel, xlen, xsetid, xtrim } from './entries.ts';
 import { xack, xautoclaim, xclaim, xpending } from './pending.ts';
 import { keysOfStreamRead, xread } from './reads.ts';
+import { xackdel, xdelex } from './references.ts';
 import { create, createConsumer, deleteConsumer, destroy, setId } from './xgroup.ts';
 import { consumers, groups, streamInfo } from './xinfo.ts';
 
@@ -19,6 +20,8 @@ export const STREAM_COMMANDS: readonly DataCommand[] = [
   writes('xadd', -5, xadd, ADDS),
   writes('xtrim', -4, xtrim, { flags: ['write'], keyFlags: ['RW', 'delete'] }),
   writes('xdel', -3, xdel, { keyFlags: ['RW', 'delete'], steps: idsFrom(2) }),
+  writes('xdelex', -5, xdelex, { keyFlags: ['RW', 'delete'] }),
+  writes('xackdel', -6, xackdel, { keyFlags: ['RW', 'update', 'delete'] }),
   writes('xsetid', -3, xsetid, ADDS),
   reads('xlen', 2, xlen, { flags: ['readonly', 'fast'], keyFlags: ['RO'] }),
   reads('xrange', -4, ranges(false)),

@@ -1,8 +1,9 @@
 /** The options that XADD and XTRIM share, and the trimming itself. */
-import { Refused, SYNTAX } from '../errors.ts';
+import { notAvailable, refuse, Refused, SYNTAX } from '../errors.ts';
 import type { StreamId } from '../rdb/stream-elements.ts';
 import { integerOf, optionName } from '../arguments/arguments.ts';
 import { idOf, isSign } from './ids.ts';
+import { isPolicy, type Policy, References } from './references.ts';
 import type { Stream } from '../store.ts';
 
 /** With `~`, Redis removes only whole nodes, which hold this many entries by default. kvd removes the same blocks. */
@@ -17,10 +18,13 @@ export interface Trim {
   readonly minId: StreamId | undefined;
   readonly isApproximate: boolean;
   readonly limit: number;
+  /** Absent: KEEPREF. */
+  readonly policy?: Policy;
 }
 
 export interface TrimOptions {
   readonly trim: Trim | undefined;
+  readonly policy: Policy | undefined;
   readonly mayCreate: boolean;
   /** The position of the first argument after the options. */
   readonly end: number;
@@ -30,6 +34,7 @@ export interface TrimOptions {
 export function readTrimOptions(args: readonly Buffer[], checkId?: (argument: Buffer) => void): TrimOptions {
   let trim: Trim | undefined;
   let limit: number | undefined;
+  let policy: Policy | undefined;
   let mayCreate = true;
   let i = 2;
   for (; i < args.length; i++) {
@@ -43,8 +48,11 @@ export function readTrimOptions(args: readonly Buffer[], checkId?: (argument: Bu
     } else if (option === 'LIMIT' && hasValue) {
       limit = integerOf(args[++i]);
       if (limit < 0) throw new Refused('ERR The LIMIT argument must be >= 0.');
-    } else if (checkId === undefined) throw new Refused(SYNTAX);
+    } else if (isPolicy(option) && policy === undefined) policy = option;
+    else if (checkId === undefined) throw new Refused(SYNTAX);
     else if (option === 'NOMKSTREAM') mayCreate = false;
+    else if (option === 'IDMP' || option === 'IDMPAUTO')
+      refuse(notAvailable(`XADD with ${option}`, 'give the entry an ID of its own, which is added only once'));
     else {
       checkId(args[i] as Buffer);
       break;
@@ -56,7 +64,13 @@ export function readTrimOptions(args: readonly Buffer[], checkId?: (argument: Bu
     throw new Refused(`${SYNTAX}, XTRIM must be called with a trimming strategy`);
   if (limit !== undefined && !trim?.isApproximate)
     throw new Refused(`${SYNTAX}, LIMIT cannot be used without the special ~ option`);
-  return { trim: trim && limit !== undefined ? { ...trim, limit: limit || Infinity } : trim, mayCreate, end: i };
+  if (trim !== undefined && policy !== undefined) trim = { ...trim, policy };
+  return {
+    trim: trim && limit !== undefined ? { ...trim, limit: limit || Infinity } : trim,
+    mayCreate,
+    policy,
+    end: i,
+  };
 }
 
 function readThreshold(args: readonly Buffer[], at: number): Trim {
@@ -71,13 +85,33 @@ function readThreshold(args: readonly Buffer[], at: number): Trim {
 }
 
 /** Returns the number of removed entries. Throws TooMuch if an exact trim does not fit into one write. */
-export function trimStream(stream: Stream, { maxLength, minId, isApproximate, limit }: Trim): number {
+export function trimStream(stream: Stream, trim: Trim): number {
+  const { maxLength, minId, isApproximate, limit, policy = 'KEEPREF' } = trim;
   const { limits, length } = stream;
   const rounded = (count: number): number => (isApproximate ? inBlocks(stream, count) : count);
   // An approximate trim may stop early, so it never fails for its size.
-  const fits = isApproximate ? Math.floor(limits.changesMax / 4) : Infinity;
+  const fits = isApproximate
+    ? Math.floor(limits.changesMax / (4 + (policy === 'DELREF' ? 2 * stream.groups().length : 0)))
+    : Infinity;
   const most = rounded(Math.min(length - maxLength, limit, fits));
-  return most <= 0 ? 0 : stream.trim(most, minId, rounded);
+  if (most <= 0) return 0;
+  return policy === 'KEEPREF' ? stream.trim(most, minId, rounded) : trimByPolicy(stream, trim, most);
+}
+
+/** It passes over the entries that have to stay. An approximate trim gives up after many of those. */
+function trimByPolicy(stream: Stream, { minId, policy, limit }: Trim, most: number): number {
+  const references = new References(stream, policy as Policy);
+  const last = minId !== undefined && minId <= references.lastReleasable ? minId - 1n : references.lastReleasable;
+  const ids: StreamId[] = [];
+  let kept = 0;
+  for (const { id } of last <= 0n ? [] : stream.entries({ first: 0n, last, expected: most })) {
+    if (id === ids.at(-1)) continue;
+    stream.limits.passes(1);
+    if (references.release(id)) stream.limits.mayChange(ids.push(id));
+    else kept++;
+    if (ids.length === most || kept === Math.max(limit, DEFAULT_LIMIT)) break;
+  }
+  return stream.delete(ids, true);
 }
 
 /** The most entries, up to `count`, that are whole blocks. The first block is short if an exact trim has cut into it. */

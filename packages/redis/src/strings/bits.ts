@@ -98,25 +98,58 @@ const bitpos: Run = (store, args) => {
   return bit === 0 && args.length < 5 && count > 0 ? first + count : -1;
 };
 
-/** Each operation has its own loop: a call per word would cost more than the operation. */
-const OPERATIONS: Readonly<Record<string, (result: Int32Array, other: Int32Array) => void>> = {
-  AND: (result, other) => {
-    for (let i = 0; i < result.length; i++) result[i] = (result[i] as number) & (other[i] as number);
-  },
-  OR: (result, other) => {
-    for (let i = 0; i < result.length; i++) result[i] = (result[i] as number) | (other[i] as number);
-  },
-  XOR: (result, other) => {
-    for (let i = 0; i < result.length; i++) result[i] = (result[i] as number) ^ (other[i] as number);
-  },
+/** Changes the words of the first source into the result. The other sources are read one at a time. */
+type BitOperation = (first: Int32Array, others: Iterable<Int32Array>) => Int32Array;
+
+// Each operation has its own loop: a call per word would cost more than the operation.
+const and: BitOperation = (words, others) => {
+  for (const other of others)
+    for (let i = 0; i < words.length; i++) words[i] = (words[i] as number) & (other[i] as number);
+  return words;
+};
+const or: BitOperation = (words, others) => {
+  for (const other of others)
+    for (let i = 0; i < words.length; i++) words[i] = (words[i] as number) | (other[i] as number);
+  return words;
+};
+const xor: BitOperation = (words, others) => {
+  for (const other of others)
+    for (let i = 0; i < words.length; i++) words[i] = (words[i] as number) ^ (other[i] as number);
+  return words;
+};
+function not(words: Int32Array): Int32Array {
+  for (let i = 0; i < words.length; i++) words[i] = ~(words[i] as number);
+  return words;
+}
+const andOr: BitOperation = (words, others) => and(words, [or(new Int32Array(words.length), others)]);
+const inExactlyOne: BitOperation = (inAny, others) => {
+  const inSeveral = new Int32Array(inAny.length);
+  for (const other of others) {
+    or(inSeveral, [and(inAny.slice(), [other])]);
+    or(inAny, [other]);
+  }
+  return xor(inAny, [inSeveral]);
 };
 
-/** BITOP AND | OR | XOR | NOT target key … */
+const OPERATIONS: Readonly<Record<string, BitOperation>> = {
+  AND: and,
+  OR: or,
+  XOR: xor,
+  NOT: not,
+  DIFF: (words, others) => not(or(not(words), others)),
+  DIFF1: (words, others) => andOr(not(words), others),
+  ANDOR: andOr,
+  ONE: inExactlyOne,
+};
+
+/** BITOP operation target key … */
 const bitop: Run = (store, args) => {
   const name = optionName(args[1]);
-  const how = OPERATIONS[name];
-  if (how === undefined && name !== 'NOT') throw new Refused(SYNTAX);
+  const operation = OPERATIONS[name];
+  if (operation === undefined) throw new Refused(SYNTAX);
   if (name === 'NOT' && args.length !== 4) throw new Refused('ERR BITOP NOT must be called with a single source key.');
+  if (['DIFF', 'DIFF1', 'ANDOR'].includes(name) && args.length === 4)
+    throw new Refused(`ERR BITOP ${name} must be called with at least two source keys.`);
   const sources = args.slice(3).map((key) => stringView(store, key));
   const length = sources.reduce((most, each) => Math.max(most, each.length), 0);
   const target = args[2] as Buffer;
@@ -125,14 +158,15 @@ const bitop: Run = (store, args) => {
     return 0;
   }
   const [first, ...others] = sources as [StringView, ...StringView[]];
-  const spans: readonly Span[] = how === undefined ? [[0, length]] : joined(store.gather(spansOf(sources)));
+  const spans: readonly Span[] = name === 'NOT' ? [[0, length]] : joined(store.gather(spansOf(sources)));
   const parts = spans.map(([from, until]): StringPart => {
     store.budget.work(2 * (until - from) * sources.length);
     store.budget.borrow(until - from);
     const wordsIn = (source: StringView): Int32Array => wordsOf(sliceWithin(source, from, until), until - from);
-    const result = wordsIn(first);
-    if (how === undefined) for (let i = 0; i < result.length; i++) result[i] = ~(result[i] as number);
-    else for (const other of others) how(result, wordsIn(other));
+    function* wordsOfOthers(): Generator<Int32Array> {
+      for (const other of others) yield wordsIn(other);
+    }
+    const result = operation(wordsIn(first), wordsOfOthers());
     return [from, Buffer.from(result.buffer, 0, until - from)];
   });
   replaceString(store, target, [[length, NOTHING], ...parts]);

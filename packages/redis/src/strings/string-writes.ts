@@ -1,8 +1,9 @@
-/** SET SETEX PSETEX SETNX GETSET GETDEL GETEX MSETNX DELIFEQ. */
+/** SET SETEX PSETEX SETNX GETSET GETDEL GETEX MSETNX MSETEX. */
 import { inSteps, READS_PER_ITEM } from '../long-work.ts';
 import { refuse, SYNTAX, unlessRefused, wrongArity } from '../errors.ts';
 import { failure, OK, type RespValue } from '../resp/value.ts';
 import {
+  type Comparison,
   lifetime,
   readValueOptions,
   TIME_UNITS,
@@ -10,8 +11,9 @@ import {
   type ValueOptions,
 } from '../arguments/expiry-options.ts';
 import type { DataCommand, KeyFlag, KeyOperation, Read, Run } from '../command.ts';
-import { noElements, operationFamily, runFamily } from '../command.ts';
-import { spells } from '../arguments/arguments.ts';
+import { COUNTED_KEYS, noElements, operationFamily, runFamily } from '../command.ts';
+import { countOf, spells } from '../arguments/arguments.ts';
+import { comparisonHolds } from './comparisons.ts';
 import { NEVER_MS, type SetOptions, type Store, type WriteResult, type Rest } from '../store.ts';
 
 const oldValue = ({ value }: WriteResult): RespValue => value ?? null;
@@ -27,10 +29,10 @@ const set: KeyOperation = {
 function readSetOptions(
   args: readonly Buffer[],
   clock: Pick<Store, 'livesFromMs'>,
-): SetOptions & { readonly expected: Buffer | undefined } {
-  const { condition, expected, get, time, flag } = readValueOptions(args, 'SET') ?? refuse(failure(SYNTAX));
+): SetOptions & Pick<ValueOptions, 'comparison'> {
+  const { condition, comparison, get, time, flag } = readValueOptions(args, 'SET') ?? refuse(failure(SYNTAX));
   const deadline = flag === 'KEEPTTL' ? 'keep' : time && lifetime(time.amount, time.unit, clock.livesFromMs(), 'set');
-  return { condition, expected, deadline, returnsOld: get };
+  return { condition, comparison, deadline, returnsOld: get };
 }
 
 /** The options of SET, if the word is among them. It may still be the value of another option. */
@@ -39,17 +41,23 @@ function optionsWith(args: readonly Buffer[], word: string): ValueOptions | unde
   return undefined;
 }
 
-const setIfEqual: Run = (store, args) => {
-  const { expected, deadline, returnsOld } = readSetOptions(args, store);
-  const old = store.stringOf(args[1] as Buffer);
-  const isEqual = old !== undefined && expected?.equals(old) === true;
-  if (isEqual) store.write.set(args[1] as Buffer, args[2] as Buffer, { deadline });
-  return returnsOld ? (old ?? null) : isEqual ? OK : null;
-};
+function hasComparison(args: readonly Buffer[]): boolean {
+  for (let i = 3; i < args.length; i++)
+    if (mayBeComparison(args[i] as Buffer)) return readValueOptions(args, 'SET')?.comparison !== undefined;
+  return false;
+}
 
-const deleteIfEqual: Run = (store, args) => {
+/** No other option of SET begins with an I. */
+function mayBeComparison(argument: Buffer): boolean {
+  return argument[0] === 0x49 || argument[0] === 0x69;
+}
+
+const compareAndSet: Run = (store, args) => {
+  const { comparison, deadline, returnsOld } = readSetOptions(args, store);
   const old = store.stringOf(args[1] as Buffer);
-  return Number(old !== undefined && (args[2] as Buffer).equals(old) && store.delete(args[1] as Buffer));
+  const holds = comparisonHolds(comparison as Comparison, old);
+  if (holds) store.write.set(args[1] as Buffer, args[2] as Buffer, { deadline });
+  return returnsOld ? (old ?? null) : holds ? OK : null;
 };
 
 /** SETEX and PSETEX. */
@@ -93,16 +101,42 @@ const getexWithoutChange: Read = (reader, args) => {
 /** All keys or none. */
 const msetnx: Run = (store, args) => {
   if (args.length % 2 === 0) refuse(wrongArity('msetnx'));
-  return inSteps(store, args.length / 2, setAllIfNew(store, args));
+  return inSteps(store, args.length / 2, setAll(store, { pairs: args.slice(1), condition: 'absent' }));
 };
 
-function* setAllIfNew(store: Store, args: readonly Buffer[]): Rest<number> {
-  for (let i = 1; i < args.length; i += 2) {
-    if (store.typeOf(args[i] as Buffer) !== undefined) return 0;
+export interface ManySets extends Pick<SetOptions, 'condition' | 'deadline'> {
+  /** Keys and values in turn. */
+  readonly pairs: readonly Buffer[];
+}
+
+/** MSETEX count key value … [NX | XX] [EX seconds | … | KEEPTTL]. Throws Refused. */
+export function readManySets(args: readonly Buffer[], clock: Pick<Store, 'livesFromMs'>): ManySets {
+  const pairs = pairsOf(args);
+  // The options follow the last pair as those of SET follow its only one.
+  const options = readValueOptions(args.slice(pairs.length - 1), 'SET');
+  if (options === undefined || options.get || options.comparison !== undefined) refuse(failure(SYNTAX));
+  const { condition, time, flag } = options;
+  return {
+    pairs,
+    condition,
+    deadline: flag ? 'keep' : time && lifetime(time.amount, time.unit, clock.livesFromMs(), 'msetex'),
+  };
+}
+
+function pairsOf(args: readonly Buffer[]): readonly Buffer[] {
+  const end = 2 + 2 * countOf(args[1], 1n, 'ERR invalid numkeys value');
+  return end > args.length ? refuse(failure('ERR wrong number of key-value pairs')) : args.slice(2, end);
+}
+
+const msetex: Run = (store, args) => inSteps(store, args.length / 2, setAll(store, readManySets(args, store)));
+
+function* setAll(store: Store, { pairs, condition, deadline }: ManySets): Rest<number> {
+  for (let i = 0; condition !== undefined && i < pairs.length; i += 2) {
+    if ((store.typeOf(pairs[i] as Buffer) === undefined) !== (condition === 'absent')) return 0;
     yield 1 / READS_PER_ITEM;
   }
-  for (let i = 1; i < args.length; i += 2) {
-    store.write.set(args[i] as Buffer, args[i + 1] as Buffer);
+  for (let i = 0; i < pairs.length; i += 2) {
+    store.write.set(pairs[i] as Buffer, pairs[i + 1] as Buffer, deadline === undefined ? undefined : { deadline });
     yield 1;
   }
   return 1;
@@ -122,18 +156,22 @@ const writesPairs = runFamily({ ...WRITES, lastKey: -1, keyStep: 2, elementsOf: 
 export const STRING_WRITE_COMMANDS: readonly DataCommand[] = [
   writes('set', -3, set, {
     ...SET_KEYS,
-    variant: compares('set', -3, setIfEqual, {
+    variant: compares('set', -3, compareAndSet, {
       ...SET_KEYS,
-      appliesTo: (args) => optionsWith(args, 'ifeq')?.expected !== undefined,
+      appliesTo: hasComparison,
     }),
   }),
-  compares('delifeq', 3, deleteIfEqual, { flags: ['write', 'fast'], keyFlags: ['RM', 'delete'] }),
   writes('setex', 4, setWithTime('setex', TIME_UNITS.EX)),
   writes('psetex', 4, setWithTime('psetex', TIME_UNITS.PX)),
   fast('setnx', 3, setnx, { keyFlags: ['OW', 'insert'] }),
   fast('getset', 3, getset),
   fast('getdel', 2, getdel, { flags: ['write', 'fast'], keyFlags: ['RW', 'access', 'delete'] }),
   fast('getex', -2, getex, { flags: ['write', 'fast'], read: getexWithoutChange }),
+  writesPairs('msetex', -4, msetex, {
+    ...COUNTED_KEYS,
+    flags: ['write', 'denyoom', 'movablekeys'],
+    findKeys: (args) => unlessRefused(() => pairsOf(args).filter((_, i) => i % 2 === 0)) ?? [],
+  }),
   writesPairs('msetnx', -3, msetnx, {
     keyFlags: ['OW', 'insert'],
     findKeys: (args) => (args.length % 2 === 0 ? [] : args.filter((_, i) => i % 2 === 1)),

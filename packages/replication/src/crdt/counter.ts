@@ -96,7 +96,7 @@ export function isLastAddition(record: DottedRecord, id: Buffer): boolean {
 /** `base`, the winner of the record's registers as `record.ts` finds it, with what was added on top. */
 export function counterValue(record: DottedRecord, base: LiveValue | undefined, nowMs: number): LiveValue | undefined {
   const shown = shownDeltas(record, nowMs);
-  if (shown.length === 0) return base;
+  if (shown.length === 0 || base?.isDocument) return base;
   const start = base === undefined ? 0n : parseDecimal(asBuffer(base.bytes).toString('latin1'));
   if (typeof start !== 'bigint') return base;
   const bytes = Buffer.from(formatDecimal(start + totalOf(record, shown)), 'latin1');

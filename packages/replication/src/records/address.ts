@@ -28,7 +28,7 @@ import { ReplicationError } from '../errors.ts';
  * The types of a key, by the byte that stands for each. The byte is on disk: in the mark of a collection, and before
  * the subkey of each of its elements.
  */
-export const KEY_TYPES = ['string', 'hash', 'set', 'zset', 'list', 'stream'] as const;
+export const KEY_TYPES = ['string', 'hash', 'set', 'zset', 'list', 'stream', 'json'] as const;
 export type KeyType = (typeof KEY_TYPES)[number];
 
 /** The names of a stream's entries begin with this byte; on disk. Its other elements hold counters and groups. */

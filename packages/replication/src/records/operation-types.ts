@@ -15,6 +15,11 @@ export interface PutOperation {
   readonly answer?: 'presence';
 }
 
+/** Stores a JSON document. Only a coordinator's own commands make it, and no message carries it. */
+export interface DocumentPut extends PutOperation {
+  readonly isDocument: true;
+}
+
 /** Not applied, with 'held', when nothing is there to delete. */
 export interface DeleteOperation {
   readonly type: 'delete';

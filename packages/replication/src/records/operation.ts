@@ -32,6 +32,7 @@ import {
   applyWrite,
   deadlineMsOf,
   FOREVER_MS,
+  isString,
   type RecordWrite,
   siblings,
   siblingsBytesMax,
@@ -92,21 +93,22 @@ function run(base: DottedRecord | undefined, operation: WriteOperation, context:
     throw new TypeError('commands are run on a key and its elements, not on one record');
   if (operation.type === 'sequence') {
     const { operations } = operation;
-    if (operations.every(isAdd) && !isCollection(base, context)) return addAll(base, operations, context);
+    if (operations.every(isAdd) && !hasOtherType(base, context)) return addAll(base, operations, context);
     return isDeletedAmongAdditions(operations, context) ? TWO_WRITES : applySequence(base, operation, context, runOne);
   }
   return runOne(base, operation, context);
 }
 
-/** Operations that read or build a string are invalid on a collection. Replacing or deleting the key is valid. */
-function isCollection(base: DottedRecord | undefined, { nowMs }: OperationContext): boolean {
-  if (base === undefined || !base.values.some(({ collection }) => collection === 'mark')) return false;
-  return winner(base, nowMs)?.collection === 'mark';
+/** Operations that read or build a string are invalid on any other type. Replacing or deleting the key is valid. */
+function hasOtherType(base: DottedRecord | undefined, { nowMs }: OperationContext): boolean {
+  if (base === undefined || base.values.every(isString)) return false;
+  const shown = winner(base, nowMs);
+  return shown !== undefined && !isString(shown);
 }
 
 function runOne(base: DottedRecord | undefined, operation: SingleOperation, context: OperationContext): Applied {
   const isOfAnyType = 'answer' in operation && operation.answer === 'presence';
-  if (!isOfAnyType && isCollection(base, context)) return WRONG_TYPE;
+  if (!isOfAnyType && hasOtherType(base, context)) return WRONG_TYPE;
   switch (operation.type) {
     case 'put':
       return put(base, operation, context);
@@ -225,7 +227,16 @@ function put(base: DottedRecord | undefined, operation: PutOperation, context: O
   const deadlineMs = deadline === 'keep' ? before && deadlineMsOf(before) : deadline;
   const isPast = deadlineMs !== undefined && deadlineMs <= context.nowMs;
   const value = isPast ? 'tombstone' : operation.value;
-  return { record: write(base, operation.supersedes, value, deadlineMs, context), result };
+  const record = write(base, operation.supersedes, value, deadlineMs, context);
+  return { record: 'isDocument' in operation && !isPast ? asDocument(record, operation.value) : record, result };
+}
+
+/** Marks the value with these bytes as a JSON document. */
+function asDocument(record: DottedRecord, bytes: Uint8Array): DottedRecord {
+  return {
+    ...record,
+    values: record.values.map((value) => (value.bytes === bytes ? { ...value, isDocument: true } : value)),
+  };
 }
 
 /** Writes nothing if no value is visible, unless a context names values that may be held elsewhere. */

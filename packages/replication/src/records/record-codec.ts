@@ -13,7 +13,7 @@
  *   size             field of a value header
  *   varint + varint  dot: the actor's index in the context, and the counter's distance below the context's
  *   1                flags: 1 tombstone, 2 deadlines, 4 extensions, 8 delta (never with 1), 16 element, 32 collection
- *                    header (8, 16 and 32 exclude each other); others are rejected
+ *                    header, 64 JSON document (8 to 64 exclude each other); others are rejected
  *   8                hybrid time: milliseconds × 2048 + logical step
  *   4 + varint       CRC and length of the value; absent for a tombstone
  *                    with flag 2, never on a tombstone: varint count ≥ 1, then ascending by dot: dot, varint Unix
@@ -52,7 +52,8 @@ const FLAG_EXTENSIONS = 4;
 const FLAG_DELTA = 8;
 export const FLAG_PART = 16;
 export const FLAG_HEADER = 32;
-const FLAGS_KNOWN = 63;
+const FLAG_DOCUMENT = 64;
+const FLAGS_KNOWN = 127;
 /** The type of a record whose context is followed by what was removed with a collection. */
 export const TYPE_WITH_REMOVED = 1;
 const BODY_HELD = 0;
@@ -121,6 +122,7 @@ function writeHeader(target: Buffer, at: number, value: DottedValue, context: Ve
     (deadlines.length > 0 ? FLAG_DEADLINES : 0) |
     (extensions === undefined ? 0 : FLAG_EXTENSIONS) |
     (delta ? FLAG_DELTA : 0) |
+    (value.isDocument ? FLAG_DOCUMENT : 0) |
     (collection === undefined ? 0 : collection === 'mark' ? FLAG_HEADER : FLAG_PART);
   at = writeUint64(target, at, value.hybridTime);
   if (!tombstone) {
@@ -340,7 +342,8 @@ function readHeader(reader: ByteReader, context: VersionVector, dot: Dot): Mutab
   if (tombstone && (delta || isOfCollection)) reader.fail('a tombstone that is a value');
   if (isOfCollection && (delta || (flags & FLAG_PART) === (flags & FLAG_HEADER) >> 1))
     reader.fail('a value with conflicting flags');
-  return {
+  if (flags >= FLAG_DOCUMENT && (tombstone || delta || isOfCollection)) reader.fail('a value with conflicting flags');
+  const value: MutableValue = {
     dot,
     hybridTime: reader.uint64(),
     tombstone,
@@ -352,6 +355,8 @@ function readHeader(reader: ByteReader, context: VersionVector, dot: Dot): Mutab
     extensions: (flags & FLAG_EXTENSIONS) !== 0 ? readExtensions(reader) : undefined,
     bytes: undefined,
   };
+  if (flags >= FLAG_DOCUMENT) value.isDocument = true;
+  return value;
 }
 
 function readDeadlines(reader: ByteReader, context: VersionVector): readonly Deadline[] {

@@ -42,6 +42,8 @@ export interface DottedValue {
    * field, a member or an element, in a record of its own. A delete never hides such a value that it has not seen.
    */
   readonly collection?: 'mark' | 'part' | undefined;
+  /** The value is a JSON document. It merges like a string, but the operations on strings reject it. */
+  readonly isDocument?: true;
   /** Concurrent deadlines, ascending by dot; the longest counts. Empty: none was ever set. */
   readonly deadlines: readonly Deadline[];
   /** CRC-32 of the value's bytes, also after they were stripped; 0 for a tombstone. */

@@ -372,6 +372,7 @@ function assertSameWrite(left: DottedValue, right: DottedValue): void {
     left.tombstone === right.tombstone &&
     left.delta === right.delta &&
     left.collection === right.collection &&
+    left.isDocument === right.isDocument &&
     equalBytes(left.extensions, right.extensions);
   if (!same) throw dotReused(left.dot, `checksums ${left.checksum} and ${right.checksum}`);
 }
@@ -562,6 +563,7 @@ function valuesEqual(left: DottedValue, right: DottedValue): boolean {
     left.tombstone === right.tombstone &&
     left.delta === right.delta &&
     left.collection === right.collection &&
+    left.isDocument === right.isDocument &&
     equalBytes(left.bytes, right.bytes) &&
     equalBytes(left.extensions, right.extensions) &&
     sameDeadlines(left.deadlines, right.deadlines)
@@ -576,8 +578,14 @@ function deadlinesEqual(left: Deadline, right: Deadline): boolean {
   return left.atMs === right.atMs && compareDots(left.dot, right.dot) === 0;
 }
 
-/** The type that the header of a collection names; 'string' for any other value. */
-export function typeOfValue({ collection, bytes }: LiveValue): KeyType {
+/** Whether the value of a key is neither a JSON document nor the header of a collection. */
+export function isString({ collection, isDocument }: DottedValue): boolean {
+  return collection !== 'mark' && isDocument !== true;
+}
+
+/** The type that the header of a collection names, or that of a single value. */
+export function typeOfValue({ collection, isDocument, bytes }: LiveValue): KeyType {
+  if (isDocument) return 'json';
   return (collection === 'mark' ? KEY_TYPES[bytes[0] as number] : undefined) ?? 'string';
 }
 

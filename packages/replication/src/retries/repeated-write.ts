@@ -59,6 +59,6 @@ export function newestTimeOf(record: DottedRecord): HybridTime {
 /** A plain SET, which tells its client nothing of what was there: the same value by another client serves as well. */
 function isWhatItMakes(operation: PutOperation, shown: LiveValue): boolean {
   const { value, supersedes, condition, deadline, answer } = operation;
-  if (supersedes !== 'held' || condition !== undefined || answer !== 'presence') return false;
+  if (supersedes !== 'held' || condition !== undefined || answer !== 'presence' || shown.isDocument) return false;
   return asBuffer(shown.bytes).equals(value) && (deadline === 'keep' || deadlineMsOf(shown) === deadline);
 }

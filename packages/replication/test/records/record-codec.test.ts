@@ -144,7 +144,7 @@ describe('the record codec', () => {
       [change('00 00 02 ', '00 07 02 '), 'below 1'],
       [change('00 00 02 ', '02 00 02 '), 'not in the context'],
       [change('01 00 01 00', '00 00 01 00'), 'dots do not ascend'],
-      [change('01 00 01 00', '01 00 40 00'), 'unknown flags'],
+      [change('01 00 01 00', '01 00 80 00'), 'unknown flags'],
       [change('01 00 01 00', '01 00 09 00'), 'a tombstone that is a value'],
       [change('00 00 02 ', '00 00 0a '), 'decimal'],
       [change('01 00 01 00', '01 00 03 00'), 'a tombstone with a deadline'],

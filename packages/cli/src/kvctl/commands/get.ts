@@ -44,11 +44,19 @@ const ALL_OF: Readonly<Record<string, readonly [command: string, ...options: str
 /** A line for each field, member or element. */
 async function runCollection(context: CommandContext, key: string): Promise<number> {
   const type = textOf(await context.connection.command('TYPE', key));
+  if (type === 'ReJSON-RL') return runDocument(context, key);
   const [command, ...options] = ALL_OF[type] ?? [];
   if (command === undefined) return notFound(context, key);
   const items = rowsOf(await context.connection.command(command, key, ...options));
   const value = items.map((item) => (item.length === 1 ? item[0] : item));
   print(context, { key, found: true, type, value }, formatTable(items.map((item) => item.map(printable))));
+  return EXIT_CODES.ok;
+}
+
+async function runDocument(context: CommandContext, key: string): Promise<number> {
+  const text = await context.connection.command('JSON.GET', key);
+  if (text === null) return notFound(context, key);
+  print(context, { key, found: true, type: 'ReJSON-RL', value: textOf(text) }, [textOf(text)]);
   return EXIT_CODES.ok;
 }
 

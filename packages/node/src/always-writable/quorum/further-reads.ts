@@ -1,4 +1,5 @@
 /** What requests read beyond their own records, for the prefetch queue. */
+import { isCollectionType } from '@kvd/redis';
 import { type Engine, KEY_BYTES_MAX } from '@kvd/lsm';
 import { FAMILY, prefixEnd, type SlotSpan, storageKey, typeOfValue, winner } from '@kvd/replication';
 import { decodeOutline } from '@kvd/replication/internal';
@@ -20,7 +21,7 @@ export function collectionReads(keyAddresses: readonly Uint8Array[]): FurtherRea
         const header = storedOutline(engine, storageKey(address, FAMILY.records));
         const value = header && winner(decodeOutline(header), 0);
         const type = value === undefined ? 'string' : typeOfValue(value);
-        if (type === 'string') return [];
+        if (!isCollectionType(type)) return [];
         const families = type === 'zset' ? [FAMILY.records, FAMILY.scores] : [FAMILY.records];
         const prefixes = families.map((family) => storageKey(address, family));
         return [storageKey(address, FAMILY.parts), ...prefixes.map((gte) => ({ gte, lt: prefixEnd(gte) as Buffer }))];

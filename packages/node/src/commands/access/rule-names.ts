@@ -10,13 +10,13 @@ const subcommands = (parent: string, text: string): readonly string[] => words(t
 
 /** What Redis up to 8.8 and Valkey up to 9.1 have, and kvd lacks. */
 const FOREIGN: ReadonlySet<string> = new Set([
-  ...words('@array @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk'),
+  ...words('@array @bloom @cms @cuckoo @search @tdigest @timeseries @topk'),
   ...words(`
     arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring
-    arscan arseek arset bgrewriteaof bgsave clusterscan commandlog debug delex digest failover
-    hotkeys increx migrate msetex pfdebug pfselftest psync replconf replicaof
+    arscan arseek arset bgrewriteaof bgsave clusterscan commandlog debug failover
+    hotkeys increx migrate pfdebug pfselftest psync replconf replicaof
     restore-asking save shutdown slaveof swapdb sync trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks
-    vrandmember vrange vrem vsetattr vsim xackdel xcfgset xdelex xidmprecord xnack`),
+    vrandmember vrange vrem vsetattr vsim xcfgset xidmprecord xnack`),
   ...subcommands('client', 'capa import-source'),
   ...subcommands(
     'cluster',
@@ -28,7 +28,7 @@ const FOREIGN: ReadonlySet<string> = new Set([
   ...subcommands('module', 'load loadex unload'),
   'script|show',
 ]);
-/** Such as `json.get`. */
+/** Such as `ft.search`. */
 const OF_A_MODULE = /^(?!kvd\.)\w+\.[\w.-]+(?:\|[\w-]+)?$/;
 
 /** Whether this is a category with its at-sign, a command or a subcommand. `name` is in lower case. */

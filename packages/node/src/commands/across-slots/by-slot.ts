@@ -18,7 +18,7 @@ const KEY_WEIGHT_BYTES = 2048;
 
 export interface BySlot {
   /** Arguments per key. */
-  readonly width: 1 | 2;
+  readonly width: 1 | 2 | 3;
   readonly isWrite: boolean;
   /** Runs the command on the keys of one group. */
   readonly runGroup: (call: Call, keys: readonly Buffer[]) => void;

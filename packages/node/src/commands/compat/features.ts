@@ -1,5 +1,17 @@
 /** The features that are refused while an older node is a member, because it would mishandle their requests or data. */
-import { failure, readsLastEntry, Refused, type RespValue } from '@kvd/redis';
+import {
+  errorOf,
+  optionName,
+  readTrimOptions,
+  readValueOptions,
+  TooMuch,
+  TYPE,
+  unlessRefused,
+  failure,
+  readsLastEntry,
+  Refused,
+  type RespValue,
+} from '@kvd/redis';
 import type { Feature } from '../../peers/member-versions.ts';
 import type { NodeServices } from '../../services/services.ts';
 import { resolve } from '../command-table.ts';
@@ -14,6 +26,8 @@ export const FEATURES = {
   manyArguments: { name: 'commands with more than 262144 arguments', version: 6 },
   bulkLoads: { name: 'bulk loads', version: 6 },
   safeReplacements: { name: 'replacements of large keys and siblings', version: 7 },
+  json: { name: 'JSON documents', version: 7 },
+  redis8: { name: 'the commands and options of Redis 8.2 and later', version: 7 },
   tracking: { name: 'client-side caching', version: 5 },
   notifications: { name: 'keyspace notifications', version: 5 },
   streams: { name: 'streams', version: 4 },
@@ -43,8 +57,24 @@ export function featureProblem({ versions }: Services, args: readonly Buffer[]):
   return refusal === undefined ? undefined : failure(refusal);
 }
 
+/** An older entry node passes any RESTORE on, so the node that runs it checks again. Throws TooMuch. */
+export function checkRestoredType(services: Services, args: readonly Buffer[]): void {
+  const problem = featureProblem(services, args);
+  if (problem !== undefined) throw new TooMuch(errorOf(problem) as string);
+}
+
+function isOfRedis8(name: string, args: readonly Buffer[]): boolean {
+  if (name === 'set') return (readValueOptions(args, 'SET')?.comparison?.option ?? 'IFEQ') !== 'IFEQ';
+  if (name === 'bitop') return ['DIFF', 'DIFF1', 'ANDOR', 'ONE'].includes(optionName(args[1]));
+  if (name === 'xadd' || name === 'xtrim')
+    return unlessRefused(() => readTrimOptions(args, () => {}).policy) !== undefined;
+  return ['delex', 'digest', 'msetex', 'xdelex', 'xackdel'].includes(name);
+}
+
 function featureOf(args: readonly Buffer[]): Feature | undefined {
   const { spec, name } = resolve(args);
+  if (spec?.group === 'json' || (name === 'restore' && args[3]?.[0] === TYPE.module)) return FEATURES.json;
+  if (isOfRedis8(name, args)) return FEATURES.redis8;
   if (name === 'hgetex' || name === 'hsetex' || name === 'hgetdel') return FEATURES.fieldAccess;
   if (name === 'delifeq' || (name === 'set' && spec?.appliesTo !== undefined)) return FEATURES.comparisons;
   const group = spec?.group;

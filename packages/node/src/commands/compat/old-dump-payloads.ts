@@ -26,7 +26,11 @@ export const restoreOld: Run<ReplicatedStore> = (store, args) => {
 function decode(bytes: Buffer): Content {
   const payload = bytes.subarray(0, -CHECK_BYTES);
   const type = KEY_TYPES[payload[MAGIC.length] as number];
-  if (type === undefined || murmur3(payload, payload.length, 0)[0] !== bytes.readUInt32BE(payload.length))
+  if (
+    type === undefined ||
+    type === 'json' ||
+    murmur3(payload, payload.length, 0)[0] !== bytes.readUInt32BE(payload.length)
+  )
     throw new Refused(BAD_PAYLOAD);
   return { type, elements: elementsAt(new RdbCursor(sourceOfBuffer(payload.subarray(MAGIC.length + 1)))) };
 }

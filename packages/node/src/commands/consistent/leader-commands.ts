@@ -21,6 +21,7 @@ import { BUFFER, COMMAND, type List, PackedList } from '../../requests/packed-li
 import { SHORT_OF_MEMORY, TAKES_LONG } from '../../resources/request-budget.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
 import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
+import { checkRestoredType } from '../compat/features.ts';
 import { isNothing } from '../common/encoded-replies.ts';
 import { replyOfError } from '../common/reply-errors.ts';
 import { resolve } from '../dispatch.ts';
@@ -37,7 +38,9 @@ import { encoded, flushProblem } from './requests.ts';
 import { isForShard, usesAllKeys } from './shards.ts';
 
 const NOT_ON_KEYS = failure('ERR kvd: the command does not run on keys');
-const IGNORING_VALUES = new Set('exists touch type ttl pttl del unlink mset msetnx setnx setex psetex'.split(' '));
+const IGNORING_VALUES = new Set(
+  'exists touch type ttl pttl del unlink mset msetex msetnx setnx setex psetex'.split(' '),
+);
 
 export class CommandsAtLeader implements LeaderCommands {
   readonly isForShard = isForShard;
@@ -175,6 +178,7 @@ class LeaderTransaction implements Surroundings {
         : this.#execute({ ...internal, paged: internal as DataCommand }, args, undefined);
     }
     if (isPublish(spec)) return deferPublish(args, this);
+    if (spec.name === 'restore') checkRestoredType(this.services, args);
     if (spec.name === 'time') return timeReply(this.nowMs);
     if (attempt !== undefined) return this.#run(spec, { run: spec.runAgain } as DataCommand, args);
     this.#cacheUse?.admit(spec, args);

@@ -25,6 +25,7 @@ import { changedSince } from '../../always-writable/replica/transactions/transac
 import type { ReplicatedStore } from '../../always-writable/replica/store/replicated-store.ts';
 import { type CommandSpec, keysOf } from '../command-spec.ts';
 import { type Execution, hasEvents, type Publisher, runWithEvents } from '../notifications/command-events.ts';
+import { checkRestoredType } from '../compat/features.ts';
 import { isNothing } from '../common/encoded-replies.ts';
 import { resolve } from '../dispatch.ts';
 import { CacheUse } from './cache-use.ts';
@@ -235,6 +236,7 @@ function replyTo(transaction: ReplicatedStore, command: readonly Buffer[], publi
   const { args, progress, attempt } = unwrapped(command);
   const spec = internalSpec(args) ?? resolve(args).spec;
   if (spec?.run === undefined) return resolve(args).refusal ?? failure('ERR kvd: the command does not run on keys');
+  if (spec.name === 'restore') checkRestoredType(publisher.services, args);
   // As in Redis, a client that is already blocked is served even if the database has become full.
   if (attempt?.isFirst !== false) publisher.cacheUse?.admit(spec, args);
   const { removal } = spec;

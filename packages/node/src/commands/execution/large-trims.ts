@@ -26,9 +26,10 @@ export function trimmingInSteps(spec: CommandSpec): CommandSpec {
   return { ...spec, handler };
 }
 
-function trimFirst(call: Call, { at, thresholdAt }: Trim, isAdd: boolean): void {
+function trimFirst(call: Call, { at, thresholdAt, policy }: Trim, isAdd: boolean): void {
   const { args } = call;
-  const step = [XTRIM, args[1], args[at], ABOUT, args[thresholdAt], ...STEP_LIMIT] as readonly Buffer[];
+  const step = [XTRIM, args[1], args[at], ABOUT, args[thresholdAt], ...STEP_LIMIT] as Buffer[];
+  if (policy !== undefined) step.push(Buffer.from(policy));
   let removed = 0;
   const send = (command: readonly Buffer[]): void =>
     runOneThere(call, { commands: [command], keys: [args[1] as Buffer], isReadOnly: false }, (result) => {

@@ -15,7 +15,7 @@ import type { Cache } from '../../eviction/cache.ts';
 import { noteLookup } from './cache-use.ts';
 import type { Call } from '../command-spec.ts';
 import { scoreOf } from '../../always-writable/replica/collections/score-index.ts';
-import { decodeOutline, lengthOfValue, expiringValue } from '@kvd/replication/internal';
+import { isString, decodeOutline, lengthOfValue, expiringValue } from '@kvd/replication/internal';
 
 export type EncodedRecords = readonly (Uint8Array | undefined)[];
 
@@ -59,7 +59,7 @@ export class RecordView implements KeyReader {
       return plain;
     }
     const value = this.#valueOf(key);
-    return value?.collection === 'mark' ? null : value?.bytes;
+    return value !== undefined && !isString(value) ? null : value?.bytes;
   }
 
   find(key: Buffer): ReturnType<KeyReader['find']> {
@@ -70,7 +70,7 @@ export class RecordView implements KeyReader {
 
   lengthOf(key: Buffer): number {
     const value = this.#valueOf(key, decodeOutline);
-    if (value?.collection !== 'mark') return lengthOfValue(value);
+    if (value === undefined || isString(value)) return lengthOfValue(value);
     this.isUnsure = true;
     throw new Refused(WRONG_TYPE);
   }

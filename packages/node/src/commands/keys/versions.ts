@@ -4,6 +4,7 @@
  * The context that a write answers with stands for what its writer has seen: its own write, and all before it but the values that were
  * left beside it. A writer that always gives its last context has one value, whoever else writes.
  */
+import { isString } from '@kvd/replication/internal';
 import type { DottedRecord, DottedValue, Supersedes, WriteOperation } from '@kvd/replication';
 import {
   deadlineMsOf,
@@ -43,7 +44,7 @@ function kvdGet(call: Call): void {
     const values = record === undefined ? [] : siblings(record, call.services.nowMs());
     const cache = call.services.caches[call.services.database];
     if (cache !== undefined) noteLookup(cache, call, key, values.length > 0);
-    if (values.some(({ collection }) => collection === 'mark')) return failure(WRONG_TYPE);
+    if (!values.every(isString)) return failure(WRONG_TYPE);
     const shown = values.map((value) => value.bytes);
     if (shown.reduce((sum, bytes) => sum + bytes.length, 0) > REPLY_BYTES_MAX) return replyTooLarge(REPLY_BYTES_MAX);
     return [tokenOf(call.services, key, record), shown];

@@ -15,7 +15,7 @@ import { operationEvents } from './operation-events.ts';
 const CREATING: readonly string[] = ['rename_to', 'copy_to', 'restore'];
 
 /** No `del` follows these. */
-const REMOVING: readonly string[] = ['rename_from', 'move_from', 'evicted'];
+const REMOVING: readonly string[] = ['rename_from', 'move_from', 'evicted', 'json.del'];
 
 export type Publisher = Pick<Surroundings, 'services' | 'publishLater'>;
 

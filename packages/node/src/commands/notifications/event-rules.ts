@@ -4,6 +4,9 @@
  */
 import type { Buffer } from 'node:buffer';
 import {
+  comparisonHolds,
+  inProtocol,
+  readManySets,
   type Command,
   isArray,
   nameOf,
@@ -130,11 +133,23 @@ function fieldLifetimeRules({ store, args }: Observed, isApplied: Condition): re
 }
 
 /** Any other SET is an operation (operation-events.ts). */
-function setIfEqualRules({ store, args }: Observed): readonly Rule[] {
-  const [options, old] = [readValueOptions(args, 'SET'), store.peek(args[1] as Buffer)];
-  if (!old || !options?.expected?.equals(old)) return [];
+function compareAndSetRules({ store, args }: Observed): readonly Rule[] {
+  const options = readValueOptions(args, 'SET');
+  if (!options?.comparison || !comparisonHolds(options.comparison, store.peek(args[1] as Buffer) ?? undefined))
+    return [];
   return [event('$', 'set', keyExists), ...(options.time ? [event('g', 'expire', keyExists)] : [])];
 }
+
+function manySetsRules({ store, args, keys }: Observed): readonly Rule[] {
+  const { deadline } = readManySets(args, store);
+  if (typeof deadline !== 'number') return [setAll(positive)];
+  if (deadline <= store.nowMs) return [];
+  return keys.flatMap((key) => [event('$', 'set', positive, () => key), event('g', 'expire', positive, () => key)]);
+}
+
+/** A JSON command replies with null for each match that it has left alone. */
+const changesDocument: Condition = () => (reply) =>
+  ([inProtocol(reply, 3)] as unknown[]).flat().some((each) => each !== null);
 
 type Row = readonly [commands: string, rule: Rule];
 
@@ -152,6 +167,7 @@ const ROWS: readonly Row[] = [
 
   ['mset', setAll(always)],
   ['msetnx', setAll(positive)],
+  ['msetex', several(manySetsRules)],
   ['bitop', event('$', 'set', positive)],
   ['setbit bitfield', event('$', 'setbit', stringChanges)],
   ['pfadd', event('$', 'pfadd', positive)],
@@ -170,9 +186,9 @@ const ROWS: readonly Row[] = [
   ['hgetdel', event('h', 'hdel', hasValue)],
   ['hgetex', several((command) => fieldLifetimeRules(command, hasValue))],
   ['hsetex', several((command) => [event('h', 'hset', positive), ...fieldLifetimeRules(command, positive)])],
-  ['set', several(setIfEqualRules)],
+  ['set', several(compareAndSetRules)],
   ['evict', event('e', 'evicted', positive)],
-  ['delifeq', several(() => [])],
+  ['delifeq delex', several(() => [])],
   ['copy-to', event('g', 'copy_to', positive)],
   ['copy-page', event('g', 'restore', isLastPage)],
   ['put-siblings', event('$', 'set', positive)],
@@ -208,8 +224,22 @@ const ROWS: readonly Row[] = [
   ['zmpop bzmpop', several((command) => [pop(`zpop${nameOf(endOf(command))}`)])],
   ['georadius georadiusbymember', event('z', 'georadiusstore', positive, lastKey)],
 
+  ...named('d', 'json.set json.merge json.toggle json.numincrby json.nummultby json.numpowby', changesDocument),
+  ...named('d', 'json.strappend json.arrappend json.arrinsert json.arrpop json.arrtrim', changesDocument),
+  ...named('d', 'json.clear', positive),
+  ['json.del json.forget', event('d', 'json.del', positive)],
+  ['json.mset', several(({ keys }) => keys.map((key) => event('d', 'json.mset', always, () => key)))],
+
   ...named('t', 'xdel xtrim xgroup|destroy xgroup|createconsumer', positive),
   ...named('t', 'xsetid xgroup|create xgroup|setid', always),
+  [
+    'xdelex xackdel',
+    event(
+      't',
+      'xdel',
+      changes((command) => command.store.collection(firstKey(command), 'stream').length),
+    ),
+  ],
   ['xadd', several(() => [event('t', 'xadd', notNull), event('t', 'xtrim', isTrimmed)])],
   ['xgroup|delconsumer', consumerEvent('xgroup-delconsumer', 3)],
   ['xclaim xautoclaim', consumerEvent('xgroup-createconsumer', 2)],

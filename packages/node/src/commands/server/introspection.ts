@@ -20,7 +20,7 @@ const GROUP_CATEGORIES: Readonly<Partial<Record<CommandSpec['group'], string>>> 
 
 /** The ACL categories of Redis in its order, then kvd's own. Some have no commands, but rules may name them. */
 export const CATEGORIES: readonly string[] =
-  'keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin fast slow blocking dangerous connection transaction scripting clusteradmin'.split(
+  'keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin fast slow blocking dangerous connection transaction scripting json clusteradmin'.split(
     ' ',
   );
 

@@ -32,8 +32,8 @@ function range(flags: readonly KeyFlag[], index: number, lastkey = 0, keystep = 
 }
 
 /** The keys follow their number, which is at `index`. */
-function counted(flags: readonly KeyFlag[], index: number): KeySpec {
-  return { ...range(flags, index), find: { type: 'keynum', spec: { keynumidx: 0, firstkey: 1, keystep: 1 } } };
+function counted(flags: readonly KeyFlag[], index: number, keystep = 1): KeySpec {
+  return { ...range(flags, index), find: { type: 'keynum', spec: { keynumidx: 0, firstkey: 1, keystep } } };
 }
 
 function radius(startfrom: number): readonly KeySpec[] {
@@ -63,6 +63,7 @@ const TABLE: readonly (readonly [names: string, specs: readonly KeySpec[]])[] = 
   ['blmpop bzmpop', [counted(TAKE, 2)]],
   ['eval evalsha fcall', [counted(['RW', 'access', 'update'], 2)]],
   ['eval_ro evalsha_ro fcall_ro', [counted(READ, 2)]],
+  ['msetex', [counted(REPLACE, 1, 2)]],
   ['xread', [streams(1)]],
   ['xreadgroup', [streams(4)]],
   ['zunionstore zinterstore zdiffstore', [range(REPLACE, 1), counted(READ, 2)]],

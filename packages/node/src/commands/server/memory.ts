@@ -50,6 +50,7 @@ function bytesOf(transaction: Store, key: Buffer, samples: number, elementsOf: E
   if (type === undefined) return null;
   const ofKeyItself = key.length + RECORD_OVERHEAD_BYTES;
   if (type === 'string') return ofKeyItself + stringView(transaction, key).length;
+  if (type === 'json') return ofKeyItself + (transaction.documentOf(key)?.length ?? 0);
   const collection = transaction.collection(key, type);
   const { size } = collection;
   const items = function* (): Generator<number | undefined> {

@@ -2,6 +2,7 @@
  * The keys of a database as one transaction sees them, expired ones too. At the end of each command it removes emptied
  * collections, and brings the key count, the size and the expiry index up to date.
  */
+import { isCollectionType } from '@kvd/redis';
 import type { Rest, ValueType } from '@kvd/redis';
 import { NodeError } from '../../errors.ts';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
@@ -289,7 +290,7 @@ export class KeyTable {
 }
 
 export function isEmptied(record: Readonly<KeyRecord> | undefined): boolean {
-  return record !== undefined && record.type !== 'string' && record.type !== 'stream' && !record.roots[0]?.size;
+  return record !== undefined && isCollectionType(record.type) && record.type !== 'stream' && !record.roots[0]?.size;
 }
 
 /** It looks the key up each time, so several trees on one key agree. */

@@ -22,8 +22,8 @@ import {
 } from './records.ts';
 
 const KINDS = ['header', 'index', 'page', 'key'] as const;
-/** The last is a paged string, which an earlier release must not mistake for its value. */
-const TYPES = ['string', 'hash', 'set', 'zset', 'list', 'stream', 'string'] as const;
+/** The second string is a paged one, which an earlier release must not mistake for its value. */
+const TYPES = ['string', 'hash', 'set', 'zset', 'list', 'stream', 'string', 'json'] as const;
 /** Kind, height, items and three lengths. */
 const LEAF_NUMBERS_BYTES_MAX = 3 + 3 * 5;
 

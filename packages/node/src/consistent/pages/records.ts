@@ -1,5 +1,5 @@
 /** The decoded records of a consistent database. record-codec.ts has their bytes. */
-import type { ValueType } from '@kvd/redis';
+import { isCollectionType, type ValueType } from '@kvd/redis';
 import type { Binary } from './binary.ts';
 
 /** A page of a counted B+ tree (tree.ts). A leaf has `values`; a branch has `children` and `counts`. */
@@ -83,7 +83,7 @@ export function newKey(type: ValueType, value: Binary = '', deadlineMs?: number)
 }
 
 export function isPagedString({ type, roots }: Readonly<KeyRecord>): boolean {
-  return type === 'string' && roots.length > 0;
+  return roots.length > 0 && !isCollectionType(type);
 }
 
 /** A copy that can be changed without changing the original. */

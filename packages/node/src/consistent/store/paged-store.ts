@@ -1,6 +1,7 @@
 /** The `Store` of @kvd/redis on pages: one transaction of a consistent database, as its commands see it. */
 import type { Collections, DataCommand, KeyArguments, Read, RedisValue, RespValue, Store, ValueType } from '@kvd/redis';
 import {
+  isCollectionType,
   asRefusal,
   BAD_DATA,
   failure,
@@ -133,6 +134,14 @@ export class PagedStore extends Scope implements Store {
     return record && (record.type === 'string' ? this.write.get(key) : null);
   }
 
+  documentOf(key: Buffer): Buffer | undefined {
+    return new PagedStrings(this, 'json').get(key);
+  }
+
+  setDocument(key: Buffer, text: Buffer): void {
+    new PagedStrings(this, 'json').set(key, text, { deadline: 'keep' });
+  }
+
   stringsToMerge(key: Buffer): Iterable<Uint8Array> {
     return [this.write.get(key) as Buffer];
   }
@@ -167,10 +176,11 @@ export class PagedStore extends Scope implements Store {
 
   *#restore(key: Buffer, { type, elements }: RedisValue, deadlineMs: number | undefined): Rest {
     this.delete(key);
-    const collection = type === 'string' ? undefined : this.collection(key, type);
+    const collection = isCollectionType(type) ? this.collection(key, type) : undefined;
     try {
       for (const element of elements()) {
-        if (collection === undefined) this.write.set(key, element.value);
+        if (type === 'json') this.setDocument(key, element.value);
+        else if (collection === undefined) this.write.set(key, element.value);
         else collection.import(element);
         yield 1 / 2;
       }

@@ -48,10 +48,11 @@ export class PagedStream extends PagedCollection implements Stream {
     this.setTotals({ lastId: id, added: added + 1n, maxDeletedId });
   }
 
-  delete(ids: readonly StreamId[]): number {
+  delete(ids: readonly StreamId[], isTrim = false): number {
     const { totals } = this;
     const deleted = ids.filter((id) => this.elements.delete(nameOfId(id)));
-    if (deleted.length > 0) this.setTotals({ ...totals, maxDeletedId: deleted.reduce(greater, totals.maxDeletedId) });
+    if (deleted.length > 0 && !isTrim)
+      this.setTotals({ ...totals, maxDeletedId: deleted.reduce(greater, totals.maxDeletedId) });
     return deleted.length;
   }
 

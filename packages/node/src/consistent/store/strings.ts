@@ -34,8 +34,11 @@ const PAGING_BYTES = 1024;
 
 export class PagedStrings implements KeyWriter, StringParts {
   readonly #scope: Scope;
+  readonly #type: 'string' | 'json';
 
-  constructor(scope: Scope) {
+  /** JSON documents are stored like strings. */
+  constructor(scope: Scope, type: 'string' | 'json' = 'string') {
+    this.#type = type;
     this.#scope = scope;
   }
 
@@ -60,14 +63,14 @@ export class PagedStrings implements KeyWriter, StringParts {
   edit(key: Buffer, parts: readonly StringPart[]): number {
     const { keys, budget } = this.#scope;
     const address = liveAddress(this.#scope, key);
-    const before = this.#recordAt(address) ?? newKey('string');
+    const before = this.#recordAt(address) ?? newKey(this.#type);
     const inline = isPagedString(before) ? undefined : bufferOf(before.value);
     const length = Math.max(inline?.length ?? Number(before.value), endOfParts(parts));
     if (length > this.bytesMax) refuse(this.#scope.pagesStrings() ? TOO_LONG : resultTooLarge(this.bytesMax));
     budget.work(inline?.length ?? 0);
     if (inline === undefined) this.#writeParts(address, length, parts);
     else if (this.#shouldPage(length)) this.#writeParts(address, length, [[0, inline], ...parts]);
-    else keys.edit(address, 'string').value = binaryOf(withParts(inline, parts));
+    else keys.edit(address, this.#type).value = binaryOf(withParts(inline, parts));
     return length;
   }
 
@@ -83,9 +86,9 @@ export class PagedStrings implements KeyWriter, StringParts {
     if (isPast) keys.replace(address, undefined);
     else if (this.#shouldPage(value.length)) {
       this.#scope.budget.countAsOverhead(PAGING_BYTES);
-      keys.replace(address, newKey('string', '', deadlineMs));
+      keys.replace(address, newKey(this.#type, '', deadlineMs));
       this.#writeParts(address, value.length, [[0, this.#scope.checked(value)]]);
-    } else keys.replace(address, newKey('string', this.#scope.stored(value), deadlineMs));
+    } else keys.replace(address, newKey(this.#type, this.#scope.stored(value), deadlineMs));
     return { applied, value: old };
   }
 
@@ -94,7 +97,7 @@ export class PagedStrings implements KeyWriter, StringParts {
     const record = this.#recordAt(address);
     // No number is long enough to be paged.
     const sum = sumOf(record && (isPagedString(record) ? '' : record.value), delta);
-    this.#scope.keys.edit(address, 'string').value = sum;
+    this.#scope.keys.edit(address, this.#type).value = sum;
     return { applied: true, value: bufferOf(sum) };
   }
 
@@ -129,7 +132,7 @@ export class PagedStrings implements KeyWriter, StringParts {
 
   #recordAt(address: Binary): Readonly<KeyRecord> | undefined {
     const record = this.#scope.keys.get(address);
-    if (record !== undefined && record.type !== 'string') throw new Refused(WRONG_TYPE);
+    if (record !== undefined && record.type !== this.#type) throw new Refused(WRONG_TYPE);
     return record;
   }
 
@@ -142,7 +145,7 @@ export class PagedStrings implements KeyWriter, StringParts {
   }
 
   #writeParts(address: Binary, length: number, parts: readonly StringPart[]): void {
-    const record = this.#scope.keys.edit(address, 'string');
+    const record = this.#scope.keys.edit(address, this.#type);
     record.value = String(length);
     record.roots[0] ??= pageOf(0);
     const string = this.#paged(address, length);
@@ -150,6 +153,6 @@ export class PagedStrings implements KeyWriter, StringParts {
   }
 
   #paged(address: Binary, length: number): PagedString {
-    return new PagedString(this.#scope.keys.tree(address, 'string', 0), length);
+    return new PagedString(this.#scope.keys.tree(address, this.#type, 0), length);
   }
 }

@@ -4,6 +4,7 @@
  * A miss is certain if the run would have made it with all data at hand. Later ones are guesses, which have an allowance
  * of their own. Certain misses that may not fit are measured first, so that a refusal moves little data.
  */
+import { isCollectionType } from '@kvd/redis';
 import { Buffer } from 'node:buffer';
 import { SizedCache } from '../../runtime/sized-cache.ts';
 import { pageAddress, splitPageAddress } from '../pages/addresses.ts';
@@ -96,7 +97,7 @@ export class FetchedPages {
 
   addKey({ objectId, roots, type, value }: KeyRecord): void {
     this.#branches.set(objectId, [...roots.entries()]);
-    if (type === 'string') this.#stringLengths.set(objectId, Number(value));
+    if (!isCollectionType(type)) this.#stringLengths.set(objectId, Number(value));
   }
 
   add(address: Binary, found: Found, isGuess: boolean): void {

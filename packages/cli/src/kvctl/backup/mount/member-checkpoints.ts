@@ -3,16 +3,14 @@ import { CliError } from '../../../errors.ts';
 import type { ConnectionTarget } from '../../connection.ts';
 import { MemberConnections } from '../../member-connections.ts';
 import type { MemberStatus } from '../../replies.ts';
-import { CheckpointFiles } from './checkpoint-files.ts';
+import { CheckpointFiles, type MountedCheckpoint } from './checkpoint-files.ts';
 import { RangeCache } from './range-cache.ts';
 import { type RangeSource, RangeThread } from './range-thread.ts';
 
-export interface MemberCheckpoint {
+export interface MemberCheckpoint extends Pick<MountedCheckpoint, 'database' | 'shards'> {
   readonly member: string;
   /** The name by which any connection can read it. */
   readonly name: string;
-  /** Set if this is the member's replica of a consistent database. */
-  readonly database?: number | undefined;
   readonly files: readonly { readonly name: string; readonly sizeBytes: number }[];
 }
 
@@ -31,8 +29,9 @@ export async function mountMemberCheckpoints(
 ): Promise<CheckpointFiles & AsyncDisposable> {
   const thread = await RangeThread.start<Address>(import.meta.url, { target, members });
   const cache = new RangeCache(thread);
-  const mounted = checkpoints.map(({ member, name: checkpoint, database, files }) => ({
+  const mounted = checkpoints.map(({ member, name: checkpoint, database, shards, files }) => ({
     database,
+    shards,
     files: files.map(({ name, sizeBytes }) => {
       const file = cache.file([member, checkpoint, name], sizeBytes);
       return { name, sizeBytes, open: () => file };

@@ -1,149 +1,186 @@
-/** `kvctl export`: the keys of a cluster as Redis commands, or as lines of JSON. */
-import { commandsToAdd, textOfScore, stringCommands } from '@kvd/node/internal';
+/** `kvctl export`: the keys of a cluster or a backup as Redis commands, as lines of JSON, or as an RDB file. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { chunksOf, isCollectionType, NotInTarget, type RdbTarget, RdbWriter } from '@kvd/node/internal';
+import type { RdbLibrary } from '@kvd/node/rdb';
+import { shown } from '../../../byte-text.ts';
+import { CliError } from '../../../errors.ts';
 import { EXIT_CODES } from '../../../exit-codes.ts';
-import { jsonBytesAs, printable } from '../../../output.ts';
+import { printable } from '../../../output.ts';
 import type { Terminal } from '../../../terminal.ts';
-import type { ConnectionTarget } from '../../connection.ts';
 import { encodeCommand } from '../channel.ts';
 import { ALL_DATABASES, ClusterClient } from '../cluster-client.ts';
-import { readKey, type StoredKey, scanCluster } from '../reading/cluster-reader.ts';
 import { Job } from '../job.ts';
-import { batchesOf, type Element, idOf, type KeyName } from '../key-data.ts';
+import { batchesOf, idOf, type KeyData, type KeyName } from '../key-data.ts';
 import { listLibraries } from '../libraries.ts';
-import { VALUE_BYTES_MAX } from '../writing/large-strings.ts';
+import { readKey, type StoredKey, scanCluster } from '../reading/cluster-reader.ts';
 import { findMarker, incompleteKeyLine, isMarker } from '../writing/loading-marker.ts';
-import { jsonOfStream } from '../streams.ts';
+import { writeExport } from './output.ts';
+import { incompleteKeysOf, keysOf, type Snapshot, type SnapshotOptions, withSnapshot } from './snapshots.ts';
+import { encodeJson, respEncoder } from './text-formats.ts';
 
-export interface ExportOptions {
-  readonly target: ConnectionTarget;
-  readonly format: 'resp' | 'ndjson';
-  /** Undefined: all. */
-  readonly database: number | undefined;
-  readonly pattern: string | undefined;
+export interface ExportOptions extends SnapshotOptions {
+  readonly format: 'resp' | 'ndjson' | RdbTarget;
+  /** Undefined: standard output. */
+  readonly output: string | undefined;
   readonly json: boolean;
 }
 
 /** Keys whose first pages are read side by side. */
 const READ_AHEAD_KEYS = 64;
-/** The default of `max-value-bytes`. */
-const STRING_PART_BYTES = 8 * 1024 * 1024;
 
 export async function runExport(options: ExportOptions, terminal: Terminal): Promise<number> {
+  const run = new Export(options, terminal);
+  if (options.backup !== undefined || typeof options.format === 'object')
+    return withSnapshot(options, (snapshot) => run.fromSnapshot(snapshot));
   const client = await ClusterClient.open(options.target);
-  const job = new Job(terminal, 'the export is incomplete');
-  const databases = options.database === undefined ? ALL_DATABASES : [options.database];
-  const encode = options.format === 'resp' ? respEncoder() : encodeJson;
-  let exported = 0;
-  const partial = new Set<string>();
-  const notePartial = (name: KeyName): void => {
-    if (!options.json && !partial.has(idOf(name))) terminal.err(incompleteKeyLine(name));
-    partial.add(idOf(name));
-  };
-  const read = async (name: KeyName): Promise<StoredKey | undefined> => {
+  return run.fromScan(client).finally(() => client.close());
+}
+
+class Export {
+  readonly #options: ExportOptions;
+  readonly #terminal: Terminal;
+  /** Function libraries belong only to an export of everything. */
+  readonly #isWhole: boolean;
+  readonly #partial = new Set<string>();
+  #exported = 0;
+
+  constructor(options: ExportOptions, terminal: Terminal) {
+    this.#options = options;
+    this.#terminal = terminal;
+    this.#isWhole = options.database === undefined && (options.pattern ?? '*') === '*';
+  }
+
+  /** Reads the cluster with ordinary commands, which need no administrative rights. */
+  async fromScan(client: ClusterClient): Promise<number> {
+    const { database } = this.#options;
+    const databases = database === undefined ? ALL_DATABASES : [database];
+    const libraries = this.#isWhole ? await listLibraries(client) : [];
+    const total = this.#terminal.isWatched ? await client.keyCount(databases) : 0;
+    return this.#write(total, (job) => this.#asText(this.#counted(this.#scan(client, databases), job), libraries));
+  }
+
+  async fromSnapshot(snapshot: Snapshot): Promise<number> {
+    const { format } = this.#options;
+    const libraries = this.#isWhole ? snapshot.reader.libraries() : [];
+    for (const name of incompleteKeysOf(snapshot, this.#options)) this.#notePartial(name);
+    if (!snapshot.isComplete) this.#warn('members are absent, so keys may be missing');
+    const exitCode = await this.#write(snapshot.keys, (job) => {
+      const keys = this.#counted(keysOf(snapshot, this.#options), job);
+      return typeof format === 'object' ? asRdb(keys, libraries, format) : this.#asText(inPages(keys), libraries);
+    });
+    return snapshot.isComplete ? exitCode : EXIT_CODES.failed;
+  }
+
+  async #write(total: number, chunksOfJob: (job: Job) => AsyncIterable<Buffer>): Promise<number> {
+    const job = new Job(this.#terminal, 'the export is incomplete');
+    async function* untilInterrupted(): AsyncGenerator<Buffer> {
+      for await (const chunk of chunksOfJob(job)) {
+        job.advance(0);
+        yield chunk;
+      }
+    }
+    job.begin(total, 'keys exported');
+    const isWritten = await writeExport(untilInterrupted(), this.#options.output, this.#terminal).finally(() =>
+      job.end(),
+    );
+    return isWritten ? this.#report() : EXIT_CODES.failed;
+  }
+
+  async *#counted<Key>(keys: AsyncIterable<Key>, job: Job): AsyncGenerator<Key> {
+    for await (const key of keys) {
+      yield key;
+      this.#exported++;
+      job.advance(1);
+    }
+  }
+
+  async *#scan(client: ClusterClient, databases: readonly number[]): AsyncGenerator<StoredKey> {
+    for await (const page of scanCluster(client, databases, this.#options.pattern))
+      for (const names of batchesOf(page, READ_AHEAD_KEYS))
+        yield* (await Promise.all(names.map((name) => this.#read(client, name)))).filter(
+          (stored) => stored !== undefined,
+        );
+  }
+
+  async #read(client: ClusterClient, name: KeyName): Promise<StoredKey | undefined> {
     const stored = await readKey(client, name);
     if (stored !== undefined && isMarker(name.key)) {
       // The marked key may not exist yet.
-      for await (const page of stored.pages()) for (const { value } of page) notePartial({ ...name, key: value });
+      for await (const page of stored.pages()) for (const { value } of page) this.#notePartial({ ...name, key: value });
       return undefined;
     }
-    const isCollection = stored !== undefined && stored.type !== 'string';
-    if (isCollection && (await client.read(name.database, (channel) => findMarker(channel, name.key))))
-      notePartial(name);
+    if (
+      isCollectionType(stored?.type) &&
+      (await client.read(name.database, (channel) => findMarker(channel, name.key)))
+    )
+      this.#notePartial(name);
     return stored;
-  };
-  try {
-    if (options.database === undefined && (options.pattern ?? '*') === '*')
-      await exportLibraries(client, options, terminal);
-    job.begin(terminal.isWatched ? await client.keyCount(databases) : 0, 'keys exported');
-    for await (const page of scanCluster(client, databases, options.pattern)) {
-      for (const names of batchesOf(page, READ_AHEAD_KEYS)) {
-        for (const stored of await Promise.all(names.map(read))) {
-          for await (const bytes of stored === undefined ? [] : encode(stored)) {
-            terminal.outRaw?.(bytes);
-            await terminal.drained?.();
-            if (terminal.isGone) return EXIT_CODES.failed;
-            job.advance(0);
-          }
-          if (stored !== undefined) exported++;
-          job.advance(1);
-        }
-      }
-    }
-  } finally {
-    job.end();
-    client.close();
   }
-  const incomplete = partial.size;
-  const isUnmatched = exported === 0 && options.pattern !== undefined && options.pattern !== '*';
-  if (isUnmatched && !options.json)
-    terminal.err(printable(`no key matches '${options.pattern}'; a prefix needs * at its end`));
-  terminal.err(
-    options.json ? JSON.stringify({ exported, ...(incomplete > 0 && { incomplete }) }) : `exported ${exported} keys`,
+
+  /** `libraries` may say why the cluster does not list them. */
+  async *#asText(keys: AsyncIterable<StoredKey>, libraries: readonly RdbLibrary[] | string): AsyncGenerator<Buffer> {
+    const isResp = this.#options.format === 'resp';
+    if (typeof libraries === 'string') this.#warn(`function libraries are left out: ${libraries}`);
+    else if (isResp) for (const { code } of libraries) yield encodeCommand(['FUNCTION', 'LOAD', 'REPLACE', code]);
+    else if (libraries.length > 0) this.#warn('function libraries are left out: only --format resp and rdb have them');
+    const encode = isResp ? respEncoder() : encodeJson;
+    for await (const key of keys) yield* encode(key);
+  }
+
+  #notePartial(name: KeyName): void {
+    if (!this.#options.json && !this.#partial.has(idOf(name))) this.#terminal.err(incompleteKeyLine(name));
+    this.#partial.add(idOf(name));
+  }
+
+  #warn(warning: string): void {
+    this.#terminal.err(this.#options.json ? JSON.stringify({ warning }) : printable(`warning: ${warning}`));
+  }
+
+  #report(): number {
+    const [{ pattern = '*', json }, exported, incomplete] = [this.#options, this.#exported, this.#partial.size];
+    const isUnmatched = exported === 0 && pattern !== '*';
+    if (isUnmatched && !json) this.#terminal.err(printable(`no key matches '${pattern}'; a prefix needs * at its end`));
+    this.#terminal.err(
+      json ? JSON.stringify({ exported, ...(incomplete > 0 && { incomplete }) }) : `exported ${exported} keys`,
+    );
+    return incomplete === 0 && !isUnmatched ? EXIT_CODES.ok : EXIT_CODES.failed;
+  }
+}
+
+async function* inPages(keys: AsyncIterable<KeyData>): AsyncGenerator<StoredKey> {
+  for await (const data of keys)
+    yield {
+      ...data,
+      async *pages() {
+        yield* chunksOf(data.elements());
+      },
+    };
+}
+
+async function* asRdb(
+  keys: AsyncIterable<KeyData>,
+  libraries: readonly RdbLibrary[],
+  target: RdbTarget,
+): AsyncGenerator<Buffer> {
+  const writer = new RdbWriter(
+    target,
+    libraries.map(({ code }) => code),
   );
-  return incomplete === 0 && !isUnmatched ? EXIT_CODES.ok : EXIT_CODES.failed;
-}
-
-async function exportLibraries(
-  client: ClusterClient,
-  { format, json }: ExportOptions,
-  terminal: Terminal,
-): Promise<void> {
-  const libraries = await listLibraries(client);
-  const warn = (why: string): void => {
-    const warning = `function libraries are left out: ${why}`;
-    terminal.err(json ? JSON.stringify({ warning }) : printable(`warning: ${warning}`));
-  };
-  if (typeof libraries === 'string') warn(libraries);
-  else if (format === 'ndjson' && libraries.length > 0) warn('only --format resp has them');
-  else for (const { code } of libraries) terminal.outRaw?.(encodeCommand(['FUNCTION', 'LOAD', 'REPLACE', code]));
-}
-
-/** The commands replace each key, so loading them twice does no harm. */
-function respEncoder(): (stored: StoredKey) => AsyncGenerator<Buffer> {
-  let selected = 0;
-  return async function* ({ database, key, type, expiresAtMs, pages }) {
-    if (database !== selected) yield encodeCommand(['SELECT', String(database)]);
-    selected = database;
-    if (type !== 'string') yield encodeCommand(['DEL', key]);
-    for await (const page of pages()) {
-      const { value } = page[0] as Element;
-      if (type !== 'string' || value.length <= STRING_PART_BYTES)
-        yield Buffer.concat(commandsToAdd(key, type, page).map(encodeCommand));
-      else
-        for (const command of [['DEL', key], ...stringCommands(key, value, STRING_PART_BYTES)])
-          yield encodeCommand(command);
+  for await (const data of keys) {
+    try {
+      for (const chunk of writer.add(data)) {
+        yield chunk;
+        // Ctrl-C needs a turn, and writes to standard output may be synchronous.
+        await nextTurn();
+      }
+    } catch (cause) {
+      if (!(cause instanceof NotInTarget)) throw cause;
+      throw new CliError(
+        'CLI_NOT_AVAILABLE',
+        `the export has stopped: key ${shown(data.key)} of database ${data.database} ${cause.message}`,
+        { cause },
+      );
     }
-    if (expiresAtMs !== undefined) yield encodeCommand(['PEXPIREAT', key, String(expiresAtMs)]);
-  };
-}
-
-/** A large collection takes consecutive lines, so that no reader needs it in memory. */
-async function* encodeJson({ database, key, type, expiresAtMs, pages }: StoredKey): AsyncGenerator<Buffer> {
-  let isContinued = false;
-  for await (const page of type === 'string' ? withinLines(pages()) : pages()) {
-    const head = { database, ...jsonBytesAs('key', key), type, expiresAtMs, ...(isContinued && { continued: true }) };
-    const elements = page.map((element) => jsonOfElement(type, element));
-    yield Buffer.from(`${JSON.stringify({ ...head, ...(type === 'string' ? elements[0] : { elements }) })}\n`);
-    isContinued = true;
   }
-}
-
-/** Cuts a string that no JSON text could hold. */
-async function* withinLines(pages: AsyncIterable<readonly Element[]>): AsyncGenerator<readonly Element[]> {
-  for await (const page of pages) {
-    const { name, value } = page[0] as Element;
-    if (value.length <= VALUE_BYTES_MAX) yield page;
-    else
-      for (let at = 0; at < value.length; at += STRING_PART_BYTES)
-        yield [{ name, value: value.subarray(at, at + STRING_PART_BYTES) }];
-  }
-}
-
-function jsonOfElement(type: StoredKey['type'], { name, value, score = 0, expiresAtMs }: Element): object {
-  if (type === 'hash') return { ...jsonBytesAs('field', name), ...jsonBytesAs('value', value), expiresAtMs };
-  if (type === 'stream') return jsonOfStream({ name, value });
-  if (type === 'set') return jsonBytesAs('member', name);
-  if (type === 'zset')
-    return { ...jsonBytesAs('member', name), score: Number.isFinite(score) ? score : textOfScore(score) };
-  return jsonBytesAs('value', value);
+  yield writer.finish();
 }

@@ -1,5 +1,5 @@
 /** Reads the keys of a kvd cluster, a large collection page by page. Each request is retried on its own. */
-import { isStagedKey } from '@kvd/node/internal';
+import { typeOfName, isStagedKey } from '@kvd/node/internal';
 import { CliError } from '../../../errors.ts';
 import type { ClusterClient } from '../cluster-client.ts';
 import type { Element, KeyData, KeyName } from '../key-data.ts';
@@ -41,11 +41,9 @@ export async function* scanCluster(
 export async function readKey(client: ClusterClient, { database, key }: KeyName): Promise<StoredKey | undefined> {
   const ask: Ask = (command) => client.command(database, command);
   for (;;) {
-    const [type, atMs] = (await Promise.all([ask(['TYPE', key]), ask(['PEXPIRETIME', key])])) as [
-      KeyData['type'] | 'none',
-      number,
-    ];
-    if (type === 'none') return undefined;
+    const [name, atMs] = (await Promise.all([ask(['TYPE', key]), ask(['PEXPIRETIME', key])])) as [string, number];
+    if (name === 'none') return undefined;
+    const type = typeOfName(name) as KeyData['type'];
     const expiresAtMs = atMs < 0 ? undefined : atMs;
     try {
       const pages = await openPages(client, { database, key }, type);

@@ -7,6 +7,7 @@ export type Ask = (command: Command) => Promise<unknown>;
 /** The command that reads a whole value. */
 export const READS: Readonly<Record<KeyData['type'], (key: Buffer) => Command>> = {
   string: (key) => ['GET', key],
+  json: (key) => ['JSON.GET', key],
   list: (key) => ['LRANGE', key, '0', '-1'],
   set: (key) => ['SMEMBERS', key],
   zset: (key) => ['ZRANGE', key, '0', '-1', 'WITHSCORES'],
@@ -18,7 +19,7 @@ const NOTHING = Buffer.alloc(0);
 
 /** `items`: values; members; or fields or members that alternate with their values or scores. */
 export function elementsOf(type: Exclude<KeyData['type'], 'stream'>, items: readonly Buffer[]): readonly Element[] {
-  if (type === 'string' || type === 'list') return items.map((value) => ({ name: NOTHING, value }));
+  if (type === 'string' || type === 'json' || type === 'list') return items.map((value) => ({ name: NOTHING, value }));
   if (type === 'set') return items.map((name) => ({ name, value: NOTHING }));
   return Array.from({ length: items.length / 2 }, (_, i) => {
     const [name, value] = [items[2 * i], items[2 * i + 1]] as [Buffer, Buffer];

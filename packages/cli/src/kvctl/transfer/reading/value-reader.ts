@@ -37,7 +37,7 @@ export async function openValue(
 }
 
 async function itemsIfShort(ask: Ask, key: Buffer, type: PlainType): Promise<readonly Buffer[] | undefined> {
-  if (type === 'string') return [(await ask(['GET', key])) ?? []].flat() as Buffer[];
+  if (type === 'string' || type === 'json') return [(await ask(READS[type](key))) ?? []].flat() as Buffer[];
   if (type !== 'list') {
     const [cursor, items] = (await ask([SCANS[type], key, '0', 'COUNT', `${SHORT_ITEMS}`])) as [Buffer, Buffer[]];
     return String(cursor) === '0' ? items : undefined;

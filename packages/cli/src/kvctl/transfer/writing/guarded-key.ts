@@ -8,7 +8,15 @@ import type { ClusterClient } from '../cluster-client.ts';
 import type { KeyData } from '../key-data.ts';
 import { unlessForbidden } from './loading-marker.ts';
 
-const SIZE_COMMANDS = { string: 'STRLEN', hash: 'HLEN', set: 'SCARD', zset: 'ZCARD', list: 'LLEN', stream: 'XLEN' };
+const SIZE_COMMANDS = {
+  string: 'STRLEN',
+  hash: 'HLEN',
+  set: 'SCARD',
+  zset: 'ZCARD',
+  list: 'LLEN',
+  stream: 'XLEN',
+  json: 'EXISTS',
+};
 
 /** Commands that add to a key in one transaction. */
 export interface Batch {

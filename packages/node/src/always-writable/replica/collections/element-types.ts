@@ -4,6 +4,7 @@
  *
  * A set of types is a bit mask, with the bit `1 << code` for each type code.
  */
+import { isCollectionType } from '@kvd/redis';
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import {
@@ -19,7 +20,7 @@ import {
 import { outlineAt } from '../records/stored-outlines.ts';
 import { decodeOutline } from '@kvd/replication/internal';
 
-const CODES: readonly number[] = KEY_TYPES.flatMap((type, code) => (type === 'string' ? [] : [code]));
+const CODES: readonly number[] = KEY_TYPES.flatMap((type, code) => (isCollectionType(type) ? [code] : []));
 
 export const ALL_TYPES: number = maskOf(CODES);
 

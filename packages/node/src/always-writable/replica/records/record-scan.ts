@@ -31,7 +31,7 @@ import {
 import { decodeOutline } from '@kvd/replication/internal';
 import type { Scheduler } from '../../../resources/scheduler.ts';
 import { PLACE_BYTES } from './known-address.ts';
-import { Glob } from '@kvd/redis';
+import { isCollectionType, Glob } from '@kvd/redis';
 import { outlineAt } from './stored-outlines.ts';
 
 export type ScanRange = Pick<
@@ -145,7 +145,7 @@ function scanSlots(
     }
     const value = outlineAt(cursor);
     const record = scanned({ address, hash: recordHash(seed, address, value) }, decodeOutline(value), nowMs);
-    const isGone = record.type !== RECORD_TYPE_STRING && isEmptied?.(address, record.type) === true;
+    const isGone = isCollectionType(KEY_TYPES[record.type]) && isEmptied?.(address, record.type) === true;
     records.push(isGone ? { ...record, live: false } : record);
     page.bytes += key.length + value.length;
   }

@@ -1,9 +1,9 @@
 /** What a key holds, read as a whole and written as a whole: all of it is in memory. */
 import { Buffer } from 'node:buffer';
 import { deadlineMsOf, type KeyType } from '@kvd/replication';
-import { atOnce, type Element, NOTHING, refusalOfSize, type Rest, TooMuch } from '@kvd/redis';
+import { isCollectionType, atOnce, type Element, NOTHING, refusalOfSize, type Rest, TooMuch } from '@kvd/redis';
 import type { StoredElement } from '../transactions/touched-order.ts';
-import { putWith } from './key-writer.ts';
+import { putDocument, putWith } from './key-writer.ts';
 import { StoredCollection } from '../transactions/collection.ts';
 import type { Transaction } from '../transactions/transaction.ts';
 import { asBuffer } from '@kvd/replication/internal';
@@ -16,7 +16,7 @@ export type CopiedElement = Element<Buffer> & { readonly deadlineMs: number | un
 /** All that a key holds, without its deadline. */
 export interface Content {
   readonly type: KeyType;
-  /** A string has one element, without a name. */
+  /** A string or JSON document has one element, without a name. */
   readonly elements: Iterable<CopiedElement>;
 }
 
@@ -35,7 +35,7 @@ export function mayCopy(transaction: Transaction, name: Uint8Array, value: Uint8
 export function contentOf(transaction: Transaction, key: Buffer): Content | undefined {
   const type = transaction.typeOf(key);
   if (type === undefined) return undefined;
-  if (type === 'string') {
+  if (!isCollectionType(type)) {
     const value = Buffer.from(transaction.winnerOf(key)?.bytes ?? NOTHING);
     mayCopy(transaction, NOTHING, value);
     return { type, elements: [{ name: NOTHING, value, deadlineMs: undefined }] };
@@ -58,9 +58,13 @@ export function copyOf(element: StoredElement): CopiedElement {
 
 /** Replaces whatever the key held. An array of elements may be written in steps, as the command's last work. */
 export function writeContent(transaction: Transaction, key: Uint8Array, content: Content, deadlineMs?: number): void {
-  if (content.type === 'string') {
+  if (!isCollectionType(content.type)) {
     const [first] = content.elements;
-    transaction.change(key, putWith(first?.value ?? NOTHING, { deadline: deadlineMs }));
+    const value = first?.value ?? NOTHING;
+    transaction.change(
+      key,
+      content.type === 'json' ? putDocument(value, deadlineMs) : putWith(value, { deadline: deadlineMs }),
+    );
     return;
   }
   transaction.delete(key);

@@ -1,4 +1,5 @@
 /** Turns the writes of commands into operations on records. */
+import type { DocumentPut } from '@kvd/replication/internal';
 import type { PutOperation, SingleOperation } from '@kvd/replication';
 import type { KeyWriter, SetOptions } from '@kvd/redis';
 import { blindPut } from '../transactions/touched-record.ts';
@@ -23,4 +24,8 @@ export const AS_OPERATION: KeyWriter<SingleOperation> = keyWriter((_, operation)
 export function putWith(value: Buffer, { condition, deadline, returnsOld }: SetOptions): PutOperation {
   const put = returnsOld ? ({ type: 'put', value, supersedes: 'held' } as const) : blindPut(value);
   return { ...put, ...(condition && { condition }), ...(deadline !== undefined && { deadline }) };
+}
+
+export function putDocument(value: Buffer, deadline: SetOptions['deadline']): DocumentPut {
+  return { ...blindPut(value), isDocument: true, ...(deadline !== undefined && { deadline }) };
 }

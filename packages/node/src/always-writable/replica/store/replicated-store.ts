@@ -7,10 +7,10 @@ import { restoreContent, storedElements } from './restored-values.ts';
 import { StoredStream } from './streams/group.ts';
 import type { StoredCollection } from '../transactions/collection.ts';
 import { Transaction } from '../transactions/transaction.ts';
-import { keyWriter } from './key-writer.ts';
+import { keyWriter, putDocument } from './key-writer.ts';
 import { StoredList } from './list.ts';
 import { StoredHash, StoredSortedSet } from './members.ts';
-import { isOmitted, lengthOfValue } from '@kvd/replication/internal';
+import { asBuffer, isString, isOmitted, lengthOfValue } from '@kvd/replication/internal';
 
 const CLASSES = { hash: StoredHash, set: StoredHash, zset: StoredSortedSet, list: StoredList, stream: StoredStream };
 
@@ -34,27 +34,39 @@ export class ReplicatedStore extends Transaction implements Store {
 
   lengthOf(key: Buffer): number {
     const value = this.liveValueOf(key);
-    if (value?.collection === 'mark') throw new Refused(WRONG_TYPE);
+    if (value !== undefined && !isString(value)) throw new Refused(WRONG_TYPE);
     return lengthOfValue(value);
   }
 
   stringOf(key: Uint8Array): Uint8Array | undefined {
     const value = this.liveValueOf(key);
-    if (value?.collection === 'mark') throw new Refused(WRONG_TYPE);
+    if (value !== undefined && !isString(value)) throw new Refused(WRONG_TYPE);
     this.budget.borrow(lengthOfValue(value));
     return (value && isOmitted(value) ? this.winnerOf(key) : value)?.bytes;
   }
 
   peek(key: Buffer): Uint8Array | null | undefined {
     const value = this.winnerOf(key);
-    return value?.collection === 'mark' ? null : value?.bytes;
+    return value !== undefined && !isString(value) ? null : value?.bytes;
+  }
+
+  documentOf(key: Buffer): Buffer | undefined {
+    const value = this.liveValueOf(key);
+    if (value === undefined) return undefined;
+    if (!value.isDocument) throw new Refused(WRONG_TYPE);
+    return asBuffer((isOmitted(value) ? (this.winnerOf(key) ?? value) : value).bytes);
+  }
+
+  setDocument(key: Buffer, text: Buffer): void {
+    // The key may be an empty collection, whose deadline must go with it.
+    this.change(key, putDocument(text, this.typeOf(key) === 'json' ? 'keep' : undefined));
   }
 
   /** The values of all concurrent writes. */
   *stringsToMerge(key: Buffer): Generator<Uint8Array> {
-    for (const { bytes, collection } of siblings(this.recordOf(key) as DottedRecord, this.nowMs)) {
-      if (collection === 'mark') throw new Refused(WRONG_TYPE);
-      yield bytes;
+    for (const value of siblings(this.recordOf(key) as DottedRecord, this.nowMs)) {
+      if (!isString(value)) throw new Refused(WRONG_TYPE);
+      yield value.bytes;
     }
   }
 

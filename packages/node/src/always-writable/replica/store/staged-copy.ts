@@ -3,7 +3,7 @@
  * third key, so that any node can resume the copy (docs/reference/formats.md "Staged keys").
  */
 import { Buffer } from 'node:buffer';
-import { after, NO_SUCH_KEY, NOTHING, Refused } from '@kvd/redis';
+import { isCollectionType, after, NO_SUCH_KEY, NOTHING, Refused } from '@kvd/redis';
 import { deadlineMsOf } from '@kvd/replication';
 import { asBuffer } from '@kvd/replication/internal';
 import { removedIn } from '../collections/visibility.ts';
@@ -37,7 +37,7 @@ export function beginCopy(transaction: Transaction, keys: CopyKeys): void {
 export function copyPage(transaction: Transaction, keys: CopyKeys, from: Buffer): Uint8Array | undefined {
   const { staged, target } = keys;
   const type = transaction.typeOf(staged);
-  if (type === undefined || type === 'string') throw new Refused(NO_SUCH_KEY);
+  if (!isCollectionType(type)) throw new Refused(NO_SUCH_KEY);
   const elements: CopiedElement[] = [];
   let next: Uint8Array | undefined;
   let bytes = 0;

@@ -14,7 +14,7 @@ import {
   VersionVector,
 } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
-import { Refused, WRONG_TYPE } from '@kvd/redis';
+import { isCollectionType, Refused, WRONG_TYPE } from '@kvd/redis';
 import { onlySlotOf } from '../../../keyspaces/database-layout.ts';
 import type { Extent } from '../records/record-store.ts';
 import { hasHeader } from '../collections/visibility.ts';
@@ -66,8 +66,7 @@ export class Transaction extends TransactionScope {
     const type = this.typeOf(key);
     // Elements may be missing here, unless the collection was just compared with the other owners.
     const isPartial = this.request.scope.collections === 'partial';
-    const isEmpty =
-      type !== undefined && type !== 'string' && isPartial && this.open(key, type, StoredCollection).size === 0;
+    const isEmpty = isCollectionType(type) && isPartial && this.open(key, type, StoredCollection).size === 0;
     return type === undefined || isEmpty ? undefined : this.records.withoutDraft(this.#touch(key)).value;
   }
 
@@ -104,7 +103,7 @@ export class Transaction extends TransactionScope {
 
   #isEmpty(key: TouchedKey): boolean {
     const { type } = key;
-    return type !== undefined && type !== 'string' && new StoredCollection(this, key, type, true).size === 0;
+    return isCollectionType(type) && new StoredCollection(this, key, type, true).size === 0;
   }
 
   /** Runs the operation on the key's own record. Throws Refused. */

@@ -44,7 +44,7 @@ import {
   withoutFormerActors,
   withoutRemoved,
 } from '@kvd/replication';
-import { Refused, TooMuch } from '@kvd/redis';
+import { isCollectionType, Refused, TooMuch } from '@kvd/redis';
 import { textOf } from '../collections/order-cache.ts';
 import { hasHeader, isOfCounter, removedIn } from '../collections/visibility.ts';
 import type { LongWriteSizes } from '../long-writes/step-sizes.ts';
@@ -473,7 +473,7 @@ export class WorkingSet {
 
   #addKey(changes: Changed[], key: TouchedKey): void {
     const { own, mustReplicate, type } = this.withoutDraft(key);
-    if (key.hasUnnamedElements && type !== undefined && type !== 'string') this.writeHeader(key, type, true);
+    if (key.hasUnnamedElements && isCollectionType(type)) this.writeHeader(key, type, true);
     if (own.record === own.before && !mustReplicate) return;
     add(changes, own, this.#toSend(own), mustReplicate);
   }

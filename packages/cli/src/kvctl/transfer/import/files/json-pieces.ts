@@ -2,12 +2,23 @@
 import { constants, isUtf8 } from 'node:buffer';
 import { elementOfItem, type StreamItem, UNKNOWN_COUNT, type ValueType } from '@kvd/node/rdb';
 import type { Element } from '../../key-data.ts';
-import { countOf, EMPTY, type ExportCursor, invalid, naturalOf, type Piece, scoreOf, streamIdOf } from './pieces.ts';
+import {
+  documentElement,
+  countOf,
+  EMPTY,
+  type ExportCursor,
+  invalid,
+  naturalOf,
+  type Piece,
+  scoreOf,
+  streamIdOf,
+} from './pieces.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
 const ELEMENTS: Readonly<Record<ValueType, (json: Json) => Element>> = {
   string: (json) => ({ name: EMPTY, value: bytesIn(json, 'value') }),
+  json: (json) => documentElement(bytesIn(json, 'value')),
   list: (json) => ({ name: EMPTY, value: bytesIn(json, 'value') }),
   set: (json) => ({ name: bytesIn(json, 'member'), value: EMPTY }),
   zset: (json) => ({ name: bytesIn(json, 'member'), value: EMPTY, score: scoreOf(json['score']) }),
@@ -27,7 +38,7 @@ export function readJsonPiece(cursor: ExportCursor): Piece | undefined {
     key: bytesIn(json, 'key'),
     isFirst: json['continued'] !== true,
     type,
-    elements: (type === 'string' ? [json] : listIn(json, 'elements')).map(ELEMENTS[type]),
+    elements: (type === 'string' || type === 'json' ? [json] : listIn(json, 'elements')).map(ELEMENTS[type]),
     ...expiryIn(json),
   };
 }

@@ -1,4 +1,5 @@
 /** What the readers of both export formats share. They throw SyntaxError for anything that no export contains. */
+import { canonicalJson } from '@kvd/node/internal';
 import { type ByteSource, type RdbLibrary, type StreamId, streamId, type ValueType } from '@kvd/node/rdb';
 import type { Element, KeyName } from '../../key-data.ts';
 
@@ -90,4 +91,12 @@ export function streamIdOf(value: unknown): StreamId {
   const [ms, sequence] = (/^(\d{1,20})-(\d{1,20})$/.exec(String(value)) ?? []).slice(1).map(BigInt);
   const isValid = ms !== undefined && sequence !== undefined && (ms | sequence) < 2n ** 64n;
   return isValid ? streamId(ms, sequence) : invalid('a stream ID');
+}
+
+export function documentElement(text: Buffer): Element {
+  try {
+    return { name: EMPTY, value: canonicalJson(text) };
+  } catch {
+    return invalid('a JSON document');
+  }
 }

@@ -3,7 +3,17 @@ import { libraryOfCode } from '@kvd/node/internal';
 import { elementOfItem, type RdbLibrary, type StreamItem } from '@kvd/node/rdb';
 import { shown } from '../../../../byte-text.ts';
 import { type Element, STRING_BYTES_MAX } from '../../key-data.ts';
-import { countOf, EMPTY, type ExportCursor, invalid, naturalOf, type Piece, scoreOf, streamIdOf } from './pieces.ts';
+import {
+  documentElement,
+  countOf,
+  EMPTY,
+  type ExportCursor,
+  invalid,
+  naturalOf,
+  type Piece,
+  scoreOf,
+  streamIdOf,
+} from './pieces.ts';
 
 /** A command without its name. */
 type Arguments = readonly [Buffer, ...Buffer[]];
@@ -17,6 +27,7 @@ const ARITIES: ReadonlyMap<string, readonly [number, number]> = new Map([
   ['DEL', [1, 1]],
   ['PEXPIREAT', [2, 2]],
   ['SET', [2, 2]],
+  ['JSON.SET', [3, 3]],
   ['SETRANGE', [3, 3]],
   ['RPUSH', [2, Infinity]],
   ['SADD', [2, Infinity]],
@@ -52,6 +63,10 @@ function contentsOf(cursor: ExportCursor, name: string, args: Arguments): Conten
       return { isFirst: true, type: 'string', elements: rest.map(unnamed) };
     case 'SETRANGE':
       return { type: 'string', offset: naturalOf(rest[0], 'an offset'), elements: rest.slice(1).map(unnamed) };
+    case 'JSON.SET':
+      return String(rest[0]) === '$'
+        ? { isFirst: true, type: 'json', elements: [documentElement(rest[1] as Buffer)] }
+        : foreign(name);
     case 'RPUSH':
       return { type: 'list', elements: rest.map(unnamed) };
     case 'SADD':

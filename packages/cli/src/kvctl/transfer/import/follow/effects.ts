@@ -22,7 +22,7 @@ const IGNORED = names('ping select multi exec replconf publish spublish script f
 const REPLAYED = names(
   'hset hmset hdel hincrby hpexpireat hpersist sadd srem pexpireat persist ' +
     'zadd zincrby zrem zpopmin zpopmax zremrangebyrank zremrangebyscore zremrangebylex ' +
-    'lpush rpush lpushx rpushx lpop rpop lset linsert lrem ltrim xadd xtrim xdel xack xsetid',
+    'lpush rpush lpushx rpushx lpop rpop lset linsert lrem ltrim xadd xtrim xdel xdelex xack xackdel xsetid',
 );
 
 const REPLAYED_OF_XGROUP = names('setid createconsumer delconsumer');

@@ -2,6 +2,7 @@
  * Reads one key of a running Redis atomically. DUMP is the cheapest way. Ordinary commands serve for an encoding that kvd
  * does not know, and for a server that refuses DUMP.
  */
+import { canonicalJson, typeOfName } from '@kvd/node/internal';
 import { NodeError, type RdbValue, readDumpPayload, StringTooLarge, type ValueType } from '@kvd/node/rdb';
 import { ErrorReply } from '../../../wire.ts';
 import type { Command } from '../../channel.ts';
@@ -23,7 +24,7 @@ const NO_SUCH_KEY = -2;
 
 /** For a reply of TYPE: what kvd cannot store, in words. Undefined for the types that it has. */
 export function foreignType(type: string): string | undefined {
-  if (type === 'none' || Object.hasOwn(READS, type)) return undefined;
+  if (type === 'none' || Object.hasOwn(READS, typeOfName(type))) return undefined;
   return type === 'array' ? 'an array' : `a value of the module ${type}`;
 }
 
@@ -57,18 +58,20 @@ export class SourceKeyReader {
     if (foreign !== undefined) return { ...name, found: unsupported(name, foreign) };
     if (type === 'none') return { ...name, found: undefined };
     try {
-      if (this.#allowsDump) return await this.#readWith(name, ['DUMP', key], withOffset, decodePayload);
+      // Each server has its own encodings for JSON, and all give the same text.
+      if (this.#allowsDump && typeOfName(type) !== 'json')
+        return await this.#readWith(name, ['DUMP', key], withOffset, decodePayload);
     } catch (error) {
       if (isReply(error, /^(?:NOPERM|ERR unknown command).*dump/i)) this.#allowsDump = false;
       else if (!(error instanceof NodeError)) throw error;
     }
-    const known = type as ValueType;
+    const known = typeOfName(type) as ValueType;
     try {
       return await this.#readWith(name, READS[known](key), withOffset, (reply) =>
         this.#decodeReply(name, known, reply),
       );
     } catch (error) {
-      if (!isReply(error, /^(?:WRONGTYPE|ERR no such key)/)) throw error;
+      if (!isReply(error, /^(?:WRONGTYPE|ERR no such key|Existing key has wrong)/)) throw error;
       return this.read(name, await this.typeOf(name), withOffset);
     }
   }
@@ -93,6 +96,7 @@ export class SourceKeyReader {
   }
 
   async #decodeReply(name: KeyName, type: ValueType, reply: unknown): Promise<RdbValue> {
+    if (type === 'json') return documentOf(reply as Buffer);
     let elements = type === 'stream' ? elementsOfFullInfo(reply) : elementsOf(type, [reply].flat() as Buffer[]);
     const ask: Ask = async (command) => (await this.#servers.transaction(name, [command])).replies[0];
     try {
@@ -114,6 +118,16 @@ function decodePayload(payload: unknown): RdbValue {
     if (!(error instanceof StringTooLarge)) throw error;
   }
   return value;
+}
+
+/** Servers differ in how they write numbers and escapes. */
+function documentOf(text: Buffer): RdbValue {
+  try {
+    const elements = elementsOf('json', [canonicalJson(text)]);
+    return { type: 'json', elements: () => elements };
+  } catch (error) {
+    return { type: 'unsupported', what: `this JSON document: ${(error as Error).message}` };
+  }
 }
 
 function isReply(error: unknown, pattern: RegExp): boolean {

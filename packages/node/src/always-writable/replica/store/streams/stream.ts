@@ -119,11 +119,11 @@ export class StoredEntries extends StoredCollection implements StreamEntries {
     this.#writers?.set(actor, writer);
   }
 
-  delete(ids: readonly StreamId[]): number {
+  delete(ids: readonly StreamId[], isTrim = false): number {
     const found = ids.flatMap((id) => [...this.#entryNames({ first: id, last: id })]);
     const deleted = found.filter(({ name }) => this.remove(name));
     const maxDeletedId = deleted.reduce((most, { id }) => greater(most, id), 0n);
-    if (maxDeletedId > this.counters.maxDeletedId) this.setCounters({ ...this.counters, maxDeletedId });
+    if (!isTrim && maxDeletedId > this.counters.maxDeletedId) this.setCounters({ ...this.counters, maxDeletedId });
     return deleted.length;
   }
 

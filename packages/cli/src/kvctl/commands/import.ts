@@ -1,11 +1,11 @@
-/** `kvctl import` and `kvctl export`: their flags. The work is in transfer/, which is loaded only when it is needed. */
+/** `kvctl import`: its flags. The work is in transfer/, which is loaded only when it is needed. */
 import { localPath } from '../../input-files.ts';
 import { type Flags, Option, typedFlags, withChoices } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
 import type { ConnectionTarget } from '../connection.ts';
 import { describeDatabaseFlag, type KvctlBuilder, targetOf } from '../context.ts';
 import { SHARDS_HELP, shardsFlag } from '../shards.ts';
-import { type Environment, namedDatabase } from '../target.ts';
+import type { Environment } from '../target.ts';
 import { layoutOf } from './database.ts';
 
 const REDIS_PORT = 6379;
@@ -94,29 +94,6 @@ function sourceOf(
   }
   if (source.database) throw badUsage(`${ALL_DATABASES}; leave the database out of --from`);
   return { ...source, password: source.password ?? environment['REDISCLI_AUTH'] };
-}
-
-export function addExport({ add, terminal, environment }: KvctlBuilder): void {
-  const command = add('export [pattern]', 'print the keys of all databases, or of --database, with their values', [
-    'kvctl export | redis-cli -h 10.0.0.5 --pipe',
-    'kvctl export > keys.resp',
-    "kvctl export 'user:*' --format ndjson | jq .key",
-  ]).addOption(
-    withChoices(
-      new Option('--format <format>', 'Redis commands, or lines of JSON (default: resp; ndjson with --json)'),
-      ['resp', 'ndjson'],
-    ),
-  );
-  describeDatabaseFlag(command, 'export only this database (KVCTL_DATABASE, or the URL; default: all databases)');
-  command.action(async (pattern: string | undefined) => {
-    const flags = typedFlags(command);
-    const target = targetOf(flags, environment);
-    const json = flags['json'] === true;
-    const format = (flags['format'] ?? (json ? 'ndjson' : 'resp')) === 'resp' ? 'resp' : 'ndjson';
-    const database = namedDatabase(flags, environment);
-    const { runExport } = await import('../transfer/export/export.ts');
-    terminal.exitCode = await runExport({ target, format, database, pattern, json }, terminal);
-  });
 }
 
 function badUsage(problem: string): CliError {

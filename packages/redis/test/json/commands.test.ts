@@ -1,0 +1,102 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { documentOf } from './documents.ts';
+
+test.each([
+  ['{"a":1}', 'SET $.b 2 NX', 'OK', '{"a":1,"b":2}'],
+  ['{"a":1}', 'SET $.b 2 XX', null],
+  ['{"a":1}', 'SET $ 2 NX', null],
+  ['{"a":1}', 'SET $.b.c 2', null],
+  ['{"a":1}', 'SET $..b 2', 'ERR wrong static path'],
+  ['[1]', 'SET $[1] 2', 'ERR array index out of range'],
+  ['{"a":1}', 'GET .a $.b', '{".a":[1],"$.b":[]}'],
+  ['{"a":[1,{}],"b":",:"}', 'GET INDENT > NEWLINE | SPACE _', '{|>"a":_[|>>1,|>>{}|>],|>"b":_",:"|}'],
+  ['{"a":1}', 'DEL $.a', 1, null],
+  ['[[1],{},2.5,0,"s"]', 'CLEAR $.*', 2, '[[],{},0,0,"s"]'],
+  ['[9007199254740992,1.0,"s"]', 'NUMINCRBY $.* 1', '[9007199254740993,2.0,null]', '[9007199254740993,2.0,"s"]'],
+  ['[1,9223372036854775807]', 'NUMINCRBY $.* 1', 'ERR numeric overflow'],
+  ['18446744073709551614', 'NUMINCRBY . 1', '18446744073709551615', '18446744073709551615'],
+  ['3', 'NUMMULTBY . 0.5', '1.5', '1.5'],
+  ['1e308', 'NUMMULTBY . 2', 'ERR result is not a number'],
+  ['3', 'NUMPOWBY . 999999999999', 'ERR numeric overflow'],
+  ['[true,1]', 'TOGGLE $.*', [0, null], '[false,1]'],
+  ['"é"', 'STRAPPEND "\\n"', 3, '"é\\n"'],
+  ['[1,1.0,{"a":1,"b":2}]', 'ARRINDEX . 1.0', 1],
+  ['[1,1.0,{"a":1,"b":2}]', 'ARRINDEX $ {"b":2,"a":1} 1', [2]],
+  ['[1]', 'ARRINSERT $ 2 0', 'ERR index out of bounds'],
+  ['[[]]', 'ARRAPPEND $[0,0] 1 2', [2, 2], '[[1,2]]'],
+  ['[1,1.0,"",null,true,[],{}]', 'TYPE $.*', ['integer', 'number', 'string', 'null', 'boolean', 'array', 'object']],
+  ['{"a":[1,1.5,true]}', 'RESP', ['{', 'a', ['[', 1n, 1.5, 'true']]],
+])('on %s, %s', (text, command, reply, after = text) => {
+  const run = documentOf(text);
+  expect([run(...command.split(' ')), run('GET')]).toEqual([reply, after]);
+});
+
+test('RESP3 has other replies for types and numbers', () => {
+  const run = documentOf('[1,0.5,""]', { protocol: 3 });
+  expect([run('TYPE'), run('TYPE', '$'), run('NUMINCRBY', '$.*', 1), run('NUMINCRBY', '[2]', 1)]).toEqual([
+    ['array'],
+    [['array']],
+    [2n, 1.5, null],
+    [null],
+  ]);
+});
+
+const { value } = fc.letrec((tie) => ({
+  value: fc.oneof(
+    { maxDepth: 4 },
+    fc.constantFrom(1, null, '],"\\{'),
+    fc.array(tie('value'), { maxLength: 4 }),
+    fc.dictionary(fc.constantFrom('a', 'b', 'c'), tie('value'), { maxKeys: 3 }),
+  ),
+}));
+const isObject = (each) => typeof each === 'object' && each !== null && !Array.isArray(each);
+/** Applies the change to every value below the root, the deepest first. Undefined deletes the value. */
+const rewritten = (root, change) =>
+  JSON.stringify(
+    JSON.parse(JSON.stringify(root), (name, each) => {
+      const dense = Array.isArray(each) ? each.filter(() => true) : each;
+      return name === '' ? dense : change(dense, name);
+    }),
+  );
+const onArrays = (change) => (each) => (Array.isArray(each) ? change(each) : each);
+
+test.each([
+  ['DEL $..["a",0,1,3]', (each, name) => ('a013'.includes(name) ? undefined : each)],
+  ['SET $..["b",1] [] XX', (each, name) => ('b1'.includes(name) ? [] : each)],
+  ['ARRAPPEND $..* 7 8', onArrays((array) => [...array, 7, 8])],
+  ['ARRINSERT $..* 0 7', onArrays((array) => [7, ...array])],
+  ['ARRPOP $..* 1', onArrays((array) => array.toSpliced(Math.min(1, array.length - 1), 1))],
+  ['ARRTRIM $..* 1 2', onArrays((array) => array.slice(1, 3))],
+])('%s changes nested matches as it would in a tree', (command, change) => {
+  fc.assert(
+    fc.property(value, (root) => {
+      const run = documentOf(JSON.stringify({ root }));
+      run(...command.split(' '));
+      expect(run('GET')).toBe(rewritten({ root }, change));
+    }),
+    { numRuns: 300 },
+  );
+});
+
+function merged(target, patch) {
+  if (!isObject(patch)) return patch;
+  const base = isObject(target) ? target : {};
+  return {
+    ...base,
+    ...Object.fromEntries(Object.entries(patch).map(([name, each]) => [name, merged(base[name], each) ?? undefined])),
+  };
+}
+
+test('MERGE follows RFC 7396, and leaves valid text where its matches overlap', () => {
+  fc.assert(
+    fc.property(value, value, (target, patch) => {
+      const [run, overlapping] = [documentOf(JSON.stringify(target)), documentOf(JSON.stringify([target]))];
+      run('MERGE', '$', JSON.stringify(patch));
+      expect(run('GET')).toBe(JSON.stringify(merged(target, patch)));
+      expect(overlapping('MERGE', '$..*', JSON.stringify(patch))).toBe('OK');
+      expect(JSON.stringify(JSON.parse(overlapping('GET')))).toBe(overlapping('GET'));
+    }),
+    { numRuns: 1500 },
+  );
+});

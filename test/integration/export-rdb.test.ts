@@ -1,0 +1,132 @@
+/** `kvctl export --format rdb`: real servers load the files, and have the same keys. */
+import { execFileSync } from 'node:child_process';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { DevCluster, PATIENT } from './support/dev-cluster.ts';
+import {
+  connectTo,
+  contentsOf,
+  fillWithEveryEncoding,
+  range,
+  SERVER_PROGRAMS,
+  scratchDirectory,
+  startRedis,
+} from './support/migration.ts';
+import { redisServerVersion, referenceServer } from './support/redis-server.ts';
+
+const PROGRAMS = [...new Set([...SERVER_PROGRAMS.map(({ program }) => program), referenceServer().program])].filter(
+  (program) => redisServerVersion(program),
+);
+const SHARDED = 2;
+let cluster: DevCluster;
+let kvd: Awaited<ReturnType<typeof connectTo>>;
+let directory: string;
+let file: string;
+
+const say = async (text) => (await kvd.sendAll(text.split('; ').map((command) => command.split(' ')))).at(-1);
+const loaded = (program) => startRedis(['--dir', directory, '--sanitize-dump-payload', 'yes'], program);
+
+async function succeeds(...args) {
+  const { code, output } = await cluster.kvctl(1, ...args);
+  expect(code, output).toBe(0);
+}
+
+beforeAll(async () => {
+  cluster = await DevCluster.start(3, [...PATIENT, '--consistent-databases', `${SHARDED}`, '--shards', '16']);
+  kvd = await connectTo(cluster.port);
+});
+afterAll(async () => {
+  kvd.close();
+  await cluster.stop();
+});
+beforeEach(async () => {
+  await say('FLUSHALL; FUNCTION FLUSH; SELECT 0');
+  directory = scratchDirectory();
+  file = join(directory, 'dump.rdb');
+});
+
+test.each(PROGRAMS)('every type comes from %s and goes back', async (program) => {
+  const source = await startRedis([], program);
+  for (const database of [0, SHARDED]) {
+    await source.say(`SELECT ${database}`);
+    await source.channel.send(['RPUSH', 'long', ...range(6000).map(String)]);
+    await fillWithEveryEncoding(source);
+  }
+  await source.channel.send([
+    'FUNCTION',
+    'LOAD',
+    "#!lua name=l\nredis.register_function('f', function() return 7 end)",
+  ]);
+  await succeeds('import', '--from', source.url);
+  await succeeds(
+    'export',
+    '--target',
+    /^(\w+) server v=(\S+)/.exec(redisServerVersion(program)).slice(1).join('-'),
+    '-o',
+    file,
+  );
+  expect(String(execFileSync(program.replace(/server$/, 'check-rdb'), [file]))).toContain('RDB looks OK');
+  const target = await loaded(program);
+  expect(await contentsOf(target.port)).toEqual(await contentsOf(source.port));
+  expect(await target.say('FCALL f 0')).toBe(7);
+});
+
+test.each([
+  ['JSON.SET k $ {}', 'key k of database 0 is a JSON document; give --target redis-8.0'],
+  ['HSETEX k EX 999 FIELDS 1 f v', 'has fields with a deadline; give --target redis-7.4'],
+  [`XADD k * f ${'x'.repeat(16_378)}`, 'servers store differently'],
+])('value %# stops an export for any server, and the old file stays', async (command, error) => {
+  await say(command);
+  writeFileSync(file, 'old');
+  expect(await cluster.kvctl(1, 'export', '-o', file)).toMatchObject({
+    code: expect.toSatisfy(Boolean),
+    output: expect.stringContaining(error),
+  });
+  expect([readdirSync(directory), readFileSync(file, 'utf8')]).toEqual([['dump.rdb'], 'old']);
+});
+
+test('documents and winning siblings come back from each format, of a cluster and of a backup', async () => {
+  await say('SET s older; KVD.PUT s newer; SET hidden older; KVD.PUT hidden newer PX 1');
+  for (const database of [0, SHARDED])
+    await say(
+      `SELECT ${database}; JSON.SET a $ {"2":1.0,"1":18446744073709551615}; EXPIRE a 9999; JSON.SET b $ "${'é'.repeat(50_000)}"`,
+    );
+  const [contents, backup] = [await contentsOf(cluster.port), join(directory, 'backup')];
+  await succeeds('backup', backup);
+  for (const format of [
+    ['--target', 'redis-8'],
+    ['--format', 'resp'],
+    ['--format', 'ndjson'],
+  ])
+    for (const from of [[], ['--backup', backup]]) {
+      await succeeds('export', ...format, ...from, '-o', file);
+      await say('FLUSHALL');
+      await succeeds('import', file, '--verify');
+      expect(await contentsOf(cluster.port)).toEqual(contents);
+    }
+});
+
+test('the total of a bank is right while transfers go on', async () => {
+  const accounts = range(200).map((i) => `account:${i}`);
+  await say(`SET other 1; SELECT ${SHARDED}; MSET other 1 ${accounts.join(' 100 ')} 100`);
+  let isExporting = true;
+  const clients = range(8).map(async (client) => {
+    const channel = await connectTo(cluster.port + (client % 3));
+    await channel.send(['SELECT', `${SHARDED}`]);
+    for (let i = 25 * client; isExporting; i++)
+      await channel.transaction([
+        ['DECRBY', accounts[i % 200], `${i}`],
+        ['INCRBY', accounts[(7 * i + 1) % 200], `${i}`],
+      ]);
+    channel.close();
+  });
+  await succeeds('export', 'account:*', '-n', `${SHARDED}`, '-o', file).finally(() => (isExporting = false));
+  await Promise.all(clients);
+  const balances = Object.values(await contentsOf((await loaded()).port)).map(({ items }) => Number(items[0]));
+  expect([balances.length, balances.reduce((sum, each) => sum + each), new Set(balances).size > 1]).toEqual([
+    200,
+    20_000,
+    true,
+  ]);
+});
