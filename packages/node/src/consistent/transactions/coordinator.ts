@@ -19,6 +19,7 @@ import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { DISK_FULL } from '../context.ts';
 import type { Job } from '../leader/large-work.ts';
 import type { Task } from '../leader/sessions.ts';
+import { pacedBy } from '../pages/effects.ts';
 import { CHANGED, ONE_BY_ONE, type Result, type TransactionsRequest, bytesOfAll } from '../protocol.ts';
 import { Attempt } from './attempt.ts';
 import { AttemptTime } from './attempt-time.ts';
@@ -74,8 +75,11 @@ export class Coordinator {
     const [{ overlay }, { commands: handlers, locksWatched, runsInSteps }] = [this.#attempt, this.#home.context];
     const usesValues = (command: Command): boolean => !handlers.ignoresValues(command);
     const needsValues = !runsInSteps() || this.#request.transactions.some(({ commands }) => some(commands, usesValues));
-    const need = (key: Buffer): unknown =>
-      key.length <= KEY_BYTES_MAX && overlay.needKey(key, needsValues ? 'key' : 'head');
+    const onKey = pacedBy(this.#home.context.keepAlive);
+    const need = (key: Buffer): void => {
+      if (key.length <= KEY_BYTES_MAX) overlay.needKey(key, needsValues ? 'key' : 'head');
+      onKey();
+    };
     for (const { key } of this.#watched)
       if (locksWatched()) overlay.needWatched(key);
       else need(key);
@@ -221,6 +225,7 @@ export class Coordinator {
       if (hasWatchedChanged) return this.#giveUp(CHANGED);
       attempt.time.noteGrant(nowMs);
       attempt.overlay.add(shard, found);
+      this.#home.context.keepAlive();
       [answered, longestMs] = [answered + found.length, Math.max(longestMs, waitedMs)];
     }
     this.#trace.waitedMs += longestMs;

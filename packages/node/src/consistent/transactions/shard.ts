@@ -79,6 +79,7 @@ export class Steps {
       this.later(() => done(typeof outcome === 'string' ? refusal(outcome) : (outcome[0] as Result)));
     });
     this.#pending.set(pending, forwarder);
+    this.#context.keepAlive();
     return pending;
   }
 
