@@ -1,13 +1,39 @@
 /**
  * The tests by project. `npm test` runs all projects but `integration*`, within five minutes on two cores. A new test
- * file belongs to `npm test` unless it is in test/integration or listed in SLOW.
+ * file belongs to `npm test` unless it is in test/integration or listed in MEDIUM or SLOW.
  */
 import { configDefaults, defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** The tests with real processes that `npm test` runs: the README's commands, on a real cluster. */
 const SMOKE = ['test/integration/readme.test.ts'];
-/** Long files outside test/integration. */
+/** Files that take more than about seven seconds. CI runs all of them for every commit. */
+const MEDIUM = [
+  'packages/lsm/test/bad-input.test.ts',
+  'packages/lsm/test/reads/cursor.test.ts',
+  'packages/lsm/test/recovery/quick-open.test.ts',
+  'packages/lsm/test/task-runner/worker-runner.test.ts',
+  'packages/node/test/always-writable/driver/driver.test.ts',
+  'packages/node/test/always-writable/replica/mass-expiry.test.ts',
+  'packages/node/test/clients/server.test.ts',
+  'packages/node/test/missed-writes.test.ts',
+  'packages/replication/test/anti-entropy/exchange.test.ts',
+  'packages/replication/test/crdt/counter.test.ts',
+  'packages/ring/test/datacenters.test.ts',
+  'test/releases/directories.test.ts',
+  'test/simulation/scenarios/cluster/corrupt-node-state.test.ts',
+  'test/simulation/scenarios/cluster/first-start.test.ts',
+  'test/simulation/scenarios/commands/bulk-load.test.ts',
+  'test/simulation/scenarios/commands/eviction.test.ts',
+  'test/simulation/scenarios/commands/notifications.test.ts',
+  'test/simulation/scenarios/commands/outlines.test.ts',
+  'test/simulation/scenarios/commands/sentinel-port.test.ts',
+  'test/simulation/scenarios/consistent/shards.test.ts',
+  'test/simulation/scenarios/consistent/shortcuts.test.ts',
+  'test/simulation/simulation.test.ts',
+  'test/value-free-commands.test.ts',
+];
+/** Long files outside test/integration. CI runs a quarter of them for each commit. */
 const SLOW = [
   'packages/cli/test/kvctl/transfer/loader.test.ts',
   'packages/cli/test/kvd/db/commands.test.ts',
@@ -105,10 +131,11 @@ export default defineConfig({
     deps: { interopDefault: false },
     projects: [
       // These files share their processes: loading and optimizing the modules again takes longer than most of them.
-      project('unit', ['packages/*/test/**/*.test.ts'], [...MOCKING, ...SLOW], false),
-      project('system', ['test/**/*.test.ts'], ['test/integration/**', 'test/deploy/**', ...SLOW], false),
+      project('unit', ['packages/*/test/**/*.test.ts'], [...MOCKING, ...MEDIUM, ...SLOW], false),
+      project('system', ['test/**/*.test.ts'], ['test/integration/**', 'test/deploy/**', ...MEDIUM, ...SLOW], false),
       project('smoke', SMOKE, [], true),
       project('integration', ['test/integration/**/*.test.ts'], SMOKE, true),
+      project('integration-medium', MEDIUM, [], false),
       project('integration-long', SLOW, [], true),
       { extends: true, test: { name: 'mocking', include: MOCKING } },
     ],
