@@ -1,4 +1,4 @@
-/** `npm run bench -- engine-limits [NAME…]`: what the engine must show, measured; docs/performance.md explains them. */
+/** `npm run bench -- engine-limits [NAME…]`: what the engine must show, measured. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { describeMachine, machineLine } from '../shared/machine.ts';

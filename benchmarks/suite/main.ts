@@ -1,4 +1,4 @@
-/** `npm run bench`: all sections in one run, so that their ratios mean something; docs/performance.md explains them. */
+/** `npm run bench`: all sections in one run, so that their ratios mean something; CONTRIBUTING.md explains them. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { benchmarkCommands } from '../commands/section.ts';

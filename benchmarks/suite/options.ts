@@ -33,7 +33,7 @@ export const HELP = `npm run bench -- suite|requests|commands [flags]
   --json FILE     also write the result there
   --cpu-prof      write CPU profiles of kvd to benchmarks/.profiles (slower; never quote such a run)
 npm run bench -- engine runs the engine section alone, with more flags and a compact table.
-A run of everything overwrites the files in benchmarks/results; see docs/performance.md.`;
+A run of everything overwrites the files in benchmarks/results; see CONTRIBUTING.md.`;
 
 /** Answers the options, or `undefined` when help was asked for. Throws with a line for people. */
 export function parseOptions(args: readonly string[]): BenchmarkOptions | undefined {

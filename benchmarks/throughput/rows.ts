@@ -112,7 +112,7 @@ export const ROWS: readonly Row[] = [
     runsOn: (system) => system !== ETCD && system !== SYSTEMS.kvrocks,
     async measure(on, { requests }) {
       const port = on.system === SYSTEMS.consistent ? (await rolesOf(on)).leader : on.port;
-      // The hash tag keeps the queue in one slot of a default database.
+      // The hash tag keeps the queue in one slot of an always-writable database.
       const perSecond = await bullmqRate(port, `{jobs}-${Date.now()}`, requests);
       return { perSecond, p50Ms: Number.NaN, p99Ms: Number.NaN };
     },

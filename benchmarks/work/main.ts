@@ -4,7 +4,6 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 import { choose } from '../shared/choose.ts';
-import { replaceFigures } from '../shared/docs.ts';
 import { resultsDirectory } from '../shared/places.ts';
 import type { Task } from './meter.ts';
 import {
@@ -30,7 +29,7 @@ cursors, messages, syncs and logged bytes.
   --top N         also list the N functions that are called most, and the N that allocate most
   --optimized     leave V8's optimizer on: heap bytes are as in production, but vary by up to 5 %
   --json          print JSON; with --top, it has all functions
-  --record        write benchmarks/results/work.json and the table in docs/performance.md
+  --record        write benchmarks/results/work.json
   --check         fail if a count is more than ${RISE_PERCENT_MAX} % above the recorded one;
                   ${UNSTEADY_PERCENT_MAX} % for the heap bytes of a consistent database, and ${EVERYDAY_PERCENT_MAX} % for those of the everyday requests`;
 
@@ -109,10 +108,7 @@ async function main(): Promise<void> {
   const sites = top > 0 ? work.map((each) => topSites(each, top)) : [];
   console.log(values.json ? json : [...sites, workTable(work)].join('\n'));
   if (values.check) await check(work, measureAll);
-  if (values.record) {
-    writeFileSync(RECORD, `${json}\n`);
-    replaceFigures({ page: 'docs/performance.md', benchmark: 'work' }, `${workTable(work)}\n\n${ENGINE}.`);
-  }
+  if (values.record) writeFileSync(RECORD, `${json}\n`);
 }
 
 await main().catch((error: Error) => {

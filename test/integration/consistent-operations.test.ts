@@ -74,7 +74,7 @@ test('a backup is one moment, and a restore brings back the layout', async () =>
   isOver = true;
   await writing;
   await client.flushdb();
-  await kvctl('database', 'set', '1', '--spread');
+  await kvctl('database', 'set', '1', '--always-writable');
   await kvctl('restore', root);
   const count = Number(await client.get('count'));
   expect(count).toBeGreaterThanOrEqual(before);

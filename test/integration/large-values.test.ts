@@ -77,7 +77,7 @@ test('the longest bitmap of Redis is imported', async () => {
   ]);
 });
 
-test('a pipeline of small changes to a large string does not fail in the default database', async () => {
+test('a pipeline of small changes to a large string does not fail in an always-writable database', async () => {
   const [plain] = databases;
   await plain.set('k', Buffer.alloc(1_200_000));
   await Promise.all(Array.from({ length: 300 }, (_, i) => plain.setbit('k', i * 9973, 1)));

@@ -153,7 +153,7 @@ export const LIMITS: readonly Limit[] = [
   {
     name: 'arguments of a MULTI',
     size: queuedArguments,
-    // The default database does not write so often in one transaction.
+    // An always-writable database does not write so often in one transaction.
     request: (size, key, kind) =>
       multi(times(size / 3, (i) => [kind === 'default' ? 'HGET' : 'SET', `${key}h${i % 1000}`, `${i % 997}`])),
     error: /^ERR kvd: the commands of a transaction exceed/,

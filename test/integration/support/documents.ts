@@ -19,8 +19,6 @@ const GIT_URL = 'git+https://example.com/kvd.git';
 
 /** Commands that are not run, by page. */
 export const NOT_RUN: readonly { readonly path: string; readonly command: string; readonly why: string }[] = [
-  { path: 'README.md', command: `npm install -g ${GIT_URL}`, why: PACKAGES },
-  { path: 'README.md', command: 'kvd dev', why: FOREGROUND },
   { path: 'README.md', command: 'npm start', why: FOREGROUND },
   { path: 'README.md', command: 'npm test', why: 'it runs tests; this is one of them' },
   { path: 'packages/cli/README.md', command: 'kvd dev --nodes 3 --port 7379 --data ./data', why: FOREGROUND },

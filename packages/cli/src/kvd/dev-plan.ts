@@ -189,7 +189,7 @@ function redisCodeLines(kvctl: string, { consistent = '', isRestart }: HintConte
   const lead = 'Redis code with MULTI, scripts or job queues runs unchanged in a consistent database';
   const [database] = /\d+/.exec(consistent) ?? [];
   if (database !== undefined && !isRestart)
-    return [`${lead}: ${database === '0' ? 'the default database is one' : `end its URL in /${database}`}.`];
+    return [`${lead}: ${database === '0' ? 'database 0 is one' : `end its URL in /${database}`}.`];
   return [
     `${lead}:`,
     `  ${kvctl} database set 1 --consistent, and end the URL in /1`,

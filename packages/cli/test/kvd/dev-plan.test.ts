@@ -133,7 +133,7 @@ test('with several cores each node has an address of its own, and ports for each
 
 test.each([
   [{}, /kvctl -p 7379 database set 1 --consistent, and end the URL in \/1\n.*--consistent-databases 0/],
-  [{ consistent: '0' }, /the default database is one/],
+  [{ consistent: '0' }, /database 0 is one/],
   [{ consistent: '12-15' }, /end its URL in \/12/],
   [{ consistent: '0', isRestart: true }, /applies only to the first start/],
 ])('the hints say how to run Redis code unchanged, with %j', (more, hint) => {

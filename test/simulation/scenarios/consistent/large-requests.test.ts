@@ -198,7 +198,7 @@ describe("while other requests hold the node's memory", () => {
     await expectNothingHeld(scenario);
   });
 
-  test('a large transaction of the default database waits too, and runs once', async () => {
+  test('a large transaction of an always-writable database waits too, and runs once', async () => {
     const scenario = await DatabaseScenario.start();
     const { machines } = scenario.cluster;
     const hold = (sign: number): void => {
@@ -222,7 +222,7 @@ describe("while other requests hold the node's memory", () => {
   });
 });
 
-describe('a large request to the default database that 0.3.0 has answered', () => {
+describe('a large request to an always-writable database that 0.3.0 has answered', () => {
   const times = (count, make) => Array.from({ length: count }, (_, i) => make(i));
   const multi = (commands) => [['MULTI'], ...commands, ['EXEC']];
 

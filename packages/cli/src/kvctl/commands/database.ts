@@ -1,5 +1,6 @@
 /** `kvctl database list | set | copy | recover`: the layouts and size limits of databases. */
-import { Argument, type Flags, Option, typedFlags, withChoices } from '../../command-line.ts';
+import { addLayoutFlags } from './layout-flags.ts';
+import { Argument, type Flags, typedFlags, withChoices } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
@@ -12,7 +13,10 @@ const DATABASES = 16;
 /** How many numbers each action takes. */
 const ACTIONS = {
   list: { count: 0, usage: 'no number and no layout; database set does' },
-  set: { count: 1, usage: 'a number from 0 to 15, and --consistent, --single-slot, --spread, --max-bytes or --evict' },
+  set: {
+    count: 1,
+    usage: 'a number from 0 to 15, and --consistent, --always-writable, --single-slot, --max-bytes or --evict',
+  },
   copy: { count: 2, usage: 'two different numbers from 0 to 15, and no layout; database set gives the target one' },
   recover: { count: 1, usage: 'a number from 0 to 15, and no layout' },
 } as const;
@@ -38,7 +42,7 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
     'kvctl database list',
     'kvctl database set 1 --consistent      # then use redis://host:7379/1',
     'kvctl database set 1 --consistent --shards 32   # grows to about eight cores',
-    'kvctl database set 1 --spread',
+    'kvctl database set 1 --always-writable',
     'kvctl database set 2 --max-bytes 50GiB --evict lru',
     'kvctl database set 2 --max-bytes 0     # no limit',
     'kvctl database copy 0 1                # stop the clients that write to 0 first',
@@ -46,16 +50,9 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
   ])
     .addArgument(withChoices(new Argument('<action>', 'what to do'), Object.keys(ACTIONS)))
     .argument('[number]', 'the database, 0 to 15; it must be empty to change its layout')
-    .argument('[target]', 'copy: the database that gets the keys; it must be empty')
-    .addOption(
-      new Option('--consistent', 'set: strictly serializable, and needs a majority').conflicts([
-        'singleSlot',
-        'spread',
-      ]),
-    )
+    .argument('[target]', 'copy: the database that gets the keys; it must be empty');
+  addLayoutFlags(command, 'set: make it')
     .option('--shards <count>', `set, ${SHARDS_HELP}`)
-    .addOption(new Option('--single-slot', 'set: always writable, with all keys in one slot').conflicts('spread'))
-    .option('--spread', 'set: always writable, with keys spread over all slots')
     .option('--max-bytes <size>', 'set: limit one copy of the data to this size, such as 50GiB; 0 removes the limit')
     .option(
       '--evict <policy>',
@@ -98,7 +95,7 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
 export function layoutOf(flags: Flags): Layout | undefined {
   if (flags['consistent'] === true) return 'consistent';
   if (flags['singleSlot'] === true) return 'single-slot';
-  return flags['spread'] === true ? 'spread' : undefined;
+  return flags['alwaysWritable'] === true || flags['spread'] === true ? 'spread' : undefined;
 }
 
 async function list(context: CommandContext): Promise<number> {

@@ -7,6 +7,7 @@ import { describeDatabaseFlag, type KvctlBuilder, targetOf } from '../context.ts
 import { SHARDS_HELP, shardsFlag } from '../shards.ts';
 import type { Environment } from '../target.ts';
 import { layoutOf } from './database.ts';
+import { addLayoutFlags } from './layout-flags.ts';
 
 const REDIS_PORT = 6379;
 const ALL_DATABASES = 'import copies all databases, and keeps their numbers';
@@ -33,15 +34,9 @@ export function addImport({ add, terminal, environment }: KvctlBuilder): void {
         'replace',
         'keep',
       ]).conflicts('follow'),
-    )
-    .addOption(new Option('--consistent', 'make each imported database consistent').conflicts(['singleSlot', 'spread']))
+    );
+  addLayoutFlags(command, 'make each imported database')
     .option('--shards <count>', SHARDS_HELP)
-    .addOption(
-      new Option('--single-slot', 'keep each imported database in one slot, so that any keys work together').conflicts(
-        'spread',
-      ),
-    )
-    .option('--spread', 'spread each imported database over all slots')
     .option('--dry-run', 'check the source and the types of its keys, and write nothing')
     .option('--verify', 'compare both sides afterwards (default with --follow)')
     .option('--no-verify', 'do not compare them')

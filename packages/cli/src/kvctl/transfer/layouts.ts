@@ -49,7 +49,7 @@ export class Layouts {
     if (spread.length === 0) return [];
     const which = spread.length === 1 ? `database ${spread[0]}` : `the databases ${spread.join(', ')}`;
     return [
-      `kvd spreads the keys of ${which} over all slots, so a script or transaction on unrelated keys gets CROSSSLOT. BullMQ, Celery, Sidekiq and RQ need --consistent, which can be set only while the database is empty. --spread hides this warning`,
+      `kvd spreads the keys of ${which} over all slots, so a script or transaction on unrelated keys gets CROSSSLOT. BullMQ, Celery, Sidekiq and RQ need --consistent, which can be set only while the database is empty. --always-writable hides this warning`,
     ];
   }
 
