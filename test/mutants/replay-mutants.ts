@@ -17,14 +17,14 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
     bug: 'SHARDS: counts and scans are kept when the time of their transaction advances',
     edits: [{ file: `${TRANSACTIONS}/coordinator.ts`, find: 'overlay.advanceTo(nowMs);', replace: '' }],
     ...REPLAY,
-    seed: 2,
+    seed: 1,
   },
   {
     name: 'replay-reads-the-future',
     bug: 'SHARDS: a script reads what was written after its time',
     edits: [{ file: `${TRANSACTIONS}/coordinator.ts`, find: 'time.isBehind', replace: 'false' }],
     ...REPLAY,
-    seed: 8,
+    seed: 3,
   },
   {
     name: 'replay-pop-skips-first-key',
@@ -37,6 +37,6 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
       },
     ],
     ...REPLAY,
-    seed: 2,
+    seed: 1,
   },
 ];

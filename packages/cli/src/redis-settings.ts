@@ -58,7 +58,10 @@ function bind(value: unknown): Translation {
   const addresses = [value].flat().flatMap((each) => (typeof each === 'string' ? each.trim().split(/\s+/) : []));
   const [address, second] = addresses.filter((each) => !each.startsWith('-'));
   if (address === undefined || second !== undefined)
-    return { kind: 'refused', advice: 'kvd listens on one address, so give one, or 0.0.0.0 for all' };
+    return {
+      kind: 'refused',
+      advice: 'kvd listens on one address, so keep one, such as 127.0.0.1 for this machine only',
+    };
   return renamed('host')(address === '*' ? '0.0.0.0' : address.replace('::*', '::'));
 }
 

@@ -8,7 +8,7 @@ export const DEPTH_MAX = 127;
 export const MATCHES_MAX = 250_000;
 /** A step is the work of scanning one byte. */
 const STEPS = { base: 100_000_000, perInputByte: 8 } as const;
-const WORK_BYTES_PER_STEP = 2;
+const WORK_BYTES_PER_STEP = 4;
 const REPORTED_AT_ONCE = 2 ** 16;
 /** The memory of a match, with its edit and its reply. */
 const MATCH_BYTES = 128;

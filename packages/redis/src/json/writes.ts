@@ -32,7 +32,9 @@ export const set: JsonRun = (request, args) => {
 /** JSON.MSET key path value …. An error undoes the earlier writes, as in any command. */
 export const mset: JsonRun = (request, args) => {
   if (args.length % 3 !== 1) refuse(wrongArity('json.mset'));
-  for (let i = 1; i < args.length; i += 3) setOne(request, args.slice(i, i + 3), undefined);
+  for (let i = 1; i < args.length; i += 3)
+    if (!setOne(request, args.slice(i, i + 3), undefined))
+      reject('ERR kvd: a path of JSON.MSET has no parent object; set the parent first');
   return OK;
 };
 
