@@ -7,6 +7,7 @@ export const KEY_SETUP: Readonly<Record<string, readonly string[]>> = {
   list: ['RPUSH <> 1 2 3'],
   sketch: ['PFADD <> a'],
   stream: ['XADD <> 1-1 f v', 'XGROUP CREATE <> g 0'],
+  json: ['JSON.SET <> $ [1,2]'],
   none: [],
 };
 
@@ -18,6 +19,9 @@ const EXAMPLES = `
   GETRANGE SUBSTR SETRANGE SETBIT: <string> 0 1
   SETEX PSETEX: <string> 9000000 v
   SET: <string> v NX
+  DELEX DIGEST: <string>
+  DELEX: <string> IFEQ 1
+  MSETEX: 2 <none> 1 <string> 2 EX 9000
   GETEX: <string> EX 9000
   MSET MSETNX: <none> 1 <string> 2
   EXPIRE PEXPIRE EXPIREAT PEXPIREAT: <string> 8000000000000 XX
@@ -79,6 +83,13 @@ const EXAMPLES = `
   XPENDING XINFO|CONSUMERS XGROUP|DESTROY: <stream> g
   XACK XGROUP|CREATE XGROUP|SETID XGROUP|CREATECONSUMER XGROUP|DELCONSUMER: <stream> g 0
   XCLAIM XAUTOCLAIM: <stream> g c 0 0
+  XDELEX: <stream> IDS 1 9-9
+  XACKDEL: <stream> g IDS 1 9-9
+  JSON.GET JSON.MGET JSON.TYPE JSON.RESP JSON.STRLEN JSON.ARRLEN JSON.OBJLEN JSON.OBJKEYS JSON.DEBUG|MEMORY: <json> $
+  JSON.DEL JSON.FORGET JSON.CLEAR JSON.TOGGLE JSON.ARRPOP: <json> $[0]
+  JSON.SET JSON.MSET JSON.MERGE JSON.NUMINCRBY JSON.NUMMULTBY JSON.NUMPOWBY: <json> $[0] 2
+  JSON.ARRAPPEND JSON.ARRINDEX JSON.ARRINSERT JSON.ARRTRIM: <json> $ 0 1
+  JSON.STRAPPEND: <json> $ "a"
 `;
 
 export const KEY_COMMANDS: readonly { readonly name: string; readonly line: string }[] = EXAMPLES.trim()
