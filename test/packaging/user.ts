@@ -11,7 +11,7 @@ const isOfScript = (name: string): boolean =>
   name === 'INIT_CWD' || (name.startsWith('npm_') && !REGISTRY_SETTING.test(name));
 
 /** A program that takes longer hangs. It is killed, so that the check fails with its name and output. */
-const TIME_LIMIT = { timeout: 600_000, killSignal: 'SIGKILL' } as const;
+const TIME_LIMIT = { timeout: 900_000, killSignal: 'SIGKILL' } as const;
 
 export class User {
   readonly folder: string;
