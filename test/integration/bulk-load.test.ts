@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { PATIENT } from './support/dev-cluster.ts';
 import { ElasticCluster } from './support/elastic-cluster.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'kvd-bulk-'));
@@ -48,7 +49,8 @@ async function json(...words) {
 }
 
 beforeAll(async () => {
-  cluster = await ElasticCluster.start(4);
+  // A first owner that counts as slow refuses tables, and kvctl then writes the keys with ordinary commands.
+  cluster = await ElasticCluster.start(4, { flags: PATIENT });
   await cluster.until(1, 'status');
   await run(0, onEachKey(0));
   before = await contents(0);
@@ -70,7 +72,7 @@ test('a restore loads tables around a key that exists', async () => {
   await run(0, [['flushall'], ['hset', KEYS[1], 'own', 1]]);
   const { bulk, written, kept } = await json('restore', backups);
   expect([written, kept]).toEqual([2 * KEYS.length - 1, 1]);
-  expect(bulk.keys).toBeGreaterThan(0);
+  expect(bulk.keys, bulk.obstacle).toBeGreaterThan(0);
   expect([await contents(0), await contents(3)]).toEqual([before.with(3, { own: '1' }), before]);
 });
 
