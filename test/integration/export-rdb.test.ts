@@ -1,6 +1,6 @@
 /** `kvctl export --format rdb`: real servers load the files, and have the same keys. */
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { lstatSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { DevCluster, PATIENT } from './support/dev-cluster.ts';
@@ -13,6 +13,7 @@ import {
   scratchDirectory,
   startRedis,
 } from './support/migration.ts';
+import { Program } from './support/program.ts';
 import { redisServerVersion, referenceServer } from './support/redis-server.ts';
 
 const PROGRAMS = [...new Set([...SERVER_PROGRAMS.map(({ program }) => program), referenceServer().program])].filter(
@@ -84,6 +85,38 @@ test.each([
     output: expect.stringContaining(error),
   });
   expect([readdirSync(directory), readFileSync(file, 'utf8')]).toEqual([['dump.rdb'], 'old']);
+});
+
+test.each(['rdb', 'resp'])('a pattern without a match leaves the old %s file', async (format) => {
+  await say('SET k v');
+  writeFileSync(file, 'old');
+  const { code, output } = await cluster.kvctl(1, 'export', 'typo*', '--format', format, '-o', file);
+  expect([code, output]).toEqual([1, expect.stringContaining("no key matches 'typo*'")]);
+  expect([readdirSync(directory), readFileSync(file, 'utf8')]).toEqual([['dump.rdb'], 'old']);
+});
+
+test('an export follows a link, and keeps the permissions of the old file', async () => {
+  const link = join(directory, 'latest.rdb');
+  writeFileSync(file, 'old', { mode: 0o600 });
+  symlinkSync(file, link);
+  await succeeds('export', '-o', link);
+  expect([lstatSync(link).isSymbolicLink(), statSync(file).mode & 0o777]).toEqual([true, 0o600]);
+  expect(readFileSync(file, 'latin1')).toMatch(/^REDIS/);
+});
+
+test('SIGTERM removes the partial file', async () => {
+  const output = new URL('../../packages/cli/src/kvctl/transfer/export/output.ts', import.meta.url);
+  const script = `const { writeExport } = await import(${JSON.stringify(output)});
+    async function* endless() {
+      console.log('writing');
+      for (;;) yield Buffer.from('x');
+    }
+    await writeExport(endless(), ${JSON.stringify(file)});`;
+  const program = new Program(['--conditions=source', '--input-type=module', '--eval', script]);
+  await program.line('writing');
+  program.child.kill('SIGTERM');
+  await program.ended;
+  expect([program.child.signalCode, readdirSync(directory)]).toEqual(['SIGTERM', []]);
 });
 
 test('documents and winning siblings come back from each format, of a cluster and of a backup', async () => {

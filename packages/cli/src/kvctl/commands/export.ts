@@ -20,7 +20,7 @@ export function addExport({ add, terminal, environment }: KvctlBuilder): void {
       withChoices(
         new Option(
           '--format <format>',
-          'Redis commands, lines of JSON, or a snapshot that Redis loads (default: resp; ndjson with --json)',
+          'Redis commands, lines of JSON, or a snapshot that Redis loads (default: resp; rdb with --target; ndjson with --json)',
         ),
         ['resp', 'ndjson', 'rdb'],
       ),

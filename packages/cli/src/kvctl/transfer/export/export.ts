@@ -73,17 +73,28 @@ class Export {
 
   async #write(total: number, chunksOfJob: (job: Job) => AsyncIterable<Buffer>): Promise<number> {
     const job = new Job(this.#terminal, 'the export is incomplete');
-    async function* untilInterrupted(): AsyncGenerator<Buffer> {
-      for await (const chunk of chunksOfJob(job)) {
-        job.advance(0);
-        yield chunk;
-      }
-    }
     job.begin(total, 'keys exported');
-    const isWritten = await writeExport(untilInterrupted(), this.#options.output, this.#terminal).finally(() =>
-      job.end(),
-    );
+    const chunks = this.#checked(chunksOfJob(job), job);
+    const isWritten = await writeExport(chunks, this.#options.output, this.#terminal).finally(() => job.end());
     return isWritten ? this.#report() : EXIT_CODES.failed;
+  }
+
+  /** Throws CliError after Ctrl-C, and before a mistyped pattern replaces the output file with an empty one. */
+  async *#checked(chunks: AsyncIterable<Buffer>, job: Job): AsyncGenerator<Buffer> {
+    for await (const chunk of chunks) {
+      job.advance(0);
+      yield chunk;
+    }
+    const [{ output }, mismatch] = [this.#options, this.#mismatch];
+    if (output !== undefined && mismatch !== undefined)
+      throw new CliError('CLI_COMMAND_FAILED', `${output} was not written: ${mismatch}`);
+  }
+
+  /** The message for a pattern that has matched no key. */
+  get #mismatch(): string | undefined {
+    const { pattern = '*' } = this.#options;
+    const isUnmatched = this.#exported === 0 && pattern !== '*';
+    return isUnmatched ? printable(`no key matches '${pattern}'; a prefix needs * at its end`) : undefined;
   }
 
   async *#counted<Key>(keys: AsyncIterable<Key>, job: Job): AsyncGenerator<Key> {
@@ -137,13 +148,13 @@ class Export {
   }
 
   #report(): number {
-    const [{ pattern = '*', json }, exported, incomplete] = [this.#options, this.#exported, this.#partial.size];
-    const isUnmatched = exported === 0 && pattern !== '*';
-    if (isUnmatched && !json) this.#terminal.err(printable(`no key matches '${pattern}'; a prefix needs * at its end`));
+    const [{ json }, exported, incomplete] = [this.#options, this.#exported, this.#partial.size];
+    const mismatch = this.#mismatch;
+    if (mismatch !== undefined && !json) this.#terminal.err(mismatch);
     this.#terminal.err(
       json ? JSON.stringify({ exported, ...(incomplete > 0 && { incomplete }) }) : `exported ${exported} keys`,
     );
-    return incomplete === 0 && !isUnmatched ? EXIT_CODES.ok : EXIT_CODES.failed;
+    return incomplete === 0 && mismatch === undefined ? EXIT_CODES.ok : EXIT_CODES.failed;
   }
 }
 

@@ -1,5 +1,6 @@
 /** Where an export goes: standard output, or a file that gets its name only once it is complete. */
-import { open, rename, rm, stat } from 'node:fs/promises';
+import { rmSync } from 'node:fs';
+import { open, realpath, rename, rm, stat } from 'node:fs/promises';
 import { CliError } from '../../../errors.ts';
 import type { Terminal } from '../../../terminal.ts';
 
@@ -18,22 +19,31 @@ export async function writeExport(
   return true;
 }
 
+/** It replaces the target of a link, and keeps the permissions of the file that it replaces. */
 async function writeFile(chunks: AsyncIterable<Buffer>, path: string): Promise<void> {
   const fail = (cause: Error): never => {
     throw new CliError('CLI_COMMAND_FAILED', `${path} cannot be written: ${cause.message}`, { cause });
   };
-  if ((await stat(path).catch(() => undefined))?.isFile() === false)
+  const target = await realpath(path).catch(() => path);
+  const old = await stat(target).catch(() => undefined);
+  if (old?.isFile() === false)
     throw new CliError(
       'CLI_BAD_USAGE',
       `${path} is not a regular file; name one, or leave out --output for standard output`,
     );
-  const partial = `${path}.${process.pid}.partial`;
-  await using file = await open(partial, 'w').catch(fail);
+  const partial = `${target}.${process.pid}.partial`;
+  await using file = await open(partial, 'w', old?.mode).catch(fail);
+  const terminate = (): void => {
+    rmSync(partial, { force: true });
+    process.kill(process.pid, 'SIGTERM');
+  };
+  process.once('SIGTERM', terminate);
   try {
     for await (const chunk of chunks) await file.writeFile(chunk).catch(fail);
     await file.sync().catch(fail);
-    await rename(partial, path).catch(fail);
+    await rename(partial, target).catch(fail);
   } finally {
+    process.off('SIGTERM', terminate);
     await rm(partial, { force: true });
   }
 }
