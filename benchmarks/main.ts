@@ -6,6 +6,7 @@ import { rootDirectory } from './shared/places.ts';
 const BENCHMARKS: Readonly<Record<string, string>> = {
   throughput: 'both kinds of database beside Redis, Valkey, etcd and Kvrocks',
   everyday: 'one node of each kind beside Kvrocks, on many small keys of every type',
+  documents: 'the same on one path of JSON documents',
   work: 'the JavaScript calls and heap bytes of a request, counted in simulated time',
   commands: "all of redis-benchmark's tests, beside Redis",
   requests: 'SET and GET with pipelines and many clients',
@@ -45,6 +46,7 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
   commands: ['suite', '--only', 'commands'],
   requests: ['suite', '--only', 'server'],
   everyday: ['throughput', '--everyday', '--clients', '48', '--keys', '10000'],
+  documents: ['throughput', '--documents', '--clients', '48', '--keys', '10000'],
   consistent: ['throughput', '--systems', 'consistent,valkey,etcd'],
 };
 

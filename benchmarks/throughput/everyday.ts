@@ -17,32 +17,36 @@ const FEWER_KEYS = /^(LRANGE|LPUSH|ZINCRBY|top|XADD)/;
 
 const sites = new Map<Running, { readonly clients: readonly Client[]; readonly loaded: Set<unknown> }>();
 
-export const EVERYDAY_ROWS: readonly Row[] = Object.entries<EverydayRequest>(EVERYDAY).map(([name, request]) => ({
-  name,
-  warmUpShare: 1 / 4 / request.send(() => 0).length,
-  runsOn: () => true,
-  async measure(on, load) {
-    const keys = FEWER_KEYS.test(name) ? Math.ceil(load.keys / 10) : load.keys;
-    const connect = (): Client[] => Array.from({ length: load.clients }, () => new Client(dialPort(on.port)));
-    const site = sites.get(on) ?? { clients: connect(), loaded: new Set() };
-    const { load: fill, send, reply } = request;
-    if (fill !== undefined && !site.loaded.has(fill))
-      await sendAll(
-        site.clients,
-        Array.from({ length: keys }, (_, i) => encodePipeline(fill(i))),
-      );
-    sites.set(on, site);
-    site.loaded.add(fill);
-    const draw = (): number => Math.floor(Math.random() * keys);
-    const pipelines = Array.from({ length: load.requests }, () => encodePipeline(send(draw)));
-    const startedMs = performance.now();
-    await sendAll(site.clients, pipelines);
-    const perSecond = (1000 * load.requests) / (performance.now() - startedMs);
-    const sample = await (site.clients[0] as Client).send(send(draw));
-    if (!reply.test(sample)) throw new Error(`${on.system.name} has answered ${name} with ${JSON.stringify(sample)}`);
-    return { perSecond, p50Ms: Number.NaN, p99Ms: Number.NaN };
-  },
-}));
+export const EVERYDAY_ROWS: readonly Row[] = rowsOf(EVERYDAY);
+
+export function rowsOf(requests: Readonly<Record<string, EverydayRequest>>): readonly Row[] {
+  return Object.entries(requests).map(([name, request]) => ({
+    name,
+    warmUpShare: 1 / 4 / request.send(() => 0).length,
+    runsOn: () => true,
+    async measure(on, load) {
+      const keys = FEWER_KEYS.test(name) ? Math.ceil(load.keys / 10) : load.keys;
+      const connect = (): Client[] => Array.from({ length: load.clients }, () => new Client(dialPort(on.port)));
+      const site = sites.get(on) ?? { clients: connect(), loaded: new Set() };
+      const { load: fill, send, reply } = request;
+      if (fill !== undefined && !site.loaded.has(fill))
+        await sendAll(
+          site.clients,
+          Array.from({ length: keys }, (_, i) => encodePipeline(fill(i))),
+        );
+      sites.set(on, site);
+      site.loaded.add(fill);
+      const draw = (): number => Math.floor(Math.random() * keys);
+      const pipelines = Array.from({ length: load.requests }, () => encodePipeline(send(draw)));
+      const startedMs = performance.now();
+      await sendAll(site.clients, pipelines);
+      const perSecond = (1000 * load.requests) / (performance.now() - startedMs);
+      const sample = await (site.clients[0] as Client).send(send(draw));
+      if (!reply.test(sample)) throw new Error(`${on.system.name} has answered ${name} with ${JSON.stringify(sample)}`);
+      return { perSecond, p50Ms: Number.NaN, p99Ms: Number.NaN };
+    },
+  }));
+}
 
 async function sendAll(clients: readonly Client[], pipelines: readonly Pipeline[]): Promise<void> {
   const left = pipelines.values();

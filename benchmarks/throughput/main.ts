@@ -17,6 +17,7 @@ import { type Figures, type Load, respLoad } from '../shared/load.ts';
 import { type Cost, draw, type Results, type Throughput, tables } from './report.ts';
 import { kvd, PORTS, type System } from '../shared/systems.ts';
 import { COUNTERPARTS, external, ROWS, type Row, type Running, SYSTEMS } from './rows.ts';
+import { DOCUMENT_ROWS } from './documents.ts';
 import { EVERYDAY_ROWS, EVERYDAY_SYSTEMS, everydaySummary } from './everyday.ts';
 import { writeDocs, writeEverydayDocs } from './write-docs.ts';
 
@@ -29,6 +30,7 @@ Kvrocks and Redis. A system that is not on the PATH is skipped.
   --rows A,B     some of ${ROWS.map(({ name }) => name).join(',')}
   --also NAME=PORT  also measures a running server on this host, and writes to it
   --everyday     compares one node of each kind with Kvrocks instead, on the requests that applications send most
+  --documents    the same on JSON documents of 1 KB
   --only cpu     compares the CPU time of kvd's commands instead
   --clients N    connections, each with one request in flight (default 64)
   --keys N       distinct keys (default 100000)
@@ -72,6 +74,7 @@ function parseSettings() {
       also: { type: 'string', multiple: true, default: [] },
       'write-docs': { type: 'boolean' },
       everyday: { type: 'boolean' },
+      documents: { type: 'boolean' },
       help: { type: 'boolean' },
     },
   });
@@ -88,10 +91,12 @@ function parseSettings() {
   const times = { seconds: number('seconds', 1), warmUpRequests: number('warm-up', 60_000) };
   if (values['write-docs'] && (values.only ?? values.systems ?? values.rows ?? values.also[0]) !== undefined)
     throw new Error('--write-docs needs a complete run: drop --only, --systems, --rows and --also');
-  if (values.everyday && (values.systems ?? values.only ?? values.plot) !== undefined)
-    throw new Error('--everyday has its own systems and no plot: drop --systems, --only and --plot');
-  const allRows = values.everyday ? EVERYDAY_ROWS : ROWS;
-  const systems = values.everyday
+  if (values.documents && values['write-docs']) throw new Error('--documents writes no docs: drop --write-docs');
+  const allRows = values.documents ? DOCUMENT_ROWS : values.everyday ? EVERYDAY_ROWS : ROWS;
+  const everyday = allRows !== ROWS;
+  if (everyday && (values.systems ?? values.only ?? values.plot) !== undefined)
+    throw new Error('--everyday and --documents have their own systems and no plot: drop --systems, --only and --plot');
+  const systems = everyday
     ? [...EVERYDAY_SYSTEMS]
     : choose(Object.keys(SYSTEMS) as (keyof typeof SYSTEMS)[], values.systems).map((name) => SYSTEMS[name]);
   for (const each of values.also) {
@@ -104,7 +109,16 @@ function parseSettings() {
     values.rows,
   );
   const rows = allRows.filter(({ name }) => names.includes(name));
-  return { ...values, ...load, ...times, systems, rows, rounds: number('rounds', 3), port: number('port', 0) };
+  return {
+    ...values,
+    ...load,
+    ...times,
+    everyday,
+    systems,
+    rows,
+    rounds: number('rounds', 3),
+    port: number('port', 0),
+  };
 }
 
 type Settings = ReturnType<typeof parseSettings>;
