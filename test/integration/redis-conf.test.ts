@@ -19,7 +19,7 @@ const FILES = [
   }
 });
 
-test.each([['a short file', 'maxmemory 0\nsave 60 1'], ...FILES])(
+test.each([['a short file', 'maxmemory 0\nsave 60 1\ntls-auth-clients-user off'], ...FILES])(
   '%s starts a node, whose timeout closes idle clients',
   async (_, text) => {
     const [directory, port] = [scratchDirectory(), await freeBasePort(1)];

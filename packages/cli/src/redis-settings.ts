@@ -127,7 +127,8 @@ const FAMILIES: readonly (readonly [names: RegExp, translator: Translator])[] = 
   [/^acl-pubsub-default$/, refused('give each user its channels with ACL SETUSER', 'resetchannels')],
   [/^import-mode$/, refused('keys always expire, and "kvctl import" copies those of another server', 'no')],
   [/^tls-(?:replication|cluster)$/, refused(TLS, 'no')],
-  [/^tls-(?:auth-clients-user|ca-cert-dir|cipher|client-|dh-|key-file-pass|protocols)/, refused(TLS, '')],
+  [/^tls-auth-clients-user$/, refused(TLS, 'off')],
+  [/^tls-(?:ca-cert-dir|cipher|client-|dh-|key-file-pass|protocols)/, refused(TLS, '')],
   [new RegExp(`^(?:${TUNING.replace(/\s+/g, '|')})(?:[-_][\\w-]+)?$`), ignored()],
   // These leave out mistyped names of kvd, such as cluster-sate and maxmemory-bytes.
   [/^cluster-(?:slot|slave|[a-r])[\w-]+$/, ignored()],
