@@ -164,7 +164,8 @@ test('the forms cover the command table', () => {
 describe.each([100, sized({ full: 100_000, short: 3000 })])('operands of %i elements', (size) => {
   const lists = {
     SIZE: [size],
-    DOCUMENTS: times(size, (i) => [`k${i}`, '$', `[${i}]`]).flat(),
+    // One command can have 262 144 arguments.
+    DOCUMENTS: times(Math.min(size, 87_000), (i) => [`k${i}`, '$', `[${i}]`]).flat(),
     KEYS: times(size, (i) => `k${i}`),
     PAIRS: times(size, (i) => [`k${i}`, i]).flat(),
   };
