@@ -33,6 +33,7 @@ import { failure, isFailure } from '@kvd/redis';
 import { type Applicant, parseApplication, placeOf } from '../../membership/applicants.ts';
 import type { NodeServices } from '../../services/services.ts';
 import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/handshake/protocol-version.ts';
+import { layoutOf } from '../../keyspaces/database-layout.ts';
 import { currentLimit, lastingLimit, setLastingLimit } from '../../keyspaces/transfer-limit.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
@@ -395,12 +396,18 @@ function plan(call: Call): void {
   }
   const moves = [...members.values()].reduce((sum, { gains }) => sum + gains, 0);
   const { engine } = services.stats();
-  const held = services.keysHeld();
-  const perCopy = held.slots === 0 ? 0 : 1 / held.slots;
+  const { slots } = services.keysHeld();
+  const perCopy = slots === 0 ? 0 : 1 / slots;
+  // Consistent databases move by shards, and are listed apart.
+  const keys = services
+    .databases()
+    .map((database) => services.inDatabase(database))
+    .filter((each) => layoutOf(each.generation()) !== 'consistent')
+    .reduce((sum, each) => sum + each.keysHeld().keys, 0);
   call.reply(
     JSON.stringify({
       copies: moves,
-      keys: Math.round(moves * held.keys * perCopy),
+      keys: Math.round(moves * keys * perCopy),
       bytes: Math.round(moves * (engine['tableBytes'] ?? 0) * perCopy),
       ...{ replicas, slotsSharingZone, mibPerSecond },
       consistent: affectedDatabases(services, () => completed(next)),

@@ -77,6 +77,13 @@ test('KVD.CLUSTER PLAN says how many slots would have two copies in one zone', (
   expect(sharing()).toBe(16_384);
 });
 
+test('KVD.CLUSTER PLAN counts the keys of all databases', () => {
+  services.inDatabase(5).keysHeld = () => ({ keys: 16_384, expiring: 0, slots: 16_384, progress: 1 });
+  run('KVD.CLUSTER LEAVE n3');
+  const { copies, keys } = JSON.parse(text('KVD.CLUSTER PLAN'));
+  expect([copies > 0, keys]).toEqual([true, copies]);
+});
+
 test('CLUSTER SHARDS has each slot once, and one master in each shard', () => {
   const shards = run('CLUSTER SHARDS') as unknown as { entries: [string, RespValue][] }[];
   let slots = 0;
