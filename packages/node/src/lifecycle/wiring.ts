@@ -364,7 +364,10 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     replica,
     lookedAt,
     messages: new TransactionMessages(() => host.services()),
-    lua: interpreterFor(config, scheduler.keepAlive),
+    lua: interpreterFor(config, () => {
+      scheduler.keepAlive();
+      scheduler.times.noteLongWork();
+    }),
     store,
     backgroundStore,
     transferMeter: new TransferMeter(runtime.clock),

@@ -6,6 +6,9 @@ export const GROUPS = ['consensus', 'small-requests', 'large-requests', 'catch-u
 export type Group = (typeof GROUPS)[number];
 export type RequestGroup = Extract<Group, `${string}-requests`>;
 
+/** Small commands of this cost take about as long as the work between two calls of `noteLongWork`. */
+const LONG_WORK_COST = 32;
+
 /** Totals since the node has started. */
 export interface GroupTotals {
   readonly group: Group;
@@ -50,6 +53,12 @@ export class GroupTimes {
 
   noteCost(group: RequestGroup, cost: number): void {
     this.#costs[group] += cost;
+  }
+
+  /** A short command can take long, as a script or SORT may. It calls this every millisecond or so, and counts as large. */
+  noteLongWork(): void {
+    if (this.#running === undefined) this.#costs['large-requests'] += LONG_WORK_COST;
+    else if (this.#running.group === 'small-requests') this.#switchTo(this.#totals['large-requests']);
   }
 
   /**

@@ -186,6 +186,7 @@ export class CommandRunner {
     let startedMs: number | undefined;
     const keepAlive = (): void => {
       this.#deps.scheduler.keepAlive();
+      this.#deps.scheduler.times.noteLongWork();
       checkDuration(clock.monotonicMs() - (startedMs ??= clock.monotonicMs()));
     };
     const { memory, checkWritten } = this.#deps;

@@ -101,6 +101,7 @@ export class Executor {
       onLarge: (bytes) => this.#running && onLarge(this.#running, bytes),
       keepAlive: () => {
         keepAlive();
+        context.scheduler.times.noteLongWork();
         checkDuration(this.elapsedMs);
       },
     };
