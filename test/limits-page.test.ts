@@ -24,11 +24,13 @@ These figures follow from \`max-memory-bytes\`, with the default \`max-value-byt
 
 ## What one request may do
 
-A request beyond one of these limits is refused, and writes nothing.
+A request beyond a limit without a star is refused, and writes nothing. A \`MULTI\` must fit two limits: one for the commands
+that the client sends, and one for what they read and write when they run.
 
 | database | limit | 512 MiB | 1 GiB | 4 GiB |
 |---|---|---:|---:|---:|
 | any | the arguments of a command, counting 100 bytes more for each | ${size((p) => Math.min(p.oneRequestBytes, REQUEST_BYTES_MAX + 100 * 2 ** 20))} |
+| any | the commands of one \`MULTI\`, counted in the same way | ${size(() => REQUEST_BYTES_MAX)} |
 | always-writable | keys and elements that are written atomically | ${count((p) => p.changesMax)} |
 | always-writable | a collection for \`RENAME\`, \`COPY\`, \`DUMP\` or an atomic \`RESTORE\` | ${size((p) => p.changesMax * 1024)} |
 | always-writable | the reads, writes, messages and replies of a transaction | ${size((p) => p.coordinatedBytes)} |
