@@ -4,7 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -67,10 +67,11 @@ export function runTestMutant(mutant: TestMutant): Promise<readonly string[]> {
       'test/size.ts',
       'test/inline-client.ts',
       'benchmarks/work',
-      test,
       'packages/node/test',
       'packages/replication/test',
     ];
+    // `test` may also be a prefix of several files in the folders above.
+    if (existsSync(join(ROOT, test))) besides.push(test);
     for (const path of besides) cpSync(join(ROOT, path), join(directory, path), { recursive: true });
     const report = join(directory, 'report.json');
     const some = only === undefined ? [] : ['-t', only];
