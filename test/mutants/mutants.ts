@@ -338,20 +338,6 @@ export const MUTANTS: readonly Mutant[] = [
     flags: '--workloads cells --faults pause,partition --nodes 3 --operations 600'.split(' '),
   },
   {
-    name: 'replaced-value-returns',
-    bug: 'ONCE: a node stood still while others answered it, and has its SET run again: what was read and replaced meanwhile is there again',
-    edits: [
-      {
-        file: 'packages/replication/src/retries/repeated-write.ts',
-        find: "  if (record === undefined || newestTimeOf(record) < since) return 'new';\n",
-        replace:
-          "  if (record === undefined || newestTimeOf(record) < since || operation.type === 'put') return 'new';\n",
-      },
-    ],
-    foundBy: ['I28', 'I29'],
-    seed: 44,
-  },
-  {
     name: 'well-while-being-filled',
     bug: 'FILL: a node with a new disk says that it is well before it holds what it should: its operator replaces the next disk',
     edits: [

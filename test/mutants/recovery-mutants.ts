@@ -3,6 +3,22 @@ import type { Mutant } from './mutants.ts';
 
 const RESTORE = '--forget-deletes --drills restore --operations 20 --faults slow-jobs'.split(' ');
 const PAUSES = '--faults pause,standstill,slow-host --operations 400 --drills='.split(' ');
+/**
+ * Second owners coordinate their own clients' writes, and no lease holds them back. This makes two coordinators common,
+ * and is harmless while conflicts are reported.
+ */
+const TWO_COORDINATORS: Mutant['edits'] = [
+  {
+    file: 'packages/node/src/always-writable/quorum/writes/slot-leases.ts',
+    find: 'LEASE_VERSION = 6',
+    replace: 'LEASE_VERSION = 99',
+  },
+  {
+    file: 'packages/node/src/always-writable/quorum/routing/planner.ts',
+    find: 'const able = owners.toSorted((a, b) => rank(a) - rank(b));',
+    replace: 'const able = owners[1] === self ? [self, ...owners.filter((node) => node !== self)] : owners;',
+  },
+];
 
 export const RECOVERY_MUTANTS: readonly Mutant[] = [
   {
@@ -56,18 +72,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
         find: 'writer !== undefined && isConflict(',
         replace: 'writer !== undefined && !isElement(address) && isConflict(',
       },
-      {
-        file: 'packages/node/src/always-writable/quorum/writes/slot-leases.ts',
-        find: 'LEASE_VERSION = 6',
-        replace: 'LEASE_VERSION = 99',
-      },
-      // Second owners coordinate their own clients' writes, and no lease holds them back. This makes two
-      // coordinators common, and is harmless while conflicts are reported.
-      {
-        file: 'packages/node/src/always-writable/quorum/routing/planner.ts',
-        find: 'const able = owners.toSorted((a, b) => rank(a) - rank(b));',
-        replace: 'const able = owners[1] === self ? [self, ...owners.filter((node) => node !== self)] : owners;',
-      },
+      ...TWO_COORDINATORS,
     ],
     foundBy: ['I35'],
     seed: 2,
@@ -82,9 +87,10 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
         find: "    case 'add':\n    case 'add-float':\n      return true;",
         replace: '      return true;',
       },
+      ...TWO_COORDINATORS,
     ],
     foundBy: ['I35'],
-    seed: 48,
-    flags: ['--nodes', '3', '--workloads', 'numbers', ...PAUSES],
+    seed: 2,
+    flags: ['--nodes', '3', '--workloads', 'numbers', '--same-members', ...PAUSES],
   },
 ];

@@ -37,6 +37,19 @@ export const REPLICATION_MUTANTS: readonly TestMutant[] = [
     test: 'packages/replication/test/retries/repeated-write.test.ts',
   },
   {
+    name: 'replaced-value-returns',
+    bug: 'ONCE: a node stood still while others answered it, and has its SET run again: what was read and replaced meanwhile is there again',
+    edits: [
+      {
+        file: 'packages/replication/src/retries/repeated-write.ts',
+        find: "  if (record === undefined || newestTimeOf(record) < since) return 'new';\n",
+        replace:
+          "  if (record === undefined || newestTimeOf(record) < since || operation.type === 'put') return 'new';\n",
+      },
+    ],
+    test: 'packages/replication/test/retries/repeated-write.test.ts',
+  },
+  {
     name: 'watch-wins-twice',
     bug: 'EXEC: owners report a conflict only to the write with the earlier timestamp',
     edits: [
