@@ -62,6 +62,16 @@ describe.each([0, 1])('in database %i', (number) => {
     await expect(open('binary')).rejects.toThrow('change it with a client');
   });
 
+  test('a document keeps its numbers and its deadline, and invalid JSON changes nothing', async () => {
+    await send('JSON.SET document $ {"2":1.0,"1":9007199254740993}');
+    await send('EXPIRE document 1000');
+    const [deadline, { text, ...target }] = [await send('PEXPIRETIME document'), await open('document')];
+    await expect(ask('edit', { ...target, value: '{' })).rejects.toThrow('key must be a string');
+    await ask('edit', { ...target, value: `[${text}]` });
+    expect(String(await send('JSON.GET document'))).toBe('[{"2":1.0,"1":9007199254740993}]');
+    expect(await send('PEXPIRETIME document')).toBe(deadline);
+  });
+
   test('a value that has changed or is gone is not overwritten', async () => {
     await send('SET raced old');
     const target = await open('raced');
