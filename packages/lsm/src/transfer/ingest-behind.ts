@@ -139,7 +139,7 @@ async function install(
       return undefined;
     }
   };
-  await called((done) => parts.background.ask({ pick, done }));
+  await called((done) => parts.background.ask({ pick, done, isIngestion: true }));
   if (failure !== undefined) throw failure;
 }
 

@@ -42,6 +42,30 @@ test.each([
   expect(engine.getSync('a')).toBeUndefined();
 });
 
+test.each(['mark', 'sweep'])('an ingestion does not wait for the %s of a garbage collection', async (type) => {
+  const machine = new Machine();
+  let engine = await machine.open();
+  const keys = Array.from({ length: 40 }, (_, i) => `k${i + 10}`);
+  for (const key of keys) await engine.put(key, key.repeat(400));
+  await engine.flush();
+  const held = new Promise((resolve) => {
+    machine.onJob = (job, run) => (job.type === type ? resolve(run) : run());
+  });
+  for (const key of keys.splice(0, 20)) await engine.delete(key);
+  await engine.flush();
+  const run = await held;
+  machine.onJob = undefined;
+
+  expect(await ingest(engine, ['a', 'k49', 'z'])).toBe(true);
+  run();
+  await expect.poll(() => engine.stats().blobs.garbageBytes).toBe(0);
+  machine.crash('drop-all');
+  engine = await machine.open();
+  const kept = keys.map((key) => [key, key.repeat(400)]);
+  expect(await contentOf(engine)).toEqual([['a', 'ingested'], ...kept, ['z', 'ingested']]);
+  await engine.close();
+});
+
 test('an image with any changed byte is refused', async () => {
   await using engine = await new Machine().open();
   const bytes = bytesOf(engine, ['a']);
