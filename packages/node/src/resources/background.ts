@@ -29,7 +29,7 @@ interface Pace {
 export const SHARE_MIN = 1 / 8;
 const PACES: Readonly<Record<Backlog | 'usual', Pace>> = {
   usual: { sliceMs: 2, ofSpare: 1 / 4, least: SHARE_MIN },
-  transfer: { sliceMs: 5, ofSpare: 7 / 8, least: SHARE_MIN },
+  transfer: { sliceMs: 5, ofSpare: 7 / 8, least: 1 / 3 },
   blocking: { sliceMs: 5, ofSpare: 7 / 8, least: 3 / 4 },
 };
 const BACKLOG_LASTS_MS = 1000;

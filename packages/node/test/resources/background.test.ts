@@ -65,15 +65,15 @@ test.each([0.5, 2, 20])('requests that need all of the time leave steps of %d ms
   expect(shareUnder({ stepMs, requestMs: 10 }).share).toBeCloseTo(SHARE_MIN, 2);
 });
 
-test('a transfer takes most of the unused time, and none that requests need', () => {
+test('a transfer takes most of the unused time, and a third of all time under any load', () => {
   expect(shareUnder({ stepMs: 1, requestMs: 4, isTransfer: true }).share).toBeGreaterThan(0.4);
-  expect(shareUnder({ stepMs: 1, requestMs: 10, isTransfer: true }).share).toBeLessThan(1.2 * SHARE_MIN);
+  expect(shareUnder({ stepMs: 1, requestMs: 10, isTransfer: true }).share).toBeCloseTo(1 / 3, 1);
 });
 
 test('late requests lower the share of a transfer although the event loop is idle, unless writes wait for the work', () => {
   const load = { stepMs: 1, requestMs: 0, isTransfer: true };
   expect(shareUnder(load).share).toBeGreaterThan(0.8);
-  expect(shareUnder({ ...load, latencyMs: 100 }).share).toBeLessThan(0.2);
+  expect(shareUnder({ ...load, latencyMs: 100 }).share).toBeCloseTo(1 / 3, 1);
   expect(shareUnder({ ...load, latencyMs: 100, isBlocking: true }).share).toBeGreaterThan(0.7);
 });
 
