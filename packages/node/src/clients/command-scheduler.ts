@@ -189,9 +189,11 @@ export class CommandScheduler implements CommandOwner {
     if (this.#unmeasured.length === 0) return;
     const answeredMs = (this.answeredMs = nowMs ?? this.#readClock());
     const { services, input } = this.#context;
-    const tookMs = measure(this.#unmeasured.shift() as RunningCommand, answeredMs);
+    const first = this.#unmeasured.shift() as RunningCommand;
+    const tookMs = measure(first, answeredMs);
     while (this.#unmeasured.length > 0) measure(this.#unmeasured.shift() as RunningCommand, answeredMs);
-    this.session.usage.answered(services.scheduler, tookMs, answeredMs, this.unanswered === 0 && !input.hasMore);
+    const endsBurst = this.unanswered === 0 && !input.hasMore;
+    this.session.usage.answered(services.scheduler, first.resolved.spec, tookMs, answeredMs, endsBurst);
   }
 
   /** Answers the started commands with an error instead of waiting for them. The mode must be `refusing`. */

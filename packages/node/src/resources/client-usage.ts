@@ -8,6 +8,9 @@ const REPORT_EVERY_MS = 20;
 /** The time over which the recent cost is averaged. */
 const MEMORY_MS = 5000;
 
+/** A command's entry in the command table. Undefined if the command was refused. */
+type Answered = { readonly group: string; readonly flags: readonly string[] } | undefined;
+
 export class ClientUsage {
   /** The cost of all commands and replies so far. The connection adds to it. */
   total = 0;
@@ -24,21 +27,21 @@ export class ClientUsage {
     return Math.max(this.total - this.#burstStart, this.#lastBurst);
   }
 
-  /** Call it when commands have been answered, of which the first took `tookMs`. */
-  answered(scheduler: Scheduler, tookMs: number, nowMs: number, endsBurst: boolean): void {
-    if (nowMs >= this.#nextReportMs) this.#report(scheduler, tookMs, nowMs);
+  /** Call it when commands have been answered, of which the `first` took `tookMs`. */
+  answered(scheduler: Scheduler, first: Answered, tookMs: number, nowMs: number, endsBurst: boolean): void {
+    if (nowMs >= this.#nextReportMs) this.#report(scheduler, first, tookMs, nowMs);
     if (!endsBurst) return;
     this.#lastBurst = this.total - this.#burstStart || 1;
     this.#burstStart = this.total;
   }
 
-  /** A few bytes can ask for much work, so each millisecond of the wait counts towards the recent cost too. */
-  #report({ times, clients }: Scheduler, tookMs: number, nowMs: number): void {
+  #report({ times, clients }: Scheduler, first: Answered, tookMs: number, nowMs: number): void {
     const added = this.total - this.#reportedTotal;
     const group = groupOfCost(this.cost);
     times.noteCost(group, added);
     if (group === 'small-requests' && tookMs > 0) clients.noteSmallAnswer(tookMs, nowMs);
-    this.#recent = this.#recentAt(nowMs) + added + Math.min(tookMs, nowMs - this.#recentMs);
+    const workedMs = mayWorkLong(first) ? Math.min(tookMs, nowMs - this.#recentMs) : 0;
+    this.#recent = this.#recentAt(nowMs) + added + workedMs;
     this.#recentMs = nowMs;
     this.#nextReportMs = Math.ceil(nowMs) + REPORT_EVERY_MS;
     this.#reportedTotal = this.total;
@@ -51,4 +54,12 @@ export class ClientUsage {
   #recentAt(nowMs: number, unreported = 0): number {
     return (this.#recent + unreported) * Math.exp((this.#recentMs - nowMs) / MEMORY_MS);
   }
+}
+
+/**
+ * Whether a few bytes of the command can ask for much work, perhaps at another node. Each millisecond of its duration
+ * then counts towards the recent cost. Any other command that takes long has only waited.
+ */
+function mayWorkLong(command: Answered): boolean {
+  return command !== undefined && command.group !== 'string' && !command.flags.includes('fast');
 }
