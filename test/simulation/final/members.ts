@@ -44,7 +44,10 @@ export function nothingPilesUp({ machines }: FinalState): void {
   for (const { machine } of machines) {
     examined('I18 nodes');
     const files = machine.disk.openFiles;
-    if (files > OPEN_FILES_MAX) throw new InvariantViolation('I18 bounds', `${machine.id} has ${files} open files`);
+    // Some seeds have tables of 1 KiB, so a node can need hundreds of them.
+    const tables = machine.engine?.stats().levels.reduce((sum, level) => sum + level.tables, 0) ?? 0;
+    if (files > Math.max(OPEN_FILES_MAX, tables + OTHER_FILES_MAX))
+      throw new InvariantViolation('I18 bounds', `${machine.id} has ${files} open files, and ${tables} tables`);
     const connections = machine.connections();
     if (connections <= connectionsMax) continue;
     throw new InvariantViolation(
@@ -58,3 +61,4 @@ export function nothingPilesUp({ machines }: FinalState): void {
 const CONNECTIONS_PER_PEER_MAX = 4;
 /** Tables of a seed's few records, logs, MANIFEST. */
 const OPEN_FILES_MAX = 600;
+const OTHER_FILES_MAX = 16;
