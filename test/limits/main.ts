@@ -18,6 +18,8 @@ const COPIES = 5;
 const SCRIPT_MEMORY_BYTES = 64 * MIB;
 /** Eight of the longest pushes store 23 million records, which takes about ten minutes on two slow cores. */
 const TIMEOUT_MS = 1_200_000;
+/** The nodes sweep the records of a longer trial for many minutes. */
+const LONG_TRIAL_MS = 40_000;
 /** The clients of a consistent trial use these in turn, so that they meet both in one database and in one node. */
 const CONSISTENT = [1, 2, 3, 4];
 
@@ -131,9 +133,11 @@ for (const memoryBytes of numbers(options.memory).map((each) => each * MIB))
         for (const factor of numbers(options.factors)) {
           cluster ??= await start(memoryBytes);
           trials++;
-          if (await run(cluster, { limit, kind, memoryBytes, factor, clients })) continue;
-          failed++;
-          // What a failed trial has left behind must not fail the next one.
+          const startedMs = performance.now();
+          const hasPassed = await run(cluster, { limit, kind, memoryBytes, factor, clients });
+          if (!hasPassed) failed++;
+          if (hasPassed && performance.now() - startedMs < LONG_TRIAL_MS) continue;
+          // What a failed or long trial has left behind must not fail or delay the next one.
           await cluster.stop();
           cluster = undefined;
         }
