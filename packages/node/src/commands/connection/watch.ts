@@ -14,6 +14,8 @@ import { toLeaders } from '../consistent/requests.ts';
 import { family } from '../spec-builders.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
 
+const KEYS_PER_KEEP_ALIVE = 64;
+
 /** The spec for a WATCH of these keys. Any later command may change them. */
 export function watchSpec(keys: readonly WatchedKey[]): CommandSpec {
   return { ...WATCH, handler: (call) => watch(call, keys), consistentHandler: (call) => watchAtLeader(call, keys) };
@@ -87,7 +89,7 @@ export function watchedProblem(
   slot: number,
 ): RespValue | undefined {
   let bytes = 0;
-  for (const { key } of watched) {
+  for (const { key } of keepingAlive(services, watched)) {
     if (slotIn(services, key) !== slot)
       return failure(`CROSSSLOT Keys in request don't hash to the same slot: ${key} is watched; UNWATCH forgets it`);
     bytes += key.length;
@@ -100,8 +102,16 @@ export function watchedProblem(
 }
 
 export function* seenKeys({ services }: Call, watched: readonly WatchedKey[], slot: number): Generator<SeenKey, void> {
-  for (const { key, context } of watched)
+  for (const { key, context } of keepingAlive(services, watched))
     yield { address: addressOfKey(slot, services.database, services.generation(), key), context };
+}
+
+/** A pass over many long keys takes seconds, and peers must not take the node for failed meanwhile. */
+function* keepingAlive({ scheduler }: Call['services'], watched: readonly WatchedKey[]): Generator<WatchedKey, void> {
+  for (const [i, key] of watched.entries()) {
+    if (i % KEYS_PER_KEEP_ALIVE === KEYS_PER_KEEP_ALIVE - 1) scheduler.keepAlive();
+    yield key;
+  }
 }
 
 export const transactional = family({
