@@ -80,13 +80,21 @@ export interface Backlog {
   readonly compaction: number;
 }
 
-/** At most one job of each kind runs at a time. Anything that changes existing tables counts as compaction. */
-type Work = 'flush' | 'compact';
-/** `pass` is the edit of an ingestion that is installed while a compaction runs. */
-type Lane = Work | 'pass';
+/**
+ * At most one job of each kind runs at a time. Anything but a flush that changes the tables counts as compaction.
+ * A garbage collection of blob files takes turns with compactions, but an ingestion may pass it.
+ */
+type Work = 'flush' | 'compact' | 'collect';
+/** Compactions and garbage collections back off together. */
+type Retried = Exclude<Work, 'collect'>;
 
 function workOf({ type }: Job): Work {
+  if (type === 'mark' || type === 'sweep') return 'collect';
   return type === 'flush' ? 'flush' : 'compact';
+}
+
+function retriedAs(work: Work): Retried {
+  return work === 'flush' ? 'flush' : 'compact';
 }
 
 class Failures {
@@ -98,7 +106,7 @@ class Failures {
 
 export class Background {
   readonly #dependencies: BackgroundDependencies;
-  readonly #running = new Map<Lane, TableWork | undefined>();
+  readonly #running = new Set<Work>();
   readonly #maker: JobMaker;
   readonly #collector: BlobCollector;
   readonly #picker: WorkPicker;
@@ -122,7 +130,7 @@ export class Background {
   /** No compaction starts. */
   #isPaused = false;
   readonly #pausers: (() => void)[] = [];
-  readonly #failures: Readonly<Record<Work, Failures>> = { flush: new Failures(), compact: new Failures() };
+  readonly #failures: Readonly<Record<Retried, Failures>> = { flush: new Failures(), compact: new Failures() };
   #degraded: LsmError | undefined;
   #waiting: { readonly isMet: () => boolean; readonly done: Done }[] = [];
 
@@ -146,11 +154,6 @@ export class Background {
   /** LSM_COMPACTION while background jobs keep failing, LSM_NO_SPACE where it is for want of room. */
   get degraded(): LsmError | undefined {
     return this.#degraded;
-  }
-
-  /** The running compaction, or other work on tables. */
-  get runningWork(): TableWork | undefined {
-    return this.#running.get('compact');
   }
 
   get backlog(): Backlog {
@@ -185,7 +188,7 @@ export class Background {
   async pauseCompactions(): Promise<void> {
     while (this.#isPaused) await new Promise<void>((resolve) => this.#pausers.push(resolve));
     this.#isPaused = true;
-    await called((done) => this.#wait(() => !this.#running.has('compact') && !this.#running.has('pass'), done));
+    await called((done) => this.#wait(() => !this.#isCompacting, done));
   }
 
   resumeCompactions(): void {
@@ -202,7 +205,7 @@ export class Background {
       const problem = error ?? health.refusal;
       if (problem !== undefined) return done(problem);
       let outcome: { readonly error: Error | undefined } | undefined;
-      this.#running.set('compact', undefined);
+      this.#running.add('compact');
       const isIn = (): void => {
         outcome = { error: undefined };
         installed();
@@ -289,7 +292,7 @@ export class Background {
     );
   }
 
-  #forgetRetries(...works: readonly Work[]): void {
+  #forgetRetries(...works: readonly Retried[]): void {
     for (const failures of works.map((work) => this.#failures[work])) {
       if (failures.retry !== undefined) this.#dependencies.timers.clearTimer(failures.retry);
       failures.retry = undefined;
@@ -298,6 +301,10 @@ export class Background {
 
   get #isFlushRetrying(): boolean {
     return this.#failures.flush.retry !== undefined;
+  }
+
+  get #isCompacting(): boolean {
+    return this.#running.has('compact') || this.#running.has('collect');
   }
 
   get #isIdle(): boolean {
@@ -328,23 +335,21 @@ export class Background {
     const { tree, options } = this.#dependencies;
     const sealed = tree.sealed.at(-1);
     if (sealed === undefined || this.#running.has('flush')) return;
-    if (this.#running.has('compact') && this.#level0Tables >= options.level0TablesMax * LEVEL0_OVERDRAFT) return;
-    this.#running.set('flush', undefined);
+    if (this.#isCompacting && this.#level0Tables >= options.level0TablesMax * LEVEL0_OVERDRAFT) return;
+    this.#running.add('flush');
     this.#flush(sealed);
   }
 
   #startCompaction(): void {
-    if (this.#isPaused || this.#running.has('pass')) return;
-    if (this.#running.has('compact')) return this.#pass();
-    const next = this.#pick();
+    const next = this.#running.has('compact') || this.#isPaused ? undefined : this.#pick();
     if (next === undefined) return;
     // While a flush waits for a retry, no other table is written. Hidden tables may still be removed: on a full disk
     // that may be the only way to get room.
     const writes = next.type === 'compact' || next.type === 'mend';
     if (this.#isFlushRetrying && (writes || !this.#dependencies.space.hasRoomForEdit())) return;
-    this.#running.set('compact', next);
+    this.#running.add(next.type === 'collect' ? 'collect' : 'compact');
     this.#picker.started(next);
-    if (next.type === 'look') this.#lookOn();
+    if (next.type === 'look') this.#lookOn('compact');
     else if (next.type === 'collect') this.#collect(next);
     else if (next.type === 'excise') this.#excise(next.tables);
     else if (next.type === 'edit') this.#install('compact', next.edit, next.installed);
@@ -355,19 +360,9 @@ export class Background {
     else this.#compact(next.plan, next.installed);
   }
 
-  /** On a busy machine a compaction can take a minute, which would hold up each table of a transfer. */
-  #pass(): void {
-    const [running, { versions, sealed }] = [this.runningWork, this.#dependencies.tree];
-    if (running === undefined || sealed.length > 0) return;
-    const next = this.#manual.pick(versions.current, (task) => task.mayPass?.(running) === true);
-    if (next?.type !== 'edit') return;
-    this.#running.set('pass', next);
-    this.#install('pass', next.edit, next.installed);
-  }
-
-  #lookOn(): void {
+  #lookOn(work: Work): void {
     this.#dependencies.timers.defer(() => {
-      this.#running.delete('compact');
+      this.#running.delete(work);
       this.poke();
       this.#answerWaiting();
     });
@@ -385,8 +380,12 @@ export class Background {
   /** Manual work waits for the flushes that are due, because it may concern the tables that they write. */
   #pick(): TableWork | undefined {
     const { versions, sealed } = this.#dependencies.tree;
-    const asked = sealed.length > 0 ? undefined : this.#manual.pick(versions.current);
-    return asked ?? this.#picker.pick(versions.state);
+    const isCollecting = this.#running.has('collect');
+    const mayRun = ({ isIngestion = false }: ManualTask): boolean =>
+      sealed.length === 0 && (isIngestion || !isCollecting);
+    return (
+      this.#manual.pick(versions.current, mayRun) ?? (isCollecting ? undefined : this.#picker.pick(versions.state))
+    );
   }
 
   #flush({ memtable }: LoggedMemtable): void {
@@ -458,9 +457,9 @@ export class Background {
         return this.#giveUp(job, problem);
       }
       this.#count(result);
-      if (edit !== undefined) return this.#install('compact', edit, installed);
-      this.#succeeded('compact');
-      this.#lookOn();
+      if (edit !== undefined) return this.#install('collect', edit, installed);
+      this.#succeeded('collect');
+      this.#lookOn('collect');
     });
   }
 
@@ -507,15 +506,15 @@ export class Background {
   }
 
   /** `failed` is called if the edit could not be made and nothing else is wrong. Only an ingestion can end that way. */
-  #install(lane: Lane, edit: VersionEdit, installed: () => void, failed: (error: Error) => void = () => {}): void {
+  #install(work: Work, edit: VersionEdit, installed: () => void, failed: (error: Error) => void = () => {}): void {
     this.#dependencies.tree.versions.apply(edit, (error) => {
-      this.#running.delete(lane);
+      this.#running.delete(work);
       if (error !== undefined && error !== null) {
         if (this.#dependencies.tree.versions.isInDoubt)
           this.#dependencies.health.fail(error, 'the MANIFEST could not be written');
         else failed(error);
       } else {
-        if (lane !== 'pass') this.#succeeded(lane);
+        this.#succeeded(work);
         this.damaged.keepOnly(this.#dependencies.tree.versions.current);
         installed();
       }
@@ -526,7 +525,7 @@ export class Background {
 
   /** Where a flush could be written a compaction is worth a try, but not the other way round. */
   #succeeded(work: Work): void {
-    const works: readonly Work[] = work === 'flush' ? ['flush', 'compact'] : ['compact'];
+    const works: readonly Retried[] = work === 'flush' ? ['flush', 'compact'] : ['compact'];
     this.#forgetRetries(...works);
     for (const each of works) this.#failures[each].strikes = 0;
     // With the deletes of a flush a large compaction may write little.
@@ -554,7 +553,8 @@ export class Background {
    */
   #tryAgain(job: Job, problem: unknown): void {
     const { space, timers } = this.#dependencies;
-    const failures = this.#failures[workOf(job)];
+    const retried = retriedAs(workOf(job));
+    const failures = this.#failures[retried];
     failures.strikes++;
     if (isNoSpace(problem) && job.type === 'compact') this.#isShortOfRoom = true;
     if (failures.strikes >= STRIKES) {
@@ -564,7 +564,7 @@ export class Background {
       if (job.type === 'flush' || !isNoSpace(problem)) this.#dependencies.onDegraded(this.#degraded as LsmError);
     }
     if (!this.#stopped) {
-      this.#forgetRetries(workOf(job));
+      this.#forgetRetries(retried);
       const isFullFlush = isNoSpace(problem) && job.type === 'flush';
       if (isFullFlush) space.waitForFlush(inputBytes(job));
       const mostMs = isFullFlush ? ROOM_LOOK_MS : RETRY_DELAY_MAX_MS;

@@ -135,8 +135,8 @@ export interface ManualTask {
   /** The next step, the same until it is installed; `undefined` when all is done. */
   pick(version: Version): TableWork | undefined;
   readonly done: Done;
-  /** Whether its next step, an edit, may be installed while that work runs. Absent: never. */
-  mayPass?(running: TableWork): boolean;
+  /** Its steps are edits that add tables without blob references. A garbage collection need not end before them. */
+  readonly isIngestion?: boolean;
 }
 
 /** Work on tables that somebody asked for and waits for: done in order of arrival, between flushes. */
@@ -152,7 +152,7 @@ export class ManualWork {
   }
 
   /** The next step of the first task that has one; those that have none are done. It stops at a task that may not run. */
-  pick(version: Version, mayRun = (_: ManualTask): boolean => true): TableWork | undefined {
+  pick(version: Version, mayRun: (task: ManualTask) => boolean): TableWork | undefined {
     for (let task = this.#tasks[0]; task !== undefined && mayRun(task); task = this.#tasks[0]) {
       const work = task.pick(version);
       if (work !== undefined) return work;

@@ -1,12 +1,10 @@
 /**
  * Ingests a table as the oldest data of an engine, like RocksDB's `ingest_behind`. It needs no flush and stops no write.
  *
- *   write and sync the file ─► choose a level ─► MANIFEST ─► `installed` ─► marker file
+ *   write and sync the file ─► between two compactions: choose a level ─► MANIFEST ─► `installed` ─► marker file
  *
  * - The entries keep sequence 0, and go below every table that overlaps them. So any stored entry of a key, a delete
  *   too, masks the ingested one.
- * - A running compaction has been planned without the table. It may go on if it writes above the table, and can drop no
- *   mask. Otherwise the ingestion waits for it.
  * - No key gets two entries at sequence 0.
  * - Open snapshots see the table too. That is why this is not a public call.
  */
@@ -81,38 +79,17 @@ export async function ingestBehind(engine: Engine, ingestion: Ingestion): Promis
 }
 
 /** The first level below all overlapping tables that the table does not bring near a compaction. */
-function levelFor(
-  parts: EngineParts,
-  version: Version,
-  table: TableMeta,
-  ingestion: Ingestion,
-  levelMin = 0,
-): number | undefined {
+function levelFor(parts: EngineParts, version: Version, table: TableMeta, ingestion: Ingestion): number | undefined {
   const [first, last] = [userKeyOf(table.smallest), userKeyOf(table.largest)];
   const deepest = version.levels.findLastIndex((_, level) => version.overlapping(level, first, last).length > 0);
   if (deepest === LEVELS - 1) return undefined;
   const masks = masksIn(parts, ingestion.ranges, { masksMax: MASKS_MAX });
   if (masks === undefined || ingestion.accepts?.(masks) === false) return undefined;
-  let level = Math.max(LEVEL_MIN, deepest + 1, levelMin);
+  let level = Math.max(LEVEL_MIN, deepest + 1);
   const isFull = (): boolean =>
     version.levelSizeBytes(level) + table.sizeBytes > levelTargetBytes(level, parts.options) / 2;
   while (level < LEVELS - 1 && isFull()) level++;
   return level;
-}
-
-/** The first level that the running work does not write to. */
-function levelBelow(running: TableWork | undefined): number {
-  return running?.type === 'compact' ? running.plan.outputLevel + 1 : 0;
-}
-
-function mayPass(parts: EngineParts, running: TableWork, { ranges }: Ingestion): boolean {
-  // The table has no blob references.
-  if (running.type === 'collect') return true;
-  if (running.type !== 'compact' || levelBelow(running) === LEVELS) return false;
-  if (!running.plan.bottommost) return true;
-  if (parts.options.compactionFilterName !== '') return false;
-  // Without masks, `levelFor` declines the table.
-  return masksIn(parts, ranges, { masksMax: MASKS_MAX })?.some(({ isDelete }) => isDelete) !== true;
 }
 
 async function writeFile(parts: EngineParts, name: string, bytes: Buffer): Promise<void> {
@@ -154,24 +131,15 @@ async function install(
     },
   });
   const pick = (version: Version): TableWork | undefined => {
-    if (isInstalled || failure !== undefined) return undefined;
     try {
-      const level = levelFor(parts, version, table, ingestion, levelBelow(parts.background.runningWork));
+      const level = isInstalled ? undefined : levelFor(parts, version, table, ingestion);
       return level === undefined ? undefined : editFor(level, parts.versions.newFileNumber());
     } catch (error) {
       failure = error;
       return undefined;
     }
   };
-  const passes = (running: TableWork): boolean => {
-    try {
-      return isInstalled || mayPass(parts, running, ingestion);
-    } catch (error) {
-      failure = error;
-      return true;
-    }
-  };
-  await called((done) => parts.background.ask({ pick, done, mayPass: passes }));
+  await called((done) => parts.background.ask({ pick, done, isIngestion: true }));
   if (failure !== undefined) throw failure;
 }
 

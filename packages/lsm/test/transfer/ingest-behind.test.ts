@@ -66,42 +66,6 @@ test.each(['mark', 'sweep'])('an ingestion does not wait for the %s of a garbage
   await engine.close();
 });
 
-/** An engine whose compaction of level 0 into level 1 has been planned, and begins with `run`. */
-async function withHeldCompaction(lastWrite) {
-  const machine = new Machine();
-  const engine = await machine.open({ level0CompactionTables: 2 });
-  const held = new Promise((resolve) => {
-    machine.onJob = (job, run) => (job.type === 'compact' ? resolve(run) : run());
-  });
-  for (const key of ['a', 'b', 'z']) await engine.put(key, 'own');
-  await engine.flush();
-  await lastWrite(engine);
-  await engine.flush();
-  const run = await held;
-  machine.onJob = undefined;
-  return { engine, run };
-}
-
-test('an ingestion does not wait for a compaction, and stays behind its output', async () => {
-  const { engine, run } = await withHeldCompaction((engine) => engine.put('b', 'newer'));
-  expect(await ingest(engine, ['b', 'c'])).toBe(true);
-  run();
-  await expect.poll(() => engine.stats().background.compactions).toBe(1);
-  expect(Object.fromEntries(await contentOf(engine))).toEqual({ a: 'own', b: 'newer', c: 'ingested', z: 'own' });
-  await engine.close();
-});
-
-test('an ingestion reports no mask that a running compaction is about to drop', async () => {
-  const { engine, run } = await withHeldCompaction((engine) => engine.delete('b'));
-  let masks = [undefined];
-  const ingested = ingest(engine, ['b', 'c'], { installed: (read) => void (masks = read()) });
-  setTimeout(run, 100);
-  expect(await ingested).toBe(true);
-  await expect.poll(() => engine.stats().background.compactions).toBe(1);
-  expect([masks, engine.getSync('b').toString()]).toEqual([[], 'ingested']);
-  await engine.close();
-});
-
 test('an image with any changed byte is refused', async () => {
   await using engine = await new Machine().open();
   const bytes = bytesOf(engine, ['a']);
