@@ -27,6 +27,7 @@ It ends with code 1 when anything is not as it must be.`;
 
 const VALUE_BYTES = 1024;
 const CALM_MS = 30_000;
+const FAILURES_SHOWN = 10;
 /** What must hold. */
 const SECONDS_MAX = 180;
 const MOVED_MAX = 1.1;
@@ -127,6 +128,7 @@ async function measure(cluster: ElasticCluster): Promise<readonly Finding[]> {
   const lost = (await load.missing(reader)).length;
   reader.disconnect();
   client.disconnect();
+  for (const failure of load.failures.slice(0, FAILURES_SHOWN)) console.error(`failed: ${failure}`);
   const count = (value: number): string => value.toLocaleString('en-US');
   return [
     finding(`failed, of ${count(load.answered.length)} requests`, load.failures.length, 0, count),
