@@ -8,12 +8,12 @@
 import type { Engine } from '@kvd/lsm';
 import { ColdRead, DiskWait } from '@kvd/lsm/internal';
 import type { TransferThrottle } from '@kvd/replication/internal';
-import type { BackgroundGroup } from '../resources/background.ts';
+import type { BackgroundGroup, Backlog } from '../resources/background.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 
 export interface PieceSource<Piece> {
-  /** Its steps get most of the node's time under any load. */
-  readonly isUrgent?: boolean;
+  /** Decides its share of a busy node's time. Absent: `transfer`. */
+  readonly backlog?: Backlog;
   /** Calls `done` once the next step is unlikely to wait for the disk. Never throws. */
   whenLoaded(done: () => void): void;
   /** Works for a few milliseconds. Returns the piece once it is complete. */
@@ -46,7 +46,7 @@ export class FileTransfer {
     const { background } = this.#deps;
     let isCancelled = false;
     const queueStep = (): void => {
-      background.noteBacklog(source.isUrgent ? 'blocking' : 'transfer');
+      background.noteBacklog(source.backlog ?? 'transfer');
       background.run(step);
     };
     const step = (): void => {

@@ -12,10 +12,12 @@ import type { ClientLoad } from './client-load.ts';
 import type { Group, GroupTimes } from './group-times.ts';
 
 /**
- * - `transfer`: files are on their way, and until they have arrived, data has too few replicas or no backup.
+ * - `transfer`: files are on their way, such as those of a backup.
+ * - `bootstrap`: a member fetches slots. The cluster lacks copies or capacity until it has them, so it must end even
+ *   on a machine whose requests are always late.
  * - `blocking`: writes wait for the work, or soon will.
  */
-export type Backlog = 'transfer' | 'blocking';
+export type Backlog = 'transfer' | 'bootstrap' | 'blocking';
 
 interface Pace {
   /** The last step of a slice may exceed this. */
@@ -29,9 +31,11 @@ interface Pace {
 export const SHARE_MIN = 1 / 8;
 const PACES: Readonly<Record<Backlog | 'usual', Pace>> = {
   usual: { sliceMs: 2, ofSpare: 1 / 4, least: SHARE_MIN },
-  transfer: { sliceMs: 5, ofSpare: 7 / 8, least: 1 / 3 },
+  transfer: { sliceMs: 5, ofSpare: 7 / 8, least: SHARE_MIN },
+  bootstrap: { sliceMs: 5, ofSpare: 7 / 8, least: 1 / 3 },
   blocking: { sliceMs: 5, ofSpare: 7 / 8, least: 3 / 4 },
 };
+const BY_URGENCY: readonly Backlog[] = ['blocking', 'bootstrap', 'transfer'];
 const BACKLOG_LASTS_MS = 1000;
 /** A step counts at least this long, for the work that follows it: a commit, a message, an answer. */
 const STEP_MS_MIN = 0.25;
@@ -51,7 +55,7 @@ export class BackgroundGroup {
   readonly #deps: BackgroundDependencies;
   readonly #rest: NextStep;
   readonly #steps: { readonly run: () => void; readonly queuedMs: number }[] = [];
-  readonly #notedMs: Record<Backlog, number> = { transfer: -Infinity, blocking: -Infinity };
+  readonly #notedMs: Record<Backlog, number> = { transfer: -Infinity, bootstrap: -Infinity, blocking: -Infinity };
   /** True from the time that a slice is planned until it has run. */
   #isPlanned = false;
   #pause: 'none' | 'paused' | 'overdue' = 'none';
@@ -116,7 +120,8 @@ export class BackgroundGroup {
     if (this.#pause !== 'none') return void (this.#pause = 'overdue');
     const [{ times, clients }, startMs] = [this.#deps, this.#nowMs];
     const pace = this.#paceAt(startMs);
-    const allowance = pace === PACES.transfer ? clients.transferAllowance(startMs) : clients.allowance(startMs);
+    const isTransfer = pace === PACES.transfer || pace === PACES.bootstrap;
+    const allowance = isTransfer ? clients.transferAllowance(startMs) : clients.allowance(startMs);
     const share = clients.isQuiet(startMs)
       ? 1
       : Math.max(pace.least, clients.spare(startMs) * pace.ofSpare * allowance);
@@ -137,8 +142,7 @@ export class BackgroundGroup {
   }
 
   #paceAt(nowMs: number): Pace {
-    if (nowMs - this.#notedMs.blocking < BACKLOG_LASTS_MS) return PACES.blocking;
-    return nowMs - this.#notedMs.transfer < BACKLOG_LASTS_MS ? PACES.transfer : PACES.usual;
+    return PACES[BY_URGENCY.find((backlog) => nowMs - this.#notedMs[backlog] < BACKLOG_LASTS_MS) ?? 'usual'];
   }
 }
 

@@ -3,13 +3,13 @@ import { FileTransfer } from '../../src/peers/file-transfer.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 
 /** Reads a piece of two steps. The test decides when the disk and the scheduler go on. */
-function read({ isUrgent = false, last = () => 'piece' } = {}) {
+function read({ backlog: given, last = () => 'piece' } = {}) {
   const time = new ManualTime();
   const [loads, steps, outcomes, backlogs] = [[], [], [], []];
   const background = { run: (step) => steps.push(step), noteBacklog: (backlog) => backlogs.push(backlog) };
   const results = [() => undefined, last];
   const cancel = new FileTransfer({ clock: time, background }).read(
-    { isUrgent, whenLoaded: (done) => loads.push(done), step: () => results.shift()() },
+    { backlog: given, whenLoaded: (done) => loads.push(done), step: () => results.shift()() },
     (piece) => outcomes.push(piece),
     (error) => outcomes.push(error),
   );
@@ -30,10 +30,10 @@ test('each step waits for the disk, and then for the scheduler', () => {
 });
 
 test.each([
-  [false, 'transfer'],
-  [true, 'blocking'],
-])('a source with isUrgent %s reports the backlog %s', (isUrgent, backlog) => {
-  const { backlogs, advance } = read({ isUrgent });
+  [undefined, 'transfer'],
+  ['blocking', 'blocking'],
+])('a source with the backlog %s reports %s', (given, backlog) => {
+  const { backlogs, advance } = read({ backlog: given });
   advance();
   expect(backlogs).toEqual([backlog]);
 });

@@ -9,13 +9,14 @@ interface Load {
   /** Requests arrive every 10 ms, and take this long. */
   readonly requestMs?: number;
   readonly isTransfer?: boolean;
+  readonly isBootstrap?: boolean;
   readonly isBlocking?: boolean;
   /** From the second second on, one small request in four takes this long instead of 1 ms. */
   readonly latencyMs?: number;
 }
 
 /** Runs an endless job on a model of one event loop for a minute. Returns its share, and its longest slice. */
-function shareUnder({ stepMs, requestMs, isTransfer, isBlocking, latencyMs = 1 }: Load): {
+function shareUnder({ stepMs, requestMs, isTransfer, isBootstrap, isBlocking, latencyMs = 1 }: Load): {
   readonly share: number;
   readonly sliceMs: number;
 } {
@@ -31,6 +32,7 @@ function shareUnder({ stepMs, requestMs, isTransfer, isBlocking, latencyMs = 1 }
     nowMs += stepMs;
     stepsMs += stepMs;
     if (isBlocking) scheduler.noteBacklog('blocking');
+    if (isBootstrap) scheduler.noteBacklog('bootstrap');
     if (isTransfer) scheduler.noteBacklog('transfer');
     scheduler.run(step);
   };
@@ -65,16 +67,22 @@ test.each([0.5, 2, 20])('requests that need all of the time leave steps of %d ms
   expect(shareUnder({ stepMs, requestMs: 10 }).share).toBeCloseTo(SHARE_MIN, 2);
 });
 
-test('a transfer takes most of the unused time, and a third of all time under any load', () => {
+test('a transfer takes most of the unused time, and none that requests need', () => {
   expect(shareUnder({ stepMs: 1, requestMs: 4, isTransfer: true }).share).toBeGreaterThan(0.4);
-  expect(shareUnder({ stepMs: 1, requestMs: 10, isTransfer: true }).share).toBeCloseTo(1 / 3, 1);
+  expect(shareUnder({ stepMs: 1, requestMs: 10, isTransfer: true }).share).toBeLessThan(1.2 * SHARE_MIN);
 });
 
 test('late requests lower the share of a transfer although the event loop is idle, unless writes wait for the work', () => {
   const load = { stepMs: 1, requestMs: 0, isTransfer: true };
   expect(shareUnder(load).share).toBeGreaterThan(0.8);
-  expect(shareUnder({ ...load, latencyMs: 100 }).share).toBeCloseTo(1 / 3, 1);
+  expect(shareUnder({ ...load, latencyMs: 100 }).share).toBeLessThan(0.2);
   expect(shareUnder({ ...load, latencyMs: 100, isBlocking: true }).share).toBeGreaterThan(0.7);
+});
+
+test('a bootstrap keeps a third of the time on a saturated node, and while requests are late', () => {
+  const load = { stepMs: 1, isBootstrap: true };
+  expect(shareUnder({ ...load, requestMs: 10 }).share).toBeCloseTo(1 / 3, 1);
+  expect(shareUnder({ ...load, requestMs: 0, latencyMs: 100 }).share).toBeCloseTo(1 / 3, 1);
 });
 
 function manual(): { readonly timers: ManualTime; readonly background: BackgroundGroup } {

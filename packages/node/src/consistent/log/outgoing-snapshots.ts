@@ -110,7 +110,7 @@ export class OutgoingSnapshots {
       return builder.finish();
     };
     // A snapshot that is slower than the clients' writes falls behind the log again, and would repeat for ever.
-    return { ...recordSource(engine, step), isUrgent: true };
+    return { ...recordSource(engine, step), backlog: 'blocking' };
   }
 
   #send(id: number, table: Buffer): void {

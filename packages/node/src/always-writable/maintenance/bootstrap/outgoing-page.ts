@@ -49,7 +49,7 @@ export class OutgoingPage {
       () => this.#step(),
       () => !this.#isAdding,
     );
-    fileTransfer.read(source, this.#done, (error) => this.#failed(error));
+    fileTransfer.read({ ...source, backlog: 'bootstrap' }, this.#done, (error) => this.#failed(error));
   }
 
   /** The slots before the unreadable one can still be sent. */
