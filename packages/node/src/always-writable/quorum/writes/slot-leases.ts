@@ -10,6 +10,7 @@
  * - A node answers a claim only when it has given up its lease, and the claimant has stored its writes of the slots.
  *   Of two open claims, the one with the lower Lamport time goes first.
  * - A plain write needs a lease only while the slot has a rival.
+ * - A primary that needs many leases claims whole blocks of slots, so that few writes pay for a round trip.
  *
  * No guarantee depends on a lease. Unreachable owners are not asked, and a write that is running out of time goes on
  * without one. Conflicts are then detected as usual (replica/conflicts.ts).
@@ -39,6 +40,11 @@ const WAIT_MS = 500;
 const LAST_SHARE = 1 / 4;
 /** How often a node looks whether it can answer the claims that wait. */
 const POLL_MS = 2;
+/**
+ * A block is claimed as a whole once so many of its slots have needed a lease within RIVAL_MS. If this node pauses, writes
+ * wait in all slots that it has claimed. By then they would wait in many of the block's slots anyway.
+ */
+const BLOCK = { slots: 64, busyFrom: 12 };
 
 export interface WaitingWrite {
   readonly write: Received;
@@ -51,6 +57,8 @@ export interface SlotLeasesDependencies
   readonly self: string;
   readonly fence: Pick<Fence, 'wasTakenOver'>;
   readonly reachable: (node: string) => boolean;
+  /** Whether this node is the current primary of the slot, with the same replicas as the write has. */
+  readonly leadsAlike: (slot: number, write: Received) => boolean;
   /** Whether the node has yet to acknowledge a write of these slots. */
   readonly isReplicatingTo: (node: string, slots: ReadonlySet<number>) => boolean;
   /** The writes may run now. `ended` must follow for each. */
@@ -84,6 +92,8 @@ export class SlotLeases {
   readonly #deps: SlotLeasesDependencies;
   /** By slot, when this node's lease ends. */
   readonly #heldUntilMs = new Float64Array(SLOT_COUNT).fill(-Infinity);
+  /** By slot, when a write last needed the lease. */
+  readonly #neededMs = new Float64Array(SLOT_COUNT).fill(-Infinity);
   /** By slot, 1 if an answer to the last claim said that it was taken over. */
   readonly #wasTakenOver = new Uint8Array(SLOT_COUNT);
   /** By slot, the writes that were admitted and have no outcome. */
@@ -112,8 +122,10 @@ export class SlotLeases {
   /** Whether the write may run now. If so, `ended` must follow. If not, `wait` may. */
   admits(write: Received, header: RequestHeader, owners: readonly string[], now: Millis): boolean {
     const { slot } = write;
-    const isFree = now < (this.#heldUntilMs[slot] as number) || !this.#needsLease(write, slot, owners, now);
-    if (!isFree && this.#timeToWait(write, header, now) > 0) return false;
+    if (this.#needsLease(write, slot, owners, now)) {
+      this.#neededMs[slot] = now;
+      if (now >= (this.#heldUntilMs[slot] as number) && this.#timeToWait(write, header, now) > 0) return false;
+    }
     this.#admit(write, slot);
     return true;
   }
@@ -121,7 +133,8 @@ export class SlotLeases {
   /** Claims the write's slot. `resume` or `refuse` follows. */
   wait(write: Received, header: RequestHeader, owners: readonly string[], now: Millis): void {
     const waiting = { write, header, sinceMs: now };
-    this.#enqueue(write.slot, owners, waiting);
+    if (!this.#claimOfSlot.has(write.slot)) this.#claimBlockIfBusy(write, owners, now);
+    this.#claim(write.slot, owners).push(waiting);
     this.#wakeAt(this.#endOfWait(waiting, now));
   }
 
@@ -218,6 +231,10 @@ export class SlotLeases {
     if (owners.length === 1) return false;
     // With a lower W, the client has chosen not to wait for a majority.
     if (restsOnHeld(operation) && 2 * consistency.w > owners.length) return true;
+    return this.#hasRival(slot, now);
+  }
+
+  #hasRival(slot: number, now: Millis): boolean {
     for (const untilMs of this.#rivalUntilMs.values()) if (now < (untilMs[slot] as number)) return true;
     return false;
   }
@@ -237,15 +254,30 @@ export class SlotLeases {
     this.#running[slot] = (this.#running[slot] as number) + 1;
   }
 
-  #enqueue(slot: number, owners: readonly string[], waiting: WaitingWrite): void {
+  #claimBlockIfBusy(write: Received, owners: readonly string[], now: Millis): void {
+    const first = write.slot - (write.slot % BLOCK.slots);
+    let needed = 0;
+    for (let slot = first; slot < first + BLOCK.slots; slot++)
+      if (now < (this.#neededMs[slot] as number) + RIVAL_MS) needed++;
+    if (needed < BLOCK.busyFrom) return;
+    for (let slot = first; slot < first + BLOCK.slots; slot++) {
+      const isFree = now >= (this.#heldUntilMs[slot] as number) && !this.#hasRival(slot, now);
+      if (isFree && this.#deps.leadsAlike(slot, write)) this.#claim(slot, owners);
+    }
+  }
+
+  /** Claims the slot, unless it has an open claim. Returns the writes that wait for it. */
+  #claim(slot: number, owners: readonly string[]): WaitingWrite[] {
     const open = this.#claimOfSlot.get(slot)?.slots.get(slot);
-    if (open !== undefined) return void open.push(waiting);
+    if (open !== undefined) return open;
     let claim = this.#unsent.get(owners);
     if (claim === undefined) this.#unsent.set(owners, (claim = newClaim(owners)));
-    claim.slots.set(slot, [waiting]);
+    const waiting: WaitingWrite[] = [];
+    claim.slots.set(slot, waiting);
     this.#claimOfSlot.set(slot, claim);
     this.#wasTakenOver[slot] = 0;
     this.#deps.flushSoon();
+    return waiting;
   }
 
   /** The owners will soon forget the claim, or it was lost. The writes that still wait get a new one. */
@@ -253,7 +285,7 @@ export class SlotLeases {
     this.#sent.delete(stream);
     for (const [slot, all] of slots) {
       this.#claimOfSlot.delete(slot);
-      for (const waiting of all) this.#enqueue(slot, owners, waiting);
+      for (const waiting of all) this.#claim(slot, owners).push(waiting);
     }
   }
 

@@ -53,6 +53,10 @@ export class WriteCoordination {
     this.leases = new SlotLeases({
       ...deps,
       reachable: (node) => deps.status.reachable(node),
+      leadsAlike: (slot, { slot: own, consistency: { n } }) => {
+        const { writes } = deps.routes.of(slot, n);
+        return writes.freshness === 'current' && writes === deps.routes.of(own, n).writes;
+      },
       isReplicatingTo: (node, slots) => this.batches.awaitsOwner(node, ({ slot }) => slots.has(slot)),
       resume: (writes) => this.#resume(writes),
       refuse: (write) => this.#finish(write, HANDING_OVER),

@@ -1,3 +1,4 @@
+import { slotOf } from '@kvd/ring';
 import { expect, it } from 'vitest';
 import { DriverCluster } from '../../../driver-cluster.ts';
 
@@ -9,10 +10,10 @@ async function scene(start = DriverCluster.start) {
   cluster.agree();
   const replies = [];
   /** Has that node coordinate the write, whichever owner is first. */
-  const runAt = (id, operation, more = {}) => {
+  const runAt = (id, operation, more = {}, key = 'a') => {
     const { entry } = cluster.node(id);
     const done = ({ status, result }) => replies.push(status === 'ok' ? `${id} ${result.value ?? ''}` : status);
-    entry.write(Buffer.from('a'), operation, entry.consistency(more), done, { at: id });
+    entry.write(Buffer.from(key), operation, entry.consistency(more), done, { at: id });
   };
   const held = [];
   /** The node's messages stay on their way, until the returned function is called. */
@@ -43,6 +44,26 @@ it('claims a slot once for all conditional writes of two seconds, and not for pl
     return claims();
   };
   expect([SET, INCR, INCR, INCR, INCR].map(after)).toEqual([0, 2, 2, 2, 4]);
+});
+
+it('a busy primary claims the rest of a block at once, except the slot of a rival', async () => {
+  const { cluster, row, runAt, claims } = await scene();
+  const bySlot = new Map(Array.from({ length: 40_000 }, (_, n) => [slotOf(Buffer.from(`k${n}`)), `k${n}`]));
+  const [ofRival, ...keys] = [...bySlot]
+    .filter(([slot, key]) => slot >> 6 === slotOf(Buffer.from('a')) >> 6 && `${cluster.rowOf(key)}` === `${row}`)
+    .map(([, key]) => key);
+  const claimsFor = (id, key) => {
+    const before = claims();
+    runAt(id, INCR, {}, key);
+    cluster.advance(20);
+    return claims() - before;
+  };
+  claimsFor(row[1], ofRival);
+  // The primary has heard that it was bypassed, and must become current again.
+  for (const peer of row.slice(1)) cluster.node(row[0]).currentSlots.reported(peer, [], 0);
+  cluster.agree();
+  expect(keys.slice(0, 15).map((key) => claimsFor(row[0], key))).toEqual([...Array(12).fill(2), 0, 0, 0]);
+  expect(claimsFor(row[1], ofRival)).toBe(0);
 });
 
 it('does not wait for a silent owner that has no lease', async () => {
