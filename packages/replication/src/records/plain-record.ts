@@ -1,9 +1,11 @@
 /**
- * Reads the usual record in place: one live value, without deadlines, extensions or counter additions, under a context
- * without gaps. Only a collection's header may have a vector of removed elements. Replicas overwrite, compare, hash
- * and count such records as bytes, and decode only the others.
+ * Reads the usual record in place: one live value, without extensions or counter additions, under a context without
+ * gaps. Only a collection's header may have a vector of removed elements, and only a string may have a deadline. Replicas
+ * overwrite, compare, hash and count such records as bytes, and decode only the others.
  *
  *   format | type | actors | per actor: actor, counter | removed, alike | 1 | dot | flags | hybrid time | checksum | length | value
+ *
+ * A deadline comes before the value, as: 1 | dot | Unix milliseconds | 0.
  *
  * An instance is a reusable view. Its fields are valid after `read` has returned true, until the next `read`.
  */
@@ -11,7 +13,17 @@ import { crc32, crc32From } from '../wire/checksum.ts';
 import { ACTOR_BYTES, type Dot, formatDot } from '../clocks/dot.ts';
 import type { HybridTime } from '../clocks/hybrid-clock.ts';
 import { actorIn, VersionVector } from '../clocks/version-vector.ts';
-import { decodeOutline, FLAG_HEADER, FLAG_PART, FORMAT, NO_DEADLINES, TYPE_WITH_REMOVED } from './record-codec.ts';
+import { FOREVER_MS } from './deadline.ts';
+import {
+  BODY_HELD,
+  decodeOutline,
+  FLAG_DEADLINES,
+  FLAG_HEADER,
+  FLAG_PART,
+  FORMAT,
+  NO_DEADLINES,
+  TYPE_WITH_REMOVED,
+} from './record-codec.ts';
 import { type DottedRecord, type DottedValue, RECORD_TYPE_STRING } from './record-types.ts';
 import { uint32At, varintLength, viewOf, writeUint32, writeUint64, writeVarint } from '../wire/encoding.ts';
 import { ReplicationError } from '../errors.ts';
@@ -24,17 +36,26 @@ const VARINT_BYTES_MAX = 8;
 const FIXED_BYTES = 13;
 /** After format, type and the number of actors. */
 const ENTRIES_AT = 3;
+/** Beside its time: the count, the dot of the value itself, and the state of the body. */
+const DEADLINE_BYTES = 4;
 const NOTHING = new Uint8Array(0);
+
+interface Clock {
+  wallMs(): number;
+}
 
 export class PlainRecord {
   bytes: Uint8Array = NOTHING;
-  /** The offset of the value. The record's hash covers the bytes before it. */
+  /** The bytes that the record's hash covers. */
   headerBytes = 0;
+  valueAt = 0;
   valueBytes = 0;
   actors = 0;
   /** Whether the value is the header of a collection. */
   isHeader = false;
   hybridTime: HybridTime = 0;
+  deadlineMs: number | undefined = undefined;
+  readonly #clock: Clock | undefined;
   /** The entries of the context, and from ACTORS_MAX on those of the removed vector. */
   readonly #actorAt = new Int32Array(2 * ACTORS_MAX);
   readonly #counters = new Float64Array(2 * ACTORS_MAX);
@@ -44,6 +65,11 @@ export class PlainRecord {
   #dotCounter = 0;
   #checksumAt = 0;
   #at = 0;
+
+  /** A string with a deadline is plain until it expires by this clock. Without a clock, it never is. */
+  constructor(clock?: Clock) {
+    this.#clock = clock;
+  }
 
   /** True if the record is plain, and `decodeTrustedRecord` would accept it, or `decodeOutline` if asked. Allocates nothing. */
   read(bytes: Uint8Array, takesOutline = false): boolean {
@@ -63,17 +89,32 @@ export class PlainRecord {
     this.#dotCounter = (this.#counters[index] as number) - distance;
     const at = this.#at;
     const flags = bytes[at];
-    if (flags !== FLAG_HEADER && (hasRemoved || (flags !== 0 && flags !== FLAG_PART))) return false;
+    if (flags !== FLAG_HEADER && (hasRemoved || (flags !== 0 && flags !== FLAG_PART && flags !== FLAG_DEADLINES)))
+      return false;
     this.#at = at + FIXED_BYTES;
     const length = this.#varint();
-    if (length < 0 || (this.#at + length !== bytes.length && !(takesOutline && this.#at === bytes.length)))
-      return false;
-    this.valueBytes = length;
+    this.deadlineMs = undefined;
     this.headerBytes = this.#at;
+    if (length < 0 || (flags === FLAG_DEADLINES && !this.#readDeadline())) return false;
+    if (this.#at + length !== bytes.length && !(takesOutline && this.#at === bytes.length)) return false;
+    this.valueBytes = length;
+    this.valueAt = this.#at;
     this.isHeader = flags === FLAG_HEADER;
     this.hybridTime = uint32At(bytes, at + 1) * 2 ** 32 + uint32At(bytes, at + 5);
     this.#checksumAt = at + 9;
     return this.hybridTime <= Number.MAX_SAFE_INTEGER;
+  }
+
+  /** False unless there is exactly one deadline, which has yet to pass. */
+  #readDeadline(): boolean {
+    const { bytes, actors } = this;
+    if (this.#clock === undefined || bytes[this.#at++] !== 1) return false;
+    const index = bytes[this.#at++] ?? actors;
+    const distance = this.#varint();
+    if (index >= actors || distance < 0 || distance >= (this.#counters[index] as number)) return false;
+    const deadlineMs = (this.deadlineMs = this.#varint());
+    this.headerBytes = this.#at;
+    return bytes[this.#at++] === BODY_HELD && deadlineMs < FOREVER_MS && deadlineMs > this.#clock.wallMs();
   }
 
   /** Reads a version vector into the entries from `first` on. Returns its size, or 0 if it is not plain. */
@@ -109,7 +150,7 @@ export class PlainRecord {
    * The bytes of what `applyWrite` makes of this string with a value that supersedes all. Throws
    * REPLICATION_DOT_REUSED.
    */
-  overwritten(dot: Dot, hybridTime: HybridTime, value: Uint8Array): Buffer {
+  overwritten(dot: Dot, hybridTime: HybridTime, value: Uint8Array, deadlineMs?: number): Buffer {
     const { bytes, actors } = this;
     let index = 0;
     let order = -1;
@@ -120,7 +161,9 @@ export class PlainRecord {
     const cut = this.#entryAt(index);
     const rest = order === 0 ? this.#entryAt(index + 1) : cut;
     const contextEnd = cut + ACTOR_BYTES + varintLength(dot.counter) + this.#removedAt - rest;
-    const target = Buffer.allocUnsafe(contextEnd + 3 + FIXED_BYTES + varintLength(value.length) + value.length);
+    const deadlineBytes = deadlineMs === undefined ? 0 : DEADLINE_BYTES + varintLength(deadlineMs);
+    const valueAt = contextEnd + 3 + FIXED_BYTES + varintLength(value.length) + deadlineBytes;
+    const target = Buffer.allocUnsafe(valueAt + value.length);
     target[0] = FORMAT;
     target[1] = RECORD_TYPE_STRING;
     target[2] = order === 0 ? actors : actors + 1;
@@ -129,17 +172,26 @@ export class PlainRecord {
     for (let i = 0; i < ACTOR_BYTES; i++) target[at++] = dot.actor.charCodeAt(i);
     at = writeVarint(target, at, dot.counter);
     for (let from = rest; at < contextEnd; from++) target[at++] = bytes[from] as number;
-    // One value, its actor's index, no distance from that actor's counter, and no flags.
-    at = writeUint32(target, at, (1 << 24) | (index << 16));
+    // One value, its actor's index, no distance from that actor's counter, and the flags.
+    at = writeUint32(target, at, (1 << 24) | (index << 16) | (deadlineMs === undefined ? 0 : FLAG_DEADLINES));
     at = writeUint32(target, writeUint64(target, at, hybridTime), crc32(value));
-    target.set(value, writeVarint(target, at, value.length));
+    at = writeVarint(target, at, value.length);
+    if (deadlineMs !== undefined) {
+      // One deadline, with the value's dot.
+      target[at++] = 1;
+      target[at++] = index;
+      target[at++] = 0;
+      target[writeVarint(target, at, deadlineMs)] = BODY_HELD;
+    }
+    target.set(value, valueAt);
     return target;
   }
 
   /** What `decodeOutline` returns, without reading the bytes again. */
   decoded(): DottedRecord {
-    const { bytes, hybridTime, headerBytes } = this;
-    if (this.actors > 1 || this.isHeader || this.#dotCounter !== this.#counters[0]) return decodeOutline(bytes);
+    const { bytes, hybridTime, valueAt } = this;
+    const isOnlyDot = this.actors === 1 && this.#dotCounter === this.#counters[0];
+    if (!isOnlyDot || this.isHeader || this.deadlineMs !== undefined) return decodeOutline(bytes);
     const dot = { actor: actorIn(bytes, ENTRIES_AT), counter: this.#dotCounter };
     const value: DottedValue = {
       dot,
@@ -151,7 +203,7 @@ export class PlainRecord {
       lengthBytes: this.valueBytes,
       deadlines: NO_DEADLINES,
       extensions: undefined,
-      bytes: viewOf(bytes, headerBytes, bytes.length),
+      bytes: viewOf(bytes, valueAt, bytes.length),
     };
     return { type: RECORD_TYPE_STRING, context: VersionVector.EMPTY.with(dot), values: [value] };
   }
@@ -192,7 +244,7 @@ export class PlainRecord {
 
   /** Whether the value matches its checksum. Check this for bytes from another node. */
   isIntact(): boolean {
-    return crc32From(this.bytes, this.headerBytes) === uint32At(this.bytes, this.#checksumAt);
+    return crc32From(this.bytes, this.valueAt) === uint32At(this.bytes, this.#checksumAt);
   }
 
   /** Whether both say that the same elements were removed, or neither says so of any. */

@@ -47,7 +47,7 @@ import { VersionVector } from '../clocks/version-vector.ts';
 // On disk and on the wire.
 export const FORMAT = 1;
 const FLAG_TOMBSTONE = 1;
-const FLAG_DEADLINES = 2;
+export const FLAG_DEADLINES = 2;
 const FLAG_EXTENSIONS = 4;
 const FLAG_DELTA = 8;
 export const FLAG_PART = 16;
@@ -56,7 +56,7 @@ const FLAG_DOCUMENT = 64;
 const FLAGS_KNOWN = 127;
 /** The type of a record whose context is followed by what was removed with a collection. */
 export const TYPE_WITH_REMOVED = 1;
-const BODY_HELD = 0;
+export const BODY_HELD = 0;
 const BODY_STRIPPED = 1;
 
 /** On the wire: only a value of at least this length is left out of an outline. */
@@ -362,11 +362,11 @@ function readHeader(reader: ByteReader, context: VersionVector, dot: Dot): Mutab
 function readDeadlines(reader: ByteReader, context: VersionVector): readonly Deadline[] {
   const count = reader.count(DEADLINE_BYTES_MIN);
   if (count === 0) reader.fail('an empty list of deadlines');
-  const deadlines: Deadline[] = [];
+  const deadlines = arrayFor<Deadline>(count);
   let previous: Dot | undefined;
   for (let i = 0; i < count; i++) {
     const dot = readDot(reader, context, previous);
-    deadlines.push({ dot, atMs: reader.varint() });
+    deadlines[i] = { atMs: reader.varint(), dot };
     previous = dot;
   }
   return deadlines;

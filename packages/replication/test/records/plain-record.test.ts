@@ -4,7 +4,8 @@ import { addPlainHash, recordHash } from '../../src/anti-entropy/record-hash.ts'
 import { type Dot, makeActor, memberNumberOf } from '../../src/clocks/dot.ts';
 import { PlainRecord } from '../../src/records/plain-record.ts';
 import type { DottedRecord, DottedValue } from '../../src/records/record-types.ts';
-import { applyWrite, mergeRecords } from '../../src/records/record.ts';
+import { FOREVER_MS } from '../../src/records/deadline.ts';
+import { applyDeadline, applyWrite, mergeRecords } from '../../src/records/record.ts';
 import { decodeRecord, decodeTrustedRecord, encodeRecord } from '../../src/records/record-codec.ts';
 import { VersionVector } from '../../src/clocks/version-vector.ts';
 
@@ -14,6 +15,10 @@ const counter = fc.oneof(
   { weight: 1, arbitrary: fc.maxSafeNat().map((n) => n || 1) },
 );
 const dot = fc.record({ actor, counter });
+
+const NOW_MS = 100;
+const clock = { wallMs: () => NOW_MS };
+const deadline = fc.option(fc.integer({ min: NOW_MS + 1, max: FOREVER_MS - 1 }), { nil: undefined, freq: 2 });
 
 const vectorOf = (dots: readonly Dot[]): VersionVector =>
   VersionVector.of(dots.map((each) => [each.actor, each.counter]));
@@ -27,9 +32,13 @@ const plain = fc
     value: fc.uint8Array({ maxLength: 200 }),
     collection: fc.constantFrom(undefined, 'mark' as const, 'part' as const),
     removed: fc.array(dot, { maxLength: 2 }),
+    deadlines: fc.tuple(deadline, deadline),
+    expire: dot,
   })
-  .map(({ seen, removed, ...write }): DottedRecord => {
-    const record = applyWrite(undefined, { ...write, supersedes: 'held' });
+  .map(({ seen, removed, deadlines, expire, ...write }): DottedRecord => {
+    const [deadlineMs, atMs] = write.collection === undefined ? deadlines : [];
+    let record = applyWrite(undefined, { ...write, deadlineMs, supersedes: 'held' });
+    if (atMs !== undefined && !record.context.covers(expire)) record = applyDeadline(record, { dot: expire, atMs });
     return {
       ...record,
       ...(write.collection === 'mark' && removed.length > 0 && { removed: vectorOf(removed) }),
@@ -38,7 +47,7 @@ const plain = fc
   });
 
 function viewOf(record: DottedRecord): PlainRecord {
-  const view = new PlainRecord();
+  const view = new PlainRecord(clock);
   expect(view.read(encodeRecord(record))).toBe(true);
   return view;
 }
@@ -52,8 +61,9 @@ function decoded(decode: typeof decodeRecord, bytes: Uint8Array): DottedRecord |
 }
 
 function isPlain({ context, values, removed }: DottedRecord): boolean {
-  const { tombstone, delta, deadlines, extensions, collection } = values[0] as DottedValue;
-  const isBare = !tombstone && !delta && deadlines.length === 0 && extensions === undefined;
+  const { tombstone, delta, deadlines, extensions, collection, bytes } = values[0] as DottedValue;
+  const mayExpire = ({ atMs }) => deadlines.length === 1 && !collection && bytes && atMs > NOW_MS && atMs < FOREVER_MS;
+  const isBare = !tombstone && !delta && deadlines.every(mayExpire) && extensions === undefined;
   const mayRemove = removed === undefined || (collection === 'mark' && !removed.hasGaps);
   return isBare && values.length === 1 && mayRemove && !context.hasGaps;
 }
@@ -69,6 +79,7 @@ test('reading in place gives the hash, time and members that decoding gives', ()
       addPlainHash(sums, -1, seed, address, view);
       expect([...sums]).toEqual([0, 0, 0, 0]);
       expect([view.hybridTime, view.writer]).toEqual([value.hybridTime, memberNumberOf(value.dot.actor)]);
+      expect(view.deadlineMs).toBe(value.deadlines[0]?.atMs);
       expect(view.isHeader).toBe(value.collection === 'mark');
       expect(view.names(256)).toBe([...record.context.entries()].some(([each]) => memberNumberOf(each) === 256));
     }),
@@ -78,7 +89,7 @@ test('reading in place gives the hash, time and members that decoding gives', ()
 
 test('of changed, truncated and extended bytes, it accepts exactly the plain records that the decoder accepts', () => {
   const change = fc.tuple(fc.nat(70), fc.oneof(fc.constantFrom(0, 1, 2, 0x80, 0xff), fc.nat(255)));
-  const view = new PlainRecord();
+  const view = new PlainRecord(clock);
   fc.assert(
     fc.property(
       plain,
@@ -117,7 +128,7 @@ test('overwriting the bytes of a string gives what overwriting the decoded recor
     plain.filter(({ values }) => values[0].collection === undefined),
     { nil: undefined },
   );
-  const view = new PlainRecord();
+  const view = new PlainRecord(clock);
   const outcomeOf = (write) => {
     try {
       return write();
@@ -131,15 +142,23 @@ test('overwriting the bytes of a string gives what overwriting the decoded recor
       dot,
       fc.maxSafeNat(),
       fc.uint8Array({ maxLength: 300, size: 'max' }),
-      (held, dot, hybridTime, value) => {
+      deadline,
+      (held, dot, hybridTime, value, deadlineMs) => {
         if (held === undefined) view.readAbsent();
         else view.read(encodeRecord(held));
         if (held !== undefined) expect(view.context()).toEqual(held.context.encode());
-        expect(outcomeOf(() => view.overwritten(dot, hybridTime, value))).toEqual(
-          outcomeOf(() => encodeRecord(applyWrite(held, { dot, hybridTime, value, supersedes: 'held' }))),
+        expect(outcomeOf(() => view.overwritten(dot, hybridTime, value, deadlineMs))).toEqual(
+          outcomeOf(() => encodeRecord(applyWrite(held, { dot, hybridTime, value, deadlineMs, supersedes: 'held' }))),
         );
       },
     ),
     { numRuns: 2000 },
   );
+});
+
+test('a string is plain until its deadline, and never for a reader without a clock', () => {
+  const write = { dot: fc.sample(dot, 1)[0], hybridTime: 1, value: Buffer.from('a'), supersedes: 'held' };
+  const isPlainWith = (view, deadlineMs) => view.read(encodeRecord(applyWrite(undefined, { ...write, deadlineMs })));
+  expect([NOW_MS, NOW_MS + 1].map((atMs) => isPlainWith(new PlainRecord(clock), atMs))).toEqual([false, true]);
+  expect(isPlainWith(new PlainRecord(), NOW_MS + 1)).toBe(false);
 });

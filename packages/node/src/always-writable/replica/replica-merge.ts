@@ -72,8 +72,8 @@ export class ReplicaMerge {
   readonly #store: RecordStore;
   readonly #longWrites: LongWrites;
   readonly #batch = new WriteBatch();
-  readonly #incoming = new PlainRecord();
-  readonly #held = new PlainRecord();
+  readonly #incoming: PlainRecord;
+  readonly #held: PlainRecord;
   /** Whether the item that was merged last conflicts with what was held: see conflicts.ts. */
   #isOvertaken = false;
   /** The coordinator of the incoming item. Undefined for an earlier write: a hint or a repair. */
@@ -85,6 +85,8 @@ export class ReplicaMerge {
     this.#longWrites = longWrites;
     this.#deps = dependencies;
     this.#store = store;
+    this.#incoming = new PlainRecord(dependencies.clock);
+    this.#held = new PlainRecord(dependencies.clock);
   }
 
   /**

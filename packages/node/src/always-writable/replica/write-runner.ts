@@ -19,6 +19,7 @@ import {
   encodeBundle,
   encodeRecord,
   encodeSeen,
+  FOREVER_MS,
   isLive,
   type OperationResult,
   type Receipt,
@@ -53,6 +54,8 @@ export interface LoggedEffect extends Effect {
   readonly unapplied?: Application<Changed>;
 }
 
+type PlainSet = PutOperation & { readonly deadline?: number };
+
 /** The write may have been given to another coordinator too, and others may have built on it there. It is sent again. */
 const LATE: Ran = {
   refused: 'late',
@@ -64,18 +67,22 @@ const CONFLICTED: Ran = { refused: 'unclear', detail: WHY_OVERTAKEN };
 const REPLACED: OperationResult = { applied: true, value: Buffer.alloc(0) };
 const NO_KEY: OperationResult = { applied: false, value: undefined };
 
+/** For reading a record that was just made. Its deadline may have passed since it was checked. */
+const BEFORE_ALL_DEADLINES = { wallMs: () => 0 };
+
 export class WriteRunner {
   readonly commands: CommandRunner;
   readonly #deps: ReplicaDependencies;
   readonly #store: RecordStore;
   readonly #longWrites: LongWrites;
-  readonly #old = new PlainRecord();
-  readonly #new = new PlainRecord();
+  readonly #old: PlainRecord;
+  readonly #new = new PlainRecord(BEFORE_ALL_DEADLINES);
 
   constructor(dependencies: ReplicaDependencies, store: RecordStore, longWrites: LongWrites) {
     this.#longWrites = longWrites;
     this.#deps = dependencies;
     this.#store = store;
+    this.#old = new PlainRecord(dependencies.clock);
     this.commands = new CommandRunner(dependencies, store);
   }
 
@@ -151,13 +158,9 @@ export class WriteRunner {
 
   /** Whether the write replaces a plain string with another one, so that nothing has to be merged. Sets `#old`. */
   #mayOverwrite({ operation, seen, sending }: Planned, held: Buffer | undefined): boolean {
-    if (
-      !isPlainSet(operation) ||
-      (operation as PutOperation).deadline !== undefined ||
-      seen.length > 0 ||
-      sending?.repeated
-    )
-      return false;
+    if (!isPlainSet(operation) || seen.length > 0 || sending?.repeated) return false;
+    const { deadline } = operation as PlainSet;
+    if (deadline !== undefined && (deadline >= FOREVER_MS || deadline <= this.#deps.clock.wallMs())) return false;
     if (held === undefined) this.#old.readAbsent();
     return held === undefined || (this.#old.read(held, true) && this.#old.mayOverwrite(this.#deps.stable()));
   }
@@ -169,7 +172,8 @@ export class WriteRunner {
     const old = this.#old;
     const stamp = dots.issue(slot, batch, rules.isLww(address) ? old.hybridTime : 0);
     const time = timeOfWrite(stamp, sending?.since ?? 0, old.hybridTime);
-    const state = old.overwritten(stamp.dot, time, (operation as PutOperation).value);
+    const { value, deadline } = operation as PlainSet;
+    const state = old.overwritten(stamp.dot, time, value, deadline);
     this.#new.read(state);
     for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, state);
     keeper.putPlain(batch, address, held && old, this.#new);

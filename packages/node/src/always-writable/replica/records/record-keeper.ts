@@ -33,7 +33,7 @@ import type { DatabaseEngine } from './databases-in-use.ts';
 import { StillCounting } from '../transactions/transaction-limits.ts';
 import { dropUnapplied } from '../long-writes/unapplied-bundles.ts';
 import { ExpiredKeys } from './expired-keys.ts';
-import type { ExpiryIndex } from './expiry-index.ts';
+import type { DueRecord, ExpiryIndex } from './expiry-index.ts';
 import type { Summaries } from '../collections/summaries.ts';
 import { NO_SHARE, type Share, shareOf, shareOfOver, sizeOfPlain, sizeOfShare, uncounted } from './record-share.ts';
 import { EXPIRING_LANE, type KeyCount, KEYS_LANE, newSums, type SlotSums } from './slot-sums.ts';
@@ -78,7 +78,7 @@ export class RecordKeeper {
   onPut: (address: Uint8Array, state?: Uint8Array) => void = () => {};
   /** Called by `dropRecord`. */
   onDrop: (address: Uint8Array) => void = () => {};
-  /** Called with a record that has a TTL when a write or expiry replaces it. */
+  /** Called with a record that has a TTL when a write or expiry replaces it, at least if it has expired. */
   onReplaceExpiring: (address: Uint8Array, record: DottedRecord) => void = () => {};
   /** Called by `forget`. */
   onForget: (slot: number) => void = () => {};
@@ -93,12 +93,14 @@ export class RecordKeeper {
   /** The expired keys that were removed or overwritten since the start. */
   expiredKeys = 0;
   readonly #change = newSums();
-  readonly #old = new PlainRecord();
-  readonly #new = new PlainRecord();
+  readonly #old: PlainRecord;
+  readonly #new: PlainRecord;
   readonly stores: RecordKeeperDependencies;
 
   constructor(dependencies: RecordKeeperDependencies) {
     this.stores = dependencies;
+    this.#old = new PlainRecord(dependencies.clock);
+    this.#new = new PlainRecord(dependencies.clock);
   }
 
   /**
@@ -154,7 +156,7 @@ export class RecordKeeper {
     batch.countAsDeletes();
   }
 
-  /** Like `put`, for records that the caller has read in place. Neither expires, so the indexes stay as they are. */
+  /** Like `put`, for records that the caller has read in place. The old one has not expired. */
   putPlain(
     batch: WriteBatch,
     address: Uint8Array,
@@ -162,11 +164,12 @@ export class RecordKeeper {
     present: PlainRecord,
     known = NOTHING_KNOWN,
   ): void {
-    if (this.frontier !== undefined || this.#awaitsRecount(address))
+    const ofElement = isElement(address);
+    const isExpiringElement = ofElement && (old?.deadlineMs ?? present.deadlineMs) !== undefined;
+    if (this.frontier !== undefined || isExpiringElement || this.#awaitsRecount(address))
       return this.#putDecoded(batch, address, old?.bytes, present.bytes, known);
     const { sums, summaries, seed } = this.stores;
     this.#store(batch, address, present.bytes);
-    const ofElement = isElement(address);
     // A header that replaces a header changes nothing in the collection's summary, unless it removes more.
     if (ofElement || (present.isHeader ? !old?.isHeader || !present.removesLike(old) : old?.isHeader)) {
       const before = old && (known.before ?? old.decoded());
@@ -180,15 +183,20 @@ export class RecordKeeper {
     addPlainHash(change, 1, seed, address, present);
     if (old !== undefined) addPlainHash(change, -1, seed, address, old);
     else if (!ofElement) change[KEYS_LANE] = 1;
+    if (old?.deadlineMs !== present.deadlineMs) {
+      if (old?.deadlineMs !== undefined) this.#index(batch, { address, atMs: old.deadlineMs, endsKey: true }, -1);
+      if (present.deadlineMs !== undefined) this.#index(batch, { address, atMs: present.deadlineMs, endsKey: true }, 1);
+      change[EXPIRING_LANE] = Number(present.deadlineMs !== undefined) - Number(old?.deadlineMs !== undefined);
+    }
     const database = databaseOfAddress(address);
     sums.add(database, slotOfAddress(address), change, batch);
     this.sizeObservers[database]?.changed(
       address,
       sizeOfPlain(address, old),
       sizeOfPlain(address, present),
-      FOREVER_MS,
+      present.deadlineMs ?? FOREVER_MS,
     );
-    if (old !== undefined) this.#noteFreed(batch, old.headerBytes + old.valueBytes - present.bytes.length);
+    if (old !== undefined) this.#noteFreed(batch, old.valueAt + old.valueBytes - present.bytes.length);
   }
 
   /** What a stored record counts towards the size of its database. */
@@ -354,7 +362,7 @@ export class RecordKeeper {
 
   /** Replaces the share of a record in all sums and indexes. */
   move(batch: WriteBatch, address: Uint8Array, before: Share | undefined, after: Share): void {
-    const { sums, expiry, over, summaries } = this.stores;
+    const { sums, over, summaries } = this.stores;
     // An element counts only in its collection, not as a key.
     const ofElement = isElement(address);
     const isAwaited = this.#awaitsRecount(address);
@@ -384,10 +392,15 @@ export class RecordKeeper {
     const { dueMs } = after;
     const endsKey = after.endsKey && !ofElement;
     if (before?.dueMs === dueMs && (ofElement || before?.endsKey === endsKey)) return;
-    if (before?.dueMs !== undefined) expiry.remove(batch, address, before.dueMs);
-    if (dueMs !== undefined) expiry.put(batch, { address, atMs: dueMs, endsKey });
-    const expired = ofElement ? undefined : this.#expiredKeys.get(database);
-    if (before?.dueMs !== undefined) expired?.changed({ address, atMs: before.dueMs, endsKey: before.endsKey }, -1);
-    if (dueMs !== undefined) expired?.changed({ address, atMs: dueMs, endsKey }, 1);
+    if (before?.dueMs !== undefined)
+      this.#index(batch, { address, atMs: before.dueMs, endsKey: before.endsKey && !ofElement }, -1);
+    if (dueMs !== undefined) this.#index(batch, { address, atMs: dueMs, endsKey }, 1);
+  }
+
+  /** Adds an entry to the expiry index, or removes it. */
+  #index(batch: WriteBatch, entry: DueRecord, sign: 1 | -1): void {
+    if (sign === 1) this.stores.expiry.put(batch, entry);
+    else this.stores.expiry.remove(batch, entry.address, entry.atMs);
+    this.#expiredKeys.get(databaseOfAddress(entry.address))?.changed(entry, sign);
   }
 }
