@@ -2,7 +2,7 @@
 export { PauseDetector } from './pause-detector.ts';
 export { addPlainHash } from './anti-entropy/record-hash.ts';
 export { formatDecimal, parseDecimal } from './crdt/decimal.ts';
-export { addressOfKey, transientKey } from './records/address.ts';
+export { addressOfKey, hasShortKey, transientKey } from './records/address.ts';
 export { mayExpire, timeOfWrite } from './records/operation.ts';
 export { asBuffer, ByteReader, ByteWriter, uint32At, viewOf, writeUint32, writeUint64 } from './wire/encoding.ts';
 export { PlainRecord } from './records/plain-record.ts';

@@ -9,6 +9,8 @@ import { isArray, NOTHING, type RespValue } from './value.ts';
 export type RespProtocol = 2 | 3;
 
 const CHUNK_BYTES = 64 * 1024;
+/** A loop copies a shorter string faster than a call of `write` does. */
+const LOOP_BYTES_MAX = 32;
 const LINE_BREAKS = /[\r\n]/g;
 const CR = 0x0d;
 const LF = 0x0a;
@@ -100,9 +102,9 @@ export class RespWriter {
       case 'by-protocol':
         return this.write(is3 ? value.resp3 : value.resp2, protocol);
       case 'bulks':
-        if (is3 && value.shape === 'map') this.#header('%', value.count / 2, value.text.length);
-        else this.#header(is3 && value.shape === 'set' ? '~' : '*', value.count, value.text.length);
-        this.#end += this.#chunk.write(value.text, this.#end, 'latin1');
+        if (is3 && value.shape === 'map') this.#header('%', value.strings.length / 2);
+        else this.#header(is3 && value.shape === 'set' ? '~' : '*', value.strings.length);
+        for (let i = 0; i < value.strings.length; i++) this.#latin1(value.strings[i] as string);
         return;
       case 'encoded':
         this.#reserve(value.bytes.length);
@@ -113,7 +115,7 @@ export class RespWriter {
 
   #double(text: string, is3: boolean): void {
     if (is3) this.#ascii(`,${text}\r\n`);
-    else this.#text('$', text);
+    else this.#latin1(text);
   }
 
   #map(entries: readonly (readonly [RespValue, RespValue])[], protocol: RespProtocol): void {
@@ -134,6 +136,18 @@ export class RespWriter {
     this.#header('$', bytes.length, bytes.length + 2);
     this.#chunk.set(bytes, this.#end);
     this.#end += bytes.length;
+    this.#lineEnd();
+  }
+
+  /** A bulk string with one character for each byte. */
+  #latin1(text: string): void {
+    const { length } = text;
+    this.#header('$', length, length + 2);
+    const chunk = this.#chunk;
+    const at = this.#end;
+    if (length > LOOP_BYTES_MAX) chunk.write(text, at, length, 'latin1');
+    else for (let i = 0; i < length; i++) chunk[at + i] = text.charCodeAt(i);
+    this.#end = at + length;
     this.#lineEnd();
   }
 

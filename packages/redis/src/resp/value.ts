@@ -29,8 +29,8 @@ export type RespValue =
   | { readonly kind: 'pairs'; readonly pairs: readonly (readonly [RespValue, RespValue])[] }
   /** A reply whose contents differ between the protocols. */
   | { readonly kind: 'by-protocol'; readonly resp2: RespValue; readonly resp3: RespValue }
-  /** `count` bulk strings, encoded with one character for each byte. Only the reply to a lone read may have this form. */
-  | { readonly kind: 'bulks'; readonly shape: 'array' | 'set' | 'map'; readonly count: number; readonly text: string }
+  /** Bulk strings with one character for each byte. Only the reply to a lone read may have this form. */
+  | { readonly kind: 'bulks'; readonly shape: 'array' | 'set' | 'map'; readonly strings: readonly string[] }
   /** A whole reply as it is to be sent, in the protocol of the connection: another node has made it. */
   | { readonly kind: 'encoded'; readonly bytes: Uint8Array }
   /** The first piece of such an encoded reply. */
@@ -116,9 +116,7 @@ export function setOf(items: readonly RespValue[]): RespValue {
 
 /** Each string has one character for each byte. A map has its names and values in turn. */
 export function bulksOf(shape: 'array' | 'set' | 'map', strings: readonly string[]): RespValue {
-  let text = '';
-  for (let i = 0; i < strings.length; i++) text += `$${(strings[i] as string).length}\r\n${strings[i]}\r\n`;
-  return { kind: 'bulks', shape, count: strings.length, text };
+  return { kind: 'bulks', shape, strings };
 }
 
 /** Long text for people: verbatim in RESP3, a bulk string in RESP2. */
@@ -155,8 +153,9 @@ export function weightOf(value: RespValue): number {
     case 'simple':
     case 'error':
     case 'verbatim':
-    case 'bulks':
       return value.text.length + 16;
+    case 'bulks':
+      return value.strings.reduce((sum, { length }) => sum + length + 8, 16);
     case 'map':
       return value.entries.reduce((sum, [key, item]) => sum + weightOf(key) + weightOf(item), 16);
     case 'set':

@@ -41,6 +41,7 @@ import {
   IDS_APART_MAX,
   IDS_MAX,
   remembers,
+  sumOfDelta,
   withId,
   withoutOldest,
 } from './delta.ts';
@@ -95,12 +96,36 @@ export function isLastAddition(record: DottedRecord, id: Buffer): boolean {
 
 /** `base`, the winner of the record's registers as `record.ts` finds it, with what was added on top. */
 export function counterValue(record: DottedRecord, base: LiveValue | undefined, nowMs: number): LiveValue | undefined {
+  const first = record.values[0] as DottedValue;
+  // The usual counter has one coordinator, and no request ids to compare.
+  if (record.values.length === 1 && first.delta && first.extensions === undefined && isShown(first, nowMs))
+    return shownAs(first, first.deadlines, sumOfDelta(first.bytes));
   const shown = shownDeltas(record, nowMs);
   if (shown.length === 0 || base?.isDocument) return base;
   const start = base === undefined ? 0n : parseDecimal(asBuffer(base.bytes).toString('latin1'));
   if (typeof start !== 'bigint') return base;
-  const bytes = Buffer.from(formatDecimal(start + totalOf(record, shown)), 'latin1');
-  return { ...newestOf(base, shown), bytes };
+  const deltas = shown.map(({ value }) => value);
+  let newest = base ?? (deltas[0] as LiveValue);
+  for (const value of deltas) if (value.hybridTime >= newest.hybridTime) newest = value;
+  return shownAs(newest, (deadlineBearer(base, deltas) as DottedValue).deadlines, start + totalOf(record, shown));
+}
+
+/** A counter as a reader sees it: its latest part, with the total and with a deadline that holds for all parts. */
+function shownAs(newest: DottedValue, deadlines: DottedValue['deadlines'], total: bigint): LiveValue {
+  const { dot, hybridTime, tombstone, collection, checksum, lengthBytes } = newest;
+  const bytes = Buffer.from(formatDecimal(total), 'latin1');
+  return {
+    dot,
+    hybridTime,
+    tombstone,
+    delta: false,
+    collection,
+    checksum,
+    lengthBytes,
+    deadlines,
+    extensions: undefined,
+    bytes,
+  };
 }
 
 function shownDeltas(record: DottedRecord, nowMs: number): ShownDelta[] {
@@ -173,17 +198,6 @@ function supersededRequests(actor: Actor, { recent, repeated }: Delta, requests:
   return sum;
 }
 
-/** What a reader sees of where the value comes from: the latest part, and a deadline that holds for all of them. */
-function newestOf(base: LiveValue | undefined, shown: readonly ShownDelta[]): DottedValue {
-  let newest = base ?? (shown[0] as ShownDelta).value;
-  for (const { value } of shown) if (value.hybridTime >= newest.hybridTime) newest = value;
-  const { deadlines } = deadlineBearer(
-    base,
-    shown.map(({ value }) => value),
-  ) as DottedValue;
-  return { ...newest, delta: false, deadlines, extensions: undefined };
-}
-
 /** The part whose deadline is the counter's: the base; without one, the delta that stays longest. */
 function deadlineBearer(base: DottedValue | undefined, deltas: readonly DottedValue[]): DottedValue | undefined {
   if (base !== undefined) return base;
@@ -235,22 +249,19 @@ export function addToCounter(
     hybridTime,
     tombstone: false,
     delta: true,
-    // The deadline has this write's dot: earlier deadlines of the counter are superseded with their values.
-    deadlines: deadlineMs === undefined ? [] : [{ atMs: deadlineMs, dot }],
+    collection: undefined,
     checksum: crc32(bytes),
     lengthBytes: bytes.length,
-    bytes,
+    // The deadline has this write's dot: earlier deadlines of the counter are superseded with their values.
+    deadlines: deadlineMs === undefined ? [] : [{ atMs: deadlineMs, dot }],
     // A run that has expired is followed by a new one.
     extensions:
       own === undefined || own === current ? own?.extensions : absorb(dot.actor, [own], beside, undefined, stable),
+    bytes,
   };
   const context = (record?.context ?? VersionVector.EMPTY).with(dot);
-  return {
-    type: 0,
-    ...(record?.removed && { removed: record.removed }),
-    context,
-    values: placed(beside, value),
-  };
+  const [values, removed] = [placed(beside, value), record?.removed];
+  return removed === undefined ? { type: 0, context, values } : { type: 0, context, removed, values };
 }
 
 /** Values ascend by dot; an actor has one delta, but may have registers of earlier dots. */

@@ -70,8 +70,10 @@ export function writeDecimal(writer: ByteWriter, units: bigint): void {
   const magnitude = units < 0n ? -units : units;
   const hasFraction = magnitude % ONE !== 0n;
   writer.uint8((units < 0n ? FLAG_NEGATIVE : 0) | (hasFraction ? FLAG_FRACTION : 0));
-  const hex = (hasFraction ? magnitude : magnitude / ONE).toString(16);
-  writer.sized(Buffer.from(hex === '0' ? '' : hex.length % 2 === 0 ? hex : `0${hex}`, 'hex'));
+  const bytes: number[] = [];
+  for (let rest = hasFraction ? magnitude : magnitude / ONE; rest > 0n; rest >>= 8n) bytes.push(Number(rest & 0xffn));
+  writer.varint(bytes.length);
+  while (bytes.length > 0) writer.uint8(bytes.pop() as number);
 }
 
 export function readDecimal(reader: ByteReader): bigint {

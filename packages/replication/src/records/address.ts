@@ -99,9 +99,17 @@ export function addressOfKey(slot: number, database: number, generation: number,
 export function decodeAddress(bytes: Uint8Array): RecordAddress {
   const source = asBuffer(bytes);
   if (source.length < PLACE_BYTES) throw badAddress('is shorter than its fixed part');
-  const place = readPlace(source);
+  const { slot, keyspace, generation } = readPlace(source);
   const key = readEscaped(source, PLACE_BYTES);
-  return { ...place, key: key.text, subkey: source.subarray(key.end) };
+  return { slot, keyspace, generation, key: key.text, subkey: viewOf(source, key.end, source.length) };
+}
+
+/** A quick check that a key's address has this key. It is false for a long key, and for one that needs escapes. */
+export function hasShortKey(keyAddress: Uint8Array, key: Uint8Array): boolean {
+  if (key.length > SHORT_KEY_BYTES || keyAddress.length !== PLACE_BYTES + key.length + 2) return false;
+  for (let at = key.length - 1; at >= 0; at--)
+    if (key[at] !== keyAddress[PLACE_BYTES + at] || key[at] === ESCAPE) return false;
+  return true;
 }
 
 /** Whether `decodeAddress` accepts the bytes. Allocates nothing. */
@@ -337,8 +345,8 @@ function nextEscape(source: Uint8Array, from: number): number {
 
 function readEscaped(source: Buffer, from: number): { readonly text: Buffer; readonly end: number } {
   const end = endOfEscaped(source, from);
-  const escaped = source.subarray(from, end - 2);
-  return { text: escaped.includes(ESCAPE) ? withoutEscapes(escaped) : escaped, end };
+  const escaped = viewOf(source, from, end - 2);
+  return { text: nextEscape(escaped, 0) >= 0 ? withoutEscapes(escaped) : escaped, end };
 }
 
 function withoutEscapes(escaped: Buffer): Buffer {

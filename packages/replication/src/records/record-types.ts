@@ -31,6 +31,7 @@ export interface Deadline {
   readonly dot: Dot;
 }
 
+/** Build it with the properties in this order. Code that sees values of only one shape is much faster in V8. */
 export interface DottedValue {
   readonly dot: Dot;
   readonly hybridTime: HybridTime;
@@ -44,16 +45,16 @@ export interface DottedValue {
   readonly collection?: 'mark' | 'part' | undefined;
   /** The value is a JSON document. It merges like a string, but the operations on strings reject it. */
   readonly isDocument?: true;
-  /** Concurrent deadlines, ascending by dot; the longest counts. Empty: none was ever set. */
-  readonly deadlines: readonly Deadline[];
   /** CRC-32 of the value's bytes, also after they were stripped; 0 for a tombstone. */
   readonly checksum: number;
   /** The length of the value's bytes, even after they were stripped. 0 for a tombstone. */
   readonly lengthBytes: number;
-  /** Undefined: a tombstone, or stripped after expiry. May be a view of what the record was decoded from. */
-  readonly bytes: Uint8Array | undefined;
+  /** Concurrent deadlines, ascending by dot; the longest counts. Empty: none was ever set. */
+  readonly deadlines: readonly Deadline[];
   /** Set by later versions (docs/reference/formats.md "Records"); carried unchanged. */
   readonly extensions: Uint8Array | undefined;
+  /** Undefined: a tombstone, or stripped after expiry. May be a view of what the record was decoded from. */
+  readonly bytes: Uint8Array | undefined;
 }
 
 /** A value that a reader is given. */

@@ -225,11 +225,11 @@ function writtenValue({ dot, hybridTime, value, deadlineMs, collection }: Record
     tombstone,
     delta: false,
     collection: tombstone ? undefined : collection,
-    deadlines: tombstone || deadlineMs === undefined ? [] : [{ atMs: deadlineMs, dot }],
     checksum: bytes === undefined ? 0 : crc32(bytes),
     lengthBytes: bytes === undefined ? 0 : bytes.length,
-    bytes,
+    deadlines: tombstone || deadlineMs === undefined ? [] : [{ atMs: deadlineMs, dot }],
     extensions: undefined,
+    bytes,
   };
 }
 
@@ -436,8 +436,9 @@ export function hasLaterDeadline({ dot, deadlines }: DottedValue): boolean {
  * register, except beside a value of a collection.
  */
 export function latestRegister(values: readonly DottedValue[]): DottedValue | undefined {
+  if (values.length === 1) return values[0]?.delta ? undefined : values[0];
   let latest: DottedValue | undefined;
-  const isKept = values.length > 1 && values.some(({ collection }) => collection !== undefined);
+  const isKept = values.some(({ collection }) => collection !== undefined);
   for (const value of values) {
     if (isKept && value.tombstone) continue;
     if (!value.delta && (latest === undefined || value.hybridTime >= latest.hybridTime)) latest = value;

@@ -6,6 +6,7 @@ import {
   encodeAddress,
   FAMILY,
   familyPrefix,
+  hasShortKey,
   hintKey,
   hintPrefix,
   isRecordAddress,
@@ -34,6 +35,13 @@ const target = fc.stringMatching(/^[A-Za-z0-9._-]{1,32}$/);
 const bad = expect.objectContaining({ code: 'REPLICATION_BAD_ADDRESS' });
 
 describe('addresses', () => {
+  it('have only their own key, although another may equal its escaped bytes', () => {
+    const of = (key) => encodeAddress({ slot: 1, keyspace: 0, generation: 0, key, subkey: Buffer.alloc(0) });
+    const has = (stored, key) => hasShortKey(of(Buffer.from(stored, 'latin1')), Buffer.from(key, 'latin1'));
+    expect(['ab', 'a', 'abc', 'bb', 'aa'].filter((key) => has('ab', key))).toEqual(['ab']);
+    expect(has('a\0', 'a\0\xff')).toBe(false);
+  });
+
   it('decode to what was encoded', () => {
     fc.assert(
       fc.property(address, (one) => {

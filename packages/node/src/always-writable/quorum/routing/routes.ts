@@ -4,7 +4,7 @@
  *
  * Only the routes of in-sync copies are kept by slot. The state of any other copy changes without notice.
  */
-import type { Ring } from '@kvd/ring';
+import { type Ring, SLOT_COUNT } from '@kvd/ring';
 import type { CurrentSlots } from '../../../membership/current-slots.ts';
 import type { Placement } from '../../../membership/placement.ts';
 import type { ReplicaStates } from '../../../membership/replica-states.ts';
@@ -23,7 +23,7 @@ export class Routes {
   readonly #deps: RoutesDependencies;
   readonly #status: MemberStatus;
   /** By the number of copies, then by slot. */
-  readonly #tables: Map<number, Route>[] = [];
+  readonly #tables: (Route | undefined)[][] = [];
   /** By the facts that differ between slots. */
   readonly #planned = new Map<string, Route>();
   /** By their content. */
@@ -43,10 +43,8 @@ export class Routes {
     const isKnown = this.#ring === placement.near && this.#statusVersion === this.#status.version;
     if (!isKnown || this.#slotsVersion !== currentSlots.version) this.#drop(isKnown);
     if (!copies.areInSync(slot)) return this.#plan(slot, n);
-    const table = (this.#tables[n] ??= new Map());
-    let route = table.get(slot);
-    if (route === undefined) table.set(slot, (route = this.#plan(slot, n)));
-    return route;
+    const table = (this.#tables[n] ??= new Array(SLOT_COUNT));
+    return (table[slot] ??= this.#plan(slot, n));
   }
 
   freshnessOf(slot: number): Freshness {
@@ -62,7 +60,7 @@ export class Routes {
     this.#ring = this.#deps.placement.near;
     this.#statusVersion = this.#status.version;
     this.#slotsVersion = this.#deps.currentSlots.version;
-    for (const table of this.#tables) table?.clear();
+    for (const table of this.#tables) table?.fill(undefined);
     if (areMembersAsBefore) return;
     this.#planned.clear();
     this.#shared.clear();

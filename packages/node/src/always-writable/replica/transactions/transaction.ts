@@ -23,7 +23,7 @@ import { StoredCollection } from './collection.ts';
 import { CROSS_SLOT, LARGE, UNSURE_OF_TYPE } from './transaction-limits.ts';
 import { TransactionScope } from './transaction-scope.ts';
 import { isStrict, mayLackElements } from '../../../requests/stages.ts';
-import { addressOfKey } from '@kvd/replication/internal';
+import { hasShortKey, addressOfKey } from '@kvd/replication/internal';
 
 type CollectionClass<Opened> = new (
   transaction: Transaction,
@@ -33,6 +33,9 @@ type CollectionClass<Opened> = new (
 ) => Opened;
 
 export class Transaction extends TransactionScope {
+  /** A command names its key several times in a row. */
+  #lastKey: TouchedKey | undefined;
+
   /** Whether these keys have neither been written to since they were seen, nor expired while the request waited. */
   areUnchanged(keys: readonly SeenKey[]): boolean {
     return keys.every(({ address, context }) => {
@@ -144,9 +147,10 @@ export class Transaction extends TransactionScope {
   }
 
   #touch(key: Uint8Array): TouchedKey {
+    if (this.#lastKey !== undefined && hasShortKey(this.#lastKey.address, key)) return this.#lastKey;
     const { slot, address } = this.request;
     const [keyspace, generation] = [databaseOfAddress(address), generationOfAddress(address)];
     if ((onlySlotOf(keyspace, generation) ?? slotOf(key)) !== slot) throw new Refused(CROSS_SLOT);
-    return this.records.key(addressOfKey(slot, keyspace, generation, key));
+    return (this.#lastKey = this.records.key(addressOfKey(slot, keyspace, generation, key)));
   }
 }

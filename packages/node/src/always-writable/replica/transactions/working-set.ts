@@ -60,6 +60,7 @@ import { tooManyChanges } from '../../../resources/request-budget.ts';
 import { type Planned, requestIdOf } from '../../../requests/stages.ts';
 import { hasOmitted, needsNoValue, hasLaterDeadline, decodeOutline } from '@kvd/replication/internal';
 import { outlineAt } from '../records/stored-outlines.ts';
+import { cacheNameOf } from '../collections/summary-cache.ts';
 
 const NAMED_AT_ONCE = 64;
 /** A run that has touched this many keys asks whether it may go on. */
@@ -157,7 +158,7 @@ export class WorkingSet {
   }
 
   key(address: Uint8Array): TouchedKey {
-    const name = textOf(address);
+    const name = cacheNameOf(address);
     const known = this.#keys.get(name);
     if (known !== undefined) return known;
     const key = new TouchedKey(this.#read(Buffer.isBuffer(address) ? address : Buffer.from(address)), this.#deps.nowMs);
