@@ -75,6 +75,20 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
     only: 'filled by a snapshot',
   },
   {
+    name: 'consistent-later-receipt-below-earlier',
+    bug: 'CONSISTENT: the second receipt of a pipeline reuses an old key, so the next leader takes the first one',
+    edits: [{ file: `${SRC}/leader/sessions.ts`, find: 'options.replacesEarlier = true;', replace: '' }],
+    test: 'packages/node/test/consistent/sessions.test.ts',
+    only: 'the latest receipt',
+  },
+  {
+    name: 'shards-wait-for-stuck-round',
+    bug: 'CONSISTENT: all shards of a node wait for the batch of one that has no majority',
+    edits: [{ file: `${SRC}/host/group-commit.ts`, find: 'this.#wait.after(ROUND_WAIT_MS)', replace: 'return false' }],
+    test: 'packages/node/test/consistent/group-commit.test.ts',
+    only: 'without a majority',
+  },
+  {
     name: 'shards-half-installed-snapshot',
     bug: 'SHARDS: a snapshot is received over what a crash has left of an earlier one',
     edits: [

@@ -23,6 +23,7 @@ import { Outbox } from './outbox.ts';
 import { summaryOf } from './summary.ts';
 import { OptimisticReads } from '../reads/optimistic-reads.ts';
 import { isReadsBody } from '../reads/messages.ts';
+import { GroupCommit } from './group-commit.ts';
 
 /** So many shards end their turn together even if it is spent, because they share their sync and their messages. */
 const SHARDS_AT_ONCE = 16;
@@ -41,6 +42,7 @@ export class Host {
   readonly #context: DatabaseContext;
   readonly #storage: ReplicaStorage;
   readonly #outbox: Outbox;
+  readonly #groupCommit: GroupCommit;
   readonly #heartbeats = new Heartbeats((shard) =>
     shard === undefined ? this.#wakeAll() : this.groups[shard]?.wake(),
   );
@@ -65,6 +67,7 @@ export class Host {
       onQueued: () => this.#endTurnSoon(),
       onLost: () => this.#wakeAll(),
     });
+    this.#groupCommit = new GroupCommit(runtime, () => this.#endTurnSoon());
     this.reads = shards === 1 ? undefined : this.#newReads(ofNode.network);
     const [voters, sizes] = [new WantedVoters(context), new LedSizes(shards)];
     const shared = {
@@ -79,6 +82,7 @@ export class Host {
       watches: new Watches(randomId(runtime), () => this.#watchBytes),
       versions: this.reads?.versions,
       totals: this.totals,
+      groupCommit: this.#groupCommit,
       forwarderOf: (shard: number) => (this.groups[shard] as Group).forwarder,
       maySendSnapshot: () =>
         shards === 1 || this.#sum(({ replica }) => replica.member?.outgoingSnapshots ?? 0) < MOVES_MAX.outgoing,
@@ -146,6 +150,7 @@ export class Host {
   /** Requests in flight get an error with this prefix and text. The storage stays open until `released`. */
   async close(prefix: string, why: string, released: Promise<unknown>): Promise<void> {
     this.#ticks.stop();
+    this.#groupCommit.stop();
     this.reads?.stop(`${prefix} kvd: ${why}`);
     await Promise.all(this.groups.map((group) => group.close(prefix, why, released)));
   }
@@ -228,8 +233,9 @@ export class Host {
     for (let ended = 0; due.length > 0 && (ended < SHARDS_AT_ONCE || !this.#context.scheduler.isSpent); ended++)
       due.shift()?.endTurn();
     this.#due.unshift(...due);
+    const isGathering = this.#groupCommit.endTurn();
     this.#isTurnEndDue = false;
-    if (this.#due.length > 0 || this.reads?.hasWork) this.#endTurnSoon();
+    if (isGathering || this.#due.length > 0 || this.reads?.hasWork) this.#endTurnSoon();
     if (!this.#ticks.isStopped) this.#outbox.flush();
   };
 

@@ -16,10 +16,6 @@ export interface Batch {
   readonly confirmed: (() => void)[];
   expiredKeys: number;
   replyBytes: number;
-  /** The turns of the event loop for which it has waited for more requests. */
-  turns: number;
-  /** Since when it has done so. Monotonic. */
-  gatheringSinceMs: number;
   transactions: number;
   /** What must be committed, or confirmed, before the answers leave. */
   index: number;
@@ -35,8 +31,6 @@ export const newBatch = (): Batch => ({
   confirmed: [],
   expiredKeys: 0,
   replyBytes: 0,
-  turns: 0,
-  gatheringSinceMs: 0,
   transactions: 0,
   index: 0,
   readId: 0,

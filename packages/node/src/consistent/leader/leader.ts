@@ -4,8 +4,8 @@
  *   request ─► queue ─► run ─► open batch ─► with effects: a log entry ─► committed ─► messages, answers
  *                                          └► without: a heartbeat round ─► confirmed ─┘
  *
- * One batch gathers while the one before is under way. This object is dropped with the leadership, and so is every
- * effect that was not committed.
+ * One batch gathers while the one before is under way (host/group-commit.ts). This object is dropped with the leadership,
+ * and so is every effect that was not committed.
  *
  * Small requests run at the end of the turn in which they arrive. Large ones (large-work.ts), expiry and eviction run in
  * steps of the scheduler, and a long transaction logs its changes between other batches (long-transaction.ts).
@@ -39,14 +39,11 @@ import { LeaderMemory } from './leader-memory.ts';
 import type { AheadLog } from './long-transaction.ts';
 import { Pipelines } from './pipelines.ts';
 import { type Session, Sessions, Task } from './sessions.ts';
+import type { Sealer } from '../host/group-commit.ts';
 
 /** On disk: when and in which group the last batch was made. */
 const STAMP_ADDRESS = 't';
 const STAMP = fields.structure({ nowMs: fields.number, epoch: fields.number });
-/** A batch costs as much as dozens of requests, so one that still grows waits for up to this many turns. */
-const GATHERING_TURNS = 6;
-/** And for this long per transaction, because the turns may be filled with other work. */
-const GATHERING_MS = 0.25;
 /** A batch of this size does not wait for the one before. */
 const LARGE_BATCH_BYTES = 512 * 1024;
 const PREFETCHED_KEYS_MAX = 1024;
@@ -234,7 +231,7 @@ export class Leader {
     for (const session of this.#sessions.byId.values()) if (session.tasks.size > 0) this.#send(session, 0, []);
   }
 
-  /** Runs the small requests, and starts the next batch. Call it only while Raft accepts proposals. */
+  /** Runs the small requests, and offers the next batch. Call it only while Raft accepts proposals. */
   work(): void {
     if (this.#proposal !== undefined && this.#consensus.takesMore(UNCOMMITTED_MAX.batch)) this.#proposePart();
     if (this.#isLargeOwed) this.#runLarge();
@@ -248,23 +245,25 @@ export class Leader {
     this.#noteExpiries(tasksBefore);
     if (this.#proposal !== undefined) return;
     if (executor.cache.openBytes + this.#open.replyBytes >= LARGE_BATCH_BYTES) this.#seal();
-    else if (this.#sealed.length === 0) {
-      if (this.#isGrowing(tasksBefore) && this.#open.turns++ < GATHERING_TURNS) this.#context.soon();
-      else this.#seal();
-    }
+    else if (this.#sealed.length === 0) this.#offerBatch();
     if ((this.#small.length > 0 || this.across?.hasWork) && !this.#isFull) this.#context.soon();
   }
 
-  #isGrowing(tasksBefore: number): boolean {
-    const batch = this.#open;
-    const { tasks, paused, turns } = batch;
-    if (tasks.length === 0) return paused !== undefined;
-    if (tasks.length === 1) return false;
-    if (turns === 0) {
-      batch.gatheringSinceMs = this.#nowMs;
-      return this.#large.isIdle || this.#small.length > 0;
-    }
-    return tasks.length > tasksBefore && this.#nowMs - batch.gatheringSinceMs < GATHERING_MS * batch.transactions;
+  readonly #sealer: Sealer = {
+    open: () => this.#open,
+    isBusy: () => !this.#large.isIdle && this.#small.length === 0,
+    // A large batch may have been sealed since the offer. Its confirmation leads to a new one.
+    seal: () => this.#consensus.enter(() => this.#sealed.length === 0 && this.#seal()),
+  };
+
+  /** A batch of only expiries or evictions goes alone, so that the requests of other shards do not wait for it. */
+  #offerBatch(): void {
+    if (this.#open.tasks.length > 0 || this.#open.paused !== undefined) this.#context.groupCommit.offer(this.#sealer);
+    else if (this.#hasOpenChanges) this.#seal();
+  }
+
+  get #hasOpenChanges(): boolean {
+    return this.executor.cache.openBytes + this.#open.raw.length > 0 || this.#open.commitsAhead;
   }
 
   /** Returns the number of tasks in the open batch. */
@@ -379,6 +378,7 @@ export class Leader {
     for (let batch = this.#sealed.first; batch !== undefined; batch = this.#sealed.first) {
       if (batch.index > commitIndex || batch.readId > readId) break;
       this.#sealed.shift();
+      this.#context.groupCommit.confirmed(this.#sealer);
       if (batch === this.#lastSealed) this.#lastSealed = undefined;
       this.#heldBytes -= batch.replyBytes;
       for (let i = 0; i < batch.tasks.length; i++) {
@@ -571,7 +571,7 @@ export class Leader {
     const { cache, nowMs } = this.executor;
     const batch = this.#open;
     const tasks = batch.paused === undefined ? batch.tasks : [...batch.tasks, ...batch.paused];
-    if (cache.openBytes + batch.raw.length > 0 || batch.commitsAhead || tasks.some(({ hasEffects }) => hasEffects)) {
+    if (this.#hasOpenChanges || tasks.some(({ hasEffects }) => hasEffects)) {
       const stamp = fields.encode(STAMP, { nowMs, epoch: this.#consensus.epoch });
       const receipts = this.#sessions.changesFor(tasks, this.#context.takesOffers());
       const effects = cache.seal([[STAMP_ADDRESS, stamp], ...receipts, ...batch.raw], this.#context.runsInSteps());

@@ -6,6 +6,7 @@ import type { Partition } from '../log/replica-storage.ts';
 import { afterPrefix, type Binary, binaryOf, binaryOfNumber, bufferOf, numberAt } from '../pages/binary.ts';
 import { type RawChange, STEP_BYTES } from '../pages/effects.ts';
 import { RESULT, type Result } from '../protocol.ts';
+import { Fifo } from '../../runtime/fifo.ts';
 
 const { list, nodeId, number, structure } = fields;
 
@@ -19,6 +20,15 @@ interface SessionReceipts {
   }[];
 }
 
+interface StoreOptions {
+  readonly sizeHint: number;
+  readonly mayCut: boolean;
+  /** Whether a request has a receipt already. The one with the highest number counts, so no old key may be reused. */
+  readonly replacesEarlier: boolean;
+}
+
+/** How many obsolete records wait to be overwritten, and the size up to which one may. */
+const REUSED = { records: 128, bytes: 512 };
 const RECEIPTS = list(
   structure<SessionReceipts>({
     node: nodeId,
@@ -46,8 +56,20 @@ export function* under({ engine, prefix }: Partition, family: Binary): Generator
   while (cursor.next()) yield [binaryOf(cursor.key).slice(prefix.length), cursor.value];
 }
 
+/** Where the receipts of one batch are stored. */
+export interface ReceiptRecord {
+  readonly addresses: readonly Binary[];
+  readonly isReusable: boolean;
+  /** How many requests still need it. */
+  tasks: number;
+}
+
 export class Receipts {
   #lastNumber = 0;
+  /** The next batch deletes these. */
+  #obsolete: Binary[] = [];
+  /** Later batches overwrite these, which saves the engine a key and a tombstone for each. */
+  readonly #reusable = new Fifo<Binary>();
 
   /** The receipts of each batch, with their keys. Pieces that no record refers to have none. Throws what the engine does. */
   *load(partition: Partition): Generator<readonly [readonly Binary[], readonly SessionReceipts[]], void> {
@@ -63,14 +85,34 @@ export class Receipts {
     yield [[...pieces.values()].flat().map(([key]) => key), []];
   }
 
-  /** Large receipts are cut into pieces, because the engine holds several copies of the value that it writes. */
-  changesFor(receipts: readonly SessionReceipts[], sizeHint: number, mayCut: boolean): RawChange[] {
-    const name = binaryOfNumber(++this.#lastNumber);
-    const value = fields.encode(RECEIPTS, receipts, sizeHint);
-    if (value.length <= 2 * STEP_BYTES || !mayCut) return [[RECORD + name, value]];
-    const changes: RawChange[] = [[RECORD + name, summaryOf(receipts)]];
+  /** No request needs the record any more. */
+  release({ addresses, isReusable }: ReceiptRecord): void {
+    if (isReusable && this.#reusable.length < REUSED.records) this.#reusable.push(addresses[0] as Binary);
+    else this.#obsolete.push(...addresses);
+  }
+
+  takeDeletions(): RawChange[] {
+    const changes = this.#obsolete.map((address): RawChange => [address, undefined]);
+    this.#obsolete = [];
+    return changes;
+  }
+
+  /**
+   * Adds the changes that store the receipts. Large ones are cut into pieces, because the engine holds several copies of
+   * the value that it writes.
+   */
+  store(changes: RawChange[], receipts: readonly SessionReceipts[], options: StoreOptions): ReceiptRecord {
+    const value = fields.encode(RECEIPTS, receipts, options.sizeHint);
+    if (value.length <= 2 * STEP_BYTES || !options.mayCut) {
+      const reused = options.replacesEarlier ? undefined : this.#reusable.shift();
+      const address = reused ?? RECORD + binaryOfNumber(++this.#lastNumber);
+      changes.push([address, value]);
+      return { addresses: [address], isReusable: value.length <= REUSED.bytes, tasks: 0 };
+    }
+    const [name, first] = [binaryOfNumber(++this.#lastNumber), changes.length];
+    changes.push([RECORD + name, summaryOf(receipts)]);
     for (let at = 0; at < value.length; at += STEP_BYTES)
       changes.push([PIECE + name + binaryOfNumber(at), value.subarray(at, at + STEP_BYTES)]);
-    return changes;
+    return { addresses: changes.slice(first).map(([address]) => address), isReusable: false, tasks: 0 };
   }
 }

@@ -9,10 +9,9 @@ import type { List } from '../../requests/packed-list.ts';
 import { ANSWER_BYTES_MAX } from '../../settings/transaction-sizes.ts';
 import { TICK_MS } from '../context.ts';
 import type { Partition } from '../log/replica-storage.ts';
-import type { Binary } from '../pages/binary.ts';
 import type { RawChange } from '../pages/effects.ts';
 import type { Answer, OpenRequests, Request, Result, WaitRequest } from '../protocol.ts';
-import { Receipts } from './receipts.ts';
+import { type ReceiptRecord, Receipts } from './receipts.ts';
 
 const ABSENT_MS = 2000;
 /** Far longer than a message is under way, or than a new member is unknown to this node. */
@@ -49,7 +48,7 @@ export class Task {
   lockWaits = 0;
   /** Of a scan: how many transactions the leader had prepared when it came. */
   preparesBefore: number | undefined = undefined;
-  record: { readonly addresses: readonly Binary[]; tasks: number } | undefined = undefined;
+  record: ReceiptRecord | undefined = undefined;
 
   constructor(session: Session, id: number, kind: Request['kind']) {
     this.session = session;
@@ -109,14 +108,13 @@ export class Sessions {
   readonly byId = new Map<number, Session>();
   readonly #onClosed: (task: Task) => void;
   readonly #receipts = new Receipts();
-  #obsolete: Binary[] = [];
 
   /** Loads the receipts. Throws what the engine does. */
   constructor(partition: Partition, onClosed: (task: Task) => void) {
     this.#onClosed = onClosed;
     for (const [addresses, receipts] of this.#receipts.load(partition)) {
-      const record = { addresses, tasks: 0 };
-      if (receipts.length === 0) this.#obsolete.push(...addresses);
+      const record = { addresses, isReusable: false, tasks: 0 };
+      if (receipts.length === 0) this.#receipts.release(record);
       for (const stored of receipts) {
         const session = this.of(stored.node, stored.session);
         record.tasks += stored.tasks.length;
@@ -179,22 +177,29 @@ export class Sessions {
   }
 
   #dropReceipt(task: Task | undefined): void {
-    if (task?.record !== undefined && --task.record.tasks === 0) this.#obsolete.push(...task.record.addresses);
+    if (task?.record !== undefined && --task.record.tasks === 0) this.#receipts.release(task.record);
   }
 
   /** The changes that store the receipts of a batch, and remove acknowledged ones. */
   changesFor(batch: readonly Task[], mayCut: boolean): readonly RawChange[] {
+    const stored: { readonly node: string; readonly session: number; readonly tasks: Task[] }[] = [];
+    const options = { sizeHint: 0, mayCut, replacesEarlier: false };
     const kept = batch.filter(({ hasEffects, state }) => hasEffects && state !== 'closed');
-    for (const task of kept) if (task.record !== undefined) this.#dropReceipt(task);
-    const changes = this.#obsolete.map((address): RawChange => [address, undefined]);
-    this.#obsolete = [];
+    for (const task of kept) {
+      const { node, id } = task.session;
+      const ofSession = stored.find(({ session }) => session === id);
+      if (ofSession === undefined) stored.push({ node, session: id, tasks: [task] });
+      else ofSession.tasks.push(task);
+      options.sizeHint += 32 + task.outputBytes;
+      if (task.record === undefined) continue;
+      options.replacesEarlier = true;
+      this.#dropReceipt(task);
+    }
+    const changes = this.#receipts.takeDeletions();
     if (kept.length === 0) return changes;
-    const bySession = Map.groupBy(kept, ({ session }) => session);
-    const stored = Array.from(bySession, ([{ node, id }, tasks]) => ({ node, session: id, tasks }));
-    const sizeHint = kept.reduce((sum, { outputBytes }) => sum + 32 + outputBytes, 0);
-    const added = this.#receipts.changesFor(stored, sizeHint, mayCut);
-    const record = { addresses: added.map(([address]) => address), tasks: kept.length };
+    const record = this.#receipts.store(changes, stored, options);
+    record.tasks = kept.length;
     for (const task of kept) task.record = record;
-    return changes.concat(added);
+    return changes;
   }
 }
