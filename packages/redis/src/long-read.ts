@@ -208,6 +208,7 @@ export function bytesIn(value: unknown): number {
   if (typeof value !== 'object' || value === null) return ITEM_BYTES;
   let bytes = 0;
   if (Array.isArray(value)) for (let i = 0; i < value.length; i++) bytes += bytesIn(value[i]);
+  else if ('encodedBytesMax' in value) bytes = value.encodedBytesMax as number;
   else for (const name in value) bytes += bytesIn(value[name as keyof object]);
   return bytes;
 }

@@ -12,6 +12,7 @@ const CHUNK_BYTES = 64 * 1024;
 /** A loop copies a shorter string faster than a call of `write` does. */
 const LOOP_BYTES_MAX = 32;
 const LINE_BREAKS = /[\r\n]/g;
+const DOLLAR = 0x24;
 const CR = 0x0d;
 const LF = 0x0a;
 
@@ -104,8 +105,7 @@ export class RespWriter {
       case 'bulks':
         if (is3 && value.shape === 'map') this.#header('%', value.strings.length / 2);
         else this.#header(is3 && value.shape === 'set' ? '~' : '*', value.strings.length);
-        for (let i = 0; i < value.strings.length; i++) this.#latin1(value.strings[i] as string);
-        return;
+        return this.#bulks(value.strings, value.encodedBytesMax);
       case 'encoded':
         this.#reserve(value.bytes.length);
         this.#chunk.set(value.bytes, this.#end);
@@ -115,7 +115,7 @@ export class RespWriter {
 
   #double(text: string, is3: boolean): void {
     if (is3) this.#ascii(`,${text}\r\n`);
-    else this.#latin1(text);
+    else this.#text('$', text);
   }
 
   #map(entries: readonly (readonly [RespValue, RespValue])[], protocol: RespProtocol): void {
@@ -139,16 +139,25 @@ export class RespWriter {
     this.#lineEnd();
   }
 
-  /** A bulk string with one character for each byte. */
-  #latin1(text: string): void {
-    const { length } = text;
-    this.#header('$', length, length + 2);
+  /** The strings have one character for each byte. */
+  #bulks(strings: readonly string[], bytesMax: number): void {
+    this.#reserve(bytesMax);
     const chunk = this.#chunk;
-    const at = this.#end;
-    if (length > LOOP_BYTES_MAX) chunk.write(text, at, length, 'latin1');
-    else for (let i = 0; i < length; i++) chunk[at + i] = text.charCodeAt(i);
-    this.#end = at + length;
-    this.#lineEnd();
+    let at = this.#end;
+    for (let next = 0; next < strings.length; next++) {
+      const text = strings[next] as string;
+      const { length } = text;
+      const digits = `${length}`;
+      chunk[at++] = DOLLAR;
+      for (let i = 0; i < digits.length; i++) chunk[at++] = digits.charCodeAt(i);
+      chunk[at++] = CR;
+      chunk[at++] = LF;
+      if (length > LOOP_BYTES_MAX) at += chunk.write(text, at, length, 'latin1');
+      else for (let i = 0; i < length; i++) chunk[at++] = text.charCodeAt(i);
+      chunk[at++] = CR;
+      chunk[at++] = LF;
+    }
+    this.#end = at;
   }
 
   #text(type: string, text: string): void {

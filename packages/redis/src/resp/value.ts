@@ -30,7 +30,12 @@ export type RespValue =
   /** A reply whose contents differ between the protocols. */
   | { readonly kind: 'by-protocol'; readonly resp2: RespValue; readonly resp3: RespValue }
   /** Bulk strings with one character for each byte. Only the reply to a lone read may have this form. */
-  | { readonly kind: 'bulks'; readonly shape: 'array' | 'set' | 'map'; readonly strings: readonly string[] }
+  | {
+      readonly kind: 'bulks';
+      readonly shape: 'array' | 'set' | 'map';
+      readonly strings: readonly string[];
+      readonly encodedBytesMax: number;
+    }
   /** A whole reply as it is to be sent, in the protocol of the connection: another node has made it. */
   | { readonly kind: 'encoded'; readonly bytes: Uint8Array }
   /** The first piece of such an encoded reply. */
@@ -114,9 +119,14 @@ export function setOf(items: readonly RespValue[]): RespValue {
   return { kind: 'set', items };
 }
 
+/** The sign, the nine digits of the longest string's length, and two line ends. */
+const BULK_FRAME_BYTES_MAX = 14;
+
 /** Each string has one character for each byte. A map has its names and values in turn. */
 export function bulksOf(shape: 'array' | 'set' | 'map', strings: readonly string[]): RespValue {
-  return { kind: 'bulks', shape, strings };
+  let encodedBytesMax = 0;
+  for (let i = 0; i < strings.length; i++) encodedBytesMax += (strings[i] as string).length + BULK_FRAME_BYTES_MAX;
+  return { kind: 'bulks', shape, strings, encodedBytesMax };
 }
 
 /** Long text for people: verbatim in RESP3, a bulk string in RESP2. */
@@ -155,7 +165,7 @@ export function weightOf(value: RespValue): number {
     case 'verbatim':
       return value.text.length + 16;
     case 'bulks':
-      return value.strings.reduce((sum, { length }) => sum + length + 8, 16);
+      return value.encodedBytesMax + 16;
     case 'map':
       return value.entries.reduce((sum, [key, item]) => sum + weightOf(key) + weightOf(item), 16);
     case 'set':

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { encodeReply, LongReply, RespWriter } from '../../src/resp/encoder.ts';
-import { failure, mapOf, OK, type RespValue, setOf, verbatim, weightOf } from '../../src/resp/value.ts';
+import { bulksOf, failure, mapOf, OK, type RespValue, setOf, verbatim, weightOf } from '../../src/resp/value.ts';
 
 /** As redis-server 7.0.15 writes them. */
 const GOLDEN: readonly (readonly [string, RespValue, string, string])[] = [
@@ -96,4 +96,15 @@ test('small encoded replies that are kept hold little memory', () => {
   const chunks = [...new Set(replies.map(({ buffer }) => buffer))];
   expect(chunks.reduce((sum, { byteLength }) => sum + byteLength, 0)).toBeLessThan(256 * 1024);
   expect(replies.map(String)).toEqual(replies.map((_, i) => `:${i}\r\n`));
+});
+
+test('strings of one character for each byte are encoded like their buffers, also across chunks', () => {
+  const length = fc.constantFrom(0, 1, 9, 10, 32, 33, 1000, 70_000);
+  const bytes = fc.tuple(length, fc.nat(255)).map(([count, byte]) => Buffer.alloc(count, byte));
+  fc.assert(
+    fc.property(fc.array(bytes), fc.constantFrom(2, 3), (items, protocol) => {
+      const strings = items.map((item) => item.toString('latin1'));
+      expect(encodeReply(bulksOf('set', strings), protocol).equals(encodeReply(setOf(items), protocol))).toBe(true);
+    }),
+  );
 });
