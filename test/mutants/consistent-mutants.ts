@@ -229,6 +229,19 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
     only: 'expire together',
   },
   {
+    name: 'shards-watched-key-returns',
+    bug: 'SHARDS: EXEC fails because a watched key has expired, and its shard still shows the key afterwards',
+    edits: [
+      {
+        file: `${SRC}/transactions/coordinator.ts`,
+        find: 'this.#watchedKeyExpired()',
+        replace: 'this.#giveUp(CHANGED)',
+      },
+    ],
+    test: 'test/simulation/scenarios/consistent/one-moment.test.ts',
+    only: 'stays expired',
+  },
+  {
     name: 'shards-reads-uncommitted',
     bug: 'SHARDS: an optimistic read does not wait for the commit',
     edits: [{ file: `${SRC}/reads/read-server.ts`, find: 'reader.leader.whenCommitted(count);', replace: 'count();' }],

@@ -1,5 +1,6 @@
 /** Watches, blocked clients and the time of a transaction across shards. The serial replay tries them at random. */
 import { expect, test } from 'vitest';
+import { groupOf } from '../../consistent/replicas.ts';
 import { textOf } from '../../workloads/kind.ts';
 import { errorLike } from './database-scenario.ts';
 import { range, start } from './sharded-scenario.ts';
@@ -44,6 +45,16 @@ test('TIME in a transaction is the moment at which its commands run', async () =
     await pipeline(multi('SET a 1', 'SET b 1 PX 50', 'PEXPIRETIME b', 'TIME'))
   ).at(-1);
   expect(seconds * 1000 + microseconds / 1000).toBe(deadlineMs - 50);
+});
+
+test.each([0, 1])('a key stays expired once it has failed an EXEC that shard %i coordinates', async (first) => {
+  const { cluster, say, pipeline, key } = await start({ shards: 2, ...ALONE });
+  await say('SET', key(0), '1', 'PX', '5000');
+  // The other shard's time is past the deadline, as if its leader's clock were ahead.
+  const { executor } = groupOf(cluster.up[0], 1).replica.member.reader.leader;
+  executor.adoptTime(Math.floor(cluster.up[0].node.services.nowMs()) + 6000);
+  const replies = await pipeline([['WATCH', key(first), key(0)], ...multi(`INCR ${key(1)}`)]);
+  expect([replies.at(-1), await say('EXISTS', key(0))]).toEqual([null, 0]);
 });
 
 test('DBSIZE leaves out the keys that expire during a freeze', async () => {

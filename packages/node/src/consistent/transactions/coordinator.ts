@@ -127,7 +127,7 @@ export class Coordinator {
   #advance(): void {
     const { overlay, time } = this.#attempt;
     const { nowMs } = time;
-    if (nowMs >= overlay.watchedUntilMs) return this.#atItsTime(() => this.#giveUp(CHANGED));
+    if (nowMs >= overlay.watchedUntilMs) return this.#atItsTime(() => this.#watchedKeyExpired());
     overlay.advanceTo(nowMs);
     if (!overlay.needs.isEmpty) return this.#fetch();
     if (this.#pattern !== undefined) return this.#list();
@@ -139,6 +139,13 @@ export class Coordinator {
       );
     if (this.#task.memory !== undefined) this.#home.context.runtime.relieveMemory?.();
     this.#home.large.start(this.#run());
+  }
+
+  /** The key's shard adopts the attempt's time before the reply. If its clock is behind, it could still show the key. */
+  #watchedKeyExpired(): void {
+    const { id, time, shards } = this.#attempt;
+    const step: Step = { kind: 'prepare', id, nowMs: time.nowMs, addsData: false, writes: undefined };
+    this.#round(new Map(Array.from(shards, (shard) => [shard, step])), () => this.#giveUp(CHANGED));
   }
 
   *#run(): Job {
@@ -262,8 +269,8 @@ export class Coordinator {
     const [task, { id, shards }] = [this.#task, this.#attempt];
     if (task.state !== 'queued') return this.#abort();
     if (shards.has(context.shard) && !participant.locks.holders.has(id.serial)) return this.#restart();
-    if (error !== undefined) return this.#failed(executor.aborted(error));
     executor.adoptTime(store.nowMs);
+    if (error !== undefined) return this.#failed(executor.aborted(error));
     if (writes.has(context.shard)) participant.apply(id, writes.get(context.shard) as Writes);
     participant.end(id, 'commit');
     executor.noteExpired(store.keys);
