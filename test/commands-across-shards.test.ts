@@ -201,6 +201,32 @@ test('a script that follows links ends although stand-ins lead it in circles', a
   expect(runs.mock.calls.length).toBeLessThan(500);
 });
 
+/** A script that follows a cursor to its end, and returns all that it has seen, sorted. */
+const scanLoop = (call, onPage = '') => `redis.call('incr', 'other') local cursor, all = '0', {}
+  repeat local page = redis.call(${call}) cursor = page[1] ${onPage}
+    for _, name in ipairs(page[2]) do all[#all + 1] = name end
+  until cursor == '0' table.sort(all) return all`;
+
+test('a script scans a large collection in few rounds', async () => {
+  await onBoth(['SADD', 'scanned', ...times(3000, (i) => `${i}`.padEnd(300, 'x'))]);
+  const command = ['EVAL', scanLoop("'sscan', 'scanned', cursor"), 0];
+  const { reply, rounds } = await counted(command);
+  expect(shortened(reply)).toBe(shortened(await one(command)));
+  expect(rounds).toBeLessThan(20);
+});
+
+test.each([
+  ['all keys', '*', ''],
+  ['some keys', 'k*7', ''],
+  ['keys that it deletes', 'k*1', "for _, key in ipairs(page[2]) do redis.call('del', key) end"],
+])('a script scans %s in few rounds for each shard', async (_, pattern, onPage) => {
+  await onBoth('FLUSHDB', ['MSET', ...times(2000, (i) => [`k${i}`, i]).flat()]);
+  const command = ['EVAL', scanLoop(`'scan', cursor, 'match', '${pattern}'`, onPage), 0];
+  const { reply, rounds } = await counted(command, 'DBSIZE');
+  expect(shortened(reply)).toBe(shortened(await one(command, 'DBSIZE')));
+  expect(rounds).toBeLessThan(2 * 16);
+});
+
 test('scripts do not break up a pipeline', async () => {
   const command = (i) =>
     i % 10 === 0 ? ['EVAL', "return redis.call('incr', KEYS[1])", 1, `n${i % 70}`] : `INCR n${i % 70}`;

@@ -293,6 +293,32 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
     only: 'of 100 el',
   },
   {
+    name: 'shards-fetch-scan-skips-keys',
+    bug: 'SHARDS: the cursor of a scan passes over the keys that were read ahead',
+    edits: [
+      {
+        file: `${SRC}/transactions/spanning-store.ts`,
+        find: 'hasMore ? earlier :',
+        replace: 'hasMore ? { ...earlier, taken: earlier.keys.length } :',
+      },
+    ],
+    test: commandsTest,
+    only: 'scans all keys',
+  },
+  {
+    name: 'shards-fetch-scan-skips-page',
+    bug: 'SHARDS: the scan of a collection loses a page between two blocks of page numbers',
+    edits: [
+      {
+        file: `${SRC}/transactions/overlay.ts`,
+        find: 'Math.floor(page.number / NUMBERS_AT_ONCE)',
+        replace: 'Math.floor((page.number + 8) / NUMBERS_AT_ONCE)',
+      },
+    ],
+    test: commandsTest,
+    only: 'scans a large collection',
+  },
+  {
     name: 'shards-fetch-stand-in-counts',
     bug: 'SHARDS: a stand-in takes the place of its key for good',
     edits: [

@@ -27,6 +27,7 @@ import type { Found, Read } from './steps.ts';
 import { LAST_STORED_OBJECT, objectAcrossShards, placeOfObject } from './writes.ts';
 
 export const NOT_FETCHED: Refused = new Refused('TRYAGAIN kvd: the data has not been fetched from its shard yet');
+const BLOCKS_AHEAD_MAX = 16;
 /** Its counts are differences. */
 const HEADER: Header = {
   kind: 'header',
@@ -99,8 +100,10 @@ export class Overlay implements Records {
   *addresses(from: Binary, until: Binary, own: Effects['changes']): Generator<Binary> {
     const { object, tree } = splitPageAddress(from);
     for (let start = from; start < until; ) {
-      const stored = this.#numbersFrom(start).map((number) => pageAddress(0, object, tree, number));
-      const end = stored.length === NUMBERS_AT_ONCE ? (stored.at(-1) as Binary) : until;
+      const numbers = this.#numbersAround(start);
+      const stored = numbers.map((number) => pageAddress(0, object, tree, number));
+      const end =
+        numbers.length < NUMBERS_AT_ONCE ? until : pageAddress(0, object, tree, (numbers.at(-1) as number) + 1);
       const all = [...new Set([...stored, ...own.keys()])].filter((each) => each >= start && each < end);
       yield* all.filter((each) => !own.has(each) || own.get(each)?.record !== undefined).sort();
       start = end;
@@ -221,12 +224,21 @@ export class Overlay implements Records {
     return record === found.record ? found : { kind: 'record', record };
   }
 
-  #numbersFrom(address: Binary): readonly number[] {
+  /**
+   * The page numbers from the start of the address's block on, so that one answer serves many cursors. A miss also asks
+   * for as many later blocks as come before it.
+   */
+  #numbersAround(address: Binary): readonly number[] {
     const page = splitPageAddress(address);
     if (page.object > LAST_STORED_OBJECT) return [];
     const [object, shard] = placeOfObject(page.object);
-    const found = this.ask(shard, `numbers${address}`, { kind: 'numbers', ...page, object });
-    if (found?.kind !== 'numbers') throw NOT_FETCHED;
-    return found.numbers;
+    const first = Math.floor(page.number / NUMBERS_AT_ONCE);
+    for (let block = first; block <= first + Math.min(first, BLOCKS_AHEAD_MAX); block++) {
+      const number = Math.min(block * NUMBERS_AT_ONCE, Number.MAX_SAFE_INTEGER);
+      const name = `numbers ${page.object} ${page.tree} ${number}`;
+      const found = this.ask(shard, name, { kind: 'numbers', object, tree: page.tree, number });
+      if (block === first && found?.kind === 'numbers') return found.numbers;
+    }
+    throw NOT_FETCHED;
   }
 }

@@ -11,8 +11,21 @@ import { NOT_FETCHED, type Overlay } from './overlay.ts';
 
 type ScanPage = readonly [cursor: number, keys: readonly Buffer[]];
 
+/** A scan that goes on within one run fetches this many times as many keys as before, up to a limit. */
+const READ_AHEAD = { growth: 64, keysMax: 16_384 };
+
+/** The answer to one read of a shard's keys, and how many of them the run has taken. */
+interface FetchedKeys {
+  readonly count: number;
+  readonly cursor: number;
+  readonly keys: readonly Buffer[];
+  readonly taken: number;
+}
+
 export class SpanningStore extends PagedStore {
   readonly #overlay: Overlay;
+  /** By the cursor and pattern with which a scan would go on. */
+  #scans: Map<string, FetchedKeys> | undefined;
 
   constructor(overlay: Overlay, options: TransactionOptions) {
     super(overlay, options);
@@ -58,7 +71,7 @@ export class SpanningStore extends PagedStore {
       const page = this.#storedPage(next, count, match);
       const until = page?.[0] || CURSORS_PER_SHARD;
       const isInPage = (key: Buffer): boolean => {
-        const [hash] = splitAddress(this.keys.addressOf(key));
+        const hash = this.#hashOf(key);
         return hash >= from && hash < until;
       };
       found = found.concat(this.gather(page?.[1] ?? []), written.get(shard)?.filter(isInPage) ?? []);
@@ -100,15 +113,34 @@ export class SpanningStore extends PagedStore {
   /** Without the keys that the transaction has changed. */
   #storedPage(cursor: number, count: number, match: Glob | undefined): ScanPage | undefined {
     if (this.keys.isCleared) return [0, []];
-    const pattern = match?.pattern;
-    const name = `scan ${cursor} ${count} ${pattern === undefined ? '*' : binaryOf(Buffer.from(pattern))}`;
-    const own = { cursor: cursor % CURSORS_PER_SHARD, count: Math.min(count, Number.MAX_SAFE_INTEGER), pattern };
+    const earlier = this.#scans?.get(nameOfScan(cursor, match));
+    const aheadCount = Math.min(READ_AHEAD.keysMax, READ_AHEAD.growth * (earlier?.count ?? 0));
+    const hasMore = earlier !== undefined && earlier.taken < earlier.keys.length;
+    const fetched = hasMore ? earlier : this.#fetchedKeys(cursor, Math.max(count, aheadCount), match);
+    if (fetched === undefined) return undefined;
+    const { keys, taken } = fetched;
+    const hashAt = (index: number): number => this.#hashOf(keys[index] as Buffer);
+    let end = Math.min(keys.length, taken + count);
+    // A cursor is a hash, so keys with the same hash share a page.
+    while (end < keys.length && hashAt(end) === hashAt(end - 1)) end++;
+    const next = end < keys.length ? hashAt(end) : fetched.cursor;
+    const nextName = nameOfScan(cursor - (cursor % CURSORS_PER_SHARD) + next, match);
+    if (next !== 0) (this.#scans ??= new Map()).set(nextName, { ...fetched, taken: end });
+    return [next, keys.slice(taken, end).filter((key) => !this.keys.changes.changes.has(this.keys.addressOf(key)))];
+  }
+
+  #fetchedKeys(cursor: number, count: number, match: Glob | undefined): FetchedKeys | undefined {
+    const own = { cursor: cursor % CURSORS_PER_SHARD, count: Math.min(count, Number.MAX_SAFE_INTEGER) };
     const shard = Math.floor(cursor / CURSORS_PER_SHARD);
     // The count says for how long the scan is valid.
     this.#liveKeysIn(shard);
-    const found = this.#overlay.ask(shard, name, { kind: 'scan', ...own });
-    if (found?.kind !== 'keys') return undefined;
-    return [found.cursor, found.keys.filter((key) => !this.keys.changes.changes.has(this.keys.addressOf(key)))];
+    const name = `scan ${count} ${nameOfScan(cursor, match)}`;
+    const found = this.#overlay.ask(shard, name, { kind: 'scan', ...own, pattern: match?.pattern });
+    return found?.kind === 'keys' ? { count, cursor: found.cursor, keys: found.keys, taken: 0 } : undefined;
+  }
+
+  #hashOf(key: Buffer): number {
+    return splitAddress(this.keys.addressOf(key))[0];
   }
 
   *#writtenKeys(match: Glob | undefined): Generator<Buffer> {
@@ -121,4 +153,8 @@ export class SpanningStore extends PagedStore {
       if (match?.matches(key) !== false) yield key;
     }
   }
+}
+
+function nameOfScan(cursor: number, match: Glob | undefined): string {
+  return `${cursor} ${match === undefined ? '*' : binaryOf(Buffer.from(match.pattern))}`;
 }
