@@ -74,7 +74,7 @@ test.runIf(process.platform === 'linux').each([
         return statuses.every((status) => status?.isSettled && status.leader && status.leader === statuses[0].leader);
       })
       .toBe(true);
-    return numbers.find((number) => nameOf(number) === statuses[0].leader);
+    return [...numbers, 4].find((number) => nameOf(number) === statuses[0].leader);
   };
 
   await expect

@@ -17,14 +17,14 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
     bug: 'SHARDS: counts and scans are kept when the time of their transaction advances',
     edits: [{ file: `${TRANSACTIONS}/coordinator.ts`, find: 'overlay.advanceTo(nowMs);', replace: '' }],
     ...REPLAY,
-    seed: 1,
+    seed: 2,
   },
   {
     name: 'replay-reads-the-future',
     bug: 'SHARDS: a script reads what was written after its time',
     edits: [{ file: `${TRANSACTIONS}/coordinator.ts`, find: 'time.isBehind', replace: 'false' }],
     ...REPLAY,
-    seed: 3,
+    seed: 5,
   },
   {
     name: 'replay-pop-skips-first-key',

@@ -1,4 +1,6 @@
+import { ALL_CURRENT } from './member-versions.ts';
+
 /** The services of a coordinator whose commands run no scripts and publish nothing. */
 export function bareServices() {
-  return { caches: [], events: { isOn: false }, inDatabase: bareServices };
+  return { caches: [], events: { isOn: false }, versions: ALL_CURRENT, inDatabase: bareServices };
 }

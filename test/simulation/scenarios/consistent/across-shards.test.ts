@@ -79,6 +79,8 @@ test('a script finds its keys as it goes, and its deadlines and scans work', asy
     [31, 1],
     3,
   ]);
+  // The script's participants unlock after its reply, and a read that meets a lock takes two rounds.
+  await scenario.wait(100);
   expect(textOf(await say('KVD.EXPLAIN', 'MGET', 'a', 'b'))).toContain('shards,4,1,attempts,1,rounds,1');
   expect(textOf(await say('KVD.EXPLAIN', 'DEL', 'a', 'b'))).toContain('shards,4,1,attempts,1,rounds,2');
   await scenario.wait(6000);
