@@ -11,10 +11,12 @@
  */
 import { ByteReader, type ByteWriter } from '@kvd/replication/internal';
 import { type Binary, binaryOf, writeBinary } from './binary.ts';
+import { PAGE_BYTES } from './page.ts';
 import {
   type Header,
   INDEX_ENTRY,
   type KeyRecord,
+  newKey,
   type Page,
   type PagedRecord,
   pageOf,
@@ -26,6 +28,8 @@ const KINDS = ['header', 'index', 'page', 'key'] as const;
 const TYPES = ['string', 'hash', 'set', 'zset', 'list', 'stream', 'string', 'json'] as const;
 /** Kind, height, items and three lengths. */
 const LEAF_NUMBERS_BYTES_MAX = 3 + 3 * 5;
+/** V8 copies a slice of up to this many characters, which takes a fraction of the time of a call into a buffer. */
+const COPIED_SLICE_MAX = 12;
 
 export function writePagedRecord(out: ByteWriter, record: PagedRecord): void {
   out.varint(KINDS.indexOf(record.kind));
@@ -96,16 +100,14 @@ function writeKey(
 }
 
 function readKey(from: ByteReader): KeyRecord {
-  return {
-    kind: 'key',
-    type: TYPES[from.varint()] ?? from.fail('unknown type of key'),
-    deadlineMs: from.varint() || undefined,
-    value: binaryOf(from.sized()),
-    objectId: from.varint(),
-    lastPage: from.varint(),
-    roots: Array.from({ length: from.count(3) }, () => readPage(from)),
-    ...(from.remaining > 0 && { elementBytes: from.varint() }),
-  };
+  const type = TYPES[from.varint()] ?? from.fail('unknown type of key');
+  const deadlineMs = from.varint() || undefined;
+  const record = newKey(type, from.latin1(from.varint()), deadlineMs);
+  record.objectId = from.varint();
+  record.lastPage = from.varint();
+  for (let left = from.count(3); left > 0; left--) record.roots.push(readPage(from));
+  if (from.remaining > 0) record.elementBytes = from.varint();
+  return record;
 }
 
 function writePage(out: ByteWriter, { height, names, values, children, counts, bytes }: Page): void {
@@ -117,22 +119,45 @@ function writePage(out: ByteWriter, { height, names, values, children, counts, b
     if (height > 0) out.varint(counts[i] as number);
   }
   out.varint(bytes);
-  out.latin1(names.join(''));
-  out.latin1(values.join(''));
+  for (let i = 0; i < names.length; i++) out.latin1(names[i] as Binary);
+  for (let i = 0; i < values.length; i++) out.latin1(values[i] as Binary);
 }
 
 function readPage(from: ByteReader): Page {
   const height = from.varint();
-  const [nameLengths, valueLengths, children, counts]: [number[], number[], number[], number[]] = [[], [], [], []];
-  for (let left = from.count(2); left > 0; left--) {
-    nameLengths.push(from.varint());
-    (height === 0 ? valueLengths : children).push(from.varint());
+  const [lengths, children, counts]: [number[], number[], number[]] = [[], [], []];
+  const items = from.count(2);
+  for (let i = 0; i < items; i++) {
+    lengths.push(from.varint());
+    (height === 0 ? lengths : children).push(from.varint());
     if (height > 0) counts.push(from.varint());
   }
-  const bytes = from.sized();
-  let at = 0;
-  // Each string is a copy. A slice of one long string would keep all of that in memory.
-  const next = (length: number): Binary => bytes.toString('latin1', at, (at += length));
-  const page = pageOf(height, nameLengths.map(next), valueLengths.map(next), children, counts);
-  return at === bytes.length ? page : from.fail('the lengths in a page do not add up');
+  const strings = new StringReader(from.sized());
+  const [names, values] = [new Array<Binary>(items), new Array<Binary>(height === 0 ? items : 0)];
+  for (let i = 0; i < items; i++) names[i] = strings.next(lengths[height === 0 ? 2 * i : i] as number);
+  for (let i = 0; i < values.length; i++) values[i] = strings.next(lengths[2 * i + 1] as number);
+  if (!strings.isAtEnd) from.fail('the lengths in a page do not add up');
+  return pageOf(height, names, values, children, counts);
+}
+
+/** Cuts a page's bytes into strings. Each is a copy, because a view of one long string would keep all of that in memory. */
+class StringReader {
+  readonly #bytes: Buffer;
+  #all: Binary | undefined;
+  #at = 0;
+
+  constructor(bytes: Buffer) {
+    this.#bytes = bytes;
+  }
+
+  get isAtEnd(): boolean {
+    return this.#at === this.#bytes.length;
+  }
+
+  next(length: number): Binary {
+    const [bytes, start] = [this.#bytes, this.#at];
+    this.#at += length;
+    if (length > COPIED_SLICE_MAX || bytes.length > PAGE_BYTES) return bytes.toString('latin1', start, this.#at);
+    return (this.#all ??= binaryOf(bytes)).slice(start, this.#at);
+  }
 }
