@@ -89,6 +89,54 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
     only: 'without a majority',
   },
   {
+    name: 'shards-rest-as-long-as-stall',
+    bug: 'SHARDS: after a round that has stalled, a busy node rests for as long again',
+    edits: [{ file: `${SRC}/host/group-commit.ts`, find: 'Math.min(REST_MS.max, ', replace: '(' }],
+    test: 'packages/node/test/consistent/group-commit.test.ts',
+    only: 'is bounded',
+  },
+  {
+    name: 'shards-step-never-ends',
+    bug: 'SHARDS: a shard that always has work keeps the shared step running',
+    edits: [{ file: `${SRC}/host/shared-step.ts`, find: 'passes < PASSES_MAX && ', replace: '' }],
+    test: 'packages/node/test/consistent/shared-step.test.ts',
+    only: 'always has work',
+  },
+  {
+    name: 'consistent-last-entries-forgotten',
+    bug: 'CONSISTENT: a reopened log ends at its stored index, before entries that it has acknowledged',
+    edits: [{ file: `${SRC}/log/log-store.ts`, find: '!== undefined) this.lastIndex++;', replace: '=== null);' }],
+    test: 'packages/node/test/consistent/log-store.test.ts',
+    only: 'a reopened log',
+  },
+  {
+    name: 'consistent-last-index-beyond-log',
+    bug: 'CONSISTENT: the stored last index stays after the log has become shorter',
+    edits: [{ file: `${SRC}/log/log-store.ts`, find: 'replaces || this.lastIndex >=', replace: 'this.lastIndex >=' }],
+    test: 'packages/node/test/consistent/log-store.test.ts',
+    only: 'a reopened log',
+  },
+  {
+    name: 'consistent-time-of-receipts-ignored',
+    bug: "CONSISTENT: a new leader's time begins before that of the last batch",
+    edits: [
+      {
+        file: `${SRC}/leader/receipts.ts`,
+        find: 'Math.max(this.stamp.nowMs, ',
+        replace: 'Math.min(this.stamp.nowMs, ',
+      },
+    ],
+    test: 'packages/node/test/consistent/sessions.test.ts',
+    only: 'the latest receipt',
+  },
+  {
+    name: 'commit-own-lock-outlasts-abort',
+    bug: "TWO-PHASE COMMIT: an abort leaves the locks in the coordinator's own shard",
+    edits: [{ file: `${SRC}/transactions/across-shards.ts`, find: "participant.end(step.id, 'abort');", replace: '' }],
+    test: commitTest,
+    only: 'its own keys',
+  },
+  {
     name: 'shards-half-installed-snapshot',
     bug: 'SHARDS: a snapshot is received over what a crash has left of an earlier one',
     edits: [

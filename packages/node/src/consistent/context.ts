@@ -19,6 +19,7 @@ import type { Body } from './protocol.ts';
 import type { KeyVersions } from './reads/key-versions.ts';
 import type { PagedStore } from './store/paged-store.ts';
 import type { GroupCommit } from './host/group-commit.ts';
+import type { SharedStep } from './host/shared-step.ts';
 
 /** Durations are counted in ticks, so that a pause of this node is not taken for the silence of another. */
 export const TICK_MS = 100;
@@ -128,6 +129,7 @@ export interface GroupContext extends DatabaseContext {
   /** The nodes that should be the voters, with the preferred leader first. `leader` is the present one. */
   readonly wanted: (leader?: string, ring?: Ring) => readonly string[];
   readonly groupCommit: GroupCommit;
+  readonly step: Pick<SharedStep, 'isSpent'>;
   readonly sizes: LedSizes;
   readonly watches: Watches;
   /** Set if the database has several shards. */

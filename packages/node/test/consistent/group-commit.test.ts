@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import { GroupCommit, ROUND_WAIT_MS } from '../../src/consistent/host/group-commit.ts';
+import { GroupCommit, REST_MS, ROUND_WAIT_MS } from '../../src/consistent/host/group-commit.ts';
 import { newBatch } from '../../src/consistent/leader/batch.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 
-function scene() {
+function scene({ isBusy = false } = {}) {
   const [time, sealed] = [new ManualTime(), []];
   let isDue = false;
-  const commit = new GroupCommit({ clock: time, timers: time }, () => (isDue = true));
+  const commit = new GroupCommit({ clock: time, timers: time }, { soon: () => (isDue = true), isBusy: () => isBusy });
   const shards = [0, 1, 2].map((shard) => {
     const batch = newBatch();
     return { open: () => batch, isBusy: () => false, seal: () => sealed.push(shard) };
@@ -42,4 +42,20 @@ test('a shard without a majority delays the others once, and briefly', () => {
   expect(turn()).toEqual([1]);
   commit.confirmed(shards[1]);
   expect(turn(2)).toEqual([2]);
+});
+
+test.each([
+  { name: 'a busy node rests as long as its last round took', isBusy: true, tasks: 3, roundMs: 3, restMs: 3 },
+  { name: 'the rest after a slow round is bounded', isBusy: true, tasks: 3, roundMs: 500, restMs: REST_MS.max },
+  { name: 'a node with spare time does not rest', isBusy: false, tasks: 3, roundMs: 3, restMs: 0 },
+  { name: 'a few clients cause no rest', isBusy: true, tasks: 2, roundMs: 3, restMs: 0 },
+])('$name', ({ isBusy, tasks, roundMs, restMs }) => {
+  const { time, commit, shards, turn } = scene({ isBusy });
+  expect([turn(...Array(tasks).fill(0)), turn()]).toEqual([[], [0]]);
+  time.advance(roundMs);
+  turn(1);
+  commit.confirmed(shards[0]);
+  let waitedMs = 0;
+  for (; turn().length === 0 && waitedMs < 1000; waitedMs++) time.advance(1);
+  expect(waitedMs).toBe(restMs);
 });

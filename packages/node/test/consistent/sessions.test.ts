@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { Sessions, Task } from '../../src/consistent/leader/sessions.ts';
 
 /** A leader's sessions on a map. `successor` loads what the next leader would. */
-function scene() {
+function scene({ mayAddTime = true } = {}) {
   const stored = new Map();
   const cursor = ({ gte, lt }) => {
     const keys = [...stored.keys()].filter((key) => key >= `${gte}` && key < `${lt}`).sort();
@@ -15,31 +15,35 @@ function scene() {
       [Symbol.dispose]() {},
     };
   };
-  const successor = () => new Sessions({ engine: { cursor }, prefix: '' }, () => {});
+  const successor = () =>
+    new Sessions({ engine: { cursor, getSync: (key) => stored.get(`${key}`) }, prefix: '' }, () => {});
   const sessions = successor();
+  const stamp = { nowMs: 1000, epoch: 5 };
   let lastId = 0;
   const newTask = () => Object.assign(new Task(sessions.of('n1', 7), ++lastId, 'write'), { hasEffects: true });
   /** Each task gets one more result, like a pipeline that has paused. Returns the changes of the batch. */
   const seal = (tasks, replyBytes = 5) => {
     for (const task of tasks)
       task.results = [...task.results, { status: 'aborted', replies: [Buffer.alloc(replyBytes)] }];
-    const changes = sessions.changesFor(tasks, true);
+    stamp.nowMs++;
+    const changes = sessions.changesFor(tasks, { stamp: { ...stamp }, mayCut: true, mayAddTime });
     for (const [key, value] of changes)
       if (value === undefined) stored.delete(key);
       else stored.set(key, value);
     return changes;
   };
-  return { stored, sessions, successor, newTask, seal };
+  return { stored, stamp, sessions, successor, newTask, seal };
 }
 
-test('the next leader has the latest receipt of every open request', () => {
+test('the next leader has the latest receipt of every open request, and the stamp of the last batch', () => {
   const step = fc.record({ running: fc.subarray([0, 1, 2]), closing: fc.subarray([0, 1, 2]) });
   fc.assert(
     fc.property(fc.array(step, { minLength: 20 }), (steps) => {
-      const { sessions, successor, newTask, seal } = scene();
+      const { stamp, sessions, successor, newTask, seal } = scene();
       const tasks = [0, 1, 2].map(newTask);
       for (const { running, closing } of steps) {
         seal(running.map((i) => tasks[i]));
+        expect(successor().stamp).toEqual(stamp);
         const loaded = successor().of('n1', 7).tasks;
         expect(tasks.map(({ id }) => loaded.get(id)?.results.length ?? 0)).toEqual(
           tasks.map(({ results }) => results.length),
@@ -62,6 +66,15 @@ test.each([
     const tasks = Array.from({ length: batches }, newTask);
     for (const task of tasks) seal([task], replyBytes);
     for (const task of tasks) sessions.close(task);
-    expect({ deletions: seal([newTask()]).length - 1, left: stored.size }).toEqual(expected);
+    expect({ deletions: seal([newTask()]).length - 1, left: stored.size - 1 }).toEqual(expected);
   },
 );
+
+test.each([
+  { mayAddTime: true, records: [2, 1, 1] },
+  { mayAddTime: false, records: [2, 2, 2] },
+])('with mayAddTime $mayAddTime, batches store $records records beside their effects', ({ mayAddTime, records }) => {
+  const { stamp, successor, newTask, seal } = scene({ mayAddTime });
+  expect(records.map(() => seal([newTask()]).length)).toEqual(records);
+  expect(successor().stamp).toEqual(stamp);
+});

@@ -1,5 +1,5 @@
 /** Failures within the commit of a transaction across shards. Each node leads one shard, and shard 0 coordinates. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { groupOf } from '../../consistent/replicas.ts';
 import { errorLike } from './database-scenario.ts';
 import { range, start } from './sharded-scenario.ts';
@@ -56,6 +56,18 @@ test('a prepared shard that hears nothing keeps its locks, and only those keys f
   expect(leaders[1].databases.host(1).status.shards.inDoubt).toEqual([expect.stringMatching(inDoubt)]);
   await scenario.verify();
   expect(await lengths()).toEqual([1, 1, 0]);
+});
+
+test('a coordinator locks and releases its own keys without a request', async () => {
+  const { scenario, leaders, key, pipeline } = await startThree();
+  const requests = vi.spyOn(groupOf(leaders[0], 0).forwarder, 'request');
+  const commands = [['WATCH', key(1)], ['SET', key(1), '1'], ['MULTI'], ['INCR', key(0)], ['EXEC']];
+  // The first watched key chooses the coordinator.
+  expect((await pipeline([['WATCH', key(0)], ...commands], leaders[1])).at(-1)).toBeNull();
+  const abortedMs = scenario.nowMs;
+  expect(await pipeline([['INCR', key(0)]], leaders[1])).toEqual([1]);
+  expect(scenario.nowMs - abortedMs).toBeLessThan(300);
+  expect(requests).not.toHaveBeenCalled();
 });
 
 test('a decision stays until the last participant has it', async () => {

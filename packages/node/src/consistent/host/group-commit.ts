@@ -2,6 +2,9 @@
  * Decides when the leaders of one database on this node seal their open batches. They seal in the same turn, so that the
  * batches share a sync on each voter, and a message to each peer. The next round gathers while this one is under way.
  *
+ * Every node starts rounds of its own, so shards make several times as many as one leader would. A busy node therefore
+ * rests between two rounds, which makes them fewer and larger.
+ *
  * Only speed depends on it. Each batch is still committed by its own shard.
  */
 import { NextStep } from '../../runtime/next-step.ts';
@@ -13,6 +16,10 @@ const GATHERING_TURNS = 6;
 const GATHERING_MS = 0.25;
 /** The last round may have a large batch, or lack a majority. Other shards wait for it at most this long. */
 export const ROUND_WAIT_MS = 5;
+/** A rest takes as long as the round before it, within these bounds. Timers cannot wait for less than the lower one. */
+export const REST_MS = { min: 1, max: 8 };
+/** A few clients would only lose time. So a rest needs this many tasks in the last round, and others that wait. */
+const REST_FROM_TASKS = 3;
 
 /** A shard's leader. */
 export interface Sealer {
@@ -23,37 +30,48 @@ export interface Sealer {
   seal(): void;
 }
 
+export interface GroupCommitHooks {
+  /** Asks for `endTurn`. */
+  readonly soon: () => void;
+  /** Whether the node is short of time, and should rest between rounds. */
+  readonly isBusy: (nowMs: number) => boolean;
+}
+
 export class GroupCommit {
   readonly #clock: Runtime['clock'];
-  readonly #soon: () => void;
+  readonly #hooks: GroupCommitHooks;
+  readonly #rest: NextStep;
   readonly #wait: NextStep;
   #offered: Sealer[] = [];
   /** Those of the last round, until one of them has its confirmation. The others' come in the same message. */
   #underWay: readonly Sealer[] = [];
+  #lastRound = { sealedMs: 0, tasks: 0 };
   #turns = 0;
   #tasksBefore = 0;
   #gatheringSinceMs = 0;
 
-  /** `soon` asks for `endTurn`. */
-  constructor({ clock, timers }: Pick<Runtime, 'clock' | 'timers'>, soon: () => void) {
+  constructor({ clock, timers }: Pick<Runtime, 'clock' | 'timers'>, hooks: GroupCommitHooks) {
     this.#clock = clock;
-    this.#soon = soon;
+    this.#hooks = hooks;
+    this.#rest = new NextStep(timers, () => this.#endRound());
     this.#wait = new NextStep(timers, () => this.#endRound());
   }
 
   /** The leader has something to seal, and no unconfirmed batch. Call it before `endTurn`. */
   offer(sealer: Sealer): void {
-    this.confirmed(sealer);
     if (!this.#offered.includes(sealer)) this.#offered.push(sealer);
+    this.confirmed(sealer);
   }
 
   confirmed(sealer: Sealer): void {
-    if (this.#underWay.includes(sealer)) this.#endRound();
+    if (!this.#underWay.includes(sealer)) return;
+    this.#restIfBusy();
+    this.#endRound();
   }
 
   /** Returns whether it needs another turn. */
   endTurn(): boolean {
-    if (this.#offered.length === 0) return false;
+    if (this.#offered.length === 0 || this.#rest.isDue) return false;
     if (this.#underWay.length > 0) {
       if (!this.#wait.isDue) this.#wait.after(ROUND_WAIT_MS);
       return false;
@@ -62,18 +80,28 @@ export class GroupCommit {
     this.#underWay = this.#offered;
     this.#offered = [];
     this.#turns = 0;
+    this.#lastRound = { sealedMs: this.#clock.monotonicMs(), tasks: this.#tasksBefore };
     for (const sealer of this.#underWay) sealer.seal();
     return false;
   }
 
   stop(): void {
     this.#wait.stop();
+    this.#rest.stop();
+  }
+
+  #restIfBusy(): void {
+    const { sealedMs, tasks } = this.#lastRound;
+    if (tasks < REST_FROM_TASKS || this.#offered.length === 0) return;
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - sealedMs >= REST_MS.min && this.#hooks.isBusy(nowMs))
+      this.#rest.after(Math.min(REST_MS.max, nowMs - sealedMs));
   }
 
   #endRound(): void {
     this.#underWay = [];
     this.#wait.cancel();
-    if (this.#offered.length > 0) this.#soon();
+    if (this.#offered.length > 0) this.#hooks.soon();
   }
 
   #isGrowing(): boolean {

@@ -24,12 +24,13 @@ import { summaryOf } from './summary.ts';
 import { OptimisticReads } from '../reads/optimistic-reads.ts';
 import { isReadsBody } from '../reads/messages.ts';
 import { GroupCommit } from './group-commit.ts';
+import { SharedStep } from './shared-step.ts';
 
-/** So many shards end their turn together even if it is spent, because they share their sync and their messages. */
-const SHARDS_AT_ONCE = 16;
 const MOVES_MAX = { outgoing: 2, incoming: 3 };
 /** Idle shards are woken in turn, one after this many ticks, so that what they announce does not grow old. */
 const REFRESH_TICKS = 20;
+/** A node is busy if less than this share of its time is spare. */
+const BUSY_BELOW_SPARE = 0.5;
 const LEADER_BYTES_MIN = 256 * 1024;
 
 export class Host {
@@ -43,13 +44,12 @@ export class Host {
   readonly #storage: ReplicaStorage;
   readonly #outbox: Outbox;
   readonly #groupCommit: GroupCommit;
+  readonly #step: SharedStep;
   readonly #heartbeats = new Heartbeats((shard) =>
     shard === undefined ? this.#wakeAll() : this.groups[shard]?.wake(),
   );
   readonly #ticks: NextStep;
   #tickCount = 0;
-  /** The groups that have asked for `endTurn`. */
-  #due: Group[] = [];
   #isTurnEndDue = false;
   /** What this host's heartbeat says. Undefined if that may have changed. */
   #led: Buffer | undefined;
@@ -67,13 +67,17 @@ export class Host {
       onQueued: () => this.#endTurnSoon(),
       onLost: () => this.#wakeAll(),
     });
-    this.#groupCommit = new GroupCommit(runtime, () => this.#endTurnSoon());
+    this.#groupCommit = new GroupCommit(runtime, {
+      soon: () => this.#endTurnSoon(),
+      isBusy: (nowMs) => shards > 1 && context.scheduler.clients.spare(nowMs) < BUSY_BELOW_SPARE,
+    });
+    this.#step = new SharedStep(context);
     this.reads = shards === 1 ? undefined : this.#newReads(ofNode.network);
     const [voters, sizes] = [new WantedVoters(context), new LedSizes(shards)];
     const shared = {
       ...{ ...ofNode, storage: this.#storage, outbox: this.#outbox, heartbeats: this.#heartbeats },
       soon: (group: Group): void => {
-        this.#due.push(group);
+        this.#step.add(group);
         this.#endTurnSoon();
       },
     };
@@ -83,6 +87,7 @@ export class Host {
       versions: this.reads?.versions,
       totals: this.totals,
       groupCommit: this.#groupCommit,
+      step: this.#step,
       forwarderOf: (shard: number) => (this.groups[shard] as Group).forwarder,
       maySendSnapshot: () =>
         shards === 1 || this.#sum(({ replica }) => replica.member?.outgoingSnapshots ?? 0) < MOVES_MAX.outgoing,
@@ -228,14 +233,10 @@ export class Host {
 
   readonly #endTurn = (): void => {
     this.reads?.endTurn();
-    const due = this.#due;
-    this.#due = [];
-    for (let ended = 0; due.length > 0 && (ended < SHARDS_AT_ONCE || !this.#context.scheduler.isSpent); ended++)
-      due.shift()?.endTurn();
-    this.#due.unshift(...due);
+    this.#step.run();
     const isGathering = this.#groupCommit.endTurn();
     this.#isTurnEndDue = false;
-    if (isGathering || this.#due.length > 0 || this.reads?.hasWork) this.#endTurnSoon();
+    if (isGathering || this.#step.hasWork || this.reads?.hasWork) this.#endTurnSoon();
     if (!this.#ticks.isStopped) this.#outbox.flush();
   };
 

@@ -14,9 +14,8 @@
  * the log, until its last part has.
  */
 import { backlogOf, DiskWait } from '@kvd/lsm/internal';
-import { fields } from '@kvd/replication/internal';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
-import { SMALL_COST_MAX, WORK_MS } from '../../resources/scheduler.ts';
+import { SMALL_COST_MAX } from '../../resources/scheduler.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
@@ -41,9 +40,6 @@ import { Pipelines } from './pipelines.ts';
 import { type Session, Sessions, Task } from './sessions.ts';
 import type { Sealer } from '../host/group-commit.ts';
 
-/** On disk: when and in which group the last batch was made. */
-const STAMP_ADDRESS = 't';
-const STAMP = fields.structure({ nowMs: fields.number, epoch: fields.number });
 /** A batch of this size does not wait for the one before. */
 const LARGE_BATCH_BYTES = 512 * 1024;
 const PREFETCHED_KEYS_MAX = 1024;
@@ -113,23 +109,22 @@ export class Leader {
 
   /** The engine must have applied all earlier terms. Throws what the engine does. */
   constructor(context: GroupContext, consensus: Consensus) {
-    const { engine, prefix, epoch, onError } = consensus;
-    const stored = engine.getSync(bufferOf(prefix + STAMP_ADDRESS));
-    const stamp = stored && fields.decode(STAMP, stored);
+    const { epoch, onError } = consensus;
     this.#context = context;
     this.#consensus = consensus;
     this.#flushWait = new NextStep(context.runtime.timers, context.soon);
     this.#pendingBytesMax = context.shares().pendingBytes;
     context.watches.forget(context.shard);
     context.versions?.changeAll();
-    this.hasServed = stamp?.epoch === epoch;
     this.#memory = new LeaderMemory(context, consensus.failedPredecessor);
     const onLarge = (task: Task, bytes: number): void => this.#memory.check(task, bytes);
-    this.executor = new Executor(context, consensus, stamp?.nowMs ?? 0, { onError, onLarge });
     this.#sessions = new Sessions(consensus, (task) => {
       this.executor.waiters.remove(task);
       this.#memory.release(task);
     });
+    const { stamp } = this.#sessions;
+    this.hasServed = stamp.epoch === epoch;
+    this.executor = new Executor(context, consensus, stamp.nowMs, { onError, onLarge });
     const { executor } = this;
     const hold = (task: Task, results: readonly Result[], confirmed?: () => void): void => {
       for (const result of results) this.#counted(task, result);
@@ -283,7 +278,7 @@ export class Leader {
       else this.#run(this.#small.shift() as Queued);
       executor.waiters.serve(this.#blocked.attempt);
       this.#memory.setPending(this.#pendingBytes);
-      if ((this.#small.length === 0 && !across?.hasWork) || executor.elapsedMs > WORK_MS) return;
+      if ((this.#small.length === 0 && !across?.hasWork) || this.#context.step.isSpent) return;
     }
   };
 
@@ -572,9 +567,10 @@ export class Leader {
     const batch = this.#open;
     const tasks = batch.paused === undefined ? batch.tasks : [...batch.tasks, ...batch.paused];
     if (this.#hasOpenChanges || tasks.some(({ hasEffects }) => hasEffects)) {
-      const stamp = fields.encode(STAMP, { nowMs, epoch: this.#consensus.epoch });
-      const receipts = this.#sessions.changesFor(tasks, this.#context.takesOffers());
-      const effects = cache.seal([[STAMP_ADDRESS, stamp], ...receipts, ...batch.raw], this.#context.runsInSteps());
+      const [mayCut, isCurrent] = [this.#context.takesOffers(), this.#context.runsInSteps()];
+      const stamp = { nowMs, epoch: this.#consensus.epoch };
+      const receipts = this.#sessions.changesFor(tasks, { stamp, mayCut, mayAddTime: isCurrent });
+      const effects = cache.seal(batch.raw.length === 0 ? receipts : [...receipts, ...batch.raw], isCurrent);
       batch.index = Infinity;
       this.#proposal = { batch, parts: (effects as Iterable<EffectsPart>)[Symbol.iterator]() };
       this.#proposePart();

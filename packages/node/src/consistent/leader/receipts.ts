@@ -1,6 +1,11 @@
-/** The receipts of each batch, on disk. docs/reference/formats.md has the keys. */
+/**
+ * What each batch stores beside its effects: its stamp and its receipts. docs/reference/formats.md has the keys.
+ *
+ * The time of a batch is stored with its receipts where possible, which saves each replica a record. Only a later batch
+ * removes receipts, so the highest stored time is always that of the last batch.
+ */
 import type { Command } from '@kvd/redis';
-import { fields } from '@kvd/replication/internal';
+import { ByteReader, ByteWriter, fields } from '@kvd/replication/internal';
 import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import { afterPrefix, type Binary, binaryOf, binaryOfNumber, bufferOf, numberAt } from '../pages/binary.ts';
@@ -20,9 +25,22 @@ interface SessionReceipts {
   }[];
 }
 
-interface StoreOptions {
-  readonly sizeHint: number;
+/** When and in which group a batch was made. */
+export interface Stamp {
+  readonly nowMs: number;
+  readonly epoch: number | undefined;
+}
+
+export interface BatchOptions {
+  readonly stamp: Record<keyof Stamp, number>;
+  /** Whether all members can read receipts in pieces. */
   readonly mayCut: boolean;
+  /** Whether all members can read receipts that end with a time. */
+  readonly mayAddTime: boolean;
+}
+
+interface StoreOptions extends BatchOptions {
+  readonly sizeHint: number;
   /** Whether a request has a receipt already. The one with the highest number counts, so no old key may be reused. */
   readonly replacesEarlier: boolean;
 }
@@ -36,7 +54,8 @@ const RECEIPTS = list(
     tasks: list(structure({ id: number, results: list(RESULT), messages: PackedList.field(COMMAND) })),
   }),
 );
-const [RECORD, PIECE] = ['r', 'q'];
+const STAMP = structure<BatchOptions['stamp']>({ nowMs: number, epoch: number });
+const [RECORD, PIECE, STAMP_ADDRESS] = ['r', 'q', 't'];
 const UNREADABLE: Result = {
   status: 'aborted',
   replies: [Buffer.from('-UNCERTAIN kvd: the request has run, but a later version has stored its reply\r\n')],
@@ -65,6 +84,8 @@ export interface ReceiptRecord {
 }
 
 export class Receipts {
+  /** After `load`, that of the last batch. Later only its epoch stays current. */
+  stamp: Stamp = { nowMs: 0, epoch: undefined };
   #lastNumber = 0;
   /** The next batch deletes these. */
   #obsolete: Binary[] = [];
@@ -73,16 +94,32 @@ export class Receipts {
 
   /** The receipts of each batch, with their keys. Pieces that no record refers to have none. Throws what the engine does. */
   *load(partition: Partition): Generator<readonly [readonly Binary[], readonly SessionReceipts[]], void> {
+    const stamp = partition.engine.getSync(bufferOf(partition.prefix + STAMP_ADDRESS));
+    if (stamp !== undefined) this.stamp = fields.decode(STAMP, stamp);
     const pieces = Map.groupBy(under(partition, PIECE), ([address]) => numberAt(address, PIECE.length));
     for (const [address, value] of under(partition, RECORD)) {
       this.#lastNumber = numberAt(address, RECORD.length);
       const own = pieces.get(this.#lastNumber) ?? [];
       pieces.delete(this.#lastNumber);
       const whole = own.length > 0 && fields.decode(RECEIPTS, Buffer.concat(own.map(([, piece]) => piece)));
-      const receipts = whole && value.equals(summaryOf(whole)) ? whole : fields.decode(RECEIPTS, value);
+      const receipts = whole && value.equals(summaryOf(whole)) ? whole : this.#decode(value);
       yield [[address, ...own.map(([key]) => key)], receipts];
     }
     yield [[...pieces.values()].flat().map(([key]) => key), []];
+  }
+
+  #decode(value: Buffer): readonly SessionReceipts[] {
+    const reader = new ByteReader(value, 'REPLICATION_BAD_RECORD');
+    const receipts = RECEIPTS.read(reader);
+    if (reader.remaining > 0) this.stamp = { ...this.stamp, nowMs: Math.max(this.stamp.nowMs, reader.varint()) };
+    reader.end();
+    return receipts;
+  }
+
+  /** Returns the change that stores the stamp in a record of its own. */
+  storeStamp(stamp: BatchOptions['stamp']): RawChange {
+    this.stamp = stamp;
+    return [STAMP_ADDRESS, fields.encode(STAMP, stamp)];
   }
 
   /** No request needs the record any more. */
@@ -98,12 +135,17 @@ export class Receipts {
   }
 
   /**
-   * Adds the changes that store the receipts. Large ones are cut into pieces, because the engine holds several copies of
-   * the value that it writes.
+   * Adds the changes that store the stamp and the receipts. Large ones are cut into pieces, because the engine holds
+   * several copies of the value that it writes.
    */
   store(changes: RawChange[], receipts: readonly SessionReceipts[], options: StoreOptions): ReceiptRecord {
-    const value = fields.encode(RECEIPTS, receipts, options.sizeHint);
-    if (value.length <= 2 * STEP_BYTES || !options.mayCut) {
+    const [{ stamp }, writer] = [options, new ByteWriter(options.sizeHint)];
+    RECEIPTS.write(writer, receipts);
+    const isWhole = writer.length <= 2 * STEP_BYTES || !options.mayCut;
+    if (isWhole && options.mayAddTime && stamp.epoch === this.stamp.epoch) writer.varint(stamp.nowMs);
+    else changes.push(this.storeStamp(stamp));
+    const value = writer.finish();
+    if (isWhole) {
       const reused = options.replacesEarlier ? undefined : this.#reusable.shift();
       const address = reused ?? RECORD + binaryOfNumber(++this.#lastNumber);
       changes.push([address, value]);

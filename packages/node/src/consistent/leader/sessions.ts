@@ -11,7 +11,7 @@ import { TICK_MS } from '../context.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import type { RawChange } from '../pages/effects.ts';
 import type { Answer, OpenRequests, Request, Result, WaitRequest } from '../protocol.ts';
-import { type ReceiptRecord, Receipts } from './receipts.ts';
+import { type BatchOptions, type ReceiptRecord, Receipts, type Stamp } from './receipts.ts';
 
 const ABSENT_MS = 2000;
 /** Far longer than a message is under way, or than a new member is unknown to this node. */
@@ -127,6 +127,10 @@ export class Sessions {
     }
   }
 
+  get stamp(): Stamp {
+    return this.#receipts.stamp;
+  }
+
   /**
    * A node's sessions are independent, because a relay may deliver a message of an earlier process after one of a later
    * process. The session that is still alive shows that with its next list of open requests.
@@ -180,10 +184,10 @@ export class Sessions {
     if (task?.record !== undefined && --task.record.tasks === 0) this.#receipts.release(task.record);
   }
 
-  /** The changes that store the receipts of a batch, and remove acknowledged ones. */
-  changesFor(batch: readonly Task[], mayCut: boolean): readonly RawChange[] {
+  /** The changes that store the stamp and the receipts of a batch, and remove acknowledged ones. */
+  changesFor(batch: readonly Task[], { stamp, mayCut, mayAddTime }: BatchOptions): readonly RawChange[] {
     const stored: { readonly node: string; readonly session: number; readonly tasks: Task[] }[] = [];
-    const options = { sizeHint: 0, mayCut, replacesEarlier: false };
+    const options = { stamp, mayCut, mayAddTime, sizeHint: 48, replacesEarlier: false };
     const kept = batch.filter(({ hasEffects, state }) => hasEffects && state !== 'closed');
     for (const task of kept) {
       const { node, id } = task.session;
@@ -196,7 +200,7 @@ export class Sessions {
       this.#dropReceipt(task);
     }
     const changes = this.#receipts.takeDeletions();
-    if (kept.length === 0) return changes;
+    if (kept.length === 0) return [...changes, this.#receipts.storeStamp(stamp)];
     const record = this.#receipts.store(changes, stored, options);
     record.tasks = kept.length;
     for (const task of kept) task.record = record;

@@ -42,6 +42,8 @@ const RANGE_DELETE_FROM = 4096;
 /** Dropped entries of this size get a range delete too, which frees their tables without a compaction. */
 const LARGE_DROP = { entries: 32, bytes: 1024 * 1024 };
 const RECENT_ENTRIES = 8;
+/** The stored last index lags by less than this. Opening the log looks for the entries after it. */
+const UNINDEXED_ENTRIES = 32;
 
 type DataEntry = Extract<RaftEntry, { readonly type: 'data' }>;
 
@@ -99,6 +101,7 @@ export class LogStore implements RaftStorage {
   #marks: readonly RaftEntry[];
   #held: readonly Held[];
   #isHeldSaved = true;
+  #storedLastIndex: number;
   #scannedIndex: number;
   /** The entries after this one, up to `#scannedIndex`, are the first pieces of a batch. */
   #passedIndex: number;
@@ -140,7 +143,8 @@ export class LogStore implements RaftStorage {
     this.#marks = marks;
     this.#held = held;
     const indexAt = (key: Buffer): number => fields.decode(fields.number, engine.getSync(key) ?? Buffer.of(0));
-    this.lastIndex = indexAt(this.#keys.lastIndex);
+    this.lastIndex = this.#storedLastIndex = indexAt(this.#keys.lastIndex);
+    while (engine.getSync(this.#keyOf(this.lastIndex + 1)) !== undefined) this.lastIndex++;
     this.appliedIndex = indexAt(this.#keys.applied);
     this.#scannedIndex = this.#passedIndex = this.appliedIndex;
     this.#tornUntil = indexAt(this.#keys.tornUntil);
@@ -215,7 +219,8 @@ export class LogStore implements RaftStorage {
     const batch = this.#batch;
     const first = (entries[0] as RaftEntry).index;
     if (first <= this.#tornUntil) throw badState('the leader lacks a batch that this replica has applied in part');
-    if (first <= this.lastIndex || entries.some(({ type }) => type !== 'data')) {
+    const replaces = first <= this.lastIndex;
+    if (replaces || entries.some(({ type }) => type !== 'data')) {
       const kept = this.#marks.filter(({ index }) => index < first);
       this.#marks = [...kept, ...entries.filter(({ type }) => type !== 'data')];
       this.#deleteEntries(this.#withState(batch), first, this.lastIndex);
@@ -229,7 +234,8 @@ export class LogStore implements RaftStorage {
       if (kind === undefined) this.#openKinds.delete(entry.index);
       else this.#openKinds.set(entry.index, kind);
     }
-    this.#write(batch.put(this.#keys.lastIndex, fields.encode(fields.number, this.lastIndex)));
+    if (replaces || this.lastIndex >= this.#storedLastIndex + UNINDEXED_ENTRIES) this.#withLastIndex(batch);
+    this.#write(batch);
   }
 
   compact(base: SnapshotPoint): void {
@@ -238,7 +244,7 @@ export class LogStore implements RaftStorage {
     else this.#deleteEntries(this.#batch, this.base.index + 1, base.index);
     this.base = base;
     this.#marks = this.#marks.filter(({ index }) => index > base.index);
-    this.#write(this.#withState(this.#batch));
+    this.#write(this.#withLastIndex(this.#withState(this.#batch)));
   }
 
   installSnapshot(base: SnapshotPoint): void {
@@ -253,7 +259,7 @@ export class LogStore implements RaftStorage {
     this.#openKinds.clear();
     this.#tornUntil = 0;
     this.#reader = undefined;
-    this.#write(this.#withState(this.#batch).put(this.#keys.lastIndex, fields.encode(fields.number, base.index)));
+    this.#write(this.#withLastIndex(this.#withState(this.#batch)));
   }
 
   /** It also waits while flushes are behind, which slows the leader down. */
@@ -409,6 +415,12 @@ export class LogStore implements RaftStorage {
     const state = { vote: this.vote, base: this.base, marks: this.#marks, held: this.#held };
     this.#isHeldSaved = true;
     return batch.put(this.#keys.state, fields.encode(STATE, state));
+  }
+
+  /** Needed whenever entries are removed, so that none is missing after the stored index, or at it. */
+  #withLastIndex(batch: WriteBatch): WriteBatch {
+    this.#storedLastIndex = this.lastIndex;
+    return batch.put(this.#keys.lastIndex, fields.encode(fields.number, this.lastIndex));
   }
 
   /** A refusal comes within the call. Any later failure also fails the next sync. */

@@ -3,12 +3,12 @@ import { Buffer } from 'node:buffer';
 import { randomId } from '../context.ts';
 import type { Task } from '../leader/sessions.ts';
 import type { Binary } from '../pages/binary.ts';
-import type { Transaction, TransactionsRequest } from '../protocol.ts';
+import type { Result, Transaction, TransactionsRequest } from '../protocol.ts';
 import { type Coordination, Coordinator } from './coordinator.ts';
 import { Decisions } from './decisions.ts';
 import { type Blocker, Locked } from './locks.ts';
 import { Participant } from './participant.ts';
-import { DONE, type LeaderParts, refusal, Steps } from './shard.ts';
+import { DONE, type LeaderParts, type OwnStep, refusal, Steps } from './shard.ts';
 import type { Fate, Step } from './steps.ts';
 
 /** Priorities are times, with this many values for each millisecond. The last eight bits are the shard. */
@@ -24,7 +24,7 @@ export class AcrossShards {
   /** Throws what the engine does. */
   constructor(parts: LeaderParts) {
     const { context, term, executor } = parts;
-    const shard = { ...parts, steps: new Steps(context) };
+    const shard = { ...parts, steps: new Steps(context, (step, done) => this.#call(step, done)) };
     const [decisions, participant] = [new Decisions(shard), new Participant(shard)];
     let serial = randomId(context.runtime);
     const newId: Coordination['newId'] = () => ({ shard: context.shard, term, serial: ++serial });
@@ -79,8 +79,11 @@ export class AcrossShards {
   }
 
   run(task: Task, step: Step): void {
-    const { participant, decisions, running, hold, answer } = this.#home;
-    if (step.kind === 'lock') return participant.lock(task, step);
+    const { context, participant, decisions, running, hold, answer } = this.#home;
+    if (step.kind === 'lock') {
+      const isLocal = task.session.node === context.self;
+      return participant.lock({ isLocal, answer: (result) => task.state === 'queued' && answer(task, result) }, step);
+    }
     if (step.kind === 'list') return participant.list(task, step);
     if (step.kind === 'cut') return participant.cut(task, step);
     if (step.kind === 'prepare') return hold(task, [participant.prepare(step)]);
@@ -92,6 +95,13 @@ export class AcrossShards {
     participant.end(step.id, step.kind);
     if (step.kind === 'commit') hold(task, [DONE]);
     else answer(task, DONE);
+  }
+
+  #call(step: OwnStep, done: (result: Result) => void): void {
+    const { participant } = this.#home;
+    if (step.kind === 'lock') return participant.lock({ isLocal: true, answer: done }, step);
+    participant.end(step.id, 'abort');
+    done(DONE);
   }
 
   coordinate(task: Task, request: TransactionsRequest): void {

@@ -14,7 +14,7 @@ export class Attempt {
   readonly time: AttemptTime;
   readonly #steps: Steps;
   /** By shard. */
-  readonly #awaited = new Map<number, Pending>();
+  readonly #awaited = new Map<number, Pending | undefined>();
 
   constructor(id: AttemptId, overlay: Overlay, time: AttemptTime, steps: Steps) {
     this.id = id;
@@ -48,7 +48,7 @@ export class Attempt {
 
   /** A shard that misses this asks later. */
   abort(): void {
-    for (const pending of this.#awaited.values()) this.#steps.abandon(pending);
+    for (const pending of this.#awaited.values()) if (pending !== undefined) this.#steps.abandon(pending);
     for (const shard of this.shards) this.#steps.send(shard, { kind: 'abort', id: this.id });
     this.#awaited.clear();
     this.shards.clear();

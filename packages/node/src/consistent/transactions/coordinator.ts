@@ -287,10 +287,10 @@ export class Coordinator {
     this.#attempt.round(steps, (result) => this.#failed(result), done);
   }
 
-  /** It waits without locks, so that an outage of one shard does not spread. Returns false if all shards serve. */
+  /** It waits without locks, so that an outage of one shard does not spread. Returns false if the others serve. */
   #waitsForLeader(shards: Iterable<number>): boolean {
-    const { steps } = this.#home;
-    const absent = [...shards].find((shard) => !steps.isServing(shard));
+    const { context, steps } = this.#home;
+    const absent = [...shards].find((shard) => shard !== context.shard && !steps.isServing(shard));
     if (absent === undefined) return false;
     this.#attempt.abort();
     steps.send(absent, { kind: 'abort', id: this.#attempt.id }, (result) => this.#failed(result));

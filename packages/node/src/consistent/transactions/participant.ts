@@ -45,6 +45,13 @@ const PREPARED = fields.structure({ id: ATTEMPT_ID, writes: BUFFER });
 const INQUIRY_MS = 1000;
 const WHOLE_WANTED_MS = 3 * WHOLE_RETRY_MS.max;
 
+/** Where the result of a lock step goes. */
+export interface Asker {
+  /** Whether it is in this process, so that a grant needs no encoding. */
+  readonly isLocal: boolean;
+  answer(result: Result): void;
+}
+
 class Part extends Holder {
   prepared: { readonly writes: Buffer; readonly addresses: readonly Binary[] } | undefined = undefined;
   /** When it got its latest lock. Nothing that it has locked has changed since. */
@@ -52,7 +59,7 @@ class Part extends Holder {
   silentMs = 0;
   isInquiring = false;
   /** Its lock step that waits. */
-  task: Task | undefined = undefined;
+  asker: Asker | undefined = undefined;
 }
 
 export class Participant {
@@ -68,18 +75,18 @@ export class Participant {
     for (const pieces of stored.values()) this.#restore(pieces);
   }
 
-  lock(task: Task, step: LockStep): void {
-    const { context, executor, answer, large } = this.#shard;
+  lock(asker: Asker, step: LockStep): void {
+    const { context, executor, large } = this.#shard;
     const part = this.locks.holders.get(step.id.serial) ?? (step.isFirst ? new Part(step) : undefined);
-    if (part === undefined) return answer(task, CHANGED);
-    part.task = task;
+    if (part === undefined) return asker.answer(CHANGED);
+    part.asker = asker;
     this.locks.holders.set(step.id.serial, part);
     const keys: Binary[] = [];
     for (const read of step.reads) if ('key' in read) keys.push(binaryOf(read.key));
     for (const { key } of step.watched) keys.push(binaryOf(key));
     const [isWhole, sinceMs] = [locksWholeShard(step), executor.nowMs];
     const attempt = (): void => {
-      if (part.task !== task) return;
+      if (part.asker !== asker) return;
       const { held } = executor;
       if (held !== undefined && (isWhole || keys.some((key) => held.has(key)))) return wait(held, false);
       const { blocker, victims } = this.locks.claim(part, keys, isWhole);
@@ -238,17 +245,17 @@ export class Participant {
 
   /** The locks keep the data as it is between the steps. */
   *#read(part: Part, step: LockStep, waitedMs: number): Job {
-    const [{ context, executor }, { task, lockedAtMs }] = [this.#shard, part];
+    const [{ executor }, { asker, lockedAtMs }] = [this.#shard, part];
     try {
       const hasWatchedChanged = step.watched.some((each) => executor.hasChanged(each, 'locked'));
       const reading = readAll(this.#shard, executor.viewAt(Math.max(step.nowMs, lockedAtMs)), step);
       let next = reading.next();
       for (; !next.done; next = reading.next()) {
         yield next.value;
-        if (part.task !== task) return;
+        if (part.asker !== asker) return;
       }
       const grant = { nowMs: lockedAtMs, waitedMs, hasWatchedChanged, found: next.value };
-      if (task?.session.node === context.self) return this.#answer(part, { status: 'ok', replies: [], grant });
+      if (asker?.isLocal) return this.#answer(part, { status: 'ok', replies: [], grant });
       const sizeHint = grant.found.reduce((sum, each) => sum + 8 + memoryOfFound(each), 64);
       this.#answer(part, { status: 'ok', replies: [fields.encode(GRANT, grant, sizeHint)] });
     } catch (error) {
@@ -257,8 +264,8 @@ export class Participant {
   }
 
   #answer(part: Part, result: Result): void {
-    if (part.task?.state === 'queued') this.#shard.answer(part.task, result);
-    part.task = undefined;
+    part.asker?.answer(result);
+    part.asker = undefined;
   }
 
   #inquire(part: Part): void {

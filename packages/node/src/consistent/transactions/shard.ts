@@ -1,6 +1,7 @@
 /** What coordinators and participants need from the leader of their shard, and how they reach other shards. */
 import { Buffer } from 'node:buffer';
 import type { Consistency } from '@kvd/replication';
+import { SMALL_COST_MAX } from '../../resources/scheduler.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import type { TimerHandle } from '../../runtime/runtime.ts';
 import type { GroupContext } from '../context.ts';
@@ -10,7 +11,7 @@ import type { LargeWork } from '../leader/large-work.ts';
 import type { Task } from '../leader/sessions.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import type { RawChange } from '../pages/effects.ts';
-import type { Result } from '../protocol.ts';
+import { costOfRequest, type Result } from '../protocol.ts';
 import type { Step } from './steps.ts';
 
 export const DONE: Result = { status: 'ok', replies: [] };
@@ -41,14 +42,20 @@ export interface Shard extends LeaderParts {
   readonly steps: Steps;
 }
 
+/** A step that needs no log. A coordinator runs it in its own shard by a call, because both end with the same leader. */
+export type OwnStep = Extract<Step, { readonly kind: 'lock' | 'abort' }>;
+type RunOwn = (step: OwnStep, done: (result: Result) => void) => void;
+
 /** Other shards answer within their own events. So all that follows an answer waits here for the leader's turn. */
 export class Steps {
   readonly ready = new Fifo<() => void>();
   readonly #context: GroupContext;
+  readonly #runOwn: RunOwn;
   readonly #pending = new Map<Pending, ShardRoute>();
   readonly #timers = new Set<TimerHandle>();
 
-  constructor(context: GroupContext) {
+  constructor(context: GroupContext, runOwn: RunOwn) {
+    this.#runOwn = runOwn;
     this.#context = context;
   }
 
@@ -70,11 +77,18 @@ export class Steps {
     return this.#context.forwarderOf(shard).isServing;
   }
 
-  /** The step follows the shard's leaders. If it has none for the request timeout, the result is that error. */
-  send(shard: number, step: Step, done?: (result: Result) => void): Pending {
+  /**
+   * The step follows the shard's leaders. If it has none for the request timeout, the result is that error. Returns
+   * undefined if the step needs no request.
+   */
+  send(shard: number, step: Step, done?: (result: Result) => void): Pending | undefined {
+    const request = { kind: 'step', step } as const;
+    const needsLog = step.kind !== 'lock' && step.kind !== 'abort';
+    if (shard === this.#context.shard && !needsLog && costOfRequest(request) <= SMALL_COST_MAX)
+      return void this.later(() => this.#runOwn(step, (result) => done && this.later(() => done(result))));
     const forwarder = this.#context.forwarderOf(shard);
     const { timeoutMs } = this.#context.config.consistency as Consistency;
-    const pending = forwarder.request({ kind: 'step', step }, timeoutMs, (outcome) => {
+    const pending = forwarder.request(request, timeoutMs, (outcome) => {
       if (!this.#pending.delete(pending) || done === undefined) return;
       this.later(() => done(typeof outcome === 'string' ? refusal(outcome) : (outcome[0] as Result)));
     });
