@@ -119,8 +119,8 @@ function writePage(out: ByteWriter, { height, names, values, children, counts, b
     if (height > 0) out.varint(counts[i] as number);
   }
   out.varint(bytes);
-  for (let i = 0; i < names.length; i++) out.latin1(names[i] as Binary);
-  for (let i = 0; i < values.length; i++) out.latin1(values[i] as Binary);
+  out.latin1(names.join(''));
+  out.latin1(values.join(''));
 }
 
 function readPage(from: ByteReader): Page {
