@@ -66,6 +66,14 @@ test('an owner that has a part of a long write does not show it', async () => {
   expect(reader.received).toEqual([1]);
 });
 
+test('DBSIZE does not count a part of a long write', async () => {
+  const { scenario, owners, say } = await start(1);
+  const socket = scenario.open(owners[0]);
+  socket.send(['MULTI'], ...range(300).map((i) => ['SET', `u{z}${i}`, 'v']), ['EXEC']);
+  await scenario.until(() => owners[0].node.services.readLocal(Buffer.from('u{z}0')));
+  expect([socket.received.length, await say('DBSIZE')]).toEqual([301, '301']);
+});
+
 test.each([
   [1, 0, false],
   [2, 1, false],

@@ -176,7 +176,7 @@ export class Machines {
     });
     this.scans = new ScanReader({ ...shared, ring: () => placement.near });
     this.copies = new CopyCounter(shared);
-    this.keys = new KeyCounter({ ...shared, ring: () => placement.near });
+    this.keys = new KeyCounter({ ...shared, ring: () => placement.near, mayOverrun: effects.mayOverrun });
     this.keyspaces = new KeyspaceSpread({
       ...shared,
       registry: parts.keyspaces,

@@ -132,7 +132,15 @@ export class ReplicaRequests {
     return addresses.some((address) => this.#deps.fence.stops(from, slotOfAddress(address), now));
   }
 
+  /** A count of keys waits for the long writes that are queued now. It then runs before the next one begins. */
   scan(from: string, message: ScanMessage, diskWait: DiskWait = new DiskWait(this.#deps.engine)): void {
+    const { longWrites } = this.#deps.replica;
+    const held = message.counted && longWrites.lastHeldIn(message.counted);
+    if (held === undefined) this.#scan(from, message, diskWait);
+    else longWrites.wait(held, () => this.#deps.run(() => this.#scan(from, message, diskWait)));
+  }
+
+  #scan(from: string, message: ScanMessage, diskWait: DiskWait): void {
     let page: Omit<ScanReplyMessage, 'kind' | 'stream'>;
     try {
       page = diskWait.run(

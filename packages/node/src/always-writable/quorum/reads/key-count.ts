@@ -4,10 +4,12 @@
  *
  *   each run of slots ─► its first owner that can be reached: it coordinates the writes there ─► one question to each ─► the sum
  *                          a refusal, a lost connection or silence ─► the next owner, for the runs that it was asked for
+ *
+ * An owner answers only after its long writes. It is awaited meanwhile, because the next owner may not have them yet.
  */
 import { Buffer } from 'node:buffer';
 import { isOutdated, type Millis, type ScanReplyMessage, type SlotsOfRun } from '@kvd/replication';
-import { type MachineDependencies, slowLast } from '../../../requests/effects.ts';
+import { type MachineDependencies, type RequestEffects, slowLast } from '../../../requests/effects.ts';
 import { failed, type Refusal } from '../../../requests/refusals.ts';
 
 /** If an owner is silent for this long, the next one is asked. */
@@ -21,6 +23,8 @@ export interface KeyCountRequest {
   readonly generation: number;
   readonly timeoutMs: number;
 }
+
+export type KeyCounterDependencies = MachineDependencies & Pick<RequestEffects, 'mayOverrun'>;
 
 interface Count {
   readonly request: KeyCountRequest;
@@ -39,15 +43,15 @@ interface Question {
   readonly count: Count;
   readonly node: string;
   readonly runs: readonly SlotsOfRun[];
-  readonly untilMs: Millis;
+  untilMs: Millis;
 }
 
 export class KeyCounter {
-  readonly #deps: MachineDependencies;
+  readonly #deps: KeyCounterDependencies;
   /** Only those of unfinished counts. A loop over the map skips the questions of a count that ends meanwhile. */
   readonly #questions = new Map<number, Question>();
 
-  constructor(dependencies: MachineDependencies) {
+  constructor(dependencies: KeyCounterDependencies) {
     this.#deps = dependencies;
   }
 
@@ -81,8 +85,16 @@ export class KeyCounter {
   }
 
   tick(now: Millis): void {
+    const { isSlow, mayOverrun, out } = this.#deps;
     for (const [stream, question] of this.#questions) {
-      if (now >= question.untilMs) this.#lost(stream, question, now, question.count.silent);
+      const { count, node, untilMs } = question;
+      if (now < untilMs) continue;
+      if (isSlow?.(node) || !mayOverrun(count.untilMs, count.request.timeoutMs, now)) {
+        this.#lost(stream, question, now, count.silent);
+        continue;
+      }
+      question.untilMs = now + TIMEOUT_MS;
+      out.wakeAt(question.untilMs);
     }
   }
 

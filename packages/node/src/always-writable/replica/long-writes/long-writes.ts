@@ -12,7 +12,7 @@
  */
 import { type Durability, type Engine, WriteBatch } from '@kvd/lsm';
 import { backlogOf } from '@kvd/lsm/internal';
-import { newestTimeOf, type ReplicaItem, slotOfAddress } from '@kvd/replication';
+import { newestTimeOf, type ReplicaItem, slotOfAddress, type SlotsOfRun } from '@kvd/replication';
 import { LONG_WORK_MS } from '../../../peers/peer-health.ts';
 import { Fifo } from '../../../runtime/fifo.ts';
 import { NextStep } from '../../../runtime/next-step.ts';
@@ -66,6 +66,11 @@ export class LongWrites {
 
   holds(slot: number): boolean {
     return this.#held.has(slot);
+  }
+
+  /** Of the held slots in these runs, the one whose write ends last. */
+  lastHeldIn(runs: readonly SlotsOfRun[]): number | undefined {
+    return [...this.#held.keys()].findLast((slot) => runs.some(({ from, to }) => from <= slot && slot <= to));
   }
 
   /** The slot must be held. Another long write may hold it again by the time that `resume` is called. */

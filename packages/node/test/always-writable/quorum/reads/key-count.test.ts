@@ -70,6 +70,22 @@ describe('the number of keys', () => {
     expect(count(cluster, 'n1')).toEqual({ status: 'ok', keys: KEYS.length });
   });
 
+  it.each([true, false])('waits for a late first owner only beside a long write: %s', async (isLong) => {
+    const cluster = await clusterWithKeys(3);
+    const { driver } = cluster.node('n2');
+    const { receive } = driver;
+    const late = [];
+    driver.receive = (...args) => (args[1].kind === 'scan' ? late.push(args) : receive.apply(driver, args));
+    cluster.said.length = 0;
+    let steps = 0;
+    const work = (): void => {
+      if (isLong) cluster.node('n1').driver.noteLongWrite();
+      if (++steps === 30) receive.apply(driver, late[0]);
+    };
+    expect(count(cluster, 'n1', work)).toEqual({ status: 'ok', keys: KEYS.length });
+    expect(steps === 30).toBe(isLong);
+  });
+
   it('is an error when some slots have no owner that can be reached', async () => {
     const cluster = await clusterWithKeys(5);
     for (const id of ['n2', 'n3', 'n4']) cluster.cut(id);
