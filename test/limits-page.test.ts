@@ -24,8 +24,11 @@ These figures follow from \`max-memory-bytes\`, with the default \`max-value-byt
 
 ## What one request may do
 
-A request beyond a limit without a star is refused, and writes nothing. A \`MULTI\` must fit two limits: one for the commands
-that the client sends, and one for what they read and write when they run.
+**The largest \`MULTI\` has ${REQUEST_BYTES_MAX / MIB} MiB of commands,** whatever the memory and the kind of database. What these commands
+read and write must also fit the rows below for that kind. For example, a \`MULTI\` in an always-writable database writes at most
+${grouped(PLANS[1].changesMax)} keys on nodes with 1 GiB.
+
+A request that exceeds a limit is refused, and writes nothing. The limits with a star are soft: see the note below the table.
 
 | database | limit | 512 MiB | 1 GiB | 4 GiB |
 |---|---|---:|---:|---:|
@@ -34,14 +37,14 @@ that the client sends, and one for what they read and write when they run.
 | always-writable | keys and elements that are written atomically | ${count((p) => p.changesMax)} |
 | always-writable | a collection for \`RENAME\`, \`COPY\`, \`DUMP\` or an atomic \`RESTORE\` | ${size((p) => p.changesMax * 1024)} |
 | always-writable | the reads, writes, messages and replies of a transaction | ${size((p) => p.coordinatedBytes)} |
-| always-writable | the values that it writes\\* | ${size((p) => Math.min(p.assuredWrittenBytes, p.coordinatedBytes))} |
-| always-writable | the names of its watched keys\\* | ${size((p) => Math.min(p.assuredWrittenBytes / 2, REQUEST_BYTES_MAX))} |
+| always-writable | the values that a transaction writes\\* | ${size((p) => Math.min(p.assuredWrittenBytes, p.coordinatedBytes))} |
+| always-writable | the names of a transaction's watched keys\\* | ${size((p) => Math.min(p.assuredWrittenBytes / 2, REQUEST_BYTES_MAX))} |
 | consistent | the number of arguments of a command | ${count((p) => Math.min(p.leaderArguments, 2 ** 20))} |
 | consistent | the changes, replies and messages of a transaction or script | ${size((p) => p.consistent.transactionBytes)} |
 | consistent | the replies and messages of a write\\* | ${size((p) => p.assuredReceiptBytes)} |
 | consistent | the reads of a transaction across shards, and as much for its changes | ${size((p) => p.acrossShardsBytes)} |
 
-\\* A larger one runs [if the machine has free memory](configuration.md#transactions-beyond-the-budget).
+\\* A larger request still runs [if the machine has free memory](configuration.md#transactions-beyond-the-budget).
 
 ## What the parts of a node may hold
 

@@ -105,6 +105,7 @@ async function list(context: CommandContext): Promise<number> {
   const header = ['DATABASE', 'LAYOUT', 'SLOT', 'OWNERS', 'LEADER', 'TERM', 'LAG'].slice(0, columns);
   print(context, databases, [
     ...formatTable([header, ...rows]),
+    'a spread or single-slot database is always writable',
     ...databases.flatMap(outageLines),
     ...limitTable(databases),
   ]);
@@ -158,7 +159,7 @@ function summaryOf({ database, slot, owners, leader, problem, shards }: Database
     return `database ${database} is consistent: its leader is ${leader}, and ${others}`;
   }
   const where = slot === null ? 'spread over all slots' : `in slot ${slot}, on ${owners.join(', ')}`;
-  return `the keys of database ${database} are ${where}`;
+  return `the keys of database ${database} are ${where}; it is always writable`;
 }
 
 async function databasesOf({ connection }: CommandContext): Promise<readonly Database[]> {
