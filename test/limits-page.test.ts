@@ -28,7 +28,8 @@ These figures follow from \`max-memory-bytes\`, with the default \`max-value-byt
 read and write must also fit the rows below for that kind. For example, a \`MULTI\` in an always-writable database writes at most
 ${grouped(PLANS[1].changesMax)} keys on nodes with 1 GiB.
 
-A request that exceeds a limit is refused, and writes nothing. The limits with a star are soft: see the note below the table.
+A request must fit every row that applies to it. Otherwise it is refused, and writes nothing. A row with a star applies only
+while the machine is [short of free memory](configuration.md#transactions-beyond-the-budget).
 
 | database | limit | 512 MiB | 1 GiB | 4 GiB |
 |---|---|---:|---:|---:|
@@ -40,11 +41,9 @@ A request that exceeds a limit is refused, and writes nothing. The limits with a
 | always-writable | the values that a transaction writes\\* | ${size((p) => Math.min(p.assuredWrittenBytes, p.coordinatedBytes))} |
 | always-writable | the names of a transaction's watched keys\\* | ${size((p) => Math.min(p.assuredWrittenBytes / 2, REQUEST_BYTES_MAX))} |
 | consistent | the number of arguments of a command | ${count((p) => Math.min(p.leaderArguments, 2 ** 20))} |
-| consistent | the changes, replies and messages of a transaction or script | ${size((p) => p.consistent.transactionBytes)} |
-| consistent | the replies and messages of a write\\* | ${size((p) => p.assuredReceiptBytes)} |
+| consistent | the changes, replies and messages of a transaction or script, together | ${size((p) => p.consistent.transactionBytes)} |
+| consistent | of these, the replies and messages, if it writes\\* | ${size((p) => p.assuredReceiptBytes)} |
 | consistent | the reads of a transaction across shards, and as much for its changes | ${size((p) => p.acrossShardsBytes)} |
-
-\\* A larger request still runs [if the machine has free memory](configuration.md#transactions-beyond-the-budget).
 
 ## What the parts of a node may hold
 
