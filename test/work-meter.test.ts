@@ -18,6 +18,15 @@ test.each<[string, Partial<Work>, string[]]>([
   expect(regressions([{ ...SET, ...change }], [SET])).toEqual(lines);
 });
 
+test.each<Partial<Work>>([{ kind: 'consistent' }, { command: 'SMEMBERS of 10' }])(
+  'the heap bytes of %o have the same limit',
+  (which) => {
+    const recorded = { ...SET, ...which };
+    expect(regressions([{ ...recorded, heapBytes: 5150 }], [recorded])).toEqual([]);
+    expect(regressions([{ ...recorded, heapBytes: 5200 }], [recorded])).toHaveLength(1);
+  },
+);
+
 test('a wrong reply fails the measurement', async () => {
   const clients = new Clients(await startCluster(NODES, {}));
   const rounds = ['SET a b\r\n', 'GET a\r\n'].map((line) =>

@@ -6,17 +6,7 @@ import { parseArgs, promisify } from 'node:util';
 import { choose } from '../shared/choose.ts';
 import { resultsDirectory } from '../shared/places.ts';
 import type { Task } from './meter.ts';
-import {
-  COMMANDS,
-  EVERYDAY_PERCENT_MAX,
-  KINDS,
-  RISE_PERCENT_MAX,
-  regressions,
-  topSites,
-  UNSTEADY_PERCENT_MAX,
-  type Work,
-  workTable,
-} from './report.ts';
+import { COMMANDS, KINDS, RISE_PERCENT_MAX, regressions, topSites, type Work, workTable } from './report.ts';
 
 const HELP = `npm run bench -- work [flags]
 
@@ -30,8 +20,7 @@ cursors, messages, syncs and logged bytes.
   --optimized     leave V8's optimizer on: heap bytes are as in production, but vary by up to 5 %
   --json          print JSON; with --top, it has all functions
   --record        write benchmarks/results/work.json
-  --check         fail if a count is more than ${RISE_PERCENT_MAX} % above the recorded one;
-                  ${UNSTEADY_PERCENT_MAX} % for the heap bytes of a consistent database, and ${EVERYDAY_PERCENT_MAX} % for those of the everyday requests`;
+  --check         fail if a count is more than ${RISE_PERCENT_MAX} % above the recorded one`;
 
 const RECORD = join(resultsDirectory, 'work.json');
 const ENGINE = `Node.js ${process.versions.node} on ${process.arch}`;
@@ -57,12 +46,13 @@ async function measure(task: Task): Promise<Work[]> {
   return JSON.parse(stdout);
 }
 
-/** Heap bytes differ between runs, so a rise must show twice. */
-async function check(work: readonly Work[], measureAgain: () => Promise<Work[]>): Promise<void> {
+function check(work: readonly Work[]): void {
   const recorded = JSON.parse(readFileSync(RECORD, 'utf8')) as { engine: string; work: Work[] };
-  let found = regressions(work, recorded.work);
-  if (found.length > 0) found = regressions(await measureAgain(), recorded.work);
-  if (found.length === 0) return console.error('work: every count is within its limit');
+  const found = regressions(work, recorded.work);
+  if (found.length === 0) {
+    console.error('work: every count is within its limit');
+    return;
+  }
   const lines = [
     'requests take more work than is recorded.',
     ...found.map((line) => `  ${line}`),
@@ -101,13 +91,12 @@ async function main(): Promise<void> {
     throw new Error('--record and --check need a plain run: drop --commands, --kinds, --top and --optimized');
   const isOptimized = values.optimized === true;
   if (!isOptimized) console.error("work: V8's optimizer is off; --optimized gives the heap bytes of production");
-  const measureAll = async (): Promise<Work[]> =>
-    (await Promise.all(kinds.map((kind) => measure({ kind, commands, withSites: top > 0, isOptimized })))).flat();
-  const work = await measureAll();
+  const byKind = await Promise.all(kinds.map((kind) => measure({ kind, commands, withSites: top > 0, isOptimized })));
+  const work = byKind.flat();
   const json = JSON.stringify({ engine: ENGINE, work }, undefined, 2);
   const sites = top > 0 ? work.map((each) => topSites(each, top)) : [];
   console.log(values.json ? json : [...sites, workTable(work)].join('\n'));
-  if (values.check) await check(work, measureAll);
+  if (values.check) check(work);
   if (values.record) writeFileSync(RECORD, `${json}\n`);
 }
 

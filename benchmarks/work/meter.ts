@@ -1,7 +1,7 @@
 /** The process that counts for one kind of database. It takes a `Task` as its argument, and prints `Work[]`, both as JSON. */
 import type { HeapProfiler } from 'node:inspector';
 import { Session } from 'node:inspector/promises';
-import { getHeapStatistics } from 'node:v8';
+import { GCProfiler, getHeapStatistics } from 'node:v8';
 import { Engine } from '@kvd/lsm';
 import { CLIENTS, Clients, type Exchange, NODES, type Round, startCluster } from './cluster.ts';
 import { type Command, type IoCounts, type Kind, type Site, sumOf, type Work } from './report.ts';
@@ -48,10 +48,19 @@ type Instrument<Result> = (run: () => Promise<void>, operations: number) => Prom
 
 const nothing: Instrument<void> = (run) => run();
 
+/**
+ * The allocated bytes are the growth of the heap plus what the collector has freed meanwhile. V8's own
+ * `total_allocated_bytes` is too coarse: it adds up to 256 KiB to a sample, and the amount differs between runs.
+ */
 const heapBytes: Instrument<number> = async (run, operations) => {
-  const before = getHeapStatistics().total_allocated_bytes;
+  const profiler = new GCProfiler();
+  profiler.start();
+  const before = getHeapStatistics().used_heap_size;
   await run();
-  return (getHeapStatistics().total_allocated_bytes - before) / operations;
+  let bytes = getHeapStatistics().used_heap_size - before;
+  for (const { beforeGC, afterGC } of profiler.stop().statistics)
+    bytes += beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize;
+  return bytes / operations;
 };
 
 const allocationSites: Instrument<Site[]> = async (run, operations) => {

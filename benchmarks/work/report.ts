@@ -8,10 +8,6 @@ export const COMMANDS = [
   ...(Object.keys(EVERYDAY) as (keyof typeof EVERYDAY)[]),
 ] as const;
 export const RISE_PERCENT_MAX = 3;
-/** The heap bytes of a consistent database differ by this much between runs of one commit. */
-export const UNSTEADY_PERCENT_MAX = 10;
-/** The samples of the everyday requests are shorter, so their heap bytes differ more. */
-export const EVERYDAY_PERCENT_MAX = 20;
 const MEASURES = ['calls', 'heapBytes'] as const;
 const IO_MEASURES = ['engineReads', 'cursors', 'messages', 'syncs', 'loggedBytes'] as const;
 const UNITS = {
@@ -80,11 +76,6 @@ export function topSites(work: Work, count: number): string {
   }).join('\n');
 }
 
-function heapPercentMax({ kind, command }: Work): number {
-  if (command in EVERYDAY) return EVERYDAY_PERCENT_MAX;
-  return kind === 'consistent' ? UNSTEADY_PERCENT_MAX : RISE_PERCENT_MAX;
-}
-
 /** One line for each count that has risen too much, or has no record. */
 export function regressions(work: readonly Work[], recorded: readonly Work[]): string[] {
   return work.flatMap((now) => {
@@ -94,7 +85,7 @@ export function regressions(work: readonly Work[], recorded: readonly Work[]): s
     return [...MEASURES, ...IO_MEASURES].flatMap((measure) => {
       if (now[measure] - before[measure] <= RISE_MIN) return [];
       const percent = (100 * (now[measure] - before[measure])) / before[measure];
-      if (percent <= (measure === 'heapBytes' ? heapPercentMax(now) : RISE_PERCENT_MAX)) return [];
+      if (percent <= RISE_PERCENT_MAX) return [];
       return `${name}: ${now[measure]} ${UNITS[measure]}, ${percent.toFixed(1)} % above the recorded ${before[measure]}`;
     });
   });
