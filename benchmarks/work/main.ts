@@ -17,14 +17,14 @@ cursors, messages, syncs and logged bytes.
                   Earlier commands warm up shared code, so compare only runs with the same list.
   --kinds A,B     the kinds of database: ${KINDS.join(',')}
   --top N         also list the N functions that are called most, and the N that allocate most
-  --optimized     leave V8's optimizer on: heap bytes are as in production, but vary by up to 5 %
+  --optimized     leave V8's optimizer on: heap bytes are as in production
   --json          print JSON; with --top, it has all functions
   --record        write benchmarks/results/work.json
   --check         fail if a count is more than ${RISE_PERCENT_MAX} % above the recorded one`;
 
 const RECORD = join(resultsDirectory, 'work.json');
 const ENGINE = `Node.js ${process.versions.node} on ${process.arch}`;
-/** The optimizer removes allocations, and what it removes differs between runs, even with V8_FLAGS. */
+/** The optimizer removes some allocations. Without it, the count includes all that the source makes. */
 const NO_OPTIMIZER = ['--no-turbofan', '--no-maglev'];
 /** These keep other threads and the machine's memory from deciding when V8 compiles and collects. */
 const V8_FLAGS = [
