@@ -14,7 +14,7 @@ import { BLOCKS, blocksOfKind, NOT_RUN, testBlocks } from './support/documents.t
 const CODE_RUN_BY: Readonly<Record<string, string | readonly string[]>> = {
   'README.md': 'test/readme.test.ts',
   'packages/client/README.md': 'test/integration/client-module.test.ts',
-  'packages/level/README.md': 'packages/level/test/readme.test.ts',
+  'packages/level/README.md': 'packages/level/test/readme.medium.test.ts',
   'packages/lsm/README.md': ['packages/lsm/test/readme.test.ts', 'packages/lsm/test/recipes.test.ts'],
   'packages/node/README.md': 'packages/node/test/readme.test.ts',
   'packages/replication/README.md': 'packages/replication/test/readme.test.ts',

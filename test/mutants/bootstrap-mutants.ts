@@ -2,7 +2,7 @@
 import type { TestMutant } from './ring-mutants.ts';
 
 const file = 'packages/node/src/always-writable/maintenance/bootstrap/page-ingestion.ts';
-const test = 'test/simulation/scenarios/cluster/bootstrap-by-tables.test.ts';
+const test = 'test/simulation/scenarios/cluster/bootstrap-by-tables.slow.test.ts';
 
 export const BOOTSTRAP_MUTANTS: readonly TestMutant[] = [
   {

@@ -2,7 +2,7 @@
 import type { Mutant } from './mutants.ts';
 import type { TestMutant } from './ring-mutants.ts';
 
-const TEST = 'test/simulation/scenarios/commands/collections.test.ts';
+const TEST = 'test/simulation/scenarios/commands/collections.slow.test.ts';
 
 /** A seed of the simulator finds each of these. */
 export const SEEDED_COLLECTION_MUTANTS: readonly Mutant[] = [

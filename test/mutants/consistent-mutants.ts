@@ -4,11 +4,11 @@ import { RAFT_MUTANTS } from './raft-mutants.ts';
 import type { TestMutant } from './ring-mutants.ts';
 
 const SRC = 'packages/node/src/consistent';
-const test = 'test/simulation/scenarios/consistent/safety.test.ts';
-const shardsTest = 'test/simulation/scenarios/consistent/shards.test.ts';
-const shortcutsTest = 'test/simulation/scenarios/consistent/shortcuts.test.ts';
-const commandsTest = 'test/commands-across-shards.test.ts';
-const commitTest = 'test/simulation/scenarios/consistent/two-phase-commit.test.ts';
+const test = 'test/simulation/scenarios/consistent/safety.medium.test.ts';
+const shardsTest = 'test/simulation/scenarios/consistent/shards.medium.test.ts';
+const shortcutsTest = 'test/simulation/scenarios/consistent/shortcuts.medium.test.ts';
+const commandsTest = 'test/commands-across-shards.slow.test.ts';
+const commitTest = 'test/simulation/scenarios/consistent/two-phase-commit.slow.test.ts';
 
 function editsOf(raftMutant: string): readonly Edit[] {
   return (RAFT_MUTANTS.find(({ name }) => name === raftMutant) as TestMutant).edits;
@@ -19,7 +19,7 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
     name: 'consistent-ahead-kept',
     bug: 'CONSISTENT: the parts of a long write outlast its leader',
     edits: [{ file: `${SRC}/log/log-store.ts`, find: 'this.#ahead = [];', replace: '' }],
-    test: 'test/simulation/scenarios/consistent/long-work.test.ts',
+    test: 'test/simulation/scenarios/consistent/long-work.medium.test.ts',
     only: 'all nodes die',
   },
   {
@@ -286,7 +286,7 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
         replace: 'this.#giveUp(CHANGED)',
       },
     ],
-    test: 'test/simulation/scenarios/consistent/one-moment.test.ts',
+    test: 'test/simulation/scenarios/consistent/one-moment.slow.test.ts',
     only: 'stays expired',
   },
   {

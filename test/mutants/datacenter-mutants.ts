@@ -19,7 +19,7 @@ export const DATACENTER_MUTANTS: readonly TestMutant[] = [
 `,
       },
     ],
-    test: 'test/simulation/scenarios/cluster/datacenters.test.ts',
+    test: 'test/simulation/scenarios/cluster/datacenters.slow.test.ts',
     only: 'a quorum here',
   },
   {
@@ -32,7 +32,7 @@ export const DATACENTER_MUTANTS: readonly TestMutant[] = [
         replace: '    answer();\n    const { scheduler }',
       },
     ],
-    test: 'test/simulation/scenarios/cluster/datacenters.test.ts',
+    test: 'test/simulation/scenarios/cluster/datacenters.slow.test.ts',
     only: 'each is to hold',
   },
   {
@@ -46,7 +46,7 @@ export const DATACENTER_MUTANTS: readonly TestMutant[] = [
           "    if (target.startsWith('@') && this.#deps.hints.slotsOf(target) >= 2) return;\n    this.counters.hintsStored++;\n",
       },
     ],
-    test: 'test/simulation/scenarios/cluster/datacenters.test.ts',
+    test: 'test/simulation/scenarios/cluster/datacenters.slow.test.ts',
     only: 'by hints',
   },
 ];

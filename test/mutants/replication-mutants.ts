@@ -78,7 +78,7 @@ export const REPLICATION_MUTANTS: readonly TestMutant[] = [
         replace: 'if (transaction.records.commands < 0) throw',
       },
     ],
-    test: 'test/simulation/scenarios/cluster/lost-coordinator.test.ts',
+    test: 'test/simulation/scenarios/cluster/lost-coordinator.slow.test.ts',
     only: 'a script',
   },
 ];

@@ -23,7 +23,7 @@ export const RING_MUTANTS: readonly TestMutant[] = [
         replace: 'states.fill(is ? IN_SYNC : LEFT, from, to + 1)',
       },
     ],
-    test: 'test/simulation/scenarios/cluster/ring-changes.test.ts',
+    test: 'test/simulation/scenarios/cluster/ring-changes.slow.test.ts',
     only: 'from the moment at which it owns it',
   },
   {
@@ -89,7 +89,7 @@ export const RING_MUTANTS: readonly TestMutant[] = [
         replace: 'false',
       },
     ],
-    test: 'test/simulation/scenarios/cluster/ring-changes.test.ts',
+    test: 'test/simulation/scenarios/cluster/ring-changes.slow.test.ts',
     only: 'lost its vote with its disk',
   },
   {

@@ -12,7 +12,7 @@ export const SLOW_MEMBER_MUTANTS: readonly TestMutant[] = [
         replace: '2 : 0',
       },
     ],
-    test: 'test/simulation/scenarios/cluster/slow-member.test.ts',
+    test: 'test/simulation/scenarios/cluster/slow-member.slow.test.ts',
     only: 'requests stay quick while one node of 3 has a slow link',
   },
   {
@@ -25,7 +25,7 @@ export const SLOW_MEMBER_MUTANTS: readonly TestMutant[] = [
         replace: "deps.send(from, { kind: 'health-reply', stream });",
       },
     ],
-    test: 'test/simulation/scenarios/cluster/slow-member.test.ts',
+    test: 'test/simulation/scenarios/cluster/slow-member.slow.test.ts',
     only: 'every node names a slow member',
   },
   {

@@ -63,7 +63,7 @@ const OPERATIONS_PER_WORKLOAD = 100;
 const isConsistent: Scope = ({ consistent }) => consistent === true;
 const isReplay: Scope = ({ replay }) => replay === true;
 const always: Scope = () => true;
-/** For a check that a seed draws only at its end. checkers.test.ts still requires it. */
+/** For a check that a seed draws only at its end. checkers.slow.test.ts still requires it. */
 const never: Scope = () => false;
 const staysConnected: Scope = ({ faults }) => areHarmless(faults);
 const hasMajorities: Scope = ({ n, r, w, datacenters }) => 2 * w > n && r + w > n && datacenters === undefined;

@@ -1,4 +1,4 @@
-/** Engine.verify on the logs of a running engine. What it says of tables: engine-api.test.ts, quarantine.test.ts. */
+/** Engine.verify on the logs of a running engine. What it says of tables: engine-api.test.ts, quarantine.slow.test.ts. */
 import { describe, expect, it } from 'vitest';
 import type { VerifyProgress, VerifyReport } from '../../src/checks/verification.ts';
 import { Engine } from '../../src/engine.ts';

@@ -1,4 +1,4 @@
-/** The same as full-disk.test.ts on a real file system, a tmpfs of its own: the LOCK file cannot be written there at first either. */
+/** The same as full-disk.medium.test.ts on a real file system, a tmpfs of its own: the LOCK file cannot be written there at first either. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
