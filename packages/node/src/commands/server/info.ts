@@ -16,7 +16,7 @@ import { catalogOf } from '../scripts/libraries.ts';
 /** The Redis whose commands and replies kvd follows: clients switch features on by it. */
 export const REDIS_VERSION = '7.4.0';
 /** The version of this package. */
-export const KVD_VERSION = '0.5.0';
+export const KVD_VERSION = '0.6.0';
 
 /** A field without a value is left out. */
 type Fields = readonly (readonly [string, string | number | undefined])[];
