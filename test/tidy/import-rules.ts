@@ -165,6 +165,7 @@ const CLI_FILE_READERS = [
   'kvctl/transfer/export/output.ts',
   'kvctl/transfer/import/files/import-file.ts',
   'kvctl/transfer/writing/bulk/key-sorter.ts',
+  'redis-defaults.ts',
   'kvd/format-check.ts',
   'kvd/cluster-state-file.ts',
   'scaling/provisioners.ts',

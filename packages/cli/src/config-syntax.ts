@@ -9,8 +9,15 @@ import { CliError } from './errors.ts';
 export interface ConfigFile {
   readonly path: string;
   readonly content: unknown;
-  /** The line of each setting, if the file is written like redis.conf. */
-  readonly lines?: ReadonlyMap<string, number>;
+  /** The lines that count, if the file is written like redis.conf. */
+  readonly lines?: readonly ConfigLine[];
+}
+
+export interface ConfigLine {
+  readonly name: string;
+  /** A value of several words is an array. */
+  readonly value: string | readonly string[];
+  readonly number: number;
 }
 
 const PROBLEMS: Readonly<Record<ReturnType<typeof printParseErrorCode>, string>> = {
@@ -49,6 +56,9 @@ const REDIS_ESCAPES: Readonly<Record<string, string>> = {
   '\\': '\\x5c',
 };
 
+/** Each line with one of these names adds something. For other names, the last line wins. */
+const REPEATABLE = ['loadmodule', 'user'];
+
 const EXAMPLE = '{ "port": 7379, "data": "./data" }';
 
 /** Throws CliError CLI_BAD_CONFIG. */
@@ -71,23 +81,20 @@ export function parseConfig(text: string, path: string): ConfigFile {
   throw new CliError('CLI_BAD_CONFIG', `${path} is not valid JSON at ${place}: ${problem}`);
 }
 
-/** As in Redis, the last line of a name wins. A value of several words becomes an array. */
 function parseRedisLines(text: string, path: string): ConfigFile {
-  const values = new Map<string, unknown>();
-  const lines = new Map<string, number>();
+  const byName = new Map<string | number, ConfigLine>();
   for (const [i, written] of text.split(/\r\n|\r|\n/).entries()) {
     const line = written.trim();
     if (line === '' || line.startsWith('#')) continue;
-    const [name = '', ...words] = Array.from(line.matchAll(REDIS_WORD), unquoted);
+    const [first = '', ...words] = Array.from(line.matchAll(REDIS_WORD), unquoted);
     if (words.length === 0 || line.replace(REDIS_WORD, '') !== '')
       throw new CliError('CLI_BAD_CONFIG', `line ${i + 1} of ${path} must be a name and a value, with balanced quotes`);
-    // Each of these lines names another module.
-    if (name.toLowerCase() === 'loadmodule')
-      words.splice(1, Infinity, ...([values.get('loadmodule') ?? []].flat() as string[]));
-    values.set(name.toLowerCase(), words.length === 1 ? words[0] : words);
-    lines.set(name.toLowerCase(), i + 1);
+    const name = first.toLowerCase();
+    const value = words.length === 1 ? (words[0] as string) : words;
+    byName.set(REPEATABLE.includes(name) ? i : name, { name, value, number: i + 1 });
   }
-  return { path, content: Object.fromEntries(values), lines };
+  const lines = [...byName.values()];
+  return { path, content: Object.fromEntries(lines.map(({ name, value }) => [name, value])), lines };
 }
 
 function unquoted([, double, single, bare = '']: RegExpMatchArray): string {

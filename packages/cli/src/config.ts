@@ -7,7 +7,8 @@ import { formatAddress, withoutCredentials } from './address.ts';
 import { flagKey, type Flags } from './command-line.ts';
 import type { ConfigFile } from './config-syntax.ts';
 import { CliError } from './errors.ts';
-import { REDIS_FLAGS, translateRedisSetting } from './redis-settings.ts';
+import { differencesFromRedis, redisDefaults, type Written } from './redis-defaults.ts';
+import { REDIS_FLAGS, SHARED_NAMES, translateRedisSetting, translateSharedSetting } from './redis-settings.ts';
 import { normalizeValue } from './setting-values.ts';
 import {
   autoscaleSettings,
@@ -30,7 +31,7 @@ export interface ConfigSources {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly file?: ConfigFile | undefined;
   readonly defaults?: ComputedDefaults | undefined;
-  /** Gets one summary of the settings of Redis that were ignored. */
+  /** Gets a summary of the settings of Redis that were ignored, and one of the differences from Redis. */
   readonly warnings?: string[] | undefined;
 }
 
@@ -42,10 +43,19 @@ interface Found {
   readonly origin: string;
   /** The error if neither kvd nor Redis has this name. Undefined for a setting of kvd. */
   readonly unknown?: string | undefined;
+  /** True if it is a line of a file that is written like redis.conf. */
+  readonly isLine?: boolean;
+  /** How the setting's effect differs from what Redis would do. */
+  readonly difference?: string | undefined;
 }
 
-/** By the name of a setting: what kvd does instead, if that is worth saying. */
-type Ignored = Map<string, string | undefined>;
+/** What the sources have said under the names of Redis. The maps are by the name of a setting. */
+interface RedisSettings {
+  readonly values: Map<string, unknown>;
+  /** What kvd does instead, if that is worth saying. */
+  readonly ignored: Map<string, string | undefined>;
+  readonly differences: string[];
+}
 
 const CLUSTER_SETTINGS = ['id', 'initial-members', 'join'];
 const SINGLE_NODE = 'node-1';
@@ -69,13 +79,16 @@ export function resolveSettings<Schema extends SettingsSchema>(
     fromEnvironment(sources.environment),
     fromFlags(names, sources.flags),
   ];
-  const ignored: Ignored = new Map();
-  const given = new Map(lowestFirst.flatMap((source) => [...underOwnNames(source, ignored)]));
-  if (ignored.size > 0) sources.warnings?.push(summaryOf(ignored));
-  // A redis.conf that says nothing about a cluster describes one server.
+  const redis: RedisSettings = { values: new Map(), ignored: new Map(), differences: [] };
+  const given = new Map(lowestFirst.flatMap((source) => [...underOwnNames(source, redis)]));
+  const own = new Map([...given].map(([name, { value }]) => [name, value]));
+  // A file of lines that says nothing about a cluster describes one server.
   const isSingle =
     sources.file?.lines !== undefined && CLUSTER_SETTINGS.every((name) => names.includes(name) && !given.has(name));
-  if (isSingle) given.set('id', { name: 'id', value: SINGLE_NODE, origin: 'the default' });
+  const context = { own, redis: redis.values, conf: redisConfOf(names, sources.file), isSingle };
+  const implied = { ...redisDefaults(context), ...(isSingle && { id: SINGLE_NODE }) };
+  for (const [name, value] of Object.entries(implied))
+    if (!given.has(name)) given.set(name, { name, value, origin: 'the default' });
   const values: Record<string, unknown> = {};
   for (const setting of settings) {
     const found = given.get(setting.name);
@@ -87,7 +100,22 @@ export function resolveSettings<Schema extends SettingsSchema>(
   if (isSingle) values['initial-members'] = singleMember(values);
   for (const [name, compute] of Object.entries(sources.defaults ?? {}))
     if (!given.has(name)) values[name] = compute(values) ?? values[name];
+  // A setting that a later source has overridden makes no difference.
+  const differences = [...given.values()].flatMap(({ difference }) => difference ?? []);
+  differences.push(...redis.differences);
+  differences.push(...differencesFromRedis(context, values));
+  if (redis.ignored.size > 0) sources.warnings?.push(summaryOf(redis.ignored));
+  if (differences.length > 0) sources.warnings?.push(['this differs from Redis:', ...differences].join('\n  '));
   return values as SettingsOf<Schema>;
+}
+
+/** A file of lines is kvd's own if it has a name that only kvd knows, and none that only Redis knows. */
+function redisConfOf(names: readonly string[], file: ConfigFile | undefined): Written | undefined {
+  const lines = file?.lines;
+  if (lines === undefined) return undefined;
+  const isOwn =
+    lines.every(({ name }) => names.includes(name)) && lines.some(({ name }) => !SHARED_NAMES.includes(name));
+  return isOwn ? undefined : new Map(lines.map(({ name, value }) => [name, value]));
 }
 
 function singleMember({ host, port, 'peer-port': peerPort, cores }: Readonly<Record<string, unknown>>): string {
@@ -100,7 +128,7 @@ function singleMember({ host, port, 'peer-port': peerPort, cores }: Readonly<Rec
   return `${SINGLE_NODE}=${address}${peerPort === undefined ? '' : `@${peerPort}`}${Number(cores) > 1 ? `x${cores}` : ''}`;
 }
 
-function summaryOf(ignored: Ignored): string {
+function summaryOf(ignored: RedisSettings['ignored']): string {
   const explained = [...ignored].flatMap(([name, instead]) => (instead === undefined ? [] : `${name}: ${instead}`));
   const others = [...ignored.keys()].filter((name) => ignored.get(name) === undefined);
   const rest = others.length === 0 ? [] : [`without a meaning here: ${others.join(', ')}`];
@@ -108,7 +136,7 @@ function summaryOf(ignored: Ignored): string {
 }
 
 /** Translates the names of Redis. Reports all problems at once, because a redis.conf usually has several. */
-function underOwnNames(source: readonly Found[], ignored: Ignored): ReadonlyMap<string, Found> {
+function underOwnNames(source: readonly Found[], redis: RedisSettings): ReadonlyMap<string, Found> {
   const byName = new Map<string, Found>();
   const problems: string[] = [];
   const add = (found: Found): void => {
@@ -117,14 +145,24 @@ function underOwnNames(source: readonly Found[], ignored: Ignored): ReadonlyMap<
       problems.push(`${other.origin} and ${found.origin} both set ${found.name}: remove one of them`);
     byName.set(found.name, found);
   };
+  const siblings = (name: string): unknown => source.find((each) => each.name === name)?.value;
   for (const found of source) {
-    const { name, value, origin, unknown } = found;
-    const translation = translateRedisSetting(name, value);
-    if (unknown === undefined) add(found);
-    else if (translation === undefined) problems.push(unknown);
-    else if (translation.kind === 'ignored') ignored.set(name, translation.instead);
-    else if (translation.kind === 'renamed') add({ ...translation, origin });
+    const { name, value, origin, unknown, isLine } = found;
+    const translate = unknown !== undefined ? translateRedisSetting : isLine ? translateSharedSetting : undefined;
+    const translation = translate?.(name, value, siblings);
+    if (translation === undefined) {
+      if (unknown === undefined) add(found);
+      else problems.push(unknown);
+      continue;
+    }
+    redis.values.set(name, value);
+    if (translation.kind === 'ignored') redis.ignored.set(name, translation.instead);
     else if (translation.kind === 'refused') problems.push(`${origin} does not apply: ${translation.advice}`);
+    else {
+      const difference = translation.difference && `${name}: ${translation.difference}`;
+      if (translation.kind === 'renamed') add({ ...translation, origin, difference });
+      else if (difference !== undefined) redis.differences.push(difference);
+    }
   }
   if (problems.length === 0) return byName;
   const heading = problems.length > 1 ? [`change or remove these ${problems.length} settings:`] : [];
@@ -148,14 +186,15 @@ function fromFile(names: readonly string[], file: ConfigFile | undefined): reado
   if (typeof content !== 'object' || content === null || Array.isArray(content)) {
     throw new CliError('CLI_BAD_CONFIG', `${path} must hold one JSON object with settings as keys`);
   }
-  return Object.entries(content).map(([name, value]) => {
-    const place = lines === undefined ? path : `line ${lines.get(name)} of ${path}`;
+  const entries = lines ?? Object.entries(content).map(([name, value]) => ({ name, value, number: undefined }));
+  return entries.map(({ name, value, number }) => {
+    const place = number === undefined ? path : `line ${number} of ${path}`;
     // A misplaced quote can make a password part of the key, so only the leading name is shown.
     const origin = `"${name.replace(/[^\w.$-].*/s, '…')}" in ${place}`;
     // The first word of a stray line may be part of a password too.
     const isStray = lines !== undefined && suggest(name, names) === undefined;
     const unknown = isStray ? `${place} is not a setting; --help lists the settings` : unknownName(origin, name, names);
-    return { name, value, origin, unknown };
+    return { name, value, origin, unknown, isLine: number !== undefined };
   });
 }
 

@@ -178,7 +178,7 @@ test('all lines of a redis.conf that would change answers are explained at once'
 test.each([
   ['--maxmemory 2gb', /kvctl database set .* max-memory-bytes/],
   ['--replicaof primary 6379', /initial-members or join/],
-  ['--bind 127.0.0.1 ::1', /one address/],
+  ['--port 6379 --tls-port 6380', /one client port/],
 ])('the flag %s is refused with its counterpart', async (flags, advice) => {
   const terminal = new FakeTerminal();
   expect(await runProgram(createKvdProgram(terminal, {}), ['start', ...flags.split(' ')], terminal)).toBe(2);

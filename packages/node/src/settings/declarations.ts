@@ -28,6 +28,7 @@ import {
   wholeNumber,
 } from './setting-kinds.ts';
 
+export { isLoopback } from '../runtime/address.ts';
 export type { LiveDeclaration } from './live-settings.ts';
 export {
   type Declaration,
