@@ -38,6 +38,15 @@ export function openSocket({ host, port, tls }: Endpoint): Socket {
   }).setNoDelay(true);
 }
 
+/** A server's `timeout` is at least one second. A `Wire` is silent for at most two of these intervals. */
+const KEEP_OPEN_MS = 400;
+
+/** Calls `ping` at short intervals until the socket closes, because servers and firewalls close idle connections. */
+export function keepOpen(socket: Duplex, ping: () => void): void {
+  const timer = setInterval(ping, KEEP_OPEN_MS).unref();
+  socket.once('close', () => clearInterval(timer));
+}
+
 export class Wire {
   readonly #socket: Duplex;
   readonly #decoder: Decoder;
@@ -45,6 +54,9 @@ export class Wire {
   readonly #waiting: Waiting[] = [];
   #failure: Error | undefined;
   #isCorked = false;
+  #wasUsed = false;
+  /** A PING would become part of the transaction. */
+  #isInTransaction = false;
 
   constructor(target: Endpoint, socket: Duplex = openSocket(target)) {
     this.#decoder = new Decoder({
@@ -58,6 +70,7 @@ export class Wire {
       .on('data', (chunk: Buffer) => this.#decode(chunk))
       .on('error', (error) => this.#fail(error))
       .on('close', () => this.#fail(new Error('Socket closed')));
+    keepOpen(socket, () => this.#pingIfIdle());
   }
 
   /** False once the connection is lost: there is no second try. */
@@ -68,6 +81,9 @@ export class Wire {
   /** Rejects with ErrorReply when the node answers with an error, else with why there is no answer. */
   send(words: readonly Word[]): Promise<unknown> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
+    const [name] = words;
+    this.#wasUsed = true;
+    this.#isInTransaction = name === 'MULTI' || (this.#isInTransaction && name !== 'EXEC' && name !== 'DISCARD');
     return new Promise((resolve, reject) => {
       this.#waiting.push({ resolve, reject });
       this.#cork();
@@ -78,6 +94,12 @@ export class Wire {
   close(): void {
     this.#socket.destroy();
     this.#fail(new Error('Socket closed'));
+  }
+
+  #pingIfIdle(): void {
+    const isIdle = !this.#wasUsed && this.#waiting.length === 0 && !this.#isInTransaction;
+    this.#wasUsed = false;
+    if (isIdle) this.send(['PING']).catch(() => {});
   }
 
   /** What is sent in one turn of the event loop leaves in one piece. */

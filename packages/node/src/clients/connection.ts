@@ -68,6 +68,8 @@ export class Connection {
   /** `lingering`: all is sent, and the client has yet to close its side. */
   #phase: 'open' | 'lingering' | 'closed' = 'open';
   #receivedMs = 0;
+  /** When a push or a further part of a long reply last left. The scheduler has the time of other replies. */
+  #sentMs = 0;
 
   constructor(owner: ConnectionOwner, socket: Socket, session: Session) {
     const { services } = owner;
@@ -105,6 +107,7 @@ export class Connection {
   }
 
   #drained(): void {
+    this.#sentMs = this.services.runtime.clock.monotonicMs();
     this.output.drained();
     this.#pump();
   }
@@ -112,7 +115,7 @@ export class Connection {
   /** Sends the finished replies in one write, then continues with waiting commands. `nowMs` saves reading the clock. */
   flush(nowMs?: number): void {
     this.scheduler.measure(nowMs);
-    this.replies.send();
+    if (this.replies.send() && nowMs !== undefined) this.#sentMs = nowMs;
     this.#pump();
   }
 
@@ -272,13 +275,17 @@ export class Connection {
     } else if (input.isStalled(nowMs)) this.cutOff('client-request-stalled');
   }
 
-  /** As in Redis, a client that waits for a reply or for messages is not idle. */
+  /**
+   * As in Redis, a client is idle if it has neither sent nor read anything, even if output waits for it. A client that
+   * waits for a reply or for messages is not idle.
+   */
   #hasTimedOut(nowMs: number): boolean {
-    const { clients, subscriber, createdMs } = this.session;
+    const { clients, subscriber, blocked, createdMs } = this.session;
     const { idleSeconds } = clients.settings;
-    const isBusy = this.replies.commands.length > 0 || this.input.flow !== 'reading' || this.output.bytes > 0;
-    if (idleSeconds === 0 || isBusy || subscriber?.isSubscribed || clients.monitors.has(this.session)) return false;
-    return nowMs - Math.max(createdMs, this.#receivedMs, this.scheduler.answeredMs) > idleSeconds * 1000;
+    if (idleSeconds === 0 || blocked !== undefined) return false;
+    const isWaiting = !this.output.isHeldUp && (this.replies.commands.length > 0 || this.input.flow !== 'reading');
+    if (isWaiting || subscriber?.isSubscribed || clients.monitors.has(this.session)) return false;
+    return nowMs - Math.max(createdMs, this.#receivedMs, this.#sentMs, this.scheduler.answeredMs) > idleSeconds * 1000;
   }
 
   cutOff(event: string, fields?: Readonly<Record<string, number>>): void {

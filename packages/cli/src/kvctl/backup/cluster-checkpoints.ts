@@ -22,8 +22,6 @@ import { allEnded } from './work.ts';
 
 /** A checkpoint waits for a flush, which may wait for compactions. */
 const MEMBER_TIMEOUT_MS = 60_000;
-/** A checkpoint ends with its connection, and a member or a firewall may close one that is idle. */
-const PING_INTERVAL_MS = 2000;
 
 /** The reply of KVD.BACKUP BEGIN. */
 export interface Begun extends Omit<StoredCheckpoint, 'files'> {
@@ -72,7 +70,6 @@ export class ClusterCheckpoints implements Disposable {
   readonly connections: MemberConnections;
   readonly cluster: Cluster;
   readonly #options: CheckpointOptions;
-  readonly #pings: NodeJS.Timeout;
   /** Why each absent member is absent. */
   readonly absent = new Map<string, string>();
   /** Why members could not supply a consistent database. That does not make them absent. */
@@ -85,9 +82,6 @@ export class ClusterCheckpoints implements Disposable {
     this.connections = connections;
     this.cluster = cluster;
     this.#options = options;
-    this.#pings = setInterval(() => {
-      for (const { id } of cluster.members) void connections.ask(id, (connection) => connection.command('PING'));
-    }, PING_INTERVAL_MS);
   }
 
   /** Throws CliError. */
@@ -101,7 +95,6 @@ export class ClusterCheckpoints implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    clearInterval(this.#pings);
     this.connections[Symbol.dispose]();
   }
 

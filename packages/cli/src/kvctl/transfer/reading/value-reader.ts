@@ -8,7 +8,7 @@ import type { Socket } from 'node:net';
 import { shown } from '../../../byte-text.ts';
 import { CliError } from '../../../errors.ts';
 import type { ConnectionTarget } from '../../connection.ts';
-import { ErrorReply, openSocket } from '../../wire.ts';
+import { ErrorReply, keepOpen, openSocket } from '../../wire.ts';
 import { type Command, encodeCommand, loginOf, SILENCE_MS_MIN } from '../channel.ts';
 import type { ClusterClient } from '../cluster-client.ts';
 import { batchesOf, type KeyData, type KeyName } from '../key-data.ts';
@@ -96,6 +96,7 @@ class LongReply {
   readonly #reader: RespReader;
   readonly #hash: Hash = createHash('sha256');
   #length = 0;
+  #isReading = false;
 
   constructor(target: ConnectionTarget) {
     this.#target = target;
@@ -114,6 +115,8 @@ class LongReply {
     await this.#ask(loginOf(this.#target) ?? ['PING']);
     if (this.#target.database) await this.#ask(['SELECT', `${this.#target.database}`]);
     this.#length = Number((await this.#ask(command)).slice(1));
+    // The consumer may pause. The replies to these pings come after the items, and are never read.
+    keepOpen(this.#socket, () => this.#isReading || this.#socket.write(encodeCommand(['PING'])));
   }
 
   /** Empty at the end. It never splits a pair. */
@@ -143,6 +146,7 @@ class LongReply {
   /** Silence counts only during a read, since the consumer of the pages may pause for any time. */
   async #watched<Result>(read: () => Promise<Result>): Promise<Result> {
     this.#socket.setTimeout(Math.max(this.#target.timeoutMs, SILENCE_MS_MIN));
+    this.#isReading = true;
     try {
       return await read();
     } catch (error) {
@@ -150,6 +154,7 @@ class LongReply {
       this.close();
       throw error;
     } finally {
+      this.#isReading = false;
       this.#socket.setTimeout(0);
     }
   }
