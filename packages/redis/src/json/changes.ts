@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { integerOf } from '../arguments/arguments.ts';
 import { refuse, wrongArity } from '../errors.ts';
 import { failure, type RespValue } from '../resp/value.ts';
-import type { JsonNode, Kind } from './document.ts';
+import { JsonNode, type Kind } from './document.ts';
 import { Edits } from './edits.ts';
 import { checkDepth } from './limits.ts';
 import { type Arithmetic, formatNumber } from './numbers.ts';
@@ -36,7 +36,10 @@ interface Changed<Result> {
   readonly results: readonly (Result | undefined)[];
 }
 
-/** Changes each match of the kind once, even if the path names it several times. `args` have the key and the path. */
+/**
+ * As in Redis, a value is changed once for each time that the path matches it, and after the values within it. `args` have
+ * the key and the path.
+ */
 function changeEach<Result>(
   request: JsonRequest,
   args: readonly Buffer[],
@@ -44,11 +47,25 @@ function changeEach<Result>(
   change: (node: JsonNode, edits: Edits) => Result,
 ): Changed<Result> {
   const [edits, { isLegacy, segments }] = [new Edits(request.open(args[1])), request.path(args[2])];
-  const byStart = new Map<number, Result>();
-  const results = select(edits.root, segments).map((node) => {
-    if (node.kind === kind && !byStart.has(node.start)) byStart.set(node.start, change(node, edits));
-    return byStart.get(node.start);
-  });
+  const matches = select(edits.root, segments);
+  const results: (Result | undefined)[] = matches.map(() => undefined);
+  const ofKind = matches.map((node, index) => ({ node, index })).filter(({ node }) => node.kind === kind);
+  const lastFirst = ofKind.sort((a, b) => b.node.start - a.node.start);
+  for (const same of Map.groupBy(lastFirst, ({ node }) => node.start).values()) {
+    const { node, index } = same[0] as (typeof same)[number];
+    if (same.length === 1) {
+      results[index] = change(node, edits);
+      continue;
+    }
+    let text = edits.textOf(node);
+    for (const { index } of same) {
+      const own = new Edits(new JsonNode(text, node.meter, 0, 0, node.depth));
+      results[index] = change(own.root, own);
+      node.meter.spend(text.length);
+      text = own.apply(request.store.valueBytesMax);
+    }
+    edits.replace(node, text);
+  }
   request.save(args[1], edits);
   return { kind, isLegacy, results };
 }
@@ -143,8 +160,10 @@ export const arrpop: JsonRun = (request, args) => {
   const index = args[3] === undefined ? -1 : integerOf(args[3]);
   const pop = (array: JsonNode, edits: Edits): RespValue => {
     const element = array.at(positionIn(array, index)) ?? array.at(positionIn(array, -1));
-    if (element !== undefined) edits.remove(element);
-    return element?.bytes ?? null;
+    if (element === undefined) return null;
+    const text = edits.textOf(element);
+    edits.remove(element);
+    return text;
   };
   return replyOf(changeEach(request, args, 'array', pop));
 };

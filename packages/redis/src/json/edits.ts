@@ -2,7 +2,7 @@
 import type { Buffer } from 'node:buffer';
 import { refuse, resultTooLarge } from '../errors.ts';
 import { NOTHING } from '../resp/value.ts';
-import type { JsonNode } from './document.ts';
+import { JsonNode } from './document.ts';
 import { closes, COMMA, opens, TextBuilder } from './text.ts';
 
 interface Edit {
@@ -12,6 +12,9 @@ interface Edit {
   readonly end: number;
   readonly text: Buffer;
 }
+
+/** The order of edits that begin at one place. An insertion stays, and a removal covers a replacement. */
+const PRECEDENCE = { insert: 0, remove: 1, replace: 2 } as const;
 
 export class Edits {
   readonly root: JsonNode;
@@ -40,10 +43,20 @@ export class Edits {
     this.#all.push({ kind: 'remove', start: first.nameStart, end, text: NOTHING });
   }
 
+  /** The text of a value with the edits within it. The caller must edit values from the last to the first. */
+  textOf(node: JsonNode): Buffer {
+    const within = new Edits(new JsonNode(node.bytes, node.meter));
+    const latest = this.#all.slice(this.#all.findLastIndex(({ start }) => start >= node.end) + 1);
+    for (const edit of latest)
+      if (edit.start >= node.start)
+        within.#all.push({ ...edit, start: edit.start - node.start, end: edit.end - node.start });
+    return within.isEmpty ? node.bytes : within.apply(Infinity);
+  }
+
   /** Returns the new text. Throws Refused if it is longer than `bytesMax`. */
   apply(bytesMax: number): Buffer {
     const { text: old, meter } = this.root;
-    const edits = outermost(this.#all);
+    const edits = outermost(this.#all.sort((a, b) => PRECEDENCE[a.kind] - PRECEDENCE[b.kind]));
     const lengthWithoutCommas = edits.reduce(
       (sum, { start, end, text }) => sum + text.length - (end - start),
       old.length,

@@ -2,7 +2,7 @@
  * Parses the paths of Redis: JSONPath, and the legacy paths that do not begin with `$`. Parsers of RFC 9535 do not fit,
  * because Redis also takes `=~`, `$.[0]`, names such as `$.first-name` and `$.2`, and comparisons of several values.
  */
-import { Buffer } from 'node:buffer';
+import { Buffer, isUtf8 } from 'node:buffer';
 import { Refused } from '../errors.ts';
 import { formatNumber, readNumber } from './numbers.ts';
 import { quoted } from './text.ts';
@@ -52,12 +52,17 @@ const STEP = /[1-9]\d*/y;
 const NUMBER = /-?\d+(?:\.\d+)?(?:e[+-]?\d+)?/iy;
 const WORD = /true|false|null/y;
 const COMPARISON = /[=!<>]=|[<>]|=~/y;
+/** The escapes of JSON, and `\'`. Any other backslash stands for itself. */
+const ESCAPES = /\\(?:["'\\/bfnrt]|u[\da-fA-F]{4})/g;
+/** A pattern has its own meaning for a backslash before a letter, as in `\b`. */
+const PATTERN_ESCAPES = /\\(?:["'\\]|u[\da-fA-F]{4})/g;
 
 /** A missing path is the legacy root. Throws Refused. */
 export function parsePath(argument: Buffer | undefined): Path {
   if (argument === undefined) return LEGACY_ROOT;
   if (argument.length > PATH_BYTES_MAX)
     throw new Refused(`ERR kvd: a JSON path can have at most ${PATH_BYTES_MAX} bytes`);
+  if (!isUtf8(argument)) throw new Refused('ERR invalid JSON path: it is not valid UTF-8');
   const text = argument.toString();
   if (text === '.') return LEGACY_ROOT;
   const isLegacy = !/^\$(?:$|[.[])/.test(text);
@@ -104,7 +109,7 @@ class PathParser {
   #selector(nesting: number): Selector {
     if (this.#takes('*')) return WILDCARD;
     if (this.#takes('?')) return { kind: 'children', filter: this.#filter(nesting) };
-    const name = this.#string();
+    const name = this.#string(ESCAPES);
     if (name !== undefined) return { kind: 'name', name };
     const first = this.#match(INTEGER);
     if (!this.#takes(':'))
@@ -133,24 +138,25 @@ class PathParser {
       const inner = this.#filter(nesting + 1);
       return this.#takes(')') ? inner : this.#fail('an operator or `)`');
     }
-    const left = this.#operand(nesting);
+    const left = this.#operand(nesting, ESCAPES);
     const kind = this.#match(COMPARISON) as Comparison | undefined;
-    return kind === undefined ? { kind: 'exists', operand: left } : { kind, left, right: this.#operand(nesting) };
+    if (kind === undefined) return { kind: 'exists', operand: left };
+    return { kind, left, right: this.#operand(nesting, kind === '=~' ? PATTERN_ESCAPES : ESCAPES) };
   }
 
-  #operand(nesting: number): Operand {
+  #operand(nesting: number, escapes: RegExp): Operand {
     for (const kind of ['@', '$'] as const) if (this.#takes(kind)) return { kind, segments: this.#segments(nesting) };
     const text =
-      this.#string() ??
+      this.#string(escapes) ??
       this.#match(WORD) ??
       formatNumber(readNumber(this.#match(NUMBER) ?? this.#fail('`@`, `$` or a value')));
     return { kind: 'literal', text: Buffer.from(text) };
   }
 
-  /** A backslash escapes a quote or a backslash. Any other stays, as a pattern needs it. */
-  #string(): Buffer | undefined {
-    const literal = this.#match(STRING);
-    return literal === undefined ? undefined : quoted(literal.slice(1, -1).replace(/\\(["'\\])/g, '$1'));
+  #string(escapes: RegExp): Buffer | undefined {
+    const string = this.#match(STRING)?.slice(1, -1).replace(escapes, characterOf);
+    if (string?.isWellFormed() === false) this.#fail('a string with both halves of each surrogate pair');
+    return string === undefined ? undefined : quoted(string);
   }
 
   #separated<Item>(separator: string, item: () => Item): readonly Item[] {
@@ -180,6 +186,10 @@ class PathParser {
   #fail(expected: string): never {
     throw new Refused(`ERR invalid JSON path: at position ${this.#at + 1 - this.#addedLength}, expected ${expected}`);
   }
+}
+
+function characterOf(sequence: string): string {
+  return sequence === "\\'" ? "'" : (JSON.parse(`"${sequence}"`) as string);
 }
 
 function checkNesting(nesting: number): void {

@@ -24,7 +24,20 @@ test.each([
   ['[1,1.0,{"a":1,"b":2}]', 'ARRINDEX . 1.0', 1],
   ['[1,1.0,{"a":1,"b":2}]', 'ARRINDEX $ {"b":2,"a":1} 1', [2]],
   ['[1]', 'ARRINSERT $ 2 0', 'ERR index out of bounds'],
-  ['[[]]', 'ARRAPPEND $[0,0] 1 2', [2, 2], '[[1,2]]'],
+  ['[[]]', 'ARRAPPEND $[0,0] 1 2', [2, 4], '[[1,2,1,2]]'],
+  ['[[1,2,3],[4]]', 'ARRPOP $[0,1,0,1]', ['3', '4', '2', null], '[[1],[]]'],
+  ['[[[1,2]]]', 'ARRPOP $..*', ['[1]', '2', null, null], '[[]]'],
+  ['[[[1,2,3]]]', 'ARRPOP $..[0,0]', ['[1]', null, '3', '2', null, null], '[[]]'],
+  ['[[[1]]]', 'ARRINSERT $..[0,0] 0 7', [2, 3, 2, 3, null, null], '[[7,7,[7,7,1]]]'],
+  ['[[1,2,3,4]]', 'ARRTRIM $[0,0] 1 -1', [3, 2], '[[3,4]]'],
+  ['{"a":{"a":{"n":1}}}', 'NUMINCRBY $..a..n 2', '[3,5]', '{"a":{"a":{"n":5}}}'],
+  ['[9223372036854775806]', 'NUMINCRBY $[0,0] 1', 'ERR numeric overflow'],
+  ['[true]', 'TOGGLE $[0,-1]', [0, 1], '[true]'],
+  ['["a"]', 'STRAPPEND $[0,0] "b"', [2, 3], '["abb"]'],
+  ['[1,2]', 'DEL $[0,0]', 1, '[2]'],
+  ['[1,2]', 'CLEAR $[0,0]', 1, '[0,2]'],
+  ['[1,2]', 'SET $[0,0] 3', 'OK', '[3,2]'],
+  ['[{"a":1}]', 'MERGE $[0,0] {"a":null,"b":2}', 'OK', '[{"b":2}]'],
   ['[1,1.0,"",null,true,[],{}]', 'TYPE $.*', ['integer', 'number', 'string', 'null', 'boolean', 'array', 'object']],
   ['{"a":[1,1.5,true]}', 'RESP', ['{', 'a', ['[', 1n, 1.5, 'true']]],
 ])('on %s, %s', (text, command, reply, after = text) => {
@@ -68,6 +81,9 @@ test.each([
   ['ARRINSERT $..* 0 7', onArrays((array) => [7, ...array])],
   ['ARRPOP $..* 1', onArrays((array) => array.toSpliced(Math.min(1, array.length - 1), 1))],
   ['ARRTRIM $..* 1 2', onArrays((array) => array.slice(1, 3))],
+  ['ARRINSERT $..[*,0] 0 7', (each, name) => onArrays((array) => [7, ...(name === '0' ? [7] : []), ...array])(each)],
+  ['ARRPOP $..[*,0] 0', (each, name) => onArrays((array) => array.slice(name === '0' ? 2 : 1))(each)],
+  ['ARRTRIM $..[*,1] 1 9', (each, name) => onArrays((array) => array.slice(name === '1' ? 2 : 1))(each)],
 ])('%s changes nested matches as it would in a tree', (command, change) => {
   fc.assert(
     fc.property(value, (root) => {

@@ -25,7 +25,7 @@ export function documentOf(text, { protocol = 2, valueBytesMax = 2 ** 23 } = {})
         inProtocol(
           command.run(
             store,
-            [name, 'k', ...rest].map((each) => Buffer.from(String(each))),
+            [name, 'k', ...rest].map((each) => (Buffer.isBuffer(each) ? each : Buffer.from(String(each)))),
           ),
           protocol,
         ),

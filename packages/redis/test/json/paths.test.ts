@@ -74,3 +74,23 @@ test('a pattern does not backtrack, and a path with too much work is refused', (
   expect(documentOf(`["${'a'.repeat(1e5)}"]`)('GET', '$[?@=~"(a?){900}b"]')).toMatch(/too much work/);
   expect(documentOf(nested(100))('GET', `$${'..*'.repeat(20)}.x`)).toMatch(/too much work/);
 });
+
+test.each(['"caf\\u00e9"', '"a\\nb\\t"', '"a\\/b"', '"\\ud83d\\ude00"', '"a\\\\nb"'])(
+  'the escapes in %s mean what they mean in JSON',
+  (literal) => {
+    const run = documentOf(JSON.stringify({ [JSON.parse(literal)]: 1, list: [JSON.parse(literal)] }));
+    expect(run('GET', `$[${literal}]`)).toBe('[1]');
+    expect(JSON.parse(run('GET', `$.list[?(@==${literal})]`))).toEqual([JSON.parse(literal)]);
+  },
+);
+
+test('a pattern keeps its own escapes', () => {
+  const run = documentOf('["a café","acafé"]');
+  expect(run('GET', '$[?(@=~"\\bcaf\\u00e9")]')).toBe('["a café"]');
+});
+
+test('a path that is not valid Unicode names no other member', () => {
+  const run = documentOf('{"\ufffd":1}');
+  expect(run('SET', '$["\\ud83d"]', 2)).toMatch(/^ERR invalid JSON path: .*surrogate/);
+  expect(run('GET', Buffer.from('$["\xe9"]', 'latin1'))).toMatch(/^ERR invalid JSON path: .*UTF-8/);
+});
