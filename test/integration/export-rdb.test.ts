@@ -129,6 +129,7 @@ test('documents and winning siblings come back from each format, of a cluster an
   await succeeds('backup', backup);
   for (const format of [
     ['--target', 'redis-8'],
+    ['--target', 'redis-8.8'],
     ['--format', 'resp'],
     ['--format', 'ndjson'],
   ])
@@ -138,6 +139,17 @@ test('documents and winning siblings come back from each format, of a cluster an
       await succeeds('import', file, '--verify');
       expect(await contentsOf(cluster.port)).toEqual(contents);
     }
+});
+
+test.each([
+  ['redis-8.8', { isBinary: true, warns: false }],
+  ['redis-8.0', { isBinary: false, warns: true }],
+  ['valkey-9+json', { isBinary: false, warns: false }],
+])('an export for %s keeps a long double, or warns', async (target, expected) => {
+  await say('JSON.SET doc $ {"score":925689.8304663297}');
+  const { code, output } = await cluster.kvctl(1, 'export', '--target', target, '-o', file);
+  const isBinary = !readFileSync(file).includes('925689.83');
+  expect({ code, isBinary, warns: /last digit .* key doc/.test(output) }).toEqual({ code: 0, ...expected });
 });
 
 test('the total of a bank is right while transfers go on', async () => {

@@ -1,7 +1,9 @@
 /** What other kvd packages need from the node. Any release may change or remove these exports. */
 export { clusterIdOf } from './commands/cluster/cluster-id.ts';
 export {
-  canonicalJson,
+  BadDocument,
+  elementOfDocument,
+  mayChangeAsText,
   isCollectionType,
   nameOfType,
   typeOfName,

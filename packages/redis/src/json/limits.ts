@@ -54,3 +54,8 @@ export class Meter {
     this.borrow(MATCH_BYTES);
   }
 }
+
+/** For an export, which must not fail for a document that a node has accepted. */
+export class UnlimitedMeter extends Meter {
+  override spend(): void {}
+}

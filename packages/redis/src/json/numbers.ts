@@ -21,6 +21,33 @@ export function formatNumber(value: JsonNumber): string {
   return Number.isInteger(value) ? `${value}.0` : String(value);
 }
 
+/** Whether `readNumber` loses digits of the text. It loses none of `1.10` or `1e2`. */
+export function isRounded(text: string): boolean {
+  const [given, kept] = [decimalOf(text), decimalOf(formatNumber(readNumber(text)))];
+  return given.digits !== kept.digits || given.exponent !== kept.exponent;
+}
+
+/** The magnitude of a number as digits × 10^exponent, without zeros at either end of the digits. */
+function decimalOf(text: string): { readonly digits: string; readonly exponent: number } {
+  const [mantissa = '', power = 0] = text.split(/e/i);
+  const [whole = '', fraction = ''] = mantissa.split('.');
+  const all = (whole + fraction).replace(/^-?0*/, '');
+  let end = all.length;
+  while (all[end - 1] === '0') end--;
+  return { digits: all.slice(0, end), exponent: end === 0 ? 0 : Number(power) - fraction.length + all.length - end };
+}
+
+/**
+ * Whether Redis may read this canonical text as a neighbouring double. Its parser multiplies or divides the digits by a power
+ * of ten, which is certain to be exact only if a double holds both.
+ */
+export function isHardToParse(text: string): boolean {
+  if (typeof readNumber(text) === 'bigint') return false;
+  const [mantissa = '', power = 0] = text.split('e');
+  const [whole = '', fraction = ''] = mantissa.split('.');
+  return !Number.isSafeInteger(Number(whole + fraction)) || Math.abs(Number(power) - fraction.length) > 22;
+}
+
 export function isInt64(value: JsonNumber): value is bigint {
   return typeof value === 'bigint' && value >= INT64_MIN && value <= INT64_MAX;
 }

@@ -34,24 +34,26 @@ export interface ParsedJson {
   readonly depth: number;
 }
 
-/** Throws Refused. */
-export function parseJson(input: Buffer, meter: Meter): ParsedJson {
+/** `onConverted` gets each number that is long, has an exponent or is not canonical. Throws Refused. */
+export function parseJson(input: Buffer, meter: Meter, onConverted?: (number: string) => void): ParsedJson {
   meter.allowFor(input);
   meter.spend(STEPS.perByte * input.length);
   if (!isUtf8(input)) throw new Refused('ERR the JSON text is not valid UTF-8');
-  return new Parser(input, meter).parse();
+  return new Parser(input, meter, onConverted).parse();
 }
 
 class Parser {
   readonly #input: Buffer;
   readonly #meter: Meter;
   readonly #out: TextBuilder;
+  readonly #onConverted: ((number: string) => void) | undefined;
   #at = 0;
   /** The input from here to `#at` is canonical, and has not been written yet. */
   #unwritten = 0;
   #deepest = 0;
 
-  constructor(input: Buffer, meter: Meter) {
+  constructor(input: Buffer, meter: Meter, onConverted: ((number: string) => void) | undefined) {
+    this.#onConverted = onConverted;
     this.#input = input;
     this.#meter = meter;
     this.#out = new TextBuilder(meter, input.length);
@@ -174,8 +176,10 @@ class Parser {
       this.#digits();
     } else if (isCanonical && this.#at - first <= EXACT_DIGITS) return;
     this.#meter.spend(STEPS.conversion);
-    const value = readNumber(input.toString('latin1', start, this.#at));
+    const text = input.toString('latin1', start, this.#at);
+    const value = readNumber(text);
     if (!Number.isFinite(Number(value))) this.#fail('number out of range', start);
+    this.#onConverted?.(text);
     this.#dropFrom(start).write(formatNumber(value));
   }
 

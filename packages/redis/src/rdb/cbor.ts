@@ -1,7 +1,8 @@
-/** Turns the CBOR of a Redis document into JSON text. An array of numbers may be a typed array of RFC 8746. */
-import type { Buffer } from 'node:buffer';
+/** Converts between the CBOR of a Redis document and JSON text. An array of numbers may be a typed array of RFC 8746. */
+import { Buffer } from 'node:buffer';
 import { type Token, Tokenizer } from 'cborg';
-import { checkDepth, Meter } from '../json/limits.ts';
+import { JsonNode } from '../json/document.ts';
+import { checkDepth, Meter, UnlimitedMeter } from '../json/limits.ts';
 import { formatNumber, type JsonNumber } from '../json/numbers.ts';
 import { CLOSE_ARRAY, CLOSE_OBJECT, COLON, COMMA, OPEN_ARRAY, OPEN_OBJECT, TextBuilder } from '../json/text.ts';
 import { badRdb, StringTooLarge } from './rdb-format.ts';
@@ -10,6 +11,10 @@ interface ElementType {
   readonly bytes: number;
   read(view: DataView, at: number): JsonNumber;
 }
+
+const DOUBLES_TAG = 86;
+const MAJOR = { unsigned: 0, negative: 1, bytes: 2, string: 3, array: 4, map: 5, tag: 6 } as const;
+const SIMPLE = { false: 0xf4, true: 0xf5, null: 0xf6, double: 0xfb } as const;
 
 /** By tag. All are little-endian. */
 const ELEMENT_TYPES: Readonly<Record<number, ElementType>> = {
@@ -23,7 +28,7 @@ const ELEMENT_TYPES: Readonly<Record<number, ElementType>> = {
   79: { bytes: 8, read: (view, at) => view.getBigInt64(at, true) },
   84: halfFloats(10),
   85: { bytes: 4, read: (view, at) => shortest(view.getFloat32(at, true), 6, Math.fround) },
-  86: { bytes: 8, read: (view, at) => view.getFloat64(at, true) },
+  [DOUBLES_TAG]: { bytes: 8, read: (view, at) => view.getFloat64(at, true) },
   // Redis's own tag, for bfloat16.
   65536: halfFloats(7),
 };
@@ -61,7 +66,7 @@ export function jsonOfCbor(bytes: Buffer, bytesMax: number): Buffer {
 }
 
 function corrupted(): Error {
-  return badRdb('a JSON document has invalid CBOR');
+  return badRdb('its CBOR is invalid');
 }
 
 class Converter {
@@ -128,4 +133,68 @@ class Converter {
       throw corrupted();
     }
   }
+}
+
+/** The text must be canonical. cborg's encoder would write `1.0` as an integer, and needs the whole document as a tree. */
+export function cborOfJson(text: Buffer): Buffer {
+  const meter = new UnlimitedMeter();
+  const out = new TextBuilder(meter, text.length);
+  writeValue(out, new JsonNode(text, meter));
+  return out.view;
+}
+
+function writeValue(out: TextBuilder, node: JsonNode): void {
+  const { kind } = node;
+  if (kind === 'null') out.byte(SIMPLE.null);
+  else if (kind === 'boolean') out.byte(node.isTrue ? SIMPLE.true : SIMPLE.false);
+  else if (kind === 'string') writeString(out, node.string);
+  else if (kind === 'number') writeNumber(out, node.number);
+  else if (kind === 'array' && hasOnlyDoubles(node)) writeDoubles(out, node);
+  else {
+    writeHead(out, kind === 'array' ? MAJOR.array : MAJOR.map, node.count());
+    for (let child = node.first; child !== undefined; child = child.next) {
+      if (kind === 'object') writeString(out, child.name);
+      writeValue(out, child);
+    }
+  }
+}
+
+function hasOnlyDoubles(array: JsonNode): boolean {
+  for (let child = array.first; child !== undefined; child = child.next)
+    if (child.kind !== 'number' || typeof child.number === 'bigint') return false;
+  return array.first !== undefined;
+}
+
+/** Redis would store a plain array in the narrowest type that holds its values, and then show fewer digits. */
+function writeDoubles(out: TextBuilder, array: JsonNode): void {
+  const bytes = Buffer.allocUnsafe(8 * array.count());
+  for (let child = array.first, at = 0; child !== undefined; child = child.next)
+    at = bytes.writeDoubleLE(Number(child.number), at);
+  writeHead(out, MAJOR.tag, DOUBLES_TAG);
+  writeHead(out, MAJOR.bytes, bytes.length);
+  out.copy(bytes);
+}
+
+function writeNumber(out: TextBuilder, value: JsonNumber): void {
+  if (typeof value === 'bigint')
+    return value < 0n ? writeHead(out, MAJOR.negative, -1n - value) : writeHead(out, MAJOR.unsigned, value);
+  const bytes = Buffer.allocUnsafe(8);
+  bytes.writeDoubleBE(value);
+  out.byte(SIMPLE.double);
+  out.copy(bytes);
+}
+
+function writeString(out: TextBuilder, string: string): void {
+  writeHead(out, MAJOR.string, Buffer.byteLength(string));
+  out.write(string);
+}
+
+/** An argument from 24 on follows the first byte, in 1, 2, 4 or 8 bytes. */
+function writeHead(out: TextBuilder, major: number, argument: number | bigint): void {
+  if (argument < 24) return out.byte((major << 5) | Number(argument));
+  const width = argument < 2 ** 8 ? 0 : argument < 2 ** 16 ? 1 : argument < 2 ** 32 ? 2 : 3;
+  const bytes = Buffer.allocUnsafe(8);
+  bytes.writeBigUInt64BE(BigInt(argument));
+  out.byte((major << 5) | (24 + width));
+  out.copy(bytes, 8 - 2 ** width);
 }

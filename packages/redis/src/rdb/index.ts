@@ -4,6 +4,7 @@ export { readDumpPayload } from './dump-payload.ts';
 export { buildDumpPayload } from './payload-builder.ts';
 export type { ByteSource } from './rdb-cursor.ts';
 export {
+  BadDocument,
   isCollectionType,
   nameOfType,
   typeOfName,
@@ -13,7 +14,7 @@ export {
   type ValueType,
 } from './rdb-format.ts';
 export { checkRdb, libraryOfCode, type RdbEntry, type RdbLibrary, type RdbSummary, readRdb } from './rdb-reader.ts';
-export { canonicalJson } from './rdb-json.ts';
+export { elementOfDocument, mayChangeAsText } from './rdb-json.ts';
 export * from './stream-elements.ts';
 export { chunksOf, commandsToAdd, stringCommands } from './value-commands.ts';
 export { formatDouble as textOfScore } from '../resp/encoder.ts';

@@ -4,7 +4,7 @@ import { type RdbElement, TYPE, type ValueType } from './rdb-format.ts';
 import { writeDocument } from './rdb-json.ts';
 
 /** Redis and Valkey each have a layout of their own for a hash whose fields expire. */
-export type PlainType = Exclude<ValueType, 'stream'> | 'expiringHash' | 'expiringHashOfValkey';
+export type PlainType = Exclude<ValueType, 'stream'> | 'expiringHash' | 'expiringHashOfValkey' | 'binaryJson';
 
 export interface PlainLayout {
   readonly code: number;
@@ -17,7 +17,8 @@ const begin: NonNullable<PlainLayout['begin']> = (out, count) => out.length(coun
 
 export const PLAIN_LAYOUTS: Readonly<Record<PlainType, PlainLayout>> = {
   string: { code: TYPE.string, add: (out, { value }) => out.string(value) },
-  json: { code: TYPE.module, add: (out, { value }) => writeDocument(out, value) },
+  json: { code: TYPE.module, add: (out, { value }) => writeDocument(out, value, 'text') },
+  binaryJson: { code: TYPE.module, add: (out, { value }) => writeDocument(out, value, 'cbor') },
   list: { code: TYPE.list, begin, add: (out, { value }) => out.string(value) },
   set: { code: TYPE.set, begin, add: (out, { name }) => out.string(name) },
   zset: { code: TYPE.zset, begin, add: (out, { name, score = 0 }) => out.string(name).double(score) },

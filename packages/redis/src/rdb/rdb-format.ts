@@ -97,6 +97,8 @@ export interface RdbElement {
   readonly score?: number;
   /** Only for a field of a hash. */
   readonly expiresAtMs?: number;
+  /** Only for a document: the first number of the source whose digits `value` does not keep. */
+  readonly roundedNumber?: string;
 }
 
 export type RdbValue =
@@ -114,6 +116,13 @@ export class StringTooLarge extends RangeError {
   constructor(sizeBytes: number, sizeBytesMax: number) {
     super(`a value of ${sizeBytes} bytes exceeds the limit of ${sizeBytesMax}`);
     this.sizeBytes = sizeBytes;
+  }
+}
+
+/** A JSON document cannot be decoded or stored, but the data after it can be read. */
+export class BadDocument extends FormatError {
+  constructor(problem: string) {
+    super('NODE_BAD_RDB', problem);
   }
 }
 

@@ -3,34 +3,57 @@
  *
  *   value:  id, as a length: the name in 54 bits, the encoding in 10 | opcode 5 | string | … | opcode 0
  *
- * In the encodings 2 and 3 the string is JSON text, and in 4, from Redis 8.8 on, it is CBOR. kvd writes 3, which all load.
+ * In the encodings 2 and 3 the string is JSON text, and in 4, from Redis 8.8 on, it is CBOR. The encoding 0 has a tree in
+ * place of the string (json-tree.ts). kvd writes 3, which all servers load, or 4, which keeps every bit of a double.
  */
 import type { Buffer } from 'node:buffer';
-import { Refused } from '../errors.ts';
-import { Meter } from '../json/limits.ts';
+import { FormatError, Refused } from '../errors.ts';
+import { Meter, UnlimitedMeter } from '../json/limits.ts';
+import { isHardToParse, isRounded } from '../json/numbers.ts';
 import { parseJson } from '../json/parser.ts';
-import { jsonOfCbor } from './cbor.ts';
+import { NOTHING } from '../resp/value.ts';
+import { cborOfJson, jsonOfCbor } from './cbor.ts';
+import { jsonOfTree } from './json-tree.ts';
 import type { RdbBuilder } from './rdb-builder.ts';
 import type { RdbCursor } from './rdb-cursor.ts';
-import { badRdb, MODULE_OPCODE } from './rdb-format.ts';
+import { BadDocument, badRdb, MODULE_OPCODE, type RdbElement } from './rdb-format.ts';
 
 const ID_WITHOUT_ENCODING = 0x45e2_5238_df91_2c00n;
-const ENCODING = { textWithIndex: 2n, text: 3n, cbor: 4n } as const;
+const ENCODING = { tree: 0n, textWithIndex: 2n, text: 3n, cbor: 4n } as const;
 
 /** Whether the module's value at the cursor is a document in a known encoding. It does not move the cursor. */
 export function isDocumentAt(cursor: RdbCursor): boolean {
-  const encoding = cursor.fork().bigLength() - ID_WITHOUT_ENCODING;
-  return encoding >= ENCODING.textWithIndex && encoding <= ENCODING.cbor;
+  return Object.values<bigint>(ENCODING).includes(cursor.fork().bigLength() - ID_WITHOUT_ENCODING);
 }
 
-/** Returns canonical text. Throws FormatError NODE_BAD_RDB, or StringTooLarge. */
-export function readDocument(cursor: RdbCursor): Buffer {
-  const isCbor = cursor.bigLength() - ID_WITHOUT_ENCODING === ENCODING.cbor;
-  if (cursor.length() !== MODULE_OPCODE.string) throw badRdb('a JSON document has no contents');
+/** Throws BadDocument or StringTooLarge. */
+export function readDocument(cursor: RdbCursor): RdbElement {
+  return orBadDocument(() => elementOfDocument(readText(cursor)));
+}
+
+function readText(cursor: RdbCursor): Buffer {
+  const encoding = cursor.bigLength() - ID_WITHOUT_ENCODING;
+  if (encoding === ENCODING.tree) return jsonOfTree(cursor);
+  if (cursor.length() !== MODULE_OPCODE.string) throw badRdb('it has no contents');
+  return encoding === ENCODING.cbor ? jsonOfCbor(cursor.string(), cursor.stringBytesMax) : cursor.string();
+}
+
+/** The canonical form of another server's text. Throws BadDocument. */
+export function elementOfDocument(text: Buffer): RdbElement {
+  let roundedNumber: string | undefined;
+  const onConverted = (number: string): void => {
+    if (roundedNumber === undefined && isRounded(number)) roundedNumber = number;
+  };
+  const value = orBadDocument(() => parseJson(text, new Meter(), onConverted).text);
+  return roundedNumber === undefined ? { name: NOTHING, value } : { name: NOTHING, value, roundedNumber };
+}
+
+function orBadDocument<Result>(decode: () => Result): Result {
   try {
-    return canonicalJson(isCbor ? jsonOfCbor(cursor.string(), cursor.stringBytesMax) : cursor.string());
+    return decode();
   } catch (error) {
-    throw error instanceof Refused ? badRdb(`a JSON document is invalid: ${error.message}`) : error;
+    if (!(error instanceof Refused || error instanceof FormatError)) throw error;
+    throw new BadDocument(error.message.replace(/^ERR (?:kvd: )?/, ''));
   }
 }
 
@@ -39,10 +62,17 @@ export function canonicalJson(text: Buffer): Buffer {
   return parseJson(text, new Meter()).text;
 }
 
-export function writeDocument(out: RdbBuilder, text: Buffer): void {
+/** Whether Redis may change the last digit of a double when it loads this canonical text. */
+export function mayChangeAsText(text: Buffer): boolean {
+  let mayChange = false;
+  parseJson(text, new UnlimitedMeter(), (number) => void (mayChange ||= isHardToParse(number)));
+  return mayChange;
+}
+
+export function writeDocument(out: RdbBuilder, text: Buffer, encoding: 'text' | 'cbor'): void {
   out
-    .length(ID_WITHOUT_ENCODING + ENCODING.text)
+    .length(ID_WITHOUT_ENCODING + ENCODING[encoding])
     .length(MODULE_OPCODE.string)
-    .string(text)
+    .string(encoding === 'cbor' ? cborOfJson(text) : text)
     .length(MODULE_OPCODE.end);
 }

@@ -4,6 +4,7 @@ import { FormatError } from '../errors.ts';
 import { Crc64 } from './crc64.ts';
 import { type ByteSource, RdbCursor } from './rdb-cursor.ts';
 import {
+  BadDocument,
   badRdb,
   CHECKSUM_BYTES,
   isKnownVersion,
@@ -156,9 +157,9 @@ export function* checkRdb(source: ByteSource, stringBytesMax: number): Generator
           if (++steps % CHECKED_AT_ONCE === 0) yield;
         }
       } catch (error) {
-        // An oversized value fails only its own key, when that is imported.
+        // An oversized value or a bad document fails only its own key, when that is imported.
         const where = `in the key ${JSON.stringify(entry.key.toString('utf8', 0, 100))}`;
-        if (!(error instanceof StringTooLarge)) throw located(error, where);
+        if (!(error instanceof StringTooLarge || error instanceof BadDocument)) throw located(error, where);
       }
     }
   }

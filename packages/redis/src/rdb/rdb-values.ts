@@ -154,7 +154,7 @@ function stream(type: number): Layout {
 
 const LAYOUTS: Readonly<Record<number, Layout>> = {
   [TYPE.string]: { type: 'string', decode: (cursor) => [item(cursor.string())], skip: (cursor) => cursor.skipString() },
-  [TYPE.module]: { type: 'json', decode: (cursor) => [item(readDocument(cursor))], skip: skipModuleValue },
+  [TYPE.module]: { type: 'json', decode: (cursor) => [readDocument(cursor)], skip: skipModuleValue },
   [TYPE.list]: plain('list', ['string'], (cursor) => item(cursor.string())),
   [TYPE.listZiplist]: packed('list', ziplistEntries, item),
   [TYPE.listQuicklist]: QUICKLIST,

@@ -60,7 +60,8 @@ export class RdbWriter {
       throw new NotInTarget(
         'is a JSON document; give --target redis-8.0 or later, or add +json if the server has that module, as in valkey-9+json',
       );
-    const { code, begin, add } = PLAIN_LAYOUTS[latestMs > 0 ? this.#expiringHash(latestMs) : type];
+    const plain = type === 'json' && this.#target.doubles === 'binary' ? 'binaryJson' : type;
+    const { code, begin, add } = PLAIN_LAYOUTS[latestMs > 0 ? this.#expiringHash(latestMs) : plain];
     this.#beginKey(key, code);
     begin?.(this.#out, count);
     for (const element of first.length === count ? first : key.elements()) {

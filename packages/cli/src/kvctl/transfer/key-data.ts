@@ -16,6 +16,8 @@ export interface KeyData extends KeyName {
   elements(): Iterable<Element>;
   /** The other siblings of a string, by age. The element and `expiresAtMs` are then those of the oldest one. */
   readonly laterSiblings?: readonly Element[];
+  /** Set if the elements are not exactly what the source holds. It names a number of the document that has lost digits. */
+  readonly rounding?: string;
 }
 
 /** A key that was not transferred, or that differs. */

@@ -1,5 +1,6 @@
 /** What an import reads from: files, or a running Redis. */
-import type { RdbLibrary, RdbValue } from '@kvd/node/rdb';
+import { BadDocument } from '@kvd/node/internal';
+import { type RdbLibrary, type RdbValue, StringTooLarge } from '@kvd/node/rdb';
 import type { KeyData, KeyName, KeyProblem } from './key-data.ts';
 
 /** A key of the source, or why kvd cannot hold it. */
@@ -33,7 +34,25 @@ export interface Source {
 
 export function sourceKeyOf({ database, key }: KeyName, value: RdbValue, expiresAtMs: number | undefined): SourceKey {
   if (value.type === 'unsupported') return unsupported({ database, key }, value.what);
-  return { database, key, expiresAtMs, type: value.type, elements: value.elements };
+  const data = { database, key, expiresAtMs, type: value.type, elements: value.elements };
+  return data.type === 'json' ? decodedDocument(data) : data;
+}
+
+const NUMBER_SHOWN_LENGTH = 40;
+
+/** Only decoding shows whether kvd can hold a document, and all its digits. */
+function decodedDocument(data: KeyData): SourceKey {
+  try {
+    const elements = [...data.elements()];
+    const number = elements.at(-1)?.roundedNumber;
+    const decoded = { ...data, elements: () => elements };
+    if (number === undefined) return decoded;
+    const start = number.length > NUMBER_SHOWN_LENGTH ? `${number.slice(0, NUMBER_SHOWN_LENGTH)}…` : number;
+    return { ...decoded, rounding: `kvd rounds the number ${start}` };
+  } catch (error) {
+    if (!(error instanceof BadDocument || error instanceof StringTooLarge)) throw error;
+    return unsupported(data, `this JSON document: ${error.message}`);
+  }
 }
 
 export function unsupported({ database, key }: KeyName, what: string): KeyProblem {

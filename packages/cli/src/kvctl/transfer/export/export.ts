@@ -1,6 +1,13 @@
 /** `kvctl export`: the keys of a cluster or a backup as Redis commands, as lines of JSON, or as an RDB file. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { chunksOf, isCollectionType, NotInTarget, type RdbTarget, RdbWriter } from '@kvd/node/internal';
+import {
+  chunksOf,
+  isCollectionType,
+  mayChangeAsText,
+  NotInTarget,
+  type RdbTarget,
+  RdbWriter,
+} from '@kvd/node/internal';
 import type { RdbLibrary } from '@kvd/node/rdb';
 import { shown } from '../../../byte-text.ts';
 import { CliError } from '../../../errors.ts';
@@ -66,7 +73,9 @@ class Export {
     if (!snapshot.isComplete) this.#warn('members are absent, so keys may be missing');
     const exitCode = await this.#write(snapshot.keys, (job) => {
       const keys = this.#counted(keysOf(snapshot, this.#options), job);
-      return typeof format === 'object' ? asRdb(keys, libraries, format) : this.#asText(inPages(keys), libraries);
+      return typeof format === 'object'
+        ? asRdb(this.#withDoublesChecked(keys, format), libraries, format)
+        : this.#asText(inPages(keys), libraries);
     });
     return snapshot.isComplete ? exitCode : EXIT_CODES.failed;
   }
@@ -102,6 +111,20 @@ class Export {
       yield key;
       this.#exported++;
       job.advance(1);
+    }
+  }
+
+  /** Warns of the first document whose doubles the target may not load exactly. */
+  async *#withDoublesChecked(keys: AsyncIterable<KeyData>, target: RdbTarget): AsyncGenerator<KeyData> {
+    let mustCheck = target.hasJson && target.doubles === 'inexact-text';
+    for await (const data of keys) {
+      if (mustCheck && data.type === 'json' && [...data.elements()].some(({ value }) => mayChangeAsText(value))) {
+        mustCheck = false;
+        this.#warn(
+          `this Redis may change the last digit of long numbers in JSON documents, such as in key ${shown(data.key)} of database ${data.database}; a file for --target redis-8.8 loads exactly`,
+        );
+      }
+      yield data;
     }
   }
 

@@ -26,13 +26,21 @@ const KEY_SHOWN_BYTES = 60;
 const UNCERTAIN =
   'a node failed while the uncertain keys were written, and may add stale elements to them when it returns; once "kvctl status" succeeds, run the import with --verify-only';
 
+const ROUNDED =
+  'kvd has rounded numbers of the named documents, because it holds only 64-bit integers and doubles; to keep all digits, store such numbers as strings in the source';
+
 export function printReport(report: ImportReport, context: Output): number {
   const { load, follow, verification } = report;
-  const problems = [...report.problems, ...(load?.uncertain.length ? [UNCERTAIN] : [])];
+  const problems = [
+    ...report.problems,
+    ...(load?.uncertain.length ? [UNCERTAIN] : []),
+    ...(load?.rounded?.length ? [ROUNDED] : []),
+  ];
   const ok = problems.length + (load?.failed ?? 0) + (verification?.different ?? 0) === 0;
   const json = {
     ok,
     ...(load && { ...load, failures: load.failures.map(jsonOfKey), uncertain: load.uncertain.map(jsonOfKey) }),
+    rounded: load?.rounded?.length ? load.rounded.map(jsonOfKey) : undefined,
     keys: report.keys,
     libraries: report.libraries || undefined,
     follow,
@@ -40,7 +48,12 @@ export function printReport(report: ImportReport, context: Output): number {
     ...(verification && { ...verification, differences: verification.differences.map(jsonOfKey) }),
     problems,
   };
-  const verdict = ok && verification !== undefined ? ['kvd and the source are equal'] : problems.map(printable);
+  const others = verification?.otherDatabases;
+  const equal = `kvd and the source are equal${others === undefined ? '' : ' in the databases of the source'}`;
+  const verdict = [
+    ...(others ?? []).map((database) => `database ${database} was not compared, because only kvd has keys in it`),
+    ...(ok && verification !== undefined ? [equal] : problems.map(printable)),
+  ];
   const sections = [formatTable(countsOf(report)), keyTable(report), verdict].filter((lines) => lines.length > 0);
   print(
     context,
@@ -82,7 +95,13 @@ function keyTable({ load, verification, copiedAgain = [] }: ImportReport): reado
   const uncertain = load?.uncertain.map((name) => ({ ...name, reason: 'uncertain' })) ?? [];
   const copied = copiedAgain.map((name) => ({ ...name, reason: `copied again (${name.reason})` }));
   const byKey = new Map<string, KeyProblem>();
-  for (const problem of [...(load?.failures ?? []), ...(verification?.differences ?? []), ...uncertain, ...copied]) {
+  for (const problem of [
+    ...(load?.failures ?? []),
+    ...(verification?.differences ?? []),
+    ...(load?.rounded ?? []),
+    ...uncertain,
+    ...copied,
+  ]) {
     if (!byKey.has(idOf(problem))) byKey.set(idOf(problem), problem);
   }
   if (byKey.size === 0) return [];

@@ -173,7 +173,13 @@ class Import {
       const failed = failures.length + follower.unnamedFailures;
       const moduleData = snapshot?.extras.filter((extra) => extra.includes('module')) ?? [];
       return {
-        load: { ...load, failed, failures, uncertain: [...follower.uncertain.values()] },
+        load: {
+          ...load,
+          failed,
+          failures,
+          uncertain: [...follower.uncertain.values()],
+          rounded: [...follower.rounded.values()],
+        },
         libraries: this.#libraries.count,
         follow: follower.counts,
         ...compared,
@@ -194,7 +200,9 @@ class Import {
     if (this.#options.mode === 'follow' && only === undefined)
       this.#tell({ phase: 'comparing' }, 'comparing both sides');
     this.#deps.job.begin(only?.length ?? source.keyCount, 'keys compared');
-    return verify(source, this.#deps.client, (count) => this.#deps.job.advance(count), only);
+    const onKeys = (count: number): void => this.#deps.job.advance(count);
+    // --follow has begun with an empty cluster, so it answers for every database.
+    return verify(source, this.#deps.client, { onKeys, only, coversAllDatabases: this.#options.mode === 'follow' });
   }
 
   async #load(
@@ -225,6 +233,9 @@ class Import {
       const [failure] = follower.failures.values();
       if (failure)
         this.#warn(`the cut-over fails while the source has the key ${shown(failure.key)}: ${failure.reason}`);
+      const [rounded] = follower.rounded.values();
+      if (rounded)
+        this.#warn(`the import will exit with 1 while the source has the key ${shown(rounded.key)}: ${rounded.reason}`);
       brokenLinkOf(source).then(
         (broken) => broken && this.#warn(broken),
         () => {},

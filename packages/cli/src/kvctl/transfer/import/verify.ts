@@ -1,4 +1,5 @@
 /** Compares a source with a kvd cluster in both directions. */
+import { isStagedKey } from '@kvd/node/internal';
 import { StringTooLarge } from '@kvd/node/rdb';
 import { CliError } from '../../../errors.ts';
 import { ALL_DATABASES, type ClusterClient, DATABASES } from '../cluster-client.ts';
@@ -13,6 +14,17 @@ export interface Verification {
   readonly different: number;
   /** The first PROBLEMS_NAMED_MAX of the keys that differ. */
   readonly differences: readonly KeyProblem[];
+  /** The databases that were left out because only kvd has keys in them. Absent if there are none. */
+  readonly otherDatabases?: readonly number[];
+}
+
+export interface VerifyOptions {
+  /** Gets the number of source keys that were just compared, and may throw to end the comparison. */
+  readonly onKeys: (count: number) => void;
+  /** Compares these keys in place of all. */
+  readonly only: readonly KeyName[] | undefined;
+  /** Otherwise a database in which the source has no keys is left out, unless the whole source is empty. */
+  readonly coversAllDatabases: boolean;
 }
 
 /** The two sides are read at slightly different times, so what expires this soon counts as gone on both. */
@@ -21,35 +33,36 @@ const BATCH_KEYS = 500;
 
 export const ONLY_IN_KVD = 'only in kvd';
 
-/**
- * Compares all keys, or only the named ones. `onKeys` gets the number of source keys that were just compared, and may
- * throw to end the comparison.
- */
 export async function verify(
   source: Source,
   client: ClusterClient,
-  onKeys: (count: number) => void,
-  only?: readonly KeyName[],
+  { onKeys, only, coversAllDatabases }: VerifyOptions,
 ): Promise<Verification> {
   const result = { compared: 0, different: 0, differences: [] as KeyProblem[] };
   const note = ({ database, key, reason }: KeyProblem): void => {
     if (result.different++ < PROBLEMS_NAMED_MAX) result.differences.push({ database, key: Buffer.from(key), reason });
   };
+  const used = new Set<number>();
   await source.forEach(async (found) => {
+    used.add(found.database);
     const reason = await differenceOf(found, client, source.expiryErrorMs);
     if (reason !== undefined) note({ ...found, reason });
     result.compared++;
     onKeys(1);
   }, only);
+  const databases = ALL_DATABASES.filter((database) => coversAllDatabases || used.size === 0 || used.has(database));
   const storable = only?.filter(({ database }) => database < DATABASES);
-  for await (const names of storable ? batchesOf(storable, BATCH_KEYS) : scanCluster(client, ALL_DATABASES)) {
-    const extra = await source.lacking(names);
+  for await (const names of storable ? batchesOf(storable, BATCH_KEYS) : scanCluster(client, databases)) {
+    const extra = await source.lacking(names.filter(({ key }) => !isStagedKey(key)));
     const horizonMs = Date.now() + EXPIRES_SOON_MS;
     const prints = await Promise.all(extra.map((name) => storedPrint(client, name, horizonMs)));
     for (const [i, name] of extra.entries()) if (prints[i] !== undefined) note({ ...name, reason: ONLY_IN_KVD });
     onKeys(0);
   }
-  return result;
+  const otherDatabases: number[] = [];
+  for (const database of ALL_DATABASES)
+    if (!databases.includes(database) && (await client.keyCount([database])) > 0) otherDatabases.push(database);
+  return otherDatabases.length === 0 ? result : { ...result, otherDatabases };
 }
 
 async function differenceOf(found: SourceKey, client: ClusterClient, errorMs: number): Promise<string | undefined> {
@@ -60,8 +73,9 @@ async function differenceOf(found: SourceKey, client: ClusterClient, errorMs: nu
     try {
       const expected = new Fingerprint(found, horizonMs).add(found.elements()).orGone();
       const difference = describe(expected, await storedPrint(client, found, horizonMs), errorMs);
+      if (difference === undefined) return expected && found.rounding;
       // If the comparison took longer than the margin, something may have expired in between.
-      if (difference === undefined || Date.now() < horizonMs) return difference;
+      if (Date.now() < horizonMs) return difference;
     } catch (error) {
       const isTooLarge =
         error instanceof StringTooLarge || (error instanceof CliError && / exceeds /.test(error.message));

@@ -34,6 +34,8 @@ export interface LoadReport {
    * disk, the list has those items twice once the node is back.
    */
   readonly uncertain: readonly KeyName[];
+  /** The first PROBLEMS_NAMED_MAX of the documents that were written with a rounded number. */
+  readonly rounded?: readonly KeyProblem[];
 }
 
 interface Write {
@@ -50,6 +52,7 @@ export class Loader implements Disposable {
   readonly #bulk: { keys: number; obstacle: string | undefined } = { keys: 0, obstacle: undefined };
   readonly #counts = { written: 0, kept: 0, expired: 0, failed: 0 };
   readonly #failures: KeyProblem[] = [];
+  readonly #rounded: KeyProblem[] = [];
   readonly #uncertain = new Map<string, KeyName>();
   /** The writes in flight. A key that is added twice must not be written by two at once. */
   readonly #writing = new Map<string, Promise<void>>();
@@ -91,9 +94,9 @@ export class Loader implements Disposable {
     if (!(await this.#addInBulk(data))) await this.#writeInTurn(data, {});
   }
 
-  /** A table would leave the marker of an interrupted run behind. */
+  /** A table would leave the marker of an interrupted run behind, and a sorted key no longer has its `rounding`. */
   async #addInBulk(data: KeyData): Promise<boolean> {
-    return !(await this.#wasMarked(data)) && this.#bulkPath.add(data);
+    return data.rounding === undefined && !(await this.#wasMarked(data)) && this.#bulkPath.add(data);
   }
 
   async #wasMarked(name: KeyName): Promise<boolean> {
@@ -125,6 +128,7 @@ export class Loader implements Disposable {
       bulk: this.#bulk,
       failures: [...this.#failures],
       uncertain: [...this.#uncertain.values()],
+      ...(this.#rounded.length > 0 && { rounded: [...this.#rounded] }),
     };
   }
 
@@ -148,6 +152,8 @@ export class Loader implements Disposable {
     const wasMarked = await this.#wasMarked(data);
     const outcome = await writeKey(this.client, data, { existing, after, wasMarked, onUncertain });
     if (typeof outcome !== 'string') return this.fail({ database, key, reason: outcome.reason });
+    if (outcome === 'written' && data.rounding !== undefined && this.#rounded.length < PROBLEMS_NAMED_MAX)
+      this.#rounded.push({ database, key: Buffer.from(key), reason: data.rounding });
     if (mayBeLoaded && outcome === 'written') onUncertain();
     this.#count(data, outcome === 'written' && existed ? 'replaced' : outcome);
   }

@@ -1,5 +1,5 @@
 /** What the readers of both export formats share. They throw SyntaxError for anything that no export contains. */
-import { canonicalJson } from '@kvd/node/internal';
+import { elementOfDocument } from '@kvd/node/internal';
 import { type ByteSource, type RdbLibrary, type StreamId, streamId, type ValueType } from '@kvd/node/rdb';
 import type { Element, KeyName } from '../../key-data.ts';
 
@@ -95,7 +95,7 @@ export function streamIdOf(value: unknown): StreamId {
 
 export function documentElement(text: Buffer): Element {
   try {
-    return { name: EMPTY, value: canonicalJson(text) };
+    return elementOfDocument(text);
   } catch {
     return invalid('a JSON document');
   }

@@ -50,7 +50,9 @@ export async function cutOver(
     const { compared, different, differences } = verification;
     // A key that only kvd has may be a client's only copy, so it is reported and kept.
     const stale = differences.filter(
-      (name) => name.reason !== ONLY_IN_KVD && !follower.failures.has(idOf(name)) && !copied.has(idOf(name)),
+      (name) =>
+        name.reason !== ONLY_IN_KVD &&
+        ![follower.failures, follower.rounded, copied].some((keys) => keys.has(idOf(name))),
     );
     for (const name of stale) copied.set(idOf(name), name);
     await follower.copy(stale);

@@ -53,6 +53,8 @@ export class Follower {
   readonly failures = new Map<string, KeyProblem>();
   /** Failures beyond PROBLEMS_NAMED_MAX. A key may count several times. */
   unnamedFailures = 0;
+  /** Up to PROBLEMS_NAMED_MAX of the documents that kvd holds with a rounded number. */
+  readonly rounded = new Map<string, KeyProblem>();
   /** Collections that may regain elements from an interrupted write when a failed node returns. */
   readonly uncertain = new Map<string, KeyName>();
   /** Commands in the stream that only a client can have caused. */
@@ -132,7 +134,8 @@ export class Follower {
   }
 
   /** Takes over the problems of the snapshots' keys, which later writes may resolve. */
-  loaded({ failed, failures, uncertain }: LoadReport): void {
+  loaded({ failed, failures, uncertain, rounded = [] }: LoadReport): void {
+    for (const document of rounded) this.rounded.set(idOf(document), document);
     for (const failure of failures) this.failures.set(idOf(failure), failure);
     this.unnamedFailures = failed - failures.length;
     for (const name of uncertain) this.uncertain.set(idOf(name), name);
@@ -241,7 +244,13 @@ export class Follower {
     await this.#layouts.apply(database);
     const outcome = isData ? await writeKey(this.#client, found, { existing: 'replace', onUncertain }) : found;
     this.failures.delete(idOf(name));
-    if (outcome === 'written') return;
+    this.rounded.delete(idOf(name));
+    if (outcome === 'written') {
+      const reason = isData ? found.rounding : undefined;
+      if (reason !== undefined && this.rounded.size < PROBLEMS_NAMED_MAX)
+        this.rounded.set(idOf(name), { database, key: Buffer.from(key), reason });
+      return;
+    }
     if (typeof outcome === 'object') {
       if (this.failures.size >= PROBLEMS_NAMED_MAX) this.unnamedFailures++;
       else this.failures.set(idOf(name), { database, key: Buffer.from(key), reason: outcome.reason });

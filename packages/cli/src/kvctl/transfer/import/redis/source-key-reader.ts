@@ -2,7 +2,7 @@
  * Reads one key of a running Redis atomically. DUMP is the cheapest way. Ordinary commands serve for an encoding that kvd
  * does not know, and for a server that refuses DUMP.
  */
-import { canonicalJson, typeOfName } from '@kvd/node/internal';
+import { elementOfDocument, typeOfName } from '@kvd/node/internal';
 import { NodeError, type RdbValue, readDumpPayload, StringTooLarge, type ValueType } from '@kvd/node/rdb';
 import { ErrorReply } from '../../../wire.ts';
 import type { Command } from '../../channel.ts';
@@ -58,7 +58,7 @@ export class SourceKeyReader {
     if (foreign !== undefined) return { ...name, found: unsupported(name, foreign) };
     if (type === 'none') return { ...name, found: undefined };
     try {
-      // Each server has its own encodings for JSON, and all give the same text.
+      // Each server has its own encodings for JSON, and all of them can reply with text.
       if (this.#allowsDump && typeOfName(type) !== 'json')
         return await this.#readWith(name, ['DUMP', key], withOffset, decodePayload);
     } catch (error) {
@@ -96,7 +96,7 @@ export class SourceKeyReader {
   }
 
   async #decodeReply(name: KeyName, type: ValueType, reply: unknown): Promise<RdbValue> {
-    if (type === 'json') return documentOf(reply as Buffer);
+    if (type === 'json') return { type, elements: () => [elementOfDocument(reply as Buffer)] };
     let elements = type === 'stream' ? elementsOfFullInfo(reply) : elementsOf(type, [reply].flat() as Buffer[]);
     const ask: Ask = async (command) => (await this.#servers.transaction(name, [command])).replies[0];
     try {
@@ -118,16 +118,6 @@ function decodePayload(payload: unknown): RdbValue {
     if (!(error instanceof StringTooLarge)) throw error;
   }
   return value;
-}
-
-/** Servers differ in how they write numbers and escapes. */
-function documentOf(text: Buffer): RdbValue {
-  try {
-    const elements = elementsOf('json', [canonicalJson(text)]);
-    return { type: 'json', elements: () => elements };
-  } catch (error) {
-    return { type: 'unsupported', what: `this JSON document: ${(error as Error).message}` };
-  }
 }
 
 function isReply(error: unknown, pattern: RegExp): boolean {
