@@ -51,7 +51,7 @@ Each figure is an upper bound. The parts overlap, and are rarely full at the sam
 
 | part | 512 MiB | 1 GiB | 4 GiB | when it is used up |
 |---|---:|---:|---:|---|
-| heap | ${size((p) => p.heapBytes)} | More garbage collection. The process exits at twice the share. |
+| heap | ${size((p) => p.heapBytes)} | More garbage collection. The process exits at twice the share, or with TLS 384 MiB above that. |
 | heap of the compaction thread | ${size((p) => p.threadHeapBytes)} | The job is retried. |
 | memtables | ${size((p) => memtables(p.engine))} | Writes wait for a flush. |
 | block cache and row cache | ${size((p) => (p.engine.blockCacheSizeBytes * 4) / 3)} | The least recently used are evicted. |
@@ -68,6 +68,7 @@ Each figure is an upper bound. The parts overlap, and are rarely full at the sam
 | hints that wait for the engine | ${size(() => WAITING_HINTS_BYTES)} | The newest are dropped, and repair delivers their writes. |
 | messages queued for one peer | ${size((p) => p.peerQueueBytes)} | Further ones are dropped, and the request uses another node or a hint. |
 | summaries of collections, and the elements of small ones | ${size((p) => p.summariesBytes + p.elementsBytes)} | The least recently used are evicted. |
+| TLS clients: 36 KiB each, and a buffer for their largest reply | ${size((p) => p.tlsClients.shareBytes)} | Buffers stop growing, so long replies leave in [slower steps](configuration.md#clients). |
 | tracked keys | ${size((p) => p.trackingBytes)} | The oldest are invalidated. |
 | subscriptions | ${size((p) => p.subscriptionBytes)} | Further ones are refused. |
 | uses of keys, while a database has a size limit | ${size((p) => p.keyUsesBytes)} | Old uses are forgotten. |

@@ -5,6 +5,7 @@ import { isLoopback } from './runtime/address.ts';
 import { KvdNode } from './node.ts';
 import { memoryShares } from './settings/memory-shares.ts';
 import { checkPorts } from './lifecycle/port-check.ts';
+import { memoryPlan } from './resources/memory-plan.ts';
 import { NodeGarbage } from './runtime/real/node-garbage.ts';
 import { NodeEventLoop } from './runtime/real/node-event-loop.ts';
 import type { HandedConnections } from './runtime/real/node-network.ts';
@@ -67,7 +68,7 @@ export async function startNode(
     logForm: resolved.logFormat,
     threadHeapBytes: memoryShares(resolved.maxMemoryBytes).threadHeapBytes,
     handed,
-    tls: resolved.tlsCertFile === '' ? undefined : resolved,
+    tls: resolved.tlsCertFile === '' ? undefined : { ...resolved, clientMemory: memoryPlan(resolved).tlsClients },
   });
   const pauses = new PauseWatch(real);
   // Pauses do not count before the node has started, because no client waits for it yet.

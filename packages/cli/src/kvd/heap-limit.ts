@@ -3,6 +3,12 @@
  * executes itself again, as the same process, with the flags. `kvd dev` passes them to its nodes directly.
  */
 import { heapFlags } from '@kvd/node/memory-shares';
+import type { SettingsOf, SettingsSchema } from '../settings.ts';
+
+export function heapFlagsOf(settings: SettingsOf<SettingsSchema>): readonly string[] {
+  const hasTls = settings['tls-cert-file'] !== undefined;
+  return heapFlags(settings['max-memory-bytes'], process.versions.v8, { hasTls });
+}
 
 /**
  * Settings for glibc. Without them, it keeps the memory of large buffers after it has seen the first ones, and gives
@@ -19,15 +25,18 @@ export function processVariables(maxMemoryBytes: number): Readonly<Record<string
  * Does not return if the process is executed again; it then also gets `variables`. A heap size that the user has given
  * to Node takes precedence.
  */
-export function beginWithHeapFlags(maxMemoryBytes: number, variables: Readonly<Record<string, string>>): void {
+export function beginWithHeapFlags(
+  settings: SettingsOf<SettingsSchema>,
+  variables: Readonly<Record<string, string>>,
+): void {
   const given = [...process.execArgv, process.env['NODE_OPTIONS'] ?? ''].join(' ');
   // A channel to the parent would not survive the exec, a profiler's timer would survive and kill the process, and
   // Windows has no exec.
   if (/max[-_]old[-_]space|--cpu-prof/.test(given) || process.send !== undefined || process.platform === 'win32')
     return;
-  const flags = [...heapFlags(maxMemoryBytes, process.versions.v8), ...process.execArgv];
+  const flags = [...heapFlagsOf(settings), ...process.execArgv];
   process.execve?.(process.execPath, [process.execPath, ...flags, ...process.argv.slice(1)], {
-    ...processVariables(maxMemoryBytes),
+    ...processVariables(settings['max-memory-bytes']),
     ...process.env,
     ...variables,
   });

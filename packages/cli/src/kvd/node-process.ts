@@ -4,10 +4,9 @@ import { extname } from 'node:path';
 import type { Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { heapFlags } from '@kvd/node/memory-shares';
 import { secretVariables } from '../secrets.ts';
 import type { SettingsOf, SettingsSchema } from '../settings.ts';
-import { processVariables } from './heap-limit.ts';
+import { heapFlagsOf, processVariables } from './heap-limit.ts';
 import type { CoreMessage, NodeMessage } from './start.ts';
 import type { NodeProcess, NodeProcessEvents } from './supervisor.ts';
 
@@ -47,14 +46,7 @@ export function spawnNode(
   const maxMemoryBytes = settings['max-memory-bytes'];
   const child = spawn(
     process.execPath,
-    [
-      ...heapFlags(maxMemoryBytes, process.versions.v8),
-      ...process.execArgv,
-      program,
-      'start',
-      '--supervised',
-      ...flags,
-    ],
+    [...heapFlagsOf(settings), ...process.execArgv, program, 'start', '--supervised', ...flags],
     {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       detached: true,

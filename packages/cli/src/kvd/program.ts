@@ -42,7 +42,7 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
         terminal.exitCode = await startCores(settings, { supervised }, terminal);
         return;
       }
-      beginWithHeapFlags(settings['max-memory-bytes'], files.variables);
+      beginWithHeapFlags(settings, files.variables);
       announceStart('kvd start', settings, warnings, terminal);
       const { processDependencies, start: runNode } = await import('./start.ts');
       const handedPort = isHanded ? settings.port : undefined;

@@ -10,6 +10,7 @@ import { Connection, type ConnectionOwner } from './connection.ts';
 import { memberReport } from '../commands/cluster/kvd.ts';
 import { runDetached } from '../commands/scripts/node-commands.ts';
 import { NodeError } from '../errors.ts';
+import { memoryPlan } from '../resources/memory-plan.ts';
 import { NextStep } from '../runtime/next-step.ts';
 import type { Listener, Socket, TimerHandle } from '../runtime/runtime.ts';
 import type { NodeServices } from '../services/services.ts';
@@ -38,6 +39,12 @@ const FLUSHED_AT_ONCE = 8;
 /** Client IDs differ between members, so a REDIRECT through a load balancer cannot name the wrong client. */
 const IDS_PER_MEMBER = 1_000_000_000;
 const TOO_MANY = encodeReply(failure('ERR max number of clients reached'), 2);
+const OUT_OF_MEMORY = encodeReply(
+  failure(
+    'ERR max number of clients reached: this kvd node has no memory for more TLS clients; raise max-memory-bytes, add nodes, or use smaller connection pools',
+  ),
+  2,
+);
 /** The first two sentences are those of Redis, which clients match on. The advice is kvd's own. */
 const DENIED = encodeReply(
   failure(
@@ -56,6 +63,8 @@ export class RespServer implements ConnectionOwner {
   /** Unauthenticated connections, each with the timer that ends it. */
   readonly #unauthenticated = new Map<Connection, TimerHandle>();
   #turnedAway = 0;
+  /** The process keeps the memory of closed connections, and new ones reuse it. */
+  #connectionsPeak = 0;
   readonly #toFlush: Connection[] = [];
   #listener: Listener | undefined;
   #sentinelPort: SentinelPort | undefined;
@@ -191,6 +200,11 @@ export class RespServer implements ConnectionOwner {
       return this.#turnAway(socket, TOO_MANY);
     }
     const { access, runtime } = this.services;
+    if (this.#lacksMemory()) {
+      const fields = { clients: this.#connections.size, todo: 'raise max-memory-bytes, or use fewer connections' };
+      this.clients.warnings.warn(runtime, 'client-memory-exhausted', '', fields);
+      return this.#turnAway(socket, OUT_OF_MEMORY);
+    }
     if (access.isDenied(socket.remoteAddress)) return this.#turnAway(socket, DENIED);
     if (access.needsPassword && this.#unauthenticated.size >= UNAUTHENTICATED_MAX) this.#endOldestUnauthenticated();
     const memberNumber = this.services.ring().member(this.services.config.id)?.number ?? 1;
@@ -206,8 +220,17 @@ export class RespServer implements ConnectionOwner {
     this.clients.add(session);
     const connection = new Connection(this, socket, session);
     this.#connections.add(connection);
+    this.#connectionsPeak = Math.max(this.#connectionsPeak, this.#connections.size);
     if (!this.#look.isDue) this.#look.after(STALL_LOOK_MS);
     if (!session.authenticated) this.#addUnauthenticated(connection);
+  }
+
+  #lacksMemory(): boolean {
+    const { config, runtime } = this.services;
+    const { assuredTlsClients, crowdedBytes } = memoryPlan(config);
+    if (config.tlsCertFile === '' || this.#connections.size < Math.max(assuredTlsClients, this.#connectionsPeak))
+      return false;
+    return (runtime.processUsage?.().residentBytes ?? 0) > crowdedBytes;
   }
 
   mayFailOver(session: Session): boolean {

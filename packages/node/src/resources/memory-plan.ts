@@ -13,6 +13,8 @@ const VALUES_IN_MEMORY = 5;
 const BYTES_PER_ARGUMENT = 1280;
 /** A shard's part of a transaction travels in one message. */
 const PREPARED_BYTES_MAX = 240 * MEBIBYTE;
+/** An idle TLS client, most of it in OpenSSL. A plain one takes 6 KiB, so the most that a node accepts always fit. */
+const TLS_CONNECTION_BYTES = 36 * 1024;
 /** The most bytes of hints that wait for the engine. It does not depend on the budget. */
 export const WAITING_HINTS_BYTES = 64 * MEBIBYTE;
 
@@ -39,6 +41,11 @@ export interface MemoryPlan extends MemoryShares, MemorySettings {
   readonly elementsBytes: number;
   readonly trackingBytes: number;
   readonly subscriptionBytes: number;
+  /** The connections of TLS clients, and their buffers. */
+  readonly tlsClients: Readonly<Record<'shareBytes' | 'connectionBytes' | 'spareBelowBytes', number>>;
+  /** The clients that fit that share. With TLS, further ones are accepted while the process is below `crowdedBytes`. */
+  readonly assuredTlsClients: number;
+  readonly crowdedBytes: number;
   /** For each peer. */
   readonly peerQueueBytes: number;
   /** The next two are taken only while a database has a size limit. */
@@ -56,6 +63,7 @@ export function memoryPlan({ maxMemoryBytes, maxValueBytes }: MemorySettings): M
   const { transactionBytes } = consistentShares(maxMemoryBytes, 1);
   // A refused write searches all summaries, so their number is bounded.
   const collectionShare = MEBIBYTE * Math.max(1, Math.min(6, maxMemoryBytes / (128 * MEBIBYTE) - 2));
+  const tlsBytes = Math.floor(maxMemoryBytes / 3);
   latest = {
     ...{ ...shares, maxMemoryBytes, maxValueBytes },
     // The program itself takes much of a small budget.
@@ -69,6 +77,10 @@ export function memoryPlan({ maxMemoryBytes, maxValueBytes }: MemorySettings): M
     elementsBytes: 4 * collectionShare,
     trackingBytes: maxMemoryBytes / 8,
     subscriptionBytes: maxMemoryBytes / 8,
+    tlsClients: { shareBytes: tlsBytes, connectionBytes: TLS_CONNECTION_BYTES, spareBelowBytes: 0.9 * maxMemoryBytes },
+    assuredTlsClients: Math.floor(tlsBytes / TLS_CONNECTION_BYTES),
+    // A container has a quarter more than the budget, and the clients' buffers need a part of that.
+    crowdedBytes: 1.1 * maxMemoryBytes,
     peerQueueBytes: Math.max(64 * MEBIBYTE, shares.accountBytes),
     keyUsesBytes: Math.min(1024 * MEBIBYTE, maxMemoryBytes / 32),
     evictionCandidatesBytes: Math.min(64 * MEBIBYTE, maxMemoryBytes / 64),

@@ -60,6 +60,11 @@ const OPEN_TABLES_MAX = 1_000_000;
  */
 const SEMI_SPACE = 4;
 const SEMI_SPACE_MEBIBYTES_MAX = 32;
+/**
+ * Node.js reports about 50 KiB to V8 for each TLS socket, and V8 collects garbage without a pause once the reported memory
+ * reaches twice the heap's limit. This much more limit covers the most clients that a node accepts, with their buffers.
+ */
+const TLS_REPORTED_MEBIBYTES = 384;
 
 export interface MemoryShares {
   /** Heap of the main thread, without its youngest objects. */
@@ -140,18 +145,21 @@ export function consistentShares(maxMemoryBytes: number, count: number): Consist
  * for each other. It would also take requests that wait for a disk for long-lived, and allocate all later ones in the
  * old heap. And when a failure sends requests down new paths, its four compiler threads would take the cores from them.
  */
-export function heapFlags(maxMemoryBytes: number, v8Version = ''): readonly string[] {
+export function heapFlags(maxMemoryBytes: number, v8Version = '', { hasTls = false } = {}): readonly string[] {
   const heapMebibytes = Math.floor(memoryShares(maxMemoryBytes).heapBytes / MEBIBYTE);
   // V8 would round it up to a power of two.
   const semiSpaceMebibytes = 2 ** Math.floor(Math.log2((maxMemoryBytes / 128 / MEBIBYTE) * SEMI_SPACE));
+  // Other versions of V8 may not know the flag for this.
+  const countsExternal = v8Version.startsWith('14.');
+  const tlsMebibytes = countsExternal && hasTls ? TLS_REPORTED_MEBIBYTES : 0;
   return [
-    `--max-old-space-size=${Math.floor((heapMebibytes / HEAP) * HEAP_LIMIT)}`,
+    `--max-old-space-size=${Math.floor((heapMebibytes / HEAP) * HEAP_LIMIT) + tlsMebibytes}`,
     `--initial-old-space-size=${Math.floor((heapMebibytes * 3) / 4)}`,
     `--max-semi-space-size=${Math.min(SEMI_SPACE_MEBIBYTES_MAX, semiSpaceMebibytes)}`,
     // Large buffers start a full collection whenever the old heap is near its current limit. A small budget has less room.
     `--heap-growing-percent=${maxMemoryBytes < 1024 * MEBIBYTE ? 130 : 200}`,
-    // Otherwise each 64 MiB of short-lived buffers starts one too. Other versions of V8 may not know the flag.
-    ...(v8Version.startsWith('14.') ? ['--external-memory-accounted-in-global-limit'] : []),
+    // Otherwise each 64 MiB of short-lived buffers starts one too.
+    ...(countsExternal ? ['--external-memory-accounted-in-global-limit'] : []),
     '--no-parallel-scavenge',
     '--no-allocation-site-pretenuring',
     '--v8-pool-size=1',

@@ -3,6 +3,7 @@ import { type CommandsOperation, encodeResults } from '@kvd/replication';
 import { beginChange, nextStep, type Ring, slotOf, stageMembers } from '@kvd/ring';
 import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { ARGUMENT_OVERHEAD_BYTES } from '../../../redis/src/resp/limits.ts';
+import { memoryPlan } from '../../src/resources/memory-plan.ts';
 import { CONNECTIONS_MAX, IN_FLIGHT_MAX } from '../../src/settings/client-limits.ts';
 import type { Socket } from '../../src/runtime/runtime.ts';
 import { ConnectionOutput } from '../../src/clients/connection-output.ts';
@@ -1017,6 +1018,23 @@ test('connections have a bound, all together; who comes later is told, and may c
   others[0]?.socket.destroy();
   services.time.advance(200);
   expect(new Client().send('PING\r\n').take()).toBe('+PONG\r\n');
+});
+
+test('with TLS, clients beyond their share of the memory are refused while the process is above its budget', () => {
+  const { assuredTlsClients, crowdedBytes } = memoryPlan(services.config);
+  const usage = { residentBytes: crowdedBytes + 1 };
+  Object.assign(services.config, { tlsCertFile: 'node.crt' });
+  Object.assign(services.runtime, { processUsage: () => usage });
+  const ping = (): string => new Client().send('PING\r\n').take();
+  const others = Array.from({ length: assuredTlsClients }, () => new Client());
+  expect(ping()).toMatch(/^-ERR max number of clients reached.*raise max-memory-bytes/);
+  usage.residentBytes--;
+  expect(ping()).toBe('+PONG\r\n');
+  usage.residentBytes++;
+  others[0]?.socket.destroy();
+  services.time.advance(200);
+  expect(ping()).toBe('+PONG\r\n');
+  expect(ping()).toMatch(/^-ERR max/);
 });
 
 describe('ends', () => {

@@ -1,5 +1,6 @@
 import { resolveOptions } from '@kvd/lsm';
 import { describe, expect, it } from 'vitest';
+import { CONNECTIONS_MAX } from '../../src/settings/client-limits.ts';
 import { heapFlags, MAX_MEMORY_BYTES, MAX_MEMORY_BYTES_LEAST, memoryShares } from '../../src/settings/memory-shares.ts';
 
 const MEBIBYTE = 1024 * 1024;
@@ -37,4 +38,10 @@ describe('the shares of a node’s memory', () => {
       '--disable-warning=ExperimentalWarning',
     ]);
   });
+});
+
+it("with TLS, the memory that V8 counts for the most clients stays far below twice the heap's limit", () => {
+  const [flag = ''] = heapFlags(MAX_MEMORY_BYTES_LEAST, '14.6', { hasTls: true });
+  const reportedMebibytes = (CONNECTIONS_MAX * 50) / 1024;
+  expect(Number(flag.split('=')[1])).toBeGreaterThan(reportedMebibytes);
 });

@@ -20,6 +20,11 @@ const UNREAD_MS_MAX = 100;
 const YOUNG = { from: 0.55, growth: 1 / 48 };
 const ALL = { from: 0.85, growth: 1 / 16 };
 const NEAR_MARGIN = { from: 1.04, growth: 1 / 40 };
+/**
+ * After this many full collections in a row have left the process above its budget, the memory is in use. Each further
+ * one then waits for twice as much growth as the one before, up to `growthMax`.
+ */
+const IN_VAIN = { collections: 2, growthMax: 1 / 8 };
 /** A collection of last resort takes several times as long, so the heap must have shrunk by much. */
 const LAST_RESORT = { from: 0.9, shrinkage: 1 / 10 };
 
@@ -44,6 +49,7 @@ export class NodeGarbage {
   readonly #heap = new Growth();
   /** Since the pooled pages were last released. */
   #heapPeakBytes = 0;
+  #collectionsInVain = 0;
   #workedMs = 0;
   #relievedMs = 0;
   #resident = { bytes: 0, validUntilMs: -Infinity };
@@ -66,11 +72,14 @@ export class NodeGarbage {
     this.#workedMs = 0;
     const budget = this.#budgetBytes;
     const resident = this.#residentBytes();
+    if (resident < budget) this.#collectionsInVain = 0;
     if (resident < YOUNG.from * budget) return;
     const { external_memory: buffers, total_physical_size: heap } = getHeapStatistics();
     this.#heapPeakBytes = Math.max(this.#heapPeakBytes, heap);
     const isNearMargin = resident >= NEAR_MARGIN.from * budget;
-    const { from, growth } = isNearMargin ? NEAR_MARGIN : ALL;
+    const { from, growth: usualGrowth } = isNearMargin ? NEAR_MARGIN : ALL;
+    const backoff = 2 ** Math.max(0, this.#collectionsInVain - IN_VAIN.collections);
+    const growth = Math.min(IN_VAIN.growthMax, usualGrowth * backoff);
     const [outside, inside] = [this.#outsideHeap.to(resident - heap), this.#heap.to(heap)];
     const isFull = outside + (countsHeap || isNearMargin ? inside : 0) >= growth * budget && resident >= from * budget;
     if (isFull) globalThis.gc();
@@ -83,7 +92,9 @@ export class NodeGarbage {
     trimAllocator();
     this.#releasePooledPages(left.total_physical_size);
     this.#heap.reset(left.total_physical_size);
-    this.#outsideHeap.reset(process.memoryUsage.rss() - left.total_physical_size);
+    const leftBytes = process.memoryUsage.rss();
+    this.#outsideHeap.reset(leftBytes - left.total_physical_size);
+    this.#collectionsInVain = leftBytes < budget ? 0 : this.#collectionsInVain + 1;
   }
 
   #residentBytes(): number {

@@ -10,6 +10,7 @@ import tls from 'node:tls';
 import { addressText } from '../address.ts';
 import { LimitedWarnings } from '../limited-warnings.ts';
 import { type CertificateFiles, CertificateWatch } from './node-certificates.ts';
+import { TlsBuffers, type TlsMemory } from './node-tls-buffers.ts';
 import type { Address, CertificateReport, Runtime, TlsStatus } from '../runtime.ts';
 
 /** Connections of one port that have not finished their handshake. When one more arrives, the oldest is closed. */
@@ -22,6 +23,8 @@ const TLS_REQUIRED = '-ERR kvd: this port requires TLS; connect with rediss:// o
 export interface TlsSettings extends CertificateFiles {
   readonly tlsClients: 'allow' | 'require' | 'mutual';
   readonly tlsPeers: 'allow' | 'prefer' | 'require';
+  /** Absent: the memory of clients has no bound. */
+  readonly clientMemory?: TlsMemory;
 }
 
 interface Port {
@@ -46,6 +49,7 @@ export class NodeTls implements TlsStatus {
   readonly #runtime: Pick<Runtime, 'clock' | 'log'>;
   readonly #certificates: CertificateWatch;
   readonly #warnings = new LimitedWarnings();
+  readonly #clientBuffers: TlsBuffers | undefined;
   readonly #clients: Port;
   readonly #peers: Port;
   readonly #admin: Port;
@@ -59,6 +63,7 @@ export class NodeTls implements TlsStatus {
       for (const { server } of [this.#clients, this.#peers, this.#admin])
         server.setSecureContext(this.#certificates.current.options);
     });
+    this.#clientBuffers = settings.clientMemory && new TlsBuffers(settings.clientMemory);
     this.#clients = this.#port('client', tlsClients === 'allow', tlsClients === 'mutual');
     this.#peers = this.#port('peer', tlsPeers !== 'require', true);
     this.#admin = this.#port('admin', true, tlsClients === 'mutual');
@@ -154,6 +159,7 @@ export class NodeTls implements TlsStatus {
     server.on('secureConnection', (socket) => {
       const problem = needsCertificate ? certificateProblem(socket) : undefined;
       socket.disableRenegotiation();
+      if (name === 'client') this.#clientBuffers?.add(socket);
       if (problem === undefined) this.#pass(port, socket);
       else
         this.#refuse(

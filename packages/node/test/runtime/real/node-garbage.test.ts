@@ -20,3 +20,28 @@ test.runIf(process.platform === 'linux' && process.features.typescript)(
   },
   30_000,
 );
+
+const ABOVE_BUDGET = `
+  import { NodeGarbage } from '${new URL('../../../src/runtime/real/node-garbage.ts', import.meta.url)}';
+  const budget = Math.floor(process.memoryUsage.rss() / 2);
+  const [garbage, collect, held] = [new NodeGarbage(budget), globalThis.gc, []];
+  let collections = 0;
+  globalThis.gc = (options) => {
+    collections += Number(options === undefined);
+    collect(...(options === undefined ? [] : [options]));
+  };
+  for (let i = 0; i < 40; i++) {
+    held.push(Buffer.alloc(Math.floor(budget / 32), 1));
+    garbage.worked(10);
+  }
+  console.log(collections);
+`;
+
+test.runIf(process.platform === 'linux' && process.features.typescript)(
+  'a process that cannot get below its budget collects less often',
+  () => {
+    const flags = ['--expose-gc', '--no-warnings', '--input-type=module'];
+    expect(Number(execFileSync(process.execPath, [...flags, '-e', ABOVE_BUDGET]))).toBeLessThan(20);
+  },
+  30_000,
+);

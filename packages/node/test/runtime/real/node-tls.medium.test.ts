@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
@@ -8,6 +9,7 @@ import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { makeAuthority, makeCertificate } from '../../../../cli/src/kvd/certificates.ts';
 import { NodeNetwork } from '../../../src/runtime/real/node-network.ts';
 import { NodeTls, PENDING_MAX } from '../../../src/runtime/real/node-tls.ts';
+import { PIECE_BYTES_LEAST } from '../../../src/runtime/real/node-tls-buffers.ts';
 
 const inDays = (days) => new Date(Math.floor(Date.now() / 1000) * 1000 + days * 86_400_000);
 const [authority, otherAuthority] = [await makeAuthority(inDays(100)), await makeAuthority(inDays(100))];
@@ -212,4 +214,31 @@ describe('certificate files', () => {
     expect(Date.parse(renewed.getPeerCertificate().valid_to)).toBe(security.expiresAtMs);
     expect(await answerOf(open)).toBe('PING');
   });
+});
+
+test('clients whose buffers may not grow get long output whole, in small records, until another has left', async () => {
+  const sent = randomBytes(30 * PIECE_BYTES_LEAST);
+  const { port, accepted } = await serve(
+    { clientMemory: { shareBytes: sent.length + 3000, connectionBytes: 100, spareBelowBytes: 0 } },
+    true,
+  );
+  const connect = async () => {
+    const socket = secure(port);
+    await answerOf(socket);
+    return [socket, accepted.at(-1)];
+  };
+  const largestRecord = async ([client, server]) => {
+    const records = [];
+    client.on('data', (record) => records.push(record));
+    // The second and third write wait in the stream, which joins them.
+    for (const part of [sent.subarray(0, 10), sent.subarray(10, 20), sent.subarray(20)]) server.write(part);
+    await expect.poll(() => Buffer.concat(records).equals(sent)).toBe(true);
+    client.removeAllListeners('data');
+    return Math.max(...records.map(({ length }) => length));
+  };
+  const [first, second] = [await connect(), await connect()];
+  expect(await largestRecord(first)).toBeGreaterThan(PIECE_BYTES_LEAST);
+  expect(await largestRecord(second)).toBe(PIECE_BYTES_LEAST);
+  await new Promise((closed) => first[1].handle({ data() {}, closed }) ?? first[1].destroy());
+  expect(await largestRecord(second)).toBeGreaterThan(PIECE_BYTES_LEAST);
 });
