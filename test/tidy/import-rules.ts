@@ -27,6 +27,7 @@ export const SEAMS: readonly string[] = [
   'packages/lsm/src/task-runner/lsm-worker.ts',
   'packages/node/src/runtime/real/node-certificates.ts',
   'packages/node/src/runtime/real/node-tls.ts',
+  'packages/node/src/runtime/real/node-tls-buffers.ts',
   'packages/node/src/runtime/real/node-tls-trial.ts',
   'packages/node/src/runtime/real/node-http.ts',
   'packages/node/src/runtime/real/node-log.ts',
