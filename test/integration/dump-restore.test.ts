@@ -84,6 +84,6 @@ test('collections beyond the limit of one write go to kvd and back', async () =>
   onTestFinished(() => other.close());
   const disturbed = kvd.send(['RESTORE', 'list', '0', payload]).catch(String);
   await other.send(['BLPOP', 'list', '0']);
-  expect(await disturbed).toMatch(/another client wrote the key.*only a part/);
-  expect((await cluster.kvctl(3, 'status')).output).toContain('key list of database 0 is incomplete');
+  expect(await disturbed).toMatch(/another client wrote the key/);
+  expect(await kvd.sendAll([['LLEN', 'list'], ['DBSIZE']])).toEqual([numbers.length - 1, 2]);
 });

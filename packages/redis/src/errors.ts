@@ -49,6 +49,7 @@ export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong k
 export const NO_SUCH_KEY = 'ERR no such key';
 export const TOO_LONG = failure('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
 export const BAD_PAYLOAD = 'ERR DUMP payload version or checksum are wrong';
+export const BUSY_KEY = 'BUSYKEY Target key name already exists.';
 export const BAD_DATA = 'ERR Bad data format';
 
 /** As in Redis, an error repeats this many bytes of the name, and about as many of the arguments. */

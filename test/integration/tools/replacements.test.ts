@@ -133,6 +133,33 @@ test('once the old value is gone, neither a quota nor a writer nor a lost client
   expect([await say('LLEN k'), await say('TTL k')]).toEqual([`${HUGE.length}`, '-1']);
 });
 
+test.each([[[]], [['REPLACE']]])('a new key is complete although the client of RESTORE %j leaves', async (flags) => {
+  const { port, say } = await start();
+  const leaving = await connectTo(port);
+  await say('DEL k');
+  leaving.send(['RESTORE', 'k', '0', buildDumpPayload('list', HUGE), ...flags]).catch(() => {});
+  await expect.poll(() => say('TYPE k'), { interval: 1 }).toBe('list');
+  await say('CLIENT KILL TYPE normal');
+  leaving.close();
+  await expect.poll(() => say('KEYS *')).toBe('k');
+  expect([await say('LLEN k'), await say('TTL k')]).toEqual([`${HUGE.length}`, '-1']);
+});
+
+test('a large RESTORE without REPLACE keeps a key that a client creates meanwhile', async () => {
+  const { port, say } = await start();
+  const other = await connectTo(port);
+  onTestFinished(() => other.close());
+  await say('DEL k');
+  const restored = other.send(['RESTORE', 'k', '0', buildDumpPayload('list', HUGE)]).catch(String);
+  await expect.poll(() => say('KEYS *'), { interval: 1 }).toContain(':kvd:staged:');
+  await say('RPUSH k mine');
+  expect([await restored, await say('LRANGE k 0 -1'), await say('KEYS *')]).toEqual([
+    expect.stringContaining('BUSYKEY'),
+    'mine',
+    'k',
+  ]);
+});
+
 test.each([...KINDS, ['confined', {}]])(
   'an expired sibling does not take the live ones along: %s',
   async (kind, settings) => {

@@ -160,8 +160,12 @@ export class BackupReader implements AsyncDisposable {
     this.#flushed = flushed;
   }
 
-  /** The keys that an import or restore had not finished writing. */
+  /** The keys that an import or restore had not finished writing. A marker whose key is absent means nothing. */
   *incompleteKeys(): Generator<Pick<StoredKey, 'database' | 'key'>> {
+    for (const name of [...this.#markedKeys()]) if (this.find(name.database, name.key) !== undefined) yield name;
+  }
+
+  *#markedKeys(): Generator<Pick<StoredKey, 'database' | 'key'>> {
     const prefix = Buffer.from(LOADING_PREFIX);
     for (const database of this.#consistent.keys()) {
       const shard = this.#shardOf(database, prefix);

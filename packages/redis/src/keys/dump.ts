@@ -1,6 +1,6 @@
 /** DUMP and RESTORE: a key as a payload in Redis's format. A large collection is read over several turns, as of the first. */
 import { Buffer } from 'node:buffer';
-import { BAD_DATA, BAD_PAYLOAD, FormatError, Refused, SYNTAX } from '../errors.ts';
+import { BAD_DATA, BAD_PAYLOAD, BUSY_KEY, FormatError, Refused, SYNTAX } from '../errors.ts';
 import { isDumpPayload, readDumpPayload } from '../rdb/dump-payload.ts';
 import { buildDumpPayload, PayloadBuilder } from '../rdb/payload-builder.ts';
 import { failure, NOTHING, OK, type RespValue } from '../resp/value.ts';
@@ -101,8 +101,7 @@ export function restoreDeadline(ttl: Buffer, { isAbsolute }: RestoreOptions, fro
 /** Checks all arguments but the payload, and returns the deadline. Throws Refused. */
 export function checkRestore(store: Store, args: readonly Buffer[]): number | undefined {
   const options = readRestoreOptions(args);
-  if (!options.replaces && store.typeOf(args[1] as Buffer) !== undefined)
-    throw new Refused('BUSYKEY Target key name already exists.');
+  if (!options.replaces && store.typeOf(args[1] as Buffer) !== undefined) throw new Refused(BUSY_KEY);
   return restoreDeadline(args[2] as Buffer, options, store.livesFromMs());
 }
 

@@ -190,7 +190,9 @@ function hasFiles({ sizeProblemOf, isMarkedCorrupt }: FileList, manifest: Manife
 
 function incompleteKeyLines({ incompleteKeys = [] }: Manifest): readonly string[] {
   return incompleteKeys.map(({ database, key }) =>
-    printable(`key ${key} of database ${database} is incomplete: finish its import or restore, and back up again`),
+    printable(
+      `key ${key} of database ${database} is incomplete: finish its import or restore, delete it, or accept it as "kvctl status" says; then back up again`,
+    ),
   );
 }
 

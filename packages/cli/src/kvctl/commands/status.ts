@@ -135,20 +135,24 @@ async function incompleteKeyProblems(connection: Connection): Promise<readonly P
   // An older node does not know the option, and a cluster without a quorum has other problems to report.
   const markers = ((await connection.command('KVD.STATS', 'LOADING').then(parseJson, unlessRefused)) ?? []) as Marker[];
   const problems: Problem[] = [];
-  for (const { database, marker } of markers.slice(0, NAMED_MAX)) {
+  let more = markers.length;
+  for (const { database, marker } of markers) {
+    if (problems.length === NAMED_MAX) break;
+    more--;
     const key = await connection
       .command('SELECT', `${database}`)
       .then(() => connection.command('GET', marker))
       .catch(unlessRefused);
-    if (key === null) continue;
+    const count = key && (await connection.command('EXISTS', key as Buffer).catch(unlessRefused));
+    if (key === null || count === 0) continue;
     const which = `${key === undefined ? 'a key' : `key ${shown(key as Buffer)}`} of database ${database}`;
     problems.push({
       problem: printable(`${which} is incomplete: an import or restore has not finished writing it`),
       advice: printable(`wait for that run or repeat it; to accept the key as it is, delete the key ${marker}`),
     });
   }
-  const more = markers.length - NAMED_MAX;
-  if (more > 0) problems.push({ problem: `${more} more keys are incomplete`, advice: 'KVD.STATS LOADING lists them' });
+  if (more > 0)
+    problems.push({ problem: `${more} more keys are marked as incomplete`, advice: 'KVD.STATS LOADING lists them' });
   return problems;
 }
 

@@ -38,7 +38,7 @@ export class SelectedKeys implements Iterable<StoredKey> {
       for (const stored of needsScan(this.#selection) ? this.#scan(reader) : this.#seek(reader)) {
         if (isStagedKey(stored.key)) continue;
         if (isLoadingMarker(stored.key)) {
-          this.#noteMarker(stored);
+          this.#noteMarker(stored, reader);
           continue;
         }
         this.#note(stored.database, stored.key);
@@ -91,9 +91,10 @@ export class SelectedKeys implements Iterable<StoredKey> {
       for (const rule of this.#unmatched) if (rule.matches(key)) this.#unmatched.delete(rule);
   }
 
-  #noteMarker(marker: StoredKey): void {
+  #noteMarker(marker: StoredKey, reader: BackupReader): void {
     const [marked] = marker.elements();
     if (marked === undefined || !this.#isSelected(marked.value)) return;
+    if (reader.find(marker.database, marked.value) === undefined) return;
     this.#note(marker.database, marked.value);
     this.incomplete.push(`key ${shown(marked.value)} of database ${marker.database}: ${PARTLY_LOADED}`);
   }

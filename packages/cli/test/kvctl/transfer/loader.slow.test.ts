@@ -133,6 +133,24 @@ it.each(['spread', 'single-slot'])('every tool names a half-written key of a %s 
   ]);
 });
 
+it('no tool names a half-written key that has been deleted', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvd-half-written-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  await loadHalf(list(1600));
+  await channel.sendAll([
+    ['DEL', 'list'],
+    ['SET', 'other', '1'],
+  ]);
+  for (const words of [
+    ['status'],
+    ['export'],
+    ['backup', directory],
+    ['restore', directory],
+    ['database', 'copy', '0', '1'],
+  ])
+    expect(await kvctl(...words), `${words}`).toMatchObject({ exitCode: 0 });
+});
+
 it('a run that was killed before its first chunk leaves no marker after a bulk load', async () => {
   await channel.sendAll([
     ['SELECT', '3'],

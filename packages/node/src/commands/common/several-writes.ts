@@ -10,6 +10,7 @@ import { CLIENT_GONE } from './reply-errors.ts';
 import type { KeyRequests } from '../../services/services.ts';
 
 const RESEND_PREFIX = /^(?:TRYAGAIN|CLUSTERDOWN|NOREPLICAS|LOADING) /;
+const NO_EFFECT = /; nothing was done/;
 /** How long a step is retried. Waiting is better than leaving the command half done. */
 const RETRY_FOR_MS = 10_000;
 const FIRST_DELAY_MS = 10;
@@ -17,11 +18,16 @@ const DELAY_MAX_MS = 500;
 /** Failures that do not pass by waiting. */
 const FINAL_REASONS: ReadonlySet<string> = new Set(['rejected', 'limit', 'engine', 'stopping']);
 
-/** The reply of a command that may have had an effect, without a prefix on which clients resend. */
+/** The reply of a command that may have had an effect, without a prefix on which clients resend or a claim of no effect. */
 export function withoutResend(reply: RespValue): RespValue {
   const error = errorOf(reply) ?? '';
-  if (!RESEND_PREFIX.test(error)) return reply;
-  return failure(`${error.replace(RESEND_PREFIX, 'UNCERTAIN ')}; the command may be partly done`);
+  if (!RESEND_PREFIX.test(error) && !NO_EFFECT.test(error)) return reply;
+  return afterSteps(error.replace(RESEND_PREFIX, 'UNCERTAIN '), 'the command may be partly done');
+}
+
+/** The error of a later step, with what the command as a whole has done in place of what that step has. */
+export function afterSteps(error: string, outcome: string): RespValue {
+  return failure(`${error.replace(NO_EFFECT, '')}; ${outcome}`);
 }
 
 /**

@@ -3,9 +3,10 @@
  * between. A concurrent reader may see only some of the batches. In a transaction everything is written as one, and the
  * limit may be lower.
  */
-import { bytesIn, errorOf, failure, isFailure, type RespProtocol, type RespValue, type Steps } from '@kvd/redis';
+import { bytesIn, errorOf, isFailure, type RespProtocol, type RespValue, type Steps } from '@kvd/redis';
 import type { Scheduler } from '../../resources/scheduler.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
+import { afterSteps } from '../common/several-writes.ts';
 
 /** A command with more arguments runs alone on its connection: see running-command.ts. */
 export const ARGUMENTS_AT_ONCE = 1000;
@@ -39,7 +40,7 @@ export function runInSteps({ args, reply, services }: StepwiseCall, { from, widt
     run([...args.slice(0, from), ...args.slice(at, end)], (result) => {
       const error = errorOf(result);
       if (error !== undefined)
-        return reply(at === from ? result : failure(`${error}; the first ${(at - from) / width} were done`));
+        return reply(at === from ? result : afterSteps(error, `the first ${(at - from) / width} were done`));
       sum += numberAt(bytesOfReply(result)).value;
       if (end < args.length) next(end);
       else reply(total === 'sum' ? sum : result);

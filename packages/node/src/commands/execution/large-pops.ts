@@ -6,8 +6,9 @@
  * gets the elements popped so far instead of an error.
  */
 import { Buffer } from 'node:buffer';
-import { errorOf, failure, type Pop, REPLY_BYTES_MAX } from '@kvd/redis';
+import { errorOf, type Pop, REPLY_BYTES_MAX } from '@kvd/redis';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
+import { afterSteps } from '../common/several-writes.ts';
 import { isTooMuch, type RunStep, type StepwiseCall } from './in-steps.ts';
 
 /** SPOP looks up this many members one by one, without a walk over the whole set. */
@@ -37,7 +38,7 @@ export function popInSteps(
     run([...command, Buffer.from(String(count))], (result) => {
       if (isTooMuch(result) && count > 1) return next(Math.ceil(count / 2));
       const error = errorOf(result);
-      if (error?.startsWith('UNCERTAIN') && popped > 0) return reply(failure(`${error}; ${popped} were removed`));
+      if (error?.startsWith('UNCERTAIN') && popped > 0) return reply(afterSteps(error, `${popped} were removed`));
       const step = error === undefined ? parseStep(bytesOfReply(result), namesKey) : undefined;
       if (step === undefined) return popped === 0 ? reply(result) : finish();
       if (step.key !== undefined) command = [args[0] as Buffer, Buffer.from('1'), step.key, ...args.slice(-3, -1)];

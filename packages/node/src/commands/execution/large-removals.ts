@@ -8,21 +8,11 @@
  */
 import { Buffer } from 'node:buffer';
 import type { Command, Range, RespValue, Rest } from '@kvd/redis';
-import {
-  after,
-  errorOf,
-  failure,
-  inSteps,
-  READS_PER_ITEM,
-  integerOf,
-  NOTHING,
-  OK,
-  rangeToRemove,
-  ranksIn,
-} from '@kvd/redis';
+import { after, errorOf, inSteps, READS_PER_ITEM, integerOf, NOTHING, OK, rangeToRemove, ranksIn } from '@kvd/redis';
 import type { StoredCollection } from '../../always-writable/replica/transactions/collection.ts';
 import type { ReplicatedStore } from '../../always-writable/replica/store/replicated-store.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
+import { afterSteps } from '../common/several-writes.ts';
 import type { StoredList } from '../../always-writable/replica/store/list.ts';
 import { sortKeyAt, type StoredSortedSet } from '../../always-writable/replica/store/members.ts';
 import type { RunStep, StepwiseCall } from './in-steps.ts';
@@ -109,7 +99,7 @@ export function removeInSteps({ args, reply }: StepwiseCall, removal: Removal, r
   const next = (progress: Buffer): void =>
     run([Buffer.from(REMOVAL_STEP), progress, ...args], (result) => {
       const error = errorOf(result);
-      if (error !== undefined) return reply(removed === 0 ? result : failure(`${error}; ${removed} were removed`));
+      if (error !== undefined) return reply(removed === 0 ? result : afterSteps(error, `${removed} were removed`));
       const [count, rest] = bulkStrings(bytesOfReply(result));
       removed += Number(String(count));
       if (rest !== undefined) next(rest);

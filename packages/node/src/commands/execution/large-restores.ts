@@ -1,7 +1,7 @@
 /**
  * RESTORE of a collection that is too large for one write. It is built in steps by the entry node, which checks the whole payload first.
- * Each step watches the key, so OK means that the key holds the payload and nothing else. A key that is left incomplete
- * keeps its loading marker. An existing key stays as it is until its new value is complete in a staged key.
+ * The key stays as it is, or absent, until its new value is complete in a staged key (staged-renames.ts). Only while a member
+ * is too old for that is it built in place, and a key that is then left incomplete keeps its loading marker.
  */
 import { Buffer } from 'node:buffer';
 import { elementAddress, KEY_TYPES } from '@kvd/replication';
@@ -22,13 +22,21 @@ import {
 import { addressIn } from '../../keyspaces/database-layout.ts';
 import { stagedKeyOf } from '../../keyspaces/staged-keys.ts';
 import { StagedRename } from '../../keyspaces/staged-rename.ts';
-import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
 import { fitsEngine } from '../../always-writable/replica/records/known-address.ts';
 import { NAME_TOO_LONG } from '../../always-writable/replica/transactions/transaction-limits.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
 import { replyOfError } from '../common/reply-errors.ts';
-import { withSteps } from '../common/several-writes.ts';
-import { INTERFERED, markerEntry, mayRenameInSteps, renameInSteps, runOnKey, whileStored } from './staged-renames.ts';
+import { afterSteps, withSteps } from '../common/several-writes.ts';
+import {
+  createInSteps,
+  hasGivenUp,
+  INTERFERED,
+  markerEntry,
+  mayRenameInSteps,
+  renameInSteps,
+  runOnKey,
+  whileStored,
+} from './staged-renames.ts';
 import { runThere } from './at-coordinator.ts';
 import { withKeyPinned } from './cache-use.ts';
 import { isTooMuch } from './in-steps.ts';
@@ -96,26 +104,25 @@ function* restoreInSteps(call: Call): Generator<undefined> {
   const deadlineMs = restoreDeadline(ttl, options, services.livesFromMs());
   const target = { key, deadlineMs, replaces: options.replaces, consequence: PARTIAL };
   const inPlace = (): void => whileStored(call, [markerEntry(key)], (done) => build(call, value, target, done));
-  if (!options.replaces || !mayRenameInSteps(call)) return inPlace();
-  runThere(call, { commands: [[Buffer.from('EXISTS'), key]], keys: [key], isReadOnly: true }, ([count = null] = []) =>
-    numberAt(bytesOfReply(count)).value === 0 ? inPlace() : replace(call, value, target, inPlace),
-  );
+  if (mayRenameInSteps(call)) stage(call, value, target, inPlace);
+  else inPlace();
 }
 
 /** Calls `onExpired` in place of a reply if the deadline has passed before the value is complete. */
-function replace(call: Call, value: RedisValue, { key, deadlineMs }: Target, onExpired: () => void): void {
+function stage(call: Call, value: RedisValue, { key, deadlineMs, replaces }: Target, onExpired: () => void): void {
   const { services } = call;
   const staged = stagedKeyOf(key, () => services.runtime.random.uint32());
   const cleanUp = withSteps(call, { outlivesClient: true });
   const discard = (error: RespValue): void => runOnKey(cleanUp, [Buffer.from('DEL'), staged], () => call.reply(error));
-  const renamed = (reply: RespValue): void => (errorOf(reply)?.startsWith('OOM') ? discard(reply) : call.reply(reply));
+  const renamed = (reply: RespValue): void => (hasGivenUp(reply) ? discard(reply) : call.reply(reply));
   const target = { key: staged, deadlineMs: services.nowMs() + STAGED_FOR_MS, replaces: false, consequence: UNCHANGED };
+  const rename = replaces ? renameInSteps : createInSteps;
   const expiry = deadlineMs === undefined ? ['PERSIST', staged] : ['PEXPIREAT', staged, `${deadlineMs}`];
   build(derivedCall(call, { reply: discard }), value, target, () =>
     runOnKey(call, commandOf(expiry), (reply) => {
       if (errorOf(reply) !== undefined) discard(reply);
       else if (services.nowMs() >= (deadlineMs ?? Infinity)) onExpired();
-      else renameInSteps(derivedCall(call, { reply: renamed }), new StagedRename({ staged, target: key }));
+      else rename(derivedCall(call, { reply: renamed }), new StagedRename({ staged, target: key }));
     }),
   );
 }
@@ -150,7 +157,7 @@ function build(call: Call, value: RedisValue, target: Target, onComplete: () => 
     if (step.done) return onComplete();
     const watched = context === undefined ? [] : [{ address, context }];
     const fail = (error: RespValue): void =>
-      stepwise.reply(watched.length === 0 ? error : failure(`${errorOf(error)}; ${target.consequence}`));
+      stepwise.reply(watched.length === 0 ? error : afterSteps(errorOf(error) as string, target.consequence));
     const request = { commands: step.value.map(commandOf), keys: [target.key], isReadOnly: false, watched };
     runThere(derivedCall(stepwise, { reply: fail }), request, (replies, written) => {
       const error = replies === undefined ? failure(INTERFERED) : replies.find((each) => errorOf(each) !== undefined);

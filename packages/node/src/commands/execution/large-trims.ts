@@ -3,10 +3,10 @@
  * entries with approximate trims, each of which fits. Then it sends the client's command again.
  */
 import { Buffer } from 'node:buffer';
-import { errorOf, failure, readTrimOptions, type RespValue, type Trim } from '@kvd/redis';
+import { errorOf, readTrimOptions, type RespValue, type Trim } from '@kvd/redis';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
-import { withSteps } from '../common/several-writes.ts';
+import { afterSteps, withSteps } from '../common/several-writes.ts';
 import { runOneThere } from './at-coordinator.ts';
 import { isTooMuch } from './in-steps.ts';
 
@@ -34,7 +34,7 @@ function trimFirst(call: Call, { at, thresholdAt, policy }: Trim, isAdd: boolean
   const send = (command: readonly Buffer[]): void =>
     runOneThere(call, { commands: [command], keys: [args[1] as Buffer], isReadOnly: false }, (result) => {
       const error = errorOf(result);
-      if (error !== undefined) return call.reply(removed === 0 ? result : failure(`${error}; ${removed} were removed`));
+      if (error !== undefined) return call.reply(removed === 0 ? result : afterSteps(error, `${removed} were removed`));
       if (command === args && isAdd) return call.reply(result);
       const count = numberAt(bytesOfReply(result)).value;
       removed += count;

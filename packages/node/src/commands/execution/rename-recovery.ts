@@ -18,10 +18,9 @@ import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
 import { detachedCall } from '../scripts/node-commands.ts';
 import { runOneThere } from './at-coordinator.ts';
 import { RESUME_COPY } from './internal-commands.ts';
+import { DROPPED_KEPT_MS } from './staged-renames.ts';
 
 const LOOK_EVERY_MS = 10_000;
-/** Consumers that empty a half-copied queue look like a client that deletes it. So its staged key is kept for a while. */
-const DROPPED_KEPT_MS = 3_600_000;
 const [GET, DEL] = [Buffer.from('GET'), Buffer.from('DEL')];
 
 export class RenameRecovery {

@@ -6,23 +6,27 @@
  * target is unchanged, or rename-recovery.ts copies the rest.
  */
 import { Buffer } from 'node:buffer';
-import { type Command, errorOf, failure, NOTHING, OK, type RespValue } from '@kvd/redis';
+import { BUSY_KEY, type Command, errorOf, failure, NOTHING, OK, type RespValue } from '@kvd/redis';
+import type { CopyState } from '../../always-writable/replica/store/staged-copy.ts';
 import { addressIn } from '../../keyspaces/database-layout.ts';
 import { loadingMarkerOf } from '../../keyspaces/loading-markers.ts';
 import { isStagedKey } from '../../keyspaces/staged-keys.ts';
 import { StagedRename } from '../../keyspaces/staged-rename.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
-import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
-import { withSteps } from '../common/several-writes.ts';
+import { bulkStrings, bytesOfReply, numberAt } from '../common/encoded-replies.ts';
+import { afterSteps, withSteps } from '../common/several-writes.ts';
 import { FEATURES } from '../compat/features.ts';
 import { runOneThere, runThere } from './at-coordinator.ts';
 import { withKeyPinned } from './cache-use.ts';
 import { isTooMuch } from './in-steps.ts';
-import { BEGIN_COPY, COPY_PAGE } from './internal-commands.ts';
+import { BEGIN_COPY, COPY_PAGE, RESUME_COPY } from './internal-commands.ts';
 
 export const INTERFERED = 'ERR kvd: another client wrote the key while it was restored';
+const RESUMED_LATER = 'the cluster copies the rest of the new value by itself';
+/** Consumers that empty a half-copied queue look like a client that deletes it. So its staged key is kept for a while. */
+export const DROPPED_KEPT_MS = 3_600_000;
 const ATTEMPTS = 3;
-const DEL = Buffer.from('DEL');
+const [DEL, EXISTS] = [Buffer.from('DEL'), Buffer.from('EXISTS')];
 
 type Entry = readonly [key: Buffer, value: Buffer];
 
@@ -43,27 +47,65 @@ export function withStagedRenames(spec: CommandSpec): CommandSpec {
   return { ...spec, handler };
 }
 
-/** An error that begins with OOM has left the target unchanged. */
+/** Whether the error of `renameInSteps` or `createInSteps` says that nobody will copy the staged key any more. */
+export function hasGivenUp(reply: RespValue): boolean {
+  const error = errorOf(reply) ?? '';
+  return error.startsWith('OOM') || error === BUSY_KEY || error === INTERFERED;
+}
+
 export function renameInSteps(call: Call, rename: StagedRename): void {
   const steps = withSteps(call, { outlivesClient: true });
-  whileStored(steps, [markerEntry(rename.target), [rename.intent, rename.encode()]], (done) =>
+  whileStored(steps, entriesOf(rename), (done) =>
     runOneThere(steps, { commands: [[BEGIN_COPY, ...rename.keys]], keys: rename.keys, isReadOnly: false }, (reply) =>
       errorOf(reply) === undefined ? copyPages(steps, rename, done) : steps.reply(reply),
     ),
   );
 }
 
+/** Like `renameInSteps`, but replies BUSYKEY if the target exists, and never undoes what a client writes to it. */
+export function createInSteps(call: Call, rename: StagedRename): void {
+  const [steps, { target, keys }] = [withSteps(call, { outlivesClient: true }), rename];
+  const address = addressIn(call.services, target);
+  runThere(
+    steps,
+    { commands: [[EXISTS, target]], keys: [target], isReadOnly: true },
+    ([count = null] = [], context) => {
+      if (numberAt(bytesOfReply(count)).value > 0) return steps.reply(failure(BUSY_KEY));
+      const watched = [{ address, context: context as Uint8Array }];
+      whileStored(steps, entriesOf(rename), (done) =>
+        runThere(
+          steps,
+          { commands: [[BEGIN_COPY, ...keys]], keys, isReadOnly: false, watched },
+          ([reply] = [], written) => {
+            if (reply === undefined) done(failure(INTERFERED));
+            else if (errorOf(reply) !== undefined) steps.reply(reply);
+            else copyToNewKey(steps, rename, written, done);
+          },
+        ),
+      );
+    },
+  );
+}
+
+function entriesOf(rename: StagedRename): readonly Entry[] {
+  return [markerEntry(rename.target), [rename.intent, rename.encode()]];
+}
+
 export function markerEntry(key: Buffer): Entry {
   return [Buffer.from(loadingMarkerOf(key)), key];
 }
 
-/** Keeps the entries, which share a slot, until `work` has called back. It then replies OK, even if they cannot be deleted. */
-export function whileStored(call: Call, entries: readonly Entry[], work: (done: () => void) => void): void {
+/** Keeps the entries, which share a slot, until `work` has called back. It then replies, by default OK, even if they cannot be deleted. */
+export function whileStored(
+  call: Call,
+  entries: readonly Entry[],
+  work: (done: (result?: RespValue) => void) => void,
+): void {
   const keys = entries.map(([key]) => key);
   const run = (command: Command, done: (reply: RespValue) => void): void =>
     runOneThere(call, { commands: [command], keys, isReadOnly: false }, done);
   run([Buffer.from('MSET'), ...entries.flat()], (reply) => {
-    if (errorOf(reply) === undefined) work(() => run([DEL, ...keys], () => call.reply(OK)));
+    if (errorOf(reply) === undefined) work((result = OK) => run([DEL, ...keys], () => call.reply(result)));
     else call.reply(reply);
   });
 }
@@ -82,7 +124,7 @@ function copyPages(call: Call, rename: StagedRename, onComplete: () => void, att
   const address = addressIn(call.services, rename.target);
   const fail = (error: RespValue): void => {
     if (attempt < ATTEMPTS) return copyPages(call, rename, onComplete, attempt + 1);
-    call.reply(failure(`${errorOf(error)}; the cluster copies the rest of the new value by itself`));
+    call.reply(afterSteps(errorOf(error) as string, RESUMED_LATER));
   };
   const failing = derivedCall(call, { reply: fail });
   let isDisturbed = false;
@@ -102,4 +144,37 @@ function copyPages(call: Call, rename: StagedRename, onComplete: () => void, att
     });
   };
   step(NOTHING);
+}
+
+/** Takes the steps that a recovery would take, because those keep what clients write. A watch shows whether one has. */
+function copyToNewKey(
+  call: Call,
+  { target, keys }: StagedRename,
+  firstContext: Uint8Array | undefined,
+  onEnd: (result: RespValue) => void,
+): void {
+  const address = addressIn(call.services, target);
+  const fail = (error: RespValue): void => call.reply(afterSteps(errorOf(error) as string, RESUMED_LATER));
+  const commands = [[RESUME_COPY, ...keys, Buffer.from(`${Math.floor(call.services.nowMs() + DROPPED_KEPT_MS)}`)]];
+  let [hasPages, isDisturbed] = [false, false];
+  const step = (context: Uint8Array | undefined): void => {
+    const watched = context === undefined || isDisturbed ? [] : [{ address, context }];
+    runThere(
+      derivedCall(call, { reply: fail }),
+      { commands, keys, isReadOnly: false, watched },
+      ([reply] = [], written) => {
+        if (reply === undefined) {
+          isDisturbed = true;
+          return step(undefined);
+        }
+        if (errorOf(reply) !== undefined) return fail(reply);
+        const state = String(bulkStrings(bytesOfReply(reply))[0]) as CopyState;
+        if (state !== 'copying') return onEnd(isDisturbed ? failure(hasPages ? INTERFERED : BUSY_KEY) : OK);
+        // The first page has found the target absent, whatever happened before.
+        if (!hasPages) [hasPages, isDisturbed] = [true, false];
+        step(written);
+      },
+    );
+  };
+  step(firstContext);
 }

@@ -40,6 +40,7 @@ const positive: Condition = () => (reply) => typeof reply === 'number' && reply 
 const notNull: Condition = () => (reply) => typeof reply === 'string' || reply instanceof Uint8Array;
 const keyExists: Condition = (command) => () => firstExisting(command) !== undefined;
 const isLastPage: Condition = () => (reply) => reply instanceof Uint8Array && reply.length === 0;
+const isCopyComplete: Condition = () => (reply) => String(reply) === 'complete';
 const hasCode =
   (code: number): Condition =>
   () =>
@@ -191,6 +192,7 @@ const ROWS: readonly Row[] = [
   ['delifeq delex', several(() => [])],
   ['copy-to', event('g', 'copy_to', positive)],
   ['copy-page', event('g', 'restore', isLastPage)],
+  ['resume-copy', event('g', 'restore', isCopyComplete)],
   ['put-siblings', event('$', 'set', positive)],
   ['move-to', event('g', 'move_to', positive)],
   ['move-from', event('g', 'move_from', positive)],

@@ -28,6 +28,13 @@ test.each(['busy', 'unreachable', 'quorum', 'stopping'] as const)(
   },
 );
 
+test('the error of a later step does not say that nothing was done', () => {
+  fail({ status: 'failed', reason: 'limit', detail: 'why; nothing was done' }, 2);
+  expect(entry.say(`RPUSH k ${series(1500)}`)).toBe('ERR kvd: why; the first 1000 were done');
+  fail({ status: 'failed', reason: 'limit', detail: 'why; nothing was done' }, 2);
+  expect(entry.say('MSET a 1 b 2')).toBe('ERR kvd: why; the command may be partly done');
+});
+
 test('a first step that is refused may be resent', () => {
   fail(BUSY, 1, 1);
   expect(entry.say(`RPUSH k ${series(1500)}`)).not.toMatch(/^UNCERTAIN/);

@@ -21,16 +21,13 @@ export async function runCopy(context: CommandContext, { from, to }: Record<'fro
   const consequence = `database ${to} has only some of the keys; empty it with FLUSHDB, and copy again`;
   const job = new Job(context.terminal, consequence);
   let [copied, incomplete] = [0, 0];
+  const markers: (readonly [marker: Buffer, key: Buffer | null])[] = [];
   const copy = async (name: KeyName, visit: Visit): Promise<void> => {
     const data = isMarker(name.key) ? undefined : await readSmallKey(client, name);
     if (data !== undefined) return visit({ ...data, database: to });
     job.advance(1);
-    if (!(await copyKey(client, name, to, job))) return;
-    if (!isMarker(name.key)) return void copied++;
-    // The marker is copied too, so the key stays marked in the target.
-    incomplete++;
-    const key = (await client.command(to, ['GET', name.key])) as Buffer;
-    if (!context.json) context.terminal.err(incompleteKeyLine({ database: from, key }));
+    if (isMarker(name.key)) markers.push([name.key, (await client.command(from, ['GET', name.key])) as Buffer | null]);
+    else if (await copyKey(client, name, to, job)) copied++;
   };
   try {
     const present = await client.keyCount([to]);
@@ -43,6 +40,13 @@ export async function runCopy(context: CommandContext, { from, to }: Record<'fro
       for await (const page of scanCluster(client, [from]))
         for (const names of batchesOf(page, KEYS_AT_ONCE)) await Promise.all(names.map((name) => copy(name, visit)));
     });
+    // A key that was copied stays marked in the target.
+    for (const [marker, key] of markers) {
+      if (key === null || (await client.command(to, ['EXISTS', key])) === 0) continue;
+      await client.command(to, ['SET', marker, key]);
+      incomplete++;
+      if (!context.json) context.terminal.err(incompleteKeyLine({ database: from, key }));
+    }
     const [problem] = [...failures, ...uncertain.map((name) => ({ ...name, reason: MAY_BE_DOUBLED }))];
     if (problem !== undefined)
       throw new CliError('CLI_COMMAND_FAILED', `key ${shown(problem.key)}: ${problem.reason}; ${consequence}`);

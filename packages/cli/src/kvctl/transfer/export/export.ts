@@ -48,6 +48,8 @@ class Export {
   readonly #terminal: Terminal;
   /** Function libraries belong only to an export of everything. */
   readonly #isWhole: boolean;
+  /** The keys whose markers the scan has met. */
+  readonly #marked = new Set<string>();
   readonly #partial = new Set<string>();
   #exported = 0;
 
@@ -139,15 +141,18 @@ class Export {
   async #read(client: ClusterClient, name: KeyName): Promise<StoredKey | undefined> {
     const stored = await readKey(client, name);
     if (stored !== undefined && isMarker(name.key)) {
-      // The marked key may not exist yet.
-      for await (const page of stored.pages()) for (const { value } of page) this.#notePartial({ ...name, key: value });
+      for await (const page of stored.pages())
+        for (const { value: key } of page) {
+          // The marked key may be deleted, or may not exist yet.
+          this.#marked.add(idOf({ ...name, key }));
+          if (await client.command(name.database, ['EXISTS', key])) this.#notePartial({ ...name, key });
+        }
       return undefined;
     }
-    if (
-      isCollectionType(stored?.type) &&
-      (await client.read(name.database, (channel) => findMarker(channel, name.key)))
-    )
-      this.#notePartial(name);
+    const isMarked = isCollectionType(stored?.type)
+      ? await client.read(name.database, (channel) => findMarker(channel, name.key))
+      : stored !== undefined && this.#marked.has(idOf(name));
+    if (isMarked) this.#notePartial(name);
     return stored;
   }
 

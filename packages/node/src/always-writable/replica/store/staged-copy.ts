@@ -3,7 +3,7 @@
  * third key, so that any node can resume the copy (docs/reference/formats.md "Staged keys").
  */
 import { Buffer } from 'node:buffer';
-import { isCollectionType, after, NO_SUCH_KEY, NOTHING, Refused } from '@kvd/redis';
+import { isCollectionType, after, NO_SUCH_KEY, Refused } from '@kvd/redis';
 import { deadlineMsOf } from '@kvd/replication';
 import { asBuffer } from '@kvd/replication/internal';
 import { removedIn } from '../collections/visibility.ts';
@@ -12,10 +12,11 @@ import type { Transaction } from '../transactions/transaction.ts';
 import { addElements, type CopiedElement, copyOf, deadlineOfKey } from './contents.ts';
 import { putWith } from './key-writer.ts';
 
+const NEW = 'new';
 const PAGE = { elements: 1000, bytes: 2 * 1024 * 1024 } as const;
 
 export type CopyKeys = Readonly<Record<'target' | 'staged' | 'progress', Buffer>>;
-/** `dropped`: the copy never began, or a client has deleted or replaced one of its keys. */
+/** `dropped`: the copy never began, or a client has deleted or replaced one of its keys, or has created the target first. */
 export type CopyState = 'copying' | 'complete' | 'dropped';
 
 interface Progress {
@@ -23,11 +24,13 @@ interface Progress {
   readonly removed: string;
   /** Where the next page starts, in Base64. It is empty before the first page, and absent after the last. */
   readonly next: string | undefined;
+  /** The target did not exist when the copy began, and no page is copied yet. */
+  readonly isNew: boolean;
 }
 
 /** Must be acknowledged before the first page. A lost coordinator could otherwise come back with a page that nobody knows of. */
 export function beginCopy(transaction: Transaction, keys: CopyKeys): void {
-  saveProgress(transaction, keys, NOTHING);
+  saveProgress(transaction, keys, transaction.typeOf(keys.target) === undefined ? ['', NEW] : ['']);
 }
 
 /**
@@ -55,7 +58,7 @@ export function copyPage(transaction: Transaction, keys: CopyKeys, from: Buffer)
     addElements(transaction, target, { type, elements: elements.filter(({ name }) => !copied.has(name)) });
   }
   transaction.open(target, type, StoredCollection).settle();
-  saveProgress(transaction, keys, next);
+  saveProgress(transaction, keys, next === undefined ? [] : [base64Of(next)]);
   return next;
 }
 
@@ -75,9 +78,10 @@ function advance(transaction: Transaction, keys: CopyKeys): CopyState {
   const [progress, type] = [loadProgress(transaction, keys), transaction.typeOf(keys.staged)];
   if (progress === undefined) return type === undefined ? 'complete' : 'dropped';
   if (progress.next === undefined) return 'complete';
+  const targetType = transaction.typeOf(keys.target);
   const isSameTarget =
     progress.removed === removedOf(transaction, keys.target) &&
-    (progress.next === '' || transaction.typeOf(keys.target) === type);
+    (progress.next === '' ? !progress.isNew || targetType === undefined : targetType === type);
   if (!isSameTarget || type === undefined) return 'dropped';
   copyPage(transaction, keys, Buffer.from(progress.next, 'base64'));
   return 'copying';
@@ -91,12 +95,12 @@ function removedOf(transaction: Transaction, key: Buffer): string {
 function loadProgress(transaction: Transaction, { progress }: CopyKeys): Progress | undefined {
   const bytes = transaction.winnerOf(progress)?.bytes;
   if (bytes === undefined) return undefined;
-  const [removed = '', next] = asBuffer(bytes).toString('latin1').split(' ');
-  return { removed, next };
+  const [removed = '', next, flag] = asBuffer(bytes).toString('latin1').split(' ');
+  return { removed, next, isNew: flag === NEW };
 }
 
-function saveProgress(transaction: Transaction, { target, progress }: CopyKeys, next: Uint8Array | undefined): void {
-  const text = removedOf(transaction, target) + (next === undefined ? '' : ` ${base64Of(next)}`);
+function saveProgress(transaction: Transaction, { target, progress }: CopyKeys, words: readonly string[]): void {
+  const text = [removedOf(transaction, target), ...words].join(' ');
   transaction.change(progress, putWith(Buffer.from(text), {}));
 }
 
