@@ -40,6 +40,7 @@ export * from './streams/counters.ts';
 export * from './streams/ids.ts';
 export * from './streams/reads.ts';
 export * from './streams/trimming.ts';
+export { TrimPauses } from './streams/trim-pauses.ts';
 export * from './strings/hyperloglogs.ts';
 export * from './strings/parts.ts';
 export { bytesChangedBy } from './strings/bit-fields.ts';

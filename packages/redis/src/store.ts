@@ -8,6 +8,7 @@
 import type { RdbElement, RdbValue, ValueType } from './rdb/rdb-format.ts';
 import type { StreamId } from './rdb/stream-elements.ts';
 import type { Glob } from './arguments/glob.ts';
+import type { TrimPauses } from './streams/trim-pauses.ts';
 
 /** Enough for the commands that only read strings, types and deadlines. */
 export interface KeyReader {
@@ -65,6 +66,8 @@ export interface Limits {
   readonly seeksQuickly?: boolean;
   /** `work` counts time, in bytes copied. `borrow` also counts memory, until the command ends. */
   readonly budget: { work(bytes: number): void; borrow(bytes: number): void };
+  /** Absent if the storage keeps no state between requests. */
+  readonly trimPauses?: TrimPauses | undefined;
   /** Whether the storage wants work on this many elements to be deferred. */
   isLong?(items: number): boolean;
   /** The storage does the work in steps, before the next command. Call it only after `isLong`, and then only return. */
@@ -300,6 +303,10 @@ export interface StreamEntries extends Collection {
 }
 
 export interface Stream extends StreamEntries {
+  /** Identifies the stream in `Limits.trimPauses`. */
+  readonly id: string;
+  /** The IDs of `entries`, which cost less than the entries. */
+  ids(range: IdRange): Iterable<StreamId>;
   /** The ID for a new entry: `least`, or a greater one. */
   chooseId(least: StreamId): StreamId;
   add(id: StreamId, fields: readonly Buffer[]): void;
@@ -361,6 +368,8 @@ export interface Group {
   removeConsumer(consumer: Buffer): number;
   /** The pending entries in the range, of one consumer or of all. */
   pending(range?: IdRange, consumer?: Buffer): Iterable<Pending>;
+  /** The IDs of the pending entries, which cost less than `pending`. */
+  pendingIds(range: IdRange): Iterable<StreamId>;
   pendingSummary(): PendingSummary;
   pendingAt(id: StreamId): Pending | undefined;
   setPending(pending: Pending): void;

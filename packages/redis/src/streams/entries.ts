@@ -4,10 +4,11 @@ import { greater, ID_MAX, SEQUENCE_MAX, type StreamId, streamId, textOfId } from
 import { NO_ARRAY, OK } from '../resp/value.ts';
 import { sliceOf } from '../collections/ranks.ts';
 import { inSlices } from '../long-read.ts';
+import { inStepsIfLong } from '../long-work.ts';
 import type { Run } from '../command.ts';
 import { int64Of, integerOf, optionName } from '../arguments/arguments.ts';
 import { boundOf, endEntry, idOf, INVALID_ID, isSign, replyOfEntry } from './ids.ts';
-import type { Stream } from '../store.ts';
+import type { Rest, Stream } from '../store.ts';
 import { readTrimOptions, type Trim, trimStream } from './trimming.ts';
 
 const TOO_SMALL = 'ERR The ID specified in XADD is equal or smaller than the target stream top item';
@@ -52,13 +53,17 @@ export const xadd: Run = (store, args) => {
   if (trim !== undefined) stream.prepareTrim?.(trim.maxLength);
   const id = newId(stream, wanted);
   stream.add(id, fields);
-  if (trim !== undefined) trimStream(stream, trim);
-  return textOfId(id);
+  return trim === undefined ? textOfId(id) : inStepsIfLong(store, trimAfterAdd(stream, trim, id));
 };
+
+function* trimAfterAdd(stream: Stream, trim: Trim, id: StreamId): Rest<string> {
+  yield* trimStream(stream, trim, 'xadd');
+  return textOfId(id);
+}
 
 export const xtrim: Run = (store, args) => {
   const trim = readTrimOptions(args).trim as Trim;
-  return trimStream(store.collection(args[1] as Buffer, 'stream'), trim);
+  return inStepsIfLong(store, trimStream(store.collection(args[1] as Buffer, 'stream'), trim, 'xtrim'));
 };
 
 export const xdel: Run = (store, args) => {

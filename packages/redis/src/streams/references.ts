@@ -39,6 +39,47 @@ export class References {
     for (const group of this.#groups) group.acknowledge(id);
     return true;
   }
+
+  /** Like `release` for each of the ascending IDs, which must not exceed `lastReleasable`. It needs no lookup for each. */
+  *releaseEach(ids: Iterable<StreamId>): Generator<readonly [id: StreamId, isReleased: boolean]> {
+    const cursors = this.#policy === 'ACKED' ? this.#groups.map((group) => new PendingCursor(group)) : undefined;
+    try {
+      for (const id of ids) yield [id, cursors ? !cursors.some((cursor) => cursor.has(id)) : this.release(id)];
+    } finally {
+      for (const cursor of cursors ?? []) cursor.close();
+    }
+  }
+}
+
+/** Walks the pending entries of a group beside the entries of its stream. */
+class PendingCursor {
+  readonly #group: Group;
+  #ids: Iterator<StreamId> | undefined;
+  /** The least pending ID that has not been passed. Above ID_MAX if there is none. */
+  #next: StreamId = -1n;
+
+  constructor(group: Group) {
+    this.#group = group;
+  }
+
+  /** The IDs must ascend from call to call. */
+  has(id: StreamId): boolean {
+    if (this.#next < id && this.#ids !== undefined) this.#step(this.#ids);
+    if (this.#next < id) {
+      this.close();
+      this.#step((this.#ids = this.#group.pendingIds({ first: id, last: ID_MAX })[Symbol.iterator]()));
+    }
+    return this.#next === id;
+  }
+
+  close(): void {
+    this.#ids?.return?.();
+  }
+
+  #step(ids: Iterator<StreamId>): void {
+    this.#group.stream.limits.passes(1);
+    this.#next = ids.next().value ?? ID_MAX + 1n;
+  }
 }
 
 /** Reads `[policy] IDS count id …`, in any order. */

@@ -4,11 +4,15 @@ import type { StreamId } from '../rdb/stream-elements.ts';
 import { integerOf, optionName } from '../arguments/arguments.ts';
 import { idOf, isSign } from './ids.ts';
 import { isPolicy, type Policy, References } from './references.ts';
-import type { Stream } from '../store.ts';
+import type { Rest, Stream } from '../store.ts';
 
 /** With `~`, Redis removes only whole nodes, which hold this many entries by default. kvd removes the same blocks. */
 export const BLOCK_ENTRIES = 100;
 const DEFAULT_LIMIT = 100 * BLOCK_ENTRIES;
+/** An approximate trim gives up after this many pending entries, so that it stays within the limits of one request. */
+const PASSED_MAX = 200_000;
+/** Passing a pending entry takes about half as long as changing an element. */
+const ITEMS_PER_PASSED = 0.5;
 
 export interface Trim {
   /** The position of MAXLEN or MINID among the arguments, and that of its threshold. */
@@ -85,7 +89,7 @@ function readThreshold(args: readonly Buffer[], at: number): Trim {
 }
 
 /** Returns the number of removed entries. Throws TooMuch if an exact trim does not fit into one write. */
-export function trimStream(stream: Stream, trim: Trim): number {
+export function* trimStream(stream: Stream, trim: Trim, command: 'xadd' | 'xtrim'): Rest<number> {
   const { maxLength, minId, isApproximate, limit, policy = 'KEEPREF' } = trim;
   const { limits, length } = stream;
   const rounded = (count: number): number => (isApproximate ? inBlocks(stream, count) : count);
@@ -95,23 +99,42 @@ export function trimStream(stream: Stream, trim: Trim): number {
     : Infinity;
   const most = rounded(Math.min(length - maxLength, limit, fits));
   if (most <= 0) return 0;
-  return policy === 'KEEPREF' ? stream.trim(most, minId, rounded) : trimByPolicy(stream, trim, most);
+  if (policy === 'KEEPREF') return stream.trim(most, minId, rounded);
+  const pauses = command === 'xadd' && isApproximate && policy === 'ACKED' ? limits.trimPauses : undefined;
+  if (pauses?.holds(stream.id, stream)) return (yield* trimByPolicy(stream, trim, { most, passedMax: 1 })).removed;
+  const { removed, passed } = yield* trimByPolicy(stream, trim, {
+    most,
+    passedMax: isApproximate ? Math.max(limit, PASSED_MAX) : Infinity,
+  });
+  // A pause after a trim that has reached its limit could let the stream grow without bound.
+  const hasBacklog = removed === most && most < rounded(length - maxLength);
+  pauses?.begin(stream.id, stream, hasBacklog ? 0 : passed);
+  return removed;
 }
 
-/** It passes over the entries that have to stay. An approximate trim gives up after many of those. */
-function trimByPolicy(stream: Stream, { minId, policy, limit }: Trim, most: number): number {
+/** Removes up to `most` entries, and passes over up to `passedMax` that have to stay. */
+function* trimByPolicy(
+  stream: Stream,
+  { minId, policy }: Trim,
+  { most, passedMax }: Readonly<Record<'most' | 'passedMax', number>>,
+): Rest<Readonly<Record<'removed' | 'passed', number>>> {
   const references = new References(stream, policy as Policy);
   const last = minId !== undefined && minId <= references.lastReleasable ? minId - 1n : references.lastReleasable;
   const ids: StreamId[] = [];
-  let kept = 0;
-  for (const { id } of last <= 0n ? [] : stream.entries({ first: 0n, last, expected: most })) {
+  let passed = 0;
+  for (const [id, isReleased] of references.releaseEach(
+    last <= 0n ? [] : stream.ids({ first: 0n, last, expected: most }),
+  )) {
     if (id === ids.at(-1)) continue;
     stream.limits.passes(1);
-    if (references.release(id)) stream.limits.mayChange(ids.push(id));
-    else kept++;
-    if (ids.length === most || kept === Math.max(limit, DEFAULT_LIMIT)) break;
+    if (isReleased) stream.limits.mayChange(ids.push(id));
+    else {
+      passed++;
+      yield ITEMS_PER_PASSED;
+    }
+    if (ids.length === most || passed === passedMax) break;
   }
-  return stream.delete(ids, true);
+  return { removed: stream.delete(ids, true), passed };
 }
 
 /** The most entries, up to `count`, that are whole blocks. The first block is short if an exact trim has cut into it. */

@@ -5,7 +5,7 @@
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import { ColdRead, type DiskWait, prepareCursor } from '@kvd/lsm/internal';
-import { type Command, type RespProtocol, TooMuch } from '@kvd/redis';
+import { type Command, type RespProtocol, TooMuch, TrimPauses } from '@kvd/redis';
 import { checkDuration, MemoryInUse, TAKES_LONG } from '../../resources/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
@@ -97,6 +97,7 @@ export class Executor {
       sizes: this.sizes,
       prepareCursor: () => prepareCursor(engine),
       guard: undefined,
+      trimPauses: new TrimPauses(),
       draw: (count) => runtime.random.uint32() % count,
       onLarge: (bytes) => this.#running && onLarge(this.#running, bytes),
       keepAlive: () => {

@@ -29,7 +29,7 @@ export interface Guard {
   isLocked(key: Binary): boolean;
 }
 
-export interface TransactionOptions extends BudgetLimits, Pick<Limits, 'valueBytesMax' | 'draw'> {
+export interface TransactionOptions extends BudgetLimits, Pick<Limits, 'valueBytesMax' | 'draw' | 'trimPauses'> {
   /** In whole milliseconds, and never before that of an earlier transaction. */
   readonly nowMs: number;
   /** Nothing that was due before this time is left. */
@@ -49,6 +49,7 @@ export class Scope implements Limits {
   readonly valueBytesMax: number;
   readonly changesMax: number;
   readonly draw: Limits['draw'];
+  readonly trimPauses: Limits['trimPauses'];
   readonly pagesStrings: () => boolean;
   guard: Guard | undefined;
   access: Access = 'write';
@@ -72,6 +73,7 @@ export class Scope implements Limits {
     this.valueBytesMax = options.valueBytesMax;
     this.changesMax = Math.floor(options.memoryBytes / ELEMENT_BYTES);
     this.draw = options.draw;
+    this.trimPauses = options.trimPauses;
     this.pagesStrings = options.pagesStrings;
     this.guard = options.guard;
     this.sizes = options.sizes ?? STEP_SIZES;

@@ -131,6 +131,10 @@ export class PagedGroup implements Group {
       yield consumer ? (this.pendingAt(idAtEnd(name)) as Pending) : pendingOf(idAtEnd(name), value);
   }
 
+  *pendingIds(range: IdRange): Generator<StreamId> {
+    for (const [name] of this.#pending.range(namesOfIds(range, this.#byId))) yield idAtEnd(name);
+  }
+
   pendingSummary(): PendingSummary {
     const byConsumer = new Map<string, number>();
     for (const { name } of this.consumers()) {

@@ -13,6 +13,10 @@ export class PagedStream extends PagedCollection implements Stream {
     return this.limits.keys.get(this.address) !== undefined;
   }
 
+  get id(): string {
+    return this.address;
+  }
+
   get length(): number {
     return this.size;
   }
@@ -36,6 +40,10 @@ export class PagedStream extends PagedCollection implements Stream {
   *entries(range: IdRange = ALL_IDS, reverse = false): Generator<Entry> {
     for (const [name, value] of this.elements.range({ ...namesOfIds(range), reverse, expected: range.expected }))
       yield { id: idAtEnd(name), fields: unpacked(value).rest() };
+  }
+
+  *ids(range: IdRange): Generator<StreamId> {
+    for (const [name] of this.elements.range({ ...namesOfIds(range), expected: range.expected })) yield idAtEnd(name);
   }
 
   chooseId(least: StreamId): StreamId {

@@ -24,7 +24,7 @@ import {
   VersionVector,
   winner,
 } from '@kvd/replication';
-import { after as nameAfter } from '@kvd/redis';
+import { after as nameAfter, TrimPauses } from '@kvd/redis';
 import type { MemoryPlan } from '../../../resources/memory-plan.ts';
 import type { ExpiryIndex } from '../records/expiry-index.ts';
 import { LARGE, StillCounting } from '../transactions/transaction-limits.ts';
@@ -94,6 +94,7 @@ export interface SweepTally {
 export type OrderKind = 'names' | 'scores';
 
 export class Summaries {
+  readonly trimPauses: TrimPauses = new TrimPauses();
   readonly orders: OrderCache = new OrderCache();
   readonly elements: ElementCache;
   readonly searches: ListSearches = new ListSearches();

@@ -63,6 +63,10 @@ export class TransactionScope implements Limits {
     this.records = new WorkingSet(dependencies, request, this.budget);
   }
 
+  get trimPauses(): Limits['trimPauses'] {
+    return this.summaries.trimPauses;
+  }
+
   livesFromMs(): number {
     return this.#deps.clock.livesFromMs(this.nowMs);
   }

@@ -1,7 +1,7 @@
 /** The consumer groups of a stream. docs/consistency.md says what two sides of a partition get. */
 import { prefixEnd } from '@kvd/replication';
 import type { Group, IdRange, Pending, PendingSummary, Stream, StreamId, Totals } from '@kvd/redis';
-import { ALL_IDS, bytesOfId, extentOf, ID_MAX, NEVER_ACTIVE, positionAfter, sliceOf } from '@kvd/redis';
+import { ALL_IDS, bytesOfId, extentOf, ID_BYTES, ID_MAX, idAt, NEVER_ACTIVE, positionAfter, sliceOf } from '@kvd/redis';
 import { REMOVED } from '../../transactions/transaction-limits.ts';
 import { type Hole, holesOf, mergedGroup, withSpans } from './deliveries.ts';
 import { type GroupState, KIND, nameInGroup, nameOf, type Span, type StoredEntry } from './stored-form.ts';
@@ -147,6 +147,11 @@ class StoredGroup implements Group {
       this.stream.transaction.passes(1);
       if (consumer === undefined || consumer.equals(pending.consumer)) yield pending;
     }
+  }
+
+  *pendingIds({ first, last }: IdRange): Generator<StreamId> {
+    const range = { from: this.#pendingName(first), until: prefixEnd(this.#pendingName(last)), omitsValues: true };
+    for (const { name } of this.stream.elements(range)) yield idAt(name.subarray(-ID_BYTES));
   }
 
   pendingSummary(): PendingSummary {

@@ -30,6 +30,10 @@ export class StoredEntries extends StoredCollection implements StreamEntries {
   #counters: Counters | undefined;
   #writers: Map<string, Writer> | undefined;
 
+  get id(): string {
+    return this.keyAddress.toString('latin1');
+  }
+
   get length(): number {
     return this.entryCount;
   }
@@ -101,6 +105,10 @@ export class StoredEntries extends StoredCollection implements StreamEntries {
     if (ids.first > ids.last) return;
     const [from, until] = boundsOf(ids);
     for (const { name, value } of this.elements({ from, until, reverse })) yield form.decodeEntry(name, value);
+  }
+
+  *ids(range: IdRange): Generator<StreamId> {
+    for (const { id } of this.#entryNames(range)) yield id;
   }
 
   *#entryNames(ids: IdRange): Generator<Pick<StoredEntry, 'id' | 'name'>> {
