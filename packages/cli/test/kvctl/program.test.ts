@@ -5,7 +5,7 @@ import { runProgram } from '../../src/command-line.ts';
 import { progressLine, shardsLine } from '../../src/kvctl/commands/cluster.ts';
 import { createKvctlProgram } from '../../src/kvctl/program.ts';
 import { FakeTerminal } from '../fake-terminal.ts';
-import { bulk, startRespServer } from './resp-server.ts';
+import { bulk, resp3, startRespServer } from './resp-server.ts';
 
 const stops: (() => Promise<void>)[] = [];
 afterEach(() => Promise.all(stops.splice(0).map((stop) => stop())));
@@ -102,6 +102,19 @@ test('status says what is wrong and exits with 1', async () => {
   expect(output.filter((line) => line.startsWith('wrong'))).toEqual([
     'wrong: node-2 is dead (not heard by node-1, node-3)',
     'wrong: writes for nodes that cannot take them wait here as hints: for node-2 (2 slots)',
+  ]);
+});
+
+test('status does not say that all is well while a quota refuses writes', async () => {
+  const databases = resp3([
+    { database: 0, maxBytes: 2 ** 20 },
+    { database: 3, maxBytes: 2 ** 20, full: 1 },
+  ]);
+  const answers = { ...statusAnswers([alive]), 'KVD.STATS': bulk('{}'), 'KVD.DATABASE LIST': databases };
+  const { exitCode, output } = await run(answers, 'status');
+  expect([exitCode, output.filter((line) => /^(?:warning|all is well)/.test(line))]).toEqual([
+    0,
+    [expect.stringMatching(/database 3 has reached its limit .* refuses writes/)],
   ]);
 });
 

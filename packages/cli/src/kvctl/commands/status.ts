@@ -20,13 +20,15 @@ import { percentOfSlots } from './ring.ts';
 import { shown } from '../../byte-text.ts';
 import { CliError } from '../../errors.ts';
 import { printable } from '../../output.ts';
+import { formatSize } from '../../size.ts';
 
 type StatsSource = (members: readonly MemberStatus[]) => Promise<StatsByMember>;
 
 /** `kvctl status`: exits with 1 if something is wrong, so that a script need not parse the output. */
 export async function runStatus(context: CommandContext): Promise<number> {
-  const { view, found, warnings, notes, consistent, info, state } = await diagnose(context.connection, (members) =>
-    quickStats(context.target, members),
+  const { view, found, warnings, full, notes, consistent, info, state } = await diagnose(
+    context.connection,
+    (members) => quickStats(context.target, members),
   );
   const { members, cluster } = view;
   const { change } = state;
@@ -34,6 +36,7 @@ export async function runStatus(context: CommandContext): Promise<number> {
   const advice = found.map((problem) => problem.advice);
   const told = [
     ...lines(view, databaseLines(consistent), found),
+    ...(found.length + full.length === 0 ? ['all is well'] : []),
     ...warnings.map((warning) => `warning: ${warning}`),
     ...notes,
   ];
@@ -73,8 +76,9 @@ export async function diagnose(connection: Connection, statsOf: StatsSource) {
     ...(await incompleteKeyProblems(connection)),
   ];
   const notes = changeLines(change, statsByMember);
-  const warnings = [...slowWarnings(view), ...certificateWarnings(view), ...placementWarnings(state)];
-  return { view, found, warnings, notes, consistent, info, state, statsByMember };
+  const full = await fullDatabaseWarnings(connection);
+  const warnings = [...full, ...slowWarnings(view), ...certificateWarnings(view), ...placementWarnings(state)];
+  return { view, found, warnings, full, notes, consistent, info, state, statsByMember };
 }
 
 /** Versions and certificates are not gossiped, so each member is asked. */
@@ -94,7 +98,18 @@ function lines(
   const ofNodes = nodes === members.length ? '' : ` (the cores of ${nodes} node${nodes === 1 ? '' : 's'})`;
   const summary = `${alive} of ${members.length} members${ofNodes} alive and reachable${epoch === undefined ? '' : `, ring epoch ${epoch}`}`;
   const told = problems.flatMap(({ problem, advice }) => [`wrong: ${problem}`, `  next: ${advice}`]);
-  return [summary, ...memberTable(members), ...databases, ...told, ...(problems.length === 0 ? ['all is well'] : [])];
+  return [summary, ...memberTable(members), ...databases, ...told];
+}
+
+/** These do not change the exit code, because one application's quota must not hold up a rolling restart. */
+async function fullDatabaseWarnings(connection: Connection): Promise<readonly string[]> {
+  const listed = (await connection.command('KVD.DATABASE', 'LIST').catch(unlessRefused)) ?? [];
+  return (listed as unknown as readonly Readonly<Record<'database' | 'maxBytes' | 'full', number>>[])
+    .filter(({ full }) => full)
+    .map(
+      ({ database, maxBytes }) =>
+        `database ${database} has reached its limit of ${formatSize(maxBytes)} and refuses writes: delete keys, or change --max-bytes or --evict with "kvctl database set ${database}"`,
+    );
 }
 
 /** Every change plans the ring again, even one that leaves the members as they are. */

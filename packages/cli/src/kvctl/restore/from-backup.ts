@@ -103,14 +103,14 @@ async function latestBefore(store: BackupStore, beforeMs: number): Promise<Manif
 }
 
 async function problemOf(
-  { terminal }: CommandContext,
+  { terminal, json }: CommandContext,
   store: BackupStore,
   manifest: Manifest,
   options: RestoreOptions,
 ): Promise<string | undefined> {
   if (!manifest.isComplete && !options.allowsIncomplete)
     return `lacks ${manifest.absent.map(({ member }) => member).join(', ')}, so keys may be missing; --allow-incomplete restores it anyway`;
-  using steps = new Steps(terminal);
+  using steps = new Steps(terminal, json ? 'json' : 'text');
   // Some keys are not worth reading everything. The engine checks each block that it reads.
   const [first, ...more] =
     !needsScan(options.selection) || options.selection.slots !== undefined || (store.isRemote && !isWhole(options))

@@ -27,7 +27,7 @@ export async function restore(
   const { selection, into, replaces } = options;
   const client = await ClusterClient.open(context.target);
   try {
-    using steps = new Steps(context.terminal);
+    using steps = new Steps(context.terminal, context.json ? 'json' : 'text');
     const layouts = await planLayouts(client, source, options);
     const selected = new SelectedKeys(source, selection);
     const existing = new ExistingKeys(client, source.kind === 'backup' ? 'in the backup' : 'before the flush');

@@ -160,8 +160,9 @@ export class Driver {
     if (this.#stopped) return;
     this.#events.run(() => {
       const now = this.now();
-      const { transport, currentSlots } = this.parts;
+      const { transport, currentSlots, transferMeter } = this.parts;
       currentSlots.ringChanged(change.near, now);
+      transferMeter.ringChanged(change);
       machines.membership.membersChanged(change.after.members, now);
       // Before the links to those that have left are closed: they are told as well.
       machines.changes.ringChanged(change, now);

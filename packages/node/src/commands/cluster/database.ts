@@ -52,6 +52,7 @@ function described(services: NodeServices): RespValue {
     ...(status && { ...statusFields(status), shards: shardsOf(generation) }),
     ...(status?.shards && shardedFields(hostOf(services), status.shards)),
     ...{ bytes, ...limitOf(services), hits, misses, evictions },
+    ...(services.caches[database]?.refusal() !== undefined && { full: 1 }),
   });
 }
 

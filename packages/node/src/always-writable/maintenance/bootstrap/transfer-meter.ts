@@ -1,4 +1,5 @@
 /** Measures the bootstrap that is under way, for `kvctl status` and `kvctl cluster watch`. */
+import type { Ring } from '@kvd/ring';
 import type { Runtime } from '../../../runtime/runtime.ts';
 
 /** After this time without a page, the bootstrap counts as ended. */
@@ -19,11 +20,13 @@ interface Sample {
   readonly slots: number;
 }
 
+const NO_SAMPLE: Sample = { atMs: -Infinity, bytes: 0, slots: 0 };
+
 export class TransferMeter {
   /** Since the node has started. */
   totalBytes = 0;
   readonly #clock: Pick<Runtime['clock'], 'monotonicMs'>;
-  #latest: Sample = { atMs: -Infinity, bytes: 0, slots: 0 };
+  #latest = NO_SAMPLE;
   #windowStart = this.#latest;
   #nextWindowStart = this.#latest;
 
@@ -38,6 +41,12 @@ export class TransferMeter {
     const seconds = Math.max(ELAPSED_MS_MIN, nowMs - start.atMs) / 1000;
     const bytesPerSecond = Math.round((bytes - start.bytes) / seconds);
     return { bytes, bytesPerSecond, slotsPerSecond: (slots - start.slots) / seconds };
+  }
+
+  /** A membership change counts from zero, however soon it follows the last one. */
+  ringChanged({ before, after }: Readonly<Record<'before' | 'after', Pick<Ring, 'change'>>>): void {
+    const isMoving = ({ change }: Pick<Ring, 'change'>): boolean => change !== undefined && change.state !== 'staged';
+    if (isMoving(after) && !isMoving(before)) this.#latest = NO_SAMPLE;
   }
 
   add({ bytes, slots }: Omit<Sample, 'atMs'>): void {
