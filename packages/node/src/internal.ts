@@ -2,6 +2,7 @@
 export { clusterIdOf } from './commands/cluster/cluster-id.ts';
 export {
   BadDocument,
+  type DocumentElement,
   elementOfDocument,
   mayChangeAsText,
   isCollectionType,

@@ -14,7 +14,7 @@ export {
   type ValueType,
 } from './rdb-format.ts';
 export { checkRdb, libraryOfCode, type RdbEntry, type RdbLibrary, type RdbSummary, readRdb } from './rdb-reader.ts';
-export { elementOfDocument, mayChangeAsText } from './rdb-json.ts';
+export { type DocumentElement, elementOfDocument, mayChangeAsText } from './rdb-json.ts';
 export * from './stream-elements.ts';
 export { chunksOf, commandsToAdd, stringCommands } from './value-commands.ts';
 export { formatDouble as textOfScore } from '../resp/encoder.ts';

@@ -97,8 +97,6 @@ export interface RdbElement {
   readonly score?: number;
   /** Only for a field of a hash. */
   readonly expiresAtMs?: number;
-  /** Only for a document: the first number of the source whose digits `value` does not keep. */
-  readonly roundedNumber?: string;
 }
 
 export type RdbValue =

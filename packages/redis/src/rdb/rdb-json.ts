@@ -21,13 +21,18 @@ import { BadDocument, badRdb, MODULE_OPCODE, type RdbElement } from './rdb-forma
 const ID_WITHOUT_ENCODING = 0x45e2_5238_df91_2c00n;
 const ENCODING = { tree: 0n, textWithIndex: 2n, text: 3n, cbor: 4n } as const;
 
+export interface DocumentElement extends RdbElement {
+  /** The first number of the source whose digits `value` does not keep. */
+  readonly roundedNumber?: string;
+}
+
 /** Whether the module's value at the cursor is a document in a known encoding. It does not move the cursor. */
 export function isDocumentAt(cursor: RdbCursor): boolean {
   return Object.values<bigint>(ENCODING).includes(cursor.fork().bigLength() - ID_WITHOUT_ENCODING);
 }
 
 /** Throws BadDocument or StringTooLarge. */
-export function readDocument(cursor: RdbCursor): RdbElement {
+export function readDocument(cursor: RdbCursor): DocumentElement {
   return orBadDocument(() => elementOfDocument(readText(cursor)));
 }
 
@@ -39,7 +44,7 @@ function readText(cursor: RdbCursor): Buffer {
 }
 
 /** The canonical form of another server's text. Throws BadDocument. */
-export function elementOfDocument(text: Buffer): RdbElement {
+export function elementOfDocument(text: Buffer): DocumentElement {
   let roundedNumber: string | undefined;
   const onConverted = (number: string): void => {
     if (roundedNumber === undefined && isRounded(number)) roundedNumber = number;

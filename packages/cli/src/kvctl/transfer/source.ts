@@ -1,5 +1,5 @@
 /** What an import reads from: files, or a running Redis. */
-import { BadDocument } from '@kvd/node/internal';
+import { BadDocument, type DocumentElement } from '@kvd/node/internal';
 import { type RdbLibrary, type RdbValue, StringTooLarge } from '@kvd/node/rdb';
 import type { KeyData, KeyName, KeyProblem } from './key-data.ts';
 
@@ -43,7 +43,7 @@ const NUMBER_SHOWN_LENGTH = 40;
 /** Only decoding shows whether kvd can hold a document, and all its digits. */
 function decodedDocument(data: KeyData): SourceKey {
   try {
-    const elements = [...data.elements()];
+    const elements: readonly DocumentElement[] = [...data.elements()];
     const number = elements.at(-1)?.roundedNumber;
     const decoded = { ...data, elements: () => elements };
     if (number === undefined) return decoded;
