@@ -3,7 +3,6 @@
  * `~` stop at the first pending entry. A pause only delays removals: each trim still searches from the head. So it needs no
  * replication, and does no harm if it is lost or outdated.
  */
-import type { StreamEntries } from '../store.ts';
 
 /** On average, an XADD passes about this many pending entries. A pause lasts for one XADD per so many. */
 const PASSED_PER_ADD = 50;
@@ -18,7 +17,10 @@ interface Pause {
   readonly adds: bigint;
 }
 
-type Counted = Pick<StreamEntries, 'totals' | 'length'>;
+interface Counted {
+  readonly totals: { readonly added: bigint };
+  readonly length: number;
+}
 
 /** The pauses of a node or a shard, by an id of the stream. */
 export class TrimPauses {

@@ -116,3 +116,10 @@ export function replyFrom<View>(
     return replyOfError(error);
   }
 }
+
+export const NO_EFFECT = '; nothing was done';
+
+/** The error of a later step, with what the command as a whole has done in place of what that step has. */
+export function afterSteps(error: string, outcome: string): RespValue {
+  return failure(`${error.replace(NO_EFFECT, '')}; ${outcome}`);
+}

@@ -4,13 +4,12 @@
  * effect, its errors never have those prefixes.
  */
 import type { WriteOutcome } from '@kvd/replication';
-import { errorOf, failure, type RespValue } from '@kvd/redis';
+import { errorOf, type RespValue } from '@kvd/redis';
 import { type Call, derivedCall } from '../command-spec.ts';
-import { CLIENT_GONE } from './reply-errors.ts';
+import { afterSteps, CLIENT_GONE, NO_EFFECT } from './reply-errors.ts';
 import type { KeyRequests } from '../../services/services.ts';
 
 const RESEND_PREFIX = /^(?:TRYAGAIN|CLUSTERDOWN|NOREPLICAS|LOADING) /;
-const NO_EFFECT = /; nothing was done/;
 /** How long a step is retried. Waiting is better than leaving the command half done. */
 const RETRY_FOR_MS = 10_000;
 const FIRST_DELAY_MS = 10;
@@ -21,13 +20,8 @@ const FINAL_REASONS: ReadonlySet<string> = new Set(['rejected', 'limit', 'engine
 /** The reply of a command that may have had an effect, without a prefix on which clients resend or a claim of no effect. */
 export function withoutResend(reply: RespValue): RespValue {
   const error = errorOf(reply) ?? '';
-  if (!RESEND_PREFIX.test(error) && !NO_EFFECT.test(error)) return reply;
+  if (!RESEND_PREFIX.test(error) && !error.includes(NO_EFFECT)) return reply;
   return afterSteps(error.replace(RESEND_PREFIX, 'UNCERTAIN '), 'the command may be partly done');
-}
-
-/** The error of a later step, with what the command as a whole has done in place of what that step has. */
-export function afterSteps(error: string, outcome: string): RespValue {
-  return failure(`${error.replace(NO_EFFECT, '')}; ${outcome}`);
 }
 
 /**

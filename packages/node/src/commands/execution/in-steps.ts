@@ -6,7 +6,7 @@
 import { bytesIn, errorOf, isFailure, type RespProtocol, type RespValue, type Steps } from '@kvd/redis';
 import type { Scheduler } from '../../resources/scheduler.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
-import { afterSteps } from '../common/several-writes.ts';
+import { afterSteps } from '../common/reply-errors.ts';
 
 /** A command with more arguments runs alone on its connection: see running-command.ts. */
 export const ARGUMENTS_AT_ONCE = 1000;

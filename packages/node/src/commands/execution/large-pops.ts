@@ -8,7 +8,7 @@
 import { Buffer } from 'node:buffer';
 import { errorOf, type Pop, REPLY_BYTES_MAX } from '@kvd/redis';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
-import { afterSteps } from '../common/several-writes.ts';
+import { afterSteps } from '../common/reply-errors.ts';
 import { isTooMuch, type RunStep, type StepwiseCall } from './in-steps.ts';
 
 /** SPOP looks up this many members one by one, without a walk over the whole set. */

@@ -12,7 +12,7 @@ import { after, errorOf, inSteps, READS_PER_ITEM, integerOf, NOTHING, OK, rangeT
 import type { StoredCollection } from '../../always-writable/replica/transactions/collection.ts';
 import type { ReplicatedStore } from '../../always-writable/replica/store/replicated-store.ts';
 import { bulkStrings, bytesOfReply } from '../common/encoded-replies.ts';
-import { afterSteps } from '../common/several-writes.ts';
+import { afterSteps } from '../common/reply-errors.ts';
 import type { StoredList } from '../../always-writable/replica/store/list.ts';
 import { sortKeyAt, type StoredSortedSet } from '../../always-writable/replica/store/members.ts';
 import type { RunStep, StepwiseCall } from './in-steps.ts';

@@ -25,8 +25,8 @@ import { StagedRename } from '../../keyspaces/staged-rename.ts';
 import { fitsEngine } from '../../always-writable/replica/records/known-address.ts';
 import { NAME_TOO_LONG } from '../../always-writable/replica/transactions/transaction-limits.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
-import { replyOfError } from '../common/reply-errors.ts';
-import { afterSteps, withSteps } from '../common/several-writes.ts';
+import { afterSteps, replyOfError } from '../common/reply-errors.ts';
+import { withSteps } from '../common/several-writes.ts';
 import {
   createInSteps,
   hasGivenUp,

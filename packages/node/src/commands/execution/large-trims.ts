@@ -6,7 +6,8 @@ import { Buffer } from 'node:buffer';
 import { errorOf, readTrimOptions, type RespValue, type Trim } from '@kvd/redis';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
 import { bytesOfReply, numberAt } from '../common/encoded-replies.ts';
-import { afterSteps, withSteps } from '../common/several-writes.ts';
+import { afterSteps } from '../common/reply-errors.ts';
+import { withSteps } from '../common/several-writes.ts';
 import { runOneThere } from './at-coordinator.ts';
 import { isTooMuch } from './in-steps.ts';
 
