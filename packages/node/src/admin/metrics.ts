@@ -285,7 +285,7 @@ function clientFamilies(clients: ClientRegistry): readonly MetricFamily[] {
     counter('kvd_client_connections_refused', 'Refused client connections.', clients.connectionsRefused),
     counter('kvd_client_auth_failures', 'AUTH and HELLO with a wrong name or password.', clients.authFailures),
     counter('kvd_client_denied_commands', 'Commands that their user may not run.', clients.denials.commands),
-    counter('kvd_commands', 'Commands taken.', clients.commandsProcessed),
+    counter('kvd_commands', 'Commands run, also within transactions and scripts.', clients.commandsProcessed),
     counter('kvd_error_replies', 'Commands answered with an error.', clients.errorReplies),
     counter('kvd_client_received_bytes', 'Bytes from clients.', clients.bytesReceived),
     counter('kvd_client_sent_bytes', 'Bytes to clients.', clients.bytesSent),

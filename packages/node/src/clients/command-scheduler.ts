@@ -63,7 +63,6 @@ export class CommandScheduler implements CommandOwner {
     const { services, session, replies } = this.#context;
     const { clients, queued, watchedBytes } = session;
     const nowMs = (session.lastActiveMs = this.nowMs ??= this.#readClock());
-    clients.commandsProcessed++;
     session.usage.total += 1 + (bytes >>> KIB_SHIFT);
     clients.rates.look(nowMs, clients);
     // Do this now, not when the command starts: a later SELECT must not affect it.

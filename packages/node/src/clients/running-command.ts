@@ -1,10 +1,10 @@
 /** One command of a connection, from its arguments to its reply. It is the call that its handler gets. */
 import { slotOf } from '@kvd/ring';
-import type { Command, LongReply, RespProtocol, RespValue } from '@kvd/redis';
+import { type Command, errorOf, isArray, type LongReply, type RespProtocol, type RespValue } from '@kvd/redis';
 import { ORDERED_KEYS_MAX } from '../settings/client-limits.ts';
 import { commonSlot, slotIn, shardOfKey, shardsOf } from '../keyspaces/database-layout.ts';
 import { type CommandSpec, isReadOnly, keysOf, onlyKeyOf, takesKeys } from '../commands/command-spec.ts';
-import { commandChain, type Resolved } from '../commands/command-table.ts';
+import { commandChain, commandTable, type Resolved } from '../commands/command-table.ts';
 import { isScript } from '../commands/scripts/shipping.ts';
 import type { NodeServices } from '../services/services.ts';
 import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
@@ -149,14 +149,37 @@ export function measure(entry: RunningCommand, nowMs: number): number {
   const elapsedMs = nowMs > entry.startedMs ? nowMs - entry.startedMs : 0;
   const { times, slowLog, commandStats, admission } = session.clients;
   admission.answered(entry, elapsedMs);
-  const { name } = entry.resolved;
-  if (name !== '') {
-    if (entry.resolved.spec === undefined) commandStats.reject(name);
-    else commandStats.add(name, elapsedMs, entry.hasFailed);
-  }
+  const { name, spec } = entry.resolved;
+  if (entry.hasFailed) countFailure(entry, elapsedMs);
+  // A command that is only queued has no spec. It counts when EXEC has run it.
+  else if (spec !== undefined) commandStats.add(name, elapsedMs, false);
+  if (spec?.queuedNames !== undefined) countQueued(entry, spec.queuedNames);
   if (slowLog.admits(elapsedMs, nowMs)) noteSlow(entry, elapsedMs, session, services);
   times[entry.kind].observe(elapsedMs);
   return elapsedMs;
+}
+
+/** Redis gives these errors before it calls a command, unless they come from within a script, a transaction or HELLO. */
+const REJECTIONS = /^(?:NOAUTH|OOM|CROSSSLOT) /;
+
+/** As in Redis, an unknown command or subcommand has no entry. */
+function countFailure({ resolved: { name, spec }, args, value, session }: RunningCommand, elapsedMs: number): void {
+  const { commandStats } = session.clients;
+  if (name === '' || (args.length > 1 && commandTable().find(name)?.spec.subcommands !== undefined)) return;
+  const isWithinCall = spec?.group === 'scripting' || spec?.queuedNames !== undefined || name === 'hello';
+  const isRejected = spec === undefined || (!isWithinCall && REJECTIONS.test(errorOf(value as RespValue) as string));
+  if (isRejected) commandStats.reject(name);
+  else commandStats.add(name, elapsedMs, true);
+}
+
+/** Counts the commands of an EXEC, if they have run, and the errors among their replies. */
+function countQueued({ value, session: { clients } }: RunningCommand, names: readonly string[]): void {
+  if (value === undefined || !isArray(value)) return;
+  for (let i = 0; i < value.length; i++) {
+    const error = errorOf(value[i] as RespValue);
+    if (error !== undefined) clients.countError(error);
+    clients.commandStats.addUntimed(names[i] as string, 1, Number(error !== undefined));
+  }
 }
 
 /** Passwords and unknown commands are not logged. */

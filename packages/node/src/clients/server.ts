@@ -75,7 +75,7 @@ export class RespServer implements ConnectionOwner {
   /** `clientsMax`: the most clients connected at once. `settings`: the settings of this node's previous server. */
   constructor(services: NodeServices, clientsMax = CONNECTIONS_MAX, settings = liveSettings()) {
     this.services = services;
-    this.clients = new ClientRegistry<Session>(clientsMax, services.config.maxMemoryBytes, settings, services.denials);
+    this.clients = new ClientRegistry<Session>(clientsMax, services.config.maxMemoryBytes, settings, services);
     services.scriptBridge.inspect = (database, args) => runDetached(services.inDatabase(database), this.clients, args);
     this.#look = new NextStep(services.runtime.timers, () => {
       this.#look.after(STALL_LOOK_MS);

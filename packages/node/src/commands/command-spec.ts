@@ -99,6 +99,12 @@ export interface CommandSpec extends Omit<DataCommand, 'run' | 'subcommands' | '
   readonly removal?: Removal | undefined;
   /** May be given an id by KVD.WITH REQUEST, under which it takes effect once. */
   readonly repeatable?: boolean;
+  /** The name, with that of the command if this is a subcommand. Set for the specs of the command table. */
+  readonly fullName?: string;
+  /** The keys that count as hits or misses. `sources`: all but the first. The last two depend on the options. */
+  readonly lookups?: 'all' | 'first' | 'sources' | 'with-get' | 'without-write' | undefined;
+  /** For an EXEC: the full names of its commands. */
+  readonly queuedNames?: readonly string[];
   /** May run behind KVD.LOCAL. */
   readonly local?: boolean;
   /** May not run behind KVD.WITH or KVD.LOCAL. */

@@ -42,6 +42,7 @@ import { some } from '../requests/packed-list.ts';
 import type { PauseMode } from '../sessions/client-pause.ts';
 import { type CommandSpec, isReadOnly } from './command-spec.ts';
 import { commandChain, commandTable, resolve, type Resolved, run } from './command-table.ts';
+import { withStatistics } from './execution/key-lookups.ts';
 import { routed } from './routing.ts';
 import { MEMORY_COMMAND } from './server/memory.ts';
 
@@ -81,7 +82,7 @@ const SPECS = [
   ...EXPLAIN_COMMANDS,
 ];
 
-commandTable().add(SPECS.map((spec) => withConsistentRoute(spec)));
+commandTable().add(SPECS.map((spec) => withStatistics(withConsistentRoute(spec))));
 
 type KnownScripts = Pick<NodeServices, 'scripts' | 'keyspaces'>;
 

@@ -20,6 +20,7 @@ import type { KeyVersions } from './reads/key-versions.ts';
 import type { PagedStore } from './store/paged-store.ts';
 import type { GroupCommit } from './host/group-commit.ts';
 import type { SharedStep } from './host/shared-step.ts';
+import type { RunCounts } from '../stats/run-counts.ts';
 
 /** Durations are counted in ticks, so that a pause of this node is not taken for the silence of another. */
 export const TICK_MS = 100;
@@ -36,6 +37,8 @@ export interface Execution {
   readonly isDiskFull: boolean;
   /** Set by the first such command. */
   addsData: boolean;
+  /** Made for the first statistic. Commit it once the run is final. */
+  counts?: RunCounts | undefined;
   /** Made for the first PUBLISH. */
   messages: PackedList<Command> | undefined;
   /** The version that this key has after the transaction follows the replies. */

@@ -39,6 +39,7 @@ import type { Applicants } from '../membership/applicants.ts';
 import type { ForcedPlan } from '../membership/consensus/forced-ring.ts';
 import type { Access } from '../settings/access.ts';
 import type { NodeConfig } from '../settings/config.ts';
+import { CommandStats } from '../stats/command-stats.ts';
 import { DenialLog } from '../stats/denial-log.ts';
 import { HotKeys } from '../stats/hot-keys.ts';
 import type { Driver } from '../always-writable/driver/driver.ts';
@@ -73,6 +74,7 @@ export class Entry implements NodeServices {
   readonly reports: NodeServices['reports'];
   readonly scriptBridge: NodeServices['scriptBridge'];
   readonly denials: DenialLog;
+  readonly commandStats: CommandStats;
   readonly hot: HotKeys;
   readonly caches: NodeServices['caches'];
   readonly nodeCaches: NodeCaches;
@@ -121,6 +123,7 @@ export class Entry implements NodeServices {
     this.reports = driver.machines.messaging.reports;
     this.scriptBridge = driver.machines.messaging.scriptBridge;
     this.denials = of?.first.denials ?? new DenialLog();
+    this.commandStats = of?.first.commandStats ?? new CommandStats();
     this.hot = of?.first.hot ?? new HotKeys(() => parts.runtime.clock.monotonicMs());
     this.caches = parts.caches;
     this.nodeCaches = of?.first.nodeCaches ?? new NodeCaches(parts, driver.machines.messaging.broker, this);

@@ -30,6 +30,7 @@ import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
 import type { FlushOutcome } from '../keyspaces/flush.ts';
 import type { KeyspaceSpread, SpreadDone } from '../keyspaces/spread.ts';
 import type { MemberVersions } from '../peers/member-versions.ts';
+import type { CommandStats } from '../stats/command-stats.ts';
 import type { DenialLog } from '../stats/denial-log.ts';
 import type { HotKeys } from '../stats/hot-keys.ts';
 import type { RemoteDatacenter } from '../always-writable/quorum/datacenters/across-datacenters.ts';
@@ -121,6 +122,7 @@ export interface NodeServices extends Omit<Messaging, 'broker'> {
   /** What the clients of this node ask for most. */
   readonly hot: HotKeys;
   readonly denials: DenialLog;
+  readonly commandStats: CommandStats;
   readonly caches: Caches;
   /** The databases that have a size limit or an eviction policy. */
   cacheStatuses(): readonly CacheStatus[];

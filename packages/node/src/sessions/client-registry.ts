@@ -31,13 +31,9 @@ export class ClientRegistry<Session extends { readonly id: number } = { readonly
   #lastId = 0;
   connectionsReceived = 0;
   connectionsRefused = 0;
-  commandsProcessed = 0;
   bytesReceived = 0;
   bytesSent = 0;
   errorReplies = 0;
-  /** Key lookups by commands that found a value (hits) or none (misses). */
-  keyHits = 0;
-  keyMisses = 0;
   /** The node's count of expired keys at the last CONFIG RESETSTAT. */
   expiredKeysAtReset = 0;
   /** The highest `used_memory` that INFO has reported. */
@@ -64,7 +60,7 @@ export class ClientRegistry<Session extends { readonly id: number } = { readonly
   /** The encoding thresholds that CONFIG SET has changed, by their current names. */
   readonly encodingThresholds = new Map<string, bigint>();
   readonly slowLog: SlowLog;
-  readonly commandStats = new CommandStats();
+  readonly commandStats: CommandStats;
   /** Error replies by their first word, for INFO errorstats. */
   readonly errorCounts = new Map<string, number>();
   readonly pause = new ClientPause();
@@ -80,8 +76,9 @@ export class ClientRegistry<Session extends { readonly id: number } = { readonly
     most = CONNECTIONS_MAX,
     maxMemoryBytes = MAX_MEMORY_BYTES,
     settings = liveSettings(),
-    denials = new DenialLog(),
+    { denials, commandStats } = { denials: new DenialLog(), commandStats: new CommandStats() },
   ) {
+    this.commandStats = commandStats;
     this.denials = denials;
     this.most = most;
     this.settings = settings;
@@ -97,6 +94,10 @@ export class ClientRegistry<Session extends { readonly id: number } = { readonly
       pauseBytes: requestBytes,
       bytesMax: Math.max(requestBytes * 4, accountBytes + REQUEST_BYTES_MAX),
     });
+  }
+
+  get commandsProcessed(): number {
+    return this.commandStats.calls;
   }
 
   nextId(): number {
@@ -133,12 +134,9 @@ export class ClientRegistry<Session extends { readonly id: number } = { readonly
   resetCounters(): void {
     this.connectionsReceived = 0;
     this.connectionsRefused = 0;
-    this.commandsProcessed = 0;
     this.bytesReceived = 0;
     this.bytesSent = 0;
     this.errorReplies = 0;
-    this.keyHits = 0;
-    this.keyMisses = 0;
     this.rates.reset();
     this.commandStats.clear();
     this.errorCounts.clear();

@@ -10,20 +10,39 @@ export interface CommandCount {
   tookMs: number;
   /** Calls that answered with an error. */
   failures: number;
-  /** Calls that were not run: too few arguments, no password, or an unknown subcommand. */
+  /** Calls that were not run: too few arguments, no password, no right, or no memory. */
   rejected: number;
   readonly times: LatencyHistogram;
 }
 
 export class CommandStats {
+  /** The calls of all commands. */
+  calls = 0;
+  /** Keys that commands have looked up to read them, and found (hits) or not (misses). */
+  keyHits = 0;
+  keyMisses = 0;
   readonly #counts = new Map<string, CommandCount>();
 
   add(name: string, tookMs: number, hasFailed: boolean): void {
     const count = this.#of(name);
+    this.calls++;
     count.calls++;
     count.tookMs += tookMs;
     if (hasFailed) count.failures++;
     count.times.observe(tookMs);
+  }
+
+  /** For commands within a transaction or a script. The time belongs to EXEC or to the script. */
+  addUntimed(name: string, calls: number, failures: number): void {
+    const count = this.#of(name);
+    this.calls += calls;
+    count.calls += calls;
+    count.failures += failures;
+  }
+
+  addLookup(isHit: boolean): void {
+    if (isHit) this.keyHits++;
+    else this.keyMisses++;
   }
 
   reject(name: string): void {
@@ -50,5 +69,6 @@ export class CommandStats {
 
   clear(): void {
     this.#counts.clear();
+    this.calls = this.keyHits = this.keyMisses = 0;
   }
 }

@@ -289,7 +289,7 @@ describe('order', () => {
     expect(told).toMatch(/^\*1\r\n\*6\r\n:0\r\n:\d+\r\n:\d{5,6}\r\n\*2\r\n\$3\r\nGET\r\n\$1\r\na\r\n/);
     expect(told).toContain('cmdstat_get:calls=1,usec=');
     const refused = client.send('GET\r\nCLIENT NOSUCH\r\nNOSUCH\r\nINFO commandstats errorstats\r\n').take();
-    expect(refused).toMatch(/cmdstat_client:calls=0,usec=0,usec_per_call=0.00,rejected_calls=1,failed_calls=0\r\n/);
+    expect(refused).not.toContain('cmdstat_client');
     expect(refused).toMatch(/cmdstat_get:calls=1,[^\r]*rejected_calls=1,failed_calls=0\r\n/);
     expect(refused).toContain('errorstat_ERR:count=3\r\n');
   });

@@ -9,6 +9,7 @@ import {
   type WriteOutcome,
 } from '@kvd/replication';
 import { whole } from '../../../../test/simulation/world/encoded-reply.ts';
+import { CommandStats } from '../../src/stats/command-stats.ts';
 import { commandsAtCoordinator } from '../../src/commands/execution/coordinator.ts';
 import { resolveFor } from '../../src/clients/queued-commands.ts';
 import { type CommandOwner, RunningCommand } from '../../src/clients/running-command.ts';
@@ -162,6 +163,7 @@ export class LocalEntry {
       consistency: () => ({ mode: 'sloppy', r: 1, w: 1, ...this.consistency }) as Consistency,
       livesFromMs: () => this.node.wallMs,
       caches: [],
+      commandStats: new CommandStats(),
       hot: { note: () => {} },
       events: { isOn: false },
       inDatabase: () => services,

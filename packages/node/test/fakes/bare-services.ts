@@ -1,6 +1,8 @@
+import { CommandStats } from '../../src/stats/command-stats.ts';
 import { ALL_CURRENT } from './member-versions.ts';
 
 /** The services of a coordinator whose commands run no scripts and publish nothing. */
 export function bareServices() {
-  return { caches: [], events: { isOn: false }, versions: ALL_CURRENT, inDatabase: bareServices };
+  const commandStats = new CommandStats();
+  return { commandStats, caches: [], events: { isOn: false }, versions: ALL_CURRENT, inDatabase: bareServices };
 }

@@ -35,6 +35,7 @@ import { TrackingTable } from '../../src/messaging/tracking/tracking-table.ts';
 import { Subscriptions } from '../../src/messaging/subscriptions.ts';
 import { HotKeys } from '../../src/stats/hot-keys.ts';
 import { Applicants } from '../../src/membership/applicants.ts';
+import { CommandStats } from '../../src/stats/command-stats.ts';
 import { DenialLog } from '../../src/stats/denial-log.ts';
 import { Access } from '../../src/settings/access.ts';
 import { type NodeConfig, resolveConfig } from '../../src/settings/config.ts';
@@ -86,6 +87,7 @@ export class MemoryServices implements NodeServices {
   readonly access: Access;
   readonly reports = {};
   readonly denials = new DenialLog();
+  readonly commandStats: CommandStats;
   readonly checkpoints = { end: async () => {} };
   readonly scripts = new SharedScripts({
     out: { send: () => {}, wakeAt: () => {} },
@@ -157,6 +159,7 @@ export class MemoryServices implements NodeServices {
     this.memory = of?.first.memory ?? new MemoryAccount(64 * 1024 * 1024, this.runtime.timers);
     const broker = new Broker({ self: 'n1', timers: this.time, flushSoon: () => {} });
     this.subscriptions = of?.first.subscriptions ?? new Subscriptions(broker);
+    this.commandStats = of?.first.commandStats ?? new CommandStats();
     this.scriptBridge = of?.first.scriptBridge ?? new ScriptBridge(broker);
     this.events = of?.first.events ?? new KeyspaceEvents(broker, this.subscriptions, '');
     this.tracking =
@@ -407,6 +410,7 @@ export class MemoryServices implements NodeServices {
       stringsToMerge: ReplicatedStore.prototype.stringsToMerge,
       stringOf: (key: Uint8Array) => shown(key)?.bytes,
       exportRecord: (key: Uint8Array) => this.readLocal(key),
+      holds: (key: Uint8Array) => shown(key) !== undefined,
       noteSeenLive: () => {},
       change,
       delete: (key: Uint8Array) => change(key, DELETE_HELD).applied,

@@ -29,7 +29,10 @@ export function mgetBySlot(call: Call): void {
   };
   const takeRecord = (record: Uint8Array | undefined, key: Buffer, position: number): RespValue | undefined => {
     try {
-      return takeValue(new RecordView(call, record).peek(key) ?? null, position);
+      const view = new RecordView(call, record);
+      const value = view.peek(key) ?? null;
+      view.countLookups();
+      return takeValue(value, position);
     } catch (error) {
       return replyOfError(error);
     }

@@ -8,13 +8,12 @@ import type {
   WriteOutcome,
 } from '@kvd/replication';
 import { decodeRecordContext, decodeSeen, VersionVector } from '@kvd/replication';
-import { errorOf, failure, type RespValue, valueTooLarge } from '@kvd/redis';
+import { failure, type RespValue, valueTooLarge } from '@kvd/redis';
 import { textOf } from '../../messaging/broker.ts';
 import type { RequestOptions } from '../../requests/request.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { type WatchedKey, watchName } from '../../sessions/watched-key.ts';
 import type { Call } from '../command-spec.ts';
-import { bytesOfReply, isNull } from './encoded-replies.ts';
 import { CLIENT_GONE, keyTooLarge, NOT_HERE_YET, readFailed, replyOfError, writeFailed } from './reply-errors.ts';
 import type { Settled } from './scatter.ts';
 import type { NodeServices } from '../../services/services.ts';
@@ -202,10 +201,4 @@ export function keyProblem(key: Buffer): RespValue | undefined {
 export function areOneKey(keys: readonly Buffer[]): boolean {
   for (let i = 1; i < keys.length; i++) if (!(keys[i] as Buffer).equals(keys[0] as Buffer)) return false;
   return true;
-}
-
-/** Counts a GET that a coordinator or leader has answered, for INFO. */
-export function countLookup({ session }: Call, reply: RespValue): void {
-  if (errorOf(reply) === undefined && isNull(bytesOfReply(reply))) session.clients.keyMisses++;
-  else session.clients.keyHits++;
 }

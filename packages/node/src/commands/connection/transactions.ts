@@ -127,6 +127,7 @@ export function execSpec(
     ...EXEC,
     ...(mayShare && queued.some(({ spec }) => !isReadOnly(spec)) && { queued: queued.map(({ args }) => args) }),
     findKeys: () => keys,
+    queuedNames: queued.map(({ spec }) => spec.fullName ?? spec.name),
     alone: isLong || queued.some(({ spec, args }) => spec.alone !== undefined || (keys.length === 0 && isScript(args))),
     handler: (call) =>
       isBroken ? call.reply(BROKEN) : exec(derivedCall(call, { overrides }), queued, watched, publishesHere),

@@ -5,6 +5,7 @@ import {
   checkedPattern,
   encodeReply,
   failure,
+  isFailure,
   Refused,
   RespWriter,
   spells,
@@ -27,6 +28,8 @@ import { replyOfError } from '../common/reply-errors.ts';
 import { resolve } from '../dispatch.ts';
 import { CacheUse } from '../execution/cache-use.ts';
 import { internalSpec, unwrapped, WATCH_AFTER } from '../execution/internal-commands.ts';
+import { countLookups, hasLookups } from '../execution/key-lookups.ts';
+import { RunCounts } from '../../stats/run-counts.ts';
 import { hasEvents, runWithEvents } from '../notifications/command-events.ts';
 import { MessageLists } from '../pubsub/message-lists.ts';
 import { deferPublish, isPublish } from '../pubsub/publish.ts';
@@ -38,6 +41,7 @@ import { encoded, flushProblem } from './requests.ts';
 import { isForShard, usesAllKeys } from './shards.ts';
 
 const NOT_ON_KEYS = failure('ERR kvd: the command does not run on keys');
+const KEY_BY_KEY = new Set(['mget', 'exists', 'touch']);
 const IGNORING_VALUES = new Set(
   'exists touch type ttl pttl del unlink mset msetex msetnx setnx setex psetex'.split(' '),
 );
@@ -158,6 +162,7 @@ class LeaderTransaction implements Surroundings {
 
   /** Runs the command, unless its reply is given, and encodes the reply. */
   answer(command: Command, writer: RespWriter, reply = this.#replyTo(command)): Buffer {
+    this.#store.lookups = undefined;
     this.#store.budget.endCommand();
     this.countOutput(weightOf(reply));
     writer.write(reply, this.protocol);
@@ -194,7 +199,13 @@ class LeaderTransaction implements Surroundings {
   }
 
   runOnKeys(spec: CommandSpec, args: Command): RespValue {
-    return flushProblem(this.services, args) ?? this.#execute(spec, args, undefined);
+    const reply = flushProblem(this.services, args) ?? this.#execute(spec, args, undefined);
+    this.#counts.addCall(spec.fullName ?? spec.name, isFailure(reply));
+    return reply;
+  }
+
+  get #counts(): RunCounts {
+    return (this.#execution.counts ??= new RunCounts(this.services.commandStats));
   }
 
   publishLater(args: Command): void {
@@ -216,6 +227,7 @@ class LeaderTransaction implements Surroundings {
 
   #execute(spec: CommandSpec, args: Command, protocol: RespProtocol | undefined): RespValue {
     const { flags, name } = spec;
+    this.#store.lookups = undefined;
     const paged = args.length > this.#store.sizes.longItems ? this.#splitIfLong(spec, args) : spec.paged;
     if (this.#store.guard !== undefined && usesAllKeys(spec))
       this.#store.guard.admitAll(
@@ -231,9 +243,19 @@ class LeaderTransaction implements Surroundings {
       runtime.log('warn', 'flush', { command: 'FLUSHDB', database, keys: this.#store.keyCount });
     }
     if (this.#cacheUse !== undefined) this.#noteReads(this.#cacheUse, spec, args);
+    if (spec.lookups !== undefined) this.#countLookups(spec, args);
     const reply = paged === undefined ? NOT_ON_KEYS : this.#run(spec, paged, args, protocol);
     this.#cacheUse?.noteWrite(spec, args);
     return reply;
+  }
+
+  /** The store counts the command's own lookups where it can, which saves a second lookup of each key. */
+  #countLookups(spec: CommandSpec, args: Command): void {
+    const isKeyByKey = spec.firstKey === spec.lastKey ? spec.findKeys === undefined : KEY_BY_KEY.has(spec.name);
+    if (spec.lookups === 'all' && isKeyByKey) {
+      this.#store.lookups = this.#counts;
+      this.#store.countedKey = undefined;
+    } else if (hasLookups(spec.lookups, args)) countLookups(spec, args, this.#store, this.#counts);
   }
 
   #splitIfLong(spec: CommandSpec, args: Command): DataCommand | undefined {

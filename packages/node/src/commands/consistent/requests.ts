@@ -16,7 +16,6 @@ import { shardsOf } from '../../keyspaces/database-layout.ts';
 import { COMMAND, PackedList, some } from '../../requests/packed-list.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly } from '../command-spec.ts';
 import { resolve } from '../command-table.ts';
-import { countLookup } from '../common/records.ts';
 import { CLIENT_GONE, readFailed, STOPPING } from '../common/reply-errors.ts';
 import { argumentProblem } from '../execution/at-coordinator.ts';
 import { afterEarlierMessages } from '../pubsub/publish.ts';
@@ -183,7 +182,7 @@ function tryReading(transactions: readonly ClientTransaction[]): boolean {
       host.totals.transactions++;
       session.lastTrace = fields.encode(TRACE, { shards, attempts: 1, rounds, waitedMs: 0 });
     }
-    plan.join(outcome).forEach((bytes, i) => void replyWith((transactions[i] as ClientTransaction).call, bytes));
+    plan.join(outcome).forEach((bytes, i) => void (transactions[i] as ClientTransaction).call.reply(encoded(bytes)));
     if (plan.length < transactions.length) runRest(transactions.slice(plan.length));
   });
 }
@@ -265,13 +264,7 @@ function settle({ call, done }: ClientTransaction, { status, replies }: Result, 
   const bytes = replies.at(0) as Buffer;
   if (status === 'partial')
     return call.reply({ kind: 'pieces', bytes, rest: restOfReply(call, shard, String(replies.at(1))) });
-  replyWith(call, bytes);
-}
-
-function replyWith(call: Call, bytes: Buffer): void {
-  const reply = encoded(bytes);
-  if (spells(call.args[0] as Buffer, 'get')) countLookup(call, reply);
-  call.reply(reply);
+  call.reply(encoded(bytes));
 }
 
 function restOfReply(call: Call, shard: number, firstName: string): RestOfReply {

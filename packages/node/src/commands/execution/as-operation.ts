@@ -10,10 +10,12 @@ import type { Call, CommandSpec } from '../command-spec.ts';
 import { AS_OPERATION } from '../../always-writable/replica/store/key-writer.ts';
 import type { ReplicatedStore } from '../../always-writable/replica/store/replicated-store.ts';
 import { readAtEntry } from './at-entry.ts';
+import { countedByReply, lookupsOf } from './key-lookups.ts';
 
 /** Completes the spec of such a command. */
 export function asOperation(spec: CommandSpec, command: KeyOperation): CommandSpec {
   const { read } = spec;
+  const lookups = lookupsOf(spec);
   const run: Run<ReplicatedStore> = (transaction, args) => {
     const operation = checkedOperation(command, args, transaction, transaction.valueBytesMax);
     if (operation === undefined) return (read as Read)(transaction, args);
@@ -22,7 +24,7 @@ export function asOperation(spec: CommandSpec, command: KeyOperation): CommandSp
   const handler = (call: Call): void => {
     const operation = operationOf(call, command);
     if (operation === undefined) readAtEntry(call, read as Read, [call.args[1] as Buffer]);
-    else send(call, command, operation);
+    else send(call, command, operation, lookups);
   };
   return { ...spec, run, handler };
 }
@@ -51,15 +53,15 @@ export function checkedOperation(
   return bytes > bytesMax ? refuse(valueTooLarge(bytes, bytesMax)) : operation;
 }
 
-function send(call: Call, command: KeyOperation, operation: SingleOperation): void {
+function send(call: Call, command: KeyOperation, operation: SingleOperation, lookups: CommandSpec['lookups']): void {
   const key = call.args[1] as Buffer;
   const consistency = consistencyOf(call, key);
   if ('refusal' in consistency) return call.reply(consistency.refusal);
   sendWrite(call, key, operation, consistency, (outcome) => {
     const failed = settleWrite(call, key, consistency, outcome);
-    call.reply(
-      outcome.status === 'ok' ? command.reply(outcome.result, call.args) : withLimit(call, failed as RespValue),
-    );
+    const reply =
+      outcome.status === 'ok' ? command.reply(outcome.result, call.args) : withLimit(call, failed as RespValue);
+    call.reply(countedByReply(call, lookups, reply));
   });
 }
 

@@ -63,8 +63,9 @@ export function readAtEntry(call: Call, read: Read, keys: readonly Buffer[], opt
 
 function replyFromView(call: Call, read: Read, view: RecordView, keys?: readonly Buffer[]): void {
   const reply = replyFrom(view, read, call.args);
-  if (view.isUnsure && !call.local) confirmCollections(call, read, keys ?? call.args.slice(1, 2), reply);
-  else call.reply(reply);
+  if (view.isUnsure && !call.local) return confirmCollections(call, read, keys ?? call.args.slice(1, 2), reply);
+  view.countLookups();
+  call.reply(reply);
 }
 
 /**
@@ -92,6 +93,7 @@ export function lookUpAtEntry(spec: CommandSpec, lookup: Lookup): CommandSpec {
       if (view === undefined) return toCoordinator(call);
       const cache = call.services.caches[call.services.database];
       if (cache !== undefined) noteLookup(cache, call, key, view.keyExists);
+      call.session.clients.commandStats.addLookup(view.keyExists);
       call.reply(replyFrom(view, lookup, call.args));
     };
     sendRead(call, key, consistency, done, { subkeys: [subkey], takesOutline: spec.needsNoValue === true });

@@ -7,6 +7,7 @@ import {
   ARGUMENT_OVERHEAD_BYTES,
   bytesIn,
   failure,
+  isFailure,
   LongRead,
   Refused,
   RespWriter,
@@ -29,6 +30,8 @@ import { checkRestoredType } from '../compat/features.ts';
 import { isNothing } from '../common/encoded-replies.ts';
 import { resolve } from '../dispatch.ts';
 import { CacheUse } from './cache-use.ts';
+import { countLookups, hasLookups } from './key-lookups.ts';
+import { RunCounts } from '../../stats/run-counts.ts';
 import { removeSome } from './large-removals.ts';
 import { isRepeatable } from '../../always-writable/retries/repeatable-commands.ts';
 import { internalSpec, NEXT_PIECE, unwrapped } from './internal-commands.ts';
@@ -40,6 +43,8 @@ import { addressOfKey } from '@kvd/replication/internal';
 
 interface Context extends Publisher {
   readonly cacheUse: CacheUse | undefined;
+  /** Made when it is first used. */
+  readonly counts: RunCounts;
   /** Publishes the events of the command that goes on in steps. */
   publishEvents: ((reply: RespValue) => void) | undefined;
 }
@@ -71,6 +76,7 @@ class CoordinatedCommands implements Context {
   readonly services: NodeServices;
   readonly cacheUse: CacheUse | undefined;
   publishEvents: Context['publishEvents'] = undefined;
+  #counts: RunCounts | undefined;
   readonly #shared: Shared;
   readonly #transaction: ReplicatedStore;
   readonly #operation: CommandsOperation;
@@ -89,6 +95,10 @@ class CoordinatedCommands implements Context {
     );
     const cache = (transaction.cache = services.caches[services.database]);
     this.cacheUse = cache && new CacheUse(cache, transaction, transaction.records.isRepeated);
+  }
+
+  get counts(): RunCounts {
+    return (this.#counts ??= new RunCounts(this.services.commandStats));
   }
 
   readonly publishLater = (args: readonly Buffer[]): void => {
@@ -115,6 +125,7 @@ class CoordinatedCommands implements Context {
       if (reply instanceof LongRead) return this.#inPieces(reply);
       this.#add(args, reply as RespValue);
     }
+    this.#counts?.commit();
     return this.#published.length === 0 ? this.#replies : this.#replies.concat(this.#published);
   }
 
@@ -135,6 +146,7 @@ class CoordinatedCommands implements Context {
       items = 0;
       yield;
     }
+    this.#counts?.commit();
     return this.#replies.concat(this.#published);
   }
 
@@ -154,6 +166,7 @@ class CoordinatedCommands implements Context {
   #inPieces(read: LongRead): OpenRead {
     const [{ budget, diskWait }, { openReads }, { services }] = [this.#transaction, this.#shared, this];
     budget.lift();
+    this.#counts?.commit();
     return inPieces(read, {
       protocol: this.#protocol,
       diskWait,
@@ -184,8 +197,11 @@ function scriptsOn(
   if (transaction.records.isRepeated) throw new Refused('another node may have run the script', true);
   transaction.records.hasScripts = true;
   const { services, publishLater } = publisher;
-  const runOnKeys: Surroundings['runOnKeys'] = (spec, args) =>
-    runSpec(transaction, publisher, { spec, args, run: spec.run as Run<ReplicatedStore> }) as RespValue;
+  const runOnKeys: Surroundings['runOnKeys'] = (spec, args) => {
+    const reply = runSpec(transaction, publisher, { spec, args, run: spec.run as Run<ReplicatedStore> }) as RespValue;
+    publisher.counts.addCall(spec.fullName ?? spec.name, isFailure(reply));
+    return reply;
+  };
   const quotaRefusal = publisher.cacheUse?.refusal;
   const surroundings = { services, protocol, nowMs: transaction.nowMs, quotaRefusal, runOnKeys, publishLater };
   let countedSteps = services.lua.stepsTaken;
@@ -262,6 +278,7 @@ function runSpec(
   const execute = (each: Run<ReplicatedStore>): RespValue =>
     runCommand(transaction, () => {
       publisher.cacheUse?.noteReads(spec, args);
+      if (hasLookups(spec.lookups, args)) countLookups(spec, args, transaction, publisher.counts);
       return each(transaction, args);
     }) as RespValue;
   publisher.cacheUse?.noteWrite(spec, args);

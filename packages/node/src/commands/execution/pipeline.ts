@@ -13,10 +13,11 @@ import { type Consistency, sequenceResults, type SingleOperation } from '@kvd/re
 import { failure, type KeyOperation, type Read, type RespValue, unlessRefused } from '@kvd/redis';
 import { slotOf } from '@kvd/ring';
 import { isConsistent, shardOfKey, shardsOf, slotIn } from '../../keyspaces/database-layout.ts';
-import { consistencyOf, countLookup, keyProblem, sendWrite, settleWrite, OUTLINE } from '../common/records.ts';
+import { consistencyOf, keyProblem, sendWrite, settleWrite, OUTLINE } from '../common/records.ts';
 import { type Resolved, run } from '../command-table.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly } from '../command-spec.ts';
 import { type ClientTransaction, problemOf, runInOrder, transactionOf } from '../consistent/requests.ts';
+import { countedByReply } from './key-lookups.ts';
 import { operationOf, withLimit } from './as-operation.ts';
 import type { Settled } from '../common/scatter.ts';
 import { type EncodedRecords, RecordView } from './record-view.ts';
@@ -203,8 +204,11 @@ function sendSequence(group: Group, operations: readonly SingleOperation[], cons
     for (const [i, call] of group.entries()) {
       const [result, command] = [results[i], specOf(call).operation as KeyOperation];
       if (result === undefined) call.reply(failed as RespValue);
-      else if ('rejected' in result) call.reply(withLimit(call, failure(result.rejected)));
-      else call.reply(command.reply(result, call.args));
+      else {
+        const reply =
+          'rejected' in result ? withLimit(call, failure(result.rejected)) : command.reply(result, call.args);
+        call.reply(countedByReply(call, specOf(call).lookups, reply));
+      }
     }
   });
 }
@@ -218,6 +222,7 @@ function sendReads(group: Group): void {
       view.call = call;
       return failed ?? replyFrom(view, specOf(call).read as Read, call.args);
     });
+    if (!view.isUnsure) view.countLookups();
     if (view.isUnsure && first.grouping === 'slot') return sendTransaction(group);
     if (view.isUnsure) return regroup(group, 'none');
     for (const [i, call] of group.entries()) call.reply(replies[i] as RespValue);
@@ -256,8 +261,7 @@ function sendTransaction(group: Group, consistency?: Consistency): void {
     runThere(derivedCall(first, { reply: replyToAll }), request, (replies = []) => {
       let next = before.length;
       for (const call of group) {
-        const { queued, name } = specOf(call);
-        if (name === 'get') countLookup(call, replies[next] as RespValue);
+        const { queued } = specOf(call);
         call.reply(
           queued === undefined ? (replies[next++] as RespValue) : replies.slice(next, (next += queued.length)),
         );

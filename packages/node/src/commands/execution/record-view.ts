@@ -28,6 +28,8 @@ export class RecordView implements KeyReader {
   readonly #keys: readonly Buffer[] | undefined;
   readonly #records: EncodedRecords | EncodedRecords[number];
   #nowMs: number | undefined;
+  #hits = 0;
+  #misses = 0;
 
   /** It has one record, or one for each of `keys`. These are the very buffers that the commands will ask for. */
   constructor(call: Call, records: EncodedRecords | EncodedRecords[number], keys?: readonly Buffer[]) {
@@ -41,11 +43,18 @@ export class RecordView implements KeyReader {
     return (this.#nowMs ??= this.call.services.nowMs());
   }
 
+  /** Adds the hits and misses to the statistics. Do not call it if the keys are looked up again, which counts them. */
+  countLookups(): void {
+    const { commandStats } = this.call.session.clients;
+    commandStats.keyHits += this.#hits;
+    commandStats.keyMisses += this.#misses;
+  }
+
   #valueOf(key: Buffer, decode = decodeTrustedRecord): LiveValue | undefined {
     const bytes = this.#bytesOf(key);
     const value = bytes && winner(decode(bytes), this.nowMs);
-    if (value === undefined) this.call.session.clients.keyMisses++;
-    else this.call.session.clients.keyHits++;
+    if (value === undefined) this.#misses++;
+    else this.#hits++;
     if (this.#cache !== undefined) noteLookup(this.#cache, this.call, key, value !== undefined);
     return value;
   }
@@ -54,7 +63,7 @@ export class RecordView implements KeyReader {
     const bytes = this.#bytesOf(key);
     const plain = bytes && (plainValue(bytes, 'string') ?? expiringValue(bytes, this.nowMs));
     if (plain !== undefined) {
-      this.call.session.clients.keyHits++;
+      this.#hits++;
       if (this.#cache !== undefined) noteLookup(this.#cache, this.call, key, true);
       return plain;
     }

@@ -196,8 +196,8 @@ function statistics({ session, services }: Call, stats: NodeStats): Fields {
     ['rejected_connections', clients.connectionsRefused],
     ['expired_keys', expiredKeys(stats) - clients.expiredKeysAtReset],
     ['evicted_keys', services.caches.reduce((sum, cache) => sum + (cache?.counters.evictions ?? 0), 0)],
-    ['keyspace_hits', clients.keyHits],
-    ['keyspace_misses', clients.keyMisses],
+    ['keyspace_hits', clients.commandStats.keyHits],
+    ['keyspace_misses', clients.commandStats.keyMisses],
     ['pubsub_channels', channels],
     ['pubsub_patterns', patterns],
     ['tracking_total_keys', tracked.keys],
@@ -245,7 +245,7 @@ function errorStats({ session }: Call): Fields {
 }
 
 function latencyStats({ session }: Call): Fields {
-  const called = session.clients.commandStats.counts().filter(({ calls }) => calls > 0);
+  const called = session.clients.commandStats.counts().filter(({ times }) => times.count > 0);
   return called.map(({ name, times }) => {
     const fields = PERCENTILES.map((percent) => `p${percent}=${times.percentileUs(percent).toFixed(3)}`);
     return [`latency_percentiles_usec_${name}`, fields.join(',')];

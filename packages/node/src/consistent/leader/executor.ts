@@ -162,8 +162,9 @@ export class Executor {
       this.#running = undefined;
     }
     if (this.commit(store, task) && isWrite) task.hasEffects = true;
-    if (store.unfinished !== undefined) return new LongReply(this.#engine, store, diskWait as DiskWait);
-    return this.conclude(task, execution, replies);
+    if (store.unfinished === undefined) return this.conclude(task, execution, replies);
+    execution.counts?.commit();
+    return new LongReply(this.#engine, store, diskWait as DiskWait);
   }
 
   executionOf(task: Task, commands: List<Command>, protocol: RespProtocol): Execution {
@@ -177,6 +178,7 @@ export class Executor {
       isDiskFull: isWrite && !this.hasSpaceFor(bytesOfCommands(commands)),
       addsData: false,
       messages: undefined,
+      counts: undefined,
     };
   }
 
@@ -275,6 +277,7 @@ export class Executor {
       isDiskFull: false,
       addsData: false,
       messages: undefined,
+      counts: undefined,
     };
     try {
       return !handlers.isNothing(
@@ -288,6 +291,7 @@ export class Executor {
 
   /** Call it once the changes are committed. */
   conclude(task: Task, execution: Execution, replies: List<Buffer>): Result {
+    execution.counts?.commit();
     if (execution.messages !== undefined) addMessages(task, execution.messages, this.#context.keepAlive);
     if (execution.keyToWatch === undefined) return { status: 'ok', replies };
     return { status: 'ok', replies: [...replies, ...this.watch([execution.keyToWatch]).replies] };

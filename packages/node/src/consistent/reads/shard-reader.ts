@@ -66,6 +66,7 @@ export class ShardReader implements Guard {
       isDiskFull: false,
       addsData: false,
       messages: undefined,
+      counts: undefined,
     };
     this.#options.nowMs = executor.nowMs;
     this.#keys = dependencies && [];
@@ -79,6 +80,7 @@ export class ShardReader implements Guard {
         : commands.run(store, execution);
       if (execution.messages !== undefined || store.keys.changes.changes.size > 0) return undefined;
       if (dependencies !== undefined) this.#note(store, dependencies);
+      execution.counts?.commit();
       return replies.at(0);
     } catch {
       // The ordinary request that follows meets the same obstacle, and handles it.

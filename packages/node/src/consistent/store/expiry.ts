@@ -47,13 +47,21 @@ export function liveAddress(scope: Scope, key: Buffer): Binary {
     throw new Refused(`ERR kvd: key of ${key.length} bytes exceeds ${KEY_BYTES_MAX} bytes`);
   scope.guard?.admit(key, scope.access);
   const address = scope.keys.addressOf(key);
-  if (scope.keys.dueMs(address) > scope.nowMs) return address;
+  if (scope.keys.dueMs(address) <= scope.nowMs) removeDue(scope, key, address);
+  if (scope.lookups !== undefined && key !== scope.countedKey) {
+    scope.countedKey = key;
+    if (scope.keys.get(address) === undefined) scope.lookups.misses++;
+    else scope.lookups.hits++;
+  }
+  return address;
+}
+
+function removeDue(scope: Scope, key: Buffer, address: Binary): void {
   scope.guard?.admit(key, 'write');
   const areFieldsDue = scope.mayRunAgain && (scope.keys.get(address)?.deadlineMs ?? Infinity) > scope.nowMs;
   if (areFieldsDue && new PagedHash(scope, address, 'hash').hasMoreExpiredThan(FIELDS_AT_ONCE))
     throw new StillExpiring(address);
   removeExpired(scope, address, Infinity);
-  return address;
 }
 
 /**

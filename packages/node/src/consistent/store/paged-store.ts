@@ -22,6 +22,7 @@ import { bufferOf } from '../pages/binary.ts';
 import { isPagedString, type KeyRecord } from '../pages/records.ts';
 import type { PagedCollection } from './collection.ts';
 import { existenceCheck, isLive, liveAddress } from './expiry.ts';
+import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { PagedHash } from './hash.ts';
 import { PagedList } from './list.ts';
 import { FIRST_PIECE_BYTES, ReplyBuilder } from './reply-builder.ts';
@@ -121,6 +122,11 @@ export class PagedStore extends Scope implements Store {
 
   typeOf(key: Buffer): ValueType | undefined {
     return this.find(key)?.type;
+  }
+
+  /** Whether the key exists. Call it between commands. */
+  holds(key: Buffer): boolean {
+    return key.length <= KEY_BYTES_MAX && this.keys.run(() => this.find(key) !== undefined);
   }
 
   stringOf(key: Buffer): Uint8Array | undefined {

@@ -6,6 +6,7 @@ import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import { Changes, type Records } from '../pages/changes.ts';
 import { KeyTable } from '../pages/key-table.ts';
 import { STEP_SIZES, type StepSizes } from '../step-sizes.ts';
+import type { RunCounts } from '../../stats/run-counts.ts';
 
 /** The least memory that one changed or gathered element takes. */
 const ELEMENT_BYTES = 64;
@@ -43,6 +44,10 @@ export interface TransactionOptions extends BudgetLimits, Pick<Limits, 'valueByt
 }
 
 export class Scope implements Limits {
+  /** While it is set, each key that the command looks up counts as a hit or a miss. */
+  lookups: RunCounts | undefined = undefined;
+  /** The last such key. A command may look it up several times in a row. */
+  countedKey: Buffer | undefined = undefined;
   readonly keys: KeyTable;
   readonly budget: RequestBudget;
   readonly nowMs: number;

@@ -166,7 +166,6 @@ describe('CONFIG', () => {
   });
 
   test('RESETSTAT begins to count anew', () => {
-    session.clients.commandsProcessed = 9;
     session.clients.commandStats.add('get', 1, false);
     expect(wire('CONFIG RESETSTAT')).toBe('+OK');
     expect(session.clients.commandsProcessed).toBe(0);

@@ -99,6 +99,11 @@ export class Transaction extends TransactionScope {
     return !mayLackElements(this.request) && this.#isEmpty(touched) ? undefined : touched.type;
   }
 
+  /** Cheaper than `typeOf`, which counts the elements. A collection whose elements have all expired is still held. */
+  holds(key: Uint8Array): boolean {
+    return this.#touch(key).type !== undefined;
+  }
+
   /** The key under the address is a collection, and nothing is in it. */
   hasNoElements(address: Uint8Array): boolean {
     return this.#isEmpty(this.records.key(address));
