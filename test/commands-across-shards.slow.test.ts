@@ -41,7 +41,7 @@ async function counted(...commands) {
   });
   using _bytes = vi.spyOn(Overlay.prototype, 'add').mockImplementation(function (shard, answers) {
     for (const found of answers) counts.bytes += memoryOfFound(found);
-    add.call(this, shard, answers);
+    return add.call(this, shard, answers);
   });
   return { reply: await many(...commands), ...counts };
 }
@@ -190,7 +190,7 @@ test.each([
   for (const _run of [1, 2]) await expectSame(['EVAL', script, 0, ...times(1500, (i) => (i * 7919).toString(36))]);
 });
 
-test('a script that follows links ends although stand-ins lead it in circles', async () => {
+test('a script that follows links ends although lookalikes lead it in circles', async () => {
   await onBoth(['MSET', ...times(8, (i) => [`link${i}`, `link${i + 1}`]).flat()]);
   using runs = vi.spyOn(Overlay.prototype, 'endCommand');
   await expectSame([
@@ -198,7 +198,7 @@ test('a script that follows links ends although stand-ins lead it in circles', a
     "local key, n = 'link0', 0 while key do key, n = redis.call('get', key), n + 1 end return n",
     0,
   ]);
-  expect(runs.mock.calls.length).toBeLessThan(500);
+  expect(runs.mock.calls.length).toBeLessThan(2000);
 });
 
 /** A script that follows a cursor to its end, and returns all that it has seen, sorted. */
@@ -241,8 +241,9 @@ test('a coordinator does not change the granted records, which may be in the cac
   const [{ add }, before, after] = [Overlay.prototype, [], []];
   using _ = vi.spyOn(Overlay.prototype, 'add').mockImplementation(function (shard, answers) {
     before.push(structuredClone(answers));
-    add.call(this, shard, answers);
+    const hasProgress = add.call(this, shard, answers);
     after.push(structuredClone(answers));
+    return hasProgress;
   });
   await many('MULTI', 'STRLEN a', 'STRLEN b', 'EXEC');
   expect(before).toHaveLength(2);

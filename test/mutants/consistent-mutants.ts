@@ -367,13 +367,13 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
     only: 'scans a large collection',
   },
   {
-    name: 'shards-fetch-stand-in-counts',
-    bug: 'SHARDS: a stand-in takes the place of its key for good',
+    name: 'shards-fetch-lookalike-counts',
+    bug: 'SHARDS: a lookalike takes the place of its key for good',
     edits: [
       {
         file: `${SRC}/transactions/overlay.ts`,
         find: 'this.needKey(bufferOf(key));',
-        replace: 'if (!this.#standIns?.recordFor(key, String(this.command))) this.needKey(bufferOf(key));',
+        replace: 'if (!this.#lookalikes?.recordFor(String(this.command), key)) this.needKey(bufferOf(key));',
       },
     ],
     test: commandsTest,

@@ -17,7 +17,7 @@ export * from './long-read.ts';
 export * from './long-work.ts';
 export * from './lua/interpreter.ts';
 export * from './lua/machine.ts';
-export type { ScriptHost } from './lua/redis-library.ts';
+export type { Meter, ScriptHost } from './lua/redis-library.ts';
 export * from './lua/registration.ts';
 export * from './lua/system.ts';
 export * from './rdb/library-payload.ts';

@@ -54,6 +54,8 @@ export interface LeaderCommands {
   run(store: PagedStore, execution: Execution): List<Buffer>;
   /** The same for a long transaction. It yields after each step. */
   runInSteps(store: PagedStore, execution: Execution): Generator<undefined, List<Buffer>>;
+  /** Called when transactions that have run may be lost. */
+  onUndone(): void;
   /** The keys that the command names. */
   keysOf(command: Command): readonly Buffer[];
   /** Whether the command uses only the types and deadlines of the keys that it names. */

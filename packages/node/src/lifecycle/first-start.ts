@@ -48,6 +48,7 @@ export class FirstStarts {
       outgrown,
       first: async () => {
         // The node was killed at the very start, or corruption destroyed its identity. The members know who it is.
+        if (given === undefined) this.#node.runtime.probe?.('identity-asked-again');
         const first = given ?? (await this.#waitToJoin());
         refuseOtherPlaceThanGiven(first.ring, this.#config);
         return first;

@@ -167,7 +167,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   const flushes = keepFlushes(node, { ...known, clock, keyspaces, placement, keeper, hints, counting }, () =>
     sweeper.wake(),
   );
-  const sweeper: GenerationSweeper = new GenerationSweeper({ ...known, timers, background, keeper, flushes });
+  const probe = (name: string): void => runtime.probe?.(name);
+  const sweeper: GenerationSweeper = new GenerationSweeper({ ...known, timers, background, keeper, flushes, probe });
   keyspaces.onGeneration((database, generation) => {
     if (databases.list.includes(database)) runtime.log('info', 'database-emptied', { database, generation });
     keeper.raised(database);
@@ -229,6 +230,10 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     seed,
   };
   const caches: NodeParts['caches'] = new Array(DATABASES).fill(undefined);
+  const lua = interpreterFor(config, () => {
+    scheduler.keepAlive();
+    scheduler.times.noteLongWork();
+  });
   const replica = new Replica({
     ...shard,
     caches,
@@ -237,6 +242,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     countNow: (slot) => counting.countNow(slot),
     commands: commandsAtCoordinator(() => host.services(), openReads),
     areRepeatable,
+    onUndone: () => lua.resetLibraries(),
     sendsOutlines: () => (running.versions?.lowest ?? 0) >= OUTLINES_VERSION && placement.ring.datacenters.size <= 1,
     stable: () => stable.now,
     settled: () => stable.said,
@@ -279,6 +285,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     ...shard,
     background: scheduler.catchUp,
     replica,
+    probe,
     stable: () => stable.now,
     old: () => stable.old,
   };
@@ -364,10 +371,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     replica,
     lookedAt,
     messages: new TransactionMessages(() => host.services()),
-    lua: interpreterFor(config, () => {
-      scheduler.keepAlive();
-      scheduler.times.noteLongWork();
-    }),
+    lua,
     store,
     backgroundStore,
     transferMeter: new TransferMeter(runtime.clock),

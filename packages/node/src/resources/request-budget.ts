@@ -13,6 +13,9 @@ const MEBIBYTE = 1024 * 1024;
 /** About a second. */
 export const WORK_BYTES_MAX = 1024 * MEBIBYTE;
 
+/** A step of a script takes about as long as copying this many bytes. */
+export const WORK_BYTES_PER_STEP = 4;
+
 /** The least work that stands behind one call: reading or writing a record. */
 const CALL_BYTES = 4096;
 
@@ -87,11 +90,11 @@ export function tooManyChanges(changesMax: number): TooMuch {
 export class RequestBudget {
   #limits: BudgetLimits;
   keptBytes = 0;
+  workBytes = 0;
   #writtenBytes = 0;
   #overheadBytes = 0;
   #keptAsOverhead = 0;
   #commandBytes = 0;
-  #workBytes = 0;
   /** The work since `keepAlive` was last called. */
   #quietBytes = 0;
 
@@ -147,9 +150,9 @@ export class RequestBudget {
 
   /** Call it before the work is done. */
   work(bytes: number): void {
-    this.#workBytes += bytes;
+    this.workBytes += bytes;
     this.#count(bytes);
-    if (this.#workBytes <= this.#limits.workBytes) return;
+    if (this.workBytes <= this.#limits.workBytes) return;
     throw new TooMuch(
       'ERR kvd: this command or transaction would keep other clients waiting for too long; send it in smaller parts; nothing was done',
     );

@@ -38,7 +38,7 @@ export interface CApi
     Calls<2, 'luaL_where' | 'luaL_checknumber' | 'luaL_ref' | 'lua_getmetatable'>,
     Calls<3, 'lua_tolstring' | 'lua_pushlstring' | 'lua_pushcclosure' | 'lua_createtable' | 'lua_call'>,
     Calls<3, 'lua_rawgeti' | 'lua_rawseti' | 'lua_getstack' | 'lua_getinfo' | 'lua_gc'>,
-    Calls<3, 'luaL_argerror' | 'luaL_checklstring' | 'luaL_checktype'>,
+    Calls<3, 'luaL_argerror' | 'luaL_checklstring' | 'luaL_checktype' | 'luaL_unref'>,
     Calls<4, 'lua_pcall' | 'luaL_loadbuffer'> {
   readonly memory: { readonly buffer: ArrayBuffer; grow(pages: number): number };
   readonly __indirect_function_table: {

@@ -4,6 +4,9 @@
  *
  * A machine is made when a script needs it, and keeps the compiled functions. It is dropped when a script was ended by
  * force or has made it large, or to make space for others. The user's next script gets a new one.
+ *
+ * The local variables of a function library are the only state that outlives a run. A run may be discarded, so a library
+ * is loaded again unless the transaction of its latest run has taken effect.
  */
 import { Buffer } from 'node:buffer';
 import type { RespProtocol } from '../resp/encoder.ts';
@@ -21,11 +24,18 @@ export interface Source {
   readonly body: Buffer;
 }
 
+/** Stands for one run of a transaction. Its owner sets `isKept` once that run has taken effect. */
+export interface Fate {
+  isKept: boolean;
+}
+
 export interface Invocation {
   /** Scripts share a machine only if this is the same. */
   readonly user: string;
   /** If set, the source is a library, and this function of it runs. */
   readonly functionName?: string | undefined;
+  /** That of the function's transaction. Without it, the run counts as kept. */
+  readonly fate?: Fate | undefined;
   readonly keys: readonly Buffer[];
   readonly args: readonly Buffer[];
   /** That of the client. */
@@ -40,6 +50,15 @@ type Logger = Pick<ScriptHost, 'log'>;
 export interface InterpreterOptions extends MachineOptions {
   /** What scripts are told in `redis.REDIS_VERSION`. */
   readonly redisVersion: string;
+}
+
+interface Library {
+  /** The registry's reference to its compiled code. */
+  readonly code: number;
+  /** Undefined if the code has to run again. */
+  functions: Registrations | undefined;
+  /** That of the latest run of one of its functions. */
+  fate: Fate | undefined;
 }
 
 /** The heap that one machine may keep between scripts, and that all may keep together. Each starts with 1 MiB. */
@@ -93,6 +112,11 @@ export class Interpreter {
     for (const user of this.#instances.keys()) this.#take(user);
   }
 
+  /** Resets the local variables of all libraries. Call it when runs are undone after they were kept. */
+  resetLibraries(): void {
+    for (const instance of this.#instances.values()) instance.resetLibraries();
+  }
+
   /** The size of all Lua objects, garbage included. */
   get usedBytes(): number {
     let bytes = 0;
@@ -103,7 +127,7 @@ export class Interpreter {
   #use<Result>(user: string, work: (instance: Instance) => Result): Result {
     const instance = this.#take(user) ?? new Instance(this.#options);
     const result = instance.stack.machine.limited(() => work(instance));
-    this.stepsTaken += this.#options.steps - instance.stack.machine.stepsLeft;
+    this.stepsTaken += instance.stack.machine.stepsTaken;
     instance.stack.top = 0;
     if (instance.isReusable) this.#keep(user, instance);
     return result;
@@ -129,7 +153,7 @@ class Instance {
   /** The registry's references to the compiled scripts, by digest. */
   readonly #functions = new Map<string, number>();
   /** By digest. */
-  readonly #libraries = new Map<string, Registrations>();
+  readonly #libraries = new Map<string, Library>();
   #librariesBytes = 0;
   #loading: { readonly functions: Registrations; readonly logger: Logger } | undefined;
   readonly #errorHandler: number;
@@ -138,7 +162,11 @@ class Instance {
   #errorPlace = '';
 
   constructor(options: InterpreterOptions) {
-    const stack = new Stack(new Machine(options));
+    const onBusy = (): void => {
+      options.onBusy?.();
+      this.#run?.host.onBusy?.(stack.machine);
+    };
+    const stack: Stack = new Stack(new Machine({ ...options, onBusy }));
     // The first machine compiles Lua itself, which takes long enough for the node to seem slow.
     options.onBusy?.();
     const current = (): ScriptRun => this.#run as ScriptRun;
@@ -174,19 +202,34 @@ class Instance {
 
   loadLibrary({ digest, body }: Source, logger: Logger): Registrations | string {
     const { stack } = this;
-    const known = this.#libraries.get(digest);
-    if (known !== undefined) return known;
-    if (!stack.compile(withoutShebang(body), '@user_function'))
-      return `ERR Error compiling function: ${stack.bytes(-1)}`;
+    let library = this.#libraries.get(digest);
+    if (library?.functions !== undefined) return library.functions;
+    if (library === undefined) {
+      if (!stack.compile(withoutShebang(body), '@user_function'))
+        return `ERR Error compiling function: ${stack.bytes(-1)}`;
+      library = { code: stack.api.luaL_ref(stack.state, REGISTRY), functions: undefined, fate: undefined };
+      this.#libraries.set(digest, library);
+    }
     const functions = new Registrations();
+    stack.getItem(REGISTRY, library.code);
     this.#sandbox.enter(0);
     this.#loading = { functions, logger };
     const status = this.#sandbox.whileLoading(() => stack.api.lua_pcall(stack.state, 0, 0, 0));
     this.#loading = undefined;
     if (status !== 0) return `ERR Error registering functions: ${errorText(stack)}`;
-    this.#libraries.set(digest, functions);
     this.#librariesBytes += functions.sizeBytes;
-    return functions;
+    return (library.functions = functions);
+  }
+
+  resetLibraries(): void {
+    for (const library of this.#libraries.values()) library.fate = { isKept: false };
+  }
+
+  #unload(library: Library): void {
+    const { api, state } = this.stack;
+    for (const { callback } of library.functions?.byName.values() ?? []) api.luaL_unref(state, REGISTRY, callback);
+    this.#librariesBytes -= library.functions?.sizeBytes ?? 0;
+    library.functions = undefined;
   }
 
   run(source: Source, invocation: Invocation, run: ScriptRun): Buffer {
@@ -221,9 +264,12 @@ class Instance {
   }
 
   /** Pushes the function and its two arguments, or returns the error. */
-  #pushFunction(source: Source, name: string, { keys, args, seed, host }: Invocation): string | undefined {
+  #pushFunction(source: Source, name: string, { keys, args, seed, host, fate }: Invocation): string | undefined {
+    const known = this.#libraries.get(source.digest);
+    if (known?.fate?.isKept === false && known.fate !== fate) this.#unload(known);
     const functions = this.loadLibrary(source, host);
     if (typeof functions === 'string') return functions;
+    (this.#libraries.get(source.digest) as Library).fate = fate;
     const registered = functions.byName.get(name.toLowerCase());
     if (registered === undefined) return 'ERR Function not found';
     this.stack.getItem(REGISTRY, registered.callback);

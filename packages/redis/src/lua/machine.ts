@@ -159,6 +159,11 @@ export class Machine {
     return this.#reserveSteps + (this.words[STEPS_INDEX] as number);
   }
 
+  /** Since `limited` was last called. */
+  get stepsTaken(): number {
+    return this.#options.steps - this.stepsLeft;
+  }
+
   #setSteps(steps: number): void {
     this.#reserveSteps = Math.max(0, steps - SLICE_STEPS);
     this.words[STEPS_INDEX] = steps - this.#reserveSteps;

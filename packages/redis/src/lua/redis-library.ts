@@ -10,10 +10,18 @@ import { type Stack, VALUE_STEPS } from './stack.ts';
 
 type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
+/** Counts the steps of the script that is running. */
+export interface Meter {
+  readonly stepsTaken: number;
+  spend(steps: number): void;
+}
+
 /** What a script runs against. */
 export interface ScriptHost {
   /** Runs a command. An exception ends the script, which cannot catch it. A slow command spends further steps. */
-  call(args: readonly Buffer[], meter: { spend(steps: number): void }): RespValue;
+  call(args: readonly Buffer[], meter: Meter): RespValue;
+  /** Called every few milliseconds while a long script runs. An exception ends the script, and drops its machine. */
+  onBusy?(meter: Meter): void;
   /** Whether the user may run the command. Undefined if there is no such command. */
   isPermitted(args: readonly Buffer[]): boolean | undefined;
   log(level: LogLevel, message: string): void;

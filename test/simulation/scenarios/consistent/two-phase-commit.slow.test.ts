@@ -130,3 +130,32 @@ test('a late commit does not hit a later attempt', async () => {
   await scenario.verify();
   expect(await lengths()).toEqual([1, 1, 0]);
 });
+
+test('a key that only a discarded run has named does not fail a script, although its lock is in doubt', async () => {
+  const { scenario, leaders, appendTo, key, pipeline, say } = await startThree();
+  await say('SET', key(2, 'done'), '1');
+  scenario.drops = (delivery) => hasStep(delivery, 'commit', 'inquire');
+  await scenario.finish(appendTo([0, 1]));
+  expect(await scenario.read(leaders[1], key(1))).toEqual(errorLike(/has locked keys/));
+  const script = "if redis.call('get', ARGV[1]) then return 7 end return redis.call('llen', ARGV[2])";
+  expect(await pipeline([['EVAL', script, '1', key(0, 'free'), key(2, 'done'), key(1)]])).toEqual([7]);
+});
+
+test('a script does not wait for a shard that only a discarded run has needed', async () => {
+  const { scenario, cluster, key, say } = await startThree();
+  await say('SET', key(2, 'done'), '1');
+  scenario.drops = ({ shard }) => shard === 1;
+  const script = "if redis.call('get', ARGV[1]) then return 7 end return redis.call('llen', ARGV[2])";
+  const call = ['EVAL', script, '1', key(0, 'free'), key(2, 'done'), key(1)];
+  // At first the shard still seems to serve.
+  for (const _ of cluster.up) expect(await say(...call)).toBe(7);
+  expect(await say('LLEN', key(1))).toEqual(errorLike(/^CLUSTERDOWN/));
+});
+
+test('a script logs nothing that it has computed from data that was not fetched', async () => {
+  const { cluster, key, say } = await startThree();
+  await say('SET', key(1), 'real');
+  await say('EVAL', "redis.log(redis.LOG_WARNING, tostring(redis.call('get', ARGV[1])))", '1', key(0), key(1));
+  const lines = cluster.up.flatMap(({ runtime }) => runtime.logged.filter((line) => line.includes('script-log')));
+  expect(lines).toEqual([expect.stringContaining('text=real')]);
+});

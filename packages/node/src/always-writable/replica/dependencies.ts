@@ -34,6 +34,8 @@ export interface ReplicaDependencies extends ReplicaParts {
   ) => readonly SequenceResult[] | UnfinishedCommands;
   /** Whether a second coordinator may run the commands on collections that have changed since they were sent. */
   readonly areRepeatable: (operation: CommandsOperation) => boolean;
+  /** Called when a write is dropped although its commands have run. */
+  readonly onUndone: () => void;
   /** No member's stable time is later than this. */
   readonly settled: () => HybridTime;
   /** Whether a write may be replicated as an outline. Older releases and other data centres need whole records. */

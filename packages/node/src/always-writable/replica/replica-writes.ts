@@ -180,6 +180,7 @@ export class ReplicaWrites {
     // pause, it would hide what its client has written since.
     if ('state' in ran && ran.state !== undefined && received.origin.isAbandoned?.(write.operation)) {
       this.#store.undo(slot);
+      this.#deps.onUndone();
       ran = ABANDONED;
     }
     if (!('state' in ran) || ran.state === undefined) {
@@ -220,6 +221,7 @@ export class ReplicaWrites {
     });
     hasReturned = true;
     this.#batch.clear().waitForRoom();
+    if (refusal !== undefined) this.#deps.onUndone();
     if (refusal === undefined) {
       for (const write of writes) {
         run.committed.push(write);

@@ -1,5 +1,5 @@
 /** The leader's side: runs the commands and scripts of one transaction, and encodes their replies. */
-import type { Command, DataCommand, RespProtocol, RespValue, Run } from '@kvd/redis';
+import type { Command, DataCommand, Fate, RespProtocol, RespValue, Run } from '@kvd/redis';
 import {
   bytesIn,
   checkedPattern,
@@ -19,7 +19,7 @@ import { STILL_SORTING } from '../../consistent/store/scope.ts';
 import type { NodeServices } from '../../services/services.ts';
 import { hasCode, reportBug } from '../../errors.ts';
 import { BUFFER, COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
-import { SHORT_OF_MEMORY, TAKES_LONG } from '../../resources/request-budget.ts';
+import { SHORT_OF_MEMORY, TAKES_LONG, WORK_BYTES_PER_STEP } from '../../resources/request-budget.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
 import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
 import { checkRestoredType } from '../compat/features.ts';
@@ -33,8 +33,9 @@ import { RunCounts } from '../../stats/run-counts.ts';
 import { hasEvents, runWithEvents } from '../notifications/command-events.ts';
 import { MessageLists } from '../pubsub/message-lists.ts';
 import { deferPublish, isPublish } from '../pubsub/publish.ts';
-import { runScript, type Surroundings, WORK_BYTES_PER_STEP } from '../scripts/script-run.ts';
+import { runScript, type Surroundings } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../scripts/shipping.ts';
+import { Speculation, SPECULATION_ENDED } from '../scripts/speculation.ts';
 import { timeReply } from '../server/server.ts';
 import { finishCommand, inParts, splitOf, inBulk } from './long-commands.ts';
 import { encoded, flushProblem } from './requests.ts';
@@ -87,6 +88,10 @@ export class CommandsAtLeader implements LeaderCommands {
     return replies;
   }
 
+  onUndone(): void {
+    this.#services().lua.resetLibraries();
+  }
+
   keysOf(command: Command): readonly Buffer[] {
     const { args } = unwrapped(command);
     const spec = internalSpec(args) ?? resolve(args).spec;
@@ -133,6 +138,8 @@ class LeaderTransaction implements Surroundings {
   readonly services: NodeServices;
   readonly protocol: RespProtocol;
   readonly nowMs: number;
+  /** That of the script that is running. */
+  speculation: Speculation | undefined = undefined;
   readonly #store: PagedStore;
   readonly #execution: Execution;
   readonly #cacheUse: CacheUse | undefined;
@@ -194,6 +201,10 @@ class LeaderTransaction implements Surroundings {
     return this.#cacheUse?.refusal;
   }
 
+  fate(): Fate {
+    return (this.#store.fate ??= { isKept: false });
+  }
+
   canRun(spec: CommandSpec): boolean {
     return spec.paged !== undefined;
   }
@@ -238,7 +249,7 @@ class LeaderTransaction implements Surroundings {
     if (listsKeys && this.#store.mayRunAgain && this.#store.prepareCursor?.() === false) throw STILL_SORTING;
     this.#execution.addsData ||= flags.includes('denyoom');
     if (this.#execution.isDiskFull && this.#execution.addsData) throw new TooMuch(DISK_FULL);
-    if (name === 'flushdb') {
+    if (name === 'flushdb' && !this.#store.hasMissed) {
       const { runtime, database } = this.services;
       runtime.log('warn', 'flush', { command: 'FLUSHDB', database, keys: this.#store.keyCount });
     }
@@ -295,7 +306,14 @@ class LeaderTransaction implements Surroundings {
     if (call.keys[1]?.length) this.#store.guard?.admit(call.keys[1], 'scan');
     const { onLongWork } = this.#store;
     this.#store.onLongWork = 'run';
-    const reply = runScript(call, this);
+    this.speculation = new Speculation(this.#store);
+    let reply: RespValue = null;
+    try {
+      reply = runScript(call, this);
+    } catch (error) {
+      // The later commands may find more that has to be fetched.
+      if (error !== SPECULATION_ENDED) throw error;
+    }
     this.#store.onLongWork = onLongWork;
     this.#store.budget.work((lua.stepsTaken - before) * WORK_BYTES_PER_STEP);
     return reply;

@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import type { CommandsOperation, SequenceResult } from '@kvd/replication';
 import { decodeAddress, elementAddress, KEY_TYPES, ReplicationError } from '@kvd/replication';
-import type { RespProtocol, RespValue, Run } from '@kvd/redis';
+import type { Fate, RespProtocol, RespValue, Run } from '@kvd/redis';
 import {
   ARGUMENT_OVERHEAD_BYTES,
   bytesIn,
@@ -17,7 +17,7 @@ import {
 } from '@kvd/redis';
 import type { NodeServices } from '../../services/services.ts';
 import { isOfPipeline, PIPELINED } from '../../requests/internal-operations.ts';
-import { TAKES_LONG } from '../../resources/request-budget.ts';
+import { TAKES_LONG, WORK_BYTES_PER_STEP } from '../../resources/request-budget.ts';
 import type { LookedAt } from '../../requests/stages.ts';
 import type { OpenReads } from '../../requests/open-reads.ts';
 import type { OpenRead } from '../../always-writable/replica/replica-contract.ts';
@@ -37,7 +37,7 @@ import { isRepeatable } from '../../always-writable/retries/repeatable-commands.
 import { internalSpec, NEXT_PIECE, unwrapped } from './internal-commands.ts';
 import { deferPublish, isPublish, isPublishCommand } from '../pubsub/publish.ts';
 import { RESULT_BYTES, resultOfMessage } from '../pubsub/transaction-messages.ts';
-import { runScript, type Surroundings, WORK_BYTES_PER_STEP } from '../scripts/script-run.ts';
+import { runScript, type Surroundings } from '../scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../scripts/shipping.ts';
 import { addressOfKey } from '@kvd/replication/internal';
 
@@ -203,7 +203,8 @@ function scriptsOn(
     return reply;
   };
   const quotaRefusal = publisher.cacheUse?.refusal;
-  const surroundings = { services, protocol, nowMs: transaction.nowMs, quotaRefusal, runOnKeys, publishLater };
+  const fate = (): Fate => (transaction.fate ??= { isKept: false });
+  const surroundings = { services, protocol, nowMs: transaction.nowMs, quotaRefusal, fate, runOnKeys, publishLater };
   let countedSteps = services.lua.stepsTaken;
   return (command) => {
     // Each script has its own limit on steps. This limits how many long ones a request may have.

@@ -1,5 +1,5 @@
 /** Runs a script on this node, and decides what becomes of each command that it calls. */
-import type { Machine, RespProtocol, RespValue, ScriptHost } from '@kvd/redis';
+import type { Fate, Meter, RespProtocol, RespValue, ScriptHost } from '@kvd/redis';
 import {
   failure,
   Interpreter,
@@ -30,6 +30,7 @@ import { flagsOf, identityOf, withinLimits } from './bodies.ts';
 import { catalogOf } from './libraries.ts';
 import { askNode, isAboutNode, stepsOf } from './node-commands.ts';
 import { type ScriptCall, WRITE_FLAG } from './shipping.ts';
+import type { Speculation } from './speculation.ts';
 
 /** Where a script runs. */
 export interface Surroundings {
@@ -40,6 +41,10 @@ export interface Surroundings {
   readonly nowMs: number;
   /** The error for commands that add data, if the database is full. */
   readonly quotaRefusal?: string | undefined;
+  /** Set if the data may be incomplete. */
+  readonly speculation?: Speculation | undefined;
+  /** Returns the fate of the transaction, on which the local variables of a function depend. */
+  readonly fate: () => Fate;
   /** Whether `runOnKeys` takes the command. Absent: if it has a `run`. */
   canRun?(spec: CommandSpec): boolean;
   /** Runs a command on the keys of a slot. An exception ends the script. */
@@ -47,9 +52,6 @@ export interface Surroundings {
   /** Keeps a PUBLISH until the script has taken effect. */
   readonly publishLater: (args: readonly Buffer[]) => void;
 }
-
-/** A step of a script takes about as long as copying this many bytes. */
-export const WORK_BYTES_PER_STEP = 4;
 
 /** The memory for the keys that one script reads for a tracking client, and what each takes beside its name. */
 const TRACKED_BYTES_MAX = 4 * 1024 * 1024;
@@ -104,8 +106,10 @@ export function runScript(call: ScriptCall, surroundings: Surroundings): RespVal
   const promisesNoWrites = functionName === undefined ? flagsOf(script.body)?.includes('no-writes') : undefined;
   if (call.isReadOnly && promisesNoWrites === false) return failure(WRITE_FLAG);
   const host = new Host(call, surroundings, call.isReadOnly || promisesNoWrites === true);
-  const invocation = { user: identityOf(call.user), functionName, keys, args, protocol, seed, host };
+  const fate = functionName === undefined ? undefined : surroundings.fate();
+  const invocation = { user: identityOf(call.user), functionName, fate, keys, args, protocol, seed, host };
   const bytes = withinLimits(services, () => services.lua.run(script, invocation));
+  if (host.isSpeculating) return { kind: 'encoded', bytes };
   if (call.reader !== undefined) services.tracking.invalidations.reportReads(call.reader, host.undeclaredReads());
   host.monitored?.send();
   return { kind: 'encoded', bytes };
@@ -128,7 +132,17 @@ class Host implements ScriptHost {
     this.#isReadOnly = isReadOnly;
   }
 
-  call(given: readonly Buffer[], meter: Pick<Machine, 'spend'>): RespValue {
+  /** If true, the script may have seen wrong data, and nobody may learn what it does. */
+  get isSpeculating(): boolean {
+    return this.#surroundings.speculation?.hasBegun === true;
+  }
+
+  onBusy(meter: Meter): void {
+    this.#surroundings.speculation?.check(meter);
+  }
+
+  call(given: readonly Buffer[], meter: Meter): RespValue {
+    this.#surroundings.speculation?.check(meter);
     const args = withoutOwnDatabase(given, this.#surroundings.services.database);
     const { spec, name } = resolve(args);
     if (spec === undefined) return whyNotFound(name, args);
@@ -186,6 +200,7 @@ class Host implements ScriptHost {
   }
 
   log(level: LogLevel, message: string): void {
+    if (this.isSpeculating) return;
     this.#surroundings.services.runtime.log(level, 'script-log', {
       script: this.#call.functionName ?? this.#call.script.digest,
       text: message,
@@ -200,11 +215,8 @@ class Host implements ScriptHost {
   #deny(denial: Denial): RespValue {
     const { services } = this.#surroundings;
     const user = this.#call.user?.name ?? '';
-    services.denials.note(
-      { ...denial, context: 'lua', user },
-      detachedClientInfo(services, this.#call.user),
-      services.nowMs(),
-    );
+    const client = detachedClientInfo(services, this.#call.user);
+    if (!this.isSpeculating) services.denials.note({ ...denial, context: 'lua', user }, client, services.nowMs());
     return failure(`ERR ACL failure in script: ${describeDenial(user, denial)}`);
   }
 

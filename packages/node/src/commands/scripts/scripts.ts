@@ -50,8 +50,10 @@ function runWithoutKeys(call: Call, seed: number): RespValue | NeedsSlot {
     published.push(args);
   };
   try {
-    const surroundings = { services, protocol, nowMs: services.nowMs(), runOnKeys, publishLater };
+    const fate = { isKept: false };
+    const surroundings = { services, protocol, nowMs: services.nowMs(), fate: () => fate, runOnKeys, publishLater };
     const reply = runScript(scriptCallOf(call, call.args, seed), surroundings);
+    fate.isKept = true;
     for (const args of published) publishAtEntry(call, args);
     return reply;
   } catch (error) {

@@ -445,6 +445,7 @@ export class Executor {
 
   /** Adds the changes to the open batch, and returns whether there are any. A store that never gets here has no effect. */
   commit(store: PagedStore, task?: Pick<Task, 'name'>, isAhead = false): boolean {
+    store.keep();
     if (store.keys.changes.changes.size === 0) return false;
     if (isAhead) this.cache.addAhead(store.keys.changes.changes, store.budget.keptBytes);
     else this.cache.add(store.keys.changes);

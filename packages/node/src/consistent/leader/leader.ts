@@ -175,6 +175,7 @@ export class Leader {
     this.executor.eviction.stop();
     this.#memory.stop();
     this.across?.stop();
+    this.#context.commands.onUndone();
   }
 
   get counts(): { readonly keys: number; readonly expiring: number } {

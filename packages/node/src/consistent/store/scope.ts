@@ -1,5 +1,5 @@
 /** What the collections of one transaction share: its keys, its time and its limits. */
-import { bytesIn, type Limits, refuse, type Rest, TooMuch, valueTooLarge } from '@kvd/redis';
+import { bytesIn, type Fate, type Limits, refuse, type Rest, TooMuch, valueTooLarge } from '@kvd/redis';
 import { type BudgetLimits, RequestBudget } from '../../resources/request-budget.ts';
 import { TAKES_LONG, tooManyChanges } from '../../resources/request-budget.ts';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
@@ -69,6 +69,8 @@ export class Scope implements Limits {
   /** What a command does about long work: it does it at once, throws TAKES_LONG, or leaves it in `rest`. */
   onLongWork: 'run' | 'throw' | 'defer' = 'run';
   rest: Rest<unknown> | undefined = undefined;
+  /** Made for the first function that it calls. */
+  fate: Fate | undefined = undefined;
 
   constructor(cache: Records, options: TransactionOptions) {
     this.budget = new RequestBudget(options);
@@ -83,6 +85,16 @@ export class Scope implements Limits {
     this.guard = options.guard;
     this.sizes = options.sizes ?? STEP_SIZES;
     this.prepareCursor = options.prepareCursor;
+  }
+
+  /** Whether the run has needed data that another shard has yet to send. It is then discarded. */
+  get hasMissed(): boolean {
+    return false;
+  }
+
+  /** Call it once the transaction has taken effect. */
+  keep(): void {
+    if (this.fate !== undefined) this.fate.isKept = true;
   }
 
   isLong(items: number): boolean {

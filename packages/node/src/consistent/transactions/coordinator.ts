@@ -34,7 +34,6 @@ import { encodeWrites, type Writes, writesByShard } from './writes.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
 import { some } from '../../requests/packed-list.ts';
 
-const RUNS_MAX = 1000;
 /** A pipeline that needs many pages runs faster where they are. */
 const PIPELINE_RUNS_MAX = 12;
 const ADVICE = 'send it in smaller parts, or give its keys one hash tag; nothing was done';
@@ -56,6 +55,7 @@ export class Coordinator {
   #attempt: Attempt;
   #isShared: boolean;
   #wantsWholeShards = false;
+  #takesGuesses = true;
   /** Set while the request runs as a list of keys (key-list.ts). */
   #pattern: Buffer | undefined;
 
@@ -116,6 +116,7 @@ export class Coordinator {
       bytesMax: executor.options.memoryBytes,
       pageBytesMax: this.#movedBytesMax,
       hasOutlines: context.runsInSteps(),
+      takesGuesses: (shard) => this.#takesGuesses && !this.#isAbsent(shard),
     });
     const time = new AttemptTime({ nowMs: executor.nowMs, monotonicMs: context.runtime.clock.monotonicMs() });
     const attempt = new Attempt(newId(), overlay, time, steps);
@@ -131,12 +132,8 @@ export class Coordinator {
     overlay.advanceTo(nowMs);
     if (!overlay.needs.isEmpty) return this.#fetch();
     if (this.#pattern !== undefined) return this.#list();
-    if (++time.runs > (this.#request.transactions.length > 1 ? PIPELINE_RUNS_MAX : RUNS_MAX))
-      return this.#failed(
-        refusal(
-          `ERR kvd: a transaction across shards can fetch further keys or pages at most ${RUNS_MAX} times; pass a script's keys in KEYS, ${ADVICE}`,
-        ),
-      );
+    if (++time.runs > PIPELINE_RUNS_MAX && this.#request.transactions.length > 1)
+      return this.#giveUp(refusal(ONE_BY_ONE));
     if (this.#task.memory !== undefined) this.#home.context.runtime.relieveMemory?.();
     this.#home.large.start(this.#run());
   }
@@ -150,7 +147,7 @@ export class Coordinator {
 
   *#run(): Job {
     const { id, overlay, time, draws } = this.#attempt;
-    const memoryBytes = this.#task.memory && Math.max(this.#memoryBytes / 2, this.#memoryBytes - overlay.bytes);
+    const memoryBytes = this.#task.memory && Math.max(this.#memoryBytes / 2, this.#memoryBytes - overlay.certainBytes);
     const options = { overlay, nowMs: time.nowMs, draws, memoryBytes };
     const draft = yield* runDraft(this.#home, this.#request, options);
     if (!this.#home.running.has(id.serial)) return;
@@ -211,8 +208,9 @@ export class Coordinator {
 
   #fetch(): void {
     const { id, overlay, time, shards } = this.#attempt;
-    const [{ needs }, { nowMs }, spareBytes] = [overlay, time, this.#memoryBytes - overlay.bytes];
-    if (spareBytes < (this.#task.memory === undefined ? needs.expectedBytes : 0)) return this.#outgrown();
+    const [{ needs }, { nowMs }, isSmall] = [overlay, time, this.#task.memory === undefined];
+    const spareBytes = this.#memoryBytes - (isSmall ? overlay.bytes : overlay.certainBytes);
+    if (spareBytes < (isSmall ? needs.expectedBytes : 0)) return this.#outgrown();
     if (this.#waitsForLeader(needs.byShard.keys())) return;
     const [priority, isShared, steps] = [this.#priority, this.#isShared, new Map<number, Step>()];
     const watchedIn = Map.groupBy(shards.size === 0 ? this.#watched : [], ({ key }) => shardOfKey(key, overlay.shards));
@@ -221,23 +219,35 @@ export class Coordinator {
       steps.set(shard, { kind: 'lock', id, priority, isShared, isFirst, nowMs, watched, reads, bytesMax });
       this.#wantsWholeShards ||= locksWholeShard({ reads });
     }
-    this.#round(steps, (results) => this.#fetched(results));
+    this.#round(
+      steps,
+      (results) => this.#fetched(results),
+      (result) => this.#fetchFailed(result),
+    );
+  }
+
+  /** The error may be that of a guessed key, which must not fail the request. */
+  #fetchFailed(result: Result): void {
+    if (result.status !== 'aborted' || !this.#takesGuesses || !this.#attempt.overlay.needs.hasGuesses)
+      return this.#failed(result);
+    this.#takesGuesses = false;
+    this.#restart();
   }
 
   #fetched(results: ReadonlyMap<number, Result>): void {
     const attempt = this.#attempt;
-    let [answered, longestMs] = [0, 0];
+    let [hasProgress, longestMs] = [false, 0];
     for (const [shard, { replies, grant }] of results) {
       const { nowMs, waitedMs, hasWatchedChanged, found } = grant ?? fields.decode(GRANT, replies.at(0) as Buffer);
       if (hasWatchedChanged) return this.#giveUp(CHANGED);
       attempt.time.noteGrant(nowMs);
-      attempt.overlay.add(shard, found);
+      if (attempt.overlay.add(shard, found)) hasProgress = true;
       this.#home.context.keepAlive();
-      [answered, longestMs] = [answered + found.length, Math.max(longestMs, waitedMs)];
+      longestMs = Math.max(longestMs, waitedMs);
     }
     this.#trace.waitedMs += longestMs;
-    if (answered === 0) this.#outgrown();
-    else this.#advance();
+    if (hasProgress) this.#advance();
+    else this.#outgrown();
   }
 
   #prepare(draft: Draft): void {
@@ -273,6 +283,7 @@ export class Coordinator {
     if (error !== undefined) return this.#failed(executor.aborted(error));
     if (writes.has(context.shard)) participant.apply(id, writes.get(context.shard) as Writes);
     participant.end(id, 'commit');
+    store.keep();
     executor.noteExpired(store.keys);
     task.hasEffects = writes.size > 0 && task.kind === 'write';
     const results = finished.map(({ execution, replies }) => executor.conclude(task, execution, replies));
@@ -282,18 +293,27 @@ export class Coordinator {
     hold(task, results, () => decisions.announce(decision));
   }
 
-  #round(steps: ReadonlyMap<number, Step>, done: (results: ReadonlyMap<number, Result>) => void): void {
+  #round(
+    steps: ReadonlyMap<number, Step>,
+    done: (results: ReadonlyMap<number, Result>) => void,
+    failed = (result: Result): void => this.#failed(result),
+  ): void {
     this.#trace.rounds++;
-    this.#attempt.round(steps, (result) => this.#failed(result), done);
+    this.#attempt.round(steps, failed, done);
+  }
+
+  #isAbsent(shard: number): boolean {
+    return shard !== this.#home.context.shard && !this.#home.steps.isServing(shard);
   }
 
   /** It waits without locks, so that an outage of one shard does not spread. Returns false if the others serve. */
   #waitsForLeader(shards: Iterable<number>): boolean {
-    const { context, steps } = this.#home;
-    const absent = [...shards].find((shard) => shard !== context.shard && !steps.isServing(shard));
+    const absent = [...shards].find((shard) => this.#isAbsent(shard));
     if (absent === undefined) return false;
+    const { id, overlay } = this.#attempt;
     this.#attempt.abort();
-    steps.send(absent, { kind: 'abort', id: this.#attempt.id }, (result) => this.#failed(result));
+    if (!overlay.needs.certainShards.has(absent)) this.#restart();
+    else this.#home.steps.send(absent, { kind: 'abort', id }, (result) => this.#failed(result));
     return true;
   }
 

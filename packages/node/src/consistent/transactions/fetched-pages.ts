@@ -39,6 +39,8 @@ type Miss = readonly [address: Binary, need: PageNeed];
 export class FetchedPages {
   /** Whether the present run depends on something that it has missed. */
   isGuessing = false;
+  /** The size of the guessed pages that no run has needed for certain. */
+  unprovenBytes = 0;
   readonly #needs: Needs;
   readonly #limits: FetchLimits;
   /** Undefined for a page that its shard lacks. */
@@ -54,7 +56,6 @@ export class FetchedPages {
   readonly #certain = new Map<Binary, PageNeed>();
   readonly #guessed = new Map<Binary, PageNeed>();
   #provenBytes = 0;
-  #unprovenBytes = 0;
   /** The pages that the last plan has asked for to measure the others. */
   #sample: readonly Binary[] | undefined;
   #plans = 0;
@@ -111,7 +112,7 @@ export class FetchedPages {
     const bytes = READ_BYTES + memoryOfFound(found);
     this.#pages.set(address, page);
     this.#unproven.set(address, bytes);
-    this.#unprovenBytes += bytes;
+    this.unprovenBytes += bytes;
     if (!isGuess) this.#prove(address);
     if (page === undefined || Buffer.isBuffer(page) || page.height === 0) return;
     const { object, tree } = splitPageAddress(address);
@@ -142,7 +143,7 @@ export class FetchedPages {
   #prove(address: Binary): void {
     const bytes = this.#unproven.get(address) ?? 0;
     this.#unproven.delete(address);
-    this.#unprovenBytes -= bytes;
+    this.unprovenBytes -= bytes;
     this.#provenBytes += bytes;
   }
 
@@ -178,7 +179,7 @@ export class FetchedPages {
   }
 
   #askForGuesses(): void {
-    let spareBytes = this.#limits.pageBytesMax / 2 - this.#unprovenBytes;
+    let spareBytes = this.#limits.pageBytesMax / 2 - this.unprovenBytes;
     for (const miss of [...this.#guessed, ...this.#readAhead()]) {
       const bytes = this.#mostBytesOf(miss);
       if ((spareBytes -= bytes ?? PAGE_BYTES) < 0) return;

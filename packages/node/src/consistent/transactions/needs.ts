@@ -17,9 +17,15 @@ export interface Need {
 export class Needs {
   /** By shard and name. */
   readonly byShard = new Map<number, Map<string, Need>>();
+  /** The shards of which the attempt has ever needed more than guesses. */
+  readonly certainShards = new Set<number>();
 
   get isEmpty(): boolean {
     return this.byShard.size === 0;
+  }
+
+  get hasGuesses(): boolean {
+    return [...this.byShard.values()].some((needs) => [...needs.values()].some(({ isGuess }) => isGuess));
   }
 
   get expectedBytes(): number {
@@ -33,6 +39,7 @@ export class Needs {
     const needs = this.byShard.get(shard) ?? new Map<string, Need>();
     if (needs.has(name)) return false;
     this.byShard.set(shard, needs.set(name, need));
+    if (!need.isGuess) this.certainShards.add(shard);
     return true;
   }
 

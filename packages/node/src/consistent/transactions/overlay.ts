@@ -1,8 +1,11 @@
 /**
  * The records that an attempt has fetched from all shards, shown as one database in generation 0.
  *
- * A run goes on after it has missed something, to find all that it needs in few rounds. A missed key gets a stand-in, a
- * lookup in a missed page finds nothing, and any other miss fails its command. Such a run does not count.
+ * A run goes on after it has missed something, to find all that it needs in few rounds. A missed key gets the record of
+ * a lookalike, a lookup in a missed page finds nothing, and any other miss fails its command. Such a run does not count.
+ *
+ * What its later commands miss is only a guess. Guesses have an allowance of their own, and count towards the request's
+ * limits only once a run needs them for certain.
  */
 import type { Buffer } from 'node:buffer';
 import { Refused } from '@kvd/redis';
@@ -20,9 +23,9 @@ import type { Records } from '../pages/changes.ts';
 import type { Effects } from '../pages/effects.ts';
 import type { Header, KeyRecord, PagedRecord, PageNeed, PageOutline } from '../pages/records.ts';
 import { FetchedPages, type FetchLimits } from './fetched-pages.ts';
+import { Lookalikes } from './lookalikes.ts';
 import { Needs } from './needs.ts';
 import { memoryOfFound, NUMBERS_AT_ONCE, READ_BYTES } from './reads.ts';
-import { StandIns } from './stand-ins.ts';
 import type { Found, Read } from './steps.ts';
 import { LAST_STORED_OBJECT, objectAcrossShards, placeOfObject } from './writes.ts';
 
@@ -46,6 +49,8 @@ interface Survey {
 
 export interface OverlayLimits extends FetchLimits {
   readonly bytesMax: number;
+  /** Whether guessed keys may be fetched from the shard now. */
+  readonly takesGuesses: (shard: number) => boolean;
 }
 
 export class Overlay implements Records {
@@ -62,9 +67,16 @@ export class Overlay implements Records {
   /** By shard. */
   readonly #surveys = new Map<number, Survey>();
   readonly #limits: OverlayLimits;
-  /** Most transactions need neither of these two. */
+  /** Whether the present run depends on something that it has missed. */
+  #isGuessing = false;
+  /** Most transactions need none of these four. */
   #pages: FetchedPages | undefined;
-  #standIns: StandIns | undefined;
+  #lookalikes: Lookalikes | undefined;
+  /** By name, what the present run has missed while it was guessing. */
+  #guesses: Map<string, readonly [shard: number, Read]> | undefined;
+  /** By name, the sizes of the fetched guesses that no run has needed for certain. Pages are not among them. */
+  #unproven: Map<string, number> | undefined;
+  #unprovenBytes = 0;
 
   constructor(shards: number, limits: OverlayLimits) {
     this.shards = shards;
@@ -76,10 +88,15 @@ export class Overlay implements Records {
     return !this.needs.isEmpty || this.#pages?.hasMissed === true;
   }
 
+  /** The part of `bytes` that counts towards the request's limits. */
+  get certainBytes(): number {
+    return this.bytes - this.#unprovenBytes - (this.#pages?.unprovenBytes ?? 0);
+  }
+
   get(address: Binary): PagedRecord | undefined {
     if (address === HEADER_ADDRESS) return HEADER;
     const found = this.#found.get(address);
-    if (found?.kind === 'record') return found.record as KeyRecord | undefined;
+    if (found?.kind === 'record') return this.#useKey(address, found.record as KeyRecord | undefined);
     const family = familyIn(0, address);
     if (family === 'k') return this.#missKey(splitAddress(address)[1]);
     if (family !== 'p') return undefined;
@@ -132,6 +149,7 @@ export class Overlay implements Records {
       // The count goes first again, so that no scan is older than it.
       const others = this.needs.take(shard);
       for (const [name, read] of reads) {
+        this.#prove(name);
         this.bytes -= memoryOfFound(this.#found.get(name) as Found);
         this.#found.delete(name);
         this.needs.add(shard, name, { read });
@@ -143,38 +161,50 @@ export class Overlay implements Records {
   /** Undefined if the answer has yet to be fetched. */
   ask(shard: number, name: string, read: Read): Found | undefined {
     const found = this.#found.get(name);
-    if (found !== undefined || (this.bytes > this.#limits.bytesMax && this.hasMissed)) return found;
-    if (this.needs.add(shard, name, { read })) this.bytes += READ_BYTES + name.length;
-    return undefined;
+    if (this.#isGuessing) {
+      if (found === undefined) (this.#guesses ??= new Map()).set(name, [shard, read]);
+    } else if (found !== undefined) this.#prove(name);
+    else if (this.certainBytes <= this.#limits.bytesMax || !this.hasMissed) {
+      if (this.needs.add(shard, name, { read })) this.bytes += READ_BYTES + name.length;
+    }
+    return found;
   }
 
-  /** Takes the answers to the first of the shard's needs. */
-  add(shard: number, answers: readonly Found[]): void {
-    let at = 0;
+  /** Takes the answers to the first of the shard's needs. Returns false if all of its needs remain. */
+  add(shard: number, answers: readonly Found[]): boolean {
+    let [at, hasProgress] = [0, answers.length > 0];
     for (const [name, need] of this.needs.take(shard)) {
       const [found, { read, isGuess = false }] = [answers[at++], need];
       if (found === undefined) {
-        if (!isGuess) this.needs.add(shard, name, need);
+        if (isGuess) hasProgress = true;
+        else this.needs.add(shard, name, need);
       } else if (read.kind === 'page' || read.kind === 'outline') {
         this.#pages?.add(name, found, isGuess);
         this.bytes += READ_BYTES + memoryOfFound(found);
       } else {
         if (found.kind !== 'record') this.#noteValidity(shard, [name, read], found);
-        this.#found.set(name, this.#adopted(shard, name, found));
-        this.bytes += memoryOfFound(found);
+        this.#found.set(name, this.#adopted(shard, found));
+        const bytes = memoryOfFound(found) + (isGuess ? READ_BYTES + name.length : 0);
+        this.bytes += bytes;
+        if (!isGuess) continue;
+        (this.#unproven ??= new Map()).set(name, bytes);
+        this.#unprovenBytes += bytes;
       }
     }
+    return hasProgress;
   }
 
   beginRun(): void {
     this.#pages?.beginRun();
-    this.#standIns?.beginRun();
+    this.#isGuessing = false;
+    this.#guesses = undefined;
+    this.#lookalikes &&= new Lookalikes();
   }
 
-  /** Call it after each command whose outcome later ones may depend on. Throws TooMuch. */
+  /** Call it after each command whose outcome later ones may depend on. */
   endCommand(): void {
-    if (this.#pages !== undefined) this.#pages.isGuessing = this.hasMissed;
-    this.#standIns?.countCommand();
+    this.#isGuessing = this.hasMissed;
+    if (this.#pages !== undefined) this.#pages.isGuessing = this.#isGuessing;
   }
 
   /** What the work misses is fetched only if the run misses something else too. */
@@ -192,14 +222,32 @@ export class Overlay implements Records {
 
   /** Call it after a run, to complete the needs. Returns false if they cannot fit. */
   plan(): boolean {
-    return !this.hasMissed || this.#pages?.plan() !== false;
+    if (!this.hasMissed) return true;
+    if (this.#pages?.plan() === false) return false;
+    // A shard answers its needs in order, so the guesses come last.
+    let spareBytes = this.#limits.bytesMax / 4 - this.#unprovenBytes;
+    for (const [name, [shard, read]] of this.#guesses ?? []) {
+      if ((spareBytes -= READ_BYTES + name.length) < 0) break;
+      if (this.#limits.takesGuesses(shard)) this.needs.add(shard, name, { read, isGuess: true });
+    }
+    return true;
+  }
+
+  #prove(name: string): void {
+    this.#unprovenBytes -= this.#unproven?.get(name) ?? 0;
+    this.#unproven?.delete(name);
+  }
+
+  #useKey(address: Binary, record: KeyRecord | undefined): KeyRecord | undefined {
+    if (this.#lookalikes === undefined || this.#isGuessing) return record;
+    this.#prove(address);
+    this.#lookalikes.note(String(this.command), splitAddress(address)[1], record);
+    return record;
   }
 
   #missKey(key: Binary): KeyRecord | undefined {
     this.needKey(bufferOf(key));
-    return this.bytes > this.#limits.bytesMax
-      ? undefined
-      : (this.#standIns ??= new StandIns()).recordFor(key, String(this.command));
+    return (this.#lookalikes ??= new Lookalikes()).recordFor(String(this.command), key);
   }
 
   #noteValidity(shard: number, [name, read]: readonly [string, Read], found: Found): void {
@@ -213,14 +261,13 @@ export class Overlay implements Records {
   }
 
   /** The record may be in the cache of a leader on this node, so it must not change. */
-  #adopted(shard: number, address: Binary, found: Found): Found {
+  #adopted(shard: number, found: Found): Found {
     if (found.kind !== 'record') return found;
     let record = found.record as KeyRecord | undefined;
     if (record !== undefined && record.objectId !== 0) {
       record = { ...record, objectId: objectAcrossShards(record.objectId, shard) };
       (this.#pages ??= new FetchedPages(this.needs, this.#limits)).addKey(record);
     }
-    this.#standIns?.fetched(splitAddress(address)[1], record);
     return record === found.record ? found : { kind: 'record', record };
   }
 

@@ -42,6 +42,10 @@ export class SpanningStore extends PagedStore {
     return reply;
   }
 
+  override get hasMissed(): boolean {
+    return this.#overlay.hasMissed;
+  }
+
   guess(expect: () => void): void {
     this.#overlay.guess(expect);
   }

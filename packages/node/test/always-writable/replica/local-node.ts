@@ -321,6 +321,7 @@ export class LocalNode {
         lostOwner: () => undefined,
       }),
       areRepeatable: () => false,
+      onUndone: () => {},
       sendsOutlines: () => false,
     });
     this.store = new LocalReplicaStore({ ...parts, copies, replica: this.replica, old: () => 0 });

@@ -40,6 +40,7 @@ const MARKS = localKey(FAMILY.nodeState, Buffer.from('swept/'));
 
 export interface GenerationSweeperDependencies extends JobDependencies<'keeper'> {
   readonly flushes?: { oldestNeeded(database?: number): number };
+  readonly probe?: (name: string) => void;
 }
 
 /** A walk over all slots, for one database. */
@@ -66,7 +67,10 @@ export class GenerationSweeper {
   constructor(dependencies: GenerationSweeperDependencies) {
     this.#deps = dependencies;
     this.#next = new BackgroundJob(dependencies, () => this.#step());
-    dependencies.databases.onUse(() => this.wake());
+    dependencies.databases.onUse((database) => {
+      if (dependencies.generations.generationOf(database) > 0) dependencies.probe?.('first-use-after-flush');
+      this.wake();
+    });
     using cursor = dependencies.engine.cursor({ gte: MARKS, lt: prefixEnd(MARKS) });
     while (cursor.next()) this.#marks.set(cursor.key.readUInt16BE(MARKS.length), cursor.value.readUInt32BE(0));
   }

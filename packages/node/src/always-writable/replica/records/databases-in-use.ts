@@ -19,7 +19,7 @@ export class DatabasesInUse {
   #list: readonly number[] = [0];
   /** Bits of databases whose mark is in the engine, or in a batch that it has taken. */
   #marked = 1;
-  #onUse: () => void = () => {};
+  #onUse: (database: number) => void = () => {};
 
   load(engine: Engine): void {
     using cursor = engine.cursor({ gte: MARKS, lt: prefixEnd(MARKS) });
@@ -27,7 +27,7 @@ export class DatabasesInUse {
   }
 
   /** Called when something is to be kept in a database for the first time. */
-  onUse(listener: () => void): void {
+  onUse(listener: (database: number) => void): void {
     this.#onUse = listener;
   }
 
@@ -49,7 +49,7 @@ export class DatabasesInUse {
     const isNew = !this.#list.includes(database);
     batch.put(markOf(database), NOTHING);
     this.#add(database);
-    if (isNew) this.#onUse();
+    if (isNew) this.#onUse(database);
   }
 
   /** Called when a batch was refused. It may have held a mark, so all marks will be written again. */

@@ -1,6 +1,6 @@
 /** What the collections of one transaction share: its records, its limits, its time and its random numbers. */
 import { Buffer } from 'node:buffer';
-import { atOnce, bytesIn, type Limits, type Rest, TooMuch } from '@kvd/redis';
+import { atOnce, bytesIn, type Fate, type Limits, type Rest, TooMuch } from '@kvd/redis';
 import { databaseOfAddress, type KeyType, VersionVector, type WatchedState } from '@kvd/replication';
 import type { Engine } from '@kvd/lsm';
 import type { DiskWait } from '@kvd/lsm/internal';
@@ -48,6 +48,8 @@ export class TransactionScope implements Limits {
   /** What a command does about long work: it throws TAKES_LONG, or leaves it in `rest`. */
   onLongWork: 'throw' | 'defer' = 'throw';
   rest: Rest<unknown> | undefined = undefined;
+  /** Made for the first function that it calls. */
+  fate: Fate | undefined = undefined;
 
   constructor(dependencies: TransactionDependencies, request: Planned) {
     this.#deps = dependencies;
