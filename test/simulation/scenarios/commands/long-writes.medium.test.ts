@@ -121,3 +121,20 @@ test('commands give the same replies, events and data in steps as at once', asyn
   expect(runs[0].events.length).toBeGreaterThan(15);
   expect(runs[1]).toEqual(runs[0]);
 });
+
+test('a long write ends although its first command searches a long list', async () => {
+  const { scenario, owners, say } = await start(1, false);
+  for (const from of [0, 600])
+    await say(
+      `RPUSH u{z}list ${range(600)
+        .map((i) => from + i)
+        .join(' ')}`,
+    );
+  const socket = scenario.open(owners[0]);
+  const { probes } = scenario.cluster;
+  socket.send(['MULTI'], ['LINSERT', 'u{z}list', 'AFTER', '1199', 'last'], ['COPY', 'u{z}list', 'u{z}copy'], ['EXEC']);
+  // An endless loop would take no virtual time.
+  let events = 0;
+  await scenario.until(() => socket.received.length === 4 || ++events > 1000);
+  expect([socket.received[3], probes.get('long-write')]).toEqual([[1201, 1], 1]);
+});

@@ -4,6 +4,7 @@ import { Holding } from '../../../resources/memory-account.ts';
 import type { ReplicaDependencies } from '../dependencies.ts';
 import type { UnfinishedCommands } from '../replica-contract.ts';
 import type { ReplicatedStore } from '../store/replicated-store.ts';
+import { StillCounting } from '../transactions/transaction-limits.ts';
 import type { Changed } from '../transactions/working-set.ts';
 import type { Job } from './long-writes.ts';
 
@@ -34,7 +35,8 @@ export function* runLong(deps: ReplicaDependencies, begin: (nowMs: number) => Re
   const startMs = clock.monotonicMs();
   for (let runs = 1, aheadMs = 0; ; runs++) {
     const dueMs = clock.monotonicMs() + aheadMs;
-    let run: LongRun | undefined = yield* runInSteps(deps, begin(clock.wallMs() + aheadMs));
+    let run: LongRun | undefined;
+    while ((run = yield* runInSteps(deps, begin(clock.wallMs() + aheadMs))) === undefined) yield;
     const spentMs = Math.min(runs * AHEAD_MS_MAX, clock.monotonicMs() - startMs);
     // A large bundle takes a while to reach the other owners. Among many deadlines, no run would keep that margin.
     const marginMs = runs === 1 ? spentMs / 4 : 0;
@@ -49,8 +51,12 @@ export function* runLong(deps: ReplicaDependencies, begin: (nowMs: number) => Re
   }
 }
 
-/** Between two steps, the transaction's memory counts, and a slow disk reads ahead. */
-function* runInSteps(deps: ReplicaDependencies, transaction: ReplicatedStore): Job<LongRun> {
+/**
+ * Between two steps, the transaction's memory counts, and a slow disk reads ahead. Returns undefined if the first command
+ * has done a slice of a search or count, and must run again. That has to happen here: an ordinary run would use up the
+ * result, and then find itself long again.
+ */
+function* runInSteps(deps: ReplicaDependencies, transaction: ReplicatedStore): Job<LongRun | undefined> {
   const { diskWait, budget } = transaction;
   transaction.onLongWork = 'defer';
   const [steps, memory] = [stepsOf(deps, transaction), new Holding(deps.memory.account, 'changes')];
@@ -65,6 +71,7 @@ function* runInSteps(deps: ReplicaDependencies, transaction: ReplicatedStore): J
       yield diskWait.isReady() ? undefined : (resume) => diskWait.whenLoaded(resume);
     }
   } catch (error) {
+    if (error instanceof StillCounting) return undefined;
     const outcome = (): never => {
       throw error;
     };
