@@ -216,6 +216,7 @@ export class Machines {
       onBehind: (address) => this.collectionSync.foundBehind(address),
       onMissed: (address, coordinator, ageMs) => this.collectionSync.foundMissed(address, coordinator, ageMs),
       isArriving: (address) => this.collectionSync.isArriving(address),
+      inSyncCopies: (address, enough) => this.collectionSync.inSyncCopies(address, enough),
       onMisplacedHint: () => parts.formerSlots.wake(),
       isApart: (slot) => this.routes.freshnessOf(slot) !== 'current',
     };

@@ -19,13 +19,14 @@ import {
 } from '@kvd/replication';
 import { Refused } from '@kvd/redis';
 import { isOfPipeline, MOVE_FROM } from '../../requests/internal-operations.ts';
+import { NOT_IN_SYNC } from '../../requests/refusals.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
 import type { LongRun } from './long-writes/long-run.ts';
 import { isCurrent } from './records/known-address.ts';
 import { recentBytes } from './records/old-values.ts';
 import { checkDuration, TAKES_LONG, UNLIMITED, WORK_BYTES_MAX } from '../../resources/request-budget.ts';
 import type { Changed, TransactionDependencies } from './transactions/working-set.ts';
-import { changedSince, StillCounting } from './transactions/transaction-limits.ts';
+import { changedSince, STILL_COMPARING, StillCounting } from './transactions/transaction-limits.ts';
 import { tooManyChanges } from '../../resources/request-budget.ts';
 import type { UnfinishedCommands } from './replica-contract.ts';
 import type { RecordStore } from './records/record-store.ts';
@@ -57,6 +58,7 @@ const REBUILDING = refusal(
 );
 const UNDECLARED = refusal('outdated', 'the script keeps using new keys that it has not declared; pass them in KEYS');
 const BEHIND = refusal('outdated', 'others have written to the collection meanwhile; try again');
+export const UNCOMPARED: Refusal = refusal('filling', NOT_IN_SYNC.detail);
 const OUTRUN = refusal('outdated', 'others may have written to the key while the request waited here; try again');
 
 /** Commands that have no results yet, or never will. */
@@ -122,10 +124,12 @@ export class CommandRunner {
         this.#diskWaits.set(request, diskWait);
         return { isToRunAgain: true, diskWait };
       }
+      if (error === STILL_COMPARING) return UNCOMPARED;
       if (error instanceof Refused && error !== TAKES_LONG)
         return { refused: error.isUnclear ? 'unclear' : 'rejected', detail: error.message };
       throw error;
     }
+    if (transaction.fate !== undefined) transaction.fate.isKept = true;
     const context = transaction.contextOf(request.address);
     if (results !== undefined && 'goOn' in results) return { unfinished: results, context };
     const result = { applied: items.length > 0, value: results && encodeResults(results) };

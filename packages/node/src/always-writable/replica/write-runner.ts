@@ -40,11 +40,11 @@ import type { KnownRecords } from './records/record-keeper.ts';
 import { DELETE_HELD } from './transactions/touched-record.ts';
 import type { ReceivedRun } from '../retries/receipts.ts';
 import type { Changed } from './transactions/working-set.ts';
-import { StillCounting } from './transactions/transaction-limits.ts';
+import { STILL_COMPARING, StillCounting } from './transactions/transaction-limits.ts';
 import { isKeepAliveDue } from './replica-contract.ts';
 import type { RecordStore } from './records/record-store.ts';
 import { type Effect, isStrict, mayLackElements, type Planned, requestIdOf } from '../../requests/stages.ts';
-import { CommandRunner, isPlainSet, type NotRun } from './command-runner.ts';
+import { CommandRunner, isPlainSet, type NotRun, UNCOMPARED } from './command-runner.ts';
 
 /** An operation that was run here. `state` undefined: there is nothing to write. */
 export type Ran = LoggedEffect | NotRun;
@@ -102,6 +102,7 @@ export class WriteRunner {
     try {
       return this.#runOperation(request, batch);
     } catch (error) {
+      if (error === STILL_COMPARING) return UNCOMPARED;
       if (error instanceof StillCounting) return { isToRunAgain: true, diskWait: new DiskWait(this.#deps.engine) };
       throw error;
     }
@@ -183,7 +184,9 @@ export class WriteRunner {
   /** A collection whose last element has expired no longer exists: string operations find no key there. */
   #withoutEmptied(request: Planned, base: DottedRecord | undefined, batch: WriteBatch): DottedRecord | undefined {
     const { address, operation } = request;
-    if (!hasHeader(base) || mayLackElements(request) || isDel(operation) || operation.type === 'merge') return base;
+    if (!hasHeader(base) || isDel(operation) || operation.type === 'merge') return base;
+    // A plain SET does the same either way, so it need not wait for a comparison.
+    if (mayLackElements(request) && isPlainSet(operation)) return base;
     if (!this.commands.transactionOf(request, batch).hasNoElements(Buffer.from(address))) return base;
     const emptied = this.#apply({ ...request, operation: DELETE_HELD }, base, batch);
     return 'record' in emptied ? (emptied.record ?? base) : base;
@@ -192,9 +195,12 @@ export class WriteRunner {
   /** Whether DEL hits an emptied collection. It then removes the record, and replies that there was no key. */
   #findsNoKey(request: Planned, found: DottedRecord | undefined, batch: WriteBatch): boolean {
     const { address, operation, sending } = request;
-    if (!isDel(operation) || !hasHeader(found) || mayLackElements(request) || sending?.repeated === true) return false;
-    if (!this.#deps.summaries.of(address).mayExpire) return false;
-    return this.commands.transactionOf(request, batch).hasNoElements(Buffer.from(address));
+    if (!isDel(operation) || !hasHeader(found) || sending?.repeated === true) return false;
+    const { mayExpire } = this.#deps.summaries.of(address);
+    if (!mayExpire && !mayLackElements(request)) return false;
+    const transaction = this.commands.transactionOf(request, batch);
+    // A node that has been away may have missed the deadlines of a hash's fields.
+    return (mayExpire || transaction.records.key(address).type === 'hash') && transaction.hasNoElements(address);
   }
 
   /** Another coordinator has run the request, and this copy has its records. They are replicated again. */

@@ -143,18 +143,36 @@ export class CollectionSync {
    * time is over, a second at most. `address` is the key's address.
    */
   ensure(address: Uint8Array, { enough, withinMs }: Wanted, done: Done): void {
-    const name = textOf(address);
-    const known = this.#known.get(name);
-    const isEnough = known !== undefined && (known.compared.nodes >= enough || this.#wereAllAsked(address, known.by));
-    // What a corrupt copy was found to hold may be what it has lost.
-    if (isEnough && !this.#isCorrupt(address) && !this.isArriving(address)) return done(known.compared);
+    const known = this.#knownResult(address, enough);
+    if (known !== undefined) return done(known);
     if (this.#isStopped) return done(NOT_YET);
     const untilMs = this.#deps.now() + Math.min(WAIT_MS, withinMs);
     this.#deps.out.wakeAt(untilMs);
-    const running = this.#jobs.get(name);
+    const running = this.#jobs.get(textOf(address));
     if (running === undefined) return this.#begin(address, [{ enough, done, untilMs }]);
     running.waiting.push({ enough, done, untilMs });
     this.#passSilent(running);
+  }
+
+  /**
+   * Like `ensure`, for a caller that cannot wait. Returns how many in-sync copies hold nothing more of the collection
+   * than this one, or undefined while that is being found out.
+   */
+  inSyncCopies(address: Uint8Array, enough: number): number | undefined {
+    if (this.#isCorrupt(address)) return 0;
+    const job = this.#jobs.get(textOf(address));
+    const isFarEnough = job?.isOutdated === false && job.compared.nodes >= enough && !this.isArriving(address);
+    const compared = isFarEnough ? job.compared : this.#knownResult(address, enough);
+    if (compared === undefined) this.#deps.run(() => this.ensure(address, { enough, withinMs: WAIT_MS }, () => {}));
+    return compared?.inSync;
+  }
+
+  /** The result of an earlier comparison, if it still holds and covers enough nodes. */
+  #knownResult(address: Uint8Array, enough: number): Compared | undefined {
+    const known = this.#known.get(textOf(address));
+    const isEnough = known !== undefined && (known.compared.nodes >= enough || this.#wereAllAsked(address, known.by));
+    // What a corrupt copy was found to hold may be what it has lost.
+    return isEnough && !this.#isCorrupt(address) && !this.isArriving(address) ? known.compared : undefined;
   }
 
   /** Ends all waits with NOT_YET. */

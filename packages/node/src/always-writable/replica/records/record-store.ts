@@ -59,6 +59,8 @@ export interface ReplicaEvents {
   onMissed: (address: Uint8Array, coordinator: string, ageMs: number) => void;
   /** Whether the rest of such a write must be fetched before a command reads the whole collection. */
   isArriving: (address: Uint8Array) => boolean;
+  /** How many in-sync copies hold nothing more of the collection. Undefined while it is compared with `enough` nodes. */
+  inSyncCopies: (address: Uint8Array, enough: number) => number | undefined;
   /** Called for a late hint whose target no longer holds the slot. */
   onMisplacedHint: () => void;
   /** Whether others may write in the slot without this node. */
@@ -100,6 +102,7 @@ export class RecordStore {
     onBehind() {},
     onMissed() {},
     isArriving: () => false,
+    inSyncCopies: () => 0,
     onMisplacedHint() {},
     isApart: () => false,
   };

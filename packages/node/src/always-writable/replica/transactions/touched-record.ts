@@ -39,7 +39,7 @@ export class TouchedKey {
    */
   countsHidden = false;
   /**
-   * No element of its collection is known. If there really is none, the next element creates a new collection. If there
+   * No element of its collection is known, and too few owners could be asked. If there really is none, the next element creates a new collection. If there
    * is one, living too long is the smaller harm.
    */
   isFoundEmpty = false;
@@ -85,6 +85,11 @@ export class TouchedKey {
   /** Whether the commands have written a value, a header or a tombstone. */
   get hasNewValue(): boolean {
     return this.own.record?.values.some(({ dot }) => !this.found?.context.covers(dot)) === true;
+  }
+
+  /** Whether a pre-read has shown writes to the key that the local copy lacks. */
+  get isBehind(): boolean {
+    return this.found?.context !== this.own.before?.context;
   }
 
   get type(): KeyType | undefined {

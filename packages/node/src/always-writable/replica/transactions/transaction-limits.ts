@@ -1,9 +1,12 @@
 /** The errors that end a command in a transaction, and the limits on what one transaction may do. */
-import { Refused } from '@kvd/redis';
+import { Refused, TooMuch } from '@kvd/redis';
 import { UNCLEAR } from '@kvd/replication';
 
 /** The command must count many elements before it can answer. Some are counted now; it is run again from the start. */
 export class StillCounting extends Error {}
+
+/** Ends a run without effect: a collection has no elements here, and is being compared with the other owners. */
+export const STILL_COMPARING: TooMuch = new TooMuch('TRYAGAIN kvd: the collection is being compared');
 
 /** The error for a collection that has no elements left here, while other nodes may hold more. */
 export const UNSURE_OF_TYPE =

@@ -22,7 +22,7 @@ import { DELETE_HELD, type TouchedKey } from './touched-record.ts';
 import { StoredCollection } from './collection.ts';
 import { CROSS_SLOT, LARGE, UNSURE_OF_TYPE } from './transaction-limits.ts';
 import { TransactionScope } from './transaction-scope.ts';
-import { isStrict, mayLackElements } from '../../../requests/stages.ts';
+import { isReadOnly, isStrict, mayLackElements } from '../../../requests/stages.ts';
 import { hasShortKey, addressOfKey } from '@kvd/replication/internal';
 
 type CollectionClass<Opened> = new (
@@ -96,7 +96,7 @@ export class Transaction extends TransactionScope {
   /** A collection without elements has no type. Its record may still exist after its last element has expired. */
   typeOf(key: Uint8Array): KeyType | undefined {
     const touched = this.#touch(key);
-    return !mayLackElements(this.request) && this.#isEmpty(touched) ? undefined : touched.type;
+    return this.#isKnownEmpty(touched) ? undefined : touched.type;
   }
 
   /** Cheaper than `typeOf`, which counts the elements. A collection whose elements have all expired is still held. */
@@ -104,9 +104,19 @@ export class Transaction extends TransactionScope {
     return this.#touch(key).type !== undefined;
   }
 
-  /** The key under the address is a collection, and nothing is in it. */
+  /** The key under the address is a collection, and nothing is in it. Throws STILL_COMPARING. */
   hasNoElements(address: Uint8Array): boolean {
-    return this.#isEmpty(this.records.key(address));
+    return this.#isKnownEmpty(this.records.key(address));
+  }
+
+  /**
+   * A node that has been away may have the header of a collection, and none of its elements. It may also have missed
+   * the deadlines of a hash's last fields. Throws STILL_COMPARING.
+   */
+  #isKnownEmpty(key: TouchedKey): boolean {
+    if (key.type === 'hash' && key.isBehind && this.summaries.of(key.address).stored <= LARGE)
+      return this.records.hasAllElements(key) && this.#isEmpty(key);
+    return this.#isEmpty(key) && this.records.hasAllElements(key);
   }
 
   #isEmpty(key: TouchedKey): boolean {
@@ -129,21 +139,26 @@ export class Transaction extends TransactionScope {
 
   /** The collection under the key, whether it exists or not. Throws Refused if the key has another type. */
   open<Opened>(name: Uint8Array, type: KeyType, Class: CollectionClass<Opened>): Opened {
-    const key = this.#withoutEmptied(name);
+    const key = this.#touch(name);
+    if (key.type !== type || !mayLackElements(this.request)) this.#withoutEmptied(name);
+    // Here only the deadline depends on whether the collection is empty. A large one is not counted just for that.
+    else if (this.#hasDeadline(key) && this.summaries.of(key.address).stored <= LARGE)
+      key.isFoundEmpty = this.#isEmpty(this.#withoutEmptied(name));
     const found = key.type;
-    // A large collection is not counted just for this check.
-    if (found === type && mayLackElements(this.request) && this.summaries.of(key.address).stored <= LARGE)
-      key.isFoundEmpty = this.#isEmpty(key);
     if (found === undefined || found === type) return new Class(this, key, type, found === type);
     if (!this.#isEmpty(key)) throw new Refused(WRONG_TYPE);
-    if (mayLackElements(this.request)) throw new Refused(UNSURE_OF_TYPE);
+    if (!this.records.hasAllElements(key)) throw new Refused(UNSURE_OF_TYPE);
     return new Class(this, key, type, false);
+  }
+
+  #hasDeadline({ value }: TouchedKey): boolean {
+    return value !== undefined && deadlineMsOf(value) !== undefined;
   }
 
   /** Deletes the key if its last element has expired, or was removed by a node that could not know that it was the last. */
   #withoutEmptied(name: Uint8Array): TouchedKey {
     const key = this.#touch(name);
-    if (this.mayEmpty && this.#isEmpty(key)) this.records.applyToKey(key, DELETE_HELD);
+    if (!isReadOnly(this.request.operation) && this.#isKnownEmpty(key)) this.records.applyToKey(key, DELETE_HELD);
     return key;
   }
 

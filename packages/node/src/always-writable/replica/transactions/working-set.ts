@@ -55,9 +55,10 @@ import { StringDraft } from './string-draft.ts';
 import { blindPut, subkeyOf, TouchedKey } from './touched-record.ts';
 import { fitsEngine } from '../records/known-address.ts';
 import type { RecordStore, RecordStoreDependencies } from '../records/record-store.ts';
-import { changedSince, NAME_TOO_LONG } from './transaction-limits.ts';
+import { changedSince, NAME_TOO_LONG, STILL_COMPARING } from './transaction-limits.ts';
 import { tooManyChanges } from '../../../resources/request-budget.ts';
-import { type Planned, requestIdOf } from '../../../requests/stages.ts';
+import { fitted } from '../../../keyspaces/consistency.ts';
+import { isReadOnly, mayLackElements, type Planned, requestIdOf } from '../../../requests/stages.ts';
 import { hasOmitted, needsNoValue, hasLaterDeadline, decodeOutline } from '@kvd/replication/internal';
 import { outlineAt } from '../records/stored-outlines.ts';
 import { cacheNameOf } from '../collections/summary-cache.ts';
@@ -76,7 +77,7 @@ export interface TransactionDependencies
   extends Pick<RecordStoreDependencies, 'engine' | 'summaries' | 'rules' | 'clock' | 'placement'> {
   /** The same for each run of the request. */
   readonly diskWait: DiskWait;
-  readonly own: Pick<RecordStore, 'held' | 'decode' | 'withValue'>;
+  readonly own: Pick<RecordStore, 'held' | 'decode' | 'withValue' | 'events'>;
   readonly sendsOutline: (request: Planned) => boolean;
   /** The slot's next dot. */
   readonly stamp: (after: HybridTime) => Stamp;
@@ -144,6 +145,26 @@ export class WorkingSet {
       const own = isElement(address) ? undefined : this.key(address).own;
       return own?.record?.context !== own?.before?.context;
     });
+  }
+
+  /**
+   * Whether the local copy has every acknowledged element of the key's collection. If the planner has not compared the
+   * collection, this starts a comparison, and throws STILL_COMPARING until there is a result.
+   *
+   * A read deletes nothing, so the replicas that it has compared are enough for it.
+   */
+  hasAllElements({ address, isBehind }: TouchedKey): boolean {
+    const { slot, scope, operation, received } = this.#request;
+    const { placement, own: store } = this.#deps;
+    if (!mayLackElements(this.#request)) return true;
+    if (!placement.holds(slot)) return false;
+    if (scope.collections === 'partial') return isReadOnly(operation);
+    if (isBehind) store.events.onBehind(address);
+    const { n, r, w } = fitted(received.consistency, placement.near.row(slot).length);
+    const copies = store.events.inSyncCopies(address, r);
+    if (copies === undefined) throw STILL_COMPARING;
+    // Any N - W + 1 in-sync copies together hold every write that W nodes have acknowledged.
+    return copies >= n - w + 1 || isReadOnly(operation);
   }
 
   keyAddresses(): readonly Uint8Array[] {
