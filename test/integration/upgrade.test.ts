@@ -14,7 +14,9 @@ import { RollingRestart } from './support/rolling-restart.ts';
 import { sized } from '../size.ts';
 import { rootDirectory } from '../tidy/sources.ts';
 
-const RELEASE_BEFORE = 'dc8e7c4a';
+const RELEASE_BEFORE = '33ce49a2';
+/** 0.4.0 has no JSON documents. */
+const RELEASE_WITHOUT_JSON = 'dc8e7c4a';
 /** An early build of 0.2.0, without scripts, streams and single-slot databases. */
 const EARLY_BUILD = 'dbfe5d2c';
 const hasHistory = spawnSync('git', ['cat-file', '-e', EARLY_BUILD], { cwd: rootDirectory }).status === 0;
@@ -86,6 +88,26 @@ async function useSeveralKeys(database, tag, [producer, worker]) {
   expect(await popped).toEqual({ key: c, element: 'job' });
 }
 
+/** This release runs these requests in another way, with the messages that the release before knows. */
+async function useChangedPaths(cluster, tag) {
+  const fields = Array.from({ length: 70_000 }, (_, i) => ({ name: Buffer.from(`${i}`), value: Buffer.from('v') }));
+  const tokens = Array.from({ length: 200 }, (_, i) => `${tag}:token:${i}`);
+  const sum = "local sum = 0 for _, key in ipairs(ARGV) do sum = sum + redis.call('get', key) end return sum";
+  for (const node of [1, 3]) {
+    const channel = await connectTo(cluster.portOf(node));
+    const key = `${tag}:${node}`;
+    expect(await channel.send(['JSON.SET', `${key}:document`, '$', '1'])).toBe('OK');
+    if (node === 1) {
+      expect(await channel.send(['RESTORE', key, '0', buildDumpPayload('hash', fields)])).toBe('OK');
+      expect([await channel.send(['HLEN', key]), await channel.send(['DEL', key])]).toEqual([fields.length, 1]);
+    }
+    await channel.send(['SELECT', '2']);
+    await channel.send(['MSET', ...tokens.flatMap((token) => [token, '2'])]);
+    expect(await channel.send(['EVAL', sum, '1', key, ...tokens])).toBe(400);
+    channel.close();
+  }
+}
+
 /** Node 3 is old, and passes RESTORE on to coordinators and leaders that could store a document. */
 async function expectNoDocuments(cluster) {
   const payload = buildDumpPayload('json', [{ value: Buffer.from('1') }]);
@@ -114,7 +136,7 @@ test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no r
     await cluster.until(3, 'status');
     const { members } = JSON.parse((await cluster.kvctl(1, 'status', '--json')).output);
     versions.push(members.map(({ version }) => version).join(' '));
-    if (versions.length < 3) await expectNoDocuments(cluster);
+    if (versions.length === 1) await useChangedPaths(cluster, 'mixed');
     for (let i = 0; i < sized({ full: 9, short: 3 }); i++)
       await useFeatures(
         started,
@@ -123,11 +145,27 @@ test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no r
       );
   });
   await rolling.finish();
-  expect(versions).toEqual(['0.5.0 0.4.0 0.4.0', '0.5.0 0.5.0 0.4.0', '0.5.0 0.5.0 0.5.0']);
-  expect(await started.say(1, 'JSON.SET document $ 1')).toBe('OK');
+  expect(versions).toEqual(['0.6.0 0.5.0 0.5.0', '0.6.0 0.6.0 0.5.0', '0.6.0 0.6.0 0.6.0']);
   const backup = await cluster.kvctl(1, 'backup', join(cluster.folderOf(1), '..', 'backup'));
   expect(backup).toMatchObject({ code: 0, output: expect.not.stringContaining('without') });
 });
+
+test.runIf(hasHistory && process.env.TEST_SIZE === 'full')(
+  'documents are refused until every member has them',
+  async () => {
+    const { cluster, say } = await startCluster(RELEASE_WITHOUT_JSON, ['--consistent-databases', '1']);
+    await cluster.until(1, 'database', 'set', '2', '--consistent', '--shards', '4');
+    const rolling = await RollingRestart.start(cluster);
+    let upgraded = 0;
+    cluster.installation = fromSources;
+    await rolling.roll(async () => {
+      await cluster.until(3, 'status');
+      if (++upgraded < 3) await expectNoDocuments(cluster);
+    });
+    await rolling.finish();
+    expect(await say(1, 'JSON.SET document $ 1')).toBe('OK');
+  },
+);
 
 test.runIf(hasHistory && process.env.TEST_SIZE === 'full')(
   'streams are refused until every member has them',

@@ -22,7 +22,7 @@ async function expectReply(send: Send, [command, expected]: Read, where: string)
 }
 
 // The tests of one format are the steps of one upgrade, and depend on their order.
-describe.each([1, 2, 3, 4, 5, 6])('a cluster with data format %i', (dataFormat) => {
+describe.each([1, 2, 3, 4, 5, 6, 7])('a cluster with data format %i', (dataFormat) => {
   const cluster = new OpenedCluster(fileURLToPath(new URL(`fixtures/format-${dataFormat}`, import.meta.url)));
   const { reads, keys } = contentsOf(dataFormat);
   const ids = cluster.fixture.nodes.map(({ id }) => id);

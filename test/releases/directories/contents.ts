@@ -229,9 +229,54 @@ const SHARDS_AND_CACHES: Contents = {
   keys: ['blob'],
 };
 
+const DOCUMENT = '{"n":1,"list":[1.5,"caf\u00e9"]}';
+const MANY = numbered(1500, (i) => `m${i}`);
+const inEachKind = <T>(items: readonly T[], select: (line: string) => T): T[] =>
+  [8, 7].flatMap((database) => [select(`SELECT ${database}`), ...items]);
+
+/**
+ * Database 8 is always writable, and 7 is consistent. The later writes stay in the logs: as a patch of a large value's
+ * deadline, as a long atomic write, and as splices of pages.
+ */
+const DOCUMENTS_AND_PATCHES: Contents = {
+  writes: [
+    ...inEachKind(
+      [
+        ...[`JSON.SET document $ ${DOCUMENT}`, `JSON.SET large-document $ "${BLOB}"`, `SET patched ${BLOB}`],
+        ...[`SADD {long}set ${MANY.join(' ')}`, `PEXPIREAT large-document ${DEADLINE_MS}`],
+      ],
+      String,
+    ),
+    'SELECT 0',
+  ],
+  laterWrites: inEachKind(
+    [
+      ...['JSON.NUMINCRBY document $.n 41', `PEXPIREAT patched ${DEADLINE_MS}`],
+      ...['SUNIONSTORE {long}copy {long}set', 'SREM {long}set m700'],
+    ],
+    String,
+  ),
+  reads: [
+    ...inEachKind<Read>(
+      [
+        ['JSON.GET document', DOCUMENT.replace('1', '42')],
+        ['JSON.STRLEN large-document', BLOB.length],
+        ['PEXPIRETIME large-document', DEADLINE_MS],
+        ['MGET patched', [BLOB]],
+        ['PEXPIRETIME patched', DEADLINE_MS],
+        ['SMEMBERS {long}copy', new AnyOrder(MANY)],
+        ['SDIFF {long}copy {long}set', ['m700']],
+      ],
+      (line) => [line, 'OK'],
+    ),
+    ['SELECT 0', 'OK'],
+  ],
+  keys: [],
+};
+
 /**
  * Collections came with data format 2; streams, users and single-slot databases with 4; consistent ones and functions
- * with 5; shards, size limits, blob files and paged strings with 6.
+ * with 5; shards, size limits, blob files and paged strings with 6; documents, head patches and splices with 7.
  */
 export function contentsOf(dataFormat: number): Contents {
   const parts = [
@@ -240,6 +285,7 @@ export function contentsOf(dataFormat: number): Contents {
     ...(dataFormat >= 4 ? [APPLICATIONS] : []),
     ...(dataFormat >= 5 ? [CONSISTENT] : []),
     ...(dataFormat >= 6 ? [SHARDS_AND_CACHES] : []),
+    ...(dataFormat >= 7 ? [DOCUMENTS_AND_PATCHES] : []),
   ];
   return {
     writes: parts.flatMap(({ writes }) => writes),
