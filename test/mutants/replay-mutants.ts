@@ -1,4 +1,4 @@
-/** Bugs with which the shards answer differently from one store. The serial replay finds them. */
+/** Bugs with which a database answers differently from one store. The serial replay finds them. */
 import type { Mutant } from './mutants.ts';
 
 const TRANSACTIONS = 'packages/node/src/consistent/transactions';
@@ -27,6 +27,13 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
     seed: 5,
   },
   {
+    name: 'replay-discarded-run-stays',
+    bug: "SHARDS: a library's local variables keep what a discarded run has done to them",
+    edits: [{ file: 'packages/redis/src/lua/interpreter.ts', find: 'known?.fate?.isKept === false', replace: 'false' }],
+    ...REPLAY,
+    seed: 1,
+  },
+  {
     name: 'replay-pop-skips-first-key',
     bug: 'SHARDS: a blocked client tries only the key that has woken it',
     edits: [
@@ -37,6 +44,20 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
       },
     ],
     ...REPLAY,
+    seed: 1,
+  },
+  {
+    name: 'replay-skips-read-after-outage',
+    bug: 'OUTAGE: a coordinator that may have missed writes builds on its own copy, without reading the others',
+    edits: [
+      {
+        file: 'packages/node/src/always-writable/quorum/routing/planner.ts',
+        find: "const mayLack = replicas.freshness !== 'current' || isBehind ||",
+        replace: 'const mayLack = isBehind ||',
+      },
+    ],
+    foundBy: ['I55'],
+    flags: ['--replay', '--always-writable'],
     seed: 1,
   },
 ];

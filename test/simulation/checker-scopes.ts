@@ -48,6 +48,8 @@
  *   I53            Every reply of the shards equals that of a single store, which runs the same requests one by one at
  *                  their times (`--replay`).
  *   I54            The cached elements of a small collection equal those in its stored records.
+ *   I55            While nodes fail one at a time, the only client of some keys in an always-writable database gets the
+ *                  replies of a single store, until it gets an error (`--replay --always-writable`).
  *   P              Durable data survives every restart.
  */
 import { areHarmless } from './final/appends.ts';
@@ -62,6 +64,7 @@ const OPERATIONS_PER_WORKLOAD = 100;
 
 const isConsistent: Scope = ({ consistent }) => consistent === true;
 const isReplay: Scope = ({ replay }) => replay === true;
+const hasOwnKeys: Scope = ({ replay, consistent }) => replay === true && !consistent;
 const always: Scope = () => true;
 /** For a check that a seed draws only at its end. checkers.slow.test.ts still requires it. */
 const never: Scope = () => false;
@@ -168,6 +171,8 @@ export const CHECKERS = {
   'I53 watches': isReplay,
   'I53 woken clients': isReplay,
   'I54 cached collections': running('collections'),
+  'I55 replies': hasOwnKeys,
+  'I55 replies after an outage': hasOwnKeys,
   'P records after a restart': running('registers'),
 } satisfies Record<string, Scope>;
 
@@ -176,8 +181,9 @@ export type Checker = keyof typeof CHECKERS;
 /** For each checker that the seed should give work, how much the seed counts: at most 1. */
 export function weightsOf(settings: Settings, operations: number): Record<string, number> {
   const weight = Math.min(1, operations / (OPERATIONS_PER_WORKLOAD * settings.workloads.length || 1));
-  const ofConsistent = settings.replay ? isReplay : isConsistent;
-  const applies = (scope: Scope): boolean => (settings.consistent ? scope === ofConsistent : scope(settings));
+  // These seeds have phases of their own, which run no other checker.
+  const only = [hasOwnKeys, isReplay, isConsistent].find((scope) => scope(settings));
+  const applies = (scope: Scope): boolean => (only === undefined ? scope(settings) : scope === only);
   return Object.fromEntries(
     Object.entries(CHECKERS).flatMap(([name, scope]) => (applies(scope) ? [[name, weight]] : [])),
   );

@@ -53,6 +53,7 @@ const HELP = `npm run sim -- [flags]
   --consistent         the clients use a consistent database, which must be strictly serializable
   --shards N           with --consistent or --replay: the database has this many shards
   --replay             clients send all kinds of commands to 16 shards, which must answer as a single store does
+  --always-writable    with --replay: each client has keys of its own in an always-writable database, and nodes fail in turn
   --rerun P            percent of passing seeds that are run twice to compare the hashes (10)
   --report FILE        where the report of many seeds goes (sim-report.json)
   --stop-at-failure    do not go on after a broken invariant`;
@@ -82,6 +83,7 @@ const world = {
   ...(values['small-tables'] ? { smallTables: true } : {}),
   ...(values.consistent ? { consistent: true } : {}),
   ...(values.replay ? { replay: true } : {}),
+  ...(values['always-writable'] ? { alwaysWritable: true } : {}),
   ...(values.shards === undefined ? {} : { shards: Number(values.shards) }),
   ...(values['same-members'] ? { changesRing: false } : {}),
   ...(values.datacenters === undefined ? {} : { datacenters: whole('datacenters', 1, 4) }),
@@ -168,6 +170,7 @@ function replayArguments(seed: number): string {
     forgetsDeletes = false,
     consistent = false,
     replay,
+    alwaysWritable,
     coldReads,
     smallTables,
     blobs,
@@ -184,6 +187,7 @@ function replayArguments(seed: number): string {
   if (smallTables) flags.push('--small-tables');
   if (consistent) flags.push('--consistent');
   if (replay) flags.push('--replay');
+  if (alwaysWritable) flags.push('--always-writable');
   if (replacesDisks) flags.push('--replace-disks');
   if (forgetsDeletes) flags.push('--forget-deletes');
   return [`--seed ${seed}`, ...flags].join(' ');
@@ -276,6 +280,7 @@ function readFlags() {
         datacenters: { type: 'string' },
         consistent: { type: 'boolean', default: false },
         replay: { type: 'boolean', default: false },
+        'always-writable': { type: 'boolean', default: false },
         shards: { type: 'string' },
         rerun: { type: 'string', default: '10' },
         report: { type: 'string', default: 'sim-report.json' },

@@ -157,14 +157,16 @@ class Simulation {
   async run(): Promise<SimulationReport> {
     // Scenarios count too.
     takeExamined();
-    const uninstall = installTap(this.#tap);
+    const { consistent, replay } = this.#schedule.settings;
+    // The tap accepts only values that are in the history, and the replay's commands are not recorded there.
+    const uninstall = replay && !consistent ? () => {} : installTap(this.#tap);
     const uninstallEngineTap = installEngineTap((found) => {
       this.#tap.violation ??= found;
     });
     const uninstallCacheTap = installCacheTap(this.#tap);
     let violation: Violation | undefined;
     try {
-      await (this.#schedule.settings.consistent ? this.#consistentPhases() : this.#phases());
+      await (consistent ? this.#consistentPhases() : this.#phases());
     } catch (error) {
       violation = this.#describe(error as Error);
       this.#timeline.add('phase', -1, `${violation.invariant}: ${violation.message}`);
@@ -235,9 +237,19 @@ class Simulation {
     }
   }
 
+  /** The clients check their keys themselves. Nothing is promised to them before the new replicas are in sync. */
+  async #ownKeysPhases(): Promise<void> {
+    const isInSync = ({ node }: Machine): boolean =>
+      node?.services.members().every(({ health }) => health === 'OK') === true;
+    await this.#until('in sync', () => this.#cluster.machines.every(isInSync), BOOT_LIMIT_MS);
+    await this.#chaos();
+    await this.#healAll();
+  }
+
   async #phases(): Promise<void> {
     await this.#boot();
     await this.#prepare();
+    if (this.#schedule.settings.replay) return await this.#ownKeysPhases();
     await this.#chaos();
     // Cutting off the core wakes every blocked client, which would hide a wake-up that was lost before.
     if (areHarmless(this.#schedule.settings.faults)) await this.#serveBlockedClients();
@@ -279,14 +291,13 @@ class Simulation {
   /** What some kinds of work need to be set, at all members. */
   async #prepare(): Promise<void> {
     for (const name of this.#schedule.settings.workloads) {
-      const words = PREPARATIONS[name];
-      const [machine] = this.#cluster.machines;
-      if (words === undefined || machine === undefined) continue;
-      let isAnswered = false;
-      this.#clients.command(machine, words, (reply) => {
-        isAnswered = isOk(reply);
-      });
-      await this.#until(name, () => isAnswered && unequalTables(this.#cluster) === undefined, BOOT_LIMIT_MS);
+      for (const words of PREPARATIONS[name] ?? []) {
+        let isAnswered = false;
+        this.#clients.command(this.#cluster.machines[0] as Machine, words, (reply) => {
+          isAnswered = isOk(reply);
+        });
+        await this.#until(name, () => isAnswered && unequalTables(this.#cluster) === undefined, BOOT_LIMIT_MS);
+      }
     }
   }
 

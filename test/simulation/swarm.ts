@@ -60,7 +60,7 @@ export interface Settings {
   readonly distanceMs?: number;
   /** Database 1 is consistent, and the clients use it instead of `workloads`. */
   readonly consistent?: boolean;
-  /** Its clients send all kinds of commands, which replay/serial-replay.ts checks. */
+  /** The clients send all kinds of commands, which must get the replies of a single store: see replay/. */
   readonly replay?: boolean;
   readonly shards?: number;
   /** Even small transactions of a consistent database run in steps, and enter the log ahead of their batch. */
@@ -94,6 +94,8 @@ export interface SettingsOverrides {
   readonly datacenters?: number;
   readonly consistent?: boolean;
   readonly replay?: boolean;
+  /** The replay uses an always-writable database. */
+  readonly alwaysWritable?: boolean;
   readonly shards?: number;
   /** Reads miss the caches, and wait for the disk off the main thread. */
   readonly coldReads?: boolean;
@@ -145,7 +147,7 @@ export function drawSettings(random: RandomStream, overrides: SettingsOverrides 
       engine: { ...warm.engine, memtableSizeBytes: 16_384, blockCacheSizeBytes: 8192 },
     };
   }
-  if (overrides.replay) return drawReplay(random, overrides);
+  if (overrides.replay) return (overrides.alwaysWritable ? drawOwnKeys : drawReplay)(random, overrides);
   if (overrides.consistent) return drawConsistent(random, overrides);
   const nodes = overrides.nodes ?? random.pick([1, 2, 3, 3, 3, 4, 5, 5, 5, 5, 6, 7, 9]);
   const n = Math.min(nodes, random.pick([1, 2, 3, 3, 3, 3, 4, 5]));
@@ -234,6 +236,18 @@ function drawReplay(random: RandomStream, overrides: SettingsOverrides): Setting
   return {
     ...drawConsistent(random, { nodes, shards, faults, changesRing: false }),
     ...{ replay: true, operationsPerSecond, chaosEndMs: (1000 * operations) / operationsPerSecond, timeoutMs: 2000 },
+  };
+}
+
+/** Every node owns every key, and the quorums overlap, so each key's only client is promised the replies of one store. */
+function drawOwnKeys(random: RandomStream, overrides: SettingsOverrides): Settings {
+  const { faults = ['outage'], operations = 30 } = overrides;
+  const { lull: _, ...drawn } = drawSettings(random, { nodes: 3, faults, changesRing: false });
+  return {
+    ...{ ...drawn, n: 3, r: 2, w: 2, replay: true, workloads: ['own-keys'], drills: [], replacesDisks: false },
+    ...{ clients: 6, causalClients: 0, operationsPerSecond: 2, calmEndMs: 1000, chaosEndMs: operations * 500 },
+    ...{ engine: { memtableSizeBytes: random.pick([64, 1024]) * 1024 }, extremes: [] },
+    ...{ timeoutMs: 2000, gossipIntervalMs: 1000, meanBetweenFaultsMs: random.pick([100, 500, 2000]) },
   };
 }
 

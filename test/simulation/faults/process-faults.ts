@@ -248,3 +248,31 @@ export const PROCESS_FAULTS: readonly FaultKind[] = [
     },
   },
 ];
+
+/** One node is killed, loses power, stops or pauses, but only while all others run. Seeds ask for this kind by name. */
+export const OUTAGE: FaultKind = {
+  name: 'outage',
+  weight: 1,
+  draw: (random) => ({
+    ...drawn(random, 100, random.pick([1000, 4000, 8000])),
+    how: random.pick(['kill', 'kill', 'power', 'stop', 'pause', 'pause']),
+    drops: true,
+    silently: random.chance(0.5),
+  }),
+  strike: (world, fault) => {
+    const { cluster } = world;
+    if (cluster.machines.some(({ isUp, process }) => !isUp || process?.isPaused)) return false;
+    const machine = upAt(world, fault) as Machine;
+    const [{ how }, durationMs, { process }] = [fault.parameters, numberOf(fault, 'durationMs'), machine];
+    if (how === 'power') powerLoss(world, machine, lossOf(fault));
+    else if (how === 'pause') {
+      process?.pause();
+      world.later(durationMs, () => process?.resume());
+    } else {
+      if (how === 'stop') cluster.stop(machine);
+      else cluster.crash(machine, 'keep-all', false);
+      cluster.startLater(machine, durationMs);
+    }
+    return true;
+  },
+};

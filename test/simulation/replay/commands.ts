@@ -12,10 +12,11 @@ export type Command = readonly (string | Buffer)[];
 
 const lines = (text: string): string[] => text.split(/[;\n]/).map((line) => line.trim());
 
-const ANY_TYPE = lines(`DEL|UNLINK|EXISTS|TOUCH <key> <key>; RENAME|RENAMENX|COPY <key> <key>; COPY <key> <key> REPLACE
+export const ANY_TYPE =
+  lines(`DEL|UNLINK|EXISTS|TOUCH <key> <key>; RENAME|RENAMENX|COPY <key> <key>; COPY <key> <key> REPLACE
   TYPE|DUMP|PERSIST|TTL|PTTL|EXPIRETIME|PEXPIRETIME <key>; OBJECT ENCODING|FREQ|IDLETIME|REFCOUNT <key>
-  PEXPIRE <key> <ms> NX|XX|GT|LT; PEXPIREAT <key> <at-ms>; EXPIRE <key> 0|1; EXPIREAT <key> <at-s>; MEMORY USAGE <key>
-  RESTORE <key> <ms> <payload> REPLACE; DBSIZE; KEYS *|*1|s*`);
+  PEXPIRE <key> <ms> NX|XX|GT|LT; PEXPIREAT <key> <at-ms>; EXPIRE <key> <s>; EXPIREAT <key> <at-s>; MEMORY USAGE <key>
+  RESTORE <key> <ms> <payload> REPLACE; DBSIZE; KEYS <glob>`);
 
 /** The first template of `plain` creates a key. */
 export const FAMILIES = {
@@ -23,7 +24,8 @@ export const FAMILIES = {
     plain:
       lines(`SET <key> <n> PX <ms>; SET <key> <n> NX|XX|GET|KEEPTTL; SET <key> <n> IFEQ|IFNE <n>; MGET <key> <key> <key>
       GET|GETDEL|INCR|DECR|STRLEN|BITCOUNT <key>; MSET|MSETNX <key> <n> <key> <n>; PSETEX <key> <ms> <n>
-      APPEND|GETSET|SETNX|INCRBY|DECRBY|INCRBYFLOAT|DELIFEQ|GETBIT <key> <n>; SETEX <key> 1 <n>; GETEX <key> PX <ms>
+      APPEND|GETSET|SETNX|INCRBY|DECRBY|INCRBYFLOAT|DELIFEQ|GETBIT <key> <n>; SETEX <key> <s> <n>; GETEX <key> PX <ms>
+      GETEX <key> PXAT <at-ms>; GETEX <key> PERSIST; SET <key> <n> PXAT <at-ms>; SET <key> <n>
       GETRANGE|SUBSTR <key> <n> <n>; SETRANGE <key> 0|3|3|200000 <n>; SETBIT <key> <n> 0|1; BITPOS <key> 0|1
       DIGEST|DELEX <key>; DELEX <key> IFEQ|IFNE <n>; MSETEX 2 <key> <n> <key> <n> NX|XX PX <ms>
       BITOP AND|OR|XOR|DIFF|DIFF1|ANDOR|ONE <key> <key> <key>; BITFIELD <key> INCRBY u8 <n> <n>; BITFIELD_RO <key> GET u8 <n>`),
@@ -34,14 +36,14 @@ export const FAMILIES = {
     plain: lines(`HSETEX <key> PX <ms> FIELDS 1 <name> <n>; HSET|HMSET <key> <pairs>; HGETALL|HKEYS|HVALS|HLEN <key>
       HSET|HSETNX|HINCRBY|HINCRBYFLOAT <key> <name> <n>; HGET|HEXISTS|HSTRLEN <key> <name>; HDEL|HMGET <key> <name> <name>
       HPEXPIRE <key> <ms> FIELDS 2 <name> <name>; HPEXPIREAT <key> <at-ms> FIELDS 1 <name>; HRANDFIELD <key> 2|-2
-      HEXPIRE <key> 0|1 FIELDS 1 <name>; HEXPIREAT <key> <at-s> FIELDS 1 <name>; HGETEX <key> PX <ms> FIELDS 1 <name>
+      HEXPIRE <key> <s> FIELDS 1 <name>; HEXPIREAT <key> <at-s> FIELDS 1 <name>; HGETEX <key> PX <ms> FIELDS 1 <name>
       HTTL|HPTTL|HEXPIRETIME|HPEXPIRETIME|HPERSIST|HGETDEL <key> FIELDS 1 <name>; HSCAN <key> 0 COUNT 5000`),
   },
   list: {
     plain: lines(`LPUSH|RPUSH <key> <name>; RPUSH <key> <pairs>; LPUSHX|RPUSHX|LPOS <key> <name>; LPOP|RPOP|LLEN <key>
       LRANGE|LTRIM <key> <n> <n>; LINDEX <key> <n>; LSET|LREM <key> <n> <name>; LINSERT <key> BEFORE|AFTER <name> <name>
       LMOVE <key> <key> LEFT|RIGHT LEFT; RPOPLPUSH <key> <key>; LMPOP 2 <key> <key> LEFT COUNT 2
-      SORT <key> ALPHA STORE <key>; SORT_RO <key> ALPHA LIMIT 0 4 GET # GET hash*->m1`),
+      SORT <key> ALPHA STORE <key>; SORT_RO <key> ALPHA LIMIT 0 4 GET # GET <lookup>`),
     blocking: lines(`BLPOP|BRPOP <key> <key> <key> 0.2; BLPOP|BRPOP <key> <key> 0.2; BLMPOP 0.2 2 <key> <key> LEFT
       BLMOVE <key> <key> LEFT RIGHT 0.1; BRPOPLPUSH <key> <key> 0.1`),
   },
@@ -55,7 +57,8 @@ export const FAMILIES = {
       ZCARD|ZPOPMIN|ZPOPMAX|ZRANDMEMBER <key>; ZRANGE|ZREVRANGE|ZRANGEBYSCORE|ZREVRANGEBYSCORE <key> <n> <n> WITHSCORES
       ZCOUNT|ZREMRANGEBYRANK|ZREMRANGEBYSCORE <key> <n> <n>; ZRANGEBYLEX|ZLEXCOUNT|ZREMRANGEBYLEX <key> - +
       ZREVRANGEBYLEX <key> + -; ZUNION|ZINTER|ZDIFF|ZINTERCARD 2 <key> <key>; ZMPOP 2 <key> <key> MIN|MAX
-      ZUNIONSTORE|ZINTERSTORE|ZDIFFSTORE <key> 2 <key> <key>; ZRANGESTORE <key> <key> <n> -1; ZSCAN <key> 0 COUNT 5000`),
+      ZUNIONSTORE|ZINTERSTORE <key> 2 <key> <key> AGGREGATE <how>; ZDIFFSTORE <key> 2 <key> <key>
+      ZRANGESTORE <key> <key> <n> -1; ZSCAN <key> 0 COUNT 5000`),
     blocking: lines('BZPOPMIN|BZPOPMAX <key> <key> <key> 0.2; BZMPOP 0.2 2 <key> <key> MIN'),
   },
   json: {
@@ -75,7 +78,7 @@ export const FAMILIES = {
     plain: lines(`XADD <key> * <name> <n>; XADD <key> <id> <name> <n>; XGROUP CREATE <key> g 0 MKSTREAM; XLEN <key>
       XRANGE <key> - +; XREVRANGE <key> + -; XDEL|XSETID <key> <id>; XTRIM <key> MAXLEN <n>; XACK <key> g <id>
       XREAD STREAMS <key> <key> 0 +; XREADGROUP GROUP g <name> STREAMS <key> <key> > >|0; XPENDING <key> g - + 9
-      XCLAIM|XAUTOCLAIM <key> g <name> <ms> <id>; XGROUP CREATECONSUMER|DELCONSUMER <key> g <name>
+      XCLAIM|XAUTOCLAIM <key> g <name> <idle> <id>; XGROUP CREATECONSUMER|DELCONSUMER <key> g <name>
       XDELEX <key> KEEPREF|DELREF|ACKED IDS 1 <id>; XACKDEL <key> g DELREF|ACKED IDS 1 <id>; XTRIM <key> MAXLEN <n> DELREF|ACKED
       XGROUP SETID <key> g 0; XGROUP DESTROY <key> g; XINFO STREAM|GROUPS <key>; XINFO CONSUMERS <key> g`),
     blocking: lines('XREAD BLOCK 200 STREAMS <key> <key> $ $; XREADGROUP GROUP g c BLOCK 200 STREAMS <key> <key> > >'),
@@ -95,18 +98,27 @@ const RUN_ALL_DIGEST = createHash('sha1').update(RUN_ALL).digest('hex');
 const LIBRARY = `#!lua name=replay
 local function run(KEYS, ARGV) ${RUN_ALL} end
 redis.register_function('run', run)
+-- The last argument is unique. So only a discarded run of the same request can have left it in the local variable.
+local begun = {}
+redis.register_function('once', function(KEYS, ARGV)
+  local id = table.remove(ARGV)
+  if begun[id] then return 'a discarded run has left a trace' end
+  begun[id] = true
+  return run(KEYS, ARGV)
+end)
 redis.register_function{ function_name = 'read', callback = run, flags = { 'no-writes' } }`;
 /** The commands that must run before any that is drawn. */
 export const SETUP = [
   ['SCRIPT', 'LOAD', RUN_ALL],
   ['FUNCTION', 'LOAD', LIBRARY],
 ];
-const SCRIPT_CALLS = [
+export const SCRIPT_CALLS = [
   ...Array(4).fill(['EVAL', RUN_ALL]),
   ['EVAL_RO', RUN_ALL],
   ['EVALSHA', RUN_ALL_DIGEST],
   ['EVALSHA_RO', RUN_ALL_DIGEST],
   ['FCALL', 'run'],
+  ...Array(3).fill(['FCALL', 'once']),
   ['FCALL_RO', 'read'],
 ];
 
@@ -131,6 +143,20 @@ const SEARCHES = [
   return { redis.call('TIME'), redis.call('PTTL', ARGV[1]), redis.call('DUMP', ARGV[1]) }`,
   `local now = redis.call('TIME')
   return { now, redis.call('SET', 'at' .. now[2], 1, 'NX', 'PX', 30), redis.call('PTTL', ARGV[1]) }`,
+  // These loops end soon on the real data, but may never end on data that was not fetched.
+  `redis.call('SET', 'stop30', 1, 'PX', 200)
+  local i = 0 while redis.call('EXISTS', 'stop' .. i) == 0 do i = i + 1 end
+  return { i, redis.call('SET', 'stop' .. (i * 7 + 5) % 30, 1, 'PX', 200) }`,
+  `if redis.call('HLEN', ARGV[1]) < 500 then return 0 end
+  local i = 901 while redis.call('HEXISTS', ARGV[1], i) == 0 do i = i + 1 end
+  return { i, redis.call('HDEL', ARGV[1], i), redis.call('INCR', 'found') }`,
+  `local goal = math.max(0, redis.call('LLEN', ARGV[1]) - 10)
+  while redis.call('LLEN', ARGV[1]) > goal do redis.pcall('LMOVE', ARGV[1], 'moved', 'RIGHT', 'LEFT') end
+  return { redis.call('LRANGE', 'moved', 0, -1), redis.call('DEL', 'moved') }`,
+  `redis.call('MSET', 'next' .. #ARGV[1], ARGV[1], 'next0', 'next' .. #ARGV[1])
+  local key, path = 'next0', {}
+  while key and key:sub(1, 4) == 'next' do path[#path + 1], key = key, redis.call('GET', key) end
+  return { path, key and redis.call('PTTL', key) }`,
 ];
 const LINKS = ['MSET', ...Array.from({ length: 11 }, (_, i) => [`link${i + 1}`, '1']).flat()];
 
@@ -146,6 +172,11 @@ const PLACEHOLDERS: Record<string, (draw: CommandDraw) => unknown> = {
   '<name>': ({ random }) => `m${random.below(4)}`,
   '<id>': ({ random }) => `${random.below(6)}-1`,
   '<ms>': (draw) => draw.shortMs(),
+  '<idle>': (draw) => draw.shortMs(),
+  '<s>': ({ random }) => random.below(2),
+  '<glob>': ({ random }) => random.pick(['*', '*1', 's*']),
+  '<how>': ({ random }) => random.pick(['SUM', 'MIN', 'MAX']),
+  '<lookup>': () => 'hash*->m1',
   '<at-ms>': (draw) => draw.nowMs() + draw.shortMs(),
   '<at-s>': (draw) => Math.ceil(draw.nowMs() / 1000),
   '<path>': ({ random }) => random.pick(['$', '$.*', '$..n', '.list', '$.list[?@>1]']),
@@ -157,7 +188,7 @@ const PLACEHOLDERS: Record<string, (draw: CommandDraw) => unknown> = {
 
 export class CommandDraw {
   readonly random: RandomStream;
-  readonly family: Family;
+  family: Family;
   readonly nowMs: () => number;
 
   constructor(random: RandomStream, family: Family, nowMs: () => number) {
@@ -199,17 +230,28 @@ export class CommandDraw {
   /** The keys that a script declares need not be those that it uses. */
   script(): Command {
     const { random } = this;
-    if (random.chance(0.35)) return ['EVAL', random.pick(SEARCHES), '0', this.key()];
+    if (random.chance(0.45)) return ['EVAL', random.pick(SEARCHES), '0', this.key()];
     const keys = Array.from({ length: random.below(3) }, () => this.key());
     const commands = Array.from({ length: 1 + random.below(4) }, () => this.plain());
+    return this.scriptCall(random.pick(SCRIPT_CALLS), keys, commands);
+  }
+
+  /** `call` is one of SCRIPT_CALLS. */
+  scriptCall(call: Command, keys: readonly string[], commands: readonly Command[]): Command {
     const args = commands.flatMap((command) => [`${command.length}`, ...command]);
-    return [...random.pick(SCRIPT_CALLS), `${keys.length}`, ...keys, ...args];
+    const id = call[1] === 'once' ? [`${this.random.uint32()}.${this.random.uint32()}`] : [];
+    return [...call, `${keys.length}`, ...keys, ...args, ...id];
   }
 
   fill(template: string): Command {
     return template
       .split(' ')
-      .flatMap((word) => PLACEHOLDERS[word]?.(this) ?? this.random.pick(word.split('|')))
+      .flatMap((word) => this.drawWord(word))
       .map((word) => (Buffer.isBuffer(word) ? word : String(word)));
+  }
+
+  /** Returns the argument, or the list of arguments, that stands for one word of a template. */
+  drawWord(word: string): unknown {
+    return PLACEHOLDERS[word]?.(this) ?? this.random.pick(word.split('|'));
   }
 }

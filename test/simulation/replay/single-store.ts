@@ -66,8 +66,9 @@ export class SingleStore {
   }
 }
 
-/** Every stored script and function is RUN_ALL. */
+/** Every stored script and function does what RUN_ALL does. */
 function withBody(command: Command): Command {
   const match = /^(?:EVALSHA|FCALL)(_RO)?$/.exec(String(command[0]));
-  return match === null ? command : [`EVAL${match[1] ?? ''}`, RUN_ALL, ...command.slice(2)];
+  if (match === null) return command;
+  return [`EVAL${match[1] ?? ''}`, RUN_ALL, ...command.slice(2, command[1] === 'once' ? -1 : undefined)];
 }

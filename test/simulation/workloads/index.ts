@@ -4,6 +4,7 @@
  * To plug in another kind, add a row to one of the lists, or a list.
  */
 import type { RandomStream } from '../world/random.ts';
+import { SETUP } from '../replay/commands.ts';
 import type { Operation } from '../schedule.ts';
 import type { Settings } from '../swarm.ts';
 import { APPEND_KINDS } from './appends.ts';
@@ -25,6 +26,7 @@ import type { WorkloadKind } from './kind.ts';
 import { LATEST_KINDS, LATEST_PREPARATION } from './latest.ts';
 import { DrawnNames } from './names.ts';
 import { OWNED_COLLECTION_KINDS, OWNED_KINDS } from './owned.ts';
+import { OWN_KEYS_KINDS } from './own-keys.ts';
 import { PIPELINE_KINDS } from './pipelines.ts';
 import { QUESTION_KINDS } from './questions.ts';
 import { REGISTER_KINDS } from './registers.ts';
@@ -47,6 +49,7 @@ export const WORKLOADS: Readonly<Record<string, readonly WorkloadKind[]>> = {
   latest: LATEST_KINDS,
   handovers: HANDOVER_KINDS,
   owned: OWNED_KINDS,
+  'own-keys': OWN_KEYS_KINDS,
   strict: STRICT_KINDS,
   questions: QUESTION_KINDS,
   keyspaces: KEYSPACE_KINDS,
@@ -67,7 +70,10 @@ export const WORKLOADS: Readonly<Record<string, readonly WorkloadKind[]>> = {
 };
 
 /** What must have been done, and be known to all members, before the work of that name begins. */
-export const PREPARATIONS: Readonly<Record<string, readonly string[]>> = { latest: LATEST_PREPARATION };
+export const PREPARATIONS: Readonly<Record<string, readonly (readonly string[])[]>> = {
+  latest: [LATEST_PREPARATION],
+  'own-keys': SETUP,
+};
 
 const KINDS = new Map(
   [...Object.values(WORKLOADS), CONSISTENT_KINDS, REPLAY_KINDS].flat().map((kind) => [kind.name, kind]),
