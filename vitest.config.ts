@@ -3,16 +3,15 @@
  *
  *   NAME.test.ts           `npm test` runs it. All of them take at most five minutes on two cores.
  *   NAME.medium.test.ts    It takes about three seconds or more. CI runs it for every commit.
- *   NAME.slow.test.ts      It takes much longer. CI chooses among these files (test/tiers/chosen.ts).
+ *   NAME.slow.test.ts      It takes much longer. CI chooses among these files (test/tiers/choice.ts).
  *   test/integration/      It starts real processes. CI chooses among these files too.
  */
 import { configDefaults, defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { LONG_TESTS, SMOKE } from './test/tiers/long-tests.ts';
 
-/** The tests with real processes that `npm test` runs: the README's commands, on a real cluster. */
-const SMOKE = ['test/integration/readme.test.ts'];
 const MEDIUM = ['{packages/*/test,test}/**/*.medium.test.ts'];
-const SLOW = ['{packages/*/test,test}/**/*.slow.test.ts'];
+const SLOW = LONG_TESTS['integration-long'];
 /** It replaces a built-in module, which needs Vite's module runner and a process of its own. */
 const MOCKING = ['packages/lsm/test/without-snappy.test.ts'];
 /** Long files start first, so that no core is idle at the end. */
@@ -48,7 +47,7 @@ export default defineConfig({
       project('unit', ['packages/*/test/**/*.test.ts'], [...MOCKING, ...MEDIUM, ...SLOW], false),
       project('system', ['test/**/*.test.ts'], ['test/integration/**', 'test/deploy/**', ...MEDIUM, ...SLOW], false),
       project('smoke', SMOKE, [], true),
-      project('integration', ['test/integration/**/*.test.ts'], SMOKE, true),
+      project('integration', LONG_TESTS.integration, SMOKE, true),
       project('integration-medium', MEDIUM, [], false),
       project('integration-long', SLOW, [], true),
       { extends: true, test: { name: 'mocking', include: MOCKING } },

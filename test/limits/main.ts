@@ -1,12 +1,16 @@
 /**
- * npm run test:limits: tries each documented limit just below and just above, alone and from eight clients at once, on
- * three real nodes. It reads the nodes' peak memory from /proc, so it needs Linux.
+ * npm run test:limits: tries each documented limit just below and just above, on three real nodes.
+ * It reads the nodes' peak memory from /proc, so it needs Linux.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { DevCluster } from '../integration/support/dev-cluster.ts';
+import { rootDirectory } from '../tidy/sources.ts';
+import { currentCommit } from '../tiers/history.ts';
+import { Progress } from '../tiers/progress.ts';
 import { encodeAll, exchange, type Words } from './exchange.ts';
 import { type Kind, LIMITS, type Limit } from './limits.ts';
 
@@ -29,22 +33,34 @@ const [kvd, kvctl] = ['kvd', 'kvctl'].map((name) => [
 ]);
 const BUILT = { kvd, kvctl };
 
+const HELP = `npm run test:limits -- [flags]
+  --all              every trial, which takes hours: --memory 384,4096 --clients 1,8
+  --memory A,B       the nodes' memory in MiB (384)
+  --kinds A,B        of database (default,consistent)
+  --clients A,B      how many send the request at once (1)
+  --factors A,B      the request's size as a multiple of the limit (0.9,1.1)
+  --only PATTERN     the limits whose names match this regular expression
+  --resume           skips the trials that have passed before
+  --log              shows the nodes' logs
+
+The limits:
+${LIMITS.map(({ name }) => `  ${name}`).join('\n')}`;
+const isAll = process.argv.includes('--all');
 const { values: options } = parseArgs({
   options: {
-    memory: { type: 'string', default: '384,4096' },
+    all: { type: 'boolean' },
+    memory: { type: 'string', default: isAll ? '384,4096' : '384' },
     kinds: { type: 'string', default: 'default,consistent' },
-    clients: { type: 'string', default: '1,8' },
+    clients: { type: 'string', default: isAll ? '1,8' : '1' },
     factors: { type: 'string', default: '0.9,1.1' },
     only: { type: 'string', default: '' },
+    resume: { type: 'boolean', default: false },
     log: { type: 'boolean' },
     help: { type: 'boolean' },
   },
 });
 if (options.help) {
-  console.log(
-    'npm run test:limits -- [--memory 384,4096] [--kinds default,consistent] [--clients 1,8] [--factors 0.9,1.1] [--only PATTERN] [--log]',
-  );
-  console.log(`\nMemory is in MiB. The limits:\n${LIMITS.map(({ name }) => `  ${name}`).join('\n')}`);
+  console.log(HELP);
   process.exit(0);
 }
 const numbers = (list: string): number[] => list.split(',').map(Number);
@@ -124,24 +140,35 @@ async function run(cluster: DevCluster, { limit, kind, memoryBytes, factor, clie
   return problems.size === 0;
 }
 
-let [trials, failed] = [0, 0];
+const trials: Trial[] = [];
 for (const memoryBytes of numbers(options.memory).map((each) => each * MIB))
-  for (const kind of options.kinds.split(',') as Kind[]) {
-    let cluster: DevCluster | undefined;
+  for (const kind of options.kinds.split(',') as Kind[])
     for (const limit of LIMITS.filter(({ name, only = kind }) => only === kind && new RegExp(options.only).test(name)))
       for (const clients of numbers(options.clients))
-        for (const factor of numbers(options.factors)) {
-          cluster ??= await start(memoryBytes);
-          trials++;
-          const startedMs = performance.now();
-          const hasPassed = await run(cluster, { limit, kind, memoryBytes, factor, clients });
-          if (!hasPassed) failed++;
-          if (hasPassed && performance.now() - startedMs < LONG_TRIAL_MS) continue;
-          // What a failed or long trial has left behind must not fail or delay the next one.
-          await cluster.stop();
-          cluster = undefined;
-        }
-    await cluster?.stop();
+        for (const factor of numbers(options.factors)) trials.push({ limit, kind, memoryBytes, factor, clients });
+
+const nameOf = ({ limit, kind, memoryBytes, factor, clients }: Trial): string =>
+  `${memoryBytes / MIB} MiB, ${kind}, ${clients} × ${factor} of the ${limit.name}`;
+const progress = new Progress(join(rootDirectory, '.test-progress/limits'), {
+  commit: currentCommit(),
+  steps: trials.map(nameOf),
+  resumes: options.resume,
+});
+const isOpen = (trial: Trial): boolean => progress.passedOn(nameOf(trial)) === undefined;
+
+for (const group of Map.groupBy(trials.filter(isOpen), ({ memoryBytes, kind }) => `${memoryBytes} ${kind}`).values()) {
+  let cluster: DevCluster | undefined;
+  for (const trial of group) {
+    cluster ??= await start(trial.memoryBytes);
+    const startedMs = performance.now();
+    if (await run(cluster, trial)) progress.pass(nameOf(trial));
+    if (!isOpen(trial) && performance.now() - startedMs < LONG_TRIAL_MS) continue;
+    // What a failed or long trial has left behind must not fail or delay the next one.
+    await cluster.stop();
+    cluster = undefined;
   }
-console.log(`test:limits: ${trials - failed} of ${trials} trials passed`);
-process.exitCode = failed === 0 && trials > 0 ? 0 : 1;
+  await cluster?.stop();
+}
+const failed = trials.filter(isOpen).length;
+console.log(`test:limits: ${trials.length - failed} of ${trials.length} trials passed`);
+process.exitCode = failed === 0 && trials.length > 0 ? 0 : 1;

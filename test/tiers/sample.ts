@@ -2,7 +2,7 @@
  * npm run test:sample [-- --minutes M]: as much of the long work as fits. One lane checks planted bugs, first those whose
  * target file changed lately. The other gives each range of seeds an equal slice. Where both start depends on the commit.
  */
-import { execFileSync, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,11 +10,9 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { PLANTED_BUGS, type PlantedBug } from '../mutants/planted-bugs.ts';
 import { rootDirectory } from '../tidy/sources.ts';
+import { changedFiles, commitCount } from './history.ts';
 import { inOrder, startOf } from './rotation.ts';
 import { ENGINE_CAMPAIGNS, SIMULATIONS } from './work.ts';
-
-/** A file has changed lately if it differs from so many commits ago. */
-const RECENT_COMMITS = 30;
 
 const minutes = Number(parseArgs({ options: { minutes: { type: 'string', default: '4' } } }).values.minutes);
 if (!(minutes > 0)) {
@@ -22,10 +20,7 @@ if (!(minutes > 0)) {
   process.exit(2);
 }
 const endMs = performance.now() + minutes * 60_000;
-const git = (...args: string[]): string[] =>
-  execFileSync('git', args, { cwd: rootDirectory, encoding: 'utf8' }).trim().split('\n');
-const commits = git('rev-list', 'HEAD');
-const changed = new Set(git('diff', '--name-only', commits[RECENT_COMMITS] ?? (commits.at(-1) as string)));
+const [turn, changed] = [commitCount(), new Set(changedFiles())];
 const scratch = mkdtempSync(join(tmpdir(), 'kvd-sample-'));
 const running = new Set<number>();
 const counts = { passed: 0, failed: 0, stopped: 0 };
@@ -46,17 +41,17 @@ process.exitCode = counts.failed === 0 && counts.passed > 0 ? 0 : 1;
 
 async function checkPlantedBugs(): Promise<void> {
   const isChanged = ({ edits }: PlantedBug): boolean => edits.some(({ file }) => changed.has(file));
-  for (const { name } of inOrder(PLANTED_BUGS, isChanged, commits.length)) await run('sim:mutants', [name]);
+  for (const { name } of inOrder(PLANTED_BUGS, isChanged, turn)) await run('sim:mutants', [name]);
 }
 
 async function runSeeds(): Promise<void> {
   const isEngineChanged = [...changed].some((file) => file.startsWith('packages/lsm/'));
   const all = [...SIMULATIONS, ...ENGINE_CAMPAIGNS];
-  const ranges = inOrder(all, (range) => isEngineChanged && ENGINE_CAMPAIGNS.includes(range), commits.length);
+  const ranges = inOrder(all, (range) => isEngineChanged && ENGINE_CAMPAIGNS.includes(range), turn);
   for (const [index, { script, flags, seeds }] of ranges.entries()) {
     // A program finishes the seed that it has begun, so one more slice is kept in reserve.
     const slice = Math.max(0.01, (endMs - performance.now()) / 60_000 / (ranges.length - index + 1));
-    const skipped = startOf(commits.length, seeds);
+    const skipped = startOf(turn, seeds);
     const range = ['--first-seed', `${skipped + 1}`, '--seeds', `${seeds - skipped}`];
     await run(script, [...flags, ...range, '--minutes', slice.toFixed(2), '--workers', '1']);
   }

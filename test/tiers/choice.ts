@@ -1,0 +1,24 @@
+/** Chooses the long test files for one commit: those that cover what has changed, and then others by rotation. */
+import { inOrder } from './rotation.ts';
+import { SUBJECTS } from './subjects.ts';
+
+/** The shares of all files that a commit runs at least, and at most. The most keeps CI within its time. */
+const SHARE = { least: 1 / 4, most: 1 / 2 };
+
+/** If too many files cover the changes, a changed test comes first, and then those that cover the most by themselves. */
+export function chooseTests(tests: readonly string[], changed: readonly string[], turn: number): string[] {
+  const scores = new Map(tests.map((test) => [test, changed.includes(test) ? Number.MAX_VALUE : 0]));
+  for (const [sources, pattern] of SUBJECTS) {
+    const covering = tests.filter((test) => pattern.test(test));
+    const weight = Math.sqrt(changed.filter((file) => !file.endsWith('.test.ts') && sources.test(file)).length);
+    for (const test of covering) scores.set(test, scores.get(test) + weight / covering.length);
+  }
+  const isCovering = (test: string): boolean => scores.get(test) > 0;
+  const count = Math.min(
+    Math.max(tests.filter(isCovering).length, SHARE.least * tests.length),
+    SHARE.most * tests.length,
+  );
+  return inOrder(tests.toSorted(), isCovering, turn)
+    .sort((a, b) => scores.get(b) - scores.get(a))
+    .slice(0, Math.ceil(count));
+}
