@@ -8,15 +8,18 @@ import { runEngineMutant } from './engine/run-engine-mutant.ts';
 import type { Edit } from './edit.ts';
 import { MUTANTS, type Mutant } from './mutants.ts';
 import { RAFT_MUTANTS } from './raft-mutants.ts';
+import { RARE_MUTANTS } from './rare-mutants.ts';
 import { REPLICATION_MUTANTS } from './replication-mutants.ts';
 import { RING_MUTANTS, type TestMutant } from './ring-mutants.ts';
-import { runMutant, runTestMutant } from './run-mutant.ts';
+import { runMutant, runTestMutant, SEEDS_SEARCHED } from './run-mutant.ts';
 import { SLOW_MEMBER_MUTANTS } from './slow-member-mutants.ts';
 
 export interface Outcome {
   readonly isCaught: boolean;
   /** What caught it, or what to do because nothing did. */
   readonly text: string;
+  /** The seed that has caught it, if that is not the pinned one. */
+  readonly newSeed?: number | undefined;
 }
 
 export interface PlantedBug {
@@ -27,9 +30,10 @@ export interface PlantedBug {
 }
 
 export const CLUSTER_BUGS: readonly PlantedBug[] = [
-  ...MUTANTS.map(foundBySeed),
+  ...MUTANTS.map((mutant) => foundBySeed(mutant)),
   ...[
     ...RING_MUTANTS,
+    ...RARE_MUTANTS,
     ...BOOTSTRAP_MUTANTS,
     ...DATACENTER_MUTANTS,
     ...COLLECTION_MUTANTS,
@@ -42,14 +46,15 @@ export const CLUSTER_BUGS: readonly PlantedBug[] = [
 export const ENGINE_BUGS: readonly PlantedBug[] = ENGINE_MUTANTS.map(foundByCampaign);
 export const PLANTED_BUGS: readonly PlantedBug[] = [...CLUSTER_BUGS, ...ENGINE_BUGS];
 
-export function foundBySeed(mutant: Mutant): PlantedBug {
-  const { name, edits, seed } = mutant;
+export function foundBySeed(mutant: Mutant, lastSeed = SEEDS_SEARCHED): PlantedBug {
+  const { name, edits } = mutant;
   const check = async (): Promise<Outcome> => {
-    const { caught, invariant, output } = await runMutant(mutant);
-    if (caught) return { isCaught: true, text: `${invariant}, seed ${seed}` };
+    const { caught, seed, invariant, output } = await runMutant(mutant, lastSeed);
+    if (caught && seed === mutant.seed) return { isCaught: true, text: `${invariant}, seed ${seed}` };
+    if (caught) return { isCaught: true, text: `${invariant}, seed ${seed} (--pin saves it)`, newSeed: seed };
     const seen = invariant === undefined ? lastLines(output, 2) : `it broke ${invariant} instead`;
-    const advice = `Find a new seed with: npm run sim:mutants -- --find-seed ${name}`;
-    return { isCaught: false, text: `the pinned seed ${seed} is stale. ${advice}\n${seen}` };
+    const advice = 'Give it flags that make it common, or a scripted test.';
+    return { isCaught: false, text: `no seed from 1 to ${lastSeed} catches it. ${advice}\n${seen}` };
   };
   return { name, edits, check };
 }

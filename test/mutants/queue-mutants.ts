@@ -32,18 +32,4 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     seed: 1,
     flags: BLOCKED,
   },
-  {
-    name: 'late-entry-is-skipped',
-    bug: 'XREADGROUP: an entry that arrives with an ID below the position of the group is never delivered',
-    edits: [
-      {
-        file: 'packages/node/src/always-writable/replica/store/streams/deliveries.ts',
-        find: 'if (last > after) holes.push({ writer, after, last, beforeMs });',
-        replace: '',
-      },
-    ],
-    foundBy: ['I45'],
-    seed: 12,
-    flags: '--workloads streams --faults partition --nodes 3 --operations 300'.split(' '),
-  },
 ];

@@ -22,20 +22,6 @@ const TWO_COORDINATORS: Mutant['edits'] = [
 
 export const RECOVERY_MUTANTS: readonly Mutant[] = [
   {
-    name: 'backup-read-repairs-deleted',
-    bug: 'B18: a restored node finishes the requests that it began before it knew that it is outdated',
-    edits: [
-      {
-        file: 'packages/node/src/always-writable/maintenance/expiry/stable-time.ts',
-        find: 'return stable > this.said && !this.#deps.isNew;',
-        replace: 'return stable < 0;',
-      },
-    ],
-    foundBy: ['I31'],
-    seed: 13,
-    flags: RESTORE,
-  },
-  {
     name: 'backup-brings-counter-back',
     bug: 'B18: a deleted value stays in a restored record into which a newer write was merged',
     edits: [

@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
-import { availableParallelism, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { plant } from './edit.ts';
@@ -24,24 +24,18 @@ export interface Verdict {
   readonly output: string;
 }
 
-export const SEEDS_SEARCHED = 400;
+/** A bug that none of these seeds catches is too rare for a search, and needs a scripted test. */
+export const SEEDS_SEARCHED = 30;
 
-/** Runs the pinned seed, and no other. */
-export function runMutant(mutant: Mutant): Promise<Verdict> {
-  return withBug(mutant, (directory) => run(directory, mutant, ['--seed', `${mutant.seed}`]));
-}
-
-/** A seed that finds the bug by one of its invariants; undefined if there is none. */
-export function findSeed(mutant: Mutant): Promise<number | undefined> {
+/** Runs the pinned seed. If that does not catch the bug, it tries the seeds from 1 to `lastSeed`. */
+export function runMutant(mutant: Mutant, lastSeed = SEEDS_SEARCHED): Promise<Verdict> {
   return withBug(mutant, async (directory) => {
-    const flags = ['--workers', `${availableParallelism()}`, '--rerun', '0', '--stop-at-failure'];
-    for (let first = 1; first <= SEEDS_SEARCHED; ) {
-      const range = ['--first-seed', `${first}`, '--seeds', `${SEEDS_SEARCHED - first + 1}`];
-      const { caught, seed } = await run(directory, mutant, [...range, ...flags]);
-      if (caught || seed === undefined) return seed;
-      first = seed + 1;
+    let verdict = await run(directory, mutant, ['--seed', `${mutant.seed}`]);
+    for (let first = 1; !verdict.caught && first <= lastSeed; first = (verdict.seed ?? lastSeed) + 1) {
+      const range = ['--first-seed', `${first}`, '--seeds', `${lastSeed - first + 1}`];
+      verdict = await run(directory, mutant, [...range, '--rerun', '0', '--stop-at-failure']);
     }
-    return undefined;
+    return verdict;
   });
 }
 
@@ -65,6 +59,8 @@ export function runTestMutant(mutant: TestMutant): Promise<readonly string[]> {
       'test/quick-buffers.ts',
       'test/seeded-properties.ts',
       'test/size.ts',
+      'test/tiers/long-tests.ts',
+      'test/tidy/sources.ts',
       'test/inline-client.ts',
       'benchmarks/work',
       'packages/node/test',

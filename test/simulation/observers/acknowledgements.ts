@@ -15,6 +15,7 @@ import { InvariantViolation } from '../invariant.ts';
 import { addressOfName, keyOfName } from '../models/key-names.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 import { BEGINNING_MS } from '../world/simulated-runtime.ts';
+import { mark } from './probes.ts';
 import type { StoreTap } from './store-tap.ts';
 
 const PROMISES = { well: 'kvctl status said that all is well', left: 'the node had left the cluster' };
@@ -144,8 +145,9 @@ export class Acknowledgements {
     const holders = this.#tap.durableHolders(addressOf(write), write.context);
     // The disk may have been taken away between the coordinator's reply and the client's.
     if (this.#lastDiskLostMs >= write.startMs) {
-      if (holders.length === 0) this.#excuse(write, this.#lastDiskLost);
-      return;
+      if (holders.length > 0) return;
+      mark(this.#tap.probes, 'disk-lost-before-reply');
+      return this.#excuse(write, this.#lastDiskLost);
     }
     examined('I1 acknowledged writes');
     this.counters.checked++;
@@ -153,7 +155,7 @@ export class Acknowledgements {
     const promised = slotsMoved ? w : Math.max(w, outcome.acknowledged);
     if (holders.length >= promised) return;
     // A flush has overtaken the reply. Whether it may drop the write is checked at the end (I24).
-    if (this.#isEmptied(write)) return;
+    if (this.#isEmptied(write)) return mark(this.#tap.probes, 'flush-before-reply');
     // A reply that rests on what was written before the damage: the next reading may find that it is gone.
     const damaged = this.#tap.damagedHolders(addressOf(write), write.context).filter((node) => !holders.includes(node));
     if (holders.length + damaged.length >= promised) {

@@ -17,6 +17,9 @@ export const PROBES: readonly string[] = [
   'datacenter-came',
   'datacenter-went',
   'table-ingested',
+  'delivered-hint-unreadable',
+  'first-use-after-flush',
+  'identity-asked-again',
   'tenure-lost',
   'tenure-drop',
   'tenure-failed-read',
@@ -35,6 +38,9 @@ export const PROBES: readonly string[] = [
   // Of what is stored, as store-tap.ts sees it.
   'three-siblings',
   'hints-found-at-start',
+  // Of the moments that acknowledgements.ts must excuse.
+  'disk-lost-before-reply',
+  'flush-before-reply',
   // Of engines, see engine-probes.ts.
   'engine-recovery-tail-truncated',
   'engine-recovery-records-discarded',

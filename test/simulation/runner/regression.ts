@@ -1,6 +1,7 @@
 /**
  * Schedules that once broke an invariant, as small as they could be made: JSON files in regressions/, which the tests replay for
- * ever. A file says what was found with it; the schedule in it is executed as it stands.
+ * ever. A file says what was found with it; the schedule in it is executed as it stands. A change of timing can make a
+ * schedule miss its fault, so each file also names a probe that it must reach.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -15,6 +16,8 @@ export interface Regression {
     readonly message: string;
     /** What was wrong, in a sentence, or the planted bug's name. */
     readonly bug?: string;
+    /** Marks the code that was wrong. Add it to a file by hand. */
+    readonly probe?: string;
   };
   readonly schedule: Schedule;
 }
