@@ -53,17 +53,19 @@ export const xadd: Run = (store, args) => {
   if (trim !== undefined) stream.prepareTrim?.(trim.maxLength);
   const id = newId(stream, wanted);
   stream.add(id, fields);
-  return trim === undefined ? textOfId(id) : inStepsIfLong(store, trimAfterAdd(stream, trim, id));
+  const trimming = trim === undefined ? 0 : trimStream(stream, trim, 'xadd');
+  return typeof trimming === 'number' ? textOfId(id) : inStepsIfLong(store, replyAfter(trimming, id));
 };
 
-function* trimAfterAdd(stream: Stream, trim: Trim, id: StreamId): Rest<string> {
-  yield* trimStream(stream, trim, 'xadd');
+function* replyAfter(trimming: Rest<number>, id: StreamId): Rest<string> {
+  yield* trimming;
   return textOfId(id);
 }
 
 export const xtrim: Run = (store, args) => {
   const trim = readTrimOptions(args).trim as Trim;
-  return inStepsIfLong(store, trimStream(store.collection(args[1] as Buffer, 'stream'), trim, 'xtrim'));
+  const trimming = trimStream(store.collection(args[1] as Buffer, 'stream'), trim, 'xtrim');
+  return typeof trimming === 'number' ? trimming : inStepsIfLong(store, trimming);
 };
 
 export const xdel: Run = (store, args) => {

@@ -5,6 +5,7 @@ import { integerOf, optionName } from '../arguments/arguments.ts';
 import { idOf, isSign } from './ids.ts';
 import { isPolicy, type Policy, References } from './references.ts';
 import type { Rest, Stream } from '../store.ts';
+import type { TrimPauses } from './trim-pauses.ts';
 
 /** With `~`, Redis removes only whole nodes, which hold this many entries by default. kvd removes the same blocks. */
 export const BLOCK_ENTRIES = 100;
@@ -88,8 +89,11 @@ function readThreshold(args: readonly Buffer[], at: number): Trim {
   return { ...shared, maxLength, minId: undefined };
 }
 
-/** Returns the number of removed entries. Throws TooMuch if an exact trim does not fit into one write. */
-export function* trimStream(stream: Stream, trim: Trim, command: 'xadd' | 'xtrim'): Rest<number> {
+/**
+ * Returns the number of removed entries, or the steps of a trim that has to look at the consumer groups. Throws TooMuch if
+ * an exact trim does not fit into one write.
+ */
+export function trimStream(stream: Stream, trim: Trim, command: 'xadd' | 'xtrim'): number | Rest<number> {
   const { maxLength, minId, isApproximate, limit, policy = 'KEEPREF' } = trim;
   const { limits, length } = stream;
   const rounded = (count: number): number => (isApproximate ? inBlocks(stream, count) : count);
@@ -101,13 +105,23 @@ export function* trimStream(stream: Stream, trim: Trim, command: 'xadd' | 'xtrim
   if (most <= 0) return 0;
   if (policy === 'KEEPREF') return stream.trim(most, minId, rounded);
   const pauses = command === 'xadd' && isApproximate && policy === 'ACKED' ? limits.trimPauses : undefined;
+  return trimUnlessPaused(stream, trim, { most, excess: rounded(length - maxLength) }, pauses);
+}
+
+/** `excess`: how many entries the trim would remove without its limits. */
+function* trimUnlessPaused(
+  stream: Stream,
+  trim: Trim,
+  { most, excess }: Readonly<Record<'most' | 'excess', number>>,
+  pauses: TrimPauses | undefined,
+): Rest<number> {
   if (pauses?.holds(stream.id, stream)) return (yield* trimByPolicy(stream, trim, { most, passedMax: 1 })).removed;
   const { removed, passed } = yield* trimByPolicy(stream, trim, {
     most,
-    passedMax: isApproximate ? Math.max(limit, PASSED_MAX) : Infinity,
+    passedMax: trim.isApproximate ? Math.max(trim.limit, PASSED_MAX) : Infinity,
   });
   // A pause after a trim that has reached its limit could let the stream grow without bound.
-  const hasBacklog = removed === most && most < rounded(length - maxLength);
+  const hasBacklog = removed === most && most < excess;
   pauses?.begin(stream.id, stream, hasBacklog ? 0 : passed);
   return removed;
 }
