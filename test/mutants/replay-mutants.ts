@@ -58,6 +58,6 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
     ],
     foundBy: ['I55'],
     flags: ['--replay', '--always-writable'],
-    seed: 1,
+    seed: 6,
   },
 ];
