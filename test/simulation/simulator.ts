@@ -293,9 +293,13 @@ class Simulation {
     for (const name of this.#schedule.settings.workloads) {
       for (const words of PREPARATIONS[name] ?? []) {
         let isAnswered = false;
-        this.#clients.command(this.#cluster.machines[0] as Machine, words, (reply) => {
-          isAnswered = isOk(reply);
-        });
+        // A node refuses some commands until it has connected to the other members.
+        const send = (): void =>
+          this.#clients.command(this.#cluster.machines[0] as Machine, words, (reply) => {
+            isAnswered = isOk(reply);
+            if (!isAnswered) this.#scheduler.after(100, { node: -1, kind: EVENT.harness }, send);
+          });
+        send();
         await this.#until(name, () => isAnswered && unequalTables(this.#cluster) === undefined, BOOT_LIMIT_MS);
       }
     }
