@@ -377,7 +377,7 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
       },
     ],
     test: commandsTest,
-    only: 'undeclared',
+    only: 'follows links',
   },
   {
     name: 'shards-fetch-heads-for-values',

@@ -120,6 +120,15 @@ export const RARE_MUTANTS: readonly TestMutant[] = [
     only: 'corrupt table',
   },
   {
+    name: 'script-reads-the-future',
+    bug: 'SHARDS: a script reads what was written after its time',
+    edits: [
+      { file: 'packages/node/src/consistent/transactions/coordinator.ts', find: 'time.isBehind', replace: 'false' },
+    ],
+    test: 'test/simulation/scenarios/consistent/one-moment.slow.test.ts',
+    only: 'not before a write',
+  },
+  {
     name: 'deadline-lost-after-outage',
     bug: 'ZINCRBY: a coordinator that has none of the elements takes the collection for empty, and drops its deadline',
     edits: [

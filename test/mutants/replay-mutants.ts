@@ -20,13 +20,6 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
     seed: 2,
   },
   {
-    name: 'replay-reads-the-future',
-    bug: 'SHARDS: a script reads what was written after its time',
-    edits: [{ file: `${TRANSACTIONS}/coordinator.ts`, find: 'time.isBehind', replace: 'false' }],
-    ...REPLAY,
-    seed: 5,
-  },
-  {
     name: 'replay-discarded-run-stays',
     bug: "SHARDS: a library's local variables keep what a discarded run has done to them",
     edits: [{ file: 'packages/redis/src/lua/interpreter.ts', find: 'known?.fate?.isKept === false', replace: 'false' }],

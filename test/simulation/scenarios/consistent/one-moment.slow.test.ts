@@ -57,6 +57,20 @@ test.each([0, 1])('a key stays expired once it has failed an EXEC that shard %i 
   expect([replies.at(-1), await say('EXISTS', key(0))]).toEqual([null, 0]);
 });
 
+test('the time of a script is not before a write that it has read', async () => {
+  const { cluster, say, key } = await start({ shards: 2, ...ALONE });
+  const { executor } = groupOf(cluster.up[0], 1).replica.member.reader.leader;
+  executor.adoptTime(Math.floor(cluster.up[0].node.services.nowMs()) + 500);
+  await say('SET', key(1), 'v', 'PX', '60000');
+  // The links take several runs, after which the script's time no longer follows its locks.
+  await say('MSET', ...range(8).flatMap((i) => [key(0, i), i < 7 ? key(0, i + 1) : key(1)]));
+  const script = `local now, key = redis.call('time'), KEYS[1]
+    for i = 1, 8 do key = redis.call('get', key) end
+    return { now[1] * 1000 + now[2] / 1000, redis.call('pexpiretime', key) - 60000 }`;
+  const [ranMs, writtenMs] = await say('EVAL', script, '1', key(0, 0));
+  expect(ranMs).toBeGreaterThanOrEqual(writtenMs);
+});
+
 test('DBSIZE leaves out the keys that expire during a freeze', async () => {
   const { scenario, say, pipeline } = await start({ shards: 2, ...ALONE });
   await pipeline(multi('SET a 1 PX 500', 'HSETEX b PX 500 FIELDS 1 f v', 'HSETEX c PX 500 FIELDS 1 f v', 'HSET c g v'));
