@@ -9,15 +9,20 @@ import { Scenario } from '../scenario.ts';
 
 const DEADLINE = '1900000000000';
 
-/** The second owner misses some writes. Then the first owner dies with their hints, and the second takes over. */
-async function afterOutage(before, missed, waitMs = 0) {
+async function start() {
   const scenario = new Scenario(1, { nodes: 3, n: 3, r: 2, w: 2, mode: 'sloppy', antiEntropyIntervalMs: 600_000 });
   onTestFinished(() => scenario.end());
   await scenario.boot();
   await scenario.wait(3000);
   const { cluster } = scenario;
   const row = cluster.up[0].node.services.ring().row(slotOf(Buffer.from('k')));
-  const [first, second, third] = row.map((owner) => cluster.machines.find(({ id }) => id === owner));
+  return { scenario, cluster, owners: row.map((owner) => cluster.machines.find(({ id }) => id === owner)) };
+}
+
+/** The second owner misses some writes. Then the first owner dies with their hints, and the second takes over. */
+async function afterOutage(before, missed, waitMs = 0) {
+  const { scenario, cluster, owners } = await start();
+  const [first, second, third] = owners;
   const say = async (line) => textOf(await scenario.send(third, ...line.split(' ')));
   for (const line of before) await say(line);
   await scenario.wait(100);
@@ -64,4 +69,23 @@ test('a new field does not inherit the deadline of such a hash', async () => {
   const say = await afterOutage([], EMPTIED, 60);
   await say('HSET u{k} b 1');
   expect(await say('PEXPIRETIME u{k}')).toBe('-1');
+});
+
+test('a new field does not inherit it at a returned owner that gets the header before the expired field', async () => {
+  const { scenario, cluster, owners } = await start();
+  const [first, second, third] = owners;
+  const say = async (machine, line) => textOf(await scenario.send(machine, ...line.split(' ')));
+  for (const line of EMPTIED.slice(0, 2)) await say(second, line);
+  await scenario.wait(1000);
+  cluster.crash(first, 'keep-all', false);
+  await scenario.until(() => !second.node.services.reachable(first.id));
+  await say(second, EMPTIED[2]);
+  await scenario.wait(60);
+  // No hints arrive. Read repair delivers the header alone.
+  scenario.cut([first], [second]);
+  cluster.start(first);
+  await scenario.until(() => first.isUp && third.node.services.reachable(first.id));
+  for (let i = 0; i < 100; i++) await say(third, 'KVD.GET u{k}');
+  await say(first, 'HSET u{k} b 1');
+  expect(await say(first, 'PEXPIRETIME u{k}')).toBe('-1');
 });

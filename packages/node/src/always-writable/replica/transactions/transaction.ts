@@ -114,7 +114,7 @@ export class Transaction extends TransactionScope {
    * the deadlines of a hash's last fields. Throws STILL_COMPARING.
    */
   #isKnownEmpty(key: TouchedKey): boolean {
-    if (key.type === 'hash' && key.isBehind && this.summaries.of(key.address).stored <= LARGE)
+    if (key.type === 'hash' && this.records.mayHaveMissed(key) && this.summaries.of(key.address).stored <= LARGE)
       return this.records.hasAllElements(key) && this.#isEmpty(key);
     return this.#isEmpty(key) && this.records.hasAllElements(key);
   }

@@ -167,6 +167,22 @@ export class WorkingSet {
     return copies >= n - w + 1 || isReadOnly(operation);
   }
 
+  /**
+   * Whether the key may have been written without this node. While a node catches up after an outage, read repair may
+   * deliver another node's header without its elements.
+   */
+  mayHaveMissed({ isBehind, found }: TouchedKey): boolean {
+    const { freshness, slot } = this.#request;
+    if (isBehind || freshness === 'current') return isBehind;
+    const isCatchingUp = freshness !== 'possibly-stale' || this.#deps.placement.isFirst(slot);
+    return isCatchingUp && found?.values.some((value) => !this.#isFromHere(value)) === true;
+  }
+
+  #isFromHere({ dot }: DottedRecord['values'][number]): boolean {
+    const { ring, self } = this.#deps.placement;
+    return memberNumberOf(dot.actor) === ring.member(self)?.number;
+  }
+
   keyAddresses(): readonly Uint8Array[] {
     return Array.from(this.#keys.values(), (key) => key.address);
   }
@@ -201,8 +217,7 @@ export class WorkingSet {
   /** A first run has not seen an element that was written later, or here, and would have acted otherwise. Throws Refused. */
   #checkElement(key: TouchedKey, { record }: Touched): void {
     if (record === undefined || key.valueIn(record) === undefined) return;
-    const { ring, self } = this.#deps.placement;
-    const isFromHere = record.values.some(({ dot }) => memberNumberOf(dot.actor) === ring.member(self)?.number);
+    const isFromHere = record.values.some((value) => this.#isFromHere(value));
     if (isFromHere || newestTimeOf(record) >= this.#since) throw changedSince();
   }
 
