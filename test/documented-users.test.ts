@@ -10,7 +10,7 @@ const ROOT = join(import.meta.dirname, '..');
 const PAGES = ['README.md', 'docs/**/*.md', 'deploy/*.md', 'packages/*/README.md', 'packages/cli/src/**/*.ts'];
 const LINES = globSync(PAGES, { cwd: ROOT }).flatMap((page) => readFileSync(join(ROOT, page), 'utf8').split('\n'));
 /** These lines explain rules, and define no user. */
-const EXPLANATIONS = ['`+@category`', '`+@all -get`', 'Do not give an editor'];
+const EXPLANATIONS = ['`+@category`', '`+@all -get`', 'Do not give an editor', 'const ALL_COMMANDS'];
 const CONSOLE = '| page | rules';
 const SOURCE = { may: 'keys sort_ro info role psync replconf', needs: 'dump' };
 

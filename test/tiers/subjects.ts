@@ -30,7 +30,7 @@ export const SUBJECTS: readonly (readonly [sources: RegExp, tests: RegExp])[] = 
   [/node\/src\/eviction\//, /uneven-caches|cache-commands/],
   [/node\/src\/(resources|requests)\//, /bystanders|busy-node|greedy-requests|large-requests|why-slow/],
   [/node\/src\/(clients|sessions)\/|redis\/src\/resp\//, /clients|crowds|libraries|direct-ports|subscribers/],
-  [/node\/src\/(admin|stats)\/|commands\/server\//, /redis-tools|readiness|why-slow|\/info/],
+  [/node\/src\/(admin|stats)\/|commands\/server\//, /redis-tools|readiness|why-slow|[-/]info/],
   [
     /node\/src\/(lifecycle|runtime|services|settings)\/|node\/src\/[^/]+$/,
     /node\.slow|refused-starts|readiness|cores|tls|upgrade/,
