@@ -18,6 +18,7 @@ import { TransactionMessages } from '../src/commands/pubsub/transaction-messages
 import { interpreterFor } from '../src/commands/scripts/script-run.ts';
 import { DEFAULT_CONSISTENCY, resolveConfig } from '../src/settings/config.ts';
 import { Driver } from '../src/always-writable/driver/driver.ts';
+import { TransferMeter } from '../src/always-writable/maintenance/bootstrap/transfer-meter.ts';
 import { Entry } from '../src/services/entry.ts';
 import type { NodeParts } from '../src/services/node-parts.ts';
 import { StableTime } from '../src/always-writable/maintenance/expiry/stable-time.ts';
@@ -129,6 +130,7 @@ export class DriverNode {
       incarnations: new KnownIncarnations(local.engine),
       onAllHeard: () => local.dots.vouched(),
       caches: [],
+      transferMeter: new TransferMeter(runtime.clock),
       memory: new MemoryAccount(2 ** 26, runtime.timers),
       transport: transport as unknown as NodeParts['transport'],
       clusterId: local.state.identity.clusterId,
