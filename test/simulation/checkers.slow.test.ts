@@ -46,6 +46,8 @@ test('every checker examines something', async () => {
     expect(failureText(report, 'this tree', run.workloads)).toBe('');
     addReport(totals, report);
   }
+  // This replay also counts the replies after an outage, so it keeps its faults.
+  addReport(totals, await simulate({ seed: 1, schedule: drawSchedule(1, { replay: true, alwaysWritable: true }) }));
   expect(
     Object.keys(totals.examined)
       .filter((name) => totals.examined[name] > 0)
