@@ -39,8 +39,8 @@ export class TouchedKey {
    */
   countsHidden = false;
   /**
-   * No element of its collection is known, and too few owners could be asked. If there really is none, the next element creates a new collection. If there
-   * is one, living too long is the smaller harm.
+   * No element of its collection is known, and too few owners could be asked. If there really is none, the next element
+   * creates a new collection. If there is one, living too long is the smaller harm.
    */
   isFoundEmpty = false;
   /** The record goes to the other owners even if it is unchanged. */
