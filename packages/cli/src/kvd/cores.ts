@@ -120,7 +120,7 @@ export function planCores(settings: NodeSettings): readonly PlannedCore[] {
       advertise: advertised(settings.advertise, i),
       'link-bytes-per-second': linkShare(settings['link-bytes-per-second'], cores),
     });
-    return { id, directPort, flags: [...flags, '--handed'] };
+    return { id, directPort, flags: [...flags, '--handed', String(cores)] };
   });
 }
 

@@ -21,7 +21,7 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
   const start = addSettingFlags(program.command('start').description('run one node'), nodeSettings);
   start
     .addOption(supervisedOption())
-    .addOption(new Option('--handed').hideHelp())
+    .addOption(new Option('--handed [processes]').hideHelp())
     .action(async () => {
       const files = new InputFiles(environment);
       const settings = settingsOf(start, nodeSettings, environment, files, {
@@ -32,7 +32,8 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
         },
       });
       const supervised = start.opts()['supervised'] === true;
-      const isHanded = start.opts()['handed'] === true;
+      const processes: string | true | undefined = start.opts()['handed'];
+      const isHanded = processes !== undefined;
       const { refuseBadDirectPort, refuseIdleWeight, refuseOtherCores, startCores } = await import('./cores.ts');
       if (!isHanded) refuseOtherCores(settings);
       if (!isHanded) refuseIdleWeight(settings);
@@ -45,8 +46,11 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
       beginWithHeapFlags(settings, files.variables);
       announceStart('kvd start', settings, warnings, terminal);
       const { processDependencies, start: runNode } = await import('./start.ts');
-      const handedPort = isHanded ? settings.port : undefined;
-      const dependencies = await processDependencies({ supervised, handedPort }, terminal);
+      // A parent that was started before an upgrade may give no number.
+      const handed = isHanded
+        ? { port: settings.port, processes: processes === true ? 1 : Number(processes) }
+        : undefined;
+      const dependencies = await processDependencies({ supervised, handed }, terminal);
       terminal.exitCode = await runNode(settings, dependencies, terminal);
     });
 

@@ -145,12 +145,14 @@ export function readyLine(settings: NodeSettings): string {
   return `${id} ready: RESP ${formatAddress(host, port)}, peers ${formatAddress(host, peerPortOf(settings))}, data ${data}`;
 }
 
+type SharedPort = Pick<HandedConnections, 'port' | 'processes'>;
+
 /**
  * The dependencies of a real process. People read the ready line; `kvd dev` gets a message, so that no wording is an
  * interface.
  */
 export async function processDependencies(
-  { supervised, handedPort }: { readonly supervised: boolean; readonly handedPort: number | undefined },
+  { supervised, handed }: { readonly supervised: boolean; readonly handed: SharedPort | undefined },
   terminal: Terminal,
 ): Promise<StartDependencies> {
   const stopWish = new Promise<void>((resolve) => {
@@ -164,7 +166,7 @@ export async function processDependencies(
   return {
     startNode,
     stopWish,
-    handed: handedPort === undefined ? undefined : clientsOfParent(handedPort),
+    handed: handed && clientsOfParent(handed),
     isSupervised: supervised,
     announce: (line) => tell({ kvd: 'ready', line }, line),
     waitsToJoin: () => void process.send?.({ kvd: 'waits-to-join' }),
@@ -191,7 +193,7 @@ export type CoreMessage =
   | { readonly kvd: 'settings-told' };
 
 /** Connections as client-port.ts deals them out. */
-function clientsOfParent(port: number): HandedConnections {
+function clientsOfParent({ port, processes }: SharedPort): HandedConnections {
   let accept: ((socket: Socket, number: number) => void) | undefined;
   let apply: ((settings: Readonly<Record<string, string>>) => void) | undefined;
   const untold: (() => void)[] = [];
@@ -215,6 +217,7 @@ function clientsOfParent(port: number): HandedConnections {
   });
   return {
     port,
+    processes,
     take: (next) => {
       accept = next;
       // Send this later, because the server is not listening yet while it calls this function.

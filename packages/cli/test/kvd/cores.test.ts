@@ -42,7 +42,7 @@ test('what the node is given holds for each core, the address that it advertises
   const flagsOf = (advertise: string) =>
     planCores(settings({ ...given, advertise })).map(({ flags }) => flags.join(' '));
   for (const flags of flagsOf('away:9000')) {
-    expect(flags).toMatch(/--join h:1 .*--zone z .*--max-memory-bytes 402653184 .*--handed$/);
+    expect(flags).toMatch(/--join h:1 .*--zone z .*--max-memory-bytes 402653184 .*--handed 2$/);
     expect(flags).not.toMatch(/secret|initial-members|--cores/);
   }
   expect(flagsOf('away:9000')[0]).toContain('--advertise away:9000 ');

@@ -142,6 +142,19 @@ export interface ProcessUsage {
   readonly cpuSystemUs: number;
 }
 
+/** The CPU that the process may use, and has used. The limit can change while the process runs. No call throws. */
+export interface Cpu {
+  /**
+   * The cores that the process may use: the smallest quota of its cgroup and that group's ancestors, or else the
+   * available parallelism. The processes of one node each get an equal part. The value may be a second old.
+   */
+  limitCores(): number;
+  /** The period over which a quota is enforced. Undefined without a quota. */
+  periodMs(): number | undefined;
+  /** The CPU time of all threads since the process began. Each call is a system call. */
+  usedMs(): number;
+}
+
 /** Shares settings between the processes of one host that clients see as one node. Names are those of CONFIG. */
 export interface SharedSettings {
   /** Sends settings changed here to the other processes. After `done`, new connections see them in every process. */
@@ -192,6 +205,8 @@ export interface Runtime {
   readonly log: Log;
   /** For INFO alone; absent where a process is shared by many nodes. */
   readonly processUsage?: () => ProcessUsage;
+  /** Absent: the limit is unknown. */
+  readonly cpu?: Cpu;
   /** The most files and connections that the process may have open at once. Absent: no limit. */
   readonly openFilesMax?: number | undefined;
   /** Absent if the node has only this process. */

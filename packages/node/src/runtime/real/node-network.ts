@@ -30,6 +30,8 @@ const TCP = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInit
 /** Connections that another process of this host has accepted, at a port that several share. */
 export interface HandedConnections {
   readonly port: number;
+  /** How many processes share the port, and with it the node's CPU limit. Absent: one. */
+  readonly processes?: number | undefined;
   /**
    * From now on each connection goes to `accept`, with a number that is unique for the port. With undefined, this
    * process takes none.

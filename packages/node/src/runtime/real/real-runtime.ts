@@ -2,6 +2,7 @@
 import { NodeFileSystem, WorkerRunner } from '@kvd/lsm';
 import type { LogLevel, ProcessUsage, Runtime } from '../runtime.ts';
 import { NodeClock, NodeTimers } from './node-timers.ts';
+import { NodeCpu } from './node-cpu.ts';
 import { createLog } from './node-log.ts';
 import { nodeMac } from '../node-mac.ts';
 import { type HandedConnections, NodeNetwork } from './node-network.ts';
@@ -55,6 +56,7 @@ export function createRealRuntime(options: RealRuntimeOptions): RealRuntime {
     fileSystem,
     tasks,
     processUsage: () => processUsage(tasks.memoryBytes),
+    cpu: new NodeCpu(clock, { processes: options.handed?.processes }),
     spareMemoryBytes: (processes) => spareMemory.bytes(processes),
     openFilesMax: fileSystem.openFilesMax(),
     log,
