@@ -125,7 +125,12 @@ export const autoscaleSettings = {
   },
   nodesMax: { ...wholeNumber(1, 1000, 'count', 'maximum number of members'), defaultValue: 6 },
   cpuPercent: {
-    ...wholeNumber(1, 100, 'percent', 'CPU use of a node, in percent of a core, above which nodes are added'),
+    ...wholeNumber(
+      1,
+      100,
+      'percent',
+      'CPU use of a node above which nodes are added, in percent of a core or of a lower CPU limit',
+    ),
     defaultValue: 60,
   },
   diskPercent: {

@@ -167,6 +167,7 @@ export class KvdNode {
       tls: this.#runtime.tls,
       lastBackupMs: () => services.checkpoints.lastBackupMs,
       memoryMaxBytes: this.config.maxMemoryBytes,
+      cpu: this.#runtime.cpu,
       keys: () => keysHere(services),
       shards: () => services.consistent.groups.map(({ status }) => status),
       caches: () =>

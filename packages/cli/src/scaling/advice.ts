@@ -1,10 +1,10 @@
 /** Computes from the members' load how many members there should be. Pure. */
-import type { MemberLoad } from './load.ts';
+import { cpuLoad, type MemberLoad } from './load.ts';
 
 export interface Limits {
   readonly nodesMin: number;
   readonly nodesMax: number;
-  /** In percent of one core: a node serves its clients on one core. */
+  /** In percent of a member's CPU limit, or of one core if that is less. */
   readonly cpuPercent: number;
   /** Undefined if more nodes do not add disk space. */
   readonly diskPercent: number | undefined;
@@ -61,11 +61,12 @@ function demandsOf(loads: readonly MemberLoad[], { cpuPercent, diskPercent, p99M
   const count = loads.length;
   const sum = (numberOf: (load: MemberLoad) => number): number =>
     loads.reduce((total, load) => total + numberOf(load), 0);
-  const cores = sum((load) => load.cores);
+  const busy = sum(cpuLoad);
+  const capacity = loads.some(({ cpuLimitCores = 1 }) => cpuLimitCores < 1) ? 'its available CPU' : 'a core';
   const demands: Demand[] = [
     {
-      nodes: (cores * 100) / cpuPercent,
-      reason: `a node keeps ${percent(cores / count)} of a core busy; the limit is ${cpuPercent} %`,
+      nodes: (busy * 100) / cpuPercent,
+      reason: `a node keeps ${percent(busy / count)} of ${capacity} busy; the limit is ${cpuPercent} %`,
     },
   ];
   if (diskPercent !== undefined) {

@@ -11,6 +11,8 @@ export interface MemberLoad {
   readonly zone: string | undefined;
   /** Cores that its process keeps busy. */
   readonly cores: number;
+  /** Cores that its process may use. Undefined if its release does not report them. */
+  readonly cpuLimitCores?: number | undefined;
   readonly requestsPerSecond: number;
   /** 99 % of its commands took no longer; undefined: there were too few to tell. */
   readonly p99Ms: number | undefined;
@@ -18,10 +20,11 @@ export interface MemberLoad {
   readonly freeBytes: number;
 }
 
-/** Counters that only grow, and two gauges. */
+/** Counters that only grow, and three gauges. */
 interface Sample {
   readonly atMs: number;
   readonly cpuSeconds: number;
+  readonly cpuLimitCores: number | undefined;
   readonly commands: number;
   /** The number of commands by upper bound of their duration, in µs. */
   readonly times: ReadonlyMap<number, number>;
@@ -31,6 +34,14 @@ interface Sample {
 
 /** With fewer commands than this, the 99th percentile means nothing. */
 const COMMANDS_TO_TELL = 200;
+
+/**
+ * The CPU load of a member, where 1 is fully loaded. One thread serves all requests, so a limit above one core counts as
+ * one core, and so does an unknown limit. The other threads can then raise the load above 1.
+ */
+export function cpuLoad({ cores, cpuLimitCores = 1 }: Pick<MemberLoad, 'cores' | 'cpuLimitCores'>): number {
+  return cores / Math.min(1, cpuLimitCores);
+}
 
 /** Throws CliError CLI_CANNOT_CONNECT when a member does not answer. */
 export async function measureLoad(
@@ -68,11 +79,13 @@ async function takeSample(connection: Connection): Promise<Sample> {
   const stats = parseJson(await connection.command('KVD.STATS')) as {
     readonly engine: { readonly tableBytes: number; readonly spaceFreeBytes: number };
     readonly clients: { readonly commandsProcessed: number };
+    readonly cpuLimitCores?: number;
   };
   const info = String(await connection.command('INFO', 'cpu'));
   return {
     atMs: performance.now(),
     cpuSeconds: numberIn(info, 'used_cpu_sys') + numberIn(info, 'used_cpu_user'),
+    cpuLimitCores: stats.cpuLimitCores,
     commands: stats.clients.commandsProcessed,
     times: timesOf(await connection.command('LATENCY', 'HISTOGRAM')),
     dataBytes: stats.engine.tableBytes,
@@ -109,6 +122,7 @@ function between({ id, zone }: MemberOfRing, before: Sample, after: Sample): Mem
     id,
     zone: zone ?? undefined,
     cores: grown(after.cpuSeconds, before.cpuSeconds) / seconds,
+    cpuLimitCores: after.cpuLimitCores,
     requestsPerSecond: grown(after.commands, before.commands) / seconds,
     p99Ms: p99Of(new Map([...after.times].map(([time, count]) => [time, grown(count, before.times.get(time) ?? 0)]))),
     dataBytes: after.dataBytes,

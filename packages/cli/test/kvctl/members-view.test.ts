@@ -107,6 +107,19 @@ describe('top', () => {
     expect(topRow('a', 'OK', before, { ...before, uptimeMs: 2000 }).p99Ms).toBeUndefined();
   });
 
+  test.each([
+    [0.5, 80],
+    [16, 40],
+    [undefined, undefined],
+  ])('with a limit of %s cores, the CPU load of 0.4 cores is %s', (cpuLimitCores, cpuPercent) => {
+    const at = (uptimeMs: number) => ({
+      ...before,
+      uptimeMs,
+      ...(cpuLimitCores && { cpuLimitCores, cpuUsedMs: 0.4 * uptimeMs }),
+    });
+    expect(topRow('a', 'OK', at(1000), at(3000))).toMatchObject({ cpuPercent, cpuLimitCores });
+  });
+
   test('a member that has restarted or is silent has no rates', () => {
     expect(topRow('a', 'OK', before, stats(3000, [1, 0, 0], [0, 0, 0], { incarnation: 2 })).reads).toBeUndefined();
     expect(topRow('a', 'OK', before, undefined)).toEqual({ member: 'a', health: 'NO ANSWER' });

@@ -20,6 +20,24 @@ test('as many join as the processors need, and no more than there may be', () =>
   expect(advice.reasons).toContain('the maximum is 6 nodes');
 });
 
+test('a node with half a core is measured against half a core', () => {
+  expect(advise(members(3, { cores: 0.35, cpuLimitCores: 0.5 }), limits)).toEqual({
+    action: 'join',
+    nodes: 1,
+    reasons: ['a node keeps 70 % of its available CPU busy; the limit is 60 %'],
+  });
+  expect(advise(members(4, { cores: 0.25, cpuLimitCores: 0.5 }), limits).action).toBe('none');
+});
+
+test('a saturated main thread is a full load on a large machine, and on a node that reports no limit', () => {
+  const loads = [...members(2, { cores: 1, cpuLimitCores: 16 }), ...members(1, { cores: 1 })];
+  expect(advise(loads, limits)).toEqual({
+    action: 'join',
+    nodes: 2,
+    reasons: ['a node keeps 100 % of a core busy; the limit is 60 %'],
+  });
+});
+
 test('a full disk and slow requests are reasons, too', () => {
   const full = members(3, { dataBytes: 9 * GIB, freeBytes: GIB });
   expect(advise(full, limits)).toMatchObject({ action: 'join', nodes: 1 });

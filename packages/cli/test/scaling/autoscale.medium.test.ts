@@ -13,6 +13,7 @@ let members: string[];
 let change: { readonly state: 'staged'; readonly members: readonly { readonly id: string }[] } | undefined;
 let refusal: string | undefined;
 let onMeasure: () => void;
+let cpu: { readonly cores: number; readonly limitCores: number | undefined };
 
 const bulk = (value: unknown): string => {
   const text = typeof value === 'string' ? value : JSON.stringify(value);
@@ -32,15 +33,21 @@ function answer(words: string): string {
   if (words === 'KVD.MEMBERS') return bulk(all);
   if (words === 'KVD.STATS') {
     onMeasure();
-    return bulk({ engine: { tableBytes: 1, spaceFreeBytes: 1000 }, clients: { commandsProcessed: 1 } });
+    return bulk({
+      engine: { tableBytes: 1, spaceFreeBytes: 1000 },
+      clients: { commandsProcessed: 1 },
+      cpuLimitCores: cpu.limitCores,
+    });
   }
-  if (words === 'INFO cpu') return bulk('used_cpu_sys:0.1\r\nused_cpu_user:0.1\r\n');
+  if (words === 'INFO cpu')
+    return bulk(`used_cpu_sys:0.1\r\nused_cpu_user:${(cpu.cores * performance.now()) / 1000}\r\n`);
   return words.startsWith('HELLO') || words.startsWith('LATENCY') ? '%0\r\n' : '+OK\r\n';
 }
 
 beforeEach(async () => {
   [commands, members, change, onMeasure] = [[], ['node-1', 'auto-1'], undefined, () => {}];
   refusal = undefined;
+  cpu = { cores: 0, limitCores: undefined };
   node = createServer((socket: Socket) => {
     socket.on('error', () => {});
     // One command is under way at a time.
@@ -72,6 +79,14 @@ async function scale(
   });
   await new Autoscaler(settings, provisioner as Provisioner, report, stopping.signal).run();
 }
+
+test('a node is added when members with a small quota have used it up', async () => {
+  cpu = { cores: 0.01, limitCores: 0.01 };
+  const lines: string[] = [];
+  const stopping = new AbortController();
+  await scale({ add: async () => {} }, stopping, (line) => lines.push(line) > 1 && stopping.abort());
+  expect(lines[1]).toMatch(/^one more node is wanted: a node keeps \d+ % of its available CPU busy/);
+});
 
 test('a node that could not be removed is removed later (its machine was forgotten)', async () => {
   const removals: string[] = [];

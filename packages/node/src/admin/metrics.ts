@@ -9,7 +9,7 @@ import type { DatabaseStatus } from '../consistent/group/status.ts';
 import { takesWrites } from '../always-writable/maintenance/bootstrap/rebuild-progress.ts';
 import type { ClientRegistry } from '../sessions/client-registry.ts';
 import type { NodeStats } from '../services/services.ts';
-import type { TlsStatus } from '../runtime/runtime.ts';
+import type { Cpu, TlsStatus } from '../runtime/runtime.ts';
 import { KVD_VERSION } from '../commands/server/info.ts';
 import type { Session } from '../sessions/session.ts';
 import type { GroupTotals } from '../resources/group-times.ts';
@@ -28,6 +28,7 @@ export interface MetricSources {
   clockAheadMs(): number;
   readonly tls?: TlsStatus | undefined;
   readonly memoryMaxBytes?: number;
+  readonly cpu?: Pick<Cpu, 'limitCores'> | undefined;
   /** The keys of which this node holds a replica. */
   keys?(): number;
   lastBackupMs?(): number;
@@ -98,7 +99,7 @@ function pauseFamily(turns: TimeHistogram): MetricFamily {
 
 /** All of kvd's own metrics, without those of the process. */
 export function metricFamilies(sources: MetricSources): readonly MetricFamily[] {
-  const { stats, clients, peers, clockAheadMs, tls, memoryMaxBytes = 0, keys, lastBackupMs } = sources;
+  const { stats, clients, peers, clockAheadMs, tls, cpu, memoryMaxBytes = 0, keys, lastBackupMs } = sources;
   const node = stats();
   const zeros = Object.fromEntries(peers().map(({ id }) => [id, 0]));
   const hints = Object.entries({ ...zeros, ...node.hintsPending });
@@ -112,6 +113,7 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
     family('kvd_build_info', 'gauge', 'Always 1. The label has the release.', labelled('version', [[KVD_VERSION, 1]])),
     gauge('kvd_keys', 'Keys of which this node holds a replica.', keys?.() ?? 0),
     gauge('kvd_memory_max_bytes', 'The setting max-memory-bytes.', memoryMaxBytes),
+    ...(cpu === undefined ? [] : [gauge('kvd_cpu_limit_cores', 'Cores that this process may use.', cpu.limitCores())]),
     gauge(
       'kvd_backup_last_success_timestamp_seconds',
       'When this node last took part in a complete backup; 0: never.',

@@ -34,6 +34,21 @@ test('counters, gauges and labels are told, and the process besides', async () =
   expect(told.some((line) => line.startsWith('process_resident_memory_bytes '))).toBe(true);
 });
 
+test('the CPU limit is read at each scrape', async () => {
+  let cores = 0.5;
+  const services = new MemoryServices();
+  const sources = {
+    stats: () => services.stats(),
+    clients: new ClientRegistry(),
+    peers: () => [],
+    clockAheadMs: () => 0,
+  };
+  const scraped = new Metrics(() => ({ ...sources, cpu: { limitCores: () => cores } }));
+  expect(await scraped.text()).toContain('\nkvd_cpu_limit_cores 0.5\n');
+  cores = 4;
+  expect(await scraped.text()).toContain('\nkvd_cpu_limit_cores 4\n');
+});
+
 test('kvd_peer_slow is 1 for each slow member, this node included, and 0 for the other peers', async () => {
   const stats = { ...new MemoryServices().stats(), slowMembers: { n1: 5000, n3: 0 } };
   const peers = () => ['n2', 'n3'].map((id) => ({ id, reachable: true }));

@@ -2,7 +2,7 @@
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
 import { type Advice, advise, DEFAULT_LIMITS, memberToLeave } from '../../scaling/advice.ts';
-import { type MemberLoad, measureLoad } from '../../scaling/load.ts';
+import { cpuLoad, type MemberLoad, measureLoad } from '../../scaling/load.ts';
 import type { ConnectionTarget } from '../connection.ts';
 import { type CommandContext, print } from '../context.ts';
 import type { ClusterState } from './cluster-state.ts';
@@ -30,15 +30,17 @@ export async function runAdvise(
 
 function rowsOf(loads: readonly MemberLoad[]): readonly (readonly string[])[] {
   const gibibytes = (bytes: number): string => `${(bytes / 1024 ** 3).toFixed(1)} GiB`;
-  const rows = loads.map(({ id, cores, requestsPerSecond, p99Ms, dataBytes, freeBytes }) => [
-    id,
-    cores.toFixed(2),
-    requestsPerSecond.toFixed(0),
-    p99Ms === undefined ? '-' : `${p99Ms} ms`,
-    gibibytes(dataBytes),
-    gibibytes(freeBytes),
+  const rows = loads.map((load) => [
+    load.id,
+    load.cores.toFixed(2),
+    load.requestsPerSecond.toFixed(0),
+    load.p99Ms === undefined ? '-' : `${load.p99Ms} ms`,
+    gibibytes(load.dataBytes),
+    gibibytes(load.freeBytes),
+    `${(100 * cpuLoad(load)).toFixed(0)} %`,
+    load.cpuLimitCores?.toFixed(2) ?? '-',
   ]);
-  return [['MEMBER', 'BUSY CORES', 'REQUESTS/S', '99 % WITHIN', 'DATA', 'DISK FREE'], ...rows];
+  return [['MEMBER', 'BUSY CORES', 'REQUESTS/S', '99 % WITHIN', 'DATA', 'DISK FREE', 'CPU', 'CPU LIMIT'], ...rows];
 }
 
 function inWords({ action, nodes, reasons }: Advice, leaver: string | undefined): readonly string[] {

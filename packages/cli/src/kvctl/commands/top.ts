@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Flags } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
 import { formatTable } from '../../output.ts';
+import { cpuLoad } from '../../scaling/load.ts';
 import { formatSize } from '../../size.ts';
 import { type ConnectionTarget, connect, isForbidden } from '../connection.ts';
 import { type CommandContext, durationFlag, type KvctlBuilder, numberFlag, print } from '../context.ts';
@@ -45,6 +46,9 @@ export interface TopRow {
   readonly bytesIn?: number;
   readonly bytesOut?: number;
   readonly repairs?: number;
+  /** In percent of the limit, or of one core if that is less. Absent if the member's release reports no limit. */
+  readonly cpuPercent?: number | undefined;
+  readonly cpuLimitCores?: number | undefined;
   readonly groups?: readonly GroupShare[] | undefined;
 }
 
@@ -130,6 +134,7 @@ export function topRow(
     keys: now.keys,
     diskBytes: now.diskBytes ?? (now.engine['tableBytes'] ?? 0) + (now.engine['memtableBytes'] ?? 0),
     hintSlots,
+    cpuLimitCores: now.cpuLimitCores,
   };
   if (before?.incarnation !== now.incarnation || now.uptimeMs <= before.uptimeMs) return state;
   // CONFIG RESETSTAT makes counters fall.
@@ -140,8 +145,10 @@ export function topRow(
     rate(({ clients: { latency } }) => (latency?.reads[i] ?? 0) + (latency?.writes[i] ?? 0)),
   );
   const at = buckets.findIndex((_, i) => sum(buckets.slice(0, i + 1)) >= 0.99 * sum(buckets));
+  const cpu = { cores: rate(({ cpuUsedMs }) => cpuUsedMs) / 1000, cpuLimitCores: now.cpuLimitCores };
   return {
     ...state,
+    cpuPercent: now.cpuUsedMs === undefined ? undefined : 100 * cpuLoad(cpu),
     groups: groupShares(before, now),
     reads: rate(({ clients }) => sum(clients.latency?.reads ?? [])),
     writes: rate(({ clients }) => sum(clients.latency?.writes ?? [])),
@@ -171,6 +178,8 @@ function topTable(rows: readonly TopRow[]): readonly string[] {
     DISK: (row) => bytes(row.diskBytes),
     'HINT SLOTS': (row) => whole(row.hintSlots),
     REPAIRS: (row) => whole(row.repairs),
+    CPU: (row) => (row.cpuPercent === undefined ? '-' : `${whole(row.cpuPercent)} %`),
+    'CPU LIMIT': (row) => row.cpuLimitCores?.toFixed(2) ?? '-',
   };
   return formatTable([Object.keys(columns), ...rows.map((row) => Object.values(columns).map((cell) => cell(row)))]);
 }

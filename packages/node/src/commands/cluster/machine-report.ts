@@ -1,4 +1,4 @@
-/** The fields of KVD.STATS about the node's machine: its disk, its memory, its last backup and its console. */
+/** The fields of KVD.STATS about the node's machine: its disk, memory and CPU, its last backup and its console. */
 import type { NodeServices } from '../../services/services.ts';
 
 export interface MachineReport {
@@ -6,6 +6,10 @@ export interface MachineReport {
   /** The resident memory of this process. */
   readonly memoryBytes: number | undefined;
   readonly maxMemoryBytes: number;
+  /** The CPU time of all threads of this process since it began. */
+  readonly cpuUsedMs: number | undefined;
+  /** This process's part of the node's CPU limit. */
+  readonly cpuLimitCores: number | undefined;
   /** When this node last took part in a complete backup; 0 if it never has. */
   readonly lastBackupMs: number | undefined;
   /** Where the console listens. Undefined if it is off. */
@@ -18,6 +22,8 @@ export function machineReport({ config, runtime, checkpoints }: NodeServices): M
     diskFreeBytes: ifReadable(() => runtime.fileSystem.space?.(config.dataDirectory)?.freeBytes),
     memoryBytes: runtime.processUsage?.().residentBytes,
     maxMemoryBytes,
+    cpuUsedMs: runtime.cpu?.usedMs(),
+    cpuLimitCores: runtime.cpu?.limitCores(),
     lastBackupMs: ifReadable(() => checkpoints.lastBackupMs),
     console: port === 0 || config.console === 'no' ? undefined : { host, port, isSecure: config.tlsCertFile !== '' },
   };

@@ -229,13 +229,14 @@ function replication(): Fields {
   ];
 }
 
-/** The CPU time of the process, in seconds, with as many digits as in Redis. */
+/** The CPU time of the process, in seconds, with as many digits as in Redis, and the cores that it may use. */
 function cpu({ services }: Call): Fields {
   const usage = services.runtime.processUsage?.();
   if (usage === undefined) return [];
   return [
     ['used_cpu_sys', (usage.cpuSystemUs / 1e6).toFixed(6)],
     ['used_cpu_user', (usage.cpuUserUs / 1e6).toFixed(6)],
+    ['kvd_cpu_limit_cores', services.runtime.cpu?.limitCores().toFixed(3)],
   ];
 }
 

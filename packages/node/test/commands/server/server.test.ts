@@ -337,6 +337,18 @@ describe('INFO', () => {
     expect(titles('INFO default latencystats')).toContain('Latencystats');
   });
 
+  test('reports the CPU limit, as KVD.STATS does', () => {
+    const memory = { residentBytes: 0, heapBytes: 0, bufferBytes: 0, threadBytes: 0 };
+    services = new MemoryServices({
+      runtime: {
+        processUsage: () => ({ processId: 7, ...memory, cpuUserUs: 0, cpuSystemUs: 0 }),
+        cpu: { limitCores: () => 0.35, periodMs: () => 100, usedMs: () => 1500 },
+      },
+    });
+    expect(wire('INFO cpu')).toContain('kvd_cpu_limit_cores:0.350');
+    expect(wire('KVD.STATS')).toContain('"cpuUsedMs":1500,"cpuLimitCores":0.35');
+  });
+
   test('tells what the process takes, where that is known', () => {
     expect(wire('INFO cpu')).toBe('$7 # CPU');
     const memory = { residentBytes: 3 * 1024 * 1024, heapBytes: 1_000_000, bufferBytes: 50_000, threadBytes: 700_000 };
