@@ -61,19 +61,24 @@ export interface Exchange {
 /** One exchange for each client. */
 export type Round = readonly Exchange[];
 
-/** Clients in lock step, spread over the nodes: a round begins when all have their replies to the last one. */
+/** Clients that are spread over the nodes. */
 export class Clients {
   readonly #world: World;
   readonly #connections: readonly { readonly socket: Socket; readonly received: Bytes }[];
   #waiting = 0;
-  #round: Round = [];
+  #round: Exchange[] = [];
+  /** Returns a client's next exchange, if it does not wait for the other clients. */
+  #next: ((client: number) => Exchange | undefined) | undefined;
 
   constructor(world: World) {
     this.#world = world;
     this.#connections = Array.from({ length: CLIENTS }, (_, i) => this.#connect(i));
   }
 
-  /** Keeps the replies for `check`, so that checking them is not counted. */
+  /**
+   * A round begins when all clients have their replies to the last one. It keeps the replies for `check`, so that checking
+   * them is not counted.
+   */
   run(rounds: readonly Round[]): Promise<void> {
     let next = 0;
     return this.#world.run(() => {
@@ -81,10 +86,18 @@ export class Clients {
       const round = rounds[next++];
       if (round === undefined) return true;
       this.#waiting = CLIENTS;
-      this.#round = round;
+      this.#round = round as Exchange[];
       for (let i = 0; i < CLIENTS; i++) this.#connections[i]?.socket.write((round[i] as Exchange).request);
       return false;
     });
+  }
+
+  /** Like `run`, but each client goes on as soon as it has its own replies. */
+  async runFreely(rounds: readonly Round[]): Promise<void> {
+    const done = new Array<number>(CLIENTS).fill(0);
+    this.#next = (client) => rounds[++(done[client] as number)]?.[client];
+    await this.run([[...(rounds[0] as Round)]]);
+    this.#next = undefined;
   }
 
   /** Throws if a reply of the last run is wrong. */
@@ -111,12 +124,15 @@ export class Clients {
       received.append(chunk);
       if (endOfReplies(received, start, this.#round[client]?.commands) > received.length) return;
       start = received.length;
-      this.#waiting--;
+      const next = this.#next?.(client);
+      if (next === undefined) this.#waiting--;
+      else socket.write((this.#round[client] = next).request);
     };
     const closed = (): void => {
       throw new Error('a node disconnected a client');
     };
-    return { socket: this.#world.network.connect({ host: HOST, port }, { data, closed }), received };
+    const socket = this.#world.network.connect({ host: HOST, port }, { data, closed });
+    return { socket, received };
   }
 }
 

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 import { choose } from '../shared/choose.ts';
 import { resultsDirectory } from '../shared/places.ts';
+import { costlyBacklogs, DEPTH_KINDS, DEPTH_RATIO_MAX, DEPTHS, depthTable, type DepthWork } from './depth.ts';
 import type { Task } from './meter.ts';
 import { COMMANDS, KINDS, RISE_PERCENT_MAX, regressions, topSites, type Work, workTable } from './report.ts';
 
@@ -16,11 +17,13 @@ cursors, messages, syncs and logged bytes.
   --commands A,B  some of ${COMMANDS.join(',')}
                   Earlier commands warm up shared code, so compare only runs with the same list.
   --kinds A,B     the kinds of database: ${KINDS.join(',')}
+  --backlog       count the calls for a GET or SET instead, with ${DEPTHS.join(', ')} commands waiting on each connection
   --top N         also list the N functions that are called most, and the N that allocate most
   --optimized     leave V8's optimizer on: heap bytes are as in production
   --json          print JSON; with --top, it has all functions
   --record        write benchmarks/results/work.json
-  --check         fail if a count is more than ${RISE_PERCENT_MAX} % above the recorded one`;
+  --check         fail if a count is more than ${RISE_PERCENT_MAX} % above the recorded one, or if a backlog does
+                  not bring the calls for a command down to ${DEPTH_RATIO_MAX} of those without one`;
 
 const RECORD = join(resultsDirectory, 'work.json');
 const ENGINE = `Node.js ${process.versions.node} on ${process.arch}`;
@@ -38,9 +41,18 @@ const V8_FLAGS = [
   '--max-old-space-size=2048',
 ];
 
-async function measure(task: Task): Promise<Work[]> {
-  const flags = ['--conditions=source', ...V8_FLAGS, ...(task.isOptimized ? [] : NO_OPTIMIZER)];
-  const args = [...flags, join(import.meta.dirname, 'meter.ts'), JSON.stringify(task)];
+function measure(task: Task): Promise<Work[]> {
+  return runMeter('meter.ts', JSON.stringify(task), [...V8_FLAGS, ...(task.isOptimized ? [] : NO_OPTIMIZER)]);
+}
+
+async function countBacklogs(isJson: boolean): Promise<DepthWork[]> {
+  const work = await Promise.all(DEPTH_KINDS.map((kind) => runMeter<DepthWork>('depth-meter.ts', kind, [])));
+  console.log(isJson ? JSON.stringify(work, undefined, 2) : depthTable(work));
+  return work;
+}
+
+async function runMeter<Result>(file: string, argument: string, flags: readonly string[]): Promise<Result> {
+  const args = ['--conditions=source', ...flags, join(import.meta.dirname, file), argument];
   const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { maxBuffer: Infinity });
   process.stderr.write(stderr);
   return JSON.parse(stdout);
@@ -63,12 +75,18 @@ function check(work: readonly Work[]): void {
   throw new Error(lines.join('\n'));
 }
 
+function checkBacklogs(work: readonly DepthWork[]): void {
+  const found = costlyBacklogs(work);
+  if (found.length > 0) throw new Error(['a backlog saves too little work.', ...found].join('\n  '));
+}
+
 async function main(): Promise<void> {
   const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
   const { values } = parseArgs({
     options: {
       commands: text,
       kinds: text,
+      backlog: flag,
       top: text,
       optimized: flag,
       json: flag,
@@ -78,6 +96,7 @@ async function main(): Promise<void> {
     },
   });
   if (values.help) return console.log(HELP);
+  if (values.backlog) return checkBacklogs(await countBacklogs(values.json === true));
   const [commands, kinds, top] = [
     choose(COMMANDS, values.commands),
     choose(KINDS, values.kinds),
@@ -97,6 +116,7 @@ async function main(): Promise<void> {
   const sites = top > 0 ? work.map((each) => topSites(each, top)) : [];
   console.log(values.json ? json : [...sites, workTable(work)].join('\n'));
   if (values.check) check(work);
+  if (values.check && !values.json) checkBacklogs(await countBacklogs(false));
   if (values.record) writeFileSync(RECORD, `${json}\n`);
 }
 

@@ -3,6 +3,7 @@ import type { HeapProfiler } from 'node:inspector';
 import { Session } from 'node:inspector/promises';
 import { GCProfiler, getHeapStatistics } from 'node:v8';
 import { Engine } from '@kvd/lsm';
+import { callSites, siteOf, startCounting } from './calls.ts';
 import { CLIENTS, Clients, type Exchange, NODES, type Round, startCluster } from './cluster.ts';
 import { type Command, type IoCounts, type Kind, type Site, sumOf, type Work } from './report.ts';
 import { workloadOf } from './workloads.ts';
@@ -20,9 +21,6 @@ const { kind, commands, withSites, isOptimized } = JSON.parse(process.argv[2] as
 const SAMPLES = { ...(isOptimized ? { warmUp: 6, heap: 6 } : { warmUp: 4, heap: 2 }), sites: 1, calls: 3 };
 /** The background work that a command has caused ends within this time. */
 const REST_MS = 3000;
-/** The simulated world, and the parts of Node.js that only it uses. */
-const HARNESS =
-  /\/(benchmarks\/work|test\/simulation\/world|lsm\/src\/testing)\/|^node:.*(timers|inspector|async_|task_queues)/;
 
 const engines: Engine[] = [];
 const { open } = Engine;
@@ -81,22 +79,11 @@ const allocationSites: Instrument<Site[]> = async (run, operations) => {
   return Array.from(groups.values(), (sites) => ({ ...(sites[0] as Site), amount: sumOf(sites) }));
 };
 
-const callSites: Instrument<Site[]> = async (run, operations) => {
-  await inspector.post('Profiler.takePreciseCoverage');
-  await run();
-  const { result } = await inspector.post('Profiler.takePreciseCoverage');
-  return result
-    .filter(({ url }) => !HARNESS.test(url))
-    .flatMap(({ url, functions }) =>
-      functions.map(({ functionName, ranges }) => siteOf(url, functionName, (ranges[0]?.count ?? 0) / operations)),
-    );
-};
-
 const callsAndIo: Instrument<{ calls: Site[]; io: IoCounts }> = async (run, operations) => {
   const logged = (count: 'syncs' | 'bytesWritten'): number =>
     engines.reduce((sum, engine) => sum + engine.stats().log[count], 0) / operations;
   const [syncs, bytes] = [logged('syncs'), logged('bytesWritten')];
-  const calls = await callSites(run, operations);
+  const calls = await callSites(inspector, run, operations);
   const rounded = (count: number): number => Number(count.toFixed(2));
   const callsOf = (module: string, wanted: string): number =>
     rounded(sumOf(calls.filter(({ file, name }) => name === wanted && file.endsWith(module))));
@@ -109,11 +96,6 @@ const callsAndIo: Instrument<{ calls: Site[]; io: IoCounts }> = async (run, oper
   };
   return { calls, io };
 };
-
-function siteOf(url: string, name: string, amount: number): Site {
-  const file = url.replace(/.*\/(packages|node_modules|benchmarks)\//, '');
-  return { file: file || '(no file)', name: name || '(anonymous)', amount };
-}
 
 function roundsOf(exchangesOf: (client: number) => Exchange[]): Round[] {
   const byClient = Array.from({ length: CLIENTS }, (_, client) => exchangesOf(client));
@@ -151,8 +133,7 @@ for (const command of commands) {
 }
 
 // Counting calls turns the optimizer off, so it comes last.
-await inspector.post('Profiler.enable');
-await inspector.post('Profiler.startPreciseCoverage', { callCount: true });
+await startCounting(inspector);
 const results: Work[] = [];
 for (const { command, sample, bytes, allocations } of measured) {
   const samples = await sample(SAMPLES.calls, callsAndIo);

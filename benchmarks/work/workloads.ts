@@ -69,7 +69,7 @@ function job(n: number): Exchange[] {
 /** All are in memory, so more keys would only make the run longer. */
 const EVERYDAY_KEYS_PER_CLIENT = 3;
 
-function pipeline(reply: RegExp, commands: readonly Words[]): Exchange {
+export function pipeline(reply: RegExp, commands: readonly Words[]): Exchange {
   const request = Buffer.concat(commands.map((words) => exchange(reply, ...words.map(String)).request));
   return { request, reply, commands: commands.length };
 }

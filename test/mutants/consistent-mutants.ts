@@ -292,7 +292,13 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
   {
     name: 'shards-reads-uncommitted',
     bug: 'SHARDS: an optimistic read does not wait for the commit',
-    edits: [{ file: `${SRC}/reads/read-server.ts`, find: 'reader.leader.whenCommitted(count);', replace: 'count();' }],
+    edits: [
+      {
+        file: `${SRC}/reads/read-server.ts`,
+        find: 'reader.leader.whenCommitted(buckets, count);',
+        replace: 'count();',
+      },
+    ],
     test: shortcutsTest,
     only: 'uncommitted',
   },

@@ -106,6 +106,8 @@ export interface NodeFacilities {
   readonly locksWatched: () => boolean;
   /** Whether all members know STEPS_VERSION. */
   readonly runsInSteps: () => boolean;
+  /** Whether all members know the read request `run-since`. */
+  readonly takesRunSince: () => boolean;
   readonly events: () => KeyspaceEvents;
   readonly invalidations: () => Invalidations;
   readonly ring: () => Ring;

@@ -27,6 +27,7 @@ export const WHOLE_ATTEMPTS_VERSION = 7;
  * `cut`, and the reads `head` and `outline`.
  */
 export const STEPS_VERSION = 7;
+export const RUN_SINCE_VERSION = 8;
 
 export interface Transaction {
   readonly commands: List<Command>;

@@ -6,7 +6,13 @@ import type { Ring } from '@kvd/ring';
 import { CommandsAtLeader } from '../commands/consistent/leader-commands.ts';
 import { TICK_MS } from '../consistent/context.ts';
 import { ConsistentDatabases } from '../consistent/databases.ts';
-import { OFFERS_VERSION, PAGED_STRINGS_VERSION, STEPS_VERSION, WATCHED_LOCKS_VERSION } from '../consistent/protocol.ts';
+import {
+  OFFERS_VERSION,
+  PAGED_STRINGS_VERSION,
+  RUN_SINCE_VERSION,
+  STEPS_VERSION,
+  WATCHED_LOCKS_VERSION,
+} from '../consistent/protocol.ts';
 import { RebuildWatch } from '../always-writable/maintenance/bootstrap/rebuild-progress.ts';
 import { LoadTables } from '../always-writable/maintenance/bulk-load/load-tables.ts';
 import { BootstrapTables } from '../always-writable/maintenance/bootstrap/table-transfer.ts';
@@ -337,6 +343,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       takesOffers: () => versions.lowest >= OFFERS_VERSION,
       pagesStrings: () => versions.lowest >= PAGED_STRINGS_VERSION,
       runsInSteps: () => versions.lowest >= STEPS_VERSION,
+      takesRunSince: () => versions.lowest >= RUN_SINCE_VERSION,
       locksWatched: () => versions.lowest >= WATCHED_LOCKS_VERSION,
       events: () => host.services().events,
       invalidations: () => host.services().tracking.invalidations,

@@ -51,8 +51,24 @@ test('reads of many shards send no message to any shard', async () => {
   expect(types).not.toContain('requests');
 });
 
-test('a read does not show the second of two writes without the first', async () => {
+test('a read of unchanged keys takes one round, and a read of a changed key two', async () => {
+  const { scenario, keys, leaders, begin, textAfter, say } = await startThree();
+  const kindsOfRead = async (expected) => {
+    using spy = vi.spyOn(leaders[1].databases.host(1).reads, 'receive');
+    expect(await textAfter(begin(leaders[2], 'MGET', ...keys))).toBe(expected);
+    return spy.mock.calls.flatMap(([, { requests = [] }]) => requests.map(({ kind }) => kind));
+  };
+  expect(await kindsOfRead('old,old,old')).toEqual(['run', 'validate']);
+  expect(await kindsOfRead('old,old,old')).toEqual(['run-since']);
+  await say('SET', keys[0], 'new');
+  await scenario.wait(10);
+  expect(await kindsOfRead('new,old,old')).toEqual(['run-since', 'validate']);
+  expect(await kindsOfRead('new,old,old')).toEqual(['run-since']);
+});
+
+test.each([0, 1])('a read does not show the second of two writes without the first, after %i reads', async (reads) => {
   const { scenario, keys, leaders, begin, textAfter, pipeline } = await startThree();
+  if (reads > 0) await textAfter(begin(leaders[2], 'MGET', ...keys));
   const deliver = delayRead(scenario, leaders[1]);
   const read = begin(leaders[2], 'MGET', keys[0], keys[1]);
   await scenario.wait(50);
@@ -61,16 +77,20 @@ test('a read does not show the second of two writes without the first', async ()
   expect(await textAfter(read)).toBe('new,new');
 });
 
-test('a read does not show a transaction that has committed in only one shard', async () => {
-  const { scenario, keys, leaders, begin, textAfter, say } = await startThree();
-  const deliver = delayRead(scenario, leaders[0]);
-  const read = begin(leaders[2], 'MGET', keys[0], keys[1]);
-  await scenario.wait(50);
-  scenario.drops = (delivery) => hasStep(delivery, 'commit');
-  await say('MSET', keys[0], 'new', keys[1], 'new');
-  deliver();
-  expect(await textAfter(read)).toBe('new,new');
-});
+test.each([0, 1])(
+  'a read does not show a transaction that has committed in only one shard, after %i reads',
+  async (reads) => {
+    const { scenario, keys, leaders, begin, textAfter, say } = await startThree();
+    if (reads > 0) await textAfter(begin(leaders[2], 'MGET', ...keys));
+    const deliver = delayRead(scenario, leaders[0]);
+    const read = begin(leaders[2], 'MGET', keys[0], keys[1]);
+    await scenario.wait(50);
+    scenario.drops = (delivery) => hasStep(delivery, 'commit');
+    await say('MSET', keys[0], 'new', keys[1], 'new');
+    deliver();
+    expect(await textAfter(read)).toBe('new,new');
+  },
+);
 
 test('a read does not show one of two keys that expire together', async () => {
   const { scenario, keys, leaders, begin, textAfter, pipeline, say } = await startThree();
@@ -97,6 +117,31 @@ test('a read does not show an uncommitted write', async () => {
   await scenario.wait(200);
   scenario.kill(leaders[0]);
   expect(await textAfter(read)).toBe('old');
+});
+
+test('a read does not show an uncommitted change in a page of a large hash', async () => {
+  const { scenario, key, leaders, begin, textAfter, say } = await startThree();
+  const hash = key(0, 'hash');
+  await say('HSET', hash, ...range(2000).flatMap((i) => [`field${i}`, 'old']));
+  expect(await textAfter(begin(leaders[1], 'HGET', hash, 'field7'))).toBe('old');
+  scenario.drops = ({ type, from }) => type === 'append' && from === leaders[0];
+  void begin(leaders[0], 'HSET', hash, 'field7', 'new');
+  await scenario.wait(50);
+  const read = begin(leaders[1], 'HGET', hash, 'field7');
+  await scenario.wait(200);
+  scenario.kill(leaders[0]);
+  expect(await textAfter(read)).toBe('old');
+});
+
+test('a read does not wait for the commit of a write to another key', async () => {
+  const { scenario, key, keys, leaders, begin, textAfter } = await startThree();
+  await textAfter(begin(leaders[1], 'GET', keys[0]));
+  scenario.drops = ({ type, from }) => type === 'append' && from === leaders[0];
+  void begin(leaders[0], 'SET', key(0, 'other'), 'new');
+  await scenario.wait(20);
+  const sentMs = scenario.nowMs;
+  expect(await textAfter(begin(leaders[1], 'GET', keys[0]))).toBe('old');
+  expect(scenario.nowMs - sentMs).toBeLessThan(100);
 });
 
 test.each([
@@ -181,4 +226,31 @@ test.each(range(3))('the survivors lead equally many shards after node %i has fa
   scenario.kill(cluster.machines[victim]);
   await scenario.wait(10_000);
   expect(Object.values(summary().leaders)).toEqual([8, 8]);
+});
+
+test('a backlog of pipelines takes no locks, and each pipeline keeps its order', async () => {
+  const { scenario, cluster, key, say, untilIdle } = await start({ shards: 16 });
+  await untilIdle();
+  const [entry] = cluster.up;
+  const keysOf = (client) => range(4).map((i) => key((client + 5 * i) % 16, `client${client}`));
+  const commandsOf = (client) =>
+    range(20).flatMap((i) => [['INCR', keysOf(client)[i % 4]], ...keysOf(client).map((each) => ['GET', each])]);
+  const run = (client) => scenario.client(entry, (link) => link.send(commandsOf(client)));
+  using begin = vi.spyOn(entry.databases.host(1).pipelines, 'begin');
+  let isDone = false;
+  const all = Promise.all(range(24).map(run)).finally(() => (isDone = true));
+  const watch = scenario.client(cluster.up[1], async (link) => {
+    while (!isDone) {
+      const [counts] = await link.send([['MGET', ...keysOf(23)]]);
+      const numbers = counts.map((count) => Number(count ?? 0));
+      expect(numbers).toEqual(numbers.toSorted((a, b) => b - a));
+      expect(numbers[0] - numbers[3]).toBeLessThan(2);
+    }
+  });
+  const [replies] = await scenario.finish(Promise.all([all, watch]));
+  const expected = range(20).flatMap((i) => [1 + (i >> 2), ...range(4).map((at) => Math.ceil((i + 1 - at) / 4))]);
+  for (const each of replies) expect(each.map((reply) => Number(reply ?? 0))).toEqual(expected.map(Math.abs));
+  // The first pipelines arrive before there is a backlog.
+  expect(begin.mock.calls.filter(([locked]) => locked > 0).length).toBeLessThanOrEqual(4);
+  expect(await say('DBSIZE')).toBe(96);
 });

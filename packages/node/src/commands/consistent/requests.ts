@@ -10,6 +10,7 @@ import {
   type RestOfReply,
   spells,
 } from '@kvd/redis';
+import { type OpenPipelines, REQUESTS_PER_TRANSACTION } from '../../consistent/host/open-pipelines.ts';
 import type { Outcome, Pending } from '../../consistent/pending.ts';
 import { ONE_BY_ONE, type Request, type Result, type Transaction } from '../../consistent/protocol.ts';
 import { shardsOf } from '../../keyspaces/database-layout.ts';
@@ -24,9 +25,6 @@ import { forShard, shardOfTransaction } from './shards.ts';
 import { ReadPlan } from './read-plan.ts';
 import { fields } from '@kvd/replication/internal';
 import { TRACE } from '../../consistent/transactions/steps.ts';
-
-/** A transaction across shards takes about as long as this many requests in a row. */
-const REQUESTS_PER_TRANSACTION = 3;
 
 export const NOT_WATCHED: Transaction['watched'] = [];
 
@@ -73,6 +71,10 @@ export interface ClientTransaction extends Transaction {
   readonly isReadOnly: boolean;
   /** Found from the keys, unless it is given. */
   shard?: number | undefined;
+  /** True for a command that is meant for the given shard, whatever its keys are. */
+  readonly isForShard?: boolean;
+  /** How many requests with writes its pipeline needs from here on, if each has one shard. Counted when first needed. */
+  writeRequests?: number | undefined;
   /** False if none of the commands is a script. */
   readonly mayHaveScripts?: boolean;
   /** Gets the error if the whole transaction fails. */
@@ -91,6 +93,7 @@ export function transactionOf(call: Call, spec: CommandSpec): ClientTransaction 
     mayHaveScripts: spec.group === 'scripting' || done !== undefined,
     takesPieces: done === undefined,
     shard: undefined,
+    writeRequests: undefined,
     call,
     done,
   };
@@ -131,16 +134,42 @@ function countInFirstShard(transactions: readonly ClientTransaction[]): number {
   return other < 0 ? transactions.length : other;
 }
 
-/** Whether they should run as one transaction across shards. */
-function areWorthJoining(transactions: readonly ClientTransaction[]): boolean {
+/** Undefined unless the transactions are a pipeline in a database with several shards. */
+function pipelinesOf(transactions: readonly ClientTransaction[]): OpenPipelines | undefined {
+  if (transactions.length === 1) return undefined;
+  const { consistent, database } = (transactions[0] as ClientTransaction).call.services;
+  const host = consistent.host(database);
+  return host?.reads && host.pipelines;
+}
+
+/** How many of the first transactions should run as one transaction across shards. 0 if none should. */
+function countToJoin(transactions: readonly ClientTransaction[], most: number): number {
+  const pipelines = pipelinesOf(transactions);
+  const count = Math.min(most, transactions.length, pipelines?.lockable ?? 0);
+  if (pipelines === undefined || count <= REQUESTS_PER_TRANSACTION) return 0;
+  const writeRequests = writeRequestsFrom(transactions, 0) - writeRequestsFrom(transactions, count);
+  if (pipelines.wasBacklogged && !pipelines.isCheaperJoined(count, writeRequests)) return 0;
   const { consistent, database } = (transactions[0] as ClientTransaction).call.services;
   let [requests, last] = [0, -1];
-  for (const each of transactions) {
-    if (!consistent.group(database, shardOf(each))?.forwarder.isServing) return false;
+  for (const each of transactions.slice(0, count)) {
+    if (!consistent.group(database, shardOf(each))?.forwarder.isServing) return 0;
     if (shardOf(each) !== last) requests++;
     last = shardOf(each);
   }
-  return requests > REQUESTS_PER_TRANSACTION;
+  return requests > REQUESTS_PER_TRANSACTION ? count : 0;
+}
+
+/** It counts once for a pipeline, because a count before each of its requests would take quadratic time. */
+function writeRequestsFrom(transactions: readonly ClientTransaction[], place: number): number {
+  if (transactions[0]?.writeRequests === undefined) {
+    let [count, shard, hasWrite] = [0, -1, false];
+    for (const each of transactions.toReversed()) {
+      if (shardOf(each) !== shard) [shard, hasWrite] = [shardOf(each), false];
+      if (!each.isReadOnly && !hasWrite) [count, hasWrite] = [count + 1, true];
+      each.writeRequests = count;
+    }
+  }
+  return transactions[place]?.writeRequests ?? 0;
 }
 
 /**
@@ -149,18 +178,21 @@ function areWorthJoining(transactions: readonly ClientTransaction[]): boolean {
  */
 export function runInOrder(transactions: readonly ClientTransaction[], most?: number, withBodies?: boolean): void {
   afterEarlierMessages((transactions[0] as ClientTransaction).call, () => {
-    if (most !== undefined || !tryReading(transactions)) sendFirst(transactions, most, withBodies);
+    if (withBodies || !tryReading(transactions)) sendFirst(transactions, most, withBodies);
   });
 }
 
-/** Covers the first of the transactions. Undefined if one of those needs a request, which then takes the others along. */
+/** Covers the first of the transactions. Undefined if a later one needs a request that can take those along. */
 function planReads(transactions: readonly ClientTransaction[], shards: number): ReadPlan | undefined {
   const plan = new ReadPlan(shards);
-  for (const { call, commands, isReadOnly, mayHaveScripts, shard, done } of transactions) {
-    const isPlain = done === undefined && shard === undefined && optionProblem(call) === undefined;
-    const outcome = isReadOnly && isPlain && mayHaveScripts === false ? plan.add(commands.at(0) as Command) : 'unfit';
-    if (outcome === 'unfit') return undefined;
+  for (const { call, commands, isReadOnly, mayHaveScripts, isForShard, done } of transactions) {
+    const isPlain = isReadOnly && mayHaveScripts === false && done === undefined && isForShard !== true;
+    const outcome = isPlain && optionProblem(call) === undefined ? plan.add(commands.at(0) as Command) : 'unfit';
+    if (outcome === 'added') continue;
     if (outcome === 'full') break;
+    if (plan.length === 0 || countInFirstShard(transactions) > plan.length) return undefined;
+    if (countToJoin(transactions, Infinity) > plan.length) return undefined;
+    break;
   }
   return plan.isUsable ? plan : undefined;
 }
@@ -170,10 +202,12 @@ function tryReading(transactions: readonly ClientTransaction[]): boolean {
   const { call } = transactions[0] as ClientTransaction;
   const { services, session, protocol } = call;
   const host = services.consistent.host(services.database);
-  if (host?.reads === undefined) return false;
+  if (host?.reads === undefined || !transactions[0]?.isReadOnly) return false;
   const plan = planReads(transactions, host.groups.length);
   if (plan === undefined) return false;
-  return host.reads.read(plan.reads, protocol, timeoutOf(call), (outcome, rounds) => {
+  const pipelines = transactions.length > 1 ? host.pipelines : undefined;
+  const isStarted = host.reads.read(plan.reads, protocol, timeoutOf(call), (outcome, rounds) => {
+    pipelines?.end(0, false);
     services.runtime.probe?.(outcome === undefined ? 'optimistic-read-failed' : 'optimistic-read');
     if (outcome === undefined) return sendFirst(transactions);
     if (typeof outcome === 'string') return failAll(transactions, failure(outcome));
@@ -185,15 +219,17 @@ function tryReading(transactions: readonly ClientTransaction[]): boolean {
     plan.join(outcome).forEach((bytes, i) => void (transactions[i] as ClientTransaction).call.reply(encoded(bytes)));
     if (plan.length < transactions.length) runRest(transactions.slice(plan.length));
   });
+  if (isStarted) pipelines?.begin(0);
+  return isStarted;
 }
 
 function sendFirst(transactions: readonly ClientTransaction[], most = transactions.length, withBodies = false): void {
   const allowed = most < transactions.length ? transactions.slice(0, most) : transactions;
   const count = allowed.length === 1 ? 1 : countInFirstShard(allowed);
-  const isJoined = count < allowed.length && areWorthJoining(allowed);
-  const first = isJoined || count === allowed.length ? allowed : allowed.slice(0, count);
+  const joined = count < allowed.length ? countToJoin(transactions, most) : 0;
+  const first = count === allowed.length ? allowed : allowed.slice(0, joined || count);
   // A leader coordinates the whole request if it cannot run the first command itself.
-  const shard = shardOf(allowed[isJoined ? count : 0] as ClientTransaction);
+  const shard = shardOf(allowed[joined > 0 ? count : 0] as ClientTransaction);
   if (first.some(hasScripts)) sendScripts(transactions, first, shard, withBodies);
   else send(transactions, first, shard);
 }
@@ -228,7 +264,11 @@ function send(transactions: readonly ClientTransaction[], sent: readonly Transac
   const { call } = transactions[0] as ClientTransaction;
   let kind: 'read' | 'write' = 'read';
   for (let i = 0; i < sent.length; i++) if (!transactions[i]?.isReadOnly) kind = 'write';
+  const pipelines = pipelinesOf(transactions);
+  const locked = pipelines !== undefined && shardOf(transactions[0] as ClientTransaction) !== shard ? sent.length : 0;
+  pipelines?.begin(locked);
   toLeader(call, shard, { kind, protocol: call.protocol, transactions: sent }, (outcome) => {
+    pipelines?.end(locked, locked > 0 && hasConflicted(outcome));
     if (typeof outcome === 'string') {
       const failed = Math.max(sent.length, countInFirstShard(transactions));
       failAll(transactions.slice(0, failed), failure(outcome));
@@ -247,6 +287,12 @@ function send(transactions: readonly ClientTransaction[], sent: readonly Transac
     const most = last.status === 'trace' || count < countInFirstShard(transactions) ? 2 * count : Infinity;
     runRest(transactions.slice(count), needsBodies ? 1 : most, needsBodies);
   });
+}
+
+/** Whether a transaction across shards had to start again, or was given up. */
+function hasConflicted(outcome: Outcome): boolean {
+  const last = typeof outcome === 'string' ? undefined : outcome.at(-1);
+  return last?.status !== 'trace' || fields.decode(TRACE, last.replies.at(0) as Buffer).attempts > 1;
 }
 
 function runRest(rest: readonly ClientTransaction[], most?: number, withBodies?: boolean): void {
@@ -302,7 +348,8 @@ export function askShard(
   done: (reply: Buffer) => void,
 ): void {
   const commands = [shardsOf(call.services.generation()) > 1 ? forShard(args) : args];
-  runAtLeader({ ...transactionOf(ownCall(call, args, done), resolve(args).spec as CommandSpec), commands, shard });
+  const transaction = transactionOf(ownCall(call, args, done), resolve(args).spec as CommandSpec);
+  runAtLeader({ ...transaction, commands, shard, isForShard: true });
 }
 
 function ownCall(call: Call, args: Command, done: (reply: Buffer) => void): Call {

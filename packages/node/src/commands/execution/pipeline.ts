@@ -26,6 +26,7 @@ import { isLarge } from '../../sessions/large-requests.ts';
 import { findLive } from '../across-slots/atomic-writes.ts';
 import { isPlainSession, readRecords } from './at-entry.ts';
 import { argumentProblem, isRejected, lacksOwner, runThere } from './at-coordinator.ts';
+import { isPublish } from '../pubsub/publish.ts';
 import { isScript } from '../scripts/shipping.ts';
 
 /** The most commands in one request. This many run within the 5 ms that a turn may take. */
@@ -94,8 +95,13 @@ function sendToReplicas(first: PipelinedCall): void {
 /** In a consistent database, each command is a transaction of its own within the request. */
 function sendToLeader(first: PipelinedCall): void {
   const transactions: ClientTransaction[] = [];
+  const shards = shardsOf(first.services.generation());
   gather(first, (call) => {
-    const transaction = transactionOf(call, specOf(call));
+    const spec = specOf(call);
+    const transaction = transactionOf(call, spec);
+    // This saves looking for the key again.
+    if (shards > 1 && spec.queued === undefined && !isPublish(spec))
+      transaction.shard = shardOfKey(call.keys[0] as Buffer, shards);
     return problemOf(transaction) === undefined && transactions.push(transaction) > 0;
   });
   if (transactions.length === 0) return run(first.resolved, first);

@@ -366,7 +366,7 @@ export class Member {
       otherVoters: () => raft.membership.voters.filter((voter) => voter !== id),
       accepts: (support) =>
         support.epoch === epoch && support.term === term && support.lastIndex >= log.heldBy(support.voter),
-      whenCommitted: (done) => leader.whenCommitted(done),
+      whenCommitted: (buckets, done) => leader.whenCommitted(buckets, done),
     });
     this.#confirmedReadId = 0;
     this.steering = new Steering(this.#context, { self: id, raft, log, leader });

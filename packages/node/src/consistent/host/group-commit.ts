@@ -35,6 +35,8 @@ export interface GroupCommitHooks {
   readonly soon: () => void;
   /** Whether the node is short of time, and should rest between rounds. */
   readonly isBusy: (nowMs: number) => boolean;
+  /** Whether many pipelines are under way. Each comes back with its next write soon after a round. */
+  readonly isBacklogged: () => boolean;
 }
 
 export class GroupCommit {
@@ -92,10 +94,11 @@ export class GroupCommit {
 
   #restIfBusy(): void {
     const { sealedMs, tasks } = this.#lastRound;
-    if (tasks < REST_FROM_TASKS || this.#offered.length === 0) return;
+    const isBacklogged = this.#hooks.isBacklogged();
+    if (!isBacklogged && (tasks < REST_FROM_TASKS || this.#offered.length === 0)) return;
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - sealedMs >= REST_MS.min && this.#hooks.isBusy(nowMs))
-      this.#rest.after(Math.min(REST_MS.max, nowMs - sealedMs));
+    if (isBacklogged || (nowMs - sealedMs >= REST_MS.min && this.#hooks.isBusy(nowMs)))
+      this.#rest.after(Math.min(REST_MS.max, Math.max(REST_MS.min, nowMs - sealedMs)));
   }
 
   #endRound(): void {

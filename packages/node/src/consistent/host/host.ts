@@ -19,6 +19,7 @@ import type { ReplicaStorage } from '../log/replica-storage.ts';
 import { SharedStorage } from '../log/shared-storage.ts';
 import { ENVELOPE } from '../protocol.ts';
 import { encodeLeaderships, HEARTBEAT_TICKS, Heartbeats } from './heartbeats.ts';
+import { OpenPipelines } from './open-pipelines.ts';
 import { Outbox } from './outbox.ts';
 import { summaryOf } from './summary.ts';
 import { OptimisticReads } from '../reads/optimistic-reads.ts';
@@ -40,6 +41,7 @@ export class Host {
   readonly totals: TransactionTotals = { transactions: 0, retries: 0, preparedBytes: 0 };
   /** Set if there are several shards. */
   readonly reads: OptimisticReads | undefined;
+  readonly pipelines: OpenPipelines;
   readonly #context: DatabaseContext;
   readonly #storage: ReplicaStorage;
   readonly #outbox: Outbox;
@@ -62,6 +64,7 @@ export class Host {
     const { shards, log, runtime } = context;
     this.generation = context.generation;
     this.#context = context;
+    this.pipelines = new OpenPipelines(shards);
     this.#storage = shards === 1 ? new FolderStorage(context) : new SharedStorage(context);
     this.#outbox = new Outbox(context, ofNode.network, {
       onQueued: () => this.#endTurnSoon(),
@@ -70,6 +73,7 @@ export class Host {
     this.#groupCommit = new GroupCommit(runtime, {
       soon: () => this.#endTurnSoon(),
       isBusy: (nowMs) => shards > 1 && context.scheduler.clients.spare(nowMs) < BUSY_BELOW_SPARE,
+      isBacklogged: () => this.pipelines.isBacklogged,
     });
     this.#step = new SharedStep(context);
     this.reads = shards === 1 ? undefined : this.#newReads(ofNode.network);
@@ -186,6 +190,7 @@ export class Host {
       this.#led = undefined;
     }
     this.reads?.tick();
+    this.pipelines.tick();
     if (this.groups.length > 1 && this.#tickCount % HEARTBEAT_TICKS === 0) this.#sendHeartbeats();
   }
 

@@ -20,6 +20,8 @@ export interface Batch {
   /** What must be committed, or confirmed, before the answers leave. */
   index: number;
   readId: number;
+  /** It commits all of its leader's changes up to this version (reads/key-versions.ts). */
+  version: number;
 }
 
 export const newBatch = (): Batch => ({
@@ -34,4 +36,5 @@ export const newBatch = (): Batch => ({
   transactions: 0,
   index: 0,
   readId: 0,
+  version: 0,
 });

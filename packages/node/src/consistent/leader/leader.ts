@@ -95,6 +95,8 @@ export class Leader {
   /** The tasks whose messages are under way. */
   #publishing = 0;
   #lastReadId = 0;
+  /** This leader's changes up to this version are committed. */
+  #committedVersion = 0;
   #isLoggingAhead = false;
   #isLargePlanned = false;
   /** A large step has found the log full. It goes first next time, or small requests could keep it out for ever. */
@@ -199,12 +201,18 @@ export class Leader {
     this.#context.soon();
   }
 
-  /** Calls back once all that has run is committed. That may be within this call. */
-  whenCommitted(done: () => void): void {
+  /** Calls back once all changes so far to the keys in these buckets are committed. That may be within this call. */
+  whenCommitted(buckets: readonly number[], done: () => void): void {
     const isOpenChanged = this.executor.cache.openBytes > 0 || this.#open.commitsAhead;
     const batch = isOpenChanged ? this.#open : this.#lastSealed;
-    if (batch === undefined) done();
+    if (batch === undefined) this.#committedVersion = this.#versionInBatches;
+    if (batch === undefined || this.#context.versions?.isCurrent(this.#committedVersion, buckets)) done();
     else batch.confirmed.push(done);
+  }
+
+  /** Changes that enter the log ahead belong to no batch until their transaction ends. */
+  get #versionInBatches(): number {
+    return this.#isLoggingAhead ? this.#committedVersion : (this.#context.versions?.version ?? 0);
   }
 
   disconnected(node: string): void {
@@ -376,6 +384,7 @@ export class Leader {
       this.#sealed.shift();
       this.#context.groupCommit.confirmed(this.#sealer);
       if (batch === this.#lastSealed) this.#lastSealed = undefined;
+      this.#committedVersion = Math.max(this.#committedVersion, batch.version);
       this.#heldBytes -= batch.replyBytes;
       for (let i = 0; i < batch.tasks.length; i++) {
         this.#publishExpiries(batch, i);
@@ -566,6 +575,7 @@ export class Leader {
   #seal(): void {
     const { cache, nowMs } = this.executor;
     const batch = this.#open;
+    batch.version = this.#versionInBatches;
     const tasks = batch.paused === undefined ? batch.tasks : [...batch.tasks, ...batch.paused];
     if (this.#hasOpenChanges || tasks.some(({ hasEffects }) => hasEffects)) {
       const [mayCut, isCurrent] = [this.#context.takesOffers(), this.#context.runsInSteps()];

@@ -5,7 +5,6 @@
 import { familyIn, splitAddress } from '../pages/addresses.ts';
 import type { Binary } from '../pages/binary.ts';
 import type { KeyTable } from '../pages/key-table.ts';
-import type { ReadSet } from './messages.ts';
 
 const BUCKETS = 16_384;
 /** A transaction with more changes counts as a change of every key. */
@@ -38,8 +37,10 @@ export class KeyVersions {
     else for (const address of changes.keys()) if (familyIn(generation, address) === 'k') this.change(address);
   }
 
-  isCurrent({ version, buckets }: ReadSet): boolean {
+  /** Whether no key in the buckets has changed since that version. */
+  isCurrent(version: number, buckets: readonly number[]): boolean {
     if (version < this.#allChangedAt || version > this.version) return false;
-    return buckets.every((bucket) => (this.#byBucket[bucket] as number) <= version);
+    for (const bucket of buckets) if ((this.#byBucket[bucket] as number) > version) return false;
+    return true;
   }
 }

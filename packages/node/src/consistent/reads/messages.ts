@@ -1,4 +1,4 @@
-/** The messages of optimistic reads. They pass between hosts, and belong to no shard. Version 7. */
+/** The messages of optimistic reads. They pass between hosts, and belong to no shard. Version 7, and 8 for `run-since`. */
 import type { Buffer } from 'node:buffer';
 import type { Command, RespProtocol } from '@kvd/redis';
 import { fields, type MemberId, raftFields } from '@kvd/replication/internal';
@@ -28,6 +28,15 @@ export interface RunRequest {
   readonly reads: readonly ShardRead[];
 }
 
+/** A run of a part of a read. If its keys are unchanged since this version, it is also validated and confirmed. */
+export interface RunSinceRequest {
+  readonly kind: 'run-since';
+  readonly id: number;
+  readonly protocol: RespProtocol;
+  readonly version: number;
+  readonly reads: readonly ShardRead[];
+}
+
 export interface ValidateRequest {
   readonly kind: 'validate';
   readonly id: number;
@@ -35,12 +44,13 @@ export interface ValidateRequest {
   readonly readSet: ReadSet;
 }
 
-export type ReadRequest = RunRequest | ValidateRequest;
+export type ReadRequest = RunRequest | RunSinceRequest | ValidateRequest;
 
 export interface Unvalidated {
   readonly nowMs: number;
   /** When the first of the keys expires. */
   readonly validUntilMs: number;
+  /** It has the version of a `run-since` request if that is validated and confirmed. */
   readonly readSet: ReadSet;
 }
 
@@ -70,18 +80,16 @@ const support = list(
   structure<Support>({ shard: byte, epoch: number, term: number, voter: raftFields.member, lastIndex: number }),
 );
 const readSet = structure<ReadSet>({ version: number, shards: list(byte), buckets: list(number) });
+const protocol = byte as fields.Field<RespProtocol>;
+const reads = list(structure<ShardRead>({ shard: byte, command: COMMAND }));
 
 export const READS_BODIES: fields.Variants<ReadsBody, 'type'> = {
   reads: {
     requests: list(
       variants<ReadRequest, 'kind'>('kind', {
-        run: {
-          id: number,
-          protocol: byte as fields.Field<RespProtocol>,
-          isWhole: flag,
-          reads: list(structure({ shard: byte, command: COMMAND })),
-        },
+        run: { id: number, protocol, isWhole: flag, reads },
         validate: { id: number, nowMs: number, readSet },
+        'run-since': { id: number, protocol, version: number, reads },
       }),
     ),
     support,

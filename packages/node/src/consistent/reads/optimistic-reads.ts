@@ -6,6 +6,9 @@
  *
  * Keys that did not change between the rounds had their values together, at the moment when the second round began. A
  * transaction that had committed in only some shards by then had its locks in the others, and a lock counts as a change.
+ *
+ * The second round is usually left out. The entry node sends a version that it has heard from each node before. If no key
+ * has changed since that version, the keys had their values together when the first round began.
  */
 import type { RespProtocol } from '@kvd/redis';
 import { type DatabaseContext, randomId } from '../context.ts';
@@ -37,7 +40,7 @@ export class OptimisticReads {
     this.#context = context;
     this.#host = host;
     this.versions = new KeyVersions(first);
-    this.#client = new ReadClient(first, host.leaderOf);
+    this.#client = new ReadClient(first, host.leaderOf, context.takesRunSince);
     this.#confirmations = new Confirmations(first, host.send);
     this.#server = new ReadServer({ ...host, context, versions: this.versions, confirmations: this.#confirmations });
   }

@@ -18,6 +18,7 @@ interface OpenRead {
   readonly done: ReadDone;
   readonly roundMs: number;
   awaited: number;
+  rounds: number;
 }
 
 /** What one node does for a read. */
@@ -30,20 +31,26 @@ interface Part {
   /** That of its latest request. */
   id: number;
   ticks: number;
+  /** The version in its `run-since` request. */
+  since: number | undefined;
   unvalidated: Unvalidated | undefined;
 }
 
 export class ReadClient {
   readonly #leaderOf: (shard: number) => string | undefined;
+  readonly #takesRunSince: () => boolean;
+  /** A version that each node has had. */
+  readonly #versions = new Map<string, number>();
   #awaited = new Map<number, Part>();
   /** By node. */
   #unsent = new Map<string, ReadRequest[]>();
   #lastId: number;
 
   /** `firstId` must be random, so that no answer to an earlier process counts. `leaderOf` names only nodes in reach. */
-  constructor(firstId: number, leaderOf: (shard: number) => string | undefined) {
+  constructor(firstId: number, leaderOf: (shard: number) => string | undefined, takesRunSince: () => boolean) {
     this.#lastId = firstId;
     this.#leaderOf = leaderOf;
+    this.#takesRunSince = takesRunSince;
   }
 
   get hasRequests(): boolean {
@@ -53,22 +60,36 @@ export class ReadClient {
   /** Returns false if a shard has no leader in reach. Otherwise `done` is called once, in a later event. */
   read(reads: readonly ShardRead[], protocol: RespProtocol, timeoutMs: number, done: ReadDone): boolean {
     const roundMs = Math.min(ROUND.msMax, ROUND.share * timeoutMs);
-    const open: OpenRead = { roundMs, parts: [], replies: new Array(reads.length), done, awaited: 0 };
+    const open: OpenRead = { roundMs, parts: [], replies: new Array(reads.length), done, awaited: 0, rounds: 1 };
     for (let place = 0; place < reads.length; place++) {
       const read = reads[place] as ShardRead;
       const node = this.#leaderOf(read.shard);
       if (node === undefined) return false;
       const part = open.parts.find((each) => each.node === node);
       if (part === undefined)
-        open.parts.push({ of: open, node, reads: [read], places: [place], id: 0, ticks: 0, unvalidated: undefined });
+        open.parts.push({
+          of: open,
+          node,
+          reads: [read],
+          places: [place],
+          id: 0,
+          ticks: 0,
+          since: undefined,
+          unvalidated: undefined,
+        });
       else {
         part.reads.push(read);
         part.places.push(place);
       }
     }
     const isWhole = open.parts.length === 1;
-    for (const part of open.parts)
-      this.#ask(part, { kind: 'run', id: ++this.#lastId, protocol, isWhole, reads: part.reads });
+    const maySkipValidation = !isWhole && this.#takesRunSince();
+    for (const part of open.parts) {
+      const id = ++this.#lastId;
+      const version = (part.since = maySkipValidation ? this.#versions.get(part.node) : undefined);
+      if (version === undefined) this.#ask(part, { kind: 'run', id, protocol, isWhole, reads: part.reads });
+      else this.#ask(part, { kind: 'run-since', id, protocol, version, reads: part.reads });
+    }
     return true;
   }
 
@@ -108,16 +129,23 @@ export class ReadClient {
     this.#awaited.delete(part.id);
     for (let i = 0; i < replies.length; i++) open.replies[part.places[i] as number] = replies[i] as Buffer;
     part.unvalidated = unvalidated;
+    if (unvalidated !== undefined && !isValidated(part)) this.#versions.set(part.node, unvalidated.readSet.version);
     if (--open.awaited > 0) return;
-    if (unvalidated === undefined) open.done(open.replies, open.parts.length === 1 ? 1 : 2);
+    if (unvalidated === undefined) open.done(open.replies, open.rounds);
     else this.#validate(open);
   }
 
   /** The read's time is the latest of its nodes' times. No key that it has seen may have expired by then. */
   #validate(open: OpenRead): void {
-    const all = open.parts.map(({ unvalidated }) => unvalidated as Unvalidated);
-    const nowMs = all.reduce((latest, each) => Math.max(latest, each.nowMs), 0);
-    if (all.some(({ validUntilMs }) => validUntilMs <= nowMs)) return this.#end(open, undefined);
+    let nowMs = 0;
+    let validUntilMs = Infinity;
+    for (const { unvalidated } of open.parts) {
+      nowMs = Math.max(nowMs, (unvalidated as Unvalidated).nowMs);
+      validUntilMs = Math.min(validUntilMs, (unvalidated as Unvalidated).validUntilMs);
+    }
+    if (validUntilMs <= nowMs) return this.#end(open, undefined);
+    if (open.parts.every(isValidated)) return open.done(open.replies, open.rounds);
+    open.rounds++;
     for (const part of open.parts)
       this.#ask(part, {
         kind: 'validate',
@@ -146,4 +174,8 @@ export class ReadClient {
     for (const { id } of parts) this.#awaited.delete(id);
     done(outcome, 0);
   }
+}
+
+function isValidated({ since, unvalidated }: Part): boolean {
+  return since !== undefined && since === unvalidated?.readSet.version;
 }

@@ -12,8 +12,10 @@ import {
   type ReadAnswer,
   type ReadRequest,
   type RunRequest,
+  type RunSinceRequest,
   shardsOfRequest,
   type Support,
+  type Unvalidated,
   type ValidateRequest,
 } from './messages.ts';
 import type { ShardReader } from './shard-reader.ts';
@@ -43,6 +45,7 @@ interface Held {
   readonly id: number;
   readonly readers: readonly ShardReader[];
   readonly bytes: number;
+  readonly unvalidated: Unvalidated | undefined;
   ticks: number;
 }
 
@@ -82,7 +85,7 @@ export class ReadServer {
     scheduler.clients.noteRequest(startMs);
     for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) {
       const { from, request } = next;
-      const isTaken = request.kind === 'run' ? this.#run(from, request, clockMs) : this.#validate(from, request);
+      const isTaken = request.kind === 'validate' ? this.#validate(from, request) : this.#run(from, request, clockMs);
       if (!isTaken) this.#answer(from, { id: request.id, replies: undefined, unvalidated: undefined });
       if (this.#unsentBytes > SMALL_REQUEST_BYTES || runtime.clock.monotonicMs() > startMs + WORK_MS) return;
     }
@@ -103,15 +106,15 @@ export class ReadServer {
     this.#held = new Set(this.#held);
   }
 
-  #run(from: Sender, request: RunRequest, clockMs: number): boolean {
+  #run(from: Sender, request: RunRequest | RunSinceRequest, clockMs: number): boolean {
     const { versions } = this.#parts;
-    const { id, protocol, isWhole, reads } = request;
+    const { id, protocol, reads } = request;
     const shards = shardsOfRequest(request);
     const readers = this.#readersOf(shards);
     if (readers === undefined || this.#heldBytes > HELD_BYTES_MAX) return false;
     const nowMs = readers.reduce((latest, { leader }) => Math.max(latest, leader.executor.nowMs), clockMs);
     for (const { leader } of readers) leader.executor.adoptTime(nowMs);
-    const dependencies = isWhole ? undefined : { buckets: [], validUntilMs: NEVER_MS };
+    const dependencies = { buckets: [], validUntilMs: NEVER_MS };
     const replies: Buffer[] = [];
     let bytes = 0;
     for (const { shard, command } of reads) {
@@ -119,19 +122,21 @@ export class ReadServer {
       if (reply === undefined || (bytes += reply.length) > SMALL_REQUEST_BYTES) return false;
       replies.push(reply);
     }
-    if (dependencies === undefined) this.#hold({ from, id, readers, bytes, ticks: 0 }, replies);
-    else {
-      const readSet = { version: versions.version, shards, buckets: dependencies.buckets };
-      this.#answer(from, { id, replies, unvalidated: { nowMs, validUntilMs: dependencies.validUntilMs, readSet } });
-    }
+    const { buckets, validUntilMs } = dependencies;
+    const isWhole = request.kind === 'run' && request.isWhole;
+    const isUnchanged = request.kind === 'run-since' && versions.isCurrent(request.version, buckets);
+    const { version } = isUnchanged ? request : versions;
+    const unvalidated = isWhole ? undefined : { nowMs, validUntilMs, readSet: { version, shards, buckets } };
+    if (isWhole || isUnchanged) this.#hold({ from, id, readers, bytes, unvalidated, ticks: 0 }, replies, buckets);
+    else this.#answer(from, { id, replies, unvalidated });
     return true;
   }
 
   #validate(from: Sender, { id, nowMs, readSet }: ValidateRequest): boolean {
     const readers = this.#readersOf(readSet.shards);
-    if (readers === undefined || !this.#parts.versions.isCurrent(readSet)) return false;
+    if (readers === undefined || !this.#parts.versions.isCurrent(readSet.version, readSet.buckets)) return false;
     for (const { leader } of readers) leader.executor.adoptTime(nowMs);
-    this.#hold({ from, id, readers, bytes: 0, ticks: 0 }, NONE);
+    this.#hold({ from, id, readers, bytes: 0, unvalidated: undefined, ticks: 0 }, NONE, readSet.buckets);
     return true;
   }
 
@@ -141,7 +146,7 @@ export class ReadServer {
   }
 
   /** What was read may be uncommitted, and its leader may be deposed. */
-  #hold(held: Held, replies: readonly Buffer[]): void {
+  #hold(held: Held, replies: readonly Buffer[], buckets: readonly number[]): void {
     let left = 2 * held.readers.length;
     const count = (): void => {
       if (--left === 0) this.#release(held, replies);
@@ -149,7 +154,7 @@ export class ReadServer {
     this.#held.add(held);
     this.#heldBytes += held.bytes;
     for (const reader of held.readers) {
-      reader.leader.whenCommitted(count);
+      reader.leader.whenCommitted(buckets, count);
       if (held.from.confirmed.includes(reader)) count();
       else this.#parts.confirmations.add(reader, count);
     }
@@ -158,7 +163,7 @@ export class ReadServer {
   #release(held: Held, replies: readonly Buffer[] | undefined): void {
     if (!this.#held.delete(held)) return;
     this.#heldBytes -= held.bytes;
-    this.#answer(held.from, { id: held.id, replies, unvalidated: undefined });
+    this.#answer(held.from, { id: held.id, replies, unvalidated: held.unvalidated });
   }
 
   #answer({ node: to }: Sender, answer: ReadAnswer): void {

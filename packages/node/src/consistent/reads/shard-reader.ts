@@ -23,8 +23,8 @@ export interface ReadLeader {
   otherVoters(): readonly MemberId[];
   /** Whether it is for this leadership, from a replica that has lost nothing. */
   accepts(support: Support): boolean;
-  /** Calls back once all that has run is committed, and never if the leadership ends before. */
-  whenCommitted(done: () => void): void;
+  /** Calls back once all changes so far to keys in these buckets are committed, and never if the leadership ends before. */
+  whenCommitted(buckets: readonly number[], done: () => void): void;
 }
 
 /** What the reads of one request have depended on. */
@@ -38,8 +38,8 @@ export class ShardReader implements Guard {
   readonly leader: ReadLeader;
   readonly #context: GroupContext;
   readonly #options: TransactionOptions & { nowMs: number };
-  /** Those of the present read, if its dependencies are wanted. */
-  #keys: Buffer[] | undefined;
+  /** The keys of the present read. */
+  #keys: Buffer[] = [];
 
   constructor(context: GroupContext, leader: ReadLeader) {
     this.shard = context.shard;
@@ -52,7 +52,7 @@ export class ShardReader implements Guard {
   }
 
   /** Undefined if the command meets a lock, an expired key, a cold disk or an error, or takes long. */
-  read(command: Command, protocol: RespProtocol, dependencies: Dependencies | undefined): Buffer | undefined {
+  read(command: Command, protocol: RespProtocol, dependencies: Dependencies): Buffer | undefined {
     const { database, caches, commands } = this.#context;
     const { executor, engine } = this.leader;
     // Blocked clients are served within the write that wakes them, but a full log can delay that.
@@ -69,7 +69,7 @@ export class ShardReader implements Guard {
       counts: undefined,
     };
     this.#options.nowMs = executor.nowMs;
-    this.#keys = dependencies && [];
+    this.#keys = [];
     try {
       const store = new PagedStore(executor.cache, this.#options);
       store.access = 'read';
@@ -79,7 +79,7 @@ export class ShardReader implements Guard {
         ? new DiskWait(engine).run(() => commands.run(store, execution), ALWAYS)
         : commands.run(store, execution);
       if (execution.messages !== undefined || store.keys.changes.changes.size > 0) return undefined;
-      if (dependencies !== undefined) this.#note(store, dependencies);
+      this.#note(store, dependencies);
       execution.counts?.commit();
       return replies.at(0);
     } catch {
@@ -97,7 +97,7 @@ export class ShardReader implements Guard {
   admit(key: Buffer, access: Parameters<Guard['admit']>[1]): void {
     if (access === 'write') throw ELSEWHERE;
     this.leader.executor.options.guard?.admit(key, access);
-    if (this.#keys?.at(-1) !== key) this.#keys?.push(key);
+    if (this.#keys.at(-1) !== key) this.#keys.push(key);
   }
 
   admitAll(): void {
@@ -109,7 +109,7 @@ export class ShardReader implements Guard {
   }
 
   #note({ keys }: PagedStore, dependencies: Dependencies): void {
-    for (const key of this.#keys ?? []) {
+    for (const key of this.#keys) {
       const address = keys.addressOf(key);
       dependencies.buckets.push(bucketOf(address));
       dependencies.validUntilMs = Math.min(dependencies.validUntilMs, keys.dueMs(address));

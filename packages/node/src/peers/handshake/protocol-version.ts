@@ -8,7 +8,7 @@
 import { decodeMessage, encodeMessage, messageType } from '@kvd/replication';
 
 export const PROTOCOL_VERSION_MIN = 4;
-export const PROTOCOL_VERSION_MAX = 7;
+export const PROTOCOL_VERSION_MAX = 8;
 
 /** How messages are written and read in one version of the protocol. */
 export interface MessageCodec {
@@ -23,6 +23,7 @@ const CODECS: ReadonlyMap<number, MessageCodec> = new Map([
   [5, CODEC],
   [6, CODEC],
   [7, CODEC],
+  [8, CODEC],
 ]);
 
 /** Throws RangeError for a version that this release does not speak. */
