@@ -1,6 +1,6 @@
 /**
  * `npm run bench -- autoscale`: the load of a cluster rises and falls, and `kvd autoscale` starts nodes and stops them again. No request may fail, and
- * nothing that was acknowledged may be gone. Drawn is how it went.
+ * nothing that was acknowledged may be gone. Drawn is how it went. Each node has a fixed share of a core.
  */
 import { writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -8,24 +8,33 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Redis } from 'ioredis';
 import { ElasticCluster, nameOf } from '../../test/integration/support/elastic-cluster.ts';
-import { fromSources, Program } from '../../test/integration/support/program.ts';
+import { Program } from '../../test/integration/support/program.ts';
 import { SteadyLoad } from '../../test/integration/support/steady-load.ts';
+import { CpuShares, shareClause } from '../shared/cpu-shares.ts';
 import { describeMachine, hardwareLine, machineLine } from '../shared/machine.ts';
-import { removeDataAtExit, rootDirectory, withDirectory } from '../shared/places.ts';
+import { BUILT, removeDataAtExit, rootDirectory, withDirectory } from '../shared/places.ts';
 import { table } from '../shared/report.ts';
 import type { Mark } from '../shared/svg.ts';
+import { limitNodes, measureCapacity } from '../shared/elastic/capacity.ts';
 import { draw } from '../shared/elastic/drawing.ts';
 import { Observer } from '../shared/elastic/observer.ts';
 
 const HELP = `npm run bench -- autoscale [flags]
-  --calm N     requests a second at first and in the end, half of them writes (default 200)
-  --busy N     requests a second between (default 3000)
-  --cpu N      percent of a core that a node may keep busy before another one joins (default 30)
+  --share N    of a core for each node; 0 sets no limit (default 0.3)
+  --load N     the peak, as a part of the most that three nodes serve, half of it writes (default 0.6)
+  --busy N     the peak in requests a second, in place of --load
+  --calm N     requests a second at first and in the end (default: a thirtieth of the most)
+  --cpu N      the autoscaler's --cpu-percent (default: its own, or 30 if the nodes have no limit)
+  --keys N     of 200 bytes each (default 100000)
   --port N     the first of eleven ports (default 7479)
   --out FILE   the drawing (default docs/images/autoscale.svg)
 It ends with code 1 when a request failed, something is lost, or no node came and went.`;
 
-const KEYS = 100_000;
+const NODES_MAX = 4;
+/** Small batches make a request dear, so an idle cluster needs a load far below the peak. */
+const CALM_LOAD = 1 / 30;
+/** Nodes that share the cores of a small machine cannot reach the autoscaler's default. */
+const UNLIMITED_CPU_PERCENT = '30';
 const VALUE_BYTES = 200;
 const CALM_MS = 20_000;
 /** After the change, for the drawing. */
@@ -35,9 +44,12 @@ const OWN_PORT = 8;
 
 const { values: flags } = parseArgs({
   options: {
-    calm: { type: 'string', default: '200' },
-    busy: { type: 'string', default: '3000' },
-    cpu: { type: 'string', default: '30' },
+    share: { type: 'string', default: '0.3' },
+    load: { type: 'string', default: '0.6' },
+    busy: { type: 'string' },
+    calm: { type: 'string' },
+    cpu: { type: 'string' },
+    keys: { type: 'string', default: '100000' },
     port: { type: 'string', default: '7479' },
     out: { type: 'string', default: join(rootDirectory, 'docs/images/autoscale.svg') },
     help: { type: 'boolean', default: false },
@@ -48,27 +60,43 @@ function connect(port: number): Redis {
   return new Redis({ host: '127.0.0.1', port }).on('error', () => {});
 }
 
-async function measure(cluster: ElasticCluster, data: string): Promise<readonly (readonly string[])[]> {
-  const [calm, busy] = [Number(flags.calm), Number(flags.busy)];
-  const load = new SteadyLoad({ keys: KEYS, valueBytes: VALUE_BYTES, rate: calm, underWayMax: busy });
+async function measure(
+  cluster: ElasticCluster,
+  data: string,
+  shares: CpuShares | undefined,
+): Promise<readonly (readonly string[])[]> {
+  const keys = Number(flags.keys);
+  const load = new SteadyLoad({ keys, valueBytes: VALUE_BYTES, rate: 0, underWayMax: Infinity });
   const clients = [1, 2, 3].map((node) => connect(cluster.portOf(node)));
   await load.fill(clients[0] as Redis);
+  const capacity = await measureCapacity(load, clients, () => limitNodes(cluster, shares, [1, 2, 3]));
+  const calm = Math.round(Number(flags.calm ?? capacity * CALM_LOAD));
+  const busy = Math.round(Number(flags.busy ?? capacity * Number(flags.load)));
+  const setting = `${shareClause(shares)}, a peak of ${busy} of at most ${capacity} requests a second`;
+  console.log(setting);
   const port = Number(flags.port) + OWN_PORT;
-  const limits = ['--cpu-percent', flags.cpu, '--nodes-max', '4', '--interval', '5s', '--cool-down', '5s'];
+  const percent = flags.cpu ?? (shares === undefined ? UNLIMITED_CPU_PERCENT : undefined);
+  const threshold = percent === undefined ? [] : ['--cpu-percent', percent];
+  const limits = [...threshold, '--nodes-max', `${NODES_MAX}`, '--interval', '5s', '--cool-down', '5s'];
   const place = ['--join', `127.0.0.1:${cluster.portOf(1)}`, '--port', `${port}`, '--data', join(data, 'more')];
-  const scaler = new Program([...fromSources.kvd, 'autoscale', ...place, ...limits]);
-  const observer = new Observer(load, clients[0] as Redis);
+  const scaler = new Program([...BUILT.kvd, 'autoscale', '--supervised', ...place, ...limits]);
+  // The new node is a child of the autoscaler, and inherits its group.
+  shares?.limit([scaler.child.pid as number]);
+  const operator = connect(cluster.portOf(1));
+  const observer = new Observer(load, operator);
   for (const [i, client] of clients.entries()) observer.watch(nameOf(i + 1), client.duplicate());
   const marks: Mark[] = [];
   const mark = (text: string): number => marks.push({ atS: observer.seconds, text });
   try {
+    load.rate = calm;
     load.begin(clients);
     await sleep(CALM_MS);
     load.rate = busy;
     mark(`${busy}/s`);
-    await scaler.line('auto-1 ready');
+    await scaler.line('auto-1 joins');
     mark('auto-1 joins');
-    await cluster.operate(1, 'watch');
+    await observer.untilChangeEnds();
+    mark('done');
     await sleep(SHOWN_MS);
     load.rate = calm;
     mark(`${calm}/s`);
@@ -79,16 +107,21 @@ async function measure(cluster: ElasticCluster, data: string): Promise<readonly 
   } finally {
     scaler.child.kill('SIGTERM');
     await scaler.ended;
+    shares?.release();
+    console.error(scaler.lines.filter((line) => /wanted|can leave/.test(line)).join('\n'));
   }
   const machine = hardwareLine(describeMachine());
-  writeFileSync(flags.out, draw(observer.end(), marks, `kvd autoscale while the load rises and falls. ${machine}`));
+  writeFileSync(
+    flags.out,
+    draw(observer.end(), marks, `kvd autoscale while the load rises and falls: ${setting}. ${machine}`),
+  );
   console.error(`drawn to ${relative(process.cwd(), flags.out)}`);
   const missing = await load.missing(clients[1] as Redis);
-  for (const client of clients) client.disconnect();
+  for (const client of [...clients, operator]) client.disconnect();
   return [
     [`failed, of ${load.answered.length.toLocaleString('en-US')} requests`, `${load.failures.length}`],
     ['wrong answers', `${load.wrong.length}`],
-    [`lost, of ${KEYS.toLocaleString('en-US')} acknowledged values`, `${missing.length}`],
+    [`lost, of ${keys.toLocaleString('en-US')} acknowledged values`, `${missing.length}`],
   ];
 }
 
@@ -96,10 +129,11 @@ async function main(): Promise<void> {
   if (flags.help) return console.log(HELP);
   console.log(machineLine(describeMachine()));
   removeDataAtExit();
+  const shares = CpuShares.open(Number(flags.share), NODES_MAX);
   await withDirectory(async (data) => {
-    const cluster = await ElasticCluster.start(3, { port: Number(flags.port), data });
+    const cluster = await ElasticCluster.start(3, { port: Number(flags.port), data, installation: BUILT });
     try {
-      const findings = await measure(cluster, data);
+      const findings = await measure(cluster, data, shares);
       console.log(table(['', 'found'], findings));
       if (findings.some(([, count]) => count !== '0')) process.exitCode = 1;
     } finally {

@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- elastic`: a cluster grows from three nodes to five and shrinks to three others, while ordinary clients read and write. It must
  * lose nothing and refuse nothing, move hardly more than it has to, and answer almost as fast as before. Printed is how it did, drawn is how it
- * went.
+ * went. Each node has a fixed share of a core, so that a new node brings CPU and takes none from the others.
  */
 import { writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
@@ -10,23 +10,28 @@ import { parseArgs } from 'node:util';
 import { Cluster, Redis } from 'ioredis';
 import { ElasticCluster, nameOf } from '../../test/integration/support/elastic-cluster.ts';
 import { SteadyLoad } from '../../test/integration/support/steady-load.ts';
+import { CpuShares, shareClause } from '../shared/cpu-shares.ts';
 import { describeMachine, hardwareLine, machineLine } from '../shared/machine.ts';
 import { removeDataAtExit, rootDirectory, withDirectory, BUILT } from '../shared/places.ts';
 import { table } from '../shared/report.ts';
 import type { Mark } from '../shared/svg.ts';
+import { limitNodes, measureCapacity } from '../shared/elastic/capacity.ts';
 import { draw } from '../shared/elastic/drawing.ts';
 import { leastMoved, type Moment, Observer } from '../shared/elastic/observer.ts';
 
 const HELP = `npm run bench -- elastic [flags]
-  --mib N        data, in values of 1 KiB (default 1024)
-  --rate N       requests a second, half of them writes (default 1000)
+  --mib N        data, in values of 1 KiB (default 100)
+  --share N      of a core for each node; 0 sets no limit (default 0.3)
+  --load N       the part of the most that three nodes serve, half of it writes (default 0.6)
+  --rate N       requests a second, in place of --load
+  --calm N       seconds before the first change, and half as many after each (default 20)
   --port N       the first of eight ports (default 7479)
   --data FOLDER  where the nodes keep their data (default benchmarks/.data)
   --out FILE     the drawing (default docs/images/elastic.svg)
 It ends with code 1 when anything is not as it must be.`;
 
 const VALUE_BYTES = 1024;
-const CALM_MS = 30_000;
+const NODES_MAX = 5;
 const FAILURES_SHOWN = 10;
 /** What must hold. */
 const SECONDS_MAX = 180;
@@ -35,8 +40,11 @@ const SLOWER_MAX = 3;
 
 const { values: flags } = parseArgs({
   options: {
-    mib: { type: 'string', default: '1024' },
-    rate: { type: 'string', default: '1000' },
+    mib: { type: 'string', default: '100' },
+    share: { type: 'string', default: '0.3' },
+    load: { type: 'string', default: '0.6' },
+    rate: { type: 'string' },
+    calm: { type: 'string', default: '20' },
     port: { type: 'string', default: '7479' },
     data: { type: 'string' },
     out: { type: 'string', default: join(rootDirectory, 'docs/images/elastic.svg') },
@@ -53,7 +61,8 @@ interface Finding {
 }
 
 interface Scene {
-  readonly cluster: ElasticCluster;
+  /** Of node 2, which stays all the time. */
+  readonly client: Redis;
   readonly observer: Observer;
   readonly keys: number;
   readonly marks: Mark[];
@@ -61,14 +70,15 @@ interface Scene {
   readonly calmP99Ms: number;
 }
 
-/** Has the change made, and judges it. Node 2 is asked: it stays all the time. */
-async function change(scene: Scene, what: string, words: readonly string[]): Promise<readonly Finding[]> {
-  const { cluster, observer, keys, marks, calmP99Ms } = scene;
-  await cluster.operate(2, ...words);
+/** Has the change made, and judges it. */
+async function change(scene: Scene, action: 'join' | 'leave', nodes: readonly number[]): Promise<readonly Finding[]> {
+  const { client, observer, keys, marks, calmP99Ms } = scene;
+  const what = `two ${action}`;
+  for (const node of nodes) await client.call('KVD.CLUSTER', action, nameOf(node));
   const before = await observer.look();
   marks.push({ atS: observer.seconds, text: what });
-  await cluster.operate(2, 'commit');
-  await cluster.operate(2, 'watch');
+  await client.call('KVD.CLUSTER', 'COMMIT');
+  await observer.untilChangeEnds();
   const after = await observer.look();
   marks.push({ atS: observer.seconds, text: 'done' });
   const seconds = after.atS - before.atS;
@@ -96,32 +106,43 @@ function connect(cluster: ElasticCluster, node: number): Redis {
   return client;
 }
 
-async function measure(cluster: ElasticCluster): Promise<readonly Finding[]> {
-  const rate = Number(flags.rate);
+async function measure(cluster: ElasticCluster, shares: CpuShares | undefined): Promise<readonly Finding[]> {
+  const calmMs = 1000 * Number(flags.calm);
   const keys = Math.round((Number(flags.mib) * 1024 * 1024) / VALUE_BYTES);
-  const load = new SteadyLoad({ keys, valueBytes: VALUE_BYTES, rate, underWayMax: rate });
+  const load = new SteadyLoad({ keys, valueBytes: VALUE_BYTES, rate: 0, underWayMax: Infinity });
   const client = connect(cluster, 2);
   await load.fill(client);
   console.error(`${flags.mib} MiB are written`);
   const clusterClient = new Cluster([1, 2, 3].map((node) => ({ host: '127.0.0.1', port: cluster.portOf(node) })));
   clusterClient.on('error', () => {});
-  load.begin([client, clusterClient]);
-  const observer = new Observer(load, client);
+  const clients = [client, clusterClient];
+  const capacity = await measureCapacity(load, clients, () => limitNodes(cluster, shares, [1, 2, 3]));
+  const rate = Math.round(Number(flags.rate ?? capacity * Number(flags.load)));
+  const setting = `${flags.mib} MiB, ${shareClause(shares)}, ${rate} of at most ${capacity} requests a second`;
+  console.log(setting);
+  load.rate = rate;
+  load.begin(clients);
+  const operator = connect(cluster, 2);
+  const observer = new Observer(load, operator);
   const watch = (node: number): void => observer.watch(nameOf(node), connect(cluster, node));
   for (const node of [1, 2, 3]) watch(node);
-  await sleep(CALM_MS);
-  const scene = { cluster, observer, keys, marks: [], calmP99Ms: observer.p99Ms(0, observer.seconds) };
+  await sleep(calmMs);
+  const scene = { client: operator, observer, keys, marks: [], calmP99Ms: observer.p99Ms(0, observer.seconds) };
 
-  await cluster.apply(2, 4, 5);
+  const applied = cluster.apply(2, 4, 5);
+  limitNodes(cluster, shares, [4, 5]);
+  await applied;
   for (const node of [4, 5]) watch(node);
-  const grown = await change(scene, 'two join', ['join', nameOf(4), nameOf(5)]);
-  await sleep(CALM_MS / 3);
-  const shrunk = await change(scene, 'two leave', ['leave', nameOf(1), nameOf(3)]);
-  await sleep(CALM_MS / 3);
+  const grown = await change(scene, 'join', [4, 5]);
+  await sleep(calmMs / 2);
+  const shrunk = await change(scene, 'leave', [1, 3]);
+  await sleep(calmMs / 2);
   await load.end();
   const moments = observer.end();
+  shares?.release();
   clusterClient.disconnect();
-  write(moments, scene.marks);
+  operator.disconnect();
+  write(moments, scene.marks, setting);
 
   // Through a node that has come.
   const reader = connect(cluster, 4);
@@ -139,9 +160,9 @@ async function measure(cluster: ElasticCluster): Promise<readonly Finding[]> {
   ];
 }
 
-function write(moments: readonly Moment[], marks: readonly Mark[]): void {
+function write(moments: readonly Moment[], marks: readonly Mark[], setting: string): void {
   const machine = hardwareLine(describeMachine());
-  const title = `${flags.mib} MiB, ${flags.rate} requests a second. ${machine}`;
+  const title = `${setting}. ${machine}`;
   writeFileSync(flags.out, draw(moments, marks, title));
   console.error(`drawn to ${relative(process.cwd(), flags.out)}`);
 }
@@ -150,10 +171,11 @@ async function main(): Promise<void> {
   if (flags.help) return console.log(HELP);
   console.log(machineLine(describeMachine()));
   removeDataAtExit();
+  const shares = CpuShares.open(Number(flags.share), NODES_MAX);
   const run = async (data: string): Promise<void> => {
     const cluster = await ElasticCluster.start(3, { port: Number(flags.port), data, installation: BUILT });
     try {
-      const findings = await measure(cluster);
+      const findings = await measure(cluster, shares);
       const rows = findings.map(({ what, found, wanted, isMet }) => [what, found, wanted, isMet ? 'yes' : 'NO']);
       console.log(table(['', 'found', 'wanted', 'met'], rows));
       if (findings.some(({ isMet }) => !isMet)) process.exitCode = 1;

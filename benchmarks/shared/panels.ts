@@ -5,6 +5,8 @@ export interface Panel<Moment> {
   readonly title: string;
   readonly color: string;
   readonly of: (moment: Moment) => number;
+  /** The axis then has a line at each power of ten, from 1. */
+  readonly isLogarithmic?: boolean;
 }
 
 const [WIDTH, LEFT, RIGHT, TOP] = [760, 60, 20, 44];
@@ -29,17 +31,20 @@ export function drawPanels<Moment extends { readonly atS: number }>(
 }
 
 function drawPanel<Moment extends { readonly atS: number }>(
-  { title, color, of }: Panel<Moment>,
+  { title, color, of, isLogarithmic = false }: Panel<Moment>,
   top: number,
   moments: readonly Moment[],
   x: (atS: number) => number,
 ): string {
   const floor = top + PANEL_HEIGHT;
   const most = roundUp(Math.max(1, ...moments.map(of)));
-  const y = (value: number): number => round(floor - (value / most) * PANEL_HEIGHT);
-  const grid = [0, 0.5, 1].map((share) => {
-    const at = y(most * share);
-    const label = (most * share).toLocaleString('en-US');
+  const decades = Math.max(1, Math.ceil(Math.log10(most)));
+  const heightOf = (value: number): number => (isLogarithmic ? Math.log10(Math.max(1, value)) / decades : value / most);
+  const y = (value: number): number => round(floor - heightOf(value) * PANEL_HEIGHT);
+  const ticks = isLogarithmic ? Array.from({ length: decades + 1 }, (_, i) => 10 ** i) : [0, most / 2, most];
+  const grid = ticks.map((value) => {
+    const at = y(value);
+    const label = value.toLocaleString('en-US');
     return `<path d="M${LEFT} ${at}H${WIDTH - RIGHT}" stroke="#ddd"/><text x="${LEFT - 6}" y="${at + 4}" text-anchor="end">${label}</text>`;
   });
   const line = moments.map((moment) => `${x(moment.atS)},${y(of(moment))}`).join(' ');

@@ -5,7 +5,7 @@ import type { Moment } from './observer.ts';
 
 const PANELS: readonly Panel<Moment>[] = [
   { title: 'requests answered, per second', color: '#2e86c1', of: ({ answered }) => answered },
-  { title: 'p99, milliseconds', color: '#ca6f1e', of: ({ p99Ms }) => p99Ms },
+  { title: 'p99, milliseconds', color: '#ca6f1e', of: ({ p99Ms }) => p99Ms, isLogarithmic: true },
   { title: 'copies of slots that have yet to move', color: '#1e8449', of: ({ left }) => left },
 ];
 

@@ -1,8 +1,10 @@
 /** Looks each second at how clients fare, how far the change of the members is, and what the nodes have sent each other for it. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Redis } from 'ioredis';
 import type { Answered, SteadyLoad } from '../../../test/integration/support/steady-load.ts';
 
 const LOOK_EVERY_MS = 1000;
+const POLL_MS = 250;
 const SLOTS = 16_384;
 /** Records that a node has fetched from others to fill or repair its copies, and those that it has sent unasked. */
 const MOVED = /^exchange_records_(?:received|sent):(\d+)/gm;
@@ -11,6 +13,7 @@ export interface Moment {
   readonly atS: number;
   /** Requests a second. */
   readonly answered: number;
+  /** Of the requests that were due since the moment before. */
   readonly p99Ms: number;
   /** Copies of slots that have yet to move. */
   readonly left: number;
@@ -38,14 +41,14 @@ export class Observer {
   readonly #nodes = new Map<string, Redis>();
   /** By node, those that have left too. */
   readonly #moved = new Map<string, number>();
-  readonly #moments: Moment[] = [];
+  readonly #moments: Omit<Moment, 'p99Ms'>[] = [];
   readonly #timer: NodeJS.Timeout;
-  #seen: number;
+  #seen: { readonly atS: number; readonly count: number };
 
   constructor(load: SteadyLoad, asked: Redis) {
     this.#load = load;
     this.#asked = asked;
-    this.#seen = load.answered.length;
+    this.#seen = { atS: 0, count: load.answered.length };
     this.#timer = setInterval(() => void this.#note(), LOOK_EVERY_MS);
   }
 
@@ -61,31 +64,44 @@ export class Observer {
   async look(): Promise<Look> {
     const atS = this.seconds;
     await Promise.all([...this.#nodes].map(([node, client]) => this.#count(node, client)));
-    const { members, change } = JSON.parse(String(await this.#asked.call('KVD.CLUSTER', 'STATUS'))) as Status;
+    const { members, change } = await this.#status();
     const movedRecords = [...this.#moved.values()].reduce((sum, records) => sum + records, 0);
     return { atS, slots: new Map(members.map(({ id, slots }) => [id, slots])), movedRecords, left: change?.left ?? 0 };
   }
 
-  /** Of the requests that began between the two times. */
+  /** Resolves once no change of the members is under way. Starting `kvctl` for this would take CPU from the nodes. */
+  async untilChangeEnds(): Promise<void> {
+    while ((await this.#status()).change !== undefined) await sleep(POLL_MS);
+  }
+
+  /** Of the requests that were due between the two times. */
   p99Ms(fromS: number, toS: number): number {
     const [from, to] = [fromS, toS].map((atS) => this.#beganMs + atS * 1000) as [number, number];
     return p99Of(this.#load.answered.filter(({ atMs }) => atMs >= from && atMs < to));
   }
 
+  /** Call it after the load has ended, so that the slowest requests count too. */
   end(): readonly Moment[] {
     clearInterval(this.#timer);
     for (const client of this.#nodes.values()) client.disconnect();
-    return this.#moments;
+    return this.#moments.map((moment, i) => ({
+      ...moment,
+      p99Ms: this.p99Ms(this.#moments[i - 1]?.atS ?? 0, moment.atS),
+    }));
+  }
+
+  async #status(): Promise<Status> {
+    return JSON.parse(String(await this.#asked.call('KVD.CLUSTER', 'STATUS'))) as Status;
   }
 
   async #note(): Promise<void> {
-    const { answered } = this.#load;
-    const latest = answered.slice(this.#seen);
-    this.#seen = answered.length;
-    const lastS = this.#moments.at(-1)?.atS ?? 0;
-    const atS = this.seconds;
-    const { left } = await this.look();
-    this.#moments.push({ atS, answered: latest.length / (atS - lastS), p99Ms: p99Of(latest), left });
+    const before = this.#seen;
+    const { atS, count } = (this.#seen = { atS: this.seconds, count: this.#load.answered.length });
+    // A look that is still waiting when the run ends loses its connection.
+    const look = await this.look().catch(() => undefined);
+    if (look === undefined) return;
+    this.#moments.push({ atS, answered: (count - before.count) / (atS - before.atS), left: look.left });
+    this.#moments.sort((a, b) => a.atS - b.atS);
   }
 
   /** One that has not started yet, or has left, says nothing. */

@@ -27,7 +27,7 @@ export interface SteadyLoadOptions {
   readonly underWayMax: number;
 }
 
-/** A request that was answered; both by `performance.now()`. */
+/** A request that was answered. Both times count from when it was due, by `performance.now()`. */
 export interface Answered {
   readonly atMs: number;
   readonly tookMs: number;
@@ -65,7 +65,22 @@ export class SteadyLoad {
     });
   }
 
-  /** The clients take turns. */
+  /**
+   * Keeps `underWay` requests waiting for `durationMs`, and returns how many were answered in a second. They are checked
+   * like all others, but left out of `answered`. Must not overlap with `begin`.
+   */
+  async peakRate(clients: readonly Store[], underWay: number, durationMs: number): Promise<number> {
+    const [before, beganMs] = [this.answered.length, performance.now()];
+    let count = 0;
+    const work = async (): Promise<void> => {
+      while (performance.now() < beganMs + durationMs)
+        await this.#request(clients[count++ % clients.length] as Store, performance.now());
+    };
+    await Promise.all(Array.from({ length: underWay }, work));
+    return (1000 * this.answered.splice(before).length) / (performance.now() - beganMs);
+  }
+
+  /** Sends requests on a fixed schedule. The clients take turns. */
   begin(clients: readonly Store[]): void {
     const { underWayMax } = this.#options;
     let lastMs = performance.now();
@@ -77,7 +92,10 @@ export class SteadyLoad {
       lastMs = nowMs;
       for (; due >= 1; due--, count++) {
         if (this.#underWay.size >= underWayMax) continue;
-        const request = this.#request(clients[count % clients.length] as Store);
+        const request = this.#request(
+          clients[count % clients.length] as Store,
+          nowMs - (1000 * (due - 1)) / this.#rate,
+        );
         this.#underWay.add(request);
         void request.then(() => this.#underWay.delete(request));
       }
@@ -135,10 +153,9 @@ export class SteadyLoad {
     await Promise.all(Array.from({ length: PAGES_AT_ONCE }, work));
   }
 
-  async #request(client: Store): Promise<void> {
+  async #request(client: Store, atMs: number): Promise<void> {
     const i = Math.floor(Math.random() * this.#options.keys);
     const known = this.#acknowledged[i] as number;
-    const atMs = performance.now();
     try {
       // Where a write is under way already, the key is read.
       if (this.#sent[i] === known && Math.random() < 0.5) await this.#write(client, i);

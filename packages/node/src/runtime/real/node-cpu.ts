@@ -32,8 +32,8 @@ interface Limit {
   readonly periodMs: number | undefined;
 }
 
-/** The directories of the process's group and of its visible ancestors. */
-interface Groups {
+/** The directories of the visible ancestors of a process's group, and last that of the group itself. */
+export interface Groups {
   readonly version: 1 | 2;
   readonly directories: readonly string[];
 }
@@ -113,8 +113,11 @@ export class NodeCpu implements Cpu {
   }
 }
 
-/** Where both versions are mounted, the CPU controller belongs to version 1 if that lists it. */
-function findGroups(membership: string, mountInfo: string): Groups | undefined {
+/**
+ * Takes the texts of /proc/self/cgroup and /proc/self/mountinfo. Where both versions are mounted, the CPU controller
+ * belongs to version 1 if that lists it.
+ */
+export function findGroups(membership: string, mountInfo: string): Groups | undefined {
   const entries = [...membership.matchAll(/^\d+:([^:\n]*):(.*)$/gm)];
   const first = entries.find(([, controllers]) => controllers?.split(',').includes('cpu'));
   const path = (first ?? entries.find(([, controllers]) => controllers === ''))?.[2];
