@@ -12,6 +12,7 @@ const BENCHMARKS: Readonly<Record<string, string>> = {
   requests: 'SET and GET with pipelines and many clients',
   consistent: 'throughput --systems consistent,valkey,etcd',
   shards: 'a consistent database with shards: CPU time, balance, failover, and a join with gigabytes',
+  machines: 'three and nine machines with a fixed share of a core each, beside Valkey Cluster',
   backlog: 'peak memory with a queue of 2 GiB, while a voter is replaced',
   jobs: 'BullMQ and Celery, beside Redis or under faults',
   cores: 'the CPU time of a request on a node with two cores',

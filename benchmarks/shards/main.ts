@@ -1,14 +1,14 @@
 /** `npm run bench -- shards`: what the shards of a consistent database cost, and how evenly they spread. Linux only. */
 import { parseArgs } from 'node:util';
+import { DEFAULTS, measureScaleOut } from '../machines/scale-out.ts';
 import { describeMachine, machineLine } from '../shared/machine.ts';
 import { measureGrowth } from './growth.ts';
 import { measureIdle } from './idle.ts';
-import { estimateMachines } from './machines.ts';
 import { measureRequests } from './requests.ts';
 import { measureTransactions } from './transactions.ts';
 
 const HELP = `npm run bench -- shards [flags]
-  --only PARTS    of: requests, machines, transactions, idle, growth (default: all)
+  --only PARTS    of: requests, transactions, idle, growth (default: all); machines runs the benchmark of that name
   --nodes A,B     the cluster sizes for requests and machines (default 3,6,9)
   --rows REGEX    only these rows of transactions
   --rounds N      that count, after a warm-up (default 3)
@@ -16,7 +16,7 @@ const HELP = `npm run bench -- shards [flags]
 
 const { values: flags } = parseArgs({
   options: {
-    only: { type: 'string', default: 'requests,machines,transactions,idle,growth' },
+    only: { type: 'string', default: 'requests,transactions,idle,growth' },
     nodes: { type: 'string', default: '3,6,9' },
     rows: { type: 'string', default: '' },
     rounds: { type: 'string', default: '3' },
@@ -31,7 +31,8 @@ else {
   console.log(machineLine(describeMachine()));
   if (parts.includes('requests'))
     for (const nodes of flags.nodes.split(',')) console.log(await measureRequests(Number(nodes), rounds));
-  if (parts.includes('machines')) console.log(await estimateMachines(flags.nodes.split(',').map(Number), rounds));
+  if (parts.includes('machines'))
+    console.log(await measureScaleOut({ ...DEFAULTS, sizes: flags.nodes.split(',').map(Number), rounds }));
   if (parts.includes('transactions')) console.log(await measureTransactions(rounds, new RegExp(flags.rows)));
   if (parts.includes('idle')) console.log(await measureIdle(rounds));
   if (parts.includes('growth')) console.log(await measureGrowth(Number(flags.megabytes)));

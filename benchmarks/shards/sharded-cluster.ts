@@ -1,4 +1,4 @@
-/** Nodes as they were built, each with its own `kvd start`. Database 1 is consistent, and database 0 is the default kind. */
+/** Nodes as they were built, each with its own `kvd start`. One database is consistent, and the others are the default kind. */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
@@ -13,7 +13,10 @@ const WAIT_MS = 900_000;
 
 interface Shape {
   readonly nodes: number;
-  readonly shards: number;
+  /** Undefined: no database is consistent. */
+  readonly shards: number | undefined;
+  /** The consistent database, if it is not `DATABASE`. */
+  readonly database?: number;
 }
 
 export class ShardedCluster {
@@ -34,7 +37,7 @@ export class ShardedCluster {
       const cluster = new ShardedCluster(shape, data);
       try {
         await Promise.all(Array.from({ length: shape.nodes }, (_, node) => cluster.start(node)));
-        await cluster.untilBalanced();
+        if (shape.shards !== undefined) await cluster.untilBalanced();
         return await use(cluster);
       } finally {
         for (const client of cluster.#clients) client.disconnect();
@@ -53,7 +56,7 @@ export class ShardedCluster {
   }
 
   /** It never sends a command twice. */
-  client(node: number, db: number = DATABASE): Redis {
+  client(node: number, db: number = this.#shape.database ?? DATABASE): Redis {
     const client = new Redis({ host: HOST, port: this.portOf(node), db, retryStrategy: () => null });
     this.#clients.push(client.on('error', () => {}));
     return client;
@@ -61,12 +64,10 @@ export class ShardedCluster {
 
   /** A node beyond the first ones asks to join, and is ready once that is committed. */
   async start(node: number): Promise<void> {
-    const { nodes, shards } = this.#shape;
+    const { nodes, shards, database = DATABASE } = this.#shape;
+    const layout = shards === undefined ? '' : ` --consistent-databases ${database} --shards ${shards}`;
     const members = Array.from({ length: nodes }, (_, each) => `n${each}=${HOST}:${this.portOf(each)}`);
-    const entry =
-      node < nodes
-        ? `--initial-members ${members} --consistent-databases ${DATABASE} --shards ${shards}`
-        : `--join ${HOST}:${FIRST_PORT}`;
+    const entry = node < nodes ? `--initial-members ${members}${layout}` : `--join ${HOST}:${FIRST_PORT}`;
     const flags = `--supervised --id n${node} --port ${this.portOf(node)} --admin-port 0 --max-memory-bytes 512MiB ${entry}`;
     const kvd = join(rootDirectory, 'packages/cli/dist/bin/kvd.js');
     const service = serve(process.execPath, [kvd, 'start', ...flags.split(' '), '--data', this.directoryOf(node)]);
