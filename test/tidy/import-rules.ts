@@ -101,11 +101,15 @@ const NODE = 'packages/node/src/';
 const GROUND = `${NODE}errors.ts`;
 /** An entry point of the package, like the top-level files. */
 const BACKUP_READER = `${NODE}backup/backup-reader.ts`;
+/** It builds whole nodes, so it stands among the top-level files too. */
+const WARM_UP = `${NODE}warm-up/`;
 
 export function checkLayers(sources: readonly SourceFile[]): string[] {
   const layerOf = (path: string): number => {
     const name = path.slice(NODE.length);
-    return name.includes('/') ? LAYERS.findIndex((layer) => name.startsWith(`${layer}/`)) : LAYERS.length;
+    return name.includes('/') && !path.startsWith(WARM_UP)
+      ? LAYERS.findIndex((layer) => name.startsWith(`${layer}/`))
+      : LAYERS.length;
   };
   return sources.flatMap(({ path, imports }) => {
     if (!path.startsWith(NODE) || path === BACKUP_READER) return [];

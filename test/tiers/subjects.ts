@@ -32,8 +32,8 @@ export const SUBJECTS: readonly (readonly [sources: RegExp, tests: RegExp])[] = 
   [/node\/src\/(clients|sessions)\/|redis\/src\/resp\//, /clients|crowds|libraries|direct-ports|subscribers/],
   [/node\/src\/(admin|stats)\/|commands\/server\//, /redis-tools|readiness|why-slow|[-/]info/],
   [
-    /node\/src\/(lifecycle|runtime|services|settings)\/|node\/src\/[^/]+$/,
-    /node\.slow|refused-starts|readiness|cores|tls|upgrade/,
+    /node\/src\/(lifecycle|runtime|services|settings|warm-up)\/|node\/src\/[^/]+$/,
+    /node\.slow|refused-starts|readiness|warm-up|cores|tls|upgrade/,
   ],
 
   [/node\/src\/commands\/|redis\/src\//, /differential(-redis-8)?\.|newer-commands|applications\.test/],

@@ -74,10 +74,12 @@ export interface BackgroundDependencies
   readonly onDegraded: (error: LsmError) => void;
 }
 
-/** How far each kind of work is behind: 0 if not at all, and 1 or more if a caller waits for it or soon will. */
+/** How far each kind of work is behind: 0 if not at all, and 1 or more if a writer waits for it or soon will. */
 export interface Backlog {
   readonly flush: number;
   readonly compaction: number;
+  /** Whether a caller waits for work that it has asked for, such as a flush or an ingestion. */
+  readonly isAwaited: boolean;
 }
 
 /**
@@ -158,9 +160,10 @@ export class Background {
 
   get backlog(): Backlog {
     const { tree, options, space } = this.#dependencies;
-    if (this.#waiting.length > 0 || !this.#manual.isEmpty || space.isLow) return { flush: 1, compaction: 1 };
+    const isAwaited = this.#waiting.length > 0 || !this.#manual.isEmpty;
+    if (space.isLow) return { flush: 1, compaction: 1, isAwaited };
     const flush = Math.max(0, tree.sealed.length - 1 + tree.active.bytesUsed / options.memtableSizeBytes);
-    return { flush, compaction: this.#compactionBacklog };
+    return { flush, compaction: this.#compactionBacklog, isAwaited };
   }
 
   /** Does work that somebody asked for, after the flushes that are due. */

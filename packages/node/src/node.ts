@@ -18,6 +18,7 @@ import { takeSettings } from './commands/server/config.ts';
 import { keysHere } from './commands/server/info.ts';
 import { Access } from './settings/access.ts';
 import { type LiveSettings, liveSettings } from './settings/live-settings.ts';
+import { readHealth } from './always-writable/maintenance/bootstrap/rebuild-progress.ts';
 import { Driver } from './always-writable/driver/driver.ts';
 import { Entry } from './services/entry.ts';
 import { NodeError } from './errors.ts';
@@ -51,6 +52,7 @@ import { FirstStarts, refuseTwin } from './lifecycle/first-start.ts';
 import { DISK_RETRY_MS, isDiskFull, openDirectory, shareFiles } from './lifecycle/open-directory.ts';
 import { FirstLeaders } from './lifecycle/first-leaders.ts';
 import { awaitCallers, hearOthers, learnRing } from './lifecycle/startup-waits.ts';
+import { WarmUp } from './lifecycle/warm-up.ts';
 import { buildParts, forgetCopies, type Host } from './lifecycle/wiring.ts';
 
 const CLOCK_POLL_MS = 10;
@@ -100,6 +102,7 @@ export class KvdNode {
   #startedMs = 0;
   #files: FileShares = { tables: DEFAULTS.openTablesMax, clients: CONNECTIONS_MAX };
   #firstLeaders: FirstLeaders | undefined;
+  #warmUp: WarmUp | undefined;
   #phase: Phase = 'starting';
 
   /** Throws NodeError NODE_BAD_CONFIG. */
@@ -141,12 +144,27 @@ export class KvdNode {
     const copies = this.#running.copies;
     if (this.#running.clusterState?.isWaiting) return AWAITING_CLUSTER;
     if (copies === undefined || copies.answer(0, SLOT_MAX)) return undefined;
-    return `being rebuilt, ${Math.floor(copies.progress.share * 100)} %; do not stop another node`;
+    const seconds = readHealth(this.#running.rebuildWatch?.health() ?? '').filling?.secondsLeft;
+    const pace = this.#running.driver?.parts.scheduler.catchUp.isGivingWay ? ', giving way to clients' : '';
+    const time = typeof seconds === 'number' ? `, about ${seconds} s left` : '';
+    return `being rebuilt, ${Math.floor(copies.progress.share * 100)} %${pace}${time}; do not stop another node`;
   }
 
   /** Why a node that has just started cannot serve a consistent database yet. `undefined` once waiting does not help. */
   get awaitedDatabase(): string | undefined {
     return this.#phase === 'ready' ? this.#firstLeaders?.awaited() : undefined;
+  }
+
+  /** True while a node that has just started finds out whether it has to warm up. That takes a second at most. */
+  get mayWarmUp(): boolean {
+    return this.#phase === 'ready' && this.#warmUp?.isAsking === true;
+  }
+
+  /** Why a node that serves should get no clients yet. `undefined` once it has warmed up, or needs no warm-up. */
+  get warmingUp(): string | undefined {
+    if (this.mayWarmUp) return 'finding out whether to warm up';
+    const seconds = this.#warmUp?.secondsLeft;
+    return seconds === undefined ? undefined : `warming up, about ${seconds} s left`;
   }
 
   /** True while the node serves and none of its replicas lacks data. */
@@ -236,7 +254,7 @@ export class KvdNode {
 
   /** Stops answering clients and peers. The data stays open. */
   async #leave(): Promise<void> {
-    await this.dismissClients();
+    await Promise.all([this.dismissClients(), this.#warmUp?.stop()]);
     const { consistent } = this.#running;
     if (consistent !== undefined && consistent.numbers.length > 0)
       await waitWhile(this.#context, DISMISS_MS, () => consistent.handOver());
@@ -354,6 +372,8 @@ export class KvdNode {
     this.#firstLeaders = new FirstLeaders(this.#context);
     this.#phase = 'ready';
     if (this.#outgrownBy !== undefined) return this.#beginAgain(first, engine);
+    this.#running.warmUp = this.#warmUp = new WarmUp(this.#context, parts, entry);
+    this.#warmUp.start();
   }
 
   /**

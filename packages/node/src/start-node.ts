@@ -78,12 +78,13 @@ export async function startNode(
     garbage.worked(turn.busyMs);
     if (isReady) pauses.turnEnded(turn);
   });
-  const runtime = {
+  const runtime: Runtime = {
     ...real,
     workedMs: () => turns.workedMs,
     relieveMemory: () => garbage.relieve(),
     idleMs: () => turns.idleMs,
     doing: pauses.doing.bind(pauses),
+    warmUp: async (work) => (await import('./warm-up/scratch-cluster.ts')).runScratchCluster(runtime, work),
     ...(waitsToJoin !== undefined && { waitsToJoin }),
   };
   if (resolved.unsafeNoAuth) warnOfUnsafe(resolved, runtime.log);
@@ -142,7 +143,7 @@ async function untilDatabasesServe(
 ): Promise<void> {
   let hasEnded = false;
   for (const end of [stopped, node.failed, node.left]) void end?.then(() => (hasEnded = true));
-  while (!hasEnded && node.awaitedDatabase !== undefined)
+  while (!hasEnded && (node.awaitedDatabase !== undefined || node.mayWarmUp))
     await new Promise<void>((resolve) => void timers.set(POLL_MS, resolve));
 }
 

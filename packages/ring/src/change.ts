@@ -286,12 +286,23 @@ export function nextStep(ring: Ring, progress: MoveProgress, slotsAtOnce: number
   }
   const stepper = new Stepper(ring, change, progress, slotsAtOnce);
   const runs = stepper.runs();
-  if (stepper.isAnyChanged) return { next: after(ring, { runs }), waitsFor: stepper.waitsFor };
+  if (stepper.isAnyChanged) return lazyStep(() => after(ring, { runs }), stepper.waitsFor);
   if (stepper.waitsFor.length > 0 || !stepper.isPlanned) return { next: undefined, waitsFor: stepper.waitsFor };
   const stays = new Set(change.members.map(({ id }) => id));
   const leavers = ring.members.filter(({ id, isLost }) => !stays.has(id) && isLost !== true && !progress.isEmptied(id));
   if (leavers.length > 0) return { next: undefined, waitsFor: leavers.map(({ id }) => id) };
   return { next: after(ring, { members: change.members, change: undefined }), waitsFor: [] };
+}
+
+/** Making a ring takes milliseconds, and a caller that waits for members may not need it. */
+function lazyStep(make: () => Ring, waitsFor: readonly string[]): Step {
+  let next: Ring | undefined;
+  return {
+    get next() {
+      return (next ??= make());
+    },
+    waitsFor,
+  };
 }
 
 /** How far a change has come. */

@@ -9,7 +9,7 @@ import { addressOf, founders, podName } from './pod.mjs';
  * @property {{ id: string }[]} applicants
  * @property {{ state: string, members: { id: string, weight: number, zone?: string }[] }} [change]
  * @property {boolean} isCurrent False if that member lacks data. With a new volume, it may know only the founders.
- * @property {string[]} unsettled The members that are unreachable or lack data.
+ * @property {string[]} unsettled The members that are unreachable, lack data or warm up.
  */
 
 /**
@@ -57,7 +57,7 @@ async function viewFrom(address) {
     ...state,
     address,
     isCurrent: !unsettled.some(({ self }) => self),
-    unsettled: unsettled.map(({ id }) => id),
+    unsettled: [...unsettled, ...members.filter(({ health }) => health === 'WARMING')].map(({ id }) => id),
   };
 }
 

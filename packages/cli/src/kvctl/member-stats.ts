@@ -20,6 +20,7 @@ export interface MemberStats extends Partial<MachineReport> {
   readonly diskBytes?: number;
   readonly consistent?: readonly DatabaseStatus[];
   readonly transfer?: TransferProgress;
+  readonly isGivingWay?: boolean;
   readonly groups?: readonly GroupTotals[];
   readonly uptimeMs: number;
   readonly incarnation: number;
@@ -75,6 +76,11 @@ export function totalTransfer(stats: StatsByMember): TransferProgress | undefine
 /** A clause with a leading comma, or nothing. */
 export function transferClause(transfer: TransferProgress | undefined): string {
   return transfer ? `, ${formatSize(transfer.bytes)} moved at ${formatSize(transfer.bytesPerSecond)}/s` : '';
+}
+
+/** A clause with a leading comma if clients hold a planned transfer back at any member, or nothing. */
+export function givingWayClause(stats: StatsByMember): string {
+  return [...stats.keys()].some((id) => answered(stats, id)?.isGivingWay) ? ', giving way to clients' : '';
 }
 
 /** Undefined if the member has not answered. */

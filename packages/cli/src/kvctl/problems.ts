@@ -94,8 +94,14 @@ export function certificateWarnings({ members, nowMs = 0 }: ClusterView): readon
 /** One late reply makes a member slow for three seconds. That is not worth an operator's attention. */
 const SLOW_WARNING_MS = 4000;
 
-export function isLastinglySlow({ slowMs = 0 }: MemberStatus): boolean {
-  return slowMs >= SLOW_WARNING_MS;
+/** A member that warms up has asked to be avoided. */
+export function isLastinglySlow({ slowMs = 0, health }: MemberStatus): boolean {
+  return slowMs >= SLOW_WARNING_MS && health !== 'WARMING';
+}
+
+/** Undefined unless the member warms up. */
+export function warmUpLine({ id, warmUpSecondsLeft }: MemberStatus): string | undefined {
+  return warmUpSecondsLeft === undefined ? undefined : `${id} is warming up, about ${warmUpSecondsLeft} s left`;
 }
 
 /** These do not change the exit code, because a slow member still stores every write. */
@@ -192,6 +198,10 @@ function memberProblems(member: MemberStatus, { isServed, isAnyWhole, isChanging
   if (health === 'COMPARING') {
     const problem = `${id} was killed or had a full disk, and is comparing its data with the others; do not stop another node`;
     return [...problems, { problem, advice: 'wait: it takes up to a minute once all its peers can be reached' }];
+  }
+  if (health === 'WARMING') {
+    const advice = 'wait: it has started in a busy cluster, and would be slow for its first clients';
+    return [...problems, { problem: `${warmUpLine(member)}; do not stop another node`, advice }];
   }
   if (health === 'MENDED') {
     const advice =

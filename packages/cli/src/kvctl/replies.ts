@@ -18,6 +18,8 @@ export interface MemberStatus {
   readonly health: string;
   /** Set while the member's copies lack data and are being rebuilt. */
   readonly filling?: { readonly percent: number; readonly secondsLeft: number | undefined } | undefined;
+  /** Set while the member warms up after its start. */
+  readonly warmUpSecondsLeft?: number | undefined;
   /** It has corrupt data that no other node has, in these slots: `12-14,9205`. */
   readonly damagedSlots?: string | undefined;
   readonly suspectedBy: readonly string[];
@@ -112,6 +114,7 @@ export function parseMembers(value: unknown): readonly MemberStatus[] {
     state: stringField(member, 'state'),
     health: stringField(member, 'health'),
     filling: fillingOf(member['filling']),
+    warmUpSecondsLeft: typeof member['warmUpSecondsLeft'] === 'number' ? member['warmUpSecondsLeft'] : undefined,
     damagedSlots: typeof member['damagedSlots'] === 'string' ? member['damagedSlots'] : undefined,
     suspectedBy: Object.hasOwn(member, 'suspectedBy') ? stringsField(member, 'suspectedBy') : [],
     isLost: Object.hasOwn(member, 'isLost') && member['isLost'] === true,

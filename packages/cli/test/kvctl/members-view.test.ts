@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { CliError } from '../../src/errors.ts';
 import { reasonsToWait } from '../../src/kvctl/commands/safe-to-stop.ts';
 import { topRow } from '../../src/kvctl/commands/top.ts';
-import { certificateWarnings, findProblems } from '../../src/kvctl/problems.ts';
+import { certificateWarnings, findProblems, slowWarnings } from '../../src/kvctl/problems.ts';
 
 const member = (id, more = {}) => ({
   id,
@@ -43,6 +43,11 @@ describe('stopping a', () => {
     ['a change is only staged', { state: { change: { state: 'staged' } } }, []],
     ['b is down', atB(new CliError('CLI_CANNOT_CONNECT', 'refused')), ['b does not answer: refused']],
     ['b is rebuilding', atB(viewOf('b', { b: { health: 'FILLING' } })), ['the health of b is FILLING']],
+    [
+      'b is warming up',
+      atB(viewOf('b', { b: { health: 'WARMING', warmUpSecondsLeft: 7 } })),
+      ['b is warming up, about 7 s left'],
+    ],
     ['b and c are cut off from each other', atB(viewOf('b', { c: { reachable: false } })), ['b cannot reach c']],
     ['a has hints for b', hints('a', 'b'), ['a has writes that it has not yet delivered to b']],
     [
@@ -141,4 +146,13 @@ test('every authority in the file is warned of, also one that has not signed the
     expect.stringMatching(/CN=29 .* expires in 29 days/),
     expect.stringMatching(/CN=0 .* has expired/),
   ]);
+});
+
+test('status names a member that warms up, and does not call it slow', () => {
+  const members = viewOf('a', { b: { health: 'WARMING', warmUpSecondsLeft: 7, slowMs: 9000 } });
+  const view = { members, cluster: {}, hints: [] };
+  expect(findProblems(view).map(({ problem }) => problem)).toEqual([
+    'b is warming up, about 7 s left; do not stop another node',
+  ]);
+  expect(slowWarnings(view)).toEqual([]);
 });

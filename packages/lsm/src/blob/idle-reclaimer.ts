@@ -72,7 +72,8 @@ export class IdleReclaimer {
   async #check(): Promise<void> {
     const { tree, versions, snapshots, options } = this.#deps.parts();
     const [{ bytesUsed }, sequence] = [tree.active, snapshots.oldest ?? tree.lastSequence];
-    const isQuiet = this.#isUnchanged && bytesUsed - this.#memtableBytes < LITTLE_BYTES;
+    // While a sealed memtable waits for its flush, the tables are unchanged, and the active memtable seems to have shrunk.
+    const isQuiet = this.#isUnchanged && tree.sealed.length === 0 && bytesUsed - this.#memtableBytes < LITTLE_BYTES;
     [this.#version, this.#memtableBytes] = [versions.current, bytesUsed];
     if (!isQuiet) this.#checkedSequence = undefined;
     if (!isQuiet || sequence === this.#checkedSequence) return;

@@ -11,6 +11,8 @@ import { BlobScanner } from './blob-scanner.ts';
 import { BlobWriter } from './blob-writer.ts';
 import { readReferencedIds } from './table-references.ts';
 
+const MARKS_PER_SLICE = 2048;
+
 /** Finds the values that the tables refer to. Throws LSM_IO. */
 export function* mark(job: MarkJob, fileSystem: FileSystem): Generator<number, Partial<JobResult>> {
   const directory = { fileSystem, directory: job.directory };
@@ -18,7 +20,11 @@ export function* mark(job: MarkJob, fileSystem: FileSystem): Generator<number, P
   const unreadableTables: number[] = [];
   for (const table of job.tables) {
     const ids = unlessLost(() => readReferencedIds(directory, table));
-    for (const id of ids ?? []) rangeWith(markers, id)?.mark(id);
+    let marked = 0;
+    for (const id of ids ?? []) {
+      rangeWith(markers, id)?.mark(id);
+      if (++marked % MARKS_PER_SLICE === 0) yield MARKS_PER_SLICE;
+    }
     if (ids === undefined) {
       unreadableTables.push(table.fileNumber);
       for (const marker of markers) if (idsOverlap(marker, table.references)) marker.markAll();

@@ -66,6 +66,7 @@ export function* jobInSlices(job: Job, { fileSystem, threadId, pace }: JobDepend
   const outputs = new JobOutputs(job, fileSystem, pace);
   const input = openInput(job, fileSystem);
   try {
+    yield* input.preparation ?? [];
     const counts = yield* rewrite(job, input, outputs);
     const bytesRead = input.bytesRead();
     checkAccount(job, input, counts, outputs);

@@ -21,6 +21,8 @@ const BLOB_INDEX_BYTES = 8 * 1024 * 1024;
 
 export interface JobInput {
   readonly iterator: InternalIterator;
+  /** Work that must be done before the iterator is used, in slices. */
+  readonly preparation?: Iterable<number>;
   /** How many entries the inputs state; undefined for a memtable. */
   readonly entries: number | undefined;
   readonly rangeDeletes: readonly RangeDelete[];
@@ -39,8 +41,10 @@ export function openInput(job: WritingJob, fileSystem: FileSystem): JobInput {
 }
 
 function openMemtable(job: FlushJob): JobInput {
+  const iterator = memtableIterator(job.arena);
   return {
-    iterator: memtableIterator(job.arena),
+    iterator,
+    preparation: iterator.sortInSlices(),
     entries: undefined,
     rangeDeletes: job.rangeDeletes.map(({ start, end, sequence }) => ({
       start: asBuffer(start),

@@ -9,7 +9,7 @@ import { SortedKeys } from './sorted-keys.ts';
 const NO_KEY = Buffer.alloc(0);
 
 /** Sorts and reads a sealed memtable by its arena alone, as a flush does in a worker. */
-export function memtableIterator(memory: SharedArrayBuffer): InternalIterator {
+export function memtableIterator(memory: SharedArrayBuffer): MemtableIterator {
   const arena = new Arena(memory);
   return new MemtableIterator(arena, new SortedKeys(arena));
 }
@@ -33,6 +33,11 @@ export class MemtableIterator implements InternalIterator {
   constructor(arena: Arena, sorted: SortedKeys) {
     this.#arena = arena;
     this.#sorted = sorted;
+  }
+
+  /** For a sealed memtable: does the sorting of the first seek in slices. */
+  sortInSlices(): Generator<number, void> {
+    return this.#sorted.updateInSlices();
   }
 
   valid(): boolean {

@@ -9,20 +9,40 @@ import type { Arena } from './arena.ts';
 const INSERTION_MAX = 12;
 /** One bucket for each byte value, after one for the key that has ended. */
 const BUCKETS = 257;
+/** A slice of a sort ends after about this many keys and buckets. That takes a fraction of a millisecond. */
+const SLICE_KEYS = 4096;
 const ends = new Int32Array(BUCKETS);
 
 /** The keys must be distinct. */
 export function sortKeys(arena: Arena, keys: Int32Array): void {
   if (keys.length <= INSERTION_MAX) return sortByInsertion(arena, keys, 0, keys.length, 0);
+  for (const slices = sortInSlices(arena, keys); slices.next().done !== true; );
+}
+
+/** Like `sortKeys`, but the caller can pause between slices. */
+export function* sortInSlices(arena: Arena, keys: Int32Array): Generator<number, void> {
   const buckets = new Uint16Array(keys.length);
   const moved = new Int32Array(keys.length);
   // Triples of start, end and depth: the keys of a group agree in their first `depth` bytes.
-  const groups = [0, keys.length, 0];
-  while (groups.length > 0) {
+  const groups = keys.length === 0 ? [] : [0, keys.length, 0];
+  while (groups.length > 0) yield sortSlice(arena, keys, { buckets, moved, groups });
+}
+
+interface Workspace {
+  readonly buckets: Uint16Array;
+  readonly moved: Int32Array;
+  readonly groups: number[];
+}
+
+/** Returns the number of keys and buckets that it has handled. */
+function sortSlice(arena: Arena, keys: Int32Array, { buckets, moved, groups }: Workspace): number {
+  let count = 0;
+  while (groups.length > 0 && count < SLICE_KEYS) {
     const known = groups.pop() as number;
     const to = groups.pop() as number;
     const from = groups.pop() as number;
     const depth = sharedLength(arena, keys, from, to, known);
+    count += to - from + BUCKETS;
     ends.fill(0);
     for (let i = from; i < to; i++) {
       const key = keys[i] as number;
@@ -44,6 +64,7 @@ export function sortKeys(arena: Arena, keys: Int32Array): void {
       start = end;
     }
   }
+  return count;
 }
 
 /** The length of the prefix that the keys share. It is at least `known`. */

@@ -6,7 +6,7 @@
  */
 import type { Buffer } from 'node:buffer';
 import type { Arena } from './arena.ts';
-import { sortKeys } from './radix-sort.ts';
+import { sortInSlices, sortKeys } from './radix-sort.ts';
 
 const LEAF_BITS = 8;
 /** A leaf of this size is split. */
@@ -53,6 +53,15 @@ export class SortedKeys {
     if (sortsAll) this.#leaves = leavesOf(keys);
     else this.#insertAll(keys);
     this.count = arena.keys;
+  }
+
+  /** Like `update`, but the caller can pause between slices. The arena must not change meanwhile. */
+  *updateInSlices(): Generator<number, void> {
+    const keys = this.#arena.lastKeys(this.#arena.keys);
+    yield* sortInSlices(this.#arena, keys);
+    this.#leaves = leavesOf(keys);
+    this.#unsorted = undefined;
+    this.count = keys.length;
   }
 
   /** The position after the last key. */

@@ -32,8 +32,6 @@ workInBackground();
 const nobody = new Int32Array(new SharedArrayBuffer(4));
 const pace = pacer({ nowMs: () => performance.now(), waitMs: (ms) => void Atomics.wait(nobody, 0, 0, ms) });
 
-/** A job rests, and the memory is read, once for this much work. */
-const STRETCH_MS = 4;
 const GROWTH_BYTES = 16 * 1024 * 1024;
 /** The least memory of the process since this thread's last collection. */
 let leastResidentBytes = 0;
@@ -110,6 +108,6 @@ function runStretch(job: Job, work: Generator<number, JobResult>): { result?: Jo
     const { done, value } = work.next();
     if (done === true) return { result: value, restMs: 0 };
     const workedMs = performance.now() - startMs;
-    if (workedMs >= STRETCH_MS) return { restMs: shares.restMs(job, workedMs) };
+    if (workedMs >= shares.stretchMs) return { restMs: shares.restMs(job, workedMs) };
   }
 }

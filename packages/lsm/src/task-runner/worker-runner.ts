@@ -181,11 +181,16 @@ export class WorkerRunner implements TaskRunner {
     this.#memoryBytes = reply.memoryBytes;
     if (this.#jobs.size === 0) {
       worker.unref();
-      this.#idle = setTimeout(() => this.#end(), IDLE_MS).unref();
+      this.#endWhenIdle();
     }
     if (done === undefined) return;
     if ('error' in reply) done(errorFromData(reply.error), undefined);
     else done(undefined, reply.result);
+  }
+
+  #endWhenIdle(): void {
+    const look = (): unknown => (workShares.get(this)?.keepsThread() ? this.#endWhenIdle() : this.#end());
+    this.#idle = setTimeout(look, IDLE_MS).unref();
   }
 
   #died(worker: Worker, cause: unknown): void {

@@ -18,6 +18,8 @@ export interface NodeState {
   readonly filling: string | undefined;
   /** Why a node that has just started cannot serve a consistent database yet. */
   readonly awaitedDatabase: string | undefined;
+  /** Why a node that serves should get no clients yet. */
+  readonly warmingUp?: string | undefined;
 }
 
 const METHODS: readonly string[] = ['GET', 'HEAD'];
@@ -43,7 +45,7 @@ function failed({ failure }: NodeState): HttpAnswer | undefined {
 
 function readiness(node: NodeState): HttpAnswer {
   if (node.phase !== 'ready') return text(503, node.phase);
-  const obstacle = node.filling ?? node.awaitedDatabase;
+  const obstacle = node.filling ?? node.awaitedDatabase ?? node.warmingUp;
   return obstacle === undefined ? text(200, 'ready') : text(503, obstacle);
 }
 

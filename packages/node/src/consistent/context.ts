@@ -6,6 +6,7 @@ import type { Caches } from '../eviction/cache.ts';
 import type { FileTransfer } from '../peers/file-transfer.ts';
 import type { KeyspaceEvents } from '../messaging/keyspace-events.ts';
 import type { Invalidations } from '../messaging/tracking/invalidations.ts';
+import type { Backlog } from '../resources/background.ts';
 import type { MemoryAccount } from '../resources/memory-account.ts';
 import type { Scheduler } from '../resources/scheduler.ts';
 import type { List, PackedList } from '../requests/packed-list.ts';
@@ -19,6 +20,7 @@ import type { Body } from './protocol.ts';
 import type { KeyVersions } from './reads/key-versions.ts';
 import type { PagedStore } from './store/paged-store.ts';
 import type { GroupCommit } from './host/group-commit.ts';
+import type { LeaderRamp } from './host/leader-ramp.ts';
 import type { SharedStep } from './host/shared-step.ts';
 import type { RunCounts } from '../stats/run-counts.ts';
 
@@ -95,6 +97,10 @@ export interface NodeFacilities {
   readonly directoryNumber: number;
   readonly commands: LeaderCommands;
   readonly fileTransfer: FileTransfer;
+  /** How urgent a transfer is. A planned one is part of a membership change, and mends no lack of replicas. */
+  readonly backlogOfTransfer: (isPlanned: boolean) => Backlog;
+  /** Whether the member answers late or warms up, so that it should not become a leader without need. */
+  readonly isSlow: (node: string) => boolean;
   readonly scheduler: Scheduler;
   readonly memory: MemoryAccount;
   readonly caches: Caches;
@@ -137,6 +143,7 @@ export interface GroupContext extends DatabaseContext {
   readonly wanted: (leader?: string, ring?: Ring) => readonly string[];
   readonly groupCommit: GroupCommit;
   readonly step: Pick<SharedStep, 'isSpent'>;
+  readonly leaderRamp: LeaderRamp;
   readonly sizes: LedSizes;
   readonly watches: Watches;
   /** Set if the database has several shards. */

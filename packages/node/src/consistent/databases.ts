@@ -78,6 +78,14 @@ export class ConsistentDatabases {
     );
   }
 
+  /** Whether a voter on this node lacks entries that its leader had committed at its last announcement. */
+  get isBehind(): boolean {
+    return this.groups.some(
+      ({ replica: { member, isFilling }, announcement }) =>
+        member !== undefined && !isFilling && member.log.appliedIndex < (announcement?.index ?? 0),
+    );
+  }
+
   start(): void {
     this.#isRunning = true;
     for (let database = 0; database < DATABASES; database++) this.#update(database);

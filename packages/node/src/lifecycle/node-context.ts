@@ -1,7 +1,11 @@
 /** The state that the steps of starting and stopping a node share, and the health that follows from it. */
 import type { Engine, EngineStats } from '@kvd/lsm';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
-import { type RebuildWatch, NOT_REBUILT } from '../always-writable/maintenance/bootstrap/rebuild-progress.ts';
+import {
+  type RebuildWatch,
+  NOT_REBUILT,
+  warmUpHealth,
+} from '../always-writable/maintenance/bootstrap/rebuild-progress.ts';
 import type { CorruptionRepair } from '../always-writable/maintenance/scrub/corruption-repair.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import type { Driver } from '../always-writable/driver/driver.ts';
@@ -31,6 +35,7 @@ export interface Running {
   clusterState?: ClusterState;
   rebuildWatch?: RebuildWatch;
   corruptionRepair?: CorruptionRepair;
+  warmUp?: { readonly secondsLeft: number | undefined };
   /** What runs in the background beside the driver. */
   jobs: readonly { stop(): void }[];
   /** Why the engine takes no more writes. */
@@ -73,11 +78,12 @@ export function reportHealth({
   clusterState,
   rebuildWatch,
   corruptionRepair,
+  warmUp,
   failure,
 }: Running): string {
   if (driver === undefined) return 'OK';
   const ofCopies = clusterState?.isWaiting ? NOT_REBUILT : rebuildWatch?.health(corruptionRepair?.healing);
-  const ofData = ofCopies ?? corruptionRepair?.health();
+  const ofData = ofCopies ?? corruptionRepair?.health() ?? warmUpHealth(warmUp?.secondsLeft);
   const health = failure === undefined ? healthOf(engine?.stats(), ofData) : 'FAILED';
   driver.machines.membership.setHealth(health);
   return health;

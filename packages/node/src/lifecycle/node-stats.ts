@@ -54,6 +54,7 @@ export function nodeStats(parts: NodeParts, driver: Driver, running: Running, st
     groups: parts.scheduler.times.totals(),
     keptFlushes: parts.flushes.stats,
     transfer: parts.transferMeter.progress,
+    isGivingWay: parts.scheduler.catchUp.isGivingWay,
     consistent: parts.consistent.statuses,
     slowMembers: machines.status.slow.durationsMs(),
     datacenters: machines.across.status(),

@@ -27,7 +27,8 @@ import { TransactionMessages } from '../commands/pubsub/transaction-messages.ts'
 import { interpreterFor } from '../commands/scripts/script-run.ts';
 import type { Access } from '../settings/access.ts';
 import { KeyspaceRegistry } from '../keyspaces/registry.ts';
-import { currentLimit } from '../keyspaces/transfer-limit.ts';
+import { currentLimit, transferPace } from '../keyspaces/transfer-limit.ts';
+import type { Backlog } from '../resources/background.ts';
 import { MemoryAccount } from '../resources/memory-account.ts';
 import { tooManyBytes } from '../resources/request-budget.ts';
 import type { NodeParts } from '../services/node-parts.ts';
@@ -62,7 +63,7 @@ import type { Applicants } from '../membership/applicants.ts';
 import { FormerSlots } from '../always-writable/maintenance/bootstrap/former-slots.ts';
 import { StableTime } from '../always-writable/maintenance/expiry/stable-time.ts';
 import { ForcedRing } from '../membership/consensus/forced-ring.ts';
-import { Placement } from '../membership/placement.ts';
+import { isPlannedMove, Placement } from '../membership/placement.ts';
 import { presentAddresses } from '../membership/member-addresses.ts';
 import { RingVotes } from '../membership/consensus/ring-votes.ts';
 import { CurrentSlots } from '../membership/current-slots.ts';
@@ -328,7 +329,11 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   running.transport = makeTransport(node, state, shard, { versions, forced });
   const throttle = new TransferThrottle(() => currentLimit(placement.ring, keyspaces.table) * 2 ** 20);
   const fileTransfer = new FileTransfer({ clock: runtime.clock, background: scheduler.catchUp, throttle });
+  const backlogOfTransfer = (isPlanned: boolean): Backlog =>
+    transferPace(keyspaces.table) === 'fast' ? 'blocking' : isPlanned ? 'planned' : 'repair';
   const tableParts = {
+    backlogOfFill: (slots: readonly number[]) =>
+      backlogOfTransfer(slots.every((slot) => isPlannedMove(placement.ring, slot))),
     ...{ ...storeParts, store: backgroundStore, counting, isUncounted, versions, fileTransfer },
     probe: (name: string) => runtime.probe?.(name),
   };
@@ -337,6 +342,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       ...{ config, runtime, clusterId: identity.clusterId.toString('hex'), directoryNumber: votes.directory },
       commands: new CommandsAtLeader(host.services),
       fileTransfer,
+      backlogOfTransfer,
+      isSlow: (id) => running.driver?.machines.status.isSlow(id) === true,
       scheduler,
       memory,
       caches,

@@ -261,3 +261,10 @@ export function writeHolders(ring: Ring, slot: number, n: number): Holders {
   const others = move.row.slice(0, n);
   return { row: [...new Set([...owners, ...others])], rows: [owners, others], fallbacks };
 }
+
+/** Whether the slot is being moved or copied by a change, while none of its owners is lost. */
+export function isPlannedMove(ring: Ring, slot: number): boolean {
+  const parts = [...ring.datacenters.values()];
+  const isChanging = ring.standings.size > 0 || [ring, ...parts].some((part) => part.run(slot).move !== undefined);
+  return isChanging && !ring.members.some(({ isLost }) => isLost);
+}

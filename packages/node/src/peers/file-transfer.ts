@@ -12,7 +12,7 @@ import type { BackgroundGroup, Backlog } from '../resources/background.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 
 export interface PieceSource<Piece> {
-  /** Decides its share of a busy node's time. Absent: `transfer`. */
+  /** Decides its share of a busy node's time. Absent: `planned`. */
   readonly backlog?: Backlog;
   /** Calls `done` once the next step is unlikely to wait for the disk. Never throws. */
   whenLoaded(done: () => void): void;
@@ -46,7 +46,7 @@ export class FileTransfer {
     const { background } = this.#deps;
     let isCancelled = false;
     const queueStep = (): void => {
-      background.noteBacklog(source.backlog ?? 'transfer');
+      background.noteBacklog(source.backlog ?? 'planned');
       background.run(step);
     };
     const step = (): void => {

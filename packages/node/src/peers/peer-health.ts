@@ -41,6 +41,8 @@ export interface PeerHealthDependencies extends Pick<Runtime, 'clock' | 'timers'
   readonly self: string;
   /** No member is slow below this reply time. */
   readonly limitMinMs: number;
+  /** This node's CPU limit. Its peers probably have the same. */
+  readonly cpu?: Runtime['cpu'];
   /** Sends a probe, and returns its stream. */
   readonly probe: (member: string) => number;
   /** Whether replies of the member have arrived and wait to be read. */
@@ -91,6 +93,7 @@ export class PeerHealth {
   /** 0 once it is reported. */
   #latestTookMs = 0;
   #longWorkMs = -Infinity;
+  #isAvoided = false;
 
   constructor(dependencies: PeerHealthDependencies) {
     this.#deps = dependencies;
@@ -134,6 +137,13 @@ export class PeerHealth {
     if (member?.slowAtMs === undefined) return;
     this.#lostWhileSlow.add(id);
     this.#setSlow(member, undefined);
+  }
+
+  /** While true, this node finds itself slow, whatever its replies take. */
+  setAvoided(isAvoided: boolean): void {
+    if (isAvoided === this.#isAvoided) return;
+    this.#isAvoided = isAvoided;
+    this.#setSlow(this.#members.get(this.#deps.self) as Member, isAvoided ? this.#now() : undefined);
   }
 
   /** A request was sent. `isSample`: its reply depends on that member alone. */
@@ -222,6 +232,7 @@ export class PeerHealth {
     this.#latestTookMs = 0;
     this.limitMs = Math.max(this.#deps.limitMinMs, SLOW_FACTOR * this.#usualMs(now));
     for (const member of this.#members.values()) {
+      if (this.#isAvoided && member.id === this.#deps.self) member.slowAtMs = now;
       const { request, probe, slowAtMs } = member;
       const isLate = request !== undefined && now - request.sentMs >= this.limitMs / 3;
       if (probe !== undefined) {
@@ -286,7 +297,17 @@ export class PeerHealth {
       witnesses.length > 0
         ? witnesses.some(isQuicker)
         : member.slowAtMs !== undefined || tookMs > UNWITNESSED_FACTOR * this.limitMs;
-    if (tookMs > this.limitMs && isProven) this.#setSlow(member, now);
+    if (tookMs > this.limitMs && isProven && tookMs > this.#throttledMs) this.#setSlow(member, now);
+  }
+
+  /**
+   * A reply time that a CPU limit explains. Busy members under a limit take turns at being late, and each verdict would
+   * give the others more work.
+   */
+  get #throttledMs(): number {
+    const { cpu, limitMinMs } = this.#deps;
+    const periodMs = cpu?.periodMs();
+    return cpu === undefined || periodMs === undefined ? 0 : (limitMinMs + periodMs) / Math.min(1, cpu.limitCores());
   }
 
   #setSlow(member: Member, atMs: number | undefined): void {

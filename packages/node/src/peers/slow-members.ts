@@ -22,7 +22,7 @@ const PATIENCE = 20;
 const LONG_WAIT_MAX_MS = 1800;
 
 export interface SlowMembersDependencies
-  extends Pick<PeerHealthDependencies, 'self' | 'limitMinMs' | 'clock' | 'timers' | 'hasUnread' | 'sampled'> {
+  extends Pick<PeerHealthDependencies, 'self' | 'limitMinMs' | 'cpu' | 'clock' | 'timers' | 'hasUnread' | 'sampled'> {
   readonly log: Runtime['log'];
   readonly send: (to: string, message: Message) => void;
   readonly nextStream: () => number;
@@ -128,6 +128,11 @@ export class SlowMembers {
 
   answered(member: string, stream: number): void {
     this.#health.answered(member, stream);
+  }
+
+  /** While true, this node counts as slow, because it asks to be passed over. */
+  setAvoided(isAvoided: boolean): void {
+    this.#health.setAvoided(isAvoided && this.#deps.isSupported());
   }
 
   busy(peer: string): void {

@@ -2,22 +2,24 @@
  * A scheduling group for work that clients do not ask for, including the part that peers ask of this node. Work comes in
  * steps of a millisecond or two. Steps run in order, in slices, and the rest after each slice keeps them to their share.
  * Without requests, that is all of the time. Otherwise a backlog raises it, and late requests lower it (client-load.ts).
+ * A share is one of the node's budget, so under a CPU limit the slices are shorter and the rests longer.
  *
  * Invariants: a step never runs within the call that queued it. A slice has at least one step. The event loop handles
  * input between two slices.
  */
 import { NextStep } from '../runtime/next-step.ts';
 import type { Runtime } from '../runtime/runtime.ts';
+import type { Transfer } from './added-latency.ts';
 import type { ClientLoad } from './client-load.ts';
 import type { Group, GroupTimes } from './group-times.ts';
 
 /**
- * - `transfer`: files are on their way, such as those of a backup.
- * - `bootstrap`: a member fetches slots. The cluster lacks copies or capacity until it has them, so it must end even
- *   on a machine whose requests are always late.
- * - `blocking`: writes wait for the work, or soon will.
+ * - `planned`: a membership change or a backup moves data. It takes what clients leave. Its least share lets even a
+ *   saturated cluster grow.
+ * - `repair`: data has too few replicas until the work ends.
+ * - `blocking`: writes wait for the work or soon will, or an operator has chosen speed.
  */
-export type Backlog = 'transfer' | 'bootstrap' | 'blocking';
+export type Backlog = 'planned' | 'repair' | 'blocking';
 
 interface Pace {
   /** The last step of a slice may exceed this. */
@@ -26,16 +28,22 @@ interface Pace {
   readonly ofSpare: number;
   /** The share of all time under any load. */
   readonly least: number;
+  /**
+   * The share while requests are on time. A node may have no unused time and yet be far from its limit, because requests
+   * get cheaper as their batches grow.
+   */
+  readonly onTime: number;
+  readonly transfer?: Transfer;
 }
 
 export const SHARE_MIN = 1 / 8;
 const PACES: Readonly<Record<Backlog | 'usual', Pace>> = {
-  usual: { sliceMs: 2, ofSpare: 1 / 4, least: SHARE_MIN },
-  transfer: { sliceMs: 5, ofSpare: 7 / 8, least: SHARE_MIN },
-  bootstrap: { sliceMs: 5, ofSpare: 7 / 8, least: 1 / 3 },
-  blocking: { sliceMs: 5, ofSpare: 7 / 8, least: 3 / 4 },
+  usual: { sliceMs: 2, ofSpare: 1 / 4, least: SHARE_MIN, onTime: 0 },
+  planned: { sliceMs: 5, ofSpare: 3 / 4, least: 1 / 12, onTime: 1 / 4, transfer: 'planned' },
+  repair: { sliceMs: 5, ofSpare: 7 / 8, least: 1 / 6, onTime: 1 / 3, transfer: 'repair' },
+  blocking: { sliceMs: 5, ofSpare: 7 / 8, least: 3 / 4, onTime: 0 },
 };
-const BY_URGENCY: readonly Backlog[] = ['blocking', 'bootstrap', 'transfer'];
+const BY_URGENCY: readonly Backlog[] = ['blocking', 'repair', 'planned'];
 const BACKLOG_LASTS_MS = 1000;
 /** A step counts at least this long, for the work that follows it: a commit, a message, an answer. */
 const STEP_MS_MIN = 0.25;
@@ -45,7 +53,7 @@ const SLICE_MS_MAX = 50;
 const REST_MS_MIN = 1;
 
 export interface BackgroundDependencies {
-  readonly runtime: Pick<Runtime, 'clock' | 'timers'>;
+  readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'cpu'>;
   readonly times: GroupTimes;
   readonly clients: ClientLoad;
 }
@@ -55,12 +63,13 @@ export class BackgroundGroup {
   readonly #deps: BackgroundDependencies;
   readonly #rest: NextStep;
   readonly #steps: { readonly run: () => void; readonly queuedMs: number }[] = [];
-  readonly #notedMs: Record<Backlog, number> = { transfer: -Infinity, bootstrap: -Infinity, blocking: -Infinity };
+  readonly #notedMs: Record<Backlog, number> = { planned: -Infinity, repair: -Infinity, blocking: -Infinity };
   /** True from the time that a slice is planned until it has run. */
   #isPlanned = false;
   #pause: 'none' | 'paused' | 'overdue' = 'none';
   #nextSliceMs = -Infinity;
   #sliceEndMs = PACES.usual.sliceMs;
+  #gaveWayMs = -Infinity;
 
   constructor(group: Group, dependencies: BackgroundDependencies) {
     this.#group = group;
@@ -71,6 +80,11 @@ export class BackgroundGroup {
   /** True if the running step should end, and leave the rest to another step. */
   get isSliceSpent(): boolean {
     return this.#nowMs >= this.#sliceEndMs;
+  }
+
+  /** True if clients have lately held planned work back. */
+  get isGivingWay(): boolean {
+    return this.#nowMs - this.#gaveWayMs < 3 * BACKLOG_LASTS_MS;
   }
 
   get #nowMs(): number {
@@ -118,27 +132,40 @@ export class BackgroundGroup {
 
   #slice(): void {
     if (this.#pause !== 'none') return void (this.#pause = 'overdue');
-    const [{ times, clients }, startMs] = [this.#deps, this.#nowMs];
+    const [{ clients, runtime }, startMs] = [this.#deps, this.#nowMs];
     const pace = this.#paceAt(startMs);
-    const isTransfer = pace === PACES.transfer || pace === PACES.bootstrap;
-    const allowance = isTransfer ? clients.transferAllowance(startMs) : clients.allowance(startMs);
-    const share = clients.isQuiet(startMs)
-      ? 1
-      : Math.max(pace.least, clients.spare(startMs) * pace.ofSpare * allowance);
-    const sliceMs = Math.max(PACES.usual.sliceMs, pace.sliceMs * allowance);
+    const allowance = pace.transfer ? clients.transferAllowance(pace.transfer, startMs) : clients.allowance(startMs);
+    const isQuiet = clients.isQuiet(startMs);
+    const offered = Math.max(pace.onTime, clients.spare(startMs) * pace.ofSpare) * allowance;
+    const relief = pace.transfer ? clients.relief(startMs) : 1;
+    const share = isQuiet ? 1 : relief * Math.max(pace.least, offered);
+    if (pace === PACES.planned && share <= pace.onTime) this.#gaveWayMs = startMs;
+    const cores = isQuiet ? 1 : clients.cores;
+    // The system stops a process that has used up its limit, so the clock would count that time too.
+    const cpu = cores < 1 ? runtime.cpu : undefined;
+    const usedMs = cpu?.usedMs() ?? 0;
+    const paddingMs = this.#runSteps(startMs, cores * Math.max(PACES.usual.sliceMs, pace.sliceMs * allowance));
+    const nowMs = this.#nowMs;
+    const tookMs = Math.min(nowMs - startMs, cpu === undefined ? Infinity : cpu.usedMs() - usedMs);
+    clients.noteBackground(tookMs / cores);
+    // Count from when the slice was due, so that a busy event loop does not reduce the share by being late.
+    this.#nextSliceMs += Math.min(tookMs + paddingMs, SLICE_MS_MAX) / cores / share;
+    this.#isPlanned = false;
+    if (this.#steps.length > 0) this.#plan(nowMs);
+  }
+
+  /** Returns how much longer the steps count than they have taken. */
+  #runSteps(startMs: number, sliceMs: number): number {
     this.#sliceEndMs = startMs + sliceMs;
-    let countedMs = 0;
+    let [countedMs, paddingMs] = [0, 0];
     while (countedMs < sliceMs) {
       const step = this.#steps.shift();
       if (step === undefined) break;
-      countedMs += Math.max(STEP_MS_MIN, times.run(this.#group, step.run, step.queuedMs));
+      const tookMs = this.#deps.times.run(this.#group, step.run, step.queuedMs);
+      countedMs += Math.max(STEP_MS_MIN, tookMs);
+      paddingMs += Math.max(0, STEP_MS_MIN - tookMs);
     }
-    const nowMs = this.#nowMs;
-    clients.noteBackground(nowMs - startMs);
-    // Count from when the slice was due, so that a busy event loop does not reduce the share by being late.
-    this.#nextSliceMs += Math.min(countedMs, SLICE_MS_MAX) / share;
-    this.#isPlanned = false;
-    if (this.#steps.length > 0) this.#plan(nowMs);
+    return paddingMs;
   }
 
   #paceAt(nowMs: number): Pace {

@@ -2,35 +2,43 @@
  * What clients need of the node, for the work that gives way to them: whether there are any, how much time they leave
  * unused, and whether their small requests have become slow. Latency also shows a busy disk or machine, which an idle
  * event loop hides.
+ *
+ * Time counts in shares of the node's budget. That is one core, or the CPU limit of the process if it is lower. All
+ * threads draw on a limit, so the engine's thread and the compiler can use it up while the event loop is idle.
  */
 import type { Runtime } from '../runtime/runtime.ts';
+import { AddedLatency, type Transfer } from './added-latency.ts';
 
 const QUIET_MS = 100;
 /** The load is measured over at least this time. */
 const WINDOW_MS = 50;
 /** A small request is late after this multiple of the usual latency, plus the margin. */
 const LATE = { factor: 3, marginMs: 8 } as const;
-/** A transfer gives way only to longer delays, because data has too few replicas until it ends. */
-const TRANSFER_MARGIN_MS = 40;
 /** The allowance falls in a window in which more than this share of the small requests is late, and rises in any other. */
 const LATE_SHARE = 0.05;
 const ALLOWANCE = { least: 1 / 8, fall: 0.7, rise: 0.1 } as const;
 /** The usual latency follows a quicker window at once, and slower ones within about a minute. */
 const USUAL_RISE = 1 / 1000;
 
+export type LoadRuntime = Pick<Runtime, 'clock' | 'idleMs' | 'cpu'>;
+
 export class ClientLoad {
-  readonly #runtime: Pick<Runtime, 'clock' | 'idleMs'>;
+  /** The node's budget in cores, at most 1. */
+  cores = 1;
+  readonly #runtime: LoadRuntime;
+  readonly #added = new AddedLatency();
   #requestMs = -Infinity;
   #spare = 1;
   #allowance = 1;
-  #transferAllowance = 1;
   #usualMs = Infinity;
-  #window = { startMs: 0, idleMs: 0, backgroundMs: 0, answers: 0, answersMs: 0, late: 0, veryLate: 0 };
+  #window = { startMs: 0, idleMs: 0, usedMs: 0, backgroundMs: 0, answers: 0, answersMs: 0, late: 0 };
 
-  constructor(runtime: Pick<Runtime, 'clock' | 'idleMs'>) {
+  constructor(runtime: LoadRuntime) {
     this.#runtime = runtime;
     this.#window.startMs = runtime.clock.monotonicMs();
     this.#window.idleMs = runtime.idleMs?.() ?? 0;
+    this.#window.usedMs = runtime.cpu?.usedMs() ?? 0;
+    this.cores = Math.min(1, runtime.cpu?.limitCores() ?? 1);
   }
 
   /** Call this when the node works for a client, its own or that of a peer. */
@@ -38,15 +46,21 @@ export class ClientLoad {
     this.#requestMs = nowMs;
   }
 
-  noteSmallAnswer(tookMs: number, nowMs: number): void {
+  /** For a short command within a long pipeline. A backlog turns every client's commands into such pipelines. */
+  notePipelinedAnswer(tookMs: number, nowMs: number): void {
     this.#advance(nowMs);
+    this.#added.note(tookMs);
+  }
+
+  noteSmallAnswer(tookMs: number, nowMs: number): void {
+    this.notePipelinedAnswer(tookMs, nowMs);
     const window = this.#window;
     window.answers++;
     window.answersMs += tookMs;
     if (tookMs > LATE.factor * this.#usualMs + LATE.marginMs) window.late++;
-    if (tookMs > LATE.factor * this.#usualMs + TRANSFER_MARGIN_MS) window.veryLate++;
   }
 
+  /** `tookMs` counts in time of the budget: with half a core, a millisecond of CPU is two. */
   noteBackground(tookMs: number): void {
     this.#window.backgroundMs += tookMs;
   }
@@ -55,7 +69,7 @@ export class ClientLoad {
     return nowMs - this.#requestMs >= QUIET_MS;
   }
 
-  /** The recent share of the time in which the event loop was idle or ran background work. */
+  /** The recent share of the budget that was unused, or went to background work on the main thread. */
   spare(nowMs: number): number {
     this.#advance(nowMs);
     return this.#spare;
@@ -67,19 +81,30 @@ export class ClientLoad {
     return this.#allowance;
   }
 
-  transferAllowance(nowMs: number): number {
+  /** The same factor for a transfer (added-latency.ts). */
+  transferAllowance(transfer: Transfer, nowMs: number): number {
     this.#advance(nowMs);
-    return this.#transferAllowance;
+    return this.#added.allowance(transfer, nowMs);
+  }
+
+  /** See `AddedLatency.relief`. */
+  relief(nowMs: number): number {
+    return this.#added.relief(nowMs);
   }
 
   #advance(nowMs: number): void {
-    const { startMs, idleMs: idleBeforeMs, backgroundMs, answers, answersMs, late, veryLate } = this.#window;
+    const { startMs, idleMs: idleBeforeMs, backgroundMs, answers, answersMs, late } = this.#window;
     const elapsedMs = nowMs - startMs;
     if (elapsedMs < WINDOW_MS) return;
-    const idleMs = this.#runtime.idleMs?.();
-    if (idleMs !== undefined) this.#spare = Math.min(1, (idleMs - idleBeforeMs + backgroundMs) / elapsedMs);
+    const { cpu } = this.#runtime;
+    const [idleMs, usedMs = 0, limitCores = 1] = [this.#runtime.idleMs?.(), cpu?.usedMs(), cpu?.limitCores()];
+    this.cores = Math.min(1, limitCores);
+    const ofLoopMs = idleMs === undefined ? elapsedMs : idleMs - idleBeforeMs;
+    const ofLimitMs = (limitCores * elapsedMs - (usedMs - this.#window.usedMs)) / this.cores;
+    const spareMs = Math.min(ofLoopMs / this.cores, ofLimitMs) + backgroundMs;
+    this.#spare = Math.max(0, Math.min(1, spareMs / elapsedMs));
     this.#allowance = nextAllowance(this.#allowance, late > LATE_SHARE * answers, elapsedMs);
-    this.#transferAllowance = nextAllowance(this.#transferAllowance, veryLate > LATE_SHARE * answers, elapsedMs);
+    this.#added.endWindow(nowMs, elapsedMs, this.cores);
     if (answers > 0) {
       const meanMs = answersMs / answers;
       this.#usualMs = meanMs < this.#usualMs ? meanMs : this.#usualMs + USUAL_RISE * (meanMs - this.#usualMs);
@@ -87,11 +112,11 @@ export class ClientLoad {
     this.#window = {
       startMs: nowMs,
       idleMs: idleMs ?? 0,
+      usedMs,
       backgroundMs: 0,
       answers: 0,
       answersMs: 0,
       late: 0,
-      veryLate: 0,
     };
   }
 }

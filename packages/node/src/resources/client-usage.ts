@@ -40,6 +40,7 @@ export class ClientUsage {
     const group = groupOfCost(this.cost);
     times.noteCost(group, added);
     if (group === 'small-requests' && tookMs > 0) clients.noteSmallAnswer(tookMs, nowMs);
+    else if (tookMs > 0 && !mayWorkLong(first)) clients.notePipelinedAnswer(tookMs, nowMs);
     const workedMs = mayWorkLong(first) ? Math.min(tookMs, nowMs - this.#recentMs) : 0;
     this.#recent = this.#recentAt(nowMs) + added + workedMs;
     this.#recentMs = nowMs;

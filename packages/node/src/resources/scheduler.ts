@@ -28,7 +28,7 @@ const STEP_COST_MAX = 256;
 /** A step counts at least this long, so that the groups also alternate where the clock is coarse. */
 const STEP_MS_MIN = 0.01;
 
-export type SchedulerRuntime = Pick<Runtime, 'clock' | 'timers' | 'workedMs' | 'idleMs'>;
+export type SchedulerRuntime = Pick<Runtime, 'clock' | 'timers' | 'workedMs' | 'idleMs' | 'cpu'>;
 
 interface Step {
   readonly run: () => void;

@@ -191,6 +191,25 @@ export interface TlsStatus {
   verify?(peerName: () => string | undefined): Promise<void>;
 }
 
+/** What a warm-up imitates. */
+export interface WarmUpWork {
+  /** Whether an always-writable database is in use. */
+  readonly isAlwaysWritable: boolean;
+  /** The most shards of a consistent database. 0 if there is none. */
+  readonly shards: number;
+  /** How often clients have lately sent each command, by its name. */
+  readonly commands: Readonly<Record<string, number>>;
+  readonly valueBytes: number;
+  /** Called before each request with the share that is done, 0 to 1. False ends the warm-up. */
+  readonly goesOn: (share: number) => boolean;
+}
+
+export interface WarmUpResult {
+  readonly requests: number;
+  /** The requests whose first reply was an error. */
+  readonly errors: number;
+}
+
 export interface Runtime {
   readonly clock: Clock;
   readonly timers: Timers;
@@ -229,6 +248,8 @@ export interface Runtime {
    * (stats/pause-watch.ts). Absent where a process is shared by many nodes. `nowMs` saves a reading of the clock.
    */
   readonly doing?: (what: string, nowMs?: number) => void;
+  /** Runs requests apart from the node, until their code is compiled. Absent: the node needs no warm-up. */
+  readonly warmUp?: (work: WarmUpWork) => Promise<WarmUpResult>;
   /** Makes even small transactions run in several steps, so that a simulation reaches those paths. */
   readonly hasTinySteps?: boolean;
   /** Marks that an interesting place was reached; the simulator counts them. */

@@ -72,6 +72,8 @@ export interface NodeStats {
   readonly hintsPending: Readonly<Record<string, number>>;
   /** What this node has fetched in the bootstrap that is under way. */
   readonly transfer?: TransferProgress | undefined;
+  /** True if clients have lately held this node's part of a planned transfer back. */
+  readonly isGivingWay?: boolean;
   /** The members that requests avoid because they are slow, and for how many milliseconds they have been. */
   readonly slowMembers?: Readonly<Record<string, number>>;
   /** Where the main thread's time has gone. */

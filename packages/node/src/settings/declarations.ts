@@ -277,6 +277,11 @@ export const SHARED_SETTINGS = {
   },
   /** Raise it on busy machines, where short delays are normal. */
   slowMemberMs: { ...milliseconds(10, 1000, 'minimum reply time at which requests avoid a member'), defaultValue: 40 },
+  /** Shorter: a restart ends sooner. Costs: the first clients of a node that is still cold wait longer. */
+  warmUpMs: {
+    ...milliseconds(0, 600_000, 'longest time for which a node that starts in a busy cluster warms up; 0: no warm-up'),
+    defaultValue: 16_000,
+  },
   /** Lower: other data centres get writes later, and requests that they must answer take longer. */
   linkBytesPerSecond: {
     ...size(0, 2 ** 40, 'maximum bytes per second that a node sends to other data centres; 0: no limit'),

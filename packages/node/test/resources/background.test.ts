@@ -8,17 +8,19 @@ interface Load {
   readonly stepMs: number;
   /** Requests arrive every 10 ms, and take this long. */
   readonly requestMs?: number;
-  readonly isTransfer?: boolean;
-  readonly isBootstrap?: boolean;
-  readonly isBlocking?: boolean;
-  /** From the second second on, one small request in four takes this long instead of 1 ms. */
+  readonly backlog?: 'planned' | 'repair' | 'blocking';
+  /** The CPU limit. The model does not enforce it. */
+  readonly cores?: number;
+  readonly forMs?: number;
+  /** From the second second on, a small request takes this long instead of 1 ms. */
   readonly latencyMs?: number;
 }
 
 /** Runs an endless job on a model of one event loop for a minute. Returns its share, and its longest slice. */
-function shareUnder({ stepMs, requestMs, isTransfer, isBootstrap, isBlocking, latencyMs = 1 }: Load): {
+function shareUnder({ stepMs, requestMs, backlog, cores, forMs = 60_000, latencyMs = 1 }: Load): {
   readonly share: number;
   readonly sliceMs: number;
+  readonly isGivingWay?: boolean;
 } {
   let [nowMs, idleMs, stepsMs, sliceMs] = [0, 0, 0, 0];
   let slice: { readonly atMs: number; readonly run: () => void } | undefined;
@@ -27,23 +29,22 @@ function shareUnder({ stepMs, requestMs, isTransfer, isBootstrap, isBlocking, la
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
     timers: { set, clear: () => {}, defer: (run) => void set(0, run) },
     idleMs: () => idleMs,
+    ...(cores && { cpu: { limitCores: () => cores, periodMs: () => 10, usedMs: () => nowMs - idleMs } }),
   });
   const step = (): void => {
     nowMs += stepMs;
     stepsMs += stepMs;
-    if (isBlocking) scheduler.noteBacklog('blocking');
-    if (isBootstrap) scheduler.noteBacklog('bootstrap');
-    if (isTransfer) scheduler.noteBacklog('transfer');
+    if (backlog) scheduler.noteBacklog(backlog);
     scheduler.run(step);
   };
   scheduler.run(step);
-  for (let arrivalMs = requestMs === undefined ? Infinity : 0; nowMs < 60_000 && slice !== undefined; ) {
+  for (let arrivalMs = requestMs === undefined ? Infinity : 0; nowMs < forMs && slice !== undefined; ) {
     const waitMs = Math.max(0, Math.min(arrivalMs, slice.atMs) - nowMs);
     nowMs += waitMs;
     idleMs += waitMs;
     if (arrivalMs <= nowMs) {
       clients.noteRequest(nowMs);
-      clients.noteSmallAnswer(nowMs < 1000 || arrivalMs % 40 > 0 ? 1 : latencyMs, nowMs);
+      clients.noteSmallAnswer(nowMs < 1000 ? 1 : latencyMs, nowMs);
       nowMs += requestMs ?? 0;
       arrivalMs += 10;
     }
@@ -51,7 +52,7 @@ function shareUnder({ stepMs, requestMs, isTransfer, isBootstrap, isBlocking, la
     if (slice.atMs <= nowMs) slice.run();
     sliceMs = Math.max(sliceMs, nowMs - startMs);
   }
-  return { share: stepsMs / nowMs, sliceMs };
+  return { share: stepsMs / nowMs, sliceMs, ...(scheduler.isGivingWay && { isGivingWay: true }) };
 }
 
 test('an idle node gives background work all of its time, in short slices', () => {
@@ -67,22 +68,34 @@ test.each([0.5, 2, 20])('requests that need all of the time leave steps of %d ms
   expect(shareUnder({ stepMs, requestMs: 10 }).share).toBeCloseTo(SHARE_MIN, 2);
 });
 
-test('a transfer takes most of the unused time, and none that requests need', () => {
-  expect(shareUnder({ stepMs: 1, requestMs: 4, isTransfer: true }).share).toBeGreaterThan(0.4);
-  expect(shareUnder({ stepMs: 1, requestMs: 10, isTransfer: true }).share).toBeLessThan(1.2 * SHARE_MIN);
+test('a planned change takes most of the unused time, and a quarter of a saturated node whose requests stay on time', () => {
+  const free = shareUnder({ stepMs: 1, requestMs: 4, backlog: 'planned' });
+  expect([free.share > 0.4, free.isGivingWay]).toEqual([true, undefined]);
+  const saturated = shareUnder({ stepMs: 1, requestMs: 10, backlog: 'planned' });
+  expect(saturated).toMatchObject({ share: expect.closeTo(1 / 4, 1), isGivingWay: true });
 });
 
-test('late requests lower the share of a transfer although the event loop is idle, unless writes wait for the work', () => {
-  const load = { stepMs: 1, requestMs: 0, isTransfer: true };
-  expect(shareUnder(load).share).toBeGreaterThan(0.8);
-  expect(shareUnder({ ...load, latencyMs: 100 }).share).toBeLessThan(0.2);
-  expect(shareUnder({ ...load, latencyMs: 100, isBlocking: true }).share).toBeGreaterThan(0.7);
+test.each([
+  ['planned', 1 / 12],
+  ['repair', 1 / 6],
+  ['blocking', 3 / 4],
+] as const)('while requests are late, %s work keeps the share %f', (backlog, least) => {
+  const { share } = shareUnder({ stepMs: 1, requestMs: 2, latencyMs: 12, backlog, forMs: 30_000 });
+  expect(share / least).toBeGreaterThan(0.95);
+  expect(share / least).toBeLessThan(1.35);
 });
 
-test('a bootstrap keeps a third of the time on a saturated node, and while requests are late', () => {
-  const load = { stepMs: 1, isBootstrap: true };
-  expect(shareUnder({ ...load, requestMs: 10 }).share).toBeCloseTo(1 / 3, 1);
-  expect(shareUnder({ ...load, requestMs: 0, latencyMs: 100 }).share).toBeCloseTo(1 / 3, 1);
+test('a new queue of requests holds a planned change back further, but not for ever', () => {
+  const load = { stepMs: 1, requestMs: 8, latencyMs: 2000, backlog: 'planned' } as const;
+  expect(shareUnder({ ...load, forMs: 20_000 }).share).toBeLessThan(1 / 24);
+  expect(shareUnder({ ...load, forMs: 200_000 }).share).toBeGreaterThan(0.9 / 12);
+});
+
+test('under a CPU limit, shares are of that limit, and slices are shorter', () => {
+  const load = { stepMs: 0.25, requestMs: 1, backlog: 'planned' } as const;
+  const [free, limited] = [shareUnder(load), shareUnder({ ...load, cores: 0.25 })];
+  expect(limited.share).toBeCloseTo(0.75 * (0.25 - 0.1), 2);
+  expect([free.sliceMs, limited.sliceMs]).toEqual([expect.closeTo(5), 1.25]);
 });
 
 function manual(): { readonly timers: ManualTime; readonly background: BackgroundGroup } {
@@ -122,15 +135,19 @@ test('a stopped job or scheduler runs no step and keeps no timer', () => {
 });
 
 test.each([
-  [30, 1],
-  [300, 1 / 8],
-])('answers that take %i ms in place of 2 leave a transfer %f of its pace', (tookMs, allowance) => {
+  [2, 4, 1, 1],
+  [2, 10, 1 / 8, 1],
+  [2, 300, 1 / 8, 1 / 8],
+  [100, 120, 1, 1],
+])('answers that took %i ms and now take %i leave a planned change %f of its pace, and a repair %f', (...row) => {
+  const [beforeMs, tookMs, ...allowances] = row;
   const time = new ManualTime();
   const { clients } = new Scheduler({ clock: time, timers: time });
+  const ask = () => (['planned', 'repair'] as const).map((kind) => clients.transferAllowance(kind, time.monotonicMs()));
   for (let i = 0; i < 100; i++) {
     time.advance(10);
-    clients.noteSmallAnswer(i < 20 ? 2 : tookMs, time.monotonicMs());
+    clients.notePipelinedAnswer(i < 20 ? beforeMs : tookMs, time.monotonicMs());
+    if (i >= 20) ask();
   }
-  expect(clients.allowance(time.monotonicMs())).toBe(1 / 8);
-  expect(clients.transferAllowance(time.monotonicMs())).toBe(allowance);
+  expect(ask()).toEqual(allowances);
 });

@@ -33,6 +33,8 @@ export interface ClusterState {
   readonly movingShards?: number;
   /** The lasting limit on each node's transfers. Absent if there is none. */
   readonly mibPerSecond?: number;
+  /** Absent if transfers give way to clients. */
+  readonly pace?: 'fast';
   readonly members: readonly MemberOfRing[];
   readonly change?: {
     readonly state: 'staged' | 'moving' | 'paused';

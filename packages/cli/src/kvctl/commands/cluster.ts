@@ -10,8 +10,8 @@ import type { ConnectionTarget } from '../connection.ts';
 import { forcedVotersLines, plannedVotersLines, type VoterChange } from '../consistent.ts';
 import { type CommandContext, type KvctlBuilder, print, targetOf } from '../context.ts';
 import { membersOf } from '../member-connections.ts';
-import { type MemberStats, quickStats, totalTransfer, transferClause } from '../member-stats.ts';
-import { roughly } from '../problems.ts';
+import { givingWayClause, type MemberStats, quickStats, totalTransfer, transferClause } from '../member-stats.ts';
+import { roughly, warmUpLine } from '../problems.ts';
 import { parseJson } from '../replies.ts';
 import { runAdvise } from './advise.ts';
 import { type ClusterState, clusterStateOf, type MemberOfRing, movingShardsLine, STANDINGS } from './cluster-state.ts';
@@ -19,6 +19,8 @@ import { percentOfSlots, SLOTS } from './ring.ts';
 import { runSafeToStop } from './safe-to-stop.ts';
 
 const LOOK_EVERY_MS = 500;
+/** Each look takes some milliseconds of every member, which a busy cluster would take from its clients. */
+const BUSY_LOOK_EVERY_MS = 2000;
 const BAR_WIDTH = 30;
 /** What a node fetches in a second beside its requests, measured on a small machine (decision 0027). */
 const MIB_PER_SECOND = 10;
@@ -44,12 +46,18 @@ const ACTIONS = {
   resume: [0, 0, ''],
   abort: [0, 0, ''],
   throttle: [1, 1, 'the most MiB per second that each node transfers, or 0 for no limit'],
+  pace: [1, 1, 'gentle, with which moves and rebuilds give way to clients, or fast'],
   lost: [1, 1, 'one member that is gone for good'],
   force: [0, 1, 'nothing, or the word yes'],
 } as const satisfies Readonly<Record<string, readonly [number, number, string]>>;
 type Action = keyof typeof ACTIONS;
 /** The usage text of actions whose arguments are not only names. */
-const WORDS: Partial<Record<Action, string>> = { weight: 'NAME NUMBER', zone: 'NAME ZONE', throttle: 'MIB' };
+const WORDS: Partial<Record<Action, string>> = {
+  weight: 'NAME NUMBER',
+  zone: 'NAME ZONE',
+  throttle: 'MIB',
+  pace: 'gentle|fast',
+};
 
 /** The consequences of continuing without members that are gone. */
 interface Forced {
@@ -91,6 +99,7 @@ export function addCluster({ add, run, environment }: KvctlBuilder): void {
     'kvctl cluster plan                    # what would move; nothing has happened yet',
     'kvctl cluster commit && kvctl cluster watch',
     'kvctl cluster throttle 50             # at most 50 MiB per second and node, for moves, rebuilds and backups',
+    'kvctl cluster pace fast               # moves and rebuilds no longer give way to clients; gentle undoes it',
     'kvctl cluster safe-to-stop node-2     # exit code 0 if no key would lose its quorum, else 1',
     'kvctl cluster lost node-3             # its machine is gone for good',
     'kvctl cluster force                   # half of the members are gone for good: preview continuing without them',
@@ -177,10 +186,11 @@ export function describe(state: ClusterState): readonly string[] {
     .map(({ id, host, port }) => `${id} at ${formatAddress(host, port)} asks to join: kvctl cluster join ${id}`);
   const limit = `transfers are limited to ${state.mibPerSecond} MiB per second and node, until: kvctl cluster throttle 0`;
   const throttle = state.mibPerSecond === undefined ? [] : [limit];
+  const pace = state.pace === 'fast' ? ['transfers do not give way to clients, until: kvctl cluster pace gentle'] : [];
   const shards = state.movingShards === undefined ? [] : [movingShardsLine(state.movingShards)];
   const progress =
     change === undefined && shards.length > 0 ? ['  next: kvctl cluster watch'] : describeChange(members, change);
-  return [...formatSparseTable(heading, rows), ...asking, ...throttle, ...shards, ...progress];
+  return [...formatSparseTable(heading, rows), ...asking, ...throttle, ...pace, ...shards, ...progress];
 }
 
 function describeChange(members: readonly MemberOfRing[], change: ClusterState['change']): readonly string[] {
@@ -291,7 +301,7 @@ function dangersOf({ members, replicas = 0, slotsSharingZone = 0 }: Plan): reado
   return [...(copies < replicas ? [few] : []), ...(slotsSharingZone > 0 ? [near] : [])];
 }
 
-/** Shows progress until slots and shards have moved: redrawn in a terminal, otherwise printed every few seconds. */
+/** Shows progress until slots and shards have moved, and new members have warmed up. */
 async function watch(context: CommandContext, target: ConnectionTarget): Promise<number> {
   const { terminal, json } = context;
   const beganMs = Date.now();
@@ -307,22 +317,25 @@ async function watch(context: CommandContext, target: ConnectionTarget): Promise
       movingShards === 0
         ? []
         : [shardsLine({ moved: mostShards - movingShards, all: mostShards, elapsedMs: Date.now() - beganMs })];
-    if (change === undefined && parts.length === 0) {
+    const members = await membersOf(context.connection);
+    const warmUps = members.flatMap((member) => (member.reachable === false ? [] : (warmUpLine(member) ?? [])));
+    if (change === undefined && parts.length + warmUps.length === 0) {
       if (told !== '' && !json) terminal.err(`done in ${Math.round((Date.now() - beganMs) / 1000)} s`);
       return printState(context, state);
     }
+    const stats = json ? new Map() : await quickStats(target, members);
     if (change !== undefined) {
       const left = change.left ?? 0;
       first = Math.max(first, left);
-      const transfer = json ? undefined : totalTransfer(await quickStats(target, await membersOf(context.connection)));
+      const transfer = totalTransfer(stats);
       parts.unshift(
         progressLine({ moved: first - left, all: first, elapsedMs: Date.now() - beganMs, change, transfer }),
       );
     }
-    const line = parts.join('; ');
+    const line = [...(parts.length === 0 ? [] : [parts.join('; ') + givingWayClause(stats)]), ...warmUps].join('; ');
     if (!json && line !== told) terminal.err(line);
     told = line;
-    await sleep(LOOK_EVERY_MS);
+    await sleep(givingWayClause(stats) === '' ? LOOK_EVERY_MS : BUSY_LOOK_EVERY_MS);
   }
 }
 

@@ -7,7 +7,7 @@ import { majoritiesAtRisk } from '../consistent.ts';
 import { type CommandContext, print } from '../context.ts';
 import { MemberConnections, membersOf } from '../member-connections.ts';
 import { answered, statsOfAll, type StatsByMember } from '../member-stats.ts';
-import { certificateProblems, unusableFiles } from '../problems.ts';
+import { certificateProblems, unusableFiles, warmUpLine } from '../problems.ts';
 import { type MemberStatus, parseMembers } from '../replies.ts';
 import { byShard } from '../shards.ts';
 import { type ClusterState, movingShardsLine } from './cluster-state.ts';
@@ -121,12 +121,15 @@ function faultsOf({ stopping, others, views, stats, nowMs }: StopFacts): readonl
     const view = views.get(id) ?? [];
     if (view instanceof CliError)
       return [`${id} does not answer: ${view.message}${isLoginRefused(view) ? SAME_LOGIN : ''}`];
-    const health = view.find(({ isSelf }) => isSelf)?.health ?? 'UNKNOWN';
+    const own = view.find(({ isSelf }) => isSelf);
+    const health = own?.health ?? 'UNKNOWN';
     const unreached = view.filter(
       (each) => isAmong(others, each.id) && each.reachable === false && !(views.get(each.id) instanceof CliError),
     );
     return [
-      ...(health === 'OK' || health === 'MENDED' ? [] : [`the health of ${id} is ${health}`]),
+      ...(health === 'OK' || health === 'MENDED'
+        ? []
+        : [(own && warmUpLine(own)) ?? `the health of ${id} is ${health}`]),
       ...unreached.map((each) => `${id} cannot reach ${each.id}`),
     ];
   });

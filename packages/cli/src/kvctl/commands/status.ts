@@ -5,6 +5,7 @@ import type { Connection } from '../connection.ts';
 import { membersOf } from '../member-connections.ts';
 import {
   answered,
+  givingWayClause,
   type MemberStats,
   quickStats,
   type StatsByMember,
@@ -14,7 +15,7 @@ import {
 import { certificateWarnings, type ClusterView, findProblems, type Problem, slowWarnings } from '../problems.ts';
 import { datacentersOf, hintsOf, type MemberStatus, parseInfo, parseJson, textOf } from '../replies.ts';
 import { byShard } from '../shards.ts';
-import { type ClusterState, clusterStateOf, type MemberOfRing } from './cluster-state.ts';
+import { type ClusterState, clusterStateOf, type MemberOfRing, movingShardsLine } from './cluster-state.ts';
 import { memberTable } from './members.ts';
 import { percentOfSlots } from './ring.ts';
 import { shown } from '../../byte-text.ts';
@@ -75,7 +76,7 @@ export async function diagnose(connection: Connection, statsOf: StatsSource) {
     ...databaseProblems(shards, statsByMember),
     ...(await incompleteKeyProblems(connection)),
   ];
-  const notes = changeLines(change, statsByMember);
+  const notes = changeLines(state, statsByMember);
   const full = await fullDatabaseWarnings(connection);
   const warnings = [...full, ...slowWarnings(view), ...certificateWarnings(view), ...placementWarnings(state)];
   return { view, found, warnings, full, notes, consistent, info, state, statsByMember };
@@ -124,14 +125,19 @@ function placementWarnings({ slotsSharingNode, change, members, replicas }: Clus
 }
 
 /** A running change is not a problem: each copy stays where it is until the new one is whole. */
-function changeLines(change: ClusterState['change'], stats: StatsByMember): readonly string[] {
-  if (change === undefined || change.state === 'staged') return [];
+function changeLines({ change, movingShards }: ClusterState, stats: StatsByMember): readonly string[] {
+  const pace = givingWayClause(stats);
+  const faster = pace === '' ? '' : ', or for more speed: kvctl cluster pace fast';
+  if (change === undefined || change.state === 'staged')
+    return movingShards === undefined
+      ? []
+      : [`${movingShardsLine(movingShards)}${pace}; next: kvctl cluster watch${faster}`];
   const how = change.state === 'paused' ? 'paused' : 'under way';
   const transfer = change.state === 'paused' ? undefined : totalTransfer(stats);
   const left = change.left ?? 0;
   const time = transfer?.slotsPerSecond ? `, about ${Math.ceil(left / transfer.slotsPerSecond)} s left` : '';
   return [
-    `a membership change is ${how}: ${left} copies of slots are still to move${transferClause(transfer)}${time}; next: kvctl cluster status`,
+    `a membership change is ${how}: ${left} copies of slots are still to move${transferClause(transfer)}${pace}${time}; next: kvctl cluster status${faster}`,
   ];
 }
 

@@ -98,7 +98,7 @@ export class Machines {
     const { now, run, wakeAt, send, nextStream, flushSoon } = effects;
     this.#placement = placement;
     const slow = new SlowMembers({
-      ...{ self, clock: runtime.clock, log: runtime.log, limitMinMs: parts.config.slowMemberMs },
+      ...{ self, clock: runtime.clock, cpu: runtime.cpu, log: runtime.log, limitMinMs: parts.config.slowMemberMs },
       timers: {
         defer: (event) => runtime.timers.defer(event),
         clear: (timer) => runtime.timers.clear(timer),

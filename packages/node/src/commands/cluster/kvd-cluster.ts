@@ -6,6 +6,7 @@
  *   PLAN                             what it would mean
  *   COMMIT, then PAUSE RESUME ABORT  begin it, and steer it
  *   THROTTLE                         limits the rate of transfers
+ *   PACE                             whether transfers give way to clients
  *   STATUS                           how far it is
  *   RING                             the owners of the slots, in the form of CLUSTER SHARDS
  *   FORCE                            go on without members that are gone for good, where they are half or more
@@ -34,7 +35,13 @@ import { type Applicant, parseApplication, placeOf } from '../../membership/appl
 import type { NodeServices } from '../../services/services.ts';
 import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/handshake/protocol-version.ts';
 import { layoutOf } from '../../keyspaces/database-layout.ts';
-import { currentLimit, lastingLimit, setLastingLimit } from '../../keyspaces/transfer-limit.ts';
+import {
+  currentLimit,
+  lastingLimit,
+  setLastingLimit,
+  setTransferPace,
+  transferPace,
+} from '../../keyspaces/transfer-limit.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
@@ -45,6 +52,7 @@ import { isReachable, ringView } from './cluster-view.ts';
 const NO_WEIGHT = failure('ERR kvd: a weight is a number above 0, and at most 1000');
 const MIB_PER_SECOND_MAX = 65_535;
 const NO_RATE = failure('ERR kvd: THROTTLE takes a number of MiB a second, from 1 to 65535; 0 lifts the limit');
+const NO_PACE = failure('ERR kvd: PACE takes GENTLE, with which transfers give way to clients, or FAST');
 const NO_ZONE = failure('ERR kvd: a zone is 1 to 63 characters of A-Z a-z 0-9 . _ -');
 const NO_DATACENTER = failure('ERR kvd: a data centre is 1 to 31 characters of A-Z a-z 0-9 . _ -');
 const NOT_MEANT = failure(
@@ -126,6 +134,19 @@ function throttleAll(call: Call, limit: number): void {
   changeAtMajority(call, {
     subject: 'the throttle',
     make: setLastingLimit(limit),
+    onStored: () => logChange(call),
+    succeeded: () => JSON.stringify(stateOf(services)),
+  });
+}
+
+function pace(call: Call): void {
+  const { services } = call;
+  const word = textAt(call, 2).toLowerCase();
+  if (word !== 'fast' && word !== 'gentle') return call.reply(NO_PACE);
+  if (word === 'fast') requireFeature(services, FEATURES.transferPace);
+  changeAtMajority(call, {
+    subject: 'the pace',
+    make: setTransferPace(word),
     onStored: () => logChange(call),
     succeeded: () => JSON.stringify(stateOf(services)),
   });
@@ -317,6 +338,7 @@ function stateOf(services: NodeServices): object {
     slotsSharingNode: slotsSharingNode(ring) || undefined,
     movingShards: movingShards(services) || undefined,
     mibPerSecond: lastingLimit(services.keyspaces()) || undefined,
+    pace: transferPace(services.keyspaces()) === 'fast' ? 'fast' : undefined,
     members: ring.members.map(({ directory: _, number: __, ...member }) => ({
       ...member,
       slots: owned.get(member.id) ?? 0,
@@ -432,6 +454,7 @@ export const KVD_CLUSTER_COMMAND: CommandSpec = container('kvd.cluster', [
   admin('join', 3, join),
   admin('leave', -3, leave),
   admin('lost', 3, lose),
+  admin('pace', 3, pace),
   admin('pause', 2, (call) => change(call, pauseChange)),
   anyone('plan', 2, plan),
   admin('replace', 4, replace),

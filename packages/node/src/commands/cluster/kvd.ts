@@ -190,7 +190,8 @@ function statsOf(services: NodeServices, registry: ClientRegistry): object {
     writes: [...times.write.counts],
   };
   const counts = { connectionsReceived, connectionsRefused, commandsProcessed, errorReplies, bytesReceived, bytesSent };
-  const clients = { connected: size, ...counts, latency };
+  const commands = Object.fromEntries(registry.commandStats.counts().map(({ name, calls }) => [name, calls]));
+  const clients = { connected: size, ...counts, latency, commands };
   const own = {
     version: KVD_VERSION,
     certificateExpiresAtMs: services.runtime.tls?.expiresAtMs,

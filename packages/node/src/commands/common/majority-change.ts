@@ -1,6 +1,7 @@
 /**
- * Changes users, function libraries, size limits or the throttle. A change first merges the keyspace tables of a majority, and succeeds once a
- * majority holds it. So it builds on every change that succeeded before, and cannot bring back what was deleted.
+ * Changes users, function libraries, size limits, the throttle or the pace. A change first merges the keyspace tables of a
+ * majority, and succeeds once a majority holds it. So it builds on every change that succeeded before, and cannot bring
+ * back what was deleted.
  */
 import { failure, Refused, type RespValue } from '@kvd/redis';
 import type { TableChange } from '../../keyspaces/registry.ts';
@@ -8,7 +9,7 @@ import type { SpreadResult } from '../../keyspaces/spread.ts';
 import type { Call } from '../command-spec.ts';
 
 export interface MajorityChange {
-  readonly subject: 'users' | 'functions' | 'the throttle' | 'a size limit';
+  readonly subject: 'users' | 'functions' | 'the throttle' | 'the pace' | 'a size limit';
   /** It may throw Refused. */
   readonly make: TableChange;
   /** Called if this node has stored the change, even without a majority. */

@@ -37,6 +37,7 @@ export const FEATURES = {
   shards: { name: 'consistent databases with several shards', version: 6 },
   sizeLimits: { name: 'size limits and eviction', version: 6 },
   lastingThrottle: { name: 'a throttle outside a ring change', version: 5 },
+  transferPace: { name: 'a fast pace of transfers', version: 8 },
   databaseRights: { name: 'users that are limited to some databases', version: 5 },
 } as const satisfies Record<string, Feature>;
 

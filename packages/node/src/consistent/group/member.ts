@@ -333,8 +333,22 @@ export class Member {
       if (!raft.progress.some(({ member }) => member === request.to)) continue;
       const fits = (this.#othersSpareBytes.get(nodeOf(request.to)) ?? 0) > dataBytes;
       if (!fits || !this.#context.maySendSnapshot()) this.#snapshotRequests.push(request);
-      else this.#snapshots.start(request, log.partition, raft.snapshotPoint(log.appliedIndex));
+      else
+        this.#snapshots.start(
+          request,
+          log.partition,
+          raft.snapshotPoint(log.appliedIndex),
+          this.#hasAllVotersBut(request.to),
+        );
     }
+  }
+
+  #hasAllVotersBut(member: MemberId): boolean {
+    const { progress, membership } = this.#raft;
+    const others = progress.filter(
+      (each) => each.isResponsive && each.member !== member && membership.voters.includes(each.member),
+    );
+    return others.length + 1 >= this.#context.wanted(this.#context.self).length;
   }
 
   #lead(): void {

@@ -166,13 +166,17 @@ export class Steering {
   }
 
   #handsOver(condition: Report['condition'], now: number): boolean {
-    const [best] = this.successors;
+    const [{ isSlow, leaderRamp, self }, { successors }] = [this.#context, this];
+    const mayStay = condition === 'ok' && this.#wanted.includes(self);
+    const best = successors.find((member) => !isSlow(nodeOf(member))) ?? (mayStay ? undefined : successors[0]);
     if (best === undefined) return false;
     const isDue =
       this.#isBetterLeader(best) &&
       (this.#steadyMs.get(best) ?? 0) >= STEADY_MS &&
       !this.#leadership.leader.isProposing;
     if (condition === 'ok' && !isDue) return false;
+    const isPlanned = condition === 'ok' || condition === 'stopping';
+    if (isPlanned && this.#leadership.raft.isReady && !leaderRamp.take(condition === 'stopping')) return false;
     this.#steadyMs = new Map();
     return this.#leadership.raft.transferLeadership(best, now) === undefined;
   }

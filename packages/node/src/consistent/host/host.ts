@@ -19,6 +19,7 @@ import type { ReplicaStorage } from '../log/replica-storage.ts';
 import { SharedStorage } from '../log/shared-storage.ts';
 import { ENVELOPE } from '../protocol.ts';
 import { encodeLeaderships, HEARTBEAT_TICKS, Heartbeats } from './heartbeats.ts';
+import { LeaderRamp } from './leader-ramp.ts';
 import { OpenPipelines } from './open-pipelines.ts';
 import { Outbox } from './outbox.ts';
 import { summaryOf } from './summary.ts';
@@ -92,6 +93,7 @@ export class Host {
       totals: this.totals,
       groupCommit: this.#groupCommit,
       step: this.#step,
+      leaderRamp: new LeaderRamp(runtime.clock, context.scheduler.clients, shards),
       forwarderOf: (shard: number) => (this.groups[shard] as Group).forwarder,
       maySendSnapshot: () =>
         shards === 1 || this.#sum(({ replica }) => replica.member?.outgoingSnapshots ?? 0) < MOVES_MAX.outgoing,

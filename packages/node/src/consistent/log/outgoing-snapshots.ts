@@ -7,6 +7,7 @@ import type { Snapshot } from '@kvd/lsm';
 import { TableImageBuilder, tableSizeBytesOf } from '@kvd/lsm/internal';
 import { nodeOf, type RaftMessage, type SnapshotPoint, type SnapshotRequest } from '@kvd/replication/internal';
 import { type PieceSource, recordSource } from '../../peers/file-transfer.ts';
+import type { Backlog } from '../../resources/background.ts';
 import { type GroupContext, randomId, TICK_MS } from '../context.ts';
 import { bufferOf } from '../pages/binary.ts';
 import { FIRST_LOCAL_KEY } from './log-store.ts';
@@ -15,7 +16,7 @@ import type { Partition } from './replica-storage.ts';
 const CHUNK_BYTES = 2 * 1024 * 1024;
 /** A shard writes a chunk's records in one step. A database with one shard ingests it as a table. */
 const CHUNK_RECORDS = { ingested: 4096, written: 256 };
-const RECORDS_AT_ONCE = 128;
+const RECORDS_AT_ONCE = 32;
 export const SNAPSHOT_SILENCE_MS = 20_000;
 
 interface Transfer {
@@ -23,6 +24,7 @@ interface Transfer {
   readonly message: RaftMessage;
   readonly partition: Partition;
   readonly snapshot: Snapshot;
+  readonly backlog: Backlog;
   /** The last key that was put into a chunk. */
   lastKey?: Buffer;
   /** Set while a chunk is being read. */
@@ -44,6 +46,8 @@ export class OutgoingSnapshots {
   readonly #context: GroupContext;
   readonly #hooks: SnapshotHooks;
   readonly #transfers = new Map<number, Transfer>();
+  /** The members to which a transfer has begun. */
+  readonly #served = new Set<string>();
 
   constructor(context: GroupContext, hooks: SnapshotHooks) {
     this.#context = context;
@@ -54,12 +58,15 @@ export class OutgoingSnapshots {
     return this.#transfers.size;
   }
 
-  /** `point` must be the partition's applied state. */
-  start(request: SnapshotRequest, partition: Partition, point: SnapshotPoint): void {
+  /** `point` must be the partition's applied state. `isPlanned`: the shard has all its replicas without this one. */
+  start(request: SnapshotRequest, partition: Partition, point: SnapshotPoint, isPlanned: boolean): void {
+    // A snapshot that is slower than the clients' writes falls behind the log again, and would repeat for ever.
+    const backlog = this.#served.has(request.to) ? 'blocking' : this.#context.backlogOfTransfer(isPlanned);
+    this.#served.add(request.to);
     const id = randomId(this.#context.runtime);
     const message: RaftMessage = { ...request, body: { type: 'snapshot', point } };
     const snapshot = partition.engine.snapshot();
-    this.#transfers.set(id, { request, message, partition, snapshot, chunks: 0, isSent: false, silentMs: 0 });
+    this.#transfers.set(id, { request, message, partition, snapshot, backlog, chunks: 0, isSent: false, silentMs: 0 });
     this.sendNext(id);
   }
 
@@ -109,8 +116,7 @@ export class OutgoingSnapshots {
       }
       return builder.finish();
     };
-    // A snapshot that is slower than the clients' writes falls behind the log again, and would repeat for ever.
-    return { ...recordSource(engine, step), backlog: 'blocking' };
+    return { ...recordSource(engine, step), backlog: transfer.backlog };
   }
 
   #send(id: number, table: Buffer): void {

@@ -455,10 +455,10 @@ export class RingChanges {
     const { unfinished } = this.#decision;
     if (unfinished !== undefined && now - this.#changedAtMs >= UNFINISHED_MS) return this.#propose(unfinished, now);
     const absent = this.#absentNewcomers(ring, now);
-    const { next, waitsFor } = nextStep(ring, this.#progress(ring), absent.length > 0 ? 0 : SLOTS_AT_ONCE);
-    this.#waitsFor = [...new Set([...waitsFor, ...absent])].sort();
-    if (next === undefined || (waitsFor.length > 0 && now < this.#changedAtMs + STEP_WAIT_MS)) return;
-    this.#propose(next.encode(), now);
+    const step = nextStep(ring, this.#progress(ring), absent.length > 0 ? 0 : SLOTS_AT_ONCE);
+    this.#waitsFor = [...new Set([...step.waitsFor, ...absent])].sort();
+    if ((step.waitsFor.length > 0 && now < this.#changedAtMs + STEP_WAIT_MS) || step.next === undefined) return;
+    this.#propose(step.next.encode(), now);
   }
 
   /** A slot that moves takes writes only with a quorum of its next owners, too. So none begins to move before each newcomer can be written to. */

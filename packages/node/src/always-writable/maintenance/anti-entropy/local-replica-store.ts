@@ -236,6 +236,8 @@ export class LocalReplicaStore implements ReplicaStore {
   hints(target: string, limits: HintLimits, slots?: readonly number[]): HintListing {
     if (this.#deps.placement.isOut) return { hints: [], complete: true };
     // A batch for another data centre stays full, because its round trip is long.
+    // A hint is a write that has too few replicas.
+    this.#deps.background.noteBacklog('repair');
     const shouldYield = (): boolean => datacenterOf(target) === undefined && this.#deps.background.isSliceSpent;
     return this.#deps.hints.take(target, limits, (address) => this.#heldOrNothing(address), slots, shouldYield);
   }

@@ -106,8 +106,11 @@ export class FormerSlots {
 
   /** Range deletes free no space before they are in a table, and a quiet node may not fill its memtable for days. */
   #flushDrops(): void {
+    if (!this.#hasUnflushedDrops) return;
+    // A second sealed memtable would hold writers up.
+    if (this.#deps.engine.stats().sealedMemtables > 0) return this.#next.after(LOOK_EVERY_MS);
     // The engine logs a failed flush, and retries it.
-    if (this.#hasUnflushedDrops) this.#deps.engine.flush().catch(() => {});
+    this.#deps.engine.flush().catch(() => {});
     this.#hasUnflushedDrops = false;
   }
 

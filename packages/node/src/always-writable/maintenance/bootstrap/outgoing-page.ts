@@ -7,6 +7,7 @@ import { tableSizeBytesOf } from '@kvd/lsm/internal';
 import { addressOfStorageKey, FAMILY, slotOfAddress, slotPrefix, storageKey } from '@kvd/replication';
 import type { TablePage, TableRequest } from '@kvd/replication/internal';
 import { type FileTransfer, recordSource } from '../../../peers/file-transfer.ts';
+import type { Backlog } from '../../../resources/background.ts';
 import type { JobDependencies } from '../../replica/dependencies.ts';
 import { PageBuilder, type PageDependencies } from './page-builder.ts';
 
@@ -16,17 +17,22 @@ const RECORDS_PER_STEP = 2048;
 const SKIPPED_MAX = 8;
 /** A page that is this full ends with its slot. Before a slot that was not asked for, it ends sooner. */
 const ENOUGH = { atSlot: 3 / 4, atGap: 1 / 8 };
-/** Both nodes handle a whole page in single steps too, so pages shrink to this share of a table while requests are late. */
+/** Both nodes handle a whole page in single steps too, so pages shrink to this share of a table while requests are late. They also shrink with the CPU limit. */
 const TABLE_SHARE_MIN = 1 / 4;
 
 export type OutgoingPageDependencies = PageDependencies &
-  JobDependencies<'unreadable' | 'scheduler' | 'clock'> & { readonly fileTransfer: FileTransfer };
+  JobDependencies<'unreadable' | 'scheduler' | 'clock'> & {
+    readonly fileTransfer: FileTransfer;
+    /** How urgent it is to fill replicas of these slots. */
+    readonly backlogOfFill: (slots: readonly number[]) => Backlog;
+  };
 
 export class OutgoingPage {
   readonly #deps: OutgoingPageDependencies;
   readonly #request: TableRequest;
   readonly #done: (page: TablePage | undefined) => void;
   readonly #builder: PageBuilder;
+  readonly #backlog: Backlog;
   /** The prefixes of the records of each slot and database, ascending. */
   readonly #places: readonly Buffer[];
   #at = 0;
@@ -37,7 +43,10 @@ export class OutgoingPage {
     this.#deps = deps;
     this.#request = request;
     this.#done = done;
-    const share = Math.max(TABLE_SHARE_MIN, deps.scheduler.clients.transferAllowance(deps.clock.monotonicMs()));
+    this.#backlog = deps.backlogOfFill(request.slots);
+    const [{ clients }, nowMs] = [deps.scheduler, deps.clock.monotonicMs()];
+    const allowance = this.#backlog === 'blocking' ? 1 : clients.transferAllowance(this.#backlog, nowMs);
+    const share = Math.max(TABLE_SHARE_MIN, allowance) * (clients.isQuiet(nowMs) ? 1 : Math.max(1 / 4, clients.cores));
     this.#builder = new PageBuilder(deps, Math.min(request.bytesMax, share * tableSizeBytesOf(deps.engine)));
     this.#places = request.slots.flatMap((slot) => deps.databases.prefixes(slot, FAMILY.records, deps.generations));
   }
@@ -49,7 +58,7 @@ export class OutgoingPage {
       () => this.#step(),
       () => !this.#isAdding,
     );
-    fileTransfer.read({ ...source, backlog: 'bootstrap' }, this.#done, (error) => this.#failed(error));
+    fileTransfer.read({ ...source, backlog: this.#backlog }, this.#done, (error) => this.#failed(error));
   }
 
   /** The slots before the unreadable one can still be sent. */

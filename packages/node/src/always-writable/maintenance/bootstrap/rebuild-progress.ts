@@ -5,6 +5,7 @@
  *   FILLING 34% 40s   copies here lack data: another node must not be stopped. The seconds are left out while they are unknown
  *   FILLING 34% 40s corrupt 12-14   since data in these slots were corrupt
  *   COMPARING         copies here may lack the last writes before an unclean end: over within seconds
+ *   WARMING 12s       the node has started in a busy cluster, and warms up for about this much longer
  */
 import type { SlotsOfRun } from '@kvd/replication';
 import type { ReplicaStates } from '../../../membership/replica-states.ts';
@@ -107,6 +108,10 @@ export class RebuildWatch {
 /** The health of a node that has found corrupt data a moment ago, and had them rebuilt from the others. */
 export const MENDED = 'MENDED';
 
+export function warmUpHealth(secondsLeft: number | undefined): string | undefined {
+  return secondsLeft === undefined ? undefined : `WARMING ${secondsLeft}s`;
+}
+
 /** The health of a node that has no data yet. */
 export const NOT_REBUILT = 'FILLING 0%';
 
@@ -147,11 +152,15 @@ export interface ReportedHealth {
   readonly filling: ReportedProgress | null;
   /** The runs of corrupt slots. Set for DAMAGED, and for FILLING after corruption. */
   readonly damagedSlots: string | null;
+  /** Set for WARMING. */
+  readonly warmUpSecondsLeft?: number;
 }
 
 export function readHealth(health: string): ReportedHealth {
   const [word = '', ...rest] = health.split(' ');
   if (word === 'DAMAGED') return { word, filling: null, damagedSlots: rest.join(' ') };
+  if (word === 'WARMING')
+    return { word, filling: null, damagedSlots: null, warmUpSecondsLeft: Number.parseInt(rest.join(' '), 10) };
   const found = /^FILLING (\d+)%(?: (\d+)s)?(?: damaged (\S+))?$/.exec(health);
   if (found === null) return { word: health, filling: null, damagedSlots: null };
   const secondsLeft = found[2] === undefined ? null : Number(found[2]);

@@ -49,7 +49,7 @@ export class BootstrapTables implements TableTransfer {
   }
 
   merge(page: TablePage, done: (error?: Error) => void, spans: readonly SlotSpan[]): void {
-    this.#deps.background.noteBacklog('bootstrap');
+    this.#deps.background.noteBacklog(this.#deps.backlogOfFill(spans.map(({ slot }) => slot)));
     this.#merge(page, spans).then(
       () => done(),
       (error: Error) => {

@@ -1,0 +1,39 @@
+/**
+ * Spreads out the handovers of a busy node's shards. Each one stalls its shard for a moment, and leaves the new leader
+ * with an empty cache. So they go in portions, and the next one waits until requests are on time again.
+ */
+import type { ClientLoad } from '../../resources/client-load.ts';
+import type { Clock } from '../../runtime/runtime.ts';
+
+/** A portion is this share of the shards, and at least one. */
+const PORTION = 1 / 16;
+/** The time between two portions: on a node that stops, while requests are on time, and while they are late. */
+const INTERVAL_MS = { stopping: 100, onTime: 500, late: 1500 };
+const ON_TIME_FROM = 1 / 2;
+
+export class LeaderRamp {
+  readonly #clock: Clock;
+  readonly #clients: Pick<ClientLoad, 'isQuiet' | 'transferAllowance'>;
+  readonly #portion: number;
+  #portionMs = -Infinity;
+  #left = 0;
+
+  constructor(clock: Clock, clients: Pick<ClientLoad, 'isQuiet' | 'transferAllowance'>, shards: number) {
+    this.#clock = clock;
+    this.#clients = clients;
+    this.#portion = Math.ceil(shards * PORTION);
+  }
+
+  /** Returns true if a shard may be handed over now, and counts it. */
+  take(isStopping: boolean): boolean {
+    const nowMs = this.#clock.monotonicMs();
+    if (this.#clients.isQuiet(nowMs)) return true;
+    const kind = isStopping
+      ? 'stopping'
+      : this.#clients.transferAllowance('planned', nowMs) < ON_TIME_FROM
+        ? 'late'
+        : 'onTime';
+    if (nowMs - this.#portionMs >= INTERVAL_MS[kind]) [this.#portionMs, this.#left] = [nowMs, this.#portion];
+    return this.#left-- > 0;
+  }
+}

@@ -1,0 +1,183 @@
+/**
+ * A node that starts in a busy cluster is not ready until it can take its share of the requests. Until V8 has compiled its
+ * code, a request costs it several times the usual CPU.
+ *
+ *   ask a member for its load ─► not busy: ready
+ *                                └► busy: run a workload like that member's ─► catch up ─► ready
+ *
+ * Meanwhile the node stores its replicas and answers any client, but it asks the others to pass it over as a coordinator
+ * and as a leader. Members that have just started themselves do not count, so a whole cluster starts without a warm-up.
+ */
+import { layoutOf, shardsOf } from '../keyspaces/database-layout.ts';
+import type { WarmUpWork } from '../runtime/runtime.ts';
+import type { NodeParts } from '../services/node-parts.ts';
+import type { NodeServices } from '../services/services.ts';
+import { type NodeContext, pause, reportHealth, waitWhile } from './node-context.ts';
+
+/** A member that has run for less cannot serve better than this node. */
+const ESTABLISHED_MS = 15_000;
+const HEAR_MS_MAX = 1000;
+const SAMPLE_MS = 300;
+const MEMBERS_ASKED = 3;
+/** Up to this share of a core for each cold request a second, a cold node keeps up. 500 requests take a fifth of a core. */
+const BUSY_PER_CORE = 500;
+const VALUE_BYTES = { least: 16, most: 1024 };
+/** The estimate of the time left needs this share of the workload. */
+const ESTIMATE_FROM = 0.1;
+
+/** The part of a member's report that shows its load. Releases before 0.6.0 report no commands by name. */
+interface LoadReport {
+  readonly uptimeMs: number;
+  readonly clients: {
+    readonly bytesReceived: number;
+    readonly latency: Readonly<Record<'reads' | 'writes', readonly number[]>>;
+    readonly commands?: Readonly<Record<string, number>>;
+  };
+}
+
+interface Load {
+  readonly perSecond: number;
+  readonly commands: WarmUpWork['commands'];
+  readonly valueBytes: number;
+}
+
+export class WarmUp {
+  #state: 'asking' | 'running' | 'over' = 'asking';
+  readonly #node: NodeContext;
+  readonly #parts: NodeParts;
+  readonly #services: NodeServices;
+  #beganMs = 0;
+  #share = 0;
+  #ended: Promise<void> | undefined;
+
+  constructor(node: NodeContext, parts: NodeParts, services: NodeServices) {
+    this.#node = node;
+    this.#parts = parts;
+    this.#services = services;
+  }
+
+  get isAsking(): boolean {
+    return this.#state === 'asking';
+  }
+
+  /** Undefined unless the node is warming up. */
+  get secondsLeft(): number | undefined {
+    if (this.#state !== 'running') return undefined;
+    const elapsedMs = this.#nowMs - this.#beganMs;
+    const estimateMs = this.#share < ESTIMATE_FROM ? Infinity : (elapsedMs * (1 - this.#share)) / this.#share;
+    return Math.max(1, Math.ceil(Math.min(estimateMs, this.#node.config.warmUpMs - elapsedMs) / 1000));
+  }
+
+  start(): void {
+    const { runtime, config } = this.#node;
+    if (runtime.warmUp === undefined || config.warmUpMs === 0) this.#state = 'over';
+    else
+      this.#ended = this.#run(runtime.warmUp)
+        .catch((error: Error) => runtime.log('warn', 'warm-up-failed', { error: error.message }))
+        .finally(() => this.#enter('over'));
+  }
+
+  /** Resolves once the workload has ended. */
+  async stop(): Promise<void> {
+    if (this.#state === 'asking') this.#state = 'over';
+    else if (this.#state === 'running') {
+      this.#state = 'over';
+      await this.#ended;
+    }
+  }
+
+  get #nowMs(): number {
+    return this.#node.runtime.clock.monotonicMs();
+  }
+
+  async #run(warmUp: NonNullable<NodeContext['runtime']['warmUp']>): Promise<void> {
+    const { runtime, config } = this.#node;
+    const load = await this.#busiestLoad();
+    const cores = Math.min(1, runtime.cpu?.limitCores() ?? 1);
+    if (load === undefined || load.perSecond < BUSY_PER_CORE * cores || this.#state !== 'asking') return;
+    this.#beganMs = this.#nowMs;
+    this.#enter('running');
+    runtime.log('info', 'warm-up-began', { requestsPerSecond: Math.round(load.perSecond), limitMs: config.warmUpMs });
+    const isInTime = (): boolean => this.#state === 'running' && this.#nowMs < this.#beganMs + config.warmUpMs;
+    let reportedMs = this.#beganMs;
+    const goesOn = (share: number): boolean => {
+      this.#share = share;
+      if (this.#nowMs > reportedMs + 1000) [reportedMs] = [this.#nowMs, reportHealth(this.#node.running)];
+      return isInTime();
+    };
+    const { requests } = await warmUp({ ...this.#kindsInUse(), ...load, goesOn });
+    await waitWhile(this.#node, Infinity, () => isInTime() && this.#isBehind());
+    runtime.log('info', 'warm-up-ended', {
+      seconds: Math.round((this.#nowMs - this.#beganMs) / 100) / 10,
+      requests,
+    });
+  }
+
+  #enter(state: 'running' | 'over'): void {
+    this.#state = state;
+    const { driver } = this.#node.running;
+    if (driver?.parts !== this.#parts) return;
+    driver.run(() => driver.machines.status.slow.setAvoided(state === 'running'));
+    reportHealth(this.#node.running);
+  }
+
+  /** Whether others still have writes for this node, as hints or in a Raft log. */
+  #isBehind(): boolean {
+    return this.#parts.currentSlots.isAwaitingHints || this.#parts.consistent.isBehind;
+  }
+
+  #kindsInUse(): Pick<WarmUpWork, 'isAlwaysWritable' | 'shards'> {
+    const { keyspaces, databases, consistent } = this.#parts;
+    const shards = Math.max(0, ...consistent.numbers.map((database) => shardsOf(keyspaces.generationOf(database))));
+    const hasRecords = databases.list.some((database) => layoutOf(keyspaces.generationOf(database)) !== 'consistent');
+    return { shards, isAlwaysWritable: hasRecords || shards === 0 };
+  }
+
+  /** Undefined if no established member serves clients. */
+  async #busiestLoad(): Promise<Load | undefined> {
+    const { placement, self, transport, config } = this.#parts;
+    const others = placement.near.members.map(({ id }) => id).filter((id) => id !== self);
+    const heartbeatOf = (id: string): number =>
+      transport.reachable(id) ? (this.#node.running.driver?.machines.membership.member(id)?.heartbeat ?? 0) : 0;
+    const isUnheard = (id: string): boolean => heartbeatOf(id) === 0 && !transport.hasFailed(id);
+    await waitWhile(this.#node, HEAR_MS_MAX, () => this.isAsking && others.some(isUnheard));
+    // A member that is starting itself would not answer.
+    const established = others.filter((id) => (heartbeatOf(id) + 1) * config.gossipIntervalMs >= ESTABLISHED_MS);
+    const loads = await Promise.all(established.slice(0, MEMBERS_ASKED).map((id) => this.#loadOf(id)));
+    return loads.filter((load) => load !== undefined).sort((a, b) => b.perSecond - a.perSecond)[0];
+  }
+
+  async #loadOf(member: string): Promise<Load | undefined> {
+    const first = await this.#reportOf(member);
+    if (first === undefined || first.uptimeMs < ESTABLISHED_MS || requestsOf(first) < BUSY_PER_CORE) return undefined;
+    await pause(this.#node, SAMPLE_MS);
+    const second = await this.#reportOf(member);
+    return second && loadBetween(first, second);
+  }
+
+  #reportOf(member: string): Promise<LoadReport | undefined> {
+    if (!this.isAsking) return Promise.resolve(undefined);
+    return new Promise((resolve) =>
+      this.#services.reports.fetch(member, (report) => resolve(report === undefined ? undefined : JSON.parse(report))),
+    );
+  }
+}
+
+function requestsOf({ clients: { latency } }: LoadReport, kinds = [latency.reads, latency.writes]): number {
+  return kinds.flat().reduce((sum, count) => sum + count, 0);
+}
+
+function loadBetween(first: LoadReport, second: LoadReport): Load {
+  const rise = (countOf: (report: LoadReport) => number): number => Math.max(0, countOf(second) - countOf(first));
+  const get = rise((report) => requestsOf(report, [report.clients.latency.reads]));
+  const set = rise((report) => requestsOf(report, [report.clients.latency.writes]));
+  const named = Object.keys(second.clients.commands ?? {}).map(
+    (name) => [name, rise(({ clients }) => clients.commands?.[name] ?? 0)] as const,
+  );
+  const bytes = Math.round(rise(({ clients }) => clients.bytesReceived) / Math.max(1, set));
+  return {
+    perSecond: (1000 * (get + set)) / Math.max(SAMPLE_MS, second.uptimeMs - first.uptimeMs),
+    commands: named.length > 0 ? Object.fromEntries(named) : { get, set },
+    valueBytes: Math.min(VALUE_BYTES.most, Math.max(VALUE_BYTES.least, bytes)),
+  };
+}
