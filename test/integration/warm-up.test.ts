@@ -35,7 +35,7 @@ test('a node warms up only if it returns to a busy cluster, and leaves no trace 
     return node;
   };
   const readyz = async (i) => (await fetch(`http://127.0.0.1:${port + i + 20_000}/readyz`)).text();
-  const kvctl = (...args) => run([...fromSources.kvctl, '-p', `${port}`, ...args]);
+  const kvctl = (...args) => run([...fromSources.kvctl, '-p', `${port + 2}`, ...args]);
   let [, , third] = await Promise.all(range(3).map((i) => start(i)));
   const restart = async (more) => {
     await third.stop();
@@ -63,12 +63,13 @@ test('a node warms up only if it returns to a busy cluster, and leaves no trace 
   });
   expect(await restart({ warmUpMs: 0 })).toBe('ready\n');
   expect(await restart({ warmUpMs: 60_000 })).toMatch(/^warming up, about \d+ s left\n$/);
-  const members = async () => JSON.parse(await client.send(['KVD.MEMBERS']));
-  await expect.poll(async () => (await members())[2]).toMatchObject({ health: 'WARMING', slowMs: expect.any(Number) });
-  const watched = await kvctl('cluster', 'watch');
-  expect([watched.code, await readyz(2)]).toEqual([0, 'ready\n']);
   const warmed = await connectTo(port + 2);
   onTestFinished(() => warmed.close());
+  expect(JSON.parse(await warmed.send(['KVD.MEMBERS'])).find(({ id }) => id === 'n2')).toMatchObject({
+    health: 'WARMING',
+  });
+  const watched = await kvctl('cluster', 'watch');
+  expect([watched.code, await readyz(2)]).toEqual([0, 'ready\n']);
   expect(JSON.parse(await warmed.send(['KVD.STATS'])).clients.commands).not.toHaveProperty('get');
   expect(await warmed.send(['DBSIZE'])).toBe(0);
 

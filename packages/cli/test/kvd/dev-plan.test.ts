@@ -42,6 +42,7 @@ test('the flags that a node is given are understood by kvd start, and give every
   const settings = settingsOf(command, nodeSettings, {});
   expect(settings).toEqual({
     weight: 1,
+    'warm-up-ms': 16_000,
     shards: 1,
     console: 'yes',
     'console-idle-ms': 1_800_000,

@@ -9,9 +9,11 @@ const ADDED = { planned: { factor: 1.5, marginMs: 2 }, repair: { factor: 2, marg
 const ALLOWANCE = { least: 1 / 8, fall: 0.7, risePerMs: 1 / 2500 } as const;
 /**
  * Requests queue up if their mean latency is this far above the usual one. Work that can wait then gets only a part of its
- * least share. That ends after a while, because a longer overload comes from the clients themselves.
+ * least share.
  */
-const QUEUEING = { factor: 3, marginMs: 10, relief: 1 / 4, lastsMs: 20_000, endsAfterMs: 1000 } as const;
+const QUEUEING = { factor: 3, marginMs: 10, relief: 1 / 4, endsAfterMs: 1000 } as const;
+/** Relief is limited, because longer or repeated overload comes from the clients themselves. It is earned back without a queue. */
+const RELIEF_CREDIT = { maxMs: 20_000, earnedPerMs: 1 / 4 } as const;
 /** The usual mean follows a change within a few seconds, but within minutes during a transfer or a new queue. */
 const WEIGHT = { usual: 1 / 50, disturbed: 1 / 2000 } as const;
 const TRANSFER_LASTS_MS = 5000;
@@ -22,8 +24,9 @@ export class AddedLatency {
   readonly #allowances: Record<Transfer, number> = { planned: 1, repair: 1 };
   #usualMs: number | undefined;
   #transferMs = -Infinity;
-  /** When requests began to queue up, and when they last did. */
-  #queueing = { sinceMs: -Infinity, lastMs: -Infinity };
+  /** When requests last queued up. */
+  #queuedMs = -Infinity;
+  #reliefCreditMs: number = RELIEF_CREDIT.maxMs;
   #answers = 0;
   #answersMs = 0;
 
@@ -40,8 +43,7 @@ export class AddedLatency {
 
   /** The factor on the least share of work that can wait. It is below 1 for a while after requests have begun to queue up. */
   relief(nowMs: number): number {
-    const { sinceMs, lastMs } = this.#queueing;
-    return nowMs - lastMs < QUEUEING.endsAfterMs && nowMs - sinceMs < QUEUEING.lastsMs ? QUEUEING.relief : 1;
+    return this.#isQueueing(nowMs) && this.#reliefCreditMs > 0 ? QUEUEING.relief : 1;
   }
 
   /** Judges the answers since the last call. The margins grow as the node's `cores` shrink. */
@@ -55,15 +57,18 @@ export class AddedLatency {
       const next = exceeds(ADDED[transfer]) ? before * ALLOWANCE.fall : before + ALLOWANCE.risePerMs * elapsedMs;
       this.#allowances[transfer] = Math.max(ALLOWANCE.least, Math.min(1, next));
     }
+    const creditMs = this.#reliefCreditMs + elapsedMs * (this.#isQueueing(nowMs) ? -1 : RELIEF_CREDIT.earnedPerMs);
+    this.#reliefCreditMs = Math.max(0, Math.min(RELIEF_CREDIT.maxMs, creditMs));
     if (this.#answers === 0) return;
     [this.#answers, this.#answersMs] = [0, 0];
-    if (exceeds(QUEUEING)) {
-      const { sinceMs, lastMs } = this.#queueing;
-      this.#queueing = { sinceMs: nowMs - lastMs < QUEUEING.endsAfterMs ? sinceMs : nowMs, lastMs: nowMs };
-    }
+    if (exceeds(QUEUEING)) this.#queuedMs = nowMs;
     const isDisturbed = nowMs - this.#transferMs < TRANSFER_LASTS_MS || this.relief(nowMs) < 1;
     // One stall must not raise the usual mean by much.
     const countedMs = Math.min(meanMs, 2 * usualMs + 1);
     this.#usualMs = usualMs + WEIGHT[isDisturbed ? 'disturbed' : 'usual'] * (countedMs - usualMs);
+  }
+
+  #isQueueing(nowMs: number): boolean {
+    return nowMs - this.#queuedMs < QUEUEING.endsAfterMs;
   }
 }

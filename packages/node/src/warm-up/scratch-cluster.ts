@@ -10,6 +10,7 @@ import { InlineRunner, MemoryFileSystem } from '@kvd/lsm/testing';
 import { type Command, encodeReply } from '@kvd/redis';
 import { KvdNode } from '../node.ts';
 import { MemoryNetwork } from '../runtime/memory-network.ts';
+import { NextStep } from '../runtime/next-step.ts';
 import type { Network, Runtime, WarmUpResult, WarmUpWork } from '../runtime/runtime.ts';
 import type { NodeConfig } from '../settings/config.ts';
 import { Workload } from './workload.ts';
@@ -22,6 +23,7 @@ const CLIENTS = 64;
 const REQUESTS = 12_000;
 /** With small memtables, requests also read tables, and the files take little memory. */
 const ENGINE = { memtableSizeBytes: 1024 * 1024, blockCacheSizeBytes: 128 * 1024, rowCacheSizeBytes: 64 * 1024 };
+const WATCH_MS = 1000;
 const SHARDS_MAX = 8;
 const CONSISTENT_DATABASE = 1;
 const PING: Command = [Buffer.from('PING')];
@@ -35,20 +37,27 @@ export async function runScratchCluster(real: Runtime, work: WarmUpWork): Promis
   const databases = [...(work.isAlwaysWritable ? [0] : []), ...(work.shards > 0 ? [CONSISTENT_DATABASE] : [])];
   const workload = new Workload(work.commands, work.valueBytes, real.random);
   const result = { requests: 0, errors: 0 };
+  const goesOn = (): boolean => result.requests < REQUESTS && work.goesOn(result.requests / REQUESTS);
   const runClient = async (number: number): Promise<void> => {
     const client = new Client(network, PORTS[number % PORTS.length] as number);
     const database = databases[Math.floor(number / PORTS.length) % databases.length];
     await client.send([[Buffer.from('SELECT'), Buffer.from(`${database}`)]]);
-    while (result.requests < REQUESTS && !client.isClosed && work.goesOn(result.requests / REQUESTS)) {
+    while (!client.isClosed && goesOn()) {
       const commands = workload.next();
       result.requests += commands.length;
-      if (!(await client.send(commands))) result.errors++;
+      if (!(await client.send(commands)) && !client.isClosed) result.errors++;
     }
   };
+  // A request that is stuck must not keep the real node from becoming ready, or from stopping.
+  const over = Promise.withResolvers<void>();
+  const watch: NextStep = new NextStep(real.timers, () => (goesOn() ? watch.after(WATCH_MS) : over.resolve()));
   try {
     await Promise.all(nodes.map((node) => node.start()));
-    await Promise.all(Array.from({ length: CLIENTS }, (_, number) => runClient(number)));
+    const clients = Promise.all(Array.from({ length: CLIENTS }, (_, number) => runClient(number)));
+    watch.after(WATCH_MS);
+    await Promise.race([clients, over.promise]);
   } finally {
+    watch.stop();
     await Promise.all(nodes.map((node) => node.stop()));
   }
   return result;

@@ -3,10 +3,13 @@ import { GroupCommit, REST_MS, ROUND_WAIT_MS } from '../../src/consistent/host/g
 import { newBatch } from '../../src/consistent/leader/batch.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 
-function scene({ isBusy = false } = {}) {
+function scene({ isBusy = false, isBacklogged = false } = {}) {
   const [time, sealed] = [new ManualTime(), []];
   let isDue = false;
-  const commit = new GroupCommit({ clock: time, timers: time }, { soon: () => (isDue = true), isBusy: () => isBusy });
+  const commit = new GroupCommit(
+    { clock: time, timers: time },
+    { soon: () => (isDue = true), isBusy: () => isBusy, isBacklogged: () => isBacklogged },
+  );
   const shards = [0, 1, 2].map((shard) => {
     const batch = newBatch();
     return { open: () => batch, isBusy: () => false, seal: () => sealed.push(shard) };
@@ -49,8 +52,9 @@ test.each([
   { name: 'the rest after a slow round is bounded', isBusy: true, tasks: 3, roundMs: 500, restMs: REST_MS.max },
   { name: 'a node with spare time does not rest', isBusy: false, tasks: 3, roundMs: 3, restMs: 0 },
   { name: 'a few clients cause no rest', isBusy: true, tasks: 2, roundMs: 3, restMs: 0 },
-])('$name', ({ isBusy, tasks, roundMs, restMs }) => {
-  const { time, commit, shards, turn } = scene({ isBusy });
+  { name: 'a backlog of pipelines causes a rest', isBacklogged: true, tasks: 2, roundMs: 3, restMs: 3 },
+])('$name', ({ isBusy, isBacklogged, tasks, roundMs, restMs }) => {
+  const { time, commit, shards, turn } = scene({ isBusy, isBacklogged });
   expect([turn(...Array(tasks).fill(0)), turn()]).toEqual([[], [0]]);
   time.advance(roundMs);
   turn(1);

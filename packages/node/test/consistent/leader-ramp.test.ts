@@ -2,23 +2,23 @@ import { expect, test } from 'vitest';
 import { LeaderRamp } from '../../src/consistent/host/leader-ramp.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 
-/** How many of many waiting shards are handed over in three seconds. */
+/** How many of many waiting shards are handed over in ten seconds. */
 function handedOver({ shards = 16, isQuiet = false, allowance = 1, isStopping = false }) {
   const time = new ManualTime();
   const ramp = new LeaderRamp(time, { isQuiet: () => isQuiet, transferAllowance: () => allowance }, shards);
   let count = 0;
-  for (let tick = 0; tick < 30; tick++, time.advance(100))
+  for (let tick = 0; tick < 100; tick++, time.advance(100))
     for (let shard = 0; shard < 10; shard++) count += Number(ramp.take(isStopping));
   return count;
 }
 
 test('a busy node hands its shards over in portions, more slowly while requests are late', () => {
-  expect(handedOver({})).toBe(6);
-  expect(handedOver({ shards: 64 })).toBe(24);
+  expect(handedOver({})).toBe(10);
+  expect(handedOver({ shards: 64 })).toBe(40);
   expect(handedOver({ allowance: 1 / 8 })).toBe(2);
 });
 
 test('a node that stops does not wait for late requests, and one without clients waits for nothing', () => {
-  expect(handedOver({ allowance: 1 / 8, isStopping: true })).toBe(30);
-  expect(handedOver({ isQuiet: true })).toBe(300);
+  expect(handedOver({ allowance: 1 / 8, isStopping: true })).toBe(100);
+  expect(handedOver({ isQuiet: true })).toBe(1000);
 });

@@ -30,7 +30,7 @@ test('each step waits for the disk, and then for the scheduler', () => {
 });
 
 test.each([
-  [undefined, 'transfer'],
+  [undefined, 'planned'],
   ['blocking', 'blocking'],
 ])('a source with the backlog %s reports %s', (given, backlog) => {
   const { backlogs, advance } = read({ backlog: given });

@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import { BackgroundGroup } from '../../../../packages/node/src/resources/background.ts';
 import { textOf } from '../../workloads/kind.ts';
 import { DatabaseScenario, memberOf } from '../consistent/database-scenario.ts';
 
@@ -6,8 +7,8 @@ const MIB = 2 ** 20;
 const VALUE = 'v'.repeat(MIB / 64);
 
 /** Three nodes with so many MiB in each database. */
-async function start(mebibytes) {
-  const scenario = await DatabaseScenario.start({ engine: { tableSizeBytes: MIB, codec: 'none' } });
+async function start(mebibytes, spares = 0) {
+  const scenario = await DatabaseScenario.start({ spares, engine: { tableSizeBytes: MIB, codec: 'none' } });
   const send = (machine, ...commands) => scenario.finish(scenario.client(machine, (link) => link.send(commands)));
   for (const [database, size] of mebibytes.entries())
     for (let i = 0; i < size * 64; i++)
@@ -83,4 +84,27 @@ test('without a majority the throttle is not changed', async () => {
   await scenario.wait(5000);
   expect(await cluster(scenario.machine(0), 'THROTTLE', '5')).toMatch(/CLUSTERDOWN kvd: changing the throttle needs/);
   expect(await cluster(scenario.machine(0), 'STATUS')).not.toHaveProperty('mibPerSecond');
+});
+
+test('a rebuild is a repair, a move is planned, and the fast pace makes both urgent until it is undone', async () => {
+  const { scenario, cluster } = await start([2, 2], 1);
+  const backlogsDuring = async (work) => {
+    using spy = vi.spyOn(BackgroundGroup.prototype, 'noteBacklog');
+    await work();
+    await scenario.settle();
+    return [...new Set(spy.mock.calls.flat())];
+  };
+  expect(await backlogsDuring(() => secondsToRebuild(scenario))).toEqual(['repair']);
+  expect(await cluster(scenario.machine(0), 'PACE', 'Fast')).toMatchObject({ pace: 'fast' });
+  expect(await backlogsDuring(() => secondsToRebuild(scenario))).toContain('blocking');
+  expect(await cluster(scenario.machine(1), 'PACE', 'gentle')).not.toHaveProperty('pace');
+  expect(await cluster(scenario.machine(1), 'PACE', 'quick')).toMatch(/PACE takes GENTLE, .* or FAST/);
+  const { id } = scenario.cluster.join();
+  await scenario.wait(2000);
+  const join = async () => {
+    await cluster(scenario.machine(0), 'JOIN', id);
+    await cluster(scenario.machine(0), 'COMMIT');
+    await scenario.eventually(() => scenario.machine(0).node.services.ring().change === undefined);
+  };
+  expect(await backlogsDuring(join)).toEqual(['planned']);
 });

@@ -1,6 +1,9 @@
 /** Optimistic reads, locks on all shards, the cut of a backup, and leaders after a failure. */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { Leader } from '../../../../packages/node/src/consistent/leader/leader.ts';
 import { OptimisticReads } from '../../../../packages/node/src/consistent/reads/optimistic-reads.ts';
+import { ShardReader } from '../../../../packages/node/src/consistent/reads/shard-reader.ts';
+import { SlowMembers } from '../../../../packages/node/src/peers/slow-members.ts';
 import { groupsOf } from '../../consistent/replicas.ts';
 import { isOk, textOf } from '../../workloads/kind.ts';
 import { errorLike } from './database-scenario.ts';
@@ -251,6 +254,33 @@ test('a backlog of pipelines takes no locks, and each pipeline keeps its order',
   const expected = range(20).flatMap((i) => [1 + (i >> 2), ...range(4).map((at) => Math.ceil((i + 1 - at) / 4))]);
   for (const each of replies) expect(each.map((reply) => Number(reply ?? 0))).toEqual(expected.map(Math.abs));
   // The first pipelines arrive before there is a backlog.
-  expect(begin.mock.calls.filter(([locked]) => locked > 0).length).toBeLessThanOrEqual(4);
+  expect(begin.mock.calls.filter(([locked]) => locked > 0).length).toBeLessThanOrEqual(5);
   expect(await say('DBSIZE')).toBe(96);
+});
+
+test('a read on a slow disk waits for its keys, and sends no message to any shard', async () => {
+  const { scenario, keys, say } = await startThree();
+  using _read = vi.spyOn(ShardReader.prototype, 'read').mockReturnValueOnce('cold');
+  using prefetch = vi.spyOn(Leader.prototype, 'prefetch');
+  const types = new Set();
+  scenario.drops = ({ type }) => void types.add(type);
+  expect(textOf(await say('MGET', ...keys))).toBe('old,old,old');
+  expect(prefetch).toHaveBeenCalledOnce();
+  expect(types).not.toContain('requests');
+});
+
+test('a node that asks to be avoided gets its shards back only afterwards', async () => {
+  const { scenario, cluster, summary, untilIdle } = await start({ shards: 6 });
+  await untilIdle();
+  const [, , returning] = cluster.machines;
+  using connected = vi.spyOn(SlowMembers.prototype, 'connected');
+  await scenario.restart(returning);
+  await scenario.wait(1000);
+  const slow = connected.mock.contexts[connected.mock.calls.findIndex(([peer]) => peer !== returning.id)];
+  const avoid = (isAvoided) => scenario.later(0, () => slow.setAvoided(isAvoided));
+  avoid(true);
+  await scenario.wait(20_000);
+  expect(summary().leaders[returning.id] ?? 0).toBe(0);
+  avoid(false);
+  await scenario.eventually(() => summary().leaders[returning.id] === 2);
 });

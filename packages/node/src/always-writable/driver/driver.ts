@@ -137,7 +137,8 @@ export class Driver {
     this.parts.runtime.doing?.(received.kind, now);
     this.machines.local.writes.additions.heard(from);
     const handle = (): void => this.#inbox.receive(from, received, sentAt);
-    if (received.kind === 'replicate' && received.purpose === 'handoff') this.parts.scheduler.catchUp.noteBacklog('repair');
+    if (received.kind === 'replicate' && received.purpose === 'handoff')
+      this.parts.scheduler.catchUp.noteBacklog('repair');
     if (isBackgroundWork(received)) this.#inBackground(handle);
     else {
       if ('header' in received) this.parts.scheduler.clients.noteRequest(now);

@@ -24,6 +24,8 @@ const APPEND_BYTES_MAX = 2.5 * PIECE_BYTES;
 /** Entries are kept for a member that lacks them, until the log is larger than both this and the data, or space is short. */
 const KEPT_LOG_BYTES = 256 * 1024 * 1024;
 const DROPPED_AT_ONCE = 16;
+/** Measuring the log reads the indexes of its tables. */
+const LOG_CHECK_TICKS = 5;
 const UNREADABLE = ['LSM_CORRUPTION', 'LSM_MERGE', 'LSM_IO'];
 const STALLED_MS = 2000;
 
@@ -73,6 +75,7 @@ export class Member {
   /** By node, from its last message. */
   readonly #othersSpareBytes = new Map<string, number>();
   #isRunning = false;
+  #ticks = 0;
 
   constructor(context: GroupContext, setup: MemberSetup) {
     const { id, log, enter } = setup;
@@ -208,7 +211,7 @@ export class Member {
       this.#leader?.tick(this.log.writtenBytes > this.#writtenBytesAtTick);
       this.#writtenBytesAtTick = this.log.writtenBytes;
       this.steering?.tick(condition, now);
-      this.#limitLog();
+      if (this.#ticks++ % LOG_CHECK_TICKS === 0) this.#limitLog();
       if (this.#context.shards > 1 && this.log.appliedIndex === this.log.lastIndex) this.log.trim();
     });
   }
@@ -380,6 +383,7 @@ export class Member {
       otherVoters: () => raft.membership.voters.filter((voter) => voter !== id),
       accepts: (support) =>
         support.epoch === epoch && support.term === term && support.lastIndex >= log.heldBy(support.voter),
+      prefetch: (commands, done) => leader.prefetch([{ commands }], done),
       whenCommitted: (buckets, done) => leader.whenCommitted(buckets, done),
     });
     this.#confirmedReadId = 0;

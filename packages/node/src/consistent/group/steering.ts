@@ -158,7 +158,9 @@ export class Steering {
     const wanted = this.#wanted;
     const [own, other] = [wanted.indexOf(this.#context.self), wanted.indexOf(nodeOf(member))];
     // While the first choice is down, the second ones spread its shards evenly. A single shard gains nothing by moving.
-    return other >= 0 && (own < 0 || other < (this.#context.shards > 1 ? own : 1));
+    // Nor does a shard whose first choice is about to become a voter, because it would move twice.
+    const hasFirstChoice = this.#leadership.raft.membership.voters.some((voter) => nodeOf(voter) === wanted[0]);
+    return other >= 0 && (own < 0 || other < (this.#context.shards > 1 && hasFirstChoice ? own : 1));
   }
 
   #conditionOf(member: MemberId): Report['condition'] | undefined {

@@ -8,7 +8,7 @@ import type { Clock } from '../../runtime/runtime.ts';
 /** A portion is this share of the shards, and at least one. */
 const PORTION = 1 / 16;
 /** The time between two portions: on a node that stops, while requests are on time, and while they are late. */
-const INTERVAL_MS = { stopping: 100, onTime: 500, late: 1500 };
+const INTERVAL_MS = { stopping: 100, onTime: 1000, late: 8000 };
 const ON_TIME_FROM = 1 / 2;
 
 export class LeaderRamp {

@@ -26,7 +26,7 @@ import { HEADER_ADDRESS, keyAddress } from '../pages/addresses.ts';
 import { bufferOf } from '../pages/binary.ts';
 import type { EffectsPart } from '../pages/effects.ts';
 import type { Header } from '../pages/records.ts';
-import type { Answer, OpenRequests, Request, Requests, Result, TransactionsRequest } from '../protocol.ts';
+import type { Answer, OpenRequests, Request, Requests, Result, Transaction } from '../protocol.ts';
 import { bytesOfAll, costOfRequest, transferMs } from '../protocol.ts';
 import { AcrossShards } from '../transactions/across-shards.ts';
 import { Locked } from '../transactions/locks.ts';
@@ -482,7 +482,12 @@ export class Leader {
     const reply = request.kind === 'piece' && request.isWanted && this.executor.longReplies.open.peek(request.name);
     if (reply) reply.diskWait.whenLoaded(loaded);
     else if (request.kind !== 'read' && request.kind !== 'write') loaded();
-    else this.#consensus.engine.prefetch(this.#addressesOf(request), loaded);
+    else this.prefetch(request.transactions, loaded);
+  }
+
+  /** Loads the records of the keys that the commands name, off the main thread. */
+  prefetch(transactions: readonly Pick<Transaction, 'commands'>[], done: () => void): void {
+    this.#consensus.engine.prefetch(this.#addressesOf(transactions), done);
   }
 
   #loaded(queued: Queued): void {
@@ -490,7 +495,7 @@ export class Leader {
     this.#context.soon();
   }
 
-  #addressesOf({ transactions }: TransactionsRequest): readonly Buffer[] {
+  #addressesOf(transactions: readonly Pick<Transaction, 'commands'>[]): readonly Buffer[] {
     try {
       const header = this.executor.cache.get(HEADER_ADDRESS) as Header | undefined;
       const generation = header?.generation ?? 0;

@@ -40,6 +40,13 @@ interface Sender {
   readonly confirmed: readonly ShardReader[];
 }
 
+interface Queued {
+  readonly from: Sender;
+  readonly request: ReadRequest;
+  /** Its keys have been prefetched, so it is declined if it meets a cold disk again. */
+  readonly isLoaded: boolean;
+}
+
 interface Held {
   readonly from: Sender;
   readonly id: number;
@@ -51,7 +58,7 @@ interface Held {
 
 export class ReadServer {
   readonly #parts: ServerParts;
-  readonly #queue = new Fifo<{ readonly from: Sender; readonly request: ReadRequest }>();
+  readonly #queue = new Fifo<Queued>();
   #held = new Set<Held>();
   /** By entry node. */
   #answers = new Map<string, ReadAnswer[]>();
@@ -76,7 +83,7 @@ export class ReadServer {
       const reader = this.#parts.readerOf(support.shard);
       if (reader?.leader.isReady() && reader.isConfirmedBy(support)) from.confirmed.push(reader);
     }
-    for (const request of requests) this.#queue.push({ from, request });
+    for (const request of requests) this.#queue.push({ from, request, isLoaded: false });
   }
 
   readonly work = (): void => {
@@ -84,9 +91,10 @@ export class ReadServer {
     const [startMs, clockMs] = [runtime.clock.monotonicMs(), Math.floor(nowMs())];
     scheduler.clients.noteRequest(startMs);
     for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) {
-      const { from, request } = next;
-      const isTaken = request.kind === 'validate' ? this.#validate(from, request) : this.#run(from, request, clockMs);
-      if (!isTaken) this.#answer(from, { id: request.id, replies: undefined, unvalidated: undefined });
+      const { from, request, isLoaded } = next;
+      const outcome = request.kind === 'validate' ? this.#validate(from, request) : this.#run(from, request, clockMs);
+      if (outcome === 'cold' && !isLoaded) this.#load(from, request as RunRequest | RunSinceRequest);
+      else if (outcome !== true) this.#answer(from, { id: request.id, replies: undefined, unvalidated: undefined });
       if (this.#unsentBytes > SMALL_REQUEST_BYTES || runtime.clock.monotonicMs() > startMs + WORK_MS) return;
     }
   };
@@ -106,7 +114,7 @@ export class ReadServer {
     this.#held = new Set(this.#held);
   }
 
-  #run(from: Sender, request: RunRequest | RunSinceRequest, clockMs: number): boolean {
+  #run(from: Sender, request: RunRequest | RunSinceRequest, clockMs: number): boolean | 'cold' {
     const { versions } = this.#parts;
     const { id, protocol, reads } = request;
     const shards = shardsOfRequest(request);
@@ -119,6 +127,7 @@ export class ReadServer {
     let bytes = 0;
     for (const { shard, command } of reads) {
       const reply = readers[shards.indexOf(shard)]?.read(command, protocol, dependencies);
+      if (reply === 'cold') return reply;
       if (reply === undefined || (bytes += reply.length) > SMALL_REQUEST_BYTES) return false;
       replies.push(reply);
     }
@@ -130,6 +139,21 @@ export class ReadServer {
     if (isWhole || isUnchanged) this.#hold({ from, id, readers, bytes, unvalidated, ticks: 0 }, replies, buckets);
     else this.#answer(from, { id, replies, unvalidated });
     return true;
+  }
+
+  /** Declining would cost more: the entry node would send a request to each shard, one after another. */
+  #load(from: Sender, request: RunRequest | RunSinceRequest): void {
+    const byShard = Map.groupBy(request.reads, ({ shard }) => shard);
+    let left = byShard.size;
+    const loaded = (): void => {
+      if (--left > 0) return;
+      this.#queue.push({ from, request, isLoaded: true });
+      this.#parts.soon();
+    };
+    for (const [shard, reads] of byShard) {
+      const commands = reads.map(({ command }) => command);
+      (this.#parts.readerOf(shard) as ShardReader).leader.prefetch(commands, loaded);
+    }
   }
 
   #validate(from: Sender, { id, nowMs, readSet }: ValidateRequest): boolean {

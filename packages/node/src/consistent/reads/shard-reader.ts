@@ -1,7 +1,7 @@
 /** Runs optimistic reads on one leader's records. It changes nothing, and lives as long as that leadership. */
 import type { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
-import { DiskWait } from '@kvd/lsm/internal';
+import { ColdRead, DiskWait } from '@kvd/lsm/internal';
 import type { Command, RespProtocol } from '@kvd/redis';
 import { TAKES_LONG } from '../../resources/request-budget.ts';
 import type { Execution, GroupContext } from '../context.ts';
@@ -23,6 +23,8 @@ export interface ReadLeader {
   otherVoters(): readonly MemberId[];
   /** Whether it is for this leadership, from a replica that has lost nothing. */
   accepts(support: Support): boolean;
+  /** Loads the records of the keys that the commands name, off the main thread. */
+  prefetch(commands: readonly Command[], done: () => void): void;
   /** Calls back once all changes so far to keys in these buckets are committed, and never if the leadership ends before. */
   whenCommitted(buckets: readonly number[], done: () => void): void;
 }
@@ -51,8 +53,8 @@ export class ShardReader implements Guard {
     this.#options = { ...leader.executor.options, guard: this, onLarge, keepAlive: undefined };
   }
 
-  /** Undefined if the command meets a lock, an expired key, a cold disk or an error, or takes long. */
-  read(command: Command, protocol: RespProtocol, dependencies: Dependencies): Buffer | undefined {
+  /** `cold` if the command would wait for the disk. Undefined if it meets a lock, an expired key or an error, or takes long. */
+  read(command: Command, protocol: RespProtocol, dependencies: Dependencies): Buffer | 'cold' | undefined {
     const { database, caches, commands } = this.#context;
     const { executor, engine } = this.leader;
     // Blocked clients are served within the write that wakes them, but a full log can delay that.
@@ -82,7 +84,8 @@ export class ShardReader implements Guard {
       this.#note(store, dependencies);
       execution.counts?.commit();
       return replies.at(0);
-    } catch {
+    } catch (error) {
+      if (error instanceof ColdRead) return 'cold';
       // The ordinary request that follows meets the same obstacle, and handles it.
       return undefined;
     }

@@ -102,10 +102,10 @@ describe('handshake with a secret', () => {
     const { proof, unproven } = splitProof(answer);
     expect(withProof(unproven, proof)).toEqual(answer);
     expect(proof.toString('hex')).toMatchInlineSnapshot(
-      `"a2a660684f8a59b191d17c1032aa26236a7553de6466e58125390304bc90a67f"`,
+      `"cb2f5b44335774ad4998268cac4706cef5ed5312470800b28f834ae427557656"`,
     );
     expect(proofOf(dialler.receive(TYPE_HELLO, answer)).toString('hex')).toMatchInlineSnapshot(
-      `"fdf0e588cdf781f7bb443a3730fcfdd01607fb28ec6fd2d5774c1b3d37eb0df5"`,
+      `"6e1c6d38cb188dec1578769af0093fbf9d680e9d995dcf68294ecf7670c9972b"`,
     );
   });
 });
