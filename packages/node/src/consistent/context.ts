@@ -132,6 +132,8 @@ export interface DatabaseContext extends NodeFacilities {
   readonly shards: number;
   readonly log: Log;
   readonly shares: () => ConsistentShares;
+  /** How many shards of all databases this node leads. */
+  readonly ledShards: () => number;
 }
 
 /** Of the transactions across shards, at all leaders of one database on this node. */

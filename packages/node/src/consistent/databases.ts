@@ -173,6 +173,7 @@ export class ConsistentDatabases {
       shards: shardsOf(generation),
       log,
       shares,
+      ledShards: () => this.groups.filter(({ replica }) => replica.member?.steering !== undefined).length,
       keepFlushed,
     };
     this.#hosts.set(database, new Host(context, { network, earlier: this.#closing, onOutdated: this.#distrustDisk }));

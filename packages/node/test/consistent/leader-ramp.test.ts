@@ -22,3 +22,13 @@ test('a node that stops does not wait for late requests, and one without clients
   expect(handedOver({ allowance: 1 / 8, isStopping: true })).toBe(100);
   expect(handedOver({ isQuiet: true })).toBe(1000);
 });
+
+test.each([
+  { ledShards: 1, spare: 0.2, isQuiet: false, isFutile: true },
+  { ledShards: 2, spare: 0.2, isQuiet: false, isFutile: false },
+  { ledShards: 1, spare: 0.8, isQuiet: false, isFutile: false },
+  { ledShards: 1, spare: 0.2, isQuiet: true, isFutile: false },
+])('a handover is futile only for a busy node that leads one shard: %o', ({ ledShards, spare, isQuiet, isFutile }) => {
+  const ramp = new LeaderRamp(new ManualTime(), { isQuiet: () => isQuiet, spare: () => spare }, 1);
+  expect(ramp.isFutile(() => ledShards)).toBe(isFutile);
+});

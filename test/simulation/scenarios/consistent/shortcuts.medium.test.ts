@@ -4,6 +4,7 @@ import { Leader } from '../../../../packages/node/src/consistent/leader/leader.t
 import { OptimisticReads } from '../../../../packages/node/src/consistent/reads/optimistic-reads.ts';
 import { ShardReader } from '../../../../packages/node/src/consistent/reads/shard-reader.ts';
 import { SlowMembers } from '../../../../packages/node/src/peers/slow-members.ts';
+import { ClientLoad } from '../../../../packages/node/src/resources/client-load.ts';
 import { groupsOf } from '../../consistent/replicas.ts';
 import { isOk, textOf } from '../../workloads/kind.ts';
 import { errorLike } from './database-scenario.ts';
@@ -283,4 +284,21 @@ test('a node that asks to be avoided gets its shards back only afterwards', asyn
   expect(summary().leaders[returning.id] ?? 0).toBe(0);
   avoid(false);
   await scenario.eventually(() => summary().leaders[returning.id] === 2);
+});
+
+test('a busy leader keeps its only shard until it has time to spare', async () => {
+  const { scenario, cluster, votersOf } = await start({ shards: 1 });
+  await scenario.wait(10_000);
+  const [preferred] = votersOf(0);
+  const leader = () => cluster.up.find((machine) => groupsOf(machine)[0].replica.member?.steering !== undefined);
+  using _quiet = vi.spyOn(ClientLoad.prototype, 'isQuiet').mockReturnValue(false);
+  using spare = vi.spyOn(ClientLoad.prototype, 'spare').mockReturnValue(0);
+  scenario.kill(preferred);
+  await scenario.eventually(() => leader() !== undefined);
+  const successor = leader();
+  await scenario.boot();
+  await scenario.wait(20_000);
+  expect(leader().id).toBe(successor.id);
+  spare.mockReturnValue(1);
+  await scenario.eventually(() => leader() === preferred);
 });

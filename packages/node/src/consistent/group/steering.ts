@@ -168,10 +168,11 @@ export class Steering {
   }
 
   #handsOver(condition: Report['condition'], now: number): boolean {
-    const [{ isSlow, leaderRamp, self }, { successors }] = [this.#context, this];
+    const [{ isSlow, leaderRamp, ledShards, self, shards }, { successors }] = [this.#context, this];
     const mayStay = condition === 'ok' && this.#wanted.includes(self);
     const best = successors.find((member) => !isSlow(nodeOf(member))) ?? (mayStay ? undefined : successors[0]);
     if (best === undefined) return false;
+    if (mayStay && shards === 1 && leaderRamp.isFutile(ledShards)) this.#steadyMs = new Map();
     const isDue =
       this.#isBetterLeader(best) &&
       (this.#steadyMs.get(best) ?? 0) >= STEADY_MS &&

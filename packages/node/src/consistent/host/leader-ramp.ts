@@ -10,18 +10,27 @@ const PORTION = 1 / 16;
 /** The time between two portions: on a node that stops, while requests are on time, and while they are late. */
 const INTERVAL_MS = { stopping: 100, onTime: 1000, late: 8000 };
 const ON_TIME_FROM = 1 / 2;
+const BUSY_BELOW_SPARE = 1 / 2;
+
+type Clients = Pick<ClientLoad, 'isQuiet' | 'spare' | 'transferAllowance'>;
 
 export class LeaderRamp {
   readonly #clock: Clock;
-  readonly #clients: Pick<ClientLoad, 'isQuiet' | 'transferAllowance'>;
+  readonly #clients: Clients;
   readonly #portion: number;
   #portionMs = -Infinity;
   #left = 0;
 
-  constructor(clock: Clock, clients: Pick<ClientLoad, 'isQuiet' | 'transferAllowance'>, shards: number) {
+  constructor(clock: Clock, clients: Clients, shards: number) {
     this.#clock = clock;
     this.#clients = clients;
     this.#portion = Math.ceil(shards * PORTION);
+  }
+
+  /** True if the node leads only one shard, and is busy. A handover would then move the load to a colder node, and spread nothing. */
+  isFutile(ledShards: () => number): boolean {
+    const nowMs = this.#clock.monotonicMs();
+    return !this.#clients.isQuiet(nowMs) && this.#clients.spare(nowMs) < BUSY_BELOW_SPARE && ledShards() === 1;
   }
 
   /** Returns true if a shard may be handed over now, and counts it. */
