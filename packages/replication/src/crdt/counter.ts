@@ -40,6 +40,7 @@ import {
   ID_BYTES,
   IDS_APART_MAX,
   IDS_MAX,
+  indexOf,
   remembers,
   sumOfDelta,
   withId,
@@ -160,7 +161,7 @@ function withRepeated({ latest, byActor }: AbsorbedRequests, deltas: readonly Do
   const all = new Map(byActor);
   for (const { dot, bytes } of deltas) {
     const repeated = bytes === undefined ? [] : decodeDelta(bytes).repeated;
-    if (repeated.length > 0) all.set(dot.actor, [...(all.get(dot.actor) ?? []), ...repeated]);
+    if (repeated.length > 0) all.set(dot.actor, all.get(dot.actor)?.concat(repeated) ?? repeated);
   }
   return { latest, byActor: all };
 }
@@ -189,12 +190,16 @@ export function withoutRepeats(values: readonly DottedValue[]): readonly DottedV
 function supersededRequests(actor: Actor, { recent, repeated }: Delta, requests: AbsorbedRequests): bigint {
   if (requests.byActor.size === 0) return 0n;
   const known = requests.byActor.get(actor) ?? [];
+  const [own, ofActor] = [[indexOf(recent), indexOf(repeated)], indexOf(known)];
+  const lists = [...requests.byActor.values()].map(indexOf);
   let sum = 0n;
-  for (const groups of [recent, repeated]) {
-    eachId(groups, (id, amount) => {
-      if (isAbsorbed(requests, id) && !holdsId(known, id)) sum += amount;
-    });
-  }
+  lists.forEach((list, i) => {
+    for (const id of list.keys())
+      for (const index of own) {
+        const amount = index.get(id);
+        if (amount !== undefined && !ofActor.has(id) && lists.findIndex((each) => each.has(id)) === i) sum += amount;
+      }
+  });
   return sum;
 }
 

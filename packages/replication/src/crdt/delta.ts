@@ -34,6 +34,12 @@ export const IDS_APART_MAX = 1024;
 /** Decimal of two bytes, count, one id. */
 const GROUP_BYTES_MIN = 2 + 1 + ID_BYTES;
 
+/**
+ * A backlog on a counter gives its deltas thousands of ids, and one write reads each delta many times. So the latest long
+ * deltas are kept decoded, and long lists of groups get an index.
+ */
+const LONG = { bytes: 1024, groups: 16, deltasKept: 32 };
+
 /** Consecutive requests that added the same amount. */
 export interface IdGroup {
   readonly amount: bigint;
@@ -64,8 +70,24 @@ export function encodeDelta(delta: Delta): Buffer {
   return writer.finish();
 }
 
-/** Views of the bytes. Throws REPLICATION_BAD_RECORD. */
+/** The most recently used one is first. */
+const longDeltas: { readonly bytes: Buffer; readonly delta: Delta }[] = [];
+const indexes = new WeakMap<readonly IdGroup[], ReadonlyMap<string, bigint>>();
+
+/** The result may have views of the bytes. Throws REPLICATION_BAD_RECORD. */
 export function decodeDelta(bytes: Uint8Array): Delta {
+  if (bytes.length < LONG.bytes) return readDelta(bytes);
+  const at = longDeltas.findIndex((each) => each.bytes.length === bytes.length && each.bytes.equals(bytes));
+  let [kept] = at < 0 ? [] : longDeltas.splice(at, 1);
+  if (kept === undefined) {
+    const copy = Buffer.from(bytes);
+    kept = { bytes: copy, delta: readDelta(copy) };
+  }
+  if (longDeltas.unshift(kept) > LONG.deltasKept) longDeltas.pop();
+  return kept.delta;
+}
+
+function readDelta(bytes: Uint8Array): Delta {
   const reader = new ByteReader(bytes, 'REPLICATION_BAD_RECORD');
   const start = reader.varint();
   if (start === 0) reader.fail('a delta that starts before its first dot');
@@ -114,10 +136,26 @@ export function remembers(delta: Delta, id: Buffer): boolean {
 }
 
 export function holdsId(groups: readonly IdGroup[], id: Buffer): boolean {
+  if (groups.length >= LONG.groups) return indexOf(groups).has(id.toString('latin1'));
   return groups.some(({ ids }) => {
     for (let at = ids.indexOf(id); at >= 0; at = ids.indexOf(id, at + 1)) if (at % ID_BYTES === 0) return true;
     return false;
   });
+}
+
+/** The sum of the amounts of each id, by its latin1 text. */
+export function indexOf(groups: readonly IdGroup[]): ReadonlyMap<string, bigint> {
+  const known = indexes.get(groups);
+  if (known !== undefined) return known;
+  const index = new Map<string, bigint>();
+  for (const { amount, ids } of groups)
+    for (let at = 0; at < ids.length; at += ID_BYTES) {
+      const text = ids.toString('latin1', at, at + ID_BYTES);
+      const before = index.get(text);
+      index.set(text, before === undefined ? amount : before + amount);
+    }
+  indexes.set(groups, index);
+  return index;
 }
 
 /** The groups with one id more. */

@@ -82,3 +82,25 @@ describe('a delta', () => {
     expect(id(1)).not.toEqual(idOfRequest({ entry: 'n1', incarnation: 2, n: 1 }));
   });
 });
+
+describe('a long delta', () => {
+  const longDelta = (from: number): Delta => {
+    const recent = Array.from({ length: 500 }, (_, i) => ({ amount: i % 2 === 0 ? ONE : -ONE, ids: id(from + i) }));
+    return { start: 1, sum: 0n, recent, repeated: [] };
+  };
+
+  it('is decoded once, although its memory is reused', () => {
+    const [first, second] = [encodeDelta(longDelta(0)), encodeDelta(longDelta(1000))];
+    const memory = Buffer.from(first);
+    const decoded = decodeDelta(memory);
+    memory.set(second);
+    expect(decodeDelta(memory)).toEqual(longDelta(1000));
+    expect(decodeDelta(first)).toBe(decoded);
+    expect(decoded).toEqual(longDelta(0));
+  });
+
+  it('remembers exactly its ids', () => {
+    const delta = longDelta(1);
+    expect([0, 1, 250, 500, 501].map((n) => remembers(delta, id(n)))).toEqual([false, true, true, true, false]);
+  });
+});
