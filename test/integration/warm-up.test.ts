@@ -46,7 +46,10 @@ test('a node warms up only if it returns to a busy cluster, and leaves no trace 
   onTestFinished(() => client.close());
   let isBusy = true;
   const keepBusy = async () => {
-    while (isBusy) await Promise.all(range(200).map((i) => client.send(['GET', `key${i}`])));
+    while (isBusy)
+      await Promise.all(
+        range(200).map((i) => client.send(i % 4 === 0 ? ['SET', `key${i}`, 'busy'] : ['GET', `key${i}`])),
+      );
   };
   let load = keepBusy();
   await expect.poll(() => readyz(2), { timeout: 10_000 }).toBe('ready\n');
@@ -62,16 +65,17 @@ test('a node warms up only if it returns to a busy cluster, and leaves no trace 
     await load;
   });
   expect(await restart({ warmUpMs: 0 })).toBe('ready\n');
-  expect(await restart({ warmUpMs: 60_000 })).toMatch(/^warming up, about \d+ s left\n$/);
+  expect(await restart({ warmUpMs: 600_000 })).toMatch(/^warming up, about \d+ s left\n$/);
   const warmed = await connectTo(port + 2);
   onTestFinished(() => warmed.close());
   expect(JSON.parse(await warmed.send(['KVD.MEMBERS'])).find(({ id }) => id === 'n2')).toMatchObject({
     health: 'WARMING',
   });
+  // Writes bypass the node while it warms up. It must not take that for a backlog, and wait for its limit.
   const watched = await kvctl('cluster', 'watch');
   expect([watched.code, await readyz(2)]).toEqual([0, 'ready\n']);
   expect(JSON.parse(await warmed.send(['KVD.STATS'])).clients.commands).not.toHaveProperty('get');
-  expect(await warmed.send(['DBSIZE'])).toBe(0);
+  expect(await warmed.send(['DBSIZE'])).toBe(50);
 
   await restart();
   await third.stop();

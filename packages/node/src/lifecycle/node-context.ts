@@ -83,7 +83,9 @@ export function reportHealth({
 }: Running): string {
   if (driver === undefined) return 'OK';
   const ofCopies = clusterState?.isWaiting ? NOT_REBUILT : rebuildWatch?.health(corruptionRepair?.healing);
-  const ofData = ofCopies ?? corruptionRepair?.health() ?? warmUpHealth(warmUp?.secondsLeft);
+  const warming = warmUpHealth(warmUp?.secondsLeft);
+  // A warm-up usually outlasts the comparison after a crash, and both make it unsafe to stop another node.
+  const ofData = (ofCopies === 'COMPARING' ? warming : undefined) ?? ofCopies ?? corruptionRepair?.health() ?? warming;
   const health = failure === undefined ? healthOf(engine?.stats(), ofData) : 'FAILED';
   driver.machines.membership.setHealth(health);
   return health;

@@ -25,9 +25,10 @@ const VALUE_BYTES = { least: 16, most: 1024 };
 /** The estimate of the time left needs this share of the workload. */
 const ESTIMATE_FROM = 0.1;
 
-/** The part of a member's report that shows its load. Releases before 0.6.0 report no commands by name. */
+/** The part of a member's report that shows its load and its hints. Releases before 0.6.0 report no commands by name. */
 interface LoadReport {
   readonly uptimeMs: number;
+  readonly hintsPending: Readonly<Record<string, number>>;
   readonly clients: {
     readonly bytesReceived: number;
     readonly latency: Readonly<Record<'reads' | 'writes', readonly number[]>>;
@@ -106,7 +107,7 @@ export class WarmUp {
       return isInTime();
     };
     const { requests } = await warmUp({ ...this.#kindsInUse(), ...load, goesOn });
-    await waitWhile(this.#node, Infinity, () => isInTime() && this.#isBehind());
+    while (isInTime() && (await this.#isBehind())) await pause(this.#node, SAMPLE_MS);
     runtime.log('info', 'warm-up-ended', {
       seconds: Math.round((this.#nowMs - this.#beganMs) / 100) / 10,
       requests,
@@ -122,8 +123,12 @@ export class WarmUp {
   }
 
   /** Whether others still have writes for this node, as hints or in a Raft log. */
-  #isBehind(): boolean {
-    return this.#parts.currentSlots.isAwaitingHints || this.#parts.consistent.isBehind;
+  async #isBehind(): Promise<boolean> {
+    const { currentSlots, consistent, self } = this.#parts;
+    if (consistent.isBehind) return true;
+    // Gossip also names this node while writes bypass it, as they do throughout the warm-up. A report shows only hints.
+    const reports = await Promise.all(currentSlots.keepers.map((member) => this.#reportOf(member)));
+    return reports.some((report) => report?.hintsPending[self] !== undefined);
   }
 
   #kindsInUse(): Pick<WarmUpWork, 'isAlwaysWritable' | 'shards'> {
@@ -156,7 +161,7 @@ export class WarmUp {
   }
 
   #reportOf(member: string): Promise<LoadReport | undefined> {
-    if (!this.isAsking) return Promise.resolve(undefined);
+    if (this.#state === 'over') return Promise.resolve(undefined);
     return new Promise((resolve) =>
       this.#services.reports.fetch(member, (report) => resolve(report === undefined ? undefined : JSON.parse(report))),
     );

@@ -159,9 +159,11 @@ export class CurrentSlots {
     return isNews;
   }
 
-  /** Whether a linked member keeps writes for this node, or has yet to say so. */
-  get isAwaitingHints(): boolean {
-    return this.#troubled.some((peer) => isLinked(peer) && peer.keeping?.has(this.#self) !== false);
+  /** The linked members that may keep writes for this node. */
+  get keepers(): readonly string[] {
+    return this.#troubled
+      .filter((peer) => isLinked(peer) && peer.keeping?.has(this.#self) !== false)
+      .map(({ id }) => id);
   }
 
   /**

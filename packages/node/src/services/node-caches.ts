@@ -157,7 +157,7 @@ export class NodeCaches {
       isUncounted: (slot) => counting.isDue(slot),
       poolBytes: () => memoryPlan(config).evictionCandidatesBytes / this.#evictors.size,
       sweep: () => expiry.hurry(),
-      isStale: () => failed() || engine.state === 'full' || currentSlots.isAwaitingHints,
+      isStale: () => failed() || engine.state === 'full' || currentSlots.keepers.length > 0,
       write: (key, operation, done) => sendEviction(services, key, operation, done),
       onUrgent: () => (cache.isShrinking ? this.#tickWithin(0) : this.#hurry()),
     });

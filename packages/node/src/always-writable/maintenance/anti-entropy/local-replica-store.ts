@@ -236,10 +236,17 @@ export class LocalReplicaStore implements ReplicaStore {
   hints(target: string, limits: HintLimits, slots?: readonly number[]): HintListing {
     if (this.#deps.placement.isOut) return { hints: [], complete: true };
     // A batch for another data centre stays full, because its round trip is long.
-    // A hint is a write that has too few replicas.
-    this.#deps.background.noteBacklog('repair');
     const shouldYield = (): boolean => datacenterOf(target) === undefined && this.#deps.background.isSliceSpent;
-    return this.#deps.hints.take(target, limits, (address) => this.#heldOrNothing(address), slots, shouldYield);
+    const listing = this.#deps.hints.take(
+      target,
+      limits,
+      (address) => this.#heldOrNothing(address),
+      slots,
+      shouldYield,
+    );
+    // A hint is a write that has too few replicas. A few of them must not speed up a planned change.
+    if (!listing.complete) this.#deps.background.noteBacklog('repair');
+    return listing;
   }
 
   /** On a node that is not an owner this drops data, so its tenure of those slots ends. */
