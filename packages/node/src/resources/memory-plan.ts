@@ -1,5 +1,5 @@
 /**
- * Derives every share and limit of a node from its memory budget. docs/reference/limits.md is generated from it.
+ * Derives every share and limit of a node from its memory budget. Tables of docs/reference/limits.md follow from it.
  * The shares of the engine and the heap are public, and come from settings/memory-shares.ts.
  */
 import { consistentShares, type MemoryShares, memoryShares } from '../settings/memory-shares.ts';
