@@ -41,6 +41,7 @@ import { RespServer } from './clients/server.ts';
 import type { NodeServices } from './services/services.ts';
 import { nodeStats } from './lifecycle/node-stats.ts';
 import {
+  NODE_CONTEXTS,
   type NodeContext,
   pause,
   reportHealth,
@@ -122,6 +123,7 @@ export class KvdNode {
       isStarting: () => this.#phase === 'starting',
       isOutgrown: () => this.#outgrownBy !== undefined,
     };
+    NODE_CONTEXTS.set(this, this.#context);
     this.#firstStarts = new FirstStarts(this.#context);
   }
 

@@ -18,24 +18,34 @@ interface ExportedFilter {
   readonly _filter: { readonly content: string };
 }
 
-/** Gives the bit numbers of `hash`, whatever the element: keys are hashed once, before the filter's size is known. */
-export class KeyHashing extends bloomFilters.Hashing {
-  hash = 0;
-  readonly #indexes: number[] = [];
+type KeyHashing = InstanceType<typeof bloomFilters.Hashing> & { hash: number };
 
-  override getIndexes(_element: unknown, size: number, hashes: number): number[] {
-    const indexes = this.#indexes;
-    // The library's bit set has whole bytes.
-    const bits = Math.ceil(size / 8) * 8;
-    let index = this.hash;
-    let step = firstStepOf(index);
-    for (let i = 0; i < Math.min(hashes, HASHES_MAX); i++) {
-      indexes[i] = (index >>> 0) % bits;
-      index = (index + step) | 0;
-      step = (step + i) | 0;
+let keyHashing: KeyHashing | undefined;
+
+/**
+ * Gives the bit numbers of `hash`, whatever the element: keys are hashed once, before the filter's size is known. It is made
+ * at its first use, so that a bundle can load the library only then.
+ */
+export function sharedHashing(): KeyHashing {
+  keyHashing ??= new (class extends bloomFilters.Hashing {
+    hash = 0;
+    readonly #indexes: number[] = [];
+
+    override getIndexes(_element: unknown, size: number, hashes: number): number[] {
+      const indexes = this.#indexes;
+      // The library's bit set has whole bytes.
+      const bits = Math.ceil(size / 8) * 8;
+      let index = this.hash;
+      let step = firstStepOf(index);
+      for (let i = 0; i < Math.min(hashes, HASHES_MAX); i++) {
+        indexes[i] = (index >>> 0) % bits;
+        index = (index + step) | 0;
+        step = (step + i) | 0;
+      }
+      return indexes;
     }
-    return indexes;
-  }
+  })();
+  return keyHashing;
 }
 
 /** Collects the keys of one table and makes its filter block. */
@@ -62,7 +72,7 @@ export class FilterBuilder {
     const bits = Math.min(BITS_MAX, Math.max(BITS_MIN, this.#count * bitsPerKey));
     // The library rounds its size up. Half a bit less keeps a rounding error from adding a byte.
     const filter = bloomFilters.BloomFilter.create((bits - 0.5) / bitsPerKey, Math.exp(-bitsPerKey * Math.LN2 ** 2));
-    const hashing = new KeyHashing();
+    const hashing = sharedHashing();
     // This assignment is how the library's README installs a hashing.
     filter._hashing = hashing;
     for (let i = 0; i < this.#count; i++) {

@@ -63,6 +63,8 @@ export interface FileSystem {
   syncDirectoryAsync(path: string, done: Done): void;
   /** `undefined`, or the call missing, where it cannot be told. */
   space?(directory: string): DiskSpace | undefined;
+  /** For the error of a write that finds no space, if the files are not on a disk: the cause and the way out. */
+  readonly whyFull?: string;
   /** Files and connections that the process may have open at once (`ulimit -n`); `undefined`, or missing, if unknown. */
   openFilesMax?(): number | undefined;
   /** Takes the directory for this opener by a file `LOCK` in it, or rejects with code `EBUSY` and the holder in the message. */

@@ -78,6 +78,12 @@ export class MemoryFileSystem implements FileSystem {
     return this.diskSpace;
   }
 
+  /** The size of all files. A file with several names counts once. */
+  get usedBytes(): number {
+    const inodes = new Set([...this.#directories.values()].flatMap(({ names }) => [...names.values()]));
+    return [...inodes].reduce((sum, { size }) => sum + size, 0);
+  }
+
   /** Files opened and not closed, since the last crash. */
   get openFiles(): number {
     return this.#openFiles;

@@ -150,7 +150,8 @@ export class SpaceWatch {
     if (isRoom || freeForFlush >= 0)
       return new LsmError('LSM_BUSY', 'a flush needs the remaining disk space; try again later');
     const what = `${this.freeBytes} bytes are free, ${this.reserveBytes} are kept for compactions and deletes`;
-    return new LsmError('LSM_NO_SPACE', `the disk is nearly full: ${what}; nothing was written`);
+    const why = this.#dependencies.fileSystem.whyFull ?? `the disk is nearly full: ${what}`;
+    return new LsmError('LSM_NO_SPACE', `${why}; nothing was written`);
   }
 
   look(): void {

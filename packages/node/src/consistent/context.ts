@@ -47,8 +47,13 @@ export interface Execution {
   keyToWatch?: Buffer | undefined;
 }
 
-export const DISK_FULL =
+const DISK_FULL =
   'NOREPLICAS kvd: the disks of this consistent database are nearly full; free space or delete keys; nothing was done';
+
+/** The error for a write that finds no space. */
+export function noSpace({ fileSystem: { whyFull } }: Pick<Runtime, 'fileSystem'>): string {
+  return whyFull === undefined ? DISK_FULL : `OOM kvd: ${whyFull}; nothing was done`;
+}
 
 /** The command layer, as the leader calls it. */
 export interface LeaderCommands {

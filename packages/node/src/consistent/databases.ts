@@ -1,7 +1,7 @@
 /** The consistent databases of a node. It keeps a `Host` for each, as the keyspace table says, and connects them to the peers. */
 import type { EngineStats } from '@kvd/lsm';
 import { DATABASES, type Message } from '@kvd/replication';
-import { ByteReader } from '@kvd/replication/internal';
+import { ByteReader, type MemberId, nodeOf } from '@kvd/replication/internal';
 import { hasCode } from '../errors.ts';
 import { layoutOf, mayHaveBeenConsistent, shardsOf } from '../keyspaces/database-layout.ts';
 import type { KeyspaceRegistry } from '../keyspaces/registry.ts';
@@ -29,6 +29,8 @@ export class ConsistentDatabases {
   readonly #hosts = new Map<number, Host>();
   /** Peers whose gossip has arrived. It would have shown this directory to be an old copy, if they knew. */
   readonly #heard = new Set<string>();
+  /** The consistent databases that a node which is alone has not created yet, because no request has needed them. */
+  readonly #unused = new Set<number>();
   #closing: Promise<void> = Promise.resolve();
   #isRunning = false;
   /** Each resolves when a flush has its checkpoint. A change of the layout must not close the engine before. */
@@ -39,8 +41,14 @@ export class ConsistentDatabases {
     dependencies.keyspaces.onGeneration((database) => this.#update(database));
   }
 
-  /** Undefined unless the database is consistent, and the node runs. */
+  /** Undefined unless the database is consistent and in use, and the node runs. */
   host(database: number): Host | undefined {
+    return this.#hosts.get(database);
+  }
+
+  /** Like `host`, but it creates a database that is unused so far. */
+  use(database: number): Host | undefined {
+    if (this.#unused.has(database)) this.#update(database);
     return this.#hosts.get(database);
   }
 
@@ -57,9 +65,9 @@ export class ConsistentDatabases {
     return [...this.#hosts.values()].flatMap(({ engineStats }) => engineStats);
   }
 
-  /** Ascending. */
+  /** Ascending, and without the unused ones. */
   get numbers(): readonly number[] {
-    const all = Array.from({ length: DATABASES }, (_, database) => database);
+    const all = Array.from({ length: DATABASES }, (_, database) => database).filter((each) => !this.#unused.has(each));
     return all.filter((database) => layoutOf(this.#deps.keyspaces.generationOf(database)) === 'consistent');
   }
 
@@ -88,7 +96,11 @@ export class ConsistentDatabases {
 
   start(): void {
     this.#isRunning = true;
-    for (let database = 0; database < DATABASES; database++) this.#update(database);
+    const { runtime, config } = this.#deps.facilities;
+    for (const database of runtime.isAlone ? this.numbers : [])
+      if (new DatabaseDirectory(runtime.fileSystem, config.dataDirectory, database).read() === undefined)
+        this.#unused.add(database);
+    for (let database = 0; database < DATABASES; database++) if (!this.#unused.has(database)) this.#update(database);
   }
 
   /** Gives up all leaderships. Returns true while another voter has yet to take one over. */
@@ -97,7 +109,8 @@ export class ConsistentDatabases {
       group.replica.isStopping = true;
       group.wake();
     }
-    return this.groups.some(({ replica }) => (replica.member?.steering?.successors.length ?? 0) > 0);
+    const isLinked = (member: MemberId): boolean => this.#deps.transport.isLinked(nodeOf(member));
+    return this.groups.some(({ replica }) => replica.member?.steering?.successors.some(isLinked));
   }
 
   stop(): Promise<void> {
@@ -147,6 +160,7 @@ export class ConsistentDatabases {
     const { facilities, keyspaces, transport } = this.#deps;
     const generation = keyspaces.generationOf(database);
     if (!this.#isRunning || !mayHaveBeenConsistent(generation)) return;
+    this.#unused.delete(database);
     const log: Log = (level, event, more) => facilities.runtime.log(level, event, { database, ...more });
     this.#close(database, 'TRYAGAIN', `the layout of database ${database} has changed`);
     if (layoutOf(generation) !== 'consistent') {

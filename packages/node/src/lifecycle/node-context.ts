@@ -51,6 +51,9 @@ export interface NodeContext {
   readonly isOutgrown: () => boolean;
 }
 
+/** By the `KvdNode`, whose own members are public. */
+export const NODE_CONTEXTS = new WeakMap<object, NodeContext>();
+
 export function pause({ runtime }: NodeContext, ms: number): Promise<void> {
   return new Promise((resolve) => void runtime.timers.set(ms, resolve));
 }

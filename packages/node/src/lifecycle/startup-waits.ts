@@ -16,7 +16,7 @@ const RING_MS_MAX = 1000;
  */
 export async function awaitCallers(node: NodeContext, { placement, votes }: NodeParts): Promise<void> {
   const isAlone = (): boolean => placement.ring.members.length === 1 && !node.isOutgrown() && node.isStarting();
-  if (!(await waitWhile(node, CALLED_MS_MAX, isAlone))) votes.vouched();
+  if (!(await waitWhile(node, node.runtime.isAlone ? 0 : CALLED_MS_MAX, isAlone))) votes.vouched();
 }
 
 /**

@@ -93,7 +93,7 @@ export class AgreedClock implements Clock {
       this.#lookedAtMs = monotonicMs;
       this.#note(self, clock.wallMs() - monotonicMs, PRECISION_MS);
     }
-    const nowMs = Math.floor(monotonicMs + this.#course);
+    const nowMs = Math.floor(monotonicMs + this.#course + (clock.advancedMs ?? 0));
     if (nowMs < this.#shownMs && nowMs >= this.#shownMs - HELD_MS_MAX) return this.#shownMs;
     this.#shownMs = nowMs;
     return nowMs;
@@ -132,7 +132,7 @@ export class AgreedClock implements Clock {
     const nowMs = this.wallMs();
     const monotonicMs = this.monotonicMs();
     if (monotonicMs - this.#jumpedAtMs >= IN_DOUBT_MS) this.#earliest = Infinity;
-    return Math.min(nowMs, Math.floor(monotonicMs + this.#earliest));
+    return Math.min(nowMs, Math.floor(monotonicMs + this.#earliest + this.#advancedMs));
   }
 
   /**
@@ -142,7 +142,7 @@ export class AgreedClock implements Clock {
   ranAt(lastMs: number): void {
     const monotonicMs = this.monotonicMs();
     if (lastMs === 0 || this.wallMs() - lastMs <= CLOCKS_APART_MS) return;
-    this.#earliest = Math.min(this.#earliest, lastMs - monotonicMs);
+    this.#earliest = Math.min(this.#earliest, lastMs - monotonicMs - this.#advancedMs);
     this.#jumpedAtMs = monotonicMs;
   }
 
@@ -154,7 +154,11 @@ export class AgreedClock implements Clock {
 
   /** What this node tells the others of its time. */
   reading(): ClockReading {
-    return { wallMs: this.#deps.clock.wallMs(), agreedMs: this.#isAgreed ? this.wallMs() : 0 };
+    return { wallMs: this.#deps.clock.wallMs(), agreedMs: this.#isAgreed ? this.wallMs() - this.#advancedMs : 0 };
+  }
+
+  get #advancedMs(): number {
+    return this.#deps.clock.advancedMs ?? 0;
   }
 
   /** A member has reported its time, at some moment within the last `roundTripMs`. */

@@ -13,6 +13,8 @@ export interface Clock {
   monotonicMs(): number;
   /** Milliseconds since 1970, as the machine believes; may jump either way. Only the log and peers/agreed-clock.ts use it. */
   wallMs(): number;
+  /** How far a test has moved the time that clients see: deadlines, TIME and blocking timeouts. Neither clock includes it. */
+  readonly advancedMs?: number;
 }
 
 /** Opaque; `undefined` is never a handle, so a field may say "no timer". */
@@ -213,6 +215,8 @@ export interface WarmUpResult {
 export interface Runtime {
   readonly clock: Clock;
   readonly timers: Timers;
+  /** For the timeouts of blocking commands. These timers also count `clock.advancedMs`. Absent: `timers`. */
+  readonly clientTimers?: Timers;
   readonly random: Random;
   readonly secrets: Secrets;
   readonly mac: Mac;
@@ -250,6 +254,11 @@ export interface Runtime {
   readonly doing?: (what: string, nowMs?: number) => void;
   /** Runs requests apart from the node, until their code is compiled. Absent: the node needs no warm-up. */
   readonly warmUp?: (work: WarmUpWork) => Promise<WarmUpResult>;
+  /**
+   * True if no other node can ever reach this one. The node then waits for no callers, and creates a consistent database
+   * only when it is first used.
+   */
+  readonly isAlone?: boolean;
   /** Makes even small transactions run in several steps, so that a simulation reaches those paths. */
   readonly hasTinySteps?: boolean;
   /** Marks that an interesting place was reached; the simulator counts them. */

@@ -11,7 +11,7 @@
 import { WHY_OVERTAKEN, WHY_UNCHECKED } from '@kvd/replication/internal';
 import { errorOf, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
 import type { Waiter } from '../../messaging/waiting-clients.ts';
-import type { TimerHandle } from '../../runtime/runtime.ts';
+import type { TimerHandle, Timers } from '../../runtime/runtime.ts';
 import { type Blocked, Session } from '../../sessions/session.ts';
 import { whyNotPermitted } from '../access/authorization.ts';
 import { type Attempt, type Call, derivedCall, type Wait } from '../command-spec.ts';
@@ -34,6 +34,7 @@ export class BlockedCommand implements Waiter, Blocked {
   readonly queue: string | undefined;
   readonly #call: Call;
   readonly #wait: Wait;
+  readonly #timers: Timers;
   readonly #first: Attempt[];
   /** The indexes of the keys that were written since their last attempt began. */
   readonly #woken = new Set<number>();
@@ -51,6 +52,7 @@ export class BlockedCommand implements Waiter, Blocked {
   constructor(call: Call, wait: Wait) {
     this.#call = call;
     this.#wait = wait;
+    this.#timers = call.services.runtime.clientTimers ?? call.services.runtime.timers;
     this.#first = [...wait.first];
     this.database = call.services.database;
     this.keys = wait.keys.filter(firstsOf());
@@ -73,14 +75,14 @@ export class BlockedCommand implements Waiter, Blocked {
   }
 
   #timeOutAfter(ms: number): void {
-    this.#timeout = this.#call.services.runtime.timers.set(Math.min(ms, TIMER_MS_MAX), () => {
+    this.#timeout = this.#timers.set(Math.min(ms, TIMER_MS_MAX), () => {
       if (ms > TIMER_MS_MAX) this.#timeOutAfter(ms - TIMER_MS_MAX);
       else this.unblock(this.#failing?.error ?? NO_ARRAY);
     });
   }
 
   #wakeAfter(index: number, ms: number | undefined): void {
-    const { timers } = this.#call.services.runtime;
+    const timers = this.#timers;
     const earlier = this.#wakeTimers.get(index);
     if (earlier !== undefined) timers.clear(earlier);
     if (ms === undefined) return void this.#wakeTimers.delete(index);
@@ -141,7 +143,7 @@ export class BlockedCommand implements Waiter, Blocked {
 
   #failed(failure: WriteFailure, index: number | undefined, earlyReply: Uint8Array | undefined): void {
     const { services, session } = this.#call;
-    const { clock, timers } = services.runtime;
+    const { clock } = services.runtime;
     const consistency = consistencyOf(this.#call, this.keys[0]);
     if ('refusal' in consistency) return this.#end(consistency.refusal);
     // The coordinator took an element and could not confirm it. Unless the client gets it, nobody may ever. It may also
@@ -157,7 +159,7 @@ export class BlockedCommand implements Waiter, Blocked {
     if (this.#ending !== undefined) return this.#end(this.#ending);
     this.#failing = { error, sinceMs };
     this.#woken.add(index);
-    this.#retry = timers.set(RETRY_MS, () => {
+    this.#retry = this.#timers.set(RETRY_MS, () => {
       this.#retry = undefined;
       this.#goOn();
     });
@@ -185,7 +187,7 @@ export class BlockedCommand implements Waiter, Blocked {
   #end(reply: RespValue): void {
     const { services, session } = this.#call;
     for (const timer of [this.#timeout, this.#retry, ...this.#wakeTimers.values()])
-      if (timer !== undefined) services.runtime.timers.clear(timer);
+      if (timer !== undefined) this.#timers.clear(timer);
     // Nothing may run after the end.
     this.#isRunning = true;
     if (this.#isWaiting) {

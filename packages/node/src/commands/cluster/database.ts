@@ -155,7 +155,7 @@ function notEmpty(database: number, keys: number): RespValue {
 
 /** Throws Refused. */
 export function hostOf({ consistent, database }: NodeServices): Host {
-  const host = consistent.host(database);
+  const host = consistent.use(database);
   if (host === undefined)
     throw new Refused(`ERR kvd: database ${database} is not consistent; see "kvctl database list"`);
   return host;

@@ -44,11 +44,14 @@ type ReadFailure = Exclude<ReadOutcome, { readonly status: 'ok' }>;
 /**
  * The error says whether the write may have happened. It names members that refuse writes because their disks are full.
  */
-export function writeFailed(outcome: WriteFailure, services: Pick<NodeServices, 'members'>): RespValue {
+export function writeFailed(
+  outcome: WriteFailure,
+  services: Pick<NodeServices, 'members'> & Partial<Pick<NodeServices, 'runtime'>>,
+): RespValue {
   const isFewerThanAsked = outcome.reason === 'quorum' || outcome.reason === 'refused';
   const full = isFewerThanAsked ? services.members().filter(({ health }) => health === 'READ_ONLY') : [];
   const names = full.map(({ id }) => id).join(', ');
-  const more = full.length === 0 ? '' : `; the disk is full on ${names}`;
+  const more = full.length === 0 ? '' : `; ${services.runtime?.fileSystem.whyFull ?? `the disk is full on ${names}`}`;
   if (outcome.status === 'failed') return readFailed(outcome, more);
   // Client libraries retry automatically on the error prefixes below, so an addition would count twice.
   return failure(`UNCERTAIN kvd: ${outcome.detail.replace(/; try again.*/, '')}${more}; the write may still appear`);

@@ -10,6 +10,7 @@ import type { Outcome, Pending } from '../../consistent/pending.ts';
 import { type Request, type WaitRequest, WHOLE_ATTEMPTS_VERSION } from '../../consistent/protocol.ts';
 import { shardOfKey, shardsOf } from '../../keyspaces/database-layout.ts';
 import { NextStep } from '../../runtime/next-step.ts';
+import type { Clock } from '../../runtime/runtime.ts';
 import type { Blocked } from '../../sessions/session.ts';
 import { whyNotPermitted } from '../access/authorization.ts';
 import { type Attempt, type Call, derivedCall, type Wait } from '../command-spec.ts';
@@ -19,7 +20,7 @@ import { attemptOf } from '../execution/internal-commands.ts';
 import { encoded, NOT_WATCHED, runAtLeader, toLeader } from './requests.ts';
 
 export function block(call: Call, wait: Wait): void {
-  const untilMs = call.services.runtime.clock.monotonicMs() + (wait.timeoutMs || Infinity);
+  const untilMs = timeOf(call.services.runtime.clock) + (wait.timeoutMs || Infinity);
   const { args, beside } = wait.first[0] as Attempt;
   const commands = beside === undefined ? [args] : [args, beside.args];
   const done = ([reply, besideReply]: readonly RespValue[] = []): void => {
@@ -31,9 +32,13 @@ export function block(call: Call, wait: Wait): void {
   runAtLeader({ commands, watched: NOT_WATCHED, isReadOnly: wait.isReadOnly, call, done });
 }
 
+function timeOf(clock: Clock): number {
+  return clock.monotonicMs() + (clock.advancedMs ?? 0);
+}
+
 function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
   const { session, services, protocol } = call;
-  const { clock, timers } = services.runtime;
+  const { clock, timers, clientTimers = timers } = services.runtime;
   const shards = new Set(wait.keys.map((key) => shardOfKey(key, shardsOf(services.generation()))));
   /** By shard. Only the wait of a single shard can have an effect. */
   let waits = new Map<number, Pending | undefined>();
@@ -49,11 +54,11 @@ function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
     },
   };
   const checkTime = (): void => {
-    const leftMs = untilMs - clock.monotonicMs();
+    const leftMs = untilMs - timeOf(clock);
     if (leftMs > 0) timer.after(Math.min(Math.ceil(leftMs), TIMER_MS_MAX));
     else blocked.unblock(NO_ARRAY);
   };
-  const timer = new NextStep(timers, checkTime);
+  const timer = new NextStep(clientTimers, checkTime);
   const end = (reply: RespValue | undefined): void => {
     timer.stop();
     session.blocked = undefined;

@@ -13,7 +13,7 @@ import {
   unlessRefused,
   weightOf,
 } from '@kvd/redis';
-import { DISK_FULL, type Execution, type LeaderCommands } from '../../consistent/context.ts';
+import { type Execution, type LeaderCommands, noSpace } from '../../consistent/context.ts';
 import type { PagedStore } from '../../consistent/store/paged-store.ts';
 import { STILL_SORTING } from '../../consistent/store/scope.ts';
 import type { NodeServices } from '../../services/services.ts';
@@ -248,7 +248,7 @@ class LeaderTransaction implements Surroundings {
     const listsKeys = this.#store.takesPieces && protocol !== undefined && (name === 'keys' || name === 'scan');
     if (listsKeys && this.#store.mayRunAgain && this.#store.prepareCursor?.() === false) throw STILL_SORTING;
     this.#execution.addsData ||= flags.includes('denyoom');
-    if (this.#execution.isDiskFull && this.#execution.addsData) throw new TooMuch(DISK_FULL);
+    if (this.#execution.isDiskFull && this.#execution.addsData) throw new TooMuch(noSpace(this.services.runtime));
     if (name === 'flushdb' && !this.#store.hasMissed) {
       const { runtime, database } = this.services;
       runtime.log('warn', 'flush', { command: 'FLUSHDB', database, keys: this.#store.keyCount });

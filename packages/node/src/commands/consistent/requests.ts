@@ -54,7 +54,7 @@ export function toLeader(
   done: (outcome: Outcome) => void,
 ): Pending | undefined {
   const { services, session } = call;
-  const group = services.consistent.group(services.database, shard);
+  const group = services.consistent.use(services.database)?.groups[shard];
   const problem = optionProblem(call);
   if (problem !== undefined || group === undefined) return void done(errorOf(problem ?? STOPPING) as string);
   const pending = group.forwarder.request(request, timeoutOf(call), done);

@@ -1,7 +1,6 @@
 /** FLUSHDB and FLUSHALL: at all members, or refused with nothing done (keyspaces/flush.ts). */
 import { errorOf, Refused, SYNTAX, failure, OK, optionName, type RespValue } from '@kvd/redis';
 import type { NodeServices } from '../../services/services.ts';
-import { isConsistent } from '../../keyspaces/database-layout.ts';
 import type { FlushOutcome } from '../../keyspaces/flush.ts';
 import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
 import { askLeader, flushProblem } from '../consistent/requests.ts';
@@ -28,7 +27,7 @@ function flushDatabases(call: Call, name: string, databases: readonly number[]):
     const level = outcome.status === 'failed' ? 'info' : 'warn';
     services.runtime.log(level, 'flush', { ...fields, outcome: outcome.status, ...detail });
     const consistent =
-      outcome.status === 'ok' ? databases.filter((each) => isConsistent(services.inDatabase(each))) : [];
+      outcome.status === 'ok' ? services.consistent.numbers.filter((each) => databases.includes(each)) : [];
     flushAtLeaders(call, consistent, () => call.reply(flushReply(call, outcome)));
   });
 }

@@ -73,7 +73,8 @@ export class Group {
         this.forwarder.reset();
         this.#endSurvey();
       },
-      onIdle: () => this.#followLeader(),
+      onIdle: () =>
+        context.runtime.isAlone && this.replica.epoch === 0 ? this.#survey.tick(true) : this.#followLeader(),
       onOutdated: () => shared.onOutdated(this),
       onTrouble: () => this.wake(),
     };

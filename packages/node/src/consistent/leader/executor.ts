@@ -10,7 +10,7 @@ import { checkDuration, MemoryInUse, TAKES_LONG } from '../../resources/request-
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
 import { ANSWER_BYTES_MAX, PENDING_BYTES_MAX } from '../../settings/transaction-sizes.ts';
-import { DISK_FULL, type Execution, type GroupContext } from '../context.ts';
+import { type Execution, type GroupContext, noSpace } from '../context.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import { HEADER_ADDRESS, splitAddress } from '../pages/addresses.ts';
 import { binaryOf } from '../pages/binary.ts';
@@ -184,7 +184,8 @@ export class Executor {
 
   /** The arguments do not show what a script or a COPY writes. Throws TooMuch. */
   checkSpace({ budget: { keptBytes } }: PagedStore, { addsData }: Execution): void {
-    if (addsData && keptBytes > SMALL_REQUEST_BYTES && !this.hasSpaceFor(keptBytes)) throw new TooMuch(DISK_FULL);
+    if (addsData && keptBytes > SMALL_REQUEST_BYTES && !this.hasSpaceFor(keptBytes))
+      throw new TooMuch(noSpace(this.#context.runtime));
   }
 
   /** The result of a transaction that has thrown. An interruption is thrown on. */

@@ -16,7 +16,7 @@ import { shardOfKey } from '../../keyspaces/database-layout.ts';
 import { MemoryInUse } from '../../resources/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
-import { DISK_FULL } from '../context.ts';
+import { noSpace } from '../context.ts';
 import type { Job } from '../leader/large-work.ts';
 import type { Task } from '../leader/sessions.ts';
 import { pacedBy } from '../pages/effects.ts';
@@ -263,7 +263,8 @@ export class Coordinator {
     if (writes.size > 0 && budget.keptDataBytes - replyBytes > this.#movedBytesMax)
       return this.#refuse('change', this.#movedBytesMax);
     const addsData = draft.finished.some(({ execution }) => execution.addsData);
-    if (addsData && !executor.hasSpaceFor(budget.keptBytes)) return this.#failed(refusal(DISK_FULL));
+    if (addsData && !executor.hasSpaceFor(budget.keptBytes))
+      return this.#failed(refusal(noSpace(this.#home.context.runtime)));
     const steps = new Map<number, Step>();
     for (const shard of shards) {
       const own = writes.get(shard);

@@ -10,7 +10,7 @@ import { Buffer } from 'node:buffer';
 import { fields } from '@kvd/replication/internal';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { BUFFER } from '../../requests/packed-list.ts';
-import { DISK_FULL, TICK_MS } from '../context.ts';
+import { noSpace, TICK_MS } from '../context.ts';
 import { under } from '../leader/receipts.ts';
 import type { Job } from '../leader/large-work.ts';
 import type { Task } from '../leader/sessions.ts';
@@ -142,7 +142,7 @@ export class Participant {
       this.#release(part);
       return DONE;
     }
-    if (addsData && !executor.hasSpaceFor(2 * writes.length)) return refusal(DISK_FULL);
+    if (addsData && !executor.hasSpaceFor(2 * writes.length)) return refusal(noSpace(this.#shard.context.runtime));
     // To wait for memory with locks could be a deadlock.
     if (writes.length > SMALL_REQUEST_BYTES && this.#holdsTooMuch) return CHANGED;
     const [value, addresses] = [fields.encode(PREPARED, { id, writes }, writes.length + 32), [] as Binary[]];

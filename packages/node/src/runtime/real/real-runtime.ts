@@ -63,7 +63,7 @@ export function createRealRuntime(options: RealRuntimeOptions): RealRuntime {
   };
 }
 
-function processUsage(threadBytes: number): ProcessUsage {
+export function processUsage(threadBytes: number): ProcessUsage {
   const { user, system } = process.cpuUsage();
   const { rss, heapTotal, arrayBuffers } = process.memoryUsage();
   const memory = { residentBytes: rss, heapBytes: heapTotal, bufferBytes: arrayBuffers, threadBytes };

@@ -1,0 +1,105 @@
+/** What a program does with a node that it embeds, apart from starting and stopping it. Each call needs a node that serves. */
+import { Buffer } from 'node:buffer';
+import { errorOf, NO_ARRAY, type RespValue } from '@kvd/redis';
+import { resolve, run } from '../commands/command-table.ts';
+import { detachedCall } from '../commands/scripts/node-commands.ts';
+import { NodeError } from '../errors.ts';
+import { layoutOf } from '../keyspaces/database-layout.ts';
+import type { NodeServices } from '../services/services.ts';
+import { NODE_CONTEXTS, type NodeContext, type Running } from './node-context.ts';
+
+export class NodeControls {
+  readonly #node: NodeContext;
+
+  /** `node` is a `KvdNode`. */
+  constructor(node: object) {
+    this.#node = NODE_CONTEXTS.get(node) as NodeContext;
+  }
+
+  /** The ring's members, with their client ports. */
+  get members(): readonly { readonly id: string; readonly port: number }[] {
+    return this.#services.ring().members;
+  }
+
+  isConsistent(database: number): boolean {
+    return layoutOf(this.#services.inDatabase(database).generation()) === 'consistent';
+  }
+
+  /** Whether requests can go to the member now. */
+  reaches(member: string): boolean {
+    const { transport, driver } = this.#running;
+    return transport.reachable(member) && driver.machines.membership.member(member)?.state === 'alive';
+  }
+
+  /** The node that serves the first shard of the database, as far as this node knows. */
+  leaderOf(database: number): string | undefined {
+    const forwarder = this.#services.consistent.use(database)?.groups[0]?.forwarder;
+    return forwarder?.isServing ? forwarder.leader?.node : undefined;
+  }
+
+  /** Whether this node knows a serving leader for every shard in use. */
+  get knowsAllLeaders(): boolean {
+    return this.#services.consistent.groups.every(({ forwarder }) => forwarder.isServing);
+  }
+
+  /** Ends the subscriptions, waits and pauses of this node's clients, and clears its logs and counters. Connections stay open. */
+  async resetClients(): Promise<void> {
+    const { clients } = this.#running.server;
+    clients.pause.end(this.#node.runtime);
+    for (const session of clients.sessions()) {
+      session.subscriber?.removeAll();
+      session.blocked?.unblock(NO_ARRAY);
+    }
+    for (const line of ['SLOWLOG RESET', 'LATENCY RESET', 'ACL LOG RESET', 'CONFIG RESETSTAT'])
+      await this.#command(line.split(' '));
+  }
+
+  /** Removes the keys, scripts, functions and users of the whole cluster. Rejects with NODE_BAD_STATE if a step is refused. */
+  async resetCluster(): Promise<void> {
+    const users = ((await this.#command(['ACL', 'USERS'])) as readonly Buffer[]).filter(
+      (name) => `${name}` !== 'default',
+    );
+    if (users.length > 0) await this.#command(['ACL', 'DELUSER', ...users]);
+    await Promise.all(['FLUSHALL', 'SCRIPT FLUSH', 'FUNCTION FLUSH'].map((line) => this.#command(line.split(' '))));
+  }
+
+  /**
+   * Resolves once the requests that this node has sent so far are answered, and the keys that are due have expired. It
+   * passes over a database without a leader.
+   */
+  async settle(): Promise<void> {
+    const { consistent } = this.#services;
+    const serving = consistent.numbers.filter((each) => consistent.host(each)?.groups[0]?.forwarder.isServing);
+    // A leader removes the expired keys before it counts the others.
+    await Promise.allSettled(serving.map((database) => this.#command(['DBSIZE'], database)));
+    const { expiry } = this.#running.driver.parts;
+    for (let before = -1; before !== expiry.counters.records; ) {
+      before = expiry.counters.records;
+      expiry.hurry();
+      await new Promise<void>((done) => this.#node.runtime.timers.defer(done));
+    }
+  }
+
+  get #running(): Required<Running> {
+    return this.#node.running as Required<Running>;
+  }
+
+  get #services(): NodeServices {
+    return this.#running.services;
+  }
+
+  #command(words: readonly (string | Buffer)[], database = 0): Promise<RespValue> {
+    const args = words.map((word) => Buffer.from(word));
+    return new Promise((done, fail) => {
+      const reply = (value: RespValue): void => {
+        const error = errorOf(value);
+        if (error === undefined) done(value);
+        else fail(new NodeError('NODE_BAD_STATE', `${words[0]} has failed: ${error}`));
+      };
+      run(
+        resolve(args),
+        detachedCall(this.#services.inDatabase(database), this.#running.server.clients, { args, reply }),
+      );
+    });
+  }
+}
