@@ -16,6 +16,7 @@ const BENCHMARKS: Readonly<Record<string, string>> = {
   backlog: 'peak memory with a queue of 2 GiB, while a voter is replaced',
   jobs: 'BullMQ and Celery, beside Redis or under faults',
   cores: 'the CPU time of a request on a node with two cores',
+  embedded: '@kvd/embedded: its start and memory beside startNode, and its first writes beside Redis',
   tls: 'the cost of TLS',
   'slow-node': 'latency while one node is slow, paused or gone',
   'killed-node': 'throughput and errors while a node is killed and restarted',

@@ -1,6 +1,7 @@
 // The layout of the package `kvd`, which holds both programs:
 //
 //   packages/cli/             the programs, where they are in a clone
+//   packages/embedded/        the export `kvd/embedded`
 //   packages/node_modules/    the kvd packages that they need, and whatever else is included
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -12,15 +12,15 @@ ensureBuilt();
 
 const stage = mkdtempSync(join(tmpdir(), 'kvd-pack-'));
 process.on('exit', () => rmSync(stage, { recursive: true, force: true }));
-copyPackage(join(rootDirectory, 'packages/cli'), join(stage, 'packages/cli'));
+for (const path of ['packages/cli', 'packages/embedded']) copyPackage(join(rootDirectory, path), join(stage, path));
 includeLibraries(stage);
 for (const name of ['README.md', 'LICENSE']) cpSync(join(rootDirectory, name), join(stage, name));
 
 // npm installs the third-party libraries, so that each platform gets its own native code.
 const needed = programDirectories().flatMap((directory) => Object.entries(manifestOf(directory).dependencies ?? {}));
 const dependencies = Object.fromEntries(needed.filter(([name]) => !name.startsWith('@kvd/')));
-const { name, version, description, license, type, engines, bin, files } = manifestOf(rootDirectory);
-const manifest = { name, version, description, license, type, engines, bin, files, dependencies };
+const { name, version, description, license, type, engines, bin, exports, files } = manifestOf(rootDirectory);
+const manifest = { name, version, description, license, type, engines, bin, exports, files, dependencies };
 writeFileSync(join(stage, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
 
 mkdirSync(destination, { recursive: true });

@@ -115,7 +115,7 @@ export function ensureInstalled() {
 }
 
 function buildInputs(directory) {
-  return ['src', 'web', 'package.json', 'tsconfig.json'].map((name) => join(directory, name));
+  return ['src', 'web', 'build.ts', 'package.json', 'tsconfig.json'].map((name) => join(directory, name));
 }
 
 function allBuildInputs() {
@@ -124,11 +124,13 @@ function allBuildInputs() {
 
 /** Whether each source of the package has its compiled twin; declarations have none. */
 function isBuilt(directory) {
+  // A bundled package has only its declarations file by file.
+  const ending = existsSync(join(directory, 'build.ts')) ? '.d.ts' : '.js';
   const sources = readdirSync(join(directory, 'src'), { recursive: true, withFileTypes: true });
   return sources.every((entry) => {
     if (!entry.isFile() || !entry.name.endsWith('.ts') || entry.name.endsWith('.d.ts')) return true;
     const source = relative(join(directory, 'src'), join(entry.parentPath ?? entry.path, entry.name));
-    return existsSync(join(directory, 'dist', source.replace(/\.ts$/, '.js')));
+    return existsSync(join(directory, 'dist', source.replace(/\.ts$/, ending)));
   });
 }
 

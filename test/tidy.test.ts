@@ -103,8 +103,9 @@ describe('imports', () => {
 
   test('what a package imports is among its dependencies', () => {
     const declared = (name: string) => {
-      const { dependencies, peerDependencies } = JSON.parse(readText(`packages/${name}/package.json`));
-      return Object.keys({ ...dependencies, ...peerDependencies });
+      const manifest = JSON.parse(readText(`packages/${name}/package.json`));
+      const bundled = exists(`packages/${name}/build.ts`) ? manifest.devDependencies : {};
+      return Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies, ...bundled });
     };
     expect(checkDeclared([toSource('packages/lsm/src/a.ts', "import x from 'left-pad';")], declared)).toHaveLength(1);
     expect(checkDeclared(sources, declared)).toEqual([]);
@@ -143,7 +144,7 @@ describe('documents', () => {
       'docs/reference/errors.md explains A_B twice',
     ]);
     const errorFiles = sources.filter(({ path }) => path.endsWith('/errors.ts'));
-    expect(errorFiles).toHaveLength(6);
+    expect(errorFiles).toHaveLength(7);
     expect(checkErrorCodes(errorFiles, readText('docs/reference/errors.md'))).toEqual([]);
   });
 });

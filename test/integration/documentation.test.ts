@@ -14,14 +14,27 @@ import { BLOCKS, blocksOfKind, NOT_RUN, testBlocks } from './support/documents.t
 const CODE_RUN_BY: Readonly<Record<string, string | readonly string[]>> = {
   'README.md': 'test/readme.test.ts',
   'packages/client/README.md': 'test/integration/client-module.test.ts',
+  'packages/embedded/README.md': 'test/integration/applications/embedded.test.ts',
   'packages/level/README.md': 'packages/level/test/readme.medium.test.ts',
   'packages/lsm/README.md': ['packages/lsm/test/readme.test.ts', 'packages/lsm/test/recipes.test.ts'],
   'packages/node/README.md': 'packages/node/test/readme.test.ts',
   'packages/replication/README.md': 'packages/replication/test/readme.test.ts',
   'packages/ring/README.md': 'packages/ring/test/readme.test.ts',
 };
-/** tasks.test.ts runs the blocks of `sh task`, restore.test.ts those of `sh flushed`, and test/deploy those of `sh production`; the other kinds hold nothing to run. Code is plain JavaScript, for Node.js 22.15. */
-const KINDS = ['console', 'sh', 'sh task', 'sh production', 'sh flushed', 'js', 'js recipe', 'json', 'hex table', ''];
+/** tasks.test.ts runs the blocks of `sh task`, restore.test.ts those of `sh flushed`, applications/embedded.test.ts that of `sh embedded`, and test/deploy those of `sh production`; the other kinds hold nothing to run. Code is plain JavaScript, for Node.js 22.15. */
+const KINDS = [
+  'console',
+  'sh',
+  'sh task',
+  'sh production',
+  'sh flushed',
+  'sh embedded',
+  'js',
+  'js recipe',
+  'json',
+  'hex table',
+  '',
+];
 const COMMAND = /^(?:\$ )?(?:npm|npx|kvd|kvctl|redis-cli|curl|kill) /m;
 
 describe('the documents', () => {

@@ -5,10 +5,11 @@
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { freeBasePort } from '../integration/support/free-ports.ts';
 import { rootDirectory } from '../tidy/sources.ts';
+import { expectWorkingRunners, RUNNERS_AND_CLIENTS } from './embedded-runners.ts';
 import { ESBUILD, expectWorkingStore } from './embedded-stores.ts';
 import { expectStopAfterKill, expectWorkingPrograms, withCluster } from './installed-cluster.ts';
 import { examplesOf } from './readme-examples.ts';
@@ -31,12 +32,14 @@ const { version } = JSON.parse(readFileSync(join(rootDirectory, 'package.json'),
 const scratch = mkdtempSync(join(tmpdir(), 'kvd-packages-'));
 const packed = join(scratch, 'packed');
 const oldestNode = join(scratch, 'oldest/node_modules/.bin');
+const bothNodes = [oldestNode, dirname(process.execPath)];
 const packages = readdirSync(join(rootDirectory, 'packages'));
 const tarballOf = (name: string): string => join(packed, `${name}-${version}.tgz`);
 
 try {
   const clone = new User(rootDirectory);
   const gitUrl = `git+${pathToFileURL(rootDirectory).href}#${await clone.run('git', 'rev-parse', 'HEAD')}`;
+  await project('oldest').run('npm', 'install', `${NODE_PACKAGE}@${OLDEST_NODE}`);
   // Two lanes, one per core. Each runs to its end, so that no process outlives the scratch folder.
   const lanes = await Promise.allSettled([checkGitInstalls(gitUrl), checkTarballs(clone)]);
   for (const lane of lanes) if (lane.status === 'rejected') throw lane.reason;
@@ -53,6 +56,11 @@ async function checkGitInstalls(gitUrl: string): Promise<void> {
     assert(!existsSync(join(user.folder, 'node_modules/.bin/node')), "the install replaced the project's Node.js");
     await expectWorkingPrograms(user, version);
   });
+  await step('kvd/embedded from that install, under three test runners', async () => {
+    const user = new User(join(scratch, 'git-local'));
+    await user.run('npm', 'install', ...RUNNERS_AND_CLIENTS);
+    await expectWorkingRunners(user.folder, 'kvd/embedded', bothNodes);
+  });
 }
 
 async function checkTarballs(clone: User): Promise<void> {
@@ -62,11 +70,20 @@ async function checkTarballs(clone: User): Promise<void> {
       clone.run(process.execPath, join(rootDirectory, 'node_modules', path), ...args);
     for (const tarball of packages.map((name) => tarballOf(`kvd-${name}`))) {
       await tool('publint/src/cli.js', tarball, '--strict');
-      await tool('@arethetypeswrong/cli/dist/index.js', tarball, '--profile', 'esm-only');
+      await tool(
+        '@arethetypeswrong/cli/dist/index.js',
+        tarball,
+        '--profile',
+        tarball.includes('kvd-embedded') ? 'strict' : 'esm-only',
+      );
     }
   });
   await step(`npm install -g kvd-${version}.tgz`, () => installGlobally('tarball', tarballOf('kvd')));
-  await project('oldest').run('npm', 'install', `${NODE_PACKAGE}@${OLDEST_NODE}`);
+  await step('@kvd/embedded alone, under three test runners', async () => {
+    const user = project('embedded');
+    await user.run('npm', 'install', tarballOf('kvd-embedded'), ...RUNNERS_AND_CLIENTS);
+    await expectWorkingRunners(user.folder, '@kvd/embedded', bothNodes);
+  });
   await step(`@kvd/lsm alone, its examples and bundles, on Node.js ${OLDEST_NODE}`, checkEngine);
   await step(`@kvd/level, its example and bundles, on Node.js ${OLDEST_NODE}`, checkLevel);
   await step(`the other examples and the programs on Node.js ${OLDEST_NODE}`, checkLibraries);

@@ -4,6 +4,7 @@ import { packageOf, resolveImport, type SourceFile } from './sources.ts';
 /** The arrows of the architecture; there are no others. */
 const ARROWS: Readonly<Record<string, readonly string[]>> = {
   cli: ['node', 'client'],
+  embedded: ['node', 'lsm'],
   node: ['redis', 'replication', 'ring', 'lsm'],
   replication: ['ring'],
   level: ['lsm'],
@@ -15,6 +16,8 @@ const ARROWS: Readonly<Record<string, readonly string[]>> = {
 
 /** The only files that may touch clock, chance, sockets, files or the process. */
 export const SEAMS: readonly string[] = [
+  'packages/embedded/src/thread.ts',
+  'packages/embedded/src/worker/main.ts',
   'packages/lsm/src/file-system/node-directory-lock.ts',
   'packages/lsm/src/file-system/node-file-system.ts',
   'packages/lsm/src/file-system/node-file.ts',
@@ -46,7 +49,7 @@ export const SEAMS: readonly string[] = [
 ];
 
 /** Parts of Node that compute, or load code as an import does, and touch nothing else. */
-const PURE_BUILTINS = ['node:assert', 'node:buffer', 'node:module', 'node:path', 'node:util', 'node:zlib'];
+const PURE_BUILTINS = ['assert', 'buffer', 'module', 'path', 'url', 'util', 'zlib'].map((name) => `node:${name}`);
 
 const FORBIDDEN_GLOBALS: readonly (readonly [pattern: RegExp, what: string])[] = [
   [/\bDate\.now\b|\bnew Date\b|\bDate\(/, 'the wall clock'],

@@ -7,6 +7,7 @@ export const SUBJECTS: readonly (readonly [sources: RegExp, tests: RegExp])[] = 
   [/^packages\/level\//, /^packages\/level\//],
   [/^packages\/ring\//, /^packages\/ring\/|ring-changes|many-members|datacenters/],
   [/^packages\/client\//, /client-module/],
+  [/^packages\/embedded\/|node-controls|embedding/, /embedded/],
 
   [
     /replication\/src\/raft|consistent\/(group|log|host)\//,

@@ -72,7 +72,10 @@ function entryPointsOf(checkout: string): EntryPoint[] {
     const { name, exports = {} } = JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) as Manifest;
     return Object.entries(exports)
       .filter(([path]) => !path.startsWith('./internal') && name !== '@kvd/redis')
-      .map(([path, { source }]) => ({ specifier: `${name}${path.slice(1)}`, file: join(directory, source) }));
+      .map(([path, { source = 'src/index.ts' }]) => ({
+        specifier: `${name}${path.slice(1)}`,
+        file: join(directory, source),
+      }));
   });
 }
 
