@@ -6,7 +6,9 @@ import { hardwareLine } from '../shared/machine.ts';
 import { rootDirectory } from '../shared/places.ts';
 import { table } from '../shared/report.ts';
 import { draw, HEADLINES, type Results, tables } from './report.ts';
+import type { System } from '../shared/systems.ts';
 import { everydaySummary } from './everyday.ts';
+import { COUNTERPARTS, SYSTEMS } from './rows.ts';
 
 export function writeDocs(results: Results): void {
   writeFigures('throughput', results, ratioTable(results));
@@ -26,9 +28,14 @@ function writeFigures(benchmark: string, results: Results, headlines: string): v
   );
 }
 
+/** Each ratio is the quotient of two figures in docs/performance.md. */
 function ratioTable({ throughput }: Results): string {
-  const compared = throughput.filter(({ kvd, workload }) => kvd !== undefined && HEADLINES.includes(workload));
-  const pairs = Map.groupBy(compared, ({ system, kvd }) => `${kvd?.system} ÷ ${system}`);
-  const rows = [...pairs].map(([pair, runs]) => [pair, ...runs.map(({ kvd }) => `${kvd?.ratio.toFixed(2)}×`)]);
+  const rateOf = ({ name }: System, headline: string): number =>
+    throughput.find(({ system, workload }) => system === name && workload === headline)?.perSecond ?? Number.NaN;
+  const pairs = [[SYSTEMS.valkey, SYSTEMS.consistent], [SYSTEMS.etcd, SYSTEMS.consistent], ...COUNTERPARTS] as const;
+  const rows = pairs.map(([peer, own]) => [
+    `${own.name} ÷ ${peer.name}`,
+    ...HEADLINES.map((headline) => `${(rateOf(own, headline) / rateOf(peer, headline)).toFixed(2)}×`),
+  ]);
   return table(['throughput', 'writes', 'reads'], rows);
 }
