@@ -20,14 +20,14 @@ interface ExportedFilter {
 
 type KeyHashing = InstanceType<typeof bloomFilters.Hashing> & { hash: number };
 
-let keyHashing: KeyHashing | undefined;
+let hashingClass: (new () => KeyHashing) | undefined;
 
 /**
- * Gives the bit numbers of `hash`, whatever the element: keys are hashed once, before the filter's size is known. It is made
- * at its first use, so that a bundle can load the library only then.
+ * Gives the bit numbers of `hash`, whatever the element: keys are hashed once, before the filter's size is known. The class is
+ * made at its first use, so that a bundle can load the library only then.
  */
-export function sharedHashing(): KeyHashing {
-  keyHashing ??= new (class extends bloomFilters.Hashing {
+export function newKeyHashing(): KeyHashing {
+  hashingClass ??= class extends bloomFilters.Hashing {
     hash = 0;
     readonly #indexes: number[] = [];
 
@@ -44,8 +44,8 @@ export function sharedHashing(): KeyHashing {
       }
       return indexes;
     }
-  })();
-  return keyHashing;
+  };
+  return new hashingClass();
 }
 
 /** Collects the keys of one table and makes its filter block. */
@@ -72,7 +72,7 @@ export class FilterBuilder {
     const bits = Math.min(BITS_MAX, Math.max(BITS_MIN, this.#count * bitsPerKey));
     // The library rounds its size up. Half a bit less keeps a rounding error from adding a byte.
     const filter = bloomFilters.BloomFilter.create((bits - 0.5) / bitsPerKey, Math.exp(-bitsPerKey * Math.LN2 ** 2));
-    const hashing = sharedHashing();
+    const hashing = newKeyHashing();
     // This assignment is how the library's README installs a hashing.
     filter._hashing = hashing;
     for (let i = 0; i < this.#count; i++) {

@@ -3,7 +3,7 @@ import bloomFilters from 'bloom-filters';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { FilterProbe, filterHash } from '../../src/encoding/filter.ts';
-import { FilterBuilder, sharedHashing } from '../../src/encoding/filter-builder.ts';
+import { FilterBuilder, newKeyHashing } from '../../src/encoding/filter-builder.ts';
 
 function build(keys: readonly Uint8Array[], bitsPerKey = 10): Buffer | undefined {
   const builder = new FilterBuilder(bitsPerKey);
@@ -104,7 +104,7 @@ test('the probe answers as the library does for the same bits', () => {
       const _filter = { size, content: block.subarray(8).toString('base64') };
       const json = { type: 'BloomFilter', _seed: 1, _size: size, _nbHashes: block[1], _filter };
       const library = bloomFilters.BloomFilter.fromJSON(json as never);
-      const hashing = sharedHashing();
+      const hashing = newKeyHashing();
       library._hashing = hashing;
       for (const hash of [...added, ...asked]) {
         hashing.hash = hash;
