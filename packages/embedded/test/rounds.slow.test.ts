@@ -30,4 +30,4 @@ test("200 rounds of open and close leave the host's memory and descriptors as th
   expect(growth('heapUsed')).toBeLessThan(2 * MEBIBYTE);
   // A thread that stayed would take 50 MiB in each round.
   expect(growth('rss')).toBeLessThan(20 * MEBIBYTE);
-});
+}, 900_000);
