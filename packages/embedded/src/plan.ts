@@ -48,7 +48,10 @@ export function planOf(options: OpenOptions): Plan {
 
 export function checkWhole(name: string, value: unknown, least: number, most = Number.MAX_SAFE_INTEGER): void {
   if (Number.isInteger(value) && least <= (value as number) && (value as number) <= most) return;
-  const range = most === Number.MAX_SAFE_INTEGER ? `of at least ${least}` : `from ${least} to ${most}`;
+  const range =
+    most === Number.MAX_SAFE_INTEGER && !((value as number) > most)
+      ? `of at least ${least}`
+      : `from ${least} to ${most}`;
   refuse(name, value, `a whole number ${range}`);
 }
 

@@ -85,3 +85,9 @@ test('it prints nothing, changes no global, and lets the process end', async () 
   `);
   expect(stdout + stderr).toBe('');
 });
+
+test('every database has all its voters when open resolves', async () => {
+  await using kvd = await open({ nodes: 3 });
+  await kvd.kill(await kvd.leader(5));
+  for (let database = 0; database < 16; database++) expect(await kvd.leader(database)).toBeLessThan(3);
+});

@@ -25,6 +25,8 @@ import { idOf, storageOf } from './storage.ts';
 const PASSWORD_BYTES = 18;
 const POLL_MS = 2;
 const WAIT_MS_MAX = 30_000;
+/** How long `reset` waits for space. A disk may be full of other files. */
+const FREEING_MS_MAX = 5000;
 /** Clients that never pause must not keep `advance` from returning. */
 const SETTLE_ROUNDS_MAX = 20;
 /** A hybrid time has 53 bits, of which its milliseconds take 42. They last until the year 2109. */
@@ -86,6 +88,7 @@ export class Cluster implements Calls {
     const all = this.#up.map(({ running }) => running.controls);
     await all[0]?.resetCluster();
     await Promise.all(all.map((controls) => controls.resetClients()));
+    await this.#waitUntil(FREEING_MS_MAX, () => !all.some(({ isNearlyFull }) => isNearlyFull));
     await this.settle();
   }
 
@@ -254,20 +257,23 @@ export class Cluster implements Calls {
     const isPresent = ({ id, port }: NodeControls['members'][number]): boolean =>
       this.#machines.some(({ config }) => config.id === id && config.port === port);
     await this.#until('the databases do not serve', () =>
-      majority.every(({ running: { controls } }) => controls.knowsAllLeaders && controls.members.every(isPresent)),
+      majority.every(({ running: { controls } }) => controls.areShardsComplete && controls.members.every(isPresent)),
     );
   }
 
   /** Rejects with EMBEDDED_UNAVAILABLE. */
   async #until(problem: string, holds: () => boolean): Promise<void> {
-    for (const untilMs = this.#time.monotonicMs() + WAIT_MS_MAX; !holds(); ) {
-      if (this.#time.monotonicMs() > untilMs)
-        throw new EmbeddedError(
-          'EMBEDDED_UNAVAILABLE',
-          `${problem} after ${WAIT_MS_MAX / 1000} s; the option log shows why`,
-        );
+    if (await this.#waitUntil(WAIT_MS_MAX, holds)) return;
+    throw new EmbeddedError('EMBEDDED_UNAVAILABLE', `${problem} after ${WAIT_MS_MAX / 1000} s; try restart or reset`);
+  }
+
+  /** Resolves to false after the timeout. */
+  async #waitUntil(timeoutMs: number, holds: () => boolean): Promise<boolean> {
+    for (const untilMs = this.#time.monotonicMs() + timeoutMs; !holds(); ) {
+      if (this.#time.monotonicMs() > untilMs) return false;
       await new Promise<void>((resolve) => void this.#timers.set(POLL_MS, resolve));
     }
+    return true;
   }
 
   #nextTurn(): Promise<void> {

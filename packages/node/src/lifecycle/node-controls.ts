@@ -37,9 +37,19 @@ export class NodeControls {
     return forwarder?.isServing ? forwarder.leader?.node : undefined;
   }
 
-  /** Whether this node knows a serving leader for every shard in use. */
-  get knowsAllLeaders(): boolean {
-    return this.#services.consistent.groups.every(({ forwarder }) => forwarder.isServing);
+  /** Whether every shard in use has a leader and all its voters. A new one serves before it could survive a loss. */
+  get areShardsComplete(): boolean {
+    return this.#services.consistent.groups.every(({ forwarder: { leader } }) => {
+      if (leader === undefined) return false;
+      const { isServing, isSettled, members, wanted } = leader.announcement;
+      return isServing && isSettled && members.filter(({ isVoter }) => isVoter).length >= wanted.length;
+    });
+  }
+
+  /** Whether writes are refused for lack of space, or soon will be. A flush frees its space in the background. */
+  get isNearlyFull(): boolean {
+    const [{ runtime, config }, { isLow, reserveBytes }] = [this.#node, this.#running.engine.stats().space];
+    return isLow || (runtime.fileSystem.space?.(config.dataDirectory)?.freeBytes ?? Infinity) < 2 * reserveBytes;
   }
 
   /** Ends the subscriptions, waits and pauses of this node's clients, and clears its logs and counters. Connections stay open. */
