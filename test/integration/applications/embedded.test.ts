@@ -74,6 +74,8 @@ test('one directory goes from open to three nodes, and loses the first', async (
   await expect.poll(() => cluster('join', 'node-2', 'node-3').then(() => true, String), { interval: 500 }).toBe(true);
   await cluster('commit');
   await cluster('watch');
+  const { consistent } = JSON.parse(await connect(`redis://127.0.0.1:${port}`).call('KVD.STATS'));
+  expect(consistent.map(({ replicas }) => replicas.filter(({ isVoter }) => isVoter).length)).toEqual(Array(16).fill(3));
   nodes[0].child.kill('SIGKILL');
   await nodes[0].ended;
 

@@ -364,8 +364,7 @@ function stateOf(services: NodeServices): object {
 
 /** Shards move at their own pace, also after the ring's change has ended. One without a majority cannot move. */
 function movingShards(services: NodeServices): number {
-  const sharded = services.consistent.groups.filter(({ status }) => status.shard !== undefined);
-  return sharded.filter((group) => {
+  return services.consistent.groups.filter((group) => {
     const [{ voters }, planned] = [group, group.votersIn(services.ring())];
     const hasMajority = 2 * voters.filter((id) => isReachable(services, id)).length > voters.length;
     return hasMajority && voters.toSorted().join() !== planned.toSorted().join();
