@@ -14,6 +14,8 @@ export interface Example {
 const CONTINUED: Readonly<Record<string, string>> = { 'packages/client': 'client.destroy();', 'packages/ring': '' };
 /** The copy loop of @kvd/level reads an existing LevelDB database. That package's own test runs it. */
 const NEEDS_LEVELDB = /^import .* from 'level';/m;
+/** The main README has only the first lines of an example of that package. */
+const EMBEDDED = /from '@kvd\/embedded'/;
 
 export function examplesOf(folder: string): readonly Example[] {
   const text = readFileSync(join(rootDirectory, folder, 'README.md'), 'utf8');
@@ -22,7 +24,7 @@ export function examplesOf(folder: string): readonly Example[] {
     return {
       file: file ?? `example-${index + 1}.mjs`,
       code,
-      isProgram: file === undefined && !NEEDS_LEVELDB.test(code),
+      isProgram: file === undefined && !NEEDS_LEVELDB.test(code) && !(folder === '.' && EMBEDDED.test(code)),
     };
   });
   const ending = CONTINUED[folder];
