@@ -18,6 +18,7 @@ const ARROWS: Readonly<Record<string, readonly string[]>> = {
 export const SEAMS: readonly string[] = [
   'packages/embedded/src/thread.ts',
   'packages/embedded/src/worker/main.ts',
+  'packages/embedded/src/worker/storage.ts',
   'packages/lsm/src/file-system/node-directory-lock.ts',
   'packages/lsm/src/file-system/node-file-system.ts',
   'packages/lsm/src/file-system/node-file.ts',

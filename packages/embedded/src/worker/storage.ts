@@ -23,7 +23,7 @@ export function storageOf(plan: Plan, node: number, { timers, clock }: Pick<Runt
     return { path, fileSystem, tasks: new WorkerRunner(), openFilesMax: fileSystem.openFilesMax() };
   }
   // A sync completes within the turn that has asked for it, which saves each write a turn of the event loop.
-  const fileSystem = new LimitedMemory(maxDataBytes, (completion) => void Promise.resolve().then(completion));
+  const fileSystem = new LimitedMemory(maxDataBytes, queueMicrotask);
   return {
     path: '/memory',
     fileSystem,
