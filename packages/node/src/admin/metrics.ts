@@ -110,6 +110,7 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
   );
   return [
     gauge('kvd_up', 'Whether the engine takes writes.', takesWrites(node.health) ? 1 : 0),
+    gauge('kvd_warming_up', 'Whether the node is warming up.', node.health.startsWith('WARMING') ? 1 : 0),
     family('kvd_build_info', 'gauge', 'Always 1. The label has the release.', labelled('version', [[KVD_VERSION, 1]])),
     gauge('kvd_keys', 'Keys of which this node holds a replica.', keys?.() ?? 0),
     gauge('kvd_memory_max_bytes', 'The setting max-memory-bytes.', memoryMaxBytes),

@@ -3,10 +3,12 @@
  * code, a request costs it several times the usual CPU.
  *
  *   ask a member for its load ─► not busy: ready
- *                                └► busy: run a workload like that member's ─► catch up ─► ready
+ *                                └► busy: run a workload like that member's ─► catch up ─► take over ─► ready
  *
- * Meanwhile the node stores its replicas and answers any client, but it asks the others to pass it over as a coordinator
- * and as a leader. Members that have just started themselves do not count, so a whole cluster starts without a warm-up.
+ * Until it takes over, the node stores its replicas and answers any client, but it asks the others to pass it over as a
+ * coordinator and as a leader. Its load then arrives in two steps: first the other members' requests, and its own clients
+ * once it has time to spare. Members that have just started themselves do not count, so a whole cluster starts without a
+ * warm-up.
  */
 import { layoutOf, shardsOf } from '../keyspaces/database-layout.ts';
 import type { WarmUpWork } from '../runtime/runtime.ts';
@@ -24,6 +26,8 @@ const BUSY_PER_CORE = 500;
 const VALUE_BYTES = { least: 16, most: 1024 };
 /** The estimate of the time left needs this share of the workload. */
 const ESTIMATE_FROM = 0.1;
+/** After taking over, the node waits until this share of its time is unused, for the least and at most the most time. */
+const TAKE_OVER = { spare: 0.3, leastMs: 1500, mostMs: 4000 } as const;
 
 /** The part of a member's report that shows its load and its hints. Releases before 0.6.0 report no commands by name. */
 interface LoadReport {
@@ -43,7 +47,7 @@ interface Load {
 }
 
 export class WarmUp {
-  #state: 'asking' | 'running' | 'over' = 'asking';
+  #state: 'asking' | 'running' | 'taking-over' | 'over' = 'asking';
   readonly #node: NodeContext;
   readonly #parts: NodeParts;
   readonly #services: NodeServices;
@@ -63,6 +67,7 @@ export class WarmUp {
 
   /** Undefined unless the node is warming up. */
   get secondsLeft(): number | undefined {
+    if (this.#state === 'taking-over') return Math.ceil(TAKE_OVER.leastMs / 1000);
     if (this.#state !== 'running') return undefined;
     const elapsedMs = this.#nowMs - this.#beganMs;
     const estimateMs = this.#share < ESTIMATE_FROM ? Infinity : (elapsedMs * (1 - this.#share)) / this.#share;
@@ -80,11 +85,9 @@ export class WarmUp {
 
   /** Resolves once the workload has ended. */
   async stop(): Promise<void> {
-    if (this.#state === 'asking') this.#state = 'over';
-    else if (this.#state === 'running') {
-      this.#state = 'over';
-      await this.#ended;
-    }
+    const isRunning = this.#state === 'running';
+    this.#state = 'over';
+    if (isRunning) await this.#ended;
   }
 
   get #nowMs(): number {
@@ -108,13 +111,24 @@ export class WarmUp {
     };
     const { requests } = await warmUp({ ...this.#kindsInUse(), ...load, goesOn });
     while (isInTime() && (await this.#isBehind())) await pause(this.#node, SAMPLE_MS);
+    await this.#takeOver();
     runtime.log('info', 'warm-up-ended', {
       seconds: Math.round((this.#nowMs - this.#beganMs) / 100) / 10,
       requests,
     });
   }
 
-  #enter(state: 'running' | 'over'): void {
+  async #takeOver(): Promise<void> {
+    if (this.#state === 'over') return;
+    this.#enter('taking-over');
+    const { clients } = this.#parts.scheduler;
+    const beganMs = this.#nowMs;
+    const isBusy = (): boolean =>
+      this.#nowMs < beganMs + TAKE_OVER.leastMs || clients.spare(this.#nowMs) < TAKE_OVER.spare;
+    await waitWhile(this.#node, TAKE_OVER.mostMs, () => this.#state === 'taking-over' && isBusy());
+  }
+
+  #enter(state: 'running' | 'taking-over' | 'over'): void {
     this.#state = state;
     const { driver } = this.#node.running;
     if (driver?.parts !== this.#parts) return;
