@@ -7,6 +7,15 @@ export function favourSmallWrites(engine: Engine): void {
   partsOf(engine).smallWrites.areFavoured = true;
 }
 
+/**
+ * Makes the engine flush and compact at other moments than engines that get the same writes, and have another `rank`.
+ * Ranks 1 and 2 begin with short memtables. That brings their flushes forward by a third or two of the time between
+ * flushes, and their compactions by several flushes.
+ */
+export function staggerFlushes(engine: Engine, rank: number): void {
+  partsOf(engine).writes.shortMemtables = 4 * (rank % 3);
+}
+
 export function backlogOf(engine: Engine): Backlog {
   return partsOf(engine).background.backlog;
 }

@@ -50,7 +50,13 @@ import {
   waitWhile,
 } from './lifecycle/node-context.ts';
 import { FirstStarts, refuseTwin } from './lifecycle/first-start.ts';
-import { DISK_RETRY_MS, isDiskFull, openDirectory, shareFiles } from './lifecycle/open-directory.ts';
+import {
+  DISK_RETRY_MS,
+  isDiskFull,
+  openDirectory,
+  shareFiles,
+  staggerAmongMembers,
+} from './lifecycle/open-directory.ts';
 import { FirstLeaders } from './lifecycle/first-leaders.ts';
 import { awaitCallers, hearOthers, learnRing } from './lifecycle/startup-waits.ts';
 import { WarmUp } from './lifecycle/warm-up.ts';
@@ -300,6 +306,7 @@ export class KvdNode {
         this.#outgrown(engine, state.incarnation, true, state);
       },
     };
+    staggerAmongMembers(engine, state.ring, this.config.id);
     const parts = buildParts(this.#context, host, engine, state);
     await parts.counting.load();
     return parts;

@@ -37,6 +37,8 @@ export interface WritePathDependencies {
 }
 
 export class WritePath {
+  /** The number of next memtables that are sealed when they are a third full. */
+  shortMemtables = 0;
   readonly #dependencies: WritePathDependencies;
   readonly #reader = new BatchReader();
   /** A quarter of a memtable. With less than that free, the next log is made ready. */
@@ -124,7 +126,8 @@ export class WritePath {
     const { active } = tree;
     const fits = bytes <= active.bytesFree;
     const { isEmpty } = active;
-    if (fits && !(isLarge && !isEmpty)) return undefined;
+    const endsEarly = isLarge || (this.shortMemtables > 0 && this.#isShortOneFull());
+    if (fits && (isEmpty || !endsEarly)) return undefined;
     if (isEmpty) return this.#guard(() => tree.enlargeEmpty(bytes + EMPTY_ARENA_BYTES));
     // Large batches seal memtables that are partly empty. Their unused space does not count against the bound.
     const unusedBytes = tree.sealed.reduce((sum, { memtable }) => sum + memtable.bytesFree, 0);
@@ -132,6 +135,12 @@ export class WritePath {
     if (waiting >= options.sealedMemtablesMax + overdraft)
       return new LsmError('LSM_BUSY', 'too many memtables wait for their flush; try again later');
     return this.#rotate(bytes + EMPTY_ARENA_BYTES);
+  }
+
+  /** While a flush is under way, a memtable gets its whole size. */
+  #isShortOneFull(): boolean {
+    const { tree, options } = this.#dependencies;
+    return tree.sealed.length === 0 && 3 * tree.active.bytesUsed >= options.memtableSizeBytes;
   }
 
   /** Where the process may open no more files, nothing happens, and later writes are taken. */
@@ -146,6 +155,7 @@ export class WritePath {
     return this.#guard(() => {
       logs.rotate(logNumber);
       tree.rotate(logNumber, bytesMin);
+      if (this.shortMemtables > 0) this.shortMemtables--;
       this.#dependencies.onSealed();
     });
   }

@@ -1,7 +1,7 @@
 /** Opens the engine of a data directory. A corrupt directory is moved aside, and what is readable is salvaged. */
 import { Engine, type EngineDependencies, type EngineOptions } from '@kvd/lsm';
-import { favourSmallWrites, SPLICE_OPERATOR } from '@kvd/lsm/internal';
 import type { Ring } from '@kvd/ring';
+import { favourSmallWrites, staggerFlushes, SPLICE_OPERATOR } from '@kvd/lsm/internal';
 import { isCausedBy } from '../errors.ts';
 import { DiskShares } from '../resources/disk-shares.ts';
 import { CONNECTIONS_MAX } from '../settings/client-limits.ts';
@@ -142,7 +142,20 @@ export async function openDatabaseEngine(node: NodeContext, path: string, option
   };
   const engine = await Engine.open(path, { ...all, mergeOperatorName: SPLICE_OPERATOR }, engineDependencies(node));
   diskSharesOf(node).add(engine);
+  const ring = node.running.services?.ring();
+  if (ring !== undefined) staggerAmongMembers(engine, ring, node.config.id);
   return engine;
+}
+
+/** Replicas get the same writes. If they flushed together, no quorum could answer without a node that is flushing. */
+export function staggerAmongMembers(engine: Engine, ring: Ring, self: string): void {
+  staggerFlushes(
+    engine,
+    Math.max(
+      0,
+      ring.members.findIndex(({ id }) => id === self),
+    ),
+  );
 }
 
 function diskSharesOf({ runtime, running }: NodeContext): DiskShares {
