@@ -60,8 +60,10 @@ export class OutgoingSnapshots {
 
   /** `point` must be the partition's applied state. `isPlanned`: the shard has all its replicas without this one. */
   start(request: SnapshotRequest, partition: Partition, point: SnapshotPoint, isPlanned: boolean): void {
+    // A database with one shard has only one sender. At the planned pace, its move would take three times as long as others.
+    const firstBacklog = this.#context.backlogOfTransfer(isPlanned && this.#context.shards > 1);
     // A snapshot that is slower than the clients' writes falls behind the log again, and would repeat for ever.
-    const backlog = this.#served.has(request.to) ? 'blocking' : this.#context.backlogOfTransfer(isPlanned);
+    const backlog = this.#served.has(request.to) ? 'blocking' : firstBacklog;
     this.#served.add(request.to);
     const id = randomId(this.#context.runtime);
     const message: RaftMessage = { ...request, body: { type: 'snapshot', point } };
