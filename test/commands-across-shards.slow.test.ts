@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, test, vi } from 'vitest';
 import { startCluster } from '../benchmarks/work/cluster.ts';
-import { commandTable } from '../packages/node/src/commands/command-table.ts';
+import { commandTable } from '../packages/node/src/database/command-table.ts';
 import { Attempt } from '../packages/node/src/consistent/transactions/attempt.ts';
 import { Overlay } from '../packages/node/src/consistent/transactions/overlay.ts';
 import { memoryOfFound } from '../packages/node/src/consistent/transactions/reads.ts';

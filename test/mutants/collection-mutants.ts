@@ -53,13 +53,13 @@ export const SEEDED_COLLECTION_MUTANTS: readonly Mutant[] = [
     bug: 'MGET: the keys of one slot are read separately, and show half of a transaction',
     edits: [
       {
-        file: 'packages/node/src/commands/execution/at-entry.ts',
+        file: 'packages/node/src/always-writable/commands/at-entry.ts',
         find: 'if (call.local || spansDatacenters(services, consistency)) return',
         replace: 'if (keys.length > 1) return',
       },
       // Requests of one turn share a batch, which would hide the bug.
       {
-        file: 'packages/node/src/services/entry.ts',
+        file: 'packages/node/src/always-writable/driver/entry.ts',
         find: 'this.#driver.machines.readRouter.read(read);',
         replace:
           'this.runtime.timers.set(this.runtime.random.uint32() % 4, () => this.#driver.machines.readRouter.read(read));',
@@ -74,13 +74,13 @@ export const SEEDED_COLLECTION_MUTANTS: readonly Mutant[] = [
     bug: 'MSET, DEL: the keys of one slot are written separately, and a reader sees only some of them',
     edits: [
       {
-        file: 'packages/node/src/commands/across-slots/atomic-writes.ts',
+        file: 'packages/node/src/always-writable/commands/across-slots/atomic-writes.ts',
         find: 'if (isTooLarge || areOneKey(keys) || spansDatacenters(services, consistency)) return',
         replace: 'if (keys.length > 0) return',
       },
       // Requests of one turn share a batch, which would hide the bug.
       {
-        file: 'packages/node/src/services/entry.ts',
+        file: 'packages/node/src/always-writable/driver/entry.ts',
         find: 'this.#driver.machines.router.write(write);',
         replace:
           'this.runtime.timers.set(this.runtime.random.uint32() % 4, () => this.#driver.machines.router.write(write));',

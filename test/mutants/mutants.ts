@@ -219,12 +219,12 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B18: a member that has not heard of a flush is taken for one that has, and what was emptied comes back from it',
     edits: [
       {
-        file: 'packages/node/src/keyspaces/flush.ts',
+        file: 'packages/node/src/cluster/keyspaces/flush.ts',
         find: "      else if (missing.length > 0) done({ status: 'failed', detail: notAllAnswer(missing) });\n",
         replace: '',
       },
       {
-        file: 'packages/node/src/keyspaces/flush.ts',
+        file: 'packages/node/src/cluster/keyspaces/flush.ts',
         find: '  if (missing.length === 0) return',
         replace: '  if (missing.length >= 0) return',
       },
@@ -293,7 +293,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B19: the keyspace table of another member takes the place of what was set here, instead of being merged',
     edits: [
       {
-        file: 'packages/node/src/keyspaces/registry.ts',
+        file: 'packages/node/src/cluster/keyspaces/registry.ts',
         find: '    this.change((table) => table.merge(other), done);\n',
         replace: '    this.change(() => other, done);\n',
       },

@@ -23,7 +23,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     bug: 'BLPOP: an element that was taken while the client left is not put back',
     edits: [
       {
-        file: 'packages/node/src/commands/blocking/blocked-command.ts',
+        file: 'packages/node/src/always-writable/commands/blocked-command.ts',
         find: 'if (!undo) return this.#end(reply);',
         replace: 'if (reply !== null) return this.#end(reply);',
       },

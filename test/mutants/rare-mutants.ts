@@ -22,7 +22,7 @@ export const RARE_MUTANTS: readonly TestMutant[] = [
     bug: 'B18: a restored node finishes the requests that it began before it knew that it is outdated',
     edits: [
       {
-        file: 'packages/node/src/always-writable/maintenance/expiry/stable-time.ts',
+        file: 'packages/node/src/cluster/replicas/stable-time.ts',
         find: 'return stable > this.said && !this.#deps.isNew;',
         replace: 'return stable < 0;',
       },

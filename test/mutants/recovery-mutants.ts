@@ -40,7 +40,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     bug: 'B32: empty nodes found a new cluster although they were told that it exists',
     edits: [
       {
-        file: 'packages/node/src/membership/cluster-state.ts',
+        file: 'packages/node/src/cluster/cluster-state.ts',
         find: 'if (!hasData) return;',
         replace: '',
       },

@@ -31,7 +31,7 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
     bug: 'SHARDS: a blocked client tries only the key that has woken it',
     edits: [
       {
-        file: 'packages/node/src/commands/consistent/blocking.ts',
+        file: 'packages/node/src/consistent/commands/blocking.ts',
         find: 'services.versions.lowest >= WHOLE_ATTEMPTS_VERSION',
         replace: 'shards.size === 1',
       },

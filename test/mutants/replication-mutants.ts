@@ -73,7 +73,7 @@ export const REPLICATION_MUTANTS: readonly TestMutant[] = [
     bug: 'EVAL: a script whose coordinator fell silent is run again at the next one',
     edits: [
       {
-        file: 'packages/node/src/commands/execution/coordinator.ts',
+        file: 'packages/node/src/always-writable/replica/commands/coordinated-commands.ts',
         find: 'if (transaction.records.isRepeated) throw',
         replace: 'if (transaction.records.commands < 0) throw',
       },

@@ -18,7 +18,7 @@ export const RING_MUTANTS: readonly TestMutant[] = [
     bug: 'B25: the next owners of a slot take over before they have all its data',
     edits: [
       {
-        file: 'packages/node/src/membership/replica-states.ts',
+        file: 'packages/node/src/cluster/replicas/replica-states.ts',
         find: 'states.fill(is ? MISSING : LEFT, from, to + 1)',
         replace: 'states.fill(is ? IN_SYNC : LEFT, from, to + 1)',
       },
@@ -31,12 +31,12 @@ export const RING_MUTANTS: readonly TestMutant[] = [
     bug: 'B25: an owner that a slot has left drops its data before one of the owners of today has them',
     edits: [
       {
-        file: 'packages/node/src/membership/replica-states.ts',
+        file: 'packages/node/src/cluster/replicas/replica-states.ts',
         find: '        if (state === LEFT) this.#leaving++;\n',
         replace: '        if (state === LEFT) { this.#leaving++; this.#handedOver.set(slot, this.#self); }\n',
       },
     ],
-    test: 'packages/node/test/membership/replica-states.test.ts',
+    test: 'packages/node/test/cluster/replicas/replica-states.test.ts',
   },
   {
     name: 'ex-owner-answers',
@@ -79,12 +79,12 @@ export const RING_MUTANTS: readonly TestMutant[] = [
     bug: 'B26: a member with a new disk votes again in an epoch in which it has voted before',
     edits: [
       {
-        file: 'packages/node/src/membership/consensus/ring-votes.ts',
+        file: 'packages/node/src/cluster/consensus/ring-votes.ts',
         find: "named === undefined ? this.#directory.standing === 'first' : named === this.#directory.number",
         replace: 'true',
       },
       {
-        file: 'packages/node/src/membership/consensus/ring-votes.ts',
+        file: 'packages/node/src/cluster/consensus/ring-votes.ts',
         find: "named === undefined ? this.#directory.standing === 'later' : named !== this.#directory.number",
         replace: 'false',
       },
@@ -97,12 +97,12 @@ export const RING_MUTANTS: readonly TestMutant[] = [
     bug: 'B18: a tombstone is removed while a hint holds an older value',
     edits: [
       {
-        file: 'packages/node/src/always-writable/maintenance/expiry/stable-time.ts',
+        file: 'packages/node/src/cluster/replicas/stable-time.ts',
         find: 'isSettled && keeping().length === 0',
         replace: 'isSettled',
       },
     ],
-    test: 'packages/node/test/always-writable/maintenance/expiry/stable-time.test.ts',
+    test: 'packages/node/test/cluster/replicas/stable-time.test.ts',
   },
   {
     name: 'tombstone-before-request',
@@ -121,11 +121,11 @@ export const RING_MUTANTS: readonly TestMutant[] = [
     bug: 'B18: a tombstone is removed while a former owner still has its copy',
     edits: [
       {
-        file: 'packages/node/src/always-writable/maintenance/expiry/stable-time.ts',
+        file: 'packages/node/src/cluster/replicas/stable-time.ts',
         find: ' && copies.leaving === 0',
         replace: '',
       },
     ],
-    test: 'packages/node/test/always-writable/maintenance/expiry/stable-time.test.ts',
+    test: 'packages/node/test/cluster/replicas/stable-time.test.ts',
   },
 ];

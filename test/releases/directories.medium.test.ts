@@ -2,10 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, test } from 'vitest';
 import { recordedState } from '../../packages/lsm/src/checks/inspection.ts';
-import {
-  checkFormat,
-  DATA_FORMAT,
-} from '../../packages/node/src/always-writable/replica/directory/directory-format.ts';
+import { checkFormat, DATA_FORMAT } from '../../packages/node/src/cluster/directory/directory-format.ts';
 import { AnyOrder, AWAY, contentsOf, type Read } from './directories/contents.ts';
 import { OpenedCluster } from './directories/opened-cluster.ts';
 

@@ -6,7 +6,7 @@ import { resolveFor } from '../../packages/node/src/clients/queued-commands.ts';
 import { run } from '../../packages/node/src/commands/dispatch.ts';
 import { ClientRegistry } from '../../packages/node/src/sessions/client-registry.ts';
 import { Session } from '../../packages/node/src/sessions/session.ts';
-import type { NodeServices } from '../../packages/node/src/services/services.ts';
+import type { NodeServices } from '../../packages/node/src/database/cluster-services.ts';
 import type { Acknowledgements } from './observers/acknowledgements.ts';
 import { ClientSocket } from './world/client-socket.ts';
 import type { Cluster, Machine } from './world/cluster.ts';

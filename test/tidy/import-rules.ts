@@ -104,7 +104,7 @@ const NODE = 'packages/node/src/';
 /** Errors are for all layers. */
 const GROUND = `${NODE}errors.ts`;
 /** An entry point of the package, like the top-level files. */
-const BACKUP_READER = `${NODE}backup/backup-reader.ts`;
+const BACKUP_READER = `${NODE}backup/readers/backup-reader.ts`;
 /** It builds whole nodes, so it stands among the top-level files too. */
 const WARM_UP = `${NODE}warm-up/`;
 

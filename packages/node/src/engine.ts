@@ -21,5 +21,5 @@ export {
   type DescribedEntry,
   type DescribedValue,
   describeEntry,
-} from './always-writable/replica/directory/entry-description.ts';
+} from './always-writable/replica/records/entry-description.ts';
 export { salvageNode } from './lifecycle/salvage.ts';

@@ -19,11 +19,11 @@ export {
   stringCommands,
   textOfScore,
 } from '@kvd/redis/rdb';
-export { FORMAT_FILE, parseFormat } from './always-writable/replica/directory/directory-format.ts';
-export { LOADING_PREFIX, loadingMarkerOf } from './keyspaces/loading-markers.ts';
-export { isStagedKey, stagedKeyOf } from './keyspaces/staged-keys.ts';
+export { FORMAT_FILE, parseFormat } from './cluster/directory/directory-format.ts';
+export { LOADING_PREFIX, loadingMarkerOf } from './cluster/keyspaces/loading-markers.ts';
+export { isStagedKey, stagedKeyOf } from './cluster/keyspaces/staged-keys.ts';
 export { SLOT_COUNT, slotOf } from '@kvd/ring';
-export { shardsOf } from './keyspaces/database-layout.ts';
+export { shardsOf } from './cluster/keyspaces/database-layout.ts';
 export { type FlushNote, nameOfNote } from './backup/flush-notes.ts';
 export type { DatabaseStatus } from './consistent/group/status.ts';
 export type { GroupTotals } from './resources/group-times.ts';

@@ -10,35 +10,35 @@ import type { Ring } from '@kvd/ring';
 import { CONNECTIONS_MAX } from './settings/client-limits.ts';
 import type { Phase } from './admin/http.ts';
 import type { MetricSources } from './admin/metrics.ts';
-import { AWAITING_CLUSTER } from './requests/refusals.ts';
+import { AWAITING_CLUSTER } from './always-writable/requests/refusals.ts';
 import { type NodeConfig, resolveConfig } from './settings/config.ts';
 import { announcePort } from './commands/cluster/cluster-ports.ts';
-import { RenameRecovery } from './commands/execution/rename-recovery.ts';
+import { RenameRecovery } from './always-writable/commands/steps/rename-recovery.ts';
 import { takeSettings } from './commands/server/config.ts';
 import { keysHere } from './commands/server/info.ts';
 import { Access } from './settings/access.ts';
 import { type LiveSettings, liveSettings } from './settings/live-settings.ts';
-import { readHealth } from './always-writable/maintenance/bootstrap/rebuild-progress.ts';
+import { readHealth } from './cluster/replicas/rebuild-progress.ts';
 import { Driver } from './always-writable/driver/driver.ts';
-import { Entry } from './services/entry.ts';
+import { Entry } from './always-writable/driver/entry.ts';
 import { NodeError } from './errors.ts';
-import type { NodeParts } from './services/node-parts.ts';
-import { checkFormat } from './always-writable/replica/directory/directory-format.ts';
+import type { NodeParts } from './lifecycle/node-parts.ts';
+import { checkFormat } from './cluster/directory/directory-format.ts';
 import {
   type FirstStart,
   type LocalState,
   type Outgrown,
   openLocalState,
   outgrow,
-} from './always-writable/replica/directory/local-state.ts';
+} from './cluster/directory/local-state.ts';
 import { SentinelState } from './messaging/sentinel-state.ts';
-import { Applicants } from './membership/applicants.ts';
-import { dialledHost, whoIsThere } from './membership/member-addresses.ts';
+import { Applicants } from './cluster/applicants.ts';
+import { dialledHost, whoIsThere } from './cluster/member-addresses.ts';
 import type { Runtime, Socket } from './runtime/runtime.ts';
 import type { FileShares } from './runtime/open-files.ts';
 import { heavyClients } from './sessions/heavy-clients.ts';
 import { RespServer } from './clients/server.ts';
-import type { NodeServices } from './services/services.ts';
+import type { NodeServices } from './database/cluster-services.ts';
 import { nodeStats } from './lifecycle/node-stats.ts';
 import {
   NODE_CONTEXTS,

@@ -4,8 +4,8 @@
  */
 import type { Consistency, WriteOperation, WriteOutcome } from '@kvd/replication';
 import { expect, it } from 'vitest';
-import { commandsAtCoordinator } from '../src/commands/execution/coordinator.ts';
-import { OpenReads } from '../src/requests/open-reads.ts';
+import { commandsAtCoordinator } from '../src/always-writable/replica/commands/coordinated-commands.ts';
+import { OpenReads } from '../src/database/executor/open-reads.ts';
 import { DriverCluster } from './driver-cluster.ts';
 import { textOf } from './always-writable/replica/local-node.ts';
 import fc from 'fast-check';

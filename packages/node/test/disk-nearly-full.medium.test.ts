@@ -1,8 +1,8 @@
 /** A node whose engine keeps the rest of its disk for itself (LSM_NO_SPACE): certainly nothing was written, and others write. */
 import { LsmError } from '@kvd/lsm';
 import { expect, it } from 'vitest';
-import { commandsAtCoordinator } from '../src/commands/execution/coordinator.ts';
-import { OpenReads } from '../src/requests/open-reads.ts';
+import { commandsAtCoordinator } from '../src/always-writable/replica/commands/coordinated-commands.ts';
+import { OpenReads } from '../src/database/executor/open-reads.ts';
 import { ClusterClient } from './cluster-client.ts';
 import { DriverCluster } from './driver-cluster.ts';
 

@@ -1,5 +1,5 @@
 import { resolve, run } from '../src/commands/dispatch.ts';
-import type { NodeServices } from '../src/services/services.ts';
+import type { NodeServices } from '../src/database/cluster-services.ts';
 import type { RespValue } from '../../redis/src/resp/value.ts';
 import type { Session } from '../src/sessions/session.ts';
 

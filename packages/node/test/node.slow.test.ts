@@ -8,7 +8,7 @@ import type { NodeError } from '../src/errors.ts';
 import { KvdNode } from '../src/node.ts';
 import { nodeMac } from '../src/runtime/node-mac.ts';
 import type { Network, Runtime } from '../src/runtime/runtime.ts';
-import type { ConsistencyOverrides } from '../src/keyspaces/consistency.ts';
+import type { ConsistencyOverrides } from '../src/cluster/keyspaces/consistency.ts';
 import { ManualTime } from './fakes/manual-time.ts';
 import { MemoryNetwork } from './fakes/memory-network.ts';
 import { textOf } from './always-writable/replica/local-node.ts';

@@ -9,7 +9,7 @@ import {
   siblings,
 } from '@kvd/replication';
 import { CLOCKS_APART_MS } from '../../../packages/node/src/peers/agreed-clock.ts';
-import type { NodeServices } from '../../../packages/node/src/services/services.ts';
+import type { NodeServices } from '../../../packages/node/src/database/cluster-services.ts';
 import type { Cluster, Machine } from '../world/cluster.ts';
 import { isSame, type WriteRecord } from '../models/history.ts';
 import { examined } from '../observers/examined.ts';

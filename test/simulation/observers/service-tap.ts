@@ -21,11 +21,11 @@ import {
   decodeRecordContext,
 } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
-import type { RequestOptions } from '../../../packages/node/src/requests/request.ts';
+import type { RequestOptions } from '../../../packages/node/src/always-writable/requests/request.ts';
 import { idOfRequest } from '../../../packages/replication/src/crdt/delta.ts';
-import { fitted } from '../../../packages/node/src/keyspaces/consistency.ts';
-import type { NodeServices } from '../../../packages/node/src/services/services.ts';
-import type { FlushOutcome } from '../../../packages/node/src/keyspaces/flush.ts';
+import { fitted } from '../../../packages/node/src/cluster/keyspaces/consistency.ts';
+import type { NodeServices } from '../../../packages/node/src/database/cluster-services.ts';
+import type { FlushOutcome } from '../../../packages/node/src/cluster/keyspaces/flush.ts';
 import type { ClientsWorld } from '../clients.ts';
 import type { Machine } from '../world/cluster.ts';
 import type { WriteRecord } from '../models/history.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { commandTable } from '../../../packages/node/src/commands/command-table.ts';
+import { commandTable } from '../../../packages/node/src/database/command-table.ts';
 import { resolve } from '../../../packages/node/src/commands/dispatch.ts';
 import { RandomStream } from '../world/random.ts';
 import { CommandDraw, FAMILIES } from './commands.ts';

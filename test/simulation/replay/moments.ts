@@ -3,7 +3,7 @@
  * replies are those of the clients.
  */
 import { crc32 } from 'node:zlib';
-import { CommandsAtLeader } from '../../../packages/node/src/commands/consistent/leader-commands.ts';
+import { CommandsAtLeader } from '../../../packages/node/src/consistent/commands/leader-commands.ts';
 import { Forwarder } from '../../../packages/node/src/consistent/forwarder.ts';
 import { Executor } from '../../../packages/node/src/consistent/leader/executor.ts';
 import { Leader } from '../../../packages/node/src/consistent/leader/leader.ts';
@@ -13,7 +13,7 @@ import { PagedStore } from '../../../packages/node/src/consistent/store/paged-st
 import { Attempt } from '../../../packages/node/src/consistent/transactions/attempt.ts';
 import type { Session } from '../../../packages/node/src/sessions/session.ts';
 import { RandomStream } from '../world/random.ts';
-import { ReadPlan } from '../../../packages/node/src/commands/consistent/read-plan.ts';
+import { ReadPlan } from '../../../packages/node/src/consistent/commands/read-plan.ts';
 import { ReadClient } from '../../../packages/node/src/consistent/reads/read-client.ts';
 import { ShardReader } from '../../../packages/node/src/consistent/reads/shard-reader.ts';
 import { ReadServer } from '../../../packages/node/src/consistent/reads/read-server.ts';

@@ -6,7 +6,7 @@ import type { Command, CommandDraw } from './commands.ts';
 import type { Moment } from './moments.ts';
 import { difference, fail, type ReplayStep, type SerialReplay } from './serial-replay.ts';
 import type { SingleStore } from './single-store.ts';
-import { resolve } from '../../../packages/node/src/commands/command-table.ts';
+import { resolve } from '../../../packages/node/src/database/command-table.ts';
 
 interface Request {
   readonly commands: readonly Command[];

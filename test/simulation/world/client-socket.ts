@@ -1,6 +1,6 @@
 /** A client's connection that stays open: real bytes through the node's own parser, queues and encoder. */
 import { Connection, type ConnectionOwner } from '../../../packages/node/src/clients/connection.ts';
-import type { NodeServices } from '../../../packages/node/src/services/services.ts';
+import type { NodeServices } from '../../../packages/node/src/database/cluster-services.ts';
 import { encodeReply, RespWriter } from '../../../packages/redis/src/resp/encoder.ts';
 import type { RespValue } from '../../../packages/redis/src/resp/value.ts';
 import type { Socket, SocketHandlers } from '../../../packages/node/src/runtime/runtime.ts';

@@ -4,11 +4,11 @@
  * collection) have their own timers, so this file belongs to the real entry.
  */
 import { collectDefaultMetrics, type Metric, Registry } from 'prom-client';
-import type { CacheStatus } from '../eviction/cache-reports.ts';
+import type { CacheStatus } from '../database/eviction/cache-reports.ts';
 import type { DatabaseStatus } from '../consistent/group/status.ts';
-import { takesWrites } from '../always-writable/maintenance/bootstrap/rebuild-progress.ts';
+import { takesWrites } from '../cluster/replicas/rebuild-progress.ts';
 import type { ClientRegistry } from '../sessions/client-registry.ts';
-import type { NodeStats } from '../services/services.ts';
+import type { NodeStats } from '../database/cluster-services.ts';
 import type { Cpu, TlsStatus } from '../runtime/runtime.ts';
 import { KVD_VERSION } from '../commands/server/info.ts';
 import type { Session } from '../sessions/session.ts';

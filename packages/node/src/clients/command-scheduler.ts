@@ -5,8 +5,8 @@
  * and before all later ones. Large writes and long replies wait for memory (large-requests.ts, postponed-commands.ts).
  */
 import { type Command, errorOf, isInPieces, type RespValue, weightOf } from '@kvd/redis';
-import * as errors from '../commands/common/reply-errors.ts';
-import { runPipeline } from '../commands/execution/pipeline.ts';
+import * as errors from '../database/reply-errors.ts';
+import { runPipeline } from '../always-writable/commands/pipeline.ts';
 import { KIB_SHIFT } from '../resources/client-usage.ts';
 import { Fifo } from '../runtime/fifo.ts';
 import { isLarge, type Place } from '../sessions/large-requests.ts';

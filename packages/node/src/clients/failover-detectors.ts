@@ -6,7 +6,7 @@
 import { addressOf, SWITCH_MASTER } from '../commands/sentinel/events.ts';
 import { type Master, usableMembers } from '../commands/sentinel/masters.ts';
 import { directPortOf } from '../commands/cluster/cluster-ports.ts';
-import type { NodeServices } from '../services/services.ts';
+import type { NodeServices } from '../database/cluster-services.ts';
 import { clientHostOf, isIoredis, type Referral, type SentinelState } from '../messaging/sentinel-state.ts';
 import { CHANNEL, type Subscriber } from '../messaging/subscriptions.ts';
 import type { ClientRegistry } from '../sessions/client-registry.ts';

@@ -8,7 +8,7 @@ import type { Member, Ring } from '@kvd/ring';
 import type { RespValue } from '@kvd/redis';
 import { directPortOf } from '../commands/cluster/cluster-ports.ts';
 import { clusterView } from '../commands/cluster/cluster-view.ts';
-import type { NodeServices } from '../services/services.ts';
+import type { NodeServices } from '../database/cluster-services.ts';
 import { addressText } from '../runtime/address.ts';
 
 /** Whether the change from `before` to `after` is about to close a client port of this node. */

@@ -3,20 +3,20 @@
  * pipelined commands arrive faster than they run.
  */
 import { type Command, errorOf, failure, nameOf, NOTHING, REQUEST_BYTES_MAX, type RespValue, simple } from '@kvd/redis';
-import { onlyKeyOf, takesKeys } from '../commands/command-spec.ts';
-import { commandChain } from '../commands/command-table.ts';
+import { onlyKeyOf, takesKeys } from '../database/command-spec.ts';
+import { commandChain } from '../database/command-table.ts';
 import { resolve, type Resolved } from '../commands/dispatch.ts';
-import { TOO_MANY_REQUESTS } from '../commands/common/reply-errors.ts';
+import { TOO_MANY_REQUESTS } from '../database/reply-errors.ts';
 import { execSpec, whyNotInside } from '../commands/connection/transactions.ts';
 import { watchSpec } from '../commands/connection/watch.ts';
 import { withoutOwnDatabase } from '../commands/keys/copy.ts';
-import { isScript, storeEarly } from '../commands/scripts/shipping.ts';
+import { isScript, storeEarly } from '../database/scripts/shipping.ts';
 import { whyNotWhileSubscribed } from '../commands/pubsub/pubsub.ts';
 import { onOwnPort } from '../commands/sentinel/port-commands.ts';
 import { showToMonitors } from '../commands/server/monitor.ts';
-import type { NodeServices } from '../services/services.ts';
-import { changesRights, whyNotPermitted } from '../commands/access/authorization.ts';
-import { COMMAND, PackedList } from '../requests/packed-list.ts';
+import type { NodeServices } from '../database/cluster-services.ts';
+import { changesRights, whyNotPermitted } from '../database/rights/authorization.ts';
+import { COMMAND, PackedList } from '../resources/packed-list.ts';
 import type { QueuedCommands } from '../sessions/queued.ts';
 import { WatchedKey, watchName } from '../sessions/watched-key.ts';
 import type { Session } from '../sessions/session.ts';

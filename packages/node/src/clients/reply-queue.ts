@@ -4,7 +4,7 @@
  */
 import type { RespProtocol, RespValue, RespWriter, ValueInPieces } from '@kvd/redis';
 import { isArray, LongReply, weightOf } from '@kvd/redis';
-import type { NodeServices } from '../services/services.ts';
+import type { NodeServices } from '../database/cluster-services.ts';
 import { KIB_SHIFT } from '../resources/client-usage.ts';
 import { Fifo } from '../runtime/fifo.ts';
 import type { Session } from '../sessions/session.ts';

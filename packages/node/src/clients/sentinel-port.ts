@@ -13,7 +13,7 @@
 import { DATABASES } from '@kvd/replication';
 import { type Master, mastersOf } from '../commands/sentinel/masters.ts';
 import { CHECK_MS, MasterEvents, publishTo, SentinelEvents } from '../commands/sentinel/events.ts';
-import type { NodeServices } from '../services/services.ts';
+import type { NodeServices } from '../database/cluster-services.ts';
 import { isIoredis, type SentinelState } from '../messaging/sentinel-state.ts';
 import { hostOf } from '../runtime/address.ts';
 import type { Listener, Socket, TimerHandle } from '../runtime/runtime.ts';

@@ -6,10 +6,10 @@
  *   slot of {t}   SET {t}a (under way) ◄─ HSET {t}b ◄─ GET {t}a ◄─ MGET {t}a x
  *   slot of x     GET x (under way) ◄────────────────────────────────┘
  *
- * The first command may take those behind it along (commands/execution/pipeline.ts). Those have then begun, and are
+ * The first command may take those behind it along (always-writable/commands/pipeline.ts). Those have then begun, and are
  * answered in order.
  */
-import type { Stage } from '../commands/execution/pipeline.ts';
+import type { Stage } from '../always-writable/commands/pipeline.ts';
 
 /** A command's place in one queue. */
 export interface QueueEntry<Command> {

@@ -1,10 +1,10 @@
 /** Notes what a client with CLIENT TRACKING ON reads and writes. */
 import { type Command, nameOf, spells } from '@kvd/redis';
-import { isReadOnly, keysOf } from '../commands/command-spec.ts';
-import { commandChain } from '../commands/command-table.ts';
+import { isReadOnly, keysOf } from '../database/command-spec.ts';
+import { commandChain } from '../database/command-table.ts';
 import { textOf } from '../messaging/broker.ts';
 import type { Tracker } from '../messaging/tracking/tracker.ts';
-import { some } from '../requests/packed-list.ts';
+import { some } from '../resources/packed-list.ts';
 import type { RunningCommand } from './running-command.ts';
 
 interface Accesses {

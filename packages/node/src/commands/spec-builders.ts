@@ -3,7 +3,7 @@
  * arity and a function. A command with subcommands gets a HELP in the format of Redis.
  */
 import { type RespValue, simple } from '@kvd/redis';
-import type { CommandSpec, Handler } from './command-spec.ts';
+import type { CommandSpec, Handler } from '../database/command-spec.ts';
 import { type ArgumentDoc, type CommandDocs, commandDocs } from './docs.ts';
 
 /** The fields of a spec other than its name and arity. */

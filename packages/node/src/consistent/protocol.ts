@@ -8,7 +8,7 @@ import {
   type RaftMessage,
 } from '@kvd/replication/internal';
 import { ARGUMENT_OVERHEAD_BYTES, type Command, type RespProtocol } from '@kvd/redis';
-import { BUFFER, COMMAND, type List, PackedList } from '../requests/packed-list.ts';
+import { BUFFER, COMMAND, type List, PackedList } from '../resources/packed-list.ts';
 import { type Grant, STEP, type Step } from './transactions/steps.ts';
 import { READS_BODIES, type ReadsBody, type ReadRequest } from './reads/messages.ts';
 

@@ -3,11 +3,11 @@ import { DATABASES, SLOT_MAX } from '@kvd/replication';
 import { SLOT_COUNT } from '@kvd/ring';
 import { flushIdOf, type FlushNote, putNote } from '../backup/flush-notes.ts';
 import { KeptFlushes } from '../backup/kept-flushes.ts';
-import { estimateKeys } from '../backup/paged-keys.ts';
+import { estimateKeys } from '../backup/readers/paged-keys.ts';
 import type { NodeFacilities } from '../consistent/context.ts';
-import type { NodeParts } from '../services/node-parts.ts';
-import { layoutOf } from '../keyspaces/database-layout.ts';
-import { mayLackWrites } from '../always-writable/maintenance/bootstrap/rebuild-progress.ts';
+import type { NodeParts } from './node-parts.ts';
+import { layoutOf } from '../cluster/keyspaces/database-layout.ts';
+import { mayLackWrites } from '../cluster/replicas/rebuild-progress.ts';
 import { type NodeContext, reportHealth } from './node-context.ts';
 
 /** An engine refuses writes at one reserve of free space, and a consistent database at two. */

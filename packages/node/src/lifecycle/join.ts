@@ -10,7 +10,7 @@ import { Ring } from '@kvd/ring';
 import { encodeReply } from '@kvd/redis';
 import { NodeError } from '../errors.ts';
 import { JOIN_VERSIONS, type Speaker, speakerOf, versionMismatch } from '../peers/handshake/protocol-version.ts';
-import type { Applicant } from '../membership/applicants.ts';
+import type { Applicant } from '../cluster/applicants.ts';
 import type { Address, Runtime } from '../runtime/runtime.ts';
 
 const ASK_EVERY_MS = 1000;

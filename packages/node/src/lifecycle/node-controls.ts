@@ -1,11 +1,11 @@
 /** What a program does with a node that it embeds, apart from starting and stopping it. Each call needs a node that serves. */
 import { Buffer } from 'node:buffer';
 import { errorOf, NO_ARRAY, type RespValue } from '@kvd/redis';
-import { resolve, run } from '../commands/command-table.ts';
-import { detachedCall } from '../commands/scripts/node-commands.ts';
+import { resolve, run } from '../database/command-table.ts';
+import { detachedCall } from '../database/scripts/node-commands.ts';
 import { NodeError } from '../errors.ts';
-import { layoutOf } from '../keyspaces/database-layout.ts';
-import type { NodeServices } from '../services/services.ts';
+import { layoutOf } from '../cluster/keyspaces/database-layout.ts';
+import type { NodeServices } from '../database/cluster-services.ts';
 import { NODE_CONTEXTS, type NodeContext, type Running } from './node-context.ts';
 
 export class NodeControls {

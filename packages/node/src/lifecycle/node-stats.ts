@@ -2,8 +2,8 @@
 import type { EngineStats } from '@kvd/lsm';
 import { reportHealth, type Running } from './node-context.ts';
 import type { Driver } from '../always-writable/driver/driver.ts';
-import type { NodeParts } from '../services/node-parts.ts';
-import type { NodeStats } from '../services/services.ts';
+import type { NodeParts } from './node-parts.ts';
+import type { NodeStats } from '../database/cluster-services.ts';
 
 export function nodeStats(parts: NodeParts, driver: Driver, running: Running, startedMs: number): NodeStats {
   const { machines } = driver;

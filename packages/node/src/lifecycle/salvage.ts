@@ -28,13 +28,13 @@ import {
   WriteBatch,
 } from '@kvd/lsm';
 import { databaseOfAddress, FAMILY, LOCAL_SLOT, localKey, parseHintKey, slotOfAddress } from '@kvd/replication';
-import { noteTakenOver } from '../membership/replica-states.ts';
+import { noteTakenOver } from '../cluster/replicas/replica-states.ts';
 import { countAnew } from '../always-writable/maintenance/scrub/recount.ts';
 import { DatabasesInUse } from '../always-writable/replica/records/databases-in-use.ts';
-import { checkFormat, type DataDirectory } from '../always-writable/replica/directory/directory-format.ts';
+import { checkFormat, type DataDirectory } from '../cluster/directory/directory-format.ts';
 import { HintStore, recordOfHint } from '../always-writable/replica/hint-store.ts';
-import { beginAsEmptied } from '../always-writable/replica/directory/local-state.ts';
-import { openNodeEngine } from '../always-writable/replica/directory/node-engine.ts';
+import { beginAsEmptied } from '../cluster/directory/local-state.ts';
+import { openNodeEngine } from '../cluster/directory/node-engine.ts';
 import { MERGE_OPERATOR } from '../always-writable/replica/records/slot-sums.ts';
 import type { Random } from '../runtime/runtime.ts';
 import { PLACE_BYTES } from '../always-writable/replica/records/known-address.ts';

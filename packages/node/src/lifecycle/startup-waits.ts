@@ -1,6 +1,6 @@
 /** What a starting node waits to hear from the other members. Each wait has a timeout. */
 import type { Driver } from '../always-writable/driver/driver.ts';
-import type { NodeParts } from '../services/node-parts.ts';
+import type { NodeParts } from './node-parts.ts';
 import { RECONNECT_MAX_MS } from '../peers/peer-link.ts';
 import { type NodeContext, waitWhile } from './node-context.ts';
 

@@ -5,7 +5,7 @@
  * elsewhere, or that was told of other members, would be alive and serve nothing, or be half of a second cluster.
  */
 import type { Member, Ring } from '@kvd/ring';
-import { placeOf } from '../membership/applicants.ts';
+import { placeOf } from '../cluster/applicants.ts';
 import { addressText, isLoopback } from '../runtime/address.ts';
 import { NodeError } from '../errors.ts';
 import type { MemberRefusal } from '../peers/handshake/membership-check.ts';

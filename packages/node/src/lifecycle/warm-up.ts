@@ -10,10 +10,10 @@
  * once it has time to spare. Members that have just started themselves do not count, so a whole cluster starts without a
  * warm-up.
  */
-import { layoutOf, shardsOf } from '../keyspaces/database-layout.ts';
+import { layoutOf, shardsOf } from '../cluster/keyspaces/database-layout.ts';
 import type { WarmUpWork } from '../runtime/runtime.ts';
-import type { NodeParts } from '../services/node-parts.ts';
-import type { NodeServices } from '../services/services.ts';
+import type { NodeParts } from './node-parts.ts';
+import type { NodeServices } from '../database/cluster-services.ts';
 import { type NodeContext, pause, reportHealth, waitWhile } from './node-context.ts';
 
 /** A member that has run for less cannot serve better than this node. */

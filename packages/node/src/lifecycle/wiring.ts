@@ -3,7 +3,7 @@ import type { Engine } from '@kvd/lsm';
 import { type Consistency, DATABASES, hashOfCluster, SLOT_MAX, wallMsOf } from '@kvd/replication';
 import { TransferThrottle } from '@kvd/replication/internal';
 import type { Ring } from '@kvd/ring';
-import { CommandsAtLeader } from '../commands/consistent/leader-commands.ts';
+import { CommandsAtLeader } from '../consistent/commands/leader-commands.ts';
 import { TICK_MS } from '../consistent/context.ts';
 import { ConsistentDatabases } from '../consistent/databases.ts';
 import {
@@ -13,7 +13,7 @@ import {
   STEPS_VERSION,
   WATCHED_LOCKS_VERSION,
 } from '../consistent/protocol.ts';
-import { RebuildWatch } from '../always-writable/maintenance/bootstrap/rebuild-progress.ts';
+import { RebuildWatch } from '../cluster/replicas/rebuild-progress.ts';
 import { LoadTables } from '../always-writable/maintenance/bulk-load/load-tables.ts';
 import { BootstrapTables } from '../always-writable/maintenance/bootstrap/table-transfer.ts';
 import { TransferMeter } from '../always-writable/maintenance/bootstrap/transfer-meter.ts';
@@ -22,18 +22,22 @@ import { CorruptionRepair } from '../always-writable/maintenance/scrub/corruptio
 import { featureVersionOf } from '../peers/compat/feature-version.ts';
 import type { ReplicaParts } from '../always-writable/replica/dependencies.ts';
 import { configIn, type NodeConfig } from '../settings/config.ts';
-import { areRepeatable, commandsAtCoordinator, lookedAt } from '../commands/execution/coordinator.ts';
-import { TransactionMessages } from '../commands/pubsub/transaction-messages.ts';
-import { interpreterFor } from '../commands/scripts/script-run.ts';
+import {
+  areRepeatable,
+  commandsAtCoordinator,
+  lookedAt,
+} from '../always-writable/replica/commands/coordinated-commands.ts';
+import { TransactionMessages } from '../always-writable/quorum/writes/transaction-messages.ts';
+import { interpreterFor } from '../database/scripts/script-run.ts';
 import type { Access } from '../settings/access.ts';
-import { KeyspaceRegistry } from '../keyspaces/registry.ts';
-import { currentLimit, transferPace } from '../keyspaces/transfer-limit.ts';
+import { KeyspaceRegistry } from '../cluster/keyspaces/registry.ts';
+import { currentLimit, transferPace } from '../cluster/keyspaces/transfer-limit.ts';
 import type { Backlog } from '../resources/background.ts';
 import { MemoryAccount } from '../resources/memory-account.ts';
 import { tooManyBytes } from '../resources/request-budget.ts';
-import type { NodeParts } from '../services/node-parts.ts';
-import { ClusterState } from '../membership/cluster-state.ts';
-import { ReplicaStates } from '../membership/replica-states.ts';
+import type { NodeParts } from './node-parts.ts';
+import { ClusterState } from '../cluster/cluster-state.ts';
+import { ReplicaStates } from '../cluster/replicas/replica-states.ts';
 import { AFTER_ALL_OWNERS, EmptiedCollections } from '../always-writable/maintenance/expiry/emptied-collections.ts';
 import { Expiry } from '../always-writable/maintenance/expiry/tombstones-and-expiry.ts';
 import { ALL_SLOTS, Recount } from '../always-writable/maintenance/scrub/recount.ts';
@@ -44,32 +48,28 @@ import { ExpiryIndex } from '../always-writable/replica/records/expiry-index.ts'
 import { GenerationSweeper } from '../always-writable/maintenance/expiry/generation-sweeper.ts';
 import { HintStore } from '../always-writable/replica/hint-store.ts';
 import { MemberVersions } from '../peers/member-versions.ts';
-import { KnownIncarnations } from '../membership/known-incarnations.ts';
+import { KnownIncarnations } from '../cluster/known-incarnations.ts';
 import { LocalReplicaStore } from '../always-writable/maintenance/anti-entropy/local-replica-store.ts';
-import {
-  hasWrittenNothing,
-  type LocalState,
-  saveLocalState,
-} from '../always-writable/replica/directory/local-state.ts';
+import { hasWrittenNothing, type LocalState, saveLocalState } from '../cluster/directory/local-state.ts';
 import { RecordKeeper } from '../always-writable/replica/records/record-keeper.ts';
 import { RecordRules } from '../always-writable/replica/records/record-rules.ts';
 import { type ClusterFacts, Summaries } from '../always-writable/replica/collections/summaries.ts';
-import { OpenReads } from '../requests/open-reads.ts';
+import { OpenReads } from '../database/executor/open-reads.ts';
 import type { OpenRead } from '../always-writable/replica/replica-contract.ts';
 import { LONG_WRITE_SIZES, TINY_LONG_WRITES } from '../always-writable/replica/long-writes/step-sizes.ts';
 import { CoordinatorMemory } from '../always-writable/replica/coordinator-memory.ts';
 import { Replica } from '../always-writable/replica/replica.ts';
-import type { Applicants } from '../membership/applicants.ts';
+import type { Applicants } from '../cluster/applicants.ts';
 import { FormerSlots } from '../always-writable/maintenance/bootstrap/former-slots.ts';
-import { StableTime } from '../always-writable/maintenance/expiry/stable-time.ts';
-import { ForcedRing } from '../membership/consensus/forced-ring.ts';
-import { isPlannedMove, Placement } from '../membership/placement.ts';
-import { presentAddresses } from '../membership/member-addresses.ts';
-import { RingVotes } from '../membership/consensus/ring-votes.ts';
-import { CurrentSlots } from '../membership/current-slots.ts';
+import { StableTime } from '../cluster/replicas/stable-time.ts';
+import { ForcedRing } from '../cluster/consensus/forced-ring.ts';
+import { isPlannedMove, Placement } from '../cluster/placement.ts';
+import { presentAddresses } from '../cluster/member-addresses.ts';
+import { RingVotes } from '../cluster/consensus/ring-votes.ts';
+import { CurrentSlots } from '../cluster/replicas/current-slots.ts';
 import { SlotSums } from '../always-writable/replica/records/slot-sums.ts';
 import { Scheduler } from '../resources/scheduler.ts';
-import type { NodeServices } from '../services/services.ts';
+import type { NodeServices } from '../database/cluster-services.ts';
 import { Transport } from '../peers/transport.ts';
 import { keepConsistentFlush, keepFlushes } from './flush-keeping.ts';
 import { type NodeContext, reportHealth, type Running } from './node-context.ts';

@@ -41,7 +41,7 @@
  *       value: of a database with a size limit: the node's `bytes` in its number of `slots`; its `hits`, `misses` and
  *       `evictions`; 1 if it is `behind` or `full`
  *   `Z`, database, space, node
- *       notice: that node's sizes in a database with a size limit (eviction/size-reports.ts); version 7
+ *       notice: that node's sizes in a database with a size limit (database/eviction/size-reports.ts); version 7
  *   `S`
  *       value: the node's Sentinel port
  *   `R`

@@ -11,7 +11,7 @@
 import { Buffer } from 'node:buffer';
 import type { HybridTime, Millis, ScriptsMessage, ScriptsReplyMessage, SharedScript } from '@kvd/replication';
 import { sha1Hex } from '@kvd/redis';
-import type { MachineDependencies } from '../requests/effects.ts';
+import type { MachineDependencies } from '../cluster/driver/effects.ts';
 import { type Script, ScriptCache } from './script-cache.ts';
 
 /** A member that is silent for this long is no longer waited for. */

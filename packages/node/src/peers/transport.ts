@@ -467,7 +467,7 @@ export class Transport implements ConnectionOwner {
 
   /**
    * Gives a request a stream number of this node, and remembers the sender's number for the reply. The low two bits stay,
-   * because they say which kind of machine has asked (requests/stream-ids.ts).
+   * because they say which kind of machine has asked (cluster/driver/stream-ids.ts).
    */
   #take({ unanswered }: PeerConnection, stream: number): number {
     const next = this.#lastStream - (this.#lastStream & 3) + 4;

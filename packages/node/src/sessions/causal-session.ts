@@ -24,8 +24,8 @@ import {
   type WriteOperation,
   type WriteOutcome,
 } from '@kvd/replication';
-import type { KeyRequests, NodeServices } from '../services/services.ts';
-import type { RequestOptions } from '../requests/request.ts';
+import type { KeyRequests, NodeServices } from '../database/cluster-services.ts';
+import type { RequestOptions } from '../always-writable/requests/request.ts';
 
 /** Keys whose context a session remembers. */
 const KEYS_MAX = 4096;

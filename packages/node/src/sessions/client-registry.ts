@@ -1,7 +1,7 @@
 /** The clients of one node, and what is counted over all of them. */
 import { REQUEST_BYTES_MAX, REQUEST_LIMITS, type RequestLimits } from '@kvd/redis';
 import { CONNECTIONS_MAX } from '../settings/client-limits.ts';
-import { ScanMemory } from './scan-cursor.ts';
+import { ScanMemory } from '../always-writable/commands/keys/scan-cursor.ts';
 import { type LiveSettings, liveSettings } from '../settings/live-settings.ts';
 import { ClientPause } from './client-pause.ts';
 import { CommandStats } from '../stats/command-stats.ts';

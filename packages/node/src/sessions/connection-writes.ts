@@ -1,7 +1,7 @@
 /** The last acknowledged write of a connection, which WAIT asks about. */
 import { Buffer } from 'node:buffer';
 import type { Consistency, WriteOutcome } from '@kvd/replication';
-import type { NodeServices } from '../services/services.ts';
+import type { NodeServices } from '../database/cluster-services.ts';
 
 export interface LastWrite {
   readonly key: Uint8Array;

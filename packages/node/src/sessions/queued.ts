@@ -1,7 +1,7 @@
 /** What a connection has sent since MULTI. */
 import type { Command } from '@kvd/redis';
-import type { PackedList } from '../requests/packed-list.ts';
-import type { ConsistencyOverrides } from '../keyspaces/consistency.ts';
+import type { PackedList } from '../resources/packed-list.ts';
+import type { ConsistencyOverrides } from '../cluster/keyspaces/consistency.ts';
 
 export interface QueuedCommands {
   readonly commands: PackedList<Command>;

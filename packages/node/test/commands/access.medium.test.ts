@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { RespServer } from '../../src/clients/server.ts';
 import { commandTable } from '../../src/commands/dispatch.ts';
-import { counterpartOf } from '../../src/commands/access/rule-names.ts';
+import { counterpartOf } from '../../src/database/rights/rule-names.ts';
 import { CATEGORIES, categoriesOf } from '../../src/commands/server/introspection.ts';
 import { PUSHED_BYTES_MAX, STALL_LOOK_MS } from '../../src/settings/client-limits.ts';
 import { BURST, REFILL_MS } from '../../src/sessions/login-limit.ts';

@@ -1,6 +1,6 @@
 import { atOnce } from '@kvd/redis';
 import { expect, test } from 'vitest';
-import { inParts } from '../../src/commands/consistent/long-commands.ts';
+import { inParts } from '../../src/consistent/commands/long-commands.ts';
 
 test('a lookup may have more parts than a function takes arguments', () => {
   const args = Array.from({ length: 1_000_001 }, (_, i) => i);

@@ -34,7 +34,7 @@ import { ScriptBridge } from '../../src/messaging/script-bridge.ts';
 import { TrackingTable } from '../../src/messaging/tracking/tracking-table.ts';
 import { Subscriptions } from '../../src/messaging/subscriptions.ts';
 import { HotKeys } from '../../src/stats/hot-keys.ts';
-import { Applicants } from '../../src/membership/applicants.ts';
+import { Applicants } from '../../src/cluster/applicants.ts';
 import { CommandStats } from '../../src/stats/command-stats.ts';
 import { DenialLog } from '../../src/stats/denial-log.ts';
 import { Access } from '../../src/settings/access.ts';
@@ -44,25 +44,25 @@ import {
   consistencyOver,
   type ConsistencyOverrides,
   inheritedBy,
-} from '../../src/keyspaces/consistency.ts';
-import type { TableChange } from '../../src/keyspaces/registry.ts';
-import type { SpreadDone } from '../../src/keyspaces/spread.ts';
+} from '../../src/cluster/keyspaces/consistency.ts';
+import type { TableChange } from '../../src/cluster/keyspaces/registry.ts';
+import type { SpreadDone } from '../../src/cluster/keyspaces/spread.ts';
 import { nodeMac } from '../../src/runtime/node-mac.ts';
 import type { Runtime } from '../../src/runtime/runtime.ts';
 import { MemoryAccount } from '../../src/resources/memory-account.ts';
 import { Scheduler } from '../../src/resources/scheduler.ts';
 import type { KeyCountOutcome } from '../../src/always-writable/quorum/reads/key-count.ts';
 import type { ScanOutcome, ScanRequest } from '../../src/always-writable/quorum/reads/scan-reader.ts';
-import type { Copies, CopiesRequest, KeysHeld, NodeServices, NodeStats } from '../../src/services/services.ts';
-import type { FlushOutcome } from '../../src/keyspaces/flush.ts';
-import { OpenReads } from '../../src/requests/open-reads.ts';
+import type { Copies, CopiesRequest, KeysHeld, NodeServices, NodeStats } from '../../src/database/cluster-services.ts';
+import type { FlushOutcome } from '../../src/cluster/keyspaces/flush.ts';
+import { OpenReads } from '../../src/database/executor/open-reads.ts';
 import { RequestBudget, UNLIMITED } from '../../src/resources/request-budget.ts';
-import { commandsAtCoordinator } from '../../src/commands/execution/coordinator.ts';
+import { commandsAtCoordinator } from '../../src/always-writable/replica/commands/coordinated-commands.ts';
 import { Refused } from '../../../redis/src/errors.ts';
 import { keyWriter } from '../../src/always-writable/replica/store/key-writer.ts';
 import { ReplicatedStore } from '../../src/always-writable/replica/store/replicated-store.ts';
 import { DELETE_HELD } from '../../src/always-writable/replica/transactions/touched-record.ts';
-import { interpreterFor } from '../../src/commands/scripts/script-run.ts';
+import { interpreterFor } from '../../src/database/scripts/script-run.ts';
 import type { Interpreter } from '../../../redis/src/lua/interpreter.ts';
 import { SharedScripts } from '../../src/messaging/shared-scripts.ts';
 import { NO_CONSISTENT_DATABASES } from './no-consistent-databases.ts';

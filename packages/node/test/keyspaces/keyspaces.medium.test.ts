@@ -10,7 +10,7 @@ import {
   winner,
 } from '@kvd/replication';
 import { describe, expect, it } from 'vitest';
-import type { SpreadResult } from '../../src/keyspaces/spread.ts';
+import type { SpreadResult } from '../../src/cluster/keyspaces/spread.ts';
 import { addressOf, DriverCluster } from '../driver-cluster.ts';
 import { LocalNode } from '../always-writable/replica/local-node.ts';
 

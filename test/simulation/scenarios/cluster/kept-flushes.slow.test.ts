@@ -1,7 +1,7 @@
 /** `--keep-flushed`: the checkpoints are read from the simulated disks, as a restore would read them. */
 import { MemoryFileSystem } from '@kvd/lsm/testing';
 import { describe, expect, it } from 'vitest';
-import { BackupReader } from '../../../../packages/node/src/backup/backup-reader.ts';
+import { BackupReader } from '../../../../packages/node/src/backup/readers/backup-reader.ts';
 import type { FlushNote } from '../../../../packages/node/src/backup/flush-notes.ts';
 import { readableNames } from '../../../../packages/node/src/runtime/files.ts';
 import type { Settings } from '../../swarm.ts';

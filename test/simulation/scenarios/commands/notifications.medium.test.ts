@@ -1,7 +1,7 @@
 /** Keyspace notifications and Sentinel events on whole nodes. Keys begin with u: see key-names.ts. */
 import { describe, expect, test } from 'vitest';
 import { commandTable } from '../../../../packages/node/src/commands/dispatch.ts';
-import { EVENT_RULES } from '../../../../packages/node/src/commands/notifications/event-rules.ts';
+import { EVENT_RULES } from '../../../../packages/node/src/database/messages/event-rules.ts';
 import { textOf } from '../../workloads/kind.ts';
 import { DatabaseScenario } from '../consistent/database-scenario.ts';
 

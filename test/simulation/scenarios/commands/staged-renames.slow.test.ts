@@ -3,9 +3,12 @@ import { stagedKeyOf } from '@kvd/node/internal';
 import { slotOf } from '@kvd/ring';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { localStrings } from '../../../../packages/node/src/always-writable/replica/records/local-strings.ts';
-import { createInSteps, renameInSteps } from '../../../../packages/node/src/commands/execution/staged-renames.ts';
-import { detachedCall } from '../../../../packages/node/src/commands/scripts/node-commands.ts';
-import { StagedRename } from '../../../../packages/node/src/keyspaces/staged-rename.ts';
+import {
+  createInSteps,
+  renameInSteps,
+} from '../../../../packages/node/src/always-writable/commands/steps/staged-renames.ts';
+import { detachedCall } from '../../../../packages/node/src/database/scripts/node-commands.ts';
+import { StagedRename } from '../../../../packages/node/src/always-writable/commands/steps/staged-rename.ts';
 import { ClientRegistry } from '../../../../packages/node/src/sessions/client-registry.ts';
 import { textOf } from '../../workloads/kind.ts';
 import { Scenario } from '../scenario.ts';

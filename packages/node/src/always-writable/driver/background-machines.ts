@@ -10,12 +10,12 @@ import {
   type Message,
   SLOT_MAX,
 } from '@kvd/replication';
-import { reportsRebuild, takesWrites } from '../maintenance/bootstrap/rebuild-progress.ts';
+import { reportsRebuild, takesWrites } from '../../cluster/replicas/rebuild-progress.ts';
 import { ScheduledTicks } from '../maintenance/scheduled-ticks.ts';
-import { ownSlots, slotsToCompare } from '../../membership/shared-slots.ts';
-import { isSameAddress, whereabouts } from '../../membership/member-addresses.ts';
+import { ownSlots, slotsToCompare } from '../../cluster/replicas/shared-slots.ts';
+import { isSameAddress, whereabouts } from '../../cluster/member-addresses.ts';
 import type { DriverParts } from './driver-parts.ts';
-import { STREAM_BACKGROUND, streamKind } from '../../requests/stream-ids.ts';
+import { STREAM_BACKGROUND, streamKind } from '../../cluster/driver/stream-ids.ts';
 
 /** What all three need of the driver. */
 export type BackgroundNeeds = HandoffDependencies &

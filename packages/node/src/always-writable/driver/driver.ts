@@ -11,15 +11,15 @@
  */
 import type { Message } from '@kvd/replication';
 import { PauseDetector } from '@kvd/replication/internal';
-import type { RequestEffects } from '../../requests/effects.ts';
+import type { RequestEffects } from '../../cluster/driver/effects.ts';
 import { Inbox } from './inbox.ts';
 import { Links } from './links.ts';
 import { type DriverHooks, Machines } from './machines.ts';
 import { Outbox } from './outbox.ts';
-import { WakeTimer } from './wake-timer.ts';
-import type { PlacementChanged } from '../../membership/placement.ts';
+import { WakeTimer } from '../../cluster/driver/wake-timer.ts';
+import type { PlacementChanged } from '../../cluster/placement.ts';
 import { isBackgroundWork } from './background-machines.ts';
-import { EventQueue } from './event-queue.ts';
+import { EventQueue } from '../../cluster/driver/event-queue.ts';
 import type { DriverParts } from './driver-parts.ts';
 import {
   IN_FLIGHT_MAX,
@@ -29,8 +29,8 @@ import {
   STOPPING,
   type Refusal,
   COMPARING,
-} from '../../requests/refusals.ts';
-import { StreamIds } from '../../requests/stream-ids.ts';
+} from '../requests/refusals.ts';
+import { StreamIds } from '../../cluster/driver/stream-ids.ts';
 import { LONG_WORK_MS } from '../../peers/peer-health.ts';
 import { TIMEOUT_MS_MAX } from '../../settings/config.ts';
 

@@ -10,9 +10,15 @@ import {
 import { Buffer } from 'node:buffer';
 import { isReply } from '../../peers/transport.ts';
 import { spanReads } from '../quorum/further-reads.ts';
-import type { RequestEffects } from '../../requests/effects.ts';
-import { failed, refusalOfAll, STALE } from '../../requests/refusals.ts';
-import { STREAM_BACKGROUND, STREAM_GROUP, STREAM_READ, STREAM_WRITE, streamKind } from '../../requests/stream-ids.ts';
+import type { RequestEffects } from '../../cluster/driver/effects.ts';
+import { failed, refusalOfAll, STALE } from '../requests/refusals.ts';
+import {
+  STREAM_BACKGROUND,
+  STREAM_GROUP,
+  STREAM_READ,
+  STREAM_WRITE,
+  streamKind,
+} from '../../cluster/driver/stream-ids.ts';
 import type { Machines } from './machines.ts';
 import type { DriverParts } from './driver-parts.ts';
 import { refusedFetch, refusedScan } from '../replica/replica-contract.ts';

@@ -1,7 +1,7 @@
 /** Reports to the machines that a connection to a peer has opened or closed. */
 import { hintTargetOf } from '@kvd/replication';
 import { CAPABILITY_NOTICES } from '../../peers/handshake/handshake.ts';
-import type { RequestEffects } from '../../requests/effects.ts';
+import type { RequestEffects } from '../../cluster/driver/effects.ts';
 import type { Machines } from './machines.ts';
 import type { DriverParts } from './driver-parts.ts';
 

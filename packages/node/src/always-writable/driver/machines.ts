@@ -9,10 +9,10 @@ import {
   WriteGroups,
 } from '@kvd/replication';
 import type { PreReads, ReadBatches, WriteBatches } from '@kvd/replication/internal';
-import { KeyspaceSpread } from '../../keyspaces/spread.ts';
-import { RingAdmin } from '../../membership/consensus/ring-admin.ts';
-import { RingChanges } from '../../membership/consensus/ring-changes.ts';
-import type { Placement } from '../../membership/placement.ts';
+import { KeyspaceSpread } from '../../cluster/keyspaces/spread.ts';
+import { RingAdmin } from '../../cluster/consensus/ring-admin.ts';
+import { RingChanges } from '../../cluster/consensus/ring-changes.ts';
+import type { Placement } from '../../cluster/placement.ts';
 import { SharedScripts } from '../../messaging/shared-scripts.ts';
 import { CAPABILITY_SCRIPTS } from '../../peers/handshake/handshake.ts';
 import { HEALTH_VERSION, SlowMembers } from '../../peers/slow-members.ts';
@@ -25,7 +25,7 @@ import { ReadRouter } from '../quorum/reads/read-router.ts';
 import { ScanReader } from '../quorum/reads/scan-reader.ts';
 import { ReplicaRequests } from '../quorum/replica-requests.ts';
 import { Fence } from '../quorum/routing/fence.ts';
-import { MemberStatus } from '../quorum/routing/member-status.ts';
+import { MemberStatus } from '../../cluster/member-status.ts';
 import { PeerWatch } from '../quorum/routing/peer-watch.ts';
 import { Routes } from '../quorum/routing/routes.ts';
 import { CopyCounter } from '../quorum/writes/copy-counter.ts';
@@ -34,17 +34,17 @@ import { LEASE_VERSION } from '../quorum/writes/slot-leases.ts';
 import { Coordination } from '../quorum/coordination.ts';
 import { WriteRouter } from '../quorum/writes/write-router.ts';
 import { PrefetchQueue } from '../quorum/prefetch-queue.ts';
-import type { RequestEffects } from '../../requests/effects.ts';
-import { IN_FLIGHT_MAX } from '../../requests/refusals.ts';
-import { RequestTraces } from '../../requests/request-traces.ts';
-import type { Read } from '../../requests/request.ts';
-import { STREAM_BACKGROUND, STREAM_GROUP, STREAM_READ } from '../../requests/stream-ids.ts';
+import type { RequestEffects } from '../../cluster/driver/effects.ts';
+import { IN_FLIGHT_MAX } from '../requests/refusals.ts';
+import { RequestTraces } from '../requests/request-traces.ts';
+import type { Read } from '../requests/request.ts';
+import { STREAM_BACKGROUND, STREAM_GROUP, STREAM_READ } from '../../cluster/driver/stream-ids.ts';
 import { RequestIds } from '../retries/request-ids.ts';
 import { backgroundMachines } from './background-machines.ts';
 import { BulkLoads } from './bulk-loads.ts';
-import { type Messaging, nodeMessaging } from './node-messaging.ts';
+import { type Messaging, nodeMessaging } from '../../messaging/node-messaging.ts';
 import type { DriverParts } from './driver-parts.ts';
-import type { Planned, PlannedWrite } from '../../requests/stages.ts';
+import type { Planned, PlannedWrite } from '../requests/stages.ts';
 
 export interface DriverHooks {
   /** Gives the message to the transport as it is. Returns false if it will not arrive. */

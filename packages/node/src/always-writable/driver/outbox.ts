@@ -1,8 +1,8 @@
 /** Sends the messages of the machines: to this node, to a peer, or into another data centre. */
 import { datacenterOf, type Message, type ReplicaItem, type ReplicateMessage, slotOfAddress } from '@kvd/replication';
-import type { RequestEffects } from '../../requests/effects.ts';
-import { failed, refusalOfAll } from '../../requests/refusals.ts';
-import { STREAM_READ, STREAM_WRITE, streamKind } from '../../requests/stream-ids.ts';
+import type { RequestEffects } from '../../cluster/driver/effects.ts';
+import { failed, refusalOfAll } from '../requests/refusals.ts';
+import { STREAM_READ, STREAM_WRITE, streamKind } from '../../cluster/driver/stream-ids.ts';
 import type { DriverHooks, Machines } from './machines.ts';
 import type { DriverParts } from './driver-parts.ts';
 

@@ -9,7 +9,7 @@ import { valueBytesOf, needsNoValue } from '@kvd/replication/internal';
 import { collectionReads } from './further-reads.ts';
 import { isCurrent } from '../replica/records/known-address.ts';
 import type { PermitAnswer } from '../replica/memory-permits.ts';
-import { isPermitRequest } from '../../requests/internal-operations.ts';
+import { isPermitRequest } from '../requests/internal-operations.ts';
 import { CoordinatedReads } from './reads/coordinated-reads.ts';
 import {
   ENGINE_FAILED,
@@ -18,8 +18,8 @@ import {
   NOT_ACROSS,
   OTHER_GENERATION,
   type Refusal,
-} from '../../requests/refusals.ts';
-import type { Origin, Received } from '../../requests/stages.ts';
+} from '../requests/refusals.ts';
+import type { Origin, Received } from '../requests/stages.ts';
 import { afterWait } from '../retries/request-ids.ts';
 import { WriteCoordination, type WriteCoordinationDependencies } from './writes/write-coordination.ts';
 

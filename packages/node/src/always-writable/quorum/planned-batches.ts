@@ -2,11 +2,11 @@
 import type { RequestHeader, WriteOutcome, Consistency } from '@kvd/replication';
 import { NOT_RUN, type WriteBatchRequest } from '@kvd/replication/internal';
 import { type WriteReplicas, type WritePlan, planWrite, preReadOf } from './routing/planner.ts';
-import { OTHER_RING, type Refusal } from '../../requests/refusals.ts';
+import { OTHER_RING, type Refusal } from '../requests/refusals.ts';
 import { type CommandPlan, CommandPlans, type CommandPlansDependencies } from './writes/command-plans.ts';
-import { STREAM_WRITE } from '../../requests/stream-ids.ts';
-import type { PlannedWrite, Received, Scope } from '../../requests/stages.ts';
-import { areEqual } from '../../requests/open-batches.ts';
+import { STREAM_WRITE } from '../../cluster/driver/stream-ids.ts';
+import type { PlannedWrite, Received, Scope } from '../requests/stages.ts';
+import { areEqual } from '../requests/open-batches.ts';
 import type { UndeclaredKeys } from './writes/undeclared-keys.ts';
 
 const NONE: readonly never[] = [];

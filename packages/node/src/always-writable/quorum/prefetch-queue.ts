@@ -13,7 +13,7 @@ import { FAMILY, slotOfAddress, storageKey } from '@kvd/replication';
 import { isAddress } from '../replica/records/known-address.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import type { Timers } from '../../runtime/runtime.ts';
-import type { RequestEffects } from '../../requests/effects.ts';
+import type { RequestEffects } from '../../cluster/driver/effects.ts';
 import type { FurtherReads } from './further-reads.ts';
 
 /** Well below the time after which an entry node gives a write to another coordinator. */

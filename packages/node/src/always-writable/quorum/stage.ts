@@ -1,16 +1,16 @@
 /** What every stage of the request path gets from the node. */
-import type { KeyspaceRegistry } from '../../keyspaces/registry.ts';
-import type { KeyspaceSpread } from '../../keyspaces/spread.ts';
-import type { Placement } from '../../membership/placement.ts';
+import type { KeyspaceRegistry } from '../../cluster/keyspaces/registry.ts';
+import type { KeyspaceSpread } from '../../cluster/keyspaces/spread.ts';
+import type { Placement } from '../../cluster/placement.ts';
 import type { AgreedClock } from '../../peers/agreed-clock.ts';
 import type { AcrossDatacenters } from './datacenters/across-datacenters.ts';
 import type { PrefetchQueue } from './prefetch-queue.ts';
 import type { Fence } from './routing/fence.ts';
-import type { MemberStatus } from './routing/member-status.ts';
+import type { MemberStatus } from '../../cluster/member-status.ts';
 import type { Routes } from './routing/routes.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { RequestEffects } from '../../requests/effects.ts';
-import type { RequestTraces } from '../../requests/request-traces.ts';
+import type { RequestEffects } from '../../cluster/driver/effects.ts';
+import type { RequestTraces } from '../requests/request-traces.ts';
 import type { RequestIds } from '../retries/request-ids.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
 import type { Scheduler } from '../../resources/scheduler.ts';

@@ -18,8 +18,8 @@ import {
   type WriteOperation,
 } from '@kvd/replication';
 import { Refused } from '@kvd/redis';
-import { isOfPipeline, MOVE_FROM } from '../../requests/internal-operations.ts';
-import { NOT_IN_SYNC } from '../../requests/refusals.ts';
+import { isOfPipeline, MOVE_FROM } from '../requests/internal-operations.ts';
+import { NOT_IN_SYNC } from '../requests/refusals.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
 import type { LongRun } from './long-writes/long-run.ts';
 import { isCurrent } from './records/known-address.ts';
@@ -31,7 +31,7 @@ import { tooManyChanges } from '../../resources/request-budget.ts';
 import type { UnfinishedCommands } from './replica-contract.ts';
 import type { RecordStore } from './records/record-store.ts';
 import { ReplicatedStore } from './store/replicated-store.ts';
-import { isStrict, type Planned } from '../../requests/stages.ts';
+import { isStrict, type Planned } from '../requests/stages.ts';
 
 /**
  * The most records that a group of pipelined writes may change. The group runs in one turn of the event loop and blocks

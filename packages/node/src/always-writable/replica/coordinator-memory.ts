@@ -9,7 +9,7 @@ import { Holding, type MemoryAccount, SMALL_REQUEST_BYTES, type Stage } from '..
 import { bytesAfterDeath, MemoryInUse, tooLargeAfterDeath } from '../../resources/request-budget.ts';
 import type { Timers } from '../../runtime/runtime.ts';
 import { MemoryPermits } from './memory-permits.ts';
-import type { Received } from '../../requests/stages.ts';
+import type { Received } from '../requests/stages.ts';
 
 /** Until its outcome, a write is in its bundle, in the memtable, and in the messages to two other owners. */
 const COPIES = 4;

@@ -7,9 +7,9 @@
  *
  * The entry node asks again after each answer. A permit lapses if it stops, so a lost node keeps no memory.
  */
-import { isPermitRequest } from '../../requests/internal-operations.ts';
+import { isPermitRequest } from '../requests/internal-operations.ts';
 import { NextStep } from '../../runtime/next-step.ts';
-import type { Received } from '../../requests/stages.ts';
+import type { Received } from '../requests/stages.ts';
 import { Holding, type MemoryAccount } from '../../resources/memory-account.ts';
 import type { Timers } from '../../runtime/runtime.ts';
 

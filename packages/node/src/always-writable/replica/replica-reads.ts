@@ -10,7 +10,7 @@ import type { LongWrites } from './long-writes/long-writes.ts';
 import type { RecordStore } from './records/record-store.ts';
 import { detailOfError, reasonOfError, type UnfinishedCommands } from './replica-contract.ts';
 import { CommandRunner, type CommandsRun, type NotRun } from './command-runner.ts';
-import type { Planned } from '../../requests/stages.ts';
+import type { Planned } from '../requests/stages.ts';
 
 /** When the replies of a batch are this large, its other reads wait for a later turn. */
 const BATCH_BYTES_MAX = 128 * 1024;

@@ -24,7 +24,7 @@ import {
 } from './replica-contract.ts';
 import { buildLongReply } from './replica-reads.ts';
 import { type LoggedEffect, type Ran, WriteRunner } from './write-runner.ts';
-import type { RunningBatch, RunningWrite } from '../../requests/stages.ts';
+import type { RunningBatch, RunningWrite } from '../requests/stages.ts';
 
 /** When the records and replies of a batch are this large, its other writes wait for a later turn. */
 const BATCH_BYTES_MAX = 128 * 1024;

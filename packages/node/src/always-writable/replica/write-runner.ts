@@ -43,7 +43,7 @@ import type { Changed } from './transactions/working-set.ts';
 import { STILL_COMPARING, StillCounting } from './transactions/transaction-limits.ts';
 import { isKeepAliveDue } from './replica-contract.ts';
 import type { RecordStore } from './records/record-store.ts';
-import { type Effect, isStrict, mayLackElements, type Planned, requestIdOf } from '../../requests/stages.ts';
+import { type Effect, isStrict, mayLackElements, type Planned, requestIdOf } from '../requests/stages.ts';
 import { CommandRunner, isPlainSet, type NotRun, UNCOMPARED } from './command-runner.ts';
 
 /** An operation that was run here. `state` undefined: there is nothing to write. */

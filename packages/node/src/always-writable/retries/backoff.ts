@@ -2,7 +2,7 @@
  * Repeats a request that certainly changed nothing, and failed for a reason that passes by itself. All attempts together
  * stay within the request's timeout. After a pause of this node, or a member's long work, the timeout begins again.
  */
-import { PASSED_OVER } from '../../requests/refusals.ts';
+import { PASSED_OVER } from '../requests/refusals.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
 
 const FIRST_DELAY_MS = 5;

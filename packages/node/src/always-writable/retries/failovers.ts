@@ -20,11 +20,11 @@ import {
   type AddOperation,
   type AddFloatOperation,
 } from '@kvd/replication';
-import { type Failover, Routed } from '../../requests/request.ts';
-import { failed, FORWARD_AGE_MAX_MS, type Refusal } from '../../requests/refusals.ts';
-import type { RequestEffects } from '../../requests/effects.ts';
+import { type Failover, Routed } from '../requests/request.ts';
+import { failed, FORWARD_AGE_MAX_MS, type Refusal } from '../requests/refusals.ts';
+import type { RequestEffects } from '../../cluster/driver/effects.ts';
 import { OVERRUN_STEP_MS } from '@kvd/replication/internal';
-import { isReadOnly } from '../../requests/stages.ts';
+import { isReadOnly } from '../requests/stages.ts';
 
 /** A silent coordinator that is not known to be responsive is given up after this share of the request's time. */
 const PATIENCE = 0.25;

@@ -1,9 +1,9 @@
 /** The entry node's side of a request that its coordinator has sent back for lack of memory (replica/memory-permits.ts). */
 import type { WriteOutcome } from '@kvd/replication';
 import type { MemberVersions } from '../../peers/member-versions.ts';
-import { PERMIT_REQUEST } from '../../requests/internal-operations.ts';
-import { NO_MEMORY } from '../../requests/refusals.ts';
-import { Routed } from '../../requests/request.ts';
+import { PERMIT_REQUEST } from '../requests/internal-operations.ts';
+import { NO_MEMORY } from '../requests/refusals.ts';
+import { Routed } from '../requests/request.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
 
 const PERMITS_VERSION = 7;

@@ -20,8 +20,8 @@ import {
   type RequestId,
   slotOfAddress,
 } from '@kvd/replication';
-import { onlySlotOf } from '../../keyspaces/database-layout.ts';
-import type { Received } from '../../requests/stages.ts';
+import { onlySlotOf } from '../../cluster/keyspaces/database-layout.ts';
+import type { Received } from '../requests/stages.ts';
 
 /** Between one and two times this much is kept. Only the requests that were in flight last are ever asked for. */
 const KEPT_BYTES = 2 * 1024 * 1024;

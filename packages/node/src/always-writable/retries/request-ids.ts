@@ -1,9 +1,9 @@
 /** Numbers the requests that this node makes, and recognizes a forwarded batch that arrives twice. */
 import { Buffer } from 'node:buffer';
 import type { RequestHeader, RequestId } from '@kvd/replication';
-import type { Placement } from '../../membership/placement.ts';
+import type { Placement } from '../../cluster/placement.ts';
 import type { Runtime, Secrets } from '../../runtime/runtime.ts';
-import type { Read, Routed } from '../../requests/request.ts';
+import type { Read, Routed } from '../requests/request.ts';
 
 /** Longer than a forwarded batch may be on its way, by any clock that its coordinator believes. */
 const REMEMBER_MS = 10_000;

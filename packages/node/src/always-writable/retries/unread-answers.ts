@@ -5,7 +5,7 @@
  */
 import type { WriteOperation } from '@kvd/replication';
 import { SLOT_COUNT } from '@kvd/ring';
-import type { Received } from '../../requests/stages.ts';
+import type { Received } from '../requests/stages.ts';
 
 /** The most ids that a counter remembers. */
 export const IDS_MAX = 1024;

@@ -6,18 +6,27 @@ import { Buffer } from 'node:buffer';
 import type { KeyspaceTable } from '@kvd/replication';
 import type { RespValue } from '@kvd/redis';
 import { errorOf, failure, fieldMap, integerOf, nameOf, notAvailable, OK, Refused, setOf, wrongUse } from '@kvd/redis';
-import type { TableChange } from '../../keyspaces/registry.ts';
-import type { NodeServices } from '../../services/services.ts';
-import type { Call, CommandSpec } from '../command-spec.ts';
-import { resolve } from '../command-table.ts';
+import type { TableChange } from '../../cluster/keyspaces/registry.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
+import type { Call, CommandSpec } from '../../database/command-spec.ts';
+import { resolve } from '../../database/command-table.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
 import { CATEGORIES, namesBy } from '../server/introspection.ts';
 import { container, family } from '../spec-builders.ts';
 import { DEFAULT_USER, USER_NAME_BYTES_MAX } from './login.ts';
-import { currentPermissions, explainDenial, permissionsOf } from './permissions.ts';
-import type { Selector, User } from './user.ts';
-import { ALL_RIGHTS, describeSelector, flagsOf, hasSpace, newUser, passwordHash, rulesOf, withRules } from './user.ts';
+import { currentPermissions, explainDenial, permissionsOf } from '../../database/rights/permissions.ts';
+import type { Selector, User } from '../../database/rights/user.ts';
+import {
+  ALL_RIGHTS,
+  describeSelector,
+  flagsOf,
+  hasSpace,
+  newUser,
+  passwordHash,
+  rulesOf,
+  withRules,
+} from '../../database/rights/user.ts';
 
 const RULES_MAX = 1024;
 /** Every command of the user is matched against its patterns, so they are few. */

@@ -3,11 +3,11 @@ import { Buffer } from 'node:buffer';
 import { failure, refuse, type RespValue } from '@kvd/redis';
 import { hostOf } from '../../runtime/address.ts';
 import { isSameSecret } from '../../runtime/constant-time.ts';
-import { clientInfo } from '../../sessions/client-info.ts';
+import { clientInfo } from '../../database/rights/client-info.ts';
 import type { Session } from '../../sessions/session.ts';
-import type { Call } from '../command-spec.ts';
-import { permissionsOf } from './permissions.ts';
-import { passwordHash } from './user.ts';
+import type { Call } from '../../database/command-spec.ts';
+import { permissionsOf } from '../../database/rights/permissions.ts';
+import { passwordHash } from '../../database/rights/user.ts';
 
 export const DEFAULT_USER = 'default';
 export const USER_NAME_BYTES_MAX = 128;

@@ -5,11 +5,11 @@
 import { Buffer } from 'node:buffer';
 import type { RespValue, Run, Store } from '@kvd/redis';
 import { checkedKeys, isFloat, lastCount, NO_ARRAY, numberedKeys, optionName, Refused, SYNTAX } from '@kvd/redis';
-import { slotIn } from '../../keyspaces/database-layout.ts';
-import { type Attempt, type Call, type CommandSpec, keysOf, type Wait } from '../command-spec.ts';
-import { resolve } from '../command-table.ts';
-import { bulkStrings } from '../common/encoded-replies.ts';
-import { BlockedCommand } from './blocked-command.ts';
+import { slotIn } from '../../cluster/keyspaces/database-layout.ts';
+import { type Attempt, type Call, type CommandSpec, keysOf, type Wait } from '../../database/command-spec.ts';
+import { resolve } from '../../database/command-table.ts';
+import { bulkStrings } from '../../database/encoded-replies.ts';
+import { BlockedCommand } from '../../always-writable/commands/blocked-command.ts';
 
 type Args = readonly Buffer[];
 

@@ -1,10 +1,10 @@
 /** XREAD and XREADGROUP with BLOCK. */
 import { Buffer } from 'node:buffer';
 import { isSign, keysOfStreamRead, NO_ARRAY, optionName, parseStreamRead, type Run, xread } from '@kvd/redis';
-import { type Attempt, type CommandSpec, type Handler, isReadOnly, type Wait } from '../command-spec.ts';
-import { bulkStrings, bytesOfReply, numberAt } from '../common/encoded-replies.ts';
-import { LAST_IDS } from '../execution/internal-commands.ts';
-import { BlockedCommand } from './blocked-command.ts';
+import { type Attempt, type CommandSpec, type Handler, isReadOnly, type Wait } from '../../database/command-spec.ts';
+import { bulkStrings, bytesOfReply, numberAt } from '../../database/encoded-replies.ts';
+import { LAST_IDS } from '../../database/executor/internal-commands.ts';
+import { BlockedCommand } from '../../always-writable/commands/blocked-command.ts';
 
 const PTTL = Buffer.from('PTTL');
 

@@ -34,23 +34,23 @@
  */
 import type { Consistency } from '@kvd/replication';
 import { integerOf, OK, optionName, Refused, type RespValue, SYNTAX } from '@kvd/redis';
-import { mayLackWrites, readHealth } from '../../always-writable/maintenance/bootstrap/rebuild-progress.ts';
-import type { NodeServices } from '../../services/services.ts';
+import { mayLackWrites, readHealth } from '../../cluster/replicas/rebuild-progress.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
 import type { FileOfCheckpoint } from '../../backup/checkpoints.ts';
 import { awaitsCheckpoint } from '../../backup/flush-notes.ts';
-import { shardsOf } from '../../keyspaces/database-layout.ts';
-import { DATA_FORMAT } from '../../always-writable/replica/directory/directory-format.ts';
+import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { DATA_FORMAT } from '../../cluster/directory/directory-format.ts';
 import type { Group } from '../../consistent/group/group.ts';
-import { type Call, type CommandSpec, derivedCall, type Handler } from '../command-spec.ts';
-import { whenTrue } from '../common/poll.ts';
-import { replyOfError } from '../common/reply-errors.ts';
-import { askShard } from '../consistent/requests.ts';
+import { type Call, type CommandSpec, derivedCall, type Handler } from '../../database/command-spec.ts';
+import { whenTrue } from '../../database/poll.ts';
+import { replyOfError } from '../../database/reply-errors.ts';
+import { askShard } from '../../consistent/commands/requests.ts';
 import { KVD_VERSION } from '../server/info.ts';
-import { ALL_DATABASES } from '../access/permissions.ts';
+import { ALL_DATABASES } from '../../database/rights/permissions.ts';
 import { keysIn } from '../keys/flush.ts';
 import { container, family } from '../spec-builders.ts';
-import { checkpointAtCut, expectCut, forgetCut } from './backup-cut.ts';
-import { cut, cutNumberOf, freeze, thaw } from './backup-freeze.ts';
+import { checkpointAtCut, expectCut, forgetCut } from '../../consistent/commands/backup-cut.ts';
+import { cut, cutNumberOf, freeze, thaw } from '../../consistent/commands/backup-freeze.ts';
 import { hostOf, inNamedDatabase } from './database.ts';
 import { STEPS_VERSION } from '../../consistent/protocol.ts';
 

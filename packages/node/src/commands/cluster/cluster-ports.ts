@@ -5,7 +5,7 @@
  */
 import type { Member } from '@kvd/ring';
 import type { Broker } from '../../messaging/broker.ts';
-import type { NodeServices } from '../../services/services.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
 
 /** The topic whose value is the port. On the wire. */
 const DIRECT_PORT = 'd';

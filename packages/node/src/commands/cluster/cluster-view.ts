@@ -8,8 +8,8 @@
 import type { Member, Ring } from '@kvd/ring';
 import { firstSlotOfShard } from '@kvd/ring/internal';
 import type { Group } from '../../consistent/group/group.ts';
-import { shardsOf } from '../../keyspaces/database-layout.ts';
-import type { NodeServices } from '../../services/services.ts';
+import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
 import { clusterIdOf } from './cluster-id.ts';
 import { directPortOf } from './cluster-ports.ts';
 

@@ -11,16 +11,16 @@ import {
   onlySlotOf,
   shardOfKey,
   shardsOf,
-} from '../../keyspaces/database-layout.ts';
-import type { NodeServices } from '../../services/services.ts';
-import type { FlushOutcome } from '../../keyspaces/flush.ts';
-import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
-import { numberAt } from '../common/encoded-replies.ts';
-import { whenTrue } from '../common/poll.ts';
+} from '../../cluster/keyspaces/database-layout.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
+import type { FlushOutcome } from '../../cluster/keyspaces/flush.ts';
+import { type Call, type CommandSpec, derivedCall } from '../../database/command-spec.ts';
+import { numberAt } from '../../database/encoded-replies.ts';
+import { whenTrue } from '../../database/poll.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
-import { askLeader } from '../consistent/requests.ts';
+import { askLeader } from '../../consistent/commands/requests.ts';
 import { flushReply } from '../keys/flush.ts';
-import type { SizeLimit } from '../../keyspaces/size-limits.ts';
+import type { SizeLimit } from '../../cluster/keyspaces/size-limits.ts';
 import { cacheStatusOf, changeLimit, limitOf, readLimitField } from './size-limit.ts';
 import { container, family } from '../spec-builders.ts';
 

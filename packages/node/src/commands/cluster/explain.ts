@@ -2,10 +2,10 @@
 import { collectPieces, errorOf, fieldMap, isInPieces, nameOf, NOTHING, type RespValue } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
 import { TRACE } from '../../consistent/transactions/steps.ts';
-import { explained, type ExplainedRequest, tracedRequests } from '../../services/explained.ts';
-import { type Call, type CommandSpec, derivedCall, keysOf } from '../command-spec.ts';
-import { resolve, type Resolved, run } from '../command-table.ts';
-import { REST_LOST } from '../execution/reply-pieces.ts';
+import { explained, type ExplainedRequest, tracedRequests } from '../../always-writable/commands/explained.ts';
+import { type Call, type CommandSpec, derivedCall, keysOf } from '../../database/command-spec.ts';
+import { resolve, type Resolved, run } from '../../database/command-table.ts';
+import { REST_LOST } from '../../always-writable/commands/reply-pieces.ts';
 import { statusFields, statusOfKey } from './database.ts';
 import { commandBehindOptions, keysOfInner, notAllowedBehind, prefix } from './kvd.ts';
 

@@ -31,18 +31,18 @@ import {
   unstage,
 } from '@kvd/ring';
 import { failure, isFailure } from '@kvd/redis';
-import { type Applicant, parseApplication, placeOf } from '../../membership/applicants.ts';
-import type { NodeServices } from '../../services/services.ts';
+import { type Applicant, parseApplication, placeOf } from '../../cluster/applicants.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
 import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/handshake/protocol-version.ts';
-import { layoutOf } from '../../keyspaces/database-layout.ts';
+import { layoutOf } from '../../cluster/keyspaces/database-layout.ts';
 import {
   currentLimit,
   lastingLimit,
   setLastingLimit,
   setTransferPace,
   transferPace,
-} from '../../keyspaces/transfer-limit.ts';
-import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
+} from '../../cluster/keyspaces/transfer-limit.ts';
+import { type Call, type CommandSpec, derivedCall } from '../../database/command-spec.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
 import { container, family } from '../spec-builders.ts';

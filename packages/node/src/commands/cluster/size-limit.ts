@@ -1,16 +1,16 @@
 /** Reads and changes the size limit of a database, for KVD.DATABASE and CONFIG. */
 import { OK, Refused } from '@kvd/redis';
-import type { CacheStatus } from '../../eviction/cache-reports.ts';
-import type { NodeServices } from '../../services/services.ts';
+import type { CacheStatus } from '../../database/eviction/cache-reports.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
 import {
   EVICTION_POLICIES,
   readPolicy,
   type SizeLimit,
   setSizeLimit,
   sizeLimitOf,
-} from '../../keyspaces/size-limits.ts';
+} from '../../cluster/keyspaces/size-limits.ts';
 import { readSize } from '../../settings/encoding-thresholds.ts';
-import type { Call } from '../command-spec.ts';
+import type { Call } from '../../database/command-spec.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
 

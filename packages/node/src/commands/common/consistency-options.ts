@@ -3,8 +3,8 @@ import { Buffer } from 'node:buffer';
 import { type DatacenterScope, type Durability, leafBytes, murmur3 } from '@kvd/replication';
 import { parseReplicas } from '@kvd/ring';
 import { failure, NOT_AN_INTEGER, readDecimal, refuse } from '@kvd/redis';
-import type { ConsistencyOverrides } from '../../keyspaces/consistency.ts';
-import { givenTwice, SYNTAX_ERROR } from './reply-errors.ts';
+import type { ConsistencyOverrides } from '../../cluster/keyspaces/consistency.ts';
+import { givenTwice, SYNTAX_ERROR } from '../../database/reply-errors.ts';
 
 /** Options of KVD.WITH that are followed by a number. */
 export const NUMBERS = {

@@ -4,9 +4,9 @@
  * back what was deleted.
  */
 import { failure, Refused, type RespValue } from '@kvd/redis';
-import type { TableChange } from '../../keyspaces/registry.ts';
-import type { SpreadResult } from '../../keyspaces/spread.ts';
-import type { Call } from '../command-spec.ts';
+import type { TableChange } from '../../cluster/keyspaces/registry.ts';
+import type { SpreadResult } from '../../cluster/keyspaces/spread.ts';
+import type { Call } from '../../database/command-spec.ts';
 
 export interface MajorityChange {
   readonly subject: 'users' | 'functions' | 'the throttle' | 'the pace' | 'a size limit';

@@ -13,8 +13,8 @@ import {
   type RespValue,
 } from '@kvd/redis';
 import type { Feature } from '../../peers/member-versions.ts';
-import type { NodeServices } from '../../services/services.ts';
-import { resolve } from '../command-table.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
+import { resolve } from '../../database/command-table.ts';
 
 export const FEATURES = {
   scripts: { name: 'scripts', version: 4 },

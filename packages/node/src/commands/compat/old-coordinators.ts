@@ -1,9 +1,9 @@
 /** A coordinator of release 0.2.0 publishes no messages. It leaves them to the entry node. */
 import { errorOf, type RespValue } from '@kvd/redis';
 import type { SequenceResult } from '@kvd/replication';
-import type { Call, CommandSpec } from '../command-spec.ts';
-import { isPublish, publishAtEntry } from '../pubsub/publish.ts';
-import { splitResults } from '../pubsub/transaction-messages.ts';
+import type { Call, CommandSpec } from '../../database/command-spec.ts';
+import { isPublish, publishAtEntry } from '../../database/messages/publish.ts';
+import { splitResults } from '../../always-writable/quorum/writes/transaction-messages.ts';
 
 /** Publishes the messages that follow the results of a script, and returns the replies. */
 export function publishLeftMessages(call: Call, results: readonly SequenceResult[]): readonly SequenceResult[] {

@@ -3,9 +3,9 @@ import { Buffer } from 'node:buffer';
 import { failure, int64Of, OK, optionName, readDecimal, Refused, SYNTAX } from '@kvd/redis';
 import { addressText } from '../../runtime/address.ts';
 import type { Session } from '../../sessions/session.ts';
-import { permissionsOf } from '../access/permissions.ts';
-import type { Call } from '../command-spec.ts';
-import { SYNTAX_ERROR } from '../common/reply-errors.ts';
+import { permissionsOf } from '../../database/rights/permissions.ts';
+import type { Call } from '../../database/command-spec.ts';
+import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 
 type Filter = (other: Session) => boolean;
 

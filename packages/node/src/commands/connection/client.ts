@@ -13,11 +13,11 @@ import {
   verbatim,
   wrongUse,
 } from '@kvd/redis';
-import { clientInfo } from '../../sessions/client-info.ts';
+import { clientInfo } from '../../database/rights/client-info.ts';
 import type { Session } from '../../sessions/session.ts';
 import { hasType, kill } from './client-kill.ts';
-import type { Call, CommandSpec, Handler } from '../command-spec.ts';
-import { SYNTAX_ERROR } from '../common/reply-errors.ts';
+import type { Call, CommandSpec, Handler } from '../../database/command-spec.ts';
+import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
 import { checkedName } from './connection.ts';
 import { TRACKING_SUBCOMMANDS } from './tracking.ts';

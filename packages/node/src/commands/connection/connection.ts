@@ -3,8 +3,8 @@ import { Buffer } from 'node:buffer';
 import { DATABASES } from '@kvd/replication';
 import { failure, fieldMap, int64Of, OK, Refused, type RespValue, simple, wrongArity } from '@kvd/redis';
 import { logIn } from '../access/login.ts';
-import type { Call, CommandSpec } from '../command-spec.ts';
-import { SYNTAX_ERROR } from '../common/reply-errors.ts';
+import type { Call, CommandSpec } from '../../database/command-spec.ts';
+import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import { REDIS_VERSION } from '../server/info.ts';
 import { family } from '../spec-builders.ts';
 

@@ -4,9 +4,9 @@
  */
 import { type Command, failure, type RespValue, spells } from '@kvd/redis';
 import { textOf } from '../../messaging/broker.ts';
-import { type CommandSpec, isReadOnly } from '../command-spec.ts';
+import { type CommandSpec, isReadOnly } from '../../database/command-spec.ts';
 import { isCopyWithDatabase } from '../keys/copy.ts';
-import { isFunctionCall, isScript } from '../scripts/shipping.ts';
+import { isFunctionCall, isScript } from '../../database/scripts/shipping.ts';
 
 export interface Queued {
   readonly args: Command;

@@ -4,12 +4,12 @@
  */
 import { int64Of, NOT_POSITIVE, Refused, type RespValue, timeoutOf } from '@kvd/redis';
 import { nodeOf } from '@kvd/replication/internal';
-import type { Copies } from '../../services/services.ts';
-import { isConsistent } from '../../keyspaces/database-layout.ts';
+import type { Copies } from '../../database/cluster-services.ts';
+import { isConsistent } from '../../cluster/keyspaces/database-layout.ts';
 import type { Group } from '../../consistent/group/group.ts';
 import { hostOf } from '../cluster/database.ts';
-import type { Call, CommandSpec } from '../command-spec.ts';
-import { whenTrue } from '../common/poll.ts';
+import type { Call, CommandSpec } from '../../database/command-spec.ts';
+import { whenTrue } from '../../database/poll.ts';
 import { family } from '../spec-builders.ts';
 import { isReachable } from '../cluster/cluster-view.ts';
 

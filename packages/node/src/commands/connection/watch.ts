@@ -3,14 +3,14 @@ import { type ReadOutcome, type SeenKey, shownUntilMs, VersionVector } from '@kv
 import { addressOfKey, decodeOutline } from '@kvd/replication/internal';
 import { failure, OK, ONE_KEY, type RespValue } from '@kvd/redis';
 import type { Request } from '../../consistent/protocol.ts';
-import { shardOfKey, shardsOf, slotIn } from '../../keyspaces/database-layout.ts';
+import { shardOfKey, shardsOf, slotIn } from '../../cluster/keyspaces/database-layout.ts';
 import type { WatchedKey } from '../../sessions/watched-key.ts';
 import { SHORT_OF_MEMORY } from '../../resources/request-budget.ts';
-import type { Call, CommandSpec } from '../command-spec.ts';
-import { consistencyOf, keyProblem, sendRead, OUTLINE } from '../common/records.ts';
-import { readFailed } from '../common/reply-errors.ts';
-import { scatter } from '../common/scatter.ts';
-import { toLeaders } from '../consistent/requests.ts';
+import type { Call, CommandSpec } from '../../database/command-spec.ts';
+import { consistencyOf, keyProblem, sendRead, OUTLINE } from '../../always-writable/commands/key-requests.ts';
+import { readFailed } from '../../database/reply-errors.ts';
+import { scatter } from '../../always-writable/commands/across-slots/scatter.ts';
+import { toLeaders } from '../../consistent/commands/requests.ts';
 import { family } from '../spec-builders.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
 

@@ -2,12 +2,12 @@
 import { Buffer } from 'node:buffer';
 import { type Command, errorOf, NOTHING, Refused, type RespValue } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
-import { addressIn, isConsistent } from '../../keyspaces/database-layout.ts';
-import { type Call, derivedCall } from '../command-spec.ts';
-import { bulkStrings, bytesOfReply, isNothing, numberAt } from '../common/encoded-replies.ts';
-import { runAtLeader } from '../consistent/requests.ts';
-import { runThere } from '../execution/at-coordinator.ts';
-import { WATCH_AFTER } from '../execution/internal-commands.ts';
+import { addressIn, isConsistent } from '../../cluster/keyspaces/database-layout.ts';
+import { type Call, derivedCall } from '../../database/command-spec.ts';
+import { bulkStrings, bytesOfReply, isNothing, numberAt } from '../../database/encoded-replies.ts';
+import { runAtLeader } from '../../consistent/commands/requests.ts';
+import { runThere } from '../../always-writable/commands/at-coordinator.ts';
+import { WATCH_AFTER } from '../../database/executor/internal-commands.ts';
 
 export const ABSTTL: Buffer = Buffer.from('absttl');
 

@@ -4,10 +4,10 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Command, readCopyOptions, spells, unlessRefused } from '@kvd/redis';
-import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
-import { resolve, run } from '../command-table.ts';
+import { type Call, type CommandSpec, derivedCall } from '../../database/command-spec.ts';
+import { resolve, run } from '../../database/command-table.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
-import { COPY_TO } from '../execution/internal-commands.ts';
+import { COPY_TO } from '../../database/executor/internal-commands.ts';
 import { ABSTTL, callIn, contentsIn, readsOf, transact } from './across-databases.ts';
 
 const REPLACE = Buffer.from('replace');

@@ -1,11 +1,11 @@
-/** FLUSHDB and FLUSHALL: at all members, or refused with nothing done (keyspaces/flush.ts). */
+/** FLUSHDB and FLUSHALL: at all members, or refused with nothing done (cluster/keyspaces/flush.ts). */
 import { errorOf, Refused, SYNTAX, failure, OK, optionName, type RespValue } from '@kvd/redis';
-import type { NodeServices } from '../../services/services.ts';
-import type { FlushOutcome } from '../../keyspaces/flush.ts';
-import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
-import { askLeader, flushProblem } from '../consistent/requests.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
+import type { FlushOutcome } from '../../cluster/keyspaces/flush.ts';
+import { type Call, type CommandSpec, derivedCall } from '../../database/command-spec.ts';
+import { askLeader, flushProblem } from '../../consistent/commands/requests.ts';
 import { keysOfCluster } from '../server/info.ts';
-import { ALL_DATABASES } from '../access/permissions.ts';
+import { ALL_DATABASES } from '../../database/rights/permissions.ts';
 import { family } from '../spec-builders.ts';
 
 /** ASYNC and SYNC mean the same: the keys disappear at once, and their space is freed in the background. */

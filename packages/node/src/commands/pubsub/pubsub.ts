@@ -3,13 +3,13 @@ import { Buffer } from 'node:buffer';
 import { checkedPattern, encodeReply, failure, Glob, nameOf, type RespValue, wrongUse } from '@kvd/redis';
 import type { SubscriptionKind, Subscriptions } from '../../messaging/subscriptions.ts';
 import { bytesOfTopic, CHANNEL, PATTERN, SHARD_CHANNEL, Subscriber } from '../../messaging/subscriptions.ts';
-import type { NodeServices } from '../../services/services.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
 import type { Session } from '../../sessions/session.ts';
-import { currentPermissions } from '../access/permissions.ts';
-import type { Call, CommandSpec, Handler } from '../command-spec.ts';
+import { currentPermissions } from '../../database/rights/permissions.ts';
+import type { Call, CommandSpec, Handler } from '../../database/command-spec.ts';
 import { watchMasters } from '../sentinel/events.ts';
 import { container, family } from '../spec-builders.ts';
-import { channelName, checkedPublish, publishAtEntry } from './publish.ts';
+import { channelName, checkedPublish, publishAtEntry } from '../../database/messages/publish.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
 
 const TOO_MANY = failure(

@@ -5,13 +5,20 @@ import { buildLibraryPayload, checkedPattern, fieldMap, Glob, nameOf, NOTHING, O
 import { readLibraryPayload, refuse, Refused, setOf, simple, wrongUse } from '@kvd/redis';
 import { type KeyspaceStamp, type KeyspaceTable, type LibraryEntry, wallMsOf } from '@kvd/replication';
 import { LIBRARIES_BYTES_MAX } from '@kvd/replication/internal';
-import type { TableChange } from '../../keyspaces/registry.ts';
-import type { Call, CommandSpec } from '../command-spec.ts';
+import type { TableChange } from '../../cluster/keyspaces/registry.ts';
+import type { Call, CommandSpec } from '../../database/command-spec.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
-import { replyFrom, replyOfError } from '../common/reply-errors.ts';
+import { replyFrom, replyOfError } from '../../database/reply-errors.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
 import { container, family } from '../spec-builders.ts';
-import { type Catalog, catalogOf, checkedLibrary, currentCatalog, type Library, lineOf } from './libraries.ts';
+import {
+  type Catalog,
+  catalogOf,
+  checkedLibrary,
+  currentCatalog,
+  type Library,
+  lineOf,
+} from '../../database/scripts/libraries.ts';
 import { kill } from './scripts.ts';
 
 const POLICIES = ['APPEND', 'REPLACE', 'FLUSH'] as const;

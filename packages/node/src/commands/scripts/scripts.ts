@@ -1,14 +1,14 @@
 /** EVAL EVALSHA EVAL_RO EVALSHA_RO FCALL FCALL_RO SCRIPT. */
 import type { RespValue } from '@kvd/redis';
 import { bytesIn, failure, notAvailable, NOTHING, OK, optionName, REPLY_BYTES_MAX, TooMuch } from '@kvd/redis';
-import type { Call, CommandSpec, Handler } from '../command-spec.ts';
-import { replyOfError } from '../common/reply-errors.ts';
-import { runOneThere } from '../execution/at-coordinator.ts';
+import type { Call, CommandSpec, Handler } from '../../database/command-spec.ts';
+import { replyOfError } from '../../database/reply-errors.ts';
+import { runOneThere } from '../../always-writable/commands/at-coordinator.ts';
 import { container, family } from '../spec-builders.ts';
-import { publishAtEntry } from '../pubsub/publish.ts';
-import { checkedDigest } from './bodies.ts';
-import { runScript } from './script-run.ts';
-import { declaredKeys, digestOf, fetchScripts, scriptCallOf } from './shipping.ts';
+import { publishAtEntry } from '../../database/messages/publish.ts';
+import { checkedDigest } from '../../database/scripts/bodies.ts';
+import { runScript } from '../../database/scripts/script-run.ts';
+import { declaredKeys, digestOf, fetchScripts, scriptCallOf } from '../../database/scripts/shipping.ts';
 
 /** Ends a script without keys at its first command that needs a slot. */
 class NeedsSlot {

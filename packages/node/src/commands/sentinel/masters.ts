@@ -4,9 +4,9 @@
  */
 import { DATABASES } from '@kvd/replication';
 import type { Member, Ring } from '@kvd/ring';
-import type { NodeServices } from '../../services/services.ts';
-import { SLOT_OF_DATABASE } from '../../keyspaces/database-layout.ts';
-import { takesWrites } from '../../always-writable/maintenance/bootstrap/rebuild-progress.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
+import { SLOT_OF_DATABASE } from '../../cluster/keyspaces/database-layout.ts';
+import { takesWrites } from '../../cluster/replicas/rebuild-progress.ts';
 import type { SentinelState } from '../../messaging/sentinel-state.ts';
 import { sentinelNamesOf } from '../../settings/config.ts';
 import { clusterIdOf } from '../cluster/cluster-id.ts';

@@ -1,10 +1,10 @@
 /** Which commands each port has. The Sentinel port has only those of a Redis Sentinel, and no access to data. */
 import type { Buffer } from 'node:buffer';
 import { failure, nameOf, unknownCommand } from '@kvd/redis';
-import type { NodeServices } from '../../services/services.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
 import type { Session } from '../../sessions/session.ts';
-import type { Handler } from '../command-spec.ts';
-import type { Resolved } from '../command-table.ts';
+import type { Handler } from '../../database/command-spec.ts';
+import type { Resolved } from '../../database/command-table.ts';
 import { mastersOf } from './masters.ts';
 
 const ON_SENTINEL_PORT: ReadonlySet<string> = new Set(

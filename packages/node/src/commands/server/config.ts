@@ -28,12 +28,12 @@ import { ENCODING_THRESHOLDS, type EncodingThreshold, readSize } from '../../set
 import { EVENT_FLAGS, readEventFlags, shortEventFlags } from '../../settings/event-flags.ts';
 import { FEATURES, requireFeature } from '../compat/features.ts';
 import { LIVE_SETTINGS } from '../../settings/live-settings.ts';
-import type { NodeServices } from '../../services/services.ts';
-import type { SizeLimit } from '../../keyspaces/size-limits.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
+import type { SizeLimit } from '../../cluster/keyspaces/size-limits.ts';
 import { changeLimit, limitOf, readLimitField } from '../cluster/size-limit.ts';
-import { type Call, type CommandSpec, derivedCall } from '../command-spec.ts';
+import { type Call, type CommandSpec, derivedCall } from '../../database/command-spec.ts';
 import { expiredKeys } from './info.ts';
-import { SYNTAX_ERROR } from '../common/reply-errors.ts';
+import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
 
 const NOT_WHILE_RUNNING =

@@ -1,17 +1,17 @@
 /** INFO: the sections of Redis that tools read, and one of kvd's own. Numbers that a node does not have are left out. */
 import { SLOT_COUNT } from '@kvd/ring';
 import { verbatim } from '@kvd/redis';
-import { readHealth } from '../../always-writable/maintenance/bootstrap/rebuild-progress.ts';
+import { readHealth } from '../../cluster/replicas/rebuild-progress.ts';
 import type { DatabaseStatus } from '../../consistent/group/status.ts';
-import { layoutOf } from '../../keyspaces/database-layout.ts';
-import type { NodeServices, NodeStats } from '../../services/services.ts';
+import { layoutOf } from '../../cluster/keyspaces/database-layout.ts';
+import type { NodeServices, NodeStats } from '../../database/cluster-services.ts';
 import { allocatedBytes, memoryParts } from '../../stats/memory-parts.ts';
 import { clusterIdOf } from '../cluster/cluster-id.ts';
-import type { Call, CommandSpec } from '../command-spec.ts';
+import type { Call, CommandSpec } from '../../database/command-spec.ts';
 import { cacheStatusOf, limitOf } from '../cluster/size-limit.ts';
 import { family } from '../spec-builders.ts';
 import { mastersOf, otherSentinels } from '../sentinel/masters.ts';
-import { catalogOf } from '../scripts/libraries.ts';
+import { catalogOf } from '../../database/scripts/libraries.ts';
 
 /** The Redis whose commands and replies kvd follows: clients switch features on by it. */
 export const REDIS_VERSION = '7.4.0';

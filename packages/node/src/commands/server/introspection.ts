@@ -1,12 +1,12 @@
 /** COMMAND: the table, in the shapes of Redis 7. */
 import type { RespValue } from '@kvd/redis';
 import { checkedPattern, fieldMap, globMatches, mapOf, nameOf, Refused, setOf, simple } from '@kvd/redis';
-import { arityFits, type Call, type CommandSpec, keysOf, takesKeys } from '../command-spec.ts';
-import { commandTable, type FoundSpec } from '../command-table.ts';
+import { arityFits, type Call, type CommandSpec, keysOf, takesKeys } from '../../database/command-spec.ts';
+import { commandTable, type FoundSpec } from '../../database/command-table.ts';
 import { type ArgumentDoc, commandDocs } from '../docs.ts';
 import { isOffered } from '../sentinel/port-commands.ts';
 import { keyFlagsAt, keySpecReply, keySpecsOf, specIndexOf } from './key-specs.ts';
-import { SYNTAX_ERROR } from '../common/reply-errors.ts';
+import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
 
 /** The category of a group has the name of the group, except for these. Some groups have no category. */

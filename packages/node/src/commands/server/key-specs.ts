@@ -4,7 +4,7 @@
  * keyword, or are used in different ways.
  */
 import { fieldMap, type KeyFlag, mapOf, type RespValue, setOf, simple } from '@kvd/redis';
-import type { CommandSpec } from '../command-spec.ts';
+import type { CommandSpec } from '../../database/command-spec.ts';
 
 export interface KeySpec {
   readonly flags: readonly KeyFlag[];

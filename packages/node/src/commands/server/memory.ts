@@ -13,11 +13,11 @@ import {
   verbatim,
   stringView,
 } from '@kvd/redis';
-import type { NodeServices } from '../../services/services.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
 import { allocatedBytes, type MemoryParts, memoryParts } from '../../stats/memory-parts.ts';
 import type { ReplicatedStore } from '../../always-writable/replica/store/replicated-store.ts';
-import type { Call, CommandSpec } from '../command-spec.ts';
-import { atCoordinator } from '../execution/at-coordinator.ts';
+import type { Call, CommandSpec } from '../../database/command-spec.ts';
+import { atCoordinator } from '../../always-writable/commands/at-coordinator.ts';
 import { container, family } from '../spec-builders.ts';
 import { keysHere } from './info.ts';
 

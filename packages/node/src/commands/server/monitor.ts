@@ -1,10 +1,10 @@
 /** MONITOR: the commands that clients send to this node, as they are taken, and those that their scripts call. */
 import { OK, simple } from '@kvd/redis';
-import type { NodeServices } from '../../services/services.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
 import type { Session } from '../../sessions/session.ts';
-import { mayMonitor } from '../access/authorization.ts';
-import type { CommandSpec } from '../command-spec.ts';
-import { commandChain } from '../command-table.ts';
+import { mayMonitor } from '../../database/rights/authorization.ts';
+import type { CommandSpec } from '../../database/command-spec.ts';
+import { commandChain } from '../../database/command-table.ts';
 import { family } from '../spec-builders.ts';
 
 /** Longer commands are cut short, so that one line never holds up the node. */

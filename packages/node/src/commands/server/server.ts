@@ -1,6 +1,6 @@
 /** Small answers that clients and tools of Redis ask for: READONLY READWRITE ASKING ROLE LASTSAVE TIME MODULE LOLWUT. */
 import { integerOf, OK, optionName, verbatim } from '@kvd/redis';
-import type { Call, CommandSpec } from '../command-spec.ts';
+import type { Call, CommandSpec } from '../../database/command-spec.ts';
 import { container, family } from '../spec-builders.ts';
 import { KVD_VERSION, REDIS_VERSION } from './info.ts';
 

@@ -2,8 +2,8 @@
 import { failure, fieldMap, mapOf, OK, readDecimal, type RespValue, verbatim, wrongUse } from '@kvd/redis';
 import type { CommandCount } from '../../stats/command-stats.ts';
 import type { SlowCommand } from '../../stats/slow-log.ts';
-import type { Call, CommandSpec } from '../command-spec.ts';
-import { commandTable } from '../command-table.ts';
+import type { Call, CommandSpec } from '../../database/command-spec.ts';
+import { commandTable } from '../../database/command-table.ts';
 import { latencyGraph } from './latency-graph.ts';
 import { container, family } from '../spec-builders.ts';
 

@@ -12,7 +12,7 @@ import { type DatabaseContext, randomId, TICK_MS, type TransactionTotals } from 
 import { Group, type SharedParts } from '../group/group.ts';
 import type { DatabaseStatus } from '../group/status.ts';
 import { WantedVoters } from '../group/wanted-voters.ts';
-import { LedSizes } from '../leader/led-sizes.ts';
+import { LedSizes } from '../eviction/led-sizes.ts';
 import { Watches } from '../leader/watches.ts';
 import { FolderStorage } from '../log/folder-storage.ts';
 import type { ReplicaStorage } from '../log/replica-storage.ts';

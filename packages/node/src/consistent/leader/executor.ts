@@ -8,7 +8,7 @@ import { ColdRead, type DiskWait, prepareCursor } from '@kvd/lsm/internal';
 import { type Command, type RespProtocol, TooMuch, TrimPauses } from '@kvd/redis';
 import { checkDuration, MemoryInUse, TAKES_LONG } from '../../resources/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
-import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
+import { COMMAND, type List, PackedList } from '../../resources/packed-list.ts';
 import { ANSWER_BYTES_MAX, PENDING_BYTES_MAX } from '../../settings/transaction-sizes.ts';
 import { type Execution, type GroupContext, noSpace } from '../context.ts';
 import type { Partition } from '../log/replica-storage.ts';
@@ -24,7 +24,7 @@ import { KEYS_AT_ONCE, removeSomeExpired, StillExpiring, sweep } from '../store/
 import { PagedStore } from '../store/paged-store.ts';
 import { ELSEWHERE, INDIVISIBLE, STILL_SORTING, type TransactionOptions } from '../store/scope.ts';
 import { Locked } from '../transactions/locks.ts';
-import { Eviction } from './eviction.ts';
+import { Eviction } from '../eviction/leader-eviction.ts';
 import { HeldKeys } from './held-keys.ts';
 import { LongReplies, LongReply } from './long-replies.ts';
 import type { Task } from './sessions.ts';

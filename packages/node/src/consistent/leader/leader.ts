@@ -33,7 +33,7 @@ import { Locked } from '../transactions/locks.ts';
 import { type Batch, newBatch } from './batch.ts';
 import { BlockedClients } from './blocked-clients.ts';
 import { Executor } from './executor.ts';
-import { LargeWork } from './large-work.ts';
+import { LargeWork } from '../../database/executor/long-work.ts';
 import { LeaderMemory } from './leader-memory.ts';
 import type { AheadLog } from './long-transaction.ts';
 import { Pipelines } from './pipelines.ts';

@@ -2,13 +2,13 @@
 import { Buffer } from 'node:buffer';
 import type { Engine, Snapshot } from '@kvd/lsm';
 import type { DiskWait } from '@kvd/lsm/internal';
-import { OpenReads } from '../../requests/open-reads.ts';
+import { OpenReads } from '../../database/executor/open-reads.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
 import { randomId } from '../context.ts';
 import type { Result } from '../protocol.ts';
 import type { PagedStore } from '../store/paged-store.ts';
 import { FIRST_PIECE_BYTES, type ReplyBuilder } from '../store/reply-builder.ts';
-import type { Job } from './large-work.ts';
+import type { Job } from '../../database/executor/long-work.ts';
 
 const PIECE_BYTES = 512 * 1024;
 

@@ -16,7 +16,7 @@ import { CHANGED, type Result, type Transaction } from '../protocol.ts';
 import type { PagedStore } from '../store/paged-store.ts';
 import type { Executor } from './executor.ts';
 import type { HeldKeys } from './held-keys.ts';
-import type { Job } from './large-work.ts';
+import type { Job } from '../../database/executor/long-work.ts';
 import type { Task } from './sessions.ts';
 
 /** Locking a key takes a fraction of the time of changing it. */

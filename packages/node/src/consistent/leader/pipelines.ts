@@ -18,7 +18,7 @@ import { refusal } from '../transactions/shard.ts';
 import type { Batch } from './batch.ts';
 import type { BlockedClients } from './blocked-clients.ts';
 import { type Executor, isInterruption } from './executor.ts';
-import { type Job, Lane, type LargeWork } from './large-work.ts';
+import { type Job, Lane, type LargeWork } from '../../database/executor/long-work.ts';
 import type { LeaderMemory } from './leader-memory.ts';
 import { LongReply } from './long-replies.ts';
 import { accounted, type AheadLog, runLongTransaction } from './long-transaction.ts';

@@ -6,7 +6,7 @@
  */
 import type { Command } from '@kvd/redis';
 import { ByteReader, ByteWriter, fields } from '@kvd/replication/internal';
-import { COMMAND, type List, PackedList } from '../../requests/packed-list.ts';
+import { COMMAND, type List, PackedList } from '../../resources/packed-list.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import { afterPrefix, type Binary, binaryOf, binaryOfNumber, bufferOf, numberAt } from '../pages/binary.ts';
 import { type RawChange, STEP_BYTES } from '../pages/effects.ts';

@@ -5,7 +5,7 @@
  */
 import type { Command } from '@kvd/redis';
 import type { Holding } from '../../resources/memory-account.ts';
-import type { List } from '../../requests/packed-list.ts';
+import type { List } from '../../resources/packed-list.ts';
 import { ANSWER_BYTES_MAX } from '../../settings/transaction-sizes.ts';
 import { TICK_MS } from '../context.ts';
 import type { Partition } from '../log/replica-storage.ts';

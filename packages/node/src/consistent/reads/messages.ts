@@ -2,7 +2,7 @@
 import type { Buffer } from 'node:buffer';
 import type { Command, RespProtocol } from '@kvd/redis';
 import { fields, type MemberId, raftFields } from '@kvd/replication/internal';
-import { BUFFER, COMMAND } from '../../requests/packed-list.ts';
+import { BUFFER, COMMAND } from '../../resources/packed-list.ts';
 
 const { byte, flag, list, number, optional, structure, variants } = fields;
 

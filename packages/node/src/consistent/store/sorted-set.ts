@@ -11,7 +11,7 @@ import {
   type SortedSet,
   atOnce,
 } from '@kvd/redis';
-import { memberAt, orderOfScore } from '../../keyspaces/score-order.ts';
+import { memberAt, orderOfScore } from '../../cluster/keyspaces/score-order.ts';
 import { afterPrefix, type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import { type Item, type Tree, UPDATES_PER_ITEM } from '../pages/tree.ts';
 import { PagedMembers, SORTED_AT_ONCE } from './collection.ts';

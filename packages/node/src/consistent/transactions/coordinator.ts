@@ -12,12 +12,12 @@
  */
 import type { Command } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
-import { shardOfKey } from '../../keyspaces/database-layout.ts';
+import { shardOfKey } from '../../cluster/keyspaces/database-layout.ts';
 import { MemoryInUse } from '../../resources/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { noSpace } from '../context.ts';
-import type { Job } from '../leader/large-work.ts';
+import type { Job } from '../../database/executor/long-work.ts';
 import type { Task } from '../leader/sessions.ts';
 import { pacedBy } from '../pages/effects.ts';
 import { CHANGED, ONE_BY_ONE, type Result, type TransactionsRequest, bytesOfAll } from '../protocol.ts';
@@ -32,7 +32,7 @@ import { refusal, type Shard } from './shard.ts';
 import { type AttemptId, GRANT, type Step, TRACE, type Trace, locksWholeShard, wholeRetryMs } from './steps.ts';
 import { encodeWrites, type Writes, writesByShard } from './writes.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
-import { some } from '../../requests/packed-list.ts';
+import { some } from '../../resources/packed-list.ts';
 
 /** A pipeline that needs many pages runs faster where they are. */
 const PIPELINE_RUNS_MAX = 12;

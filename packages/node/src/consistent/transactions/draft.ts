@@ -3,7 +3,7 @@ import type { Execution } from '../context.ts';
 import { ANSWER_BYTES_MAX } from '../../settings/transaction-sizes.ts';
 import { bytesOfAll, type Result, type TransactionsRequest } from '../protocol.ts';
 import { MemoryInUse } from '../../resources/request-budget.ts';
-import type { Job } from '../leader/large-work.ts';
+import type { Job } from '../../database/executor/long-work.ts';
 import { INDIVISIBLE, type TransactionOptions } from '../store/scope.ts';
 import type { Overlay } from './overlay.ts';
 import type { Shard } from './shard.ts';

@@ -5,7 +5,7 @@
 import { Buffer } from 'node:buffer';
 import { DiskWait } from '@kvd/lsm/internal';
 import { Glob, RespWriter } from '@kvd/redis';
-import type { Job } from '../leader/large-work.ts';
+import type { Job } from '../../database/executor/long-work.ts';
 import { accounted } from '../leader/long-transaction.ts';
 import type { Task } from '../leader/sessions.ts';
 import type { Result } from '../protocol.ts';

@@ -9,7 +9,7 @@
  */
 import type { Buffer } from 'node:buffer';
 import { Refused } from '@kvd/redis';
-import { shardOfKey } from '../../keyspaces/database-layout.ts';
+import { shardOfKey } from '../../cluster/keyspaces/database-layout.ts';
 import {
   familyIn,
   HEADER_ADDRESS,

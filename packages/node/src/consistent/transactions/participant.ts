@@ -9,10 +9,10 @@
 import { Buffer } from 'node:buffer';
 import { fields } from '@kvd/replication/internal';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
-import { BUFFER } from '../../requests/packed-list.ts';
+import { BUFFER } from '../../resources/packed-list.ts';
 import { noSpace, TICK_MS } from '../context.ts';
 import { under } from '../leader/receipts.ts';
-import type { Job } from '../leader/large-work.ts';
+import type { Job } from '../../database/executor/long-work.ts';
 import type { Task } from '../leader/sessions.ts';
 import { type Binary, binaryOf, binaryOfNumber, numberAt } from '../pages/binary.ts';
 import { STEP_BYTES } from '../pages/effects.ts';

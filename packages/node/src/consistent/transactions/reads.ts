@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import { Glob } from '@kvd/redis';
 import { ByteWriter } from '@kvd/replication/internal';
-import type { Job } from '../leader/large-work.ts';
+import type { Job } from '../../database/executor/long-work.ts';
 import { bufferOf } from '../pages/binary.ts';
 import { FIELDS_BY_DEADLINE } from '../pages/key-table.ts';
 import { isLargeLeaf, PAGE_BYTES } from '../pages/page.ts';

@@ -7,7 +7,7 @@ import type { TimerHandle } from '../../runtime/runtime.ts';
 import type { GroupContext } from '../context.ts';
 import type { Pending, ShardRoute } from '../pending.ts';
 import type { Executor } from '../leader/executor.ts';
-import type { LargeWork } from '../leader/large-work.ts';
+import type { LargeWork } from '../../database/executor/long-work.ts';
 import type { Task } from '../leader/sessions.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import type { RawChange } from '../pages/effects.ts';

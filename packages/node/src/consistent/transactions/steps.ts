@@ -1,7 +1,7 @@
 /** What the coordinator of a transaction across shards and its participants say to each other, and its bytes. */
 import { Buffer } from 'node:buffer';
 import { fields } from '@kvd/replication/internal';
-import { BUFFER } from '../../requests/packed-list.ts';
+import { BUFFER } from '../../resources/packed-list.ts';
 import { decodePagedRecord, writePagedRecord, isEncodedLeaf } from '../pages/record-codec.ts';
 import type { PagedRecord } from '../pages/records.ts';
 

@@ -2,8 +2,8 @@
 import { Cursor } from '@kvd/lsm';
 import { KEY_TYPES, slotOfAddress } from '@kvd/replication';
 import { expect, onTestFinished, test } from 'vitest';
-import { commandsAtCoordinator } from '../../../src/commands/execution/coordinator.ts';
-import { OpenReads } from '../../../src/requests/open-reads.ts';
+import { commandsAtCoordinator } from '../../../src/always-writable/replica/commands/coordinated-commands.ts';
+import { OpenReads } from '../../../src/database/executor/open-reads.ts';
 import { bareServices } from '../../fakes/bare-services.ts';
 import { addressOf, LocalNode } from '../replica/local-node.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { EventQueue } from '../../../src/always-writable/driver/event-queue.ts';
+import { EventQueue } from '../../../src/cluster/driver/event-queue.ts';
 import {
   PREFETCH_WAIT_MS_MAX,
   PrefetchQueue,

@@ -2,7 +2,7 @@
 import { hybridTimeOf, type WriteOperation } from '@kvd/replication';
 import { expect, it } from 'vitest';
 import { bareServices } from '../../fakes/bare-services.ts';
-import { commandsAtCoordinator } from '../../../src/commands/execution/coordinator.ts';
+import { commandsAtCoordinator } from '../../../src/always-writable/replica/commands/coordinated-commands.ts';
 import { addressOf, DriverCluster, type DriverNode } from '../../driver-cluster.ts';
 
 const SET = { type: 'put', value: Buffer.from('v'), supersedes: 'held', answer: 'presence' } as const;

@@ -12,8 +12,8 @@ import {
 } from '@kvd/replication';
 import { beforeEach, expect, test } from 'vitest';
 import { bareServices } from '../../fakes/bare-services.ts';
-import { commandsAtCoordinator } from '../../../src/commands/execution/coordinator.ts';
-import { OpenReads } from '../../../src/requests/open-reads.ts';
+import { commandsAtCoordinator } from '../../../src/always-writable/replica/commands/coordinated-commands.ts';
+import { OpenReads } from '../../../src/database/executor/open-reads.ts';
 import { AT_ONCE } from '../../../src/always-writable/replica/collections/summaries.ts';
 import { addressOf, LocalNode } from './local-node.ts';
 import fc from 'fast-check';

@@ -20,14 +20,14 @@ import {
   slotOfAddress,
 } from '@kvd/replication';
 import { parseInitialMembers, Ring, slotOf } from '@kvd/ring';
-import { KeyspaceRegistry } from '../../../src/keyspaces/registry.ts';
+import { KeyspaceRegistry } from '../../../src/cluster/keyspaces/registry.ts';
 import { AgreedClock } from '../../../src/peers/agreed-clock.ts';
 import type { ReplicaDependencies } from '../../../src/always-writable/replica/dependencies.ts';
 import { ManualTime } from '../../fakes/manual-time.ts';
 import { FormerSlots } from '../../../src/always-writable/maintenance/bootstrap/former-slots.ts';
-import { ReplicaStates } from '../../../src/membership/replica-states.ts';
-import { Placement } from '../../../src/membership/placement.ts';
-import { RingVotes } from '../../../src/membership/consensus/ring-votes.ts';
+import { ReplicaStates } from '../../../src/cluster/replicas/replica-states.ts';
+import { Placement } from '../../../src/cluster/placement.ts';
+import { RingVotes } from '../../../src/cluster/consensus/ring-votes.ts';
 import { Recount } from '../../../src/always-writable/maintenance/scrub/recount.ts';
 import { DatabasesInUse } from '../../../src/always-writable/replica/records/databases-in-use.ts';
 import { DotIssuer } from '../../../src/always-writable/replica/dot-issuer.ts';
@@ -35,7 +35,7 @@ import { ExpiryIndex } from '../../../src/always-writable/replica/records/expiry
 import { GenerationSweeper } from '../../../src/always-writable/maintenance/expiry/generation-sweeper.ts';
 import { HintStore } from '../../../src/always-writable/replica/hint-store.ts';
 import { LocalReplicaStore } from '../../../src/always-writable/maintenance/anti-entropy/local-replica-store.ts';
-import { type LocalState, openLocalState } from '../../../src/always-writable/replica/directory/local-state.ts';
+import { type LocalState, openLocalState } from '../../../src/cluster/directory/local-state.ts';
 import { Summaries } from '../../../src/always-writable/replica/collections/summaries.ts';
 import { RecordKeeper } from '../../../src/always-writable/replica/records/record-keeper.ts';
 import { RecordRules } from '../../../src/always-writable/replica/records/record-rules.ts';

@@ -3,9 +3,9 @@ import { encodeBundle, hybridTimeOf } from '@kvd/replication';
 import { unappliedBundles, unappliedKey } from '../../../src/always-writable/replica/long-writes/unapplied-bundles.ts';
 import { slotOf } from '@kvd/ring';
 import { expect, test } from 'vitest';
-import { BackupReader } from '../../../src/backup/backup-reader.ts';
-import { commandsAtCoordinator } from '../../../src/commands/execution/coordinator.ts';
-import { OpenReads } from '../../../src/requests/open-reads.ts';
+import { BackupReader } from '../../../src/backup/readers/backup-reader.ts';
+import { commandsAtCoordinator } from '../../../src/always-writable/replica/commands/coordinated-commands.ts';
+import { OpenReads } from '../../../src/database/executor/open-reads.ts';
 import { bareServices } from '../../fakes/bare-services.ts';
 import { addressOf, LocalNode } from './local-node.ts';
 

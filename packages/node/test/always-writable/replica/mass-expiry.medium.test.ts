@@ -1,7 +1,7 @@
 /** Many keys or fields expire at once, and expiry has not processed them yet. Every count must already leave them out. */
 import { expect, it } from 'vitest';
-import { commandsAtCoordinator } from '../../../src/commands/execution/coordinator.ts';
-import { OpenReads } from '../../../src/requests/open-reads.ts';
+import { commandsAtCoordinator } from '../../../src/always-writable/replica/commands/coordinated-commands.ts';
+import { OpenReads } from '../../../src/database/executor/open-reads.ts';
 import { ClusterClient } from '../../cluster-client.ts';
 import { DriverCluster } from '../../driver-cluster.ts';
 

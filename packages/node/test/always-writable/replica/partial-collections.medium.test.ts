@@ -12,8 +12,8 @@ import {
 import { slotOf } from '@kvd/ring';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { bareServices } from '../../fakes/bare-services.ts';
-import { commandsAtCoordinator, lookedAt } from '../../../src/commands/execution/coordinator.ts';
-import { OpenReads } from '../../../src/requests/open-reads.ts';
+import { commandsAtCoordinator, lookedAt } from '../../../src/always-writable/replica/commands/coordinated-commands.ts';
+import { OpenReads } from '../../../src/database/executor/open-reads.ts';
 import { addressOf, type Coordinated, LocalNode } from './local-node.ts';
 
 let [whole, partial] = [undefined, undefined] as unknown as [LocalNode, LocalNode];

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { PASSED_OVER } from '../../../src/requests/refusals.ts';
+import { PASSED_OVER } from '../../../src/always-writable/requests/refusals.ts';
 import { withRetries } from '../../../src/always-writable/retries/backoff.ts';
 import { DriverCluster } from '../../driver-cluster.ts';
 

@@ -11,8 +11,8 @@ import {
 import { beforeAll, expect, test, vi } from 'vitest';
 import { MergingIterator } from '../../../../lsm/src/iterator/merging-iterator.ts';
 import { bareServices } from '../../fakes/bare-services.ts';
-import { commandsAtCoordinator } from '../../../src/commands/execution/coordinator.ts';
-import { OpenReads } from '../../../src/requests/open-reads.ts';
+import { commandsAtCoordinator } from '../../../src/always-writable/replica/commands/coordinated-commands.ts';
+import { OpenReads } from '../../../src/database/executor/open-reads.ts';
 import { addressOf, type Coordinated, LocalNode } from '../../always-writable/replica/local-node.ts';
 import fc from 'fast-check';
 

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { ClientRegistry } from '../../../src/sessions/client-registry.ts';
 import { isHeldBack } from '../../../src/commands/dispatch.ts';
 import { execute } from '../../execute.ts';
-import { cursorOf, markOf, readCursor } from '../../../src/sessions/scan-cursor.ts';
+import { cursorOf, markOf, readCursor } from '../../../src/always-writable/commands/keys/scan-cursor.ts';
 import { encodeReply } from '../../../../redis/src/resp/encoder.ts';
 import { Session } from '../../../src/sessions/session.ts';
 import { SlowLog } from '../../../src/stats/slow-log.ts';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { parseInitialMembers, Ring } from '@kvd/ring';
 import * as x509 from '@peculiar/x509';
 import { afterAll, expect, test } from 'vitest';
-import { dialledHost } from '../../../src/membership/member-addresses.ts';
+import { dialledHost } from '../../../src/cluster/member-addresses.ts';
 import { CertificateWatch } from '../../../src/runtime/real/node-certificates.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kvd-certificates-'));

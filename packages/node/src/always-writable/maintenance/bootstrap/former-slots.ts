@@ -1,5 +1,5 @@
 /**
- * Gives back what this node keeps of slots that are others' now (membership/replica-states.ts `left`).
+ * Gives back what this node keeps of slots that are others' now (cluster/replicas/replica-states.ts `left`).
  *
  *   records of the slot   dropped, once one of its owners has them all
  *   hints for an owner that has left it   go to one of the owners of today

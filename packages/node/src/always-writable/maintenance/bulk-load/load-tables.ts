@@ -6,7 +6,7 @@ import { addressOfStorageKey, databaseOfAddress, FAMILY, familyPrefix, generatio
 import { keyAddressOf, makeActor, prefixEnd, type ReplicaItem, slotOfAddress, storageKey } from '@kvd/replication';
 import { addressOfKey, asBuffer, fields, type LoadTable } from '@kvd/replication/internal';
 import { slotOf } from '@kvd/ring';
-import { onlySlotOf } from '../../../keyspaces/database-layout.ts';
+import { onlySlotOf } from '../../../cluster/keyspaces/database-layout.ts';
 import { textOf } from '../../replica/collections/order-cache.ts';
 import type { ReplicaParts } from '../../replica/dependencies.ts';
 import type { Secrets } from '../../../runtime/runtime.ts';

@@ -17,7 +17,7 @@ import { FAMILY, SLOT_MAX, type SlotsOfRun } from '@kvd/replication';
 import type { ReplicaParts } from '../../replica/dependencies.ts';
 import { ALL_SLOTS, type Recount } from './recount.ts';
 import type { Runtime } from '../../../runtime/runtime.ts';
-import { corruptHealth, MENDED } from '../bootstrap/rebuild-progress.ts';
+import { corruptHealth, MENDED } from '../../../cluster/replicas/rebuild-progress.ts';
 import { NextStep } from '../../../runtime/next-step.ts';
 import { PLACE_BYTES } from '../../replica/records/known-address.ts';
 

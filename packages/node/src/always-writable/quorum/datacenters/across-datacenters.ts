@@ -28,9 +28,9 @@ import {
   type WriteOperation,
   type WriteOutcome,
 } from '@kvd/replication';
-import { scopeOf } from '../../../keyspaces/consistency.ts';
-import type { MachineDependencies } from '../../../requests/effects.ts';
-import { failed, type Refusal } from '../../../requests/refusals.ts';
+import { scopeOf } from '../../../cluster/keyspaces/consistency.ts';
+import type { MachineDependencies } from '../../../cluster/driver/effects.ts';
+import { failed, type Refusal } from '../../requests/refusals.ts';
 
 /** If a node of another data centre is silent for this share of the request's time, a second node is asked too. */
 const PATIENCE = 0.25;

@@ -9,11 +9,11 @@ import {
   slotOfAddress,
   type WriteOutcome,
 } from '@kvd/replication';
-import { inheritedBy } from '../../../keyspaces/consistency.ts';
+import { inheritedBy } from '../../../cluster/keyspaces/consistency.ts';
 import { isAddress, isCurrent } from '../../replica/records/known-address.ts';
 import type { ReadRouter } from '../reads/read-router.ts';
-import { NOT_UNDERSTOOD, OTHER_GENERATION } from '../../../requests/refusals.ts';
-import { Read, Routed } from '../../../requests/request.ts';
+import { NOT_UNDERSTOOD, OTHER_GENERATION } from '../../requests/refusals.ts';
+import { Read, Routed } from '../../requests/request.ts';
 import type { WriteRouter } from '../writes/write-router.ts';
 import type { StageDependencies } from '../stage.ts';
 

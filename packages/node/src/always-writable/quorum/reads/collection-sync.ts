@@ -22,7 +22,7 @@ import {
   type ReplicaStore,
   slotOfAddress,
 } from '@kvd/replication';
-import type { MachineDependencies } from '../../../requests/effects.ts';
+import type { MachineDependencies } from '../../../cluster/driver/effects.ts';
 import { SizedCache } from '../../../runtime/sized-cache.ts';
 import { textOf } from '../../replica/collections/order-cache.ts';
 import { MissedWrites } from './missed-writes.ts';

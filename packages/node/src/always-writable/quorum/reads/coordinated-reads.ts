@@ -8,9 +8,9 @@
  */
 import type { RequestHeader, WriteOutcome } from '@kvd/replication';
 import { type PreRead, PreReads, type WriteBatchRequest } from '@kvd/replication/internal';
-import { PASSED_OVER } from '../../../requests/refusals.ts';
-import type { Planned, Received } from '../../../requests/stages.ts';
-import { STREAM_WRITE } from '../../../requests/stream-ids.ts';
+import { PASSED_OVER } from '../../requests/refusals.ts';
+import type { Planned, Received } from '../../requests/stages.ts';
+import { STREAM_WRITE } from '../../../cluster/driver/stream-ids.ts';
 import { type PathDependencies, PlannedBatches } from '../planned-batches.ts';
 
 const CONFIRMATION: PreRead = { isRequired: false, ownCopy: 'in-sync', suspects: undefined };

@@ -7,8 +7,8 @@
  */
 import { decodeRecordContext, isElement, VersionVector } from '@kvd/replication';
 import { TRANSIENT } from '@kvd/lsm/internal';
-import type { Routed } from '../../../requests/request.ts';
-import { isReadOnly, type LookedAt, type Received } from '../../../requests/stages.ts';
+import type { Routed } from '../../requests/request.ts';
+import { isReadOnly, type LookedAt, type Received } from '../../requests/stages.ts';
 import type { WriteReplicas } from '../routing/planner.ts';
 import type { StageDependencies } from '../stage.ts';
 

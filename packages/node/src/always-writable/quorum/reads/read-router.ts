@@ -4,13 +4,13 @@
  */
 import type { Consistency } from '@kvd/replication';
 import { ReadBatches } from '@kvd/replication/internal';
-import { fitted } from '../../../keyspaces/consistency.ts';
+import { fitted } from '../../../cluster/keyspaces/consistency.ts';
 import { memoryShares } from '../../../settings/memory-shares.ts';
-import { type Batch, BATCH_BYTES_MAX, OpenBatches } from '../../../requests/open-batches.ts';
+import { type Batch, BATCH_BYTES_MAX, OpenBatches } from '../../requests/open-batches.ts';
 import type { ReadReplicas } from '../routing/planner.ts';
-import { NEW_AND_ALONE, type Refusal } from '../../../requests/refusals.ts';
-import { Read } from '../../../requests/request.ts';
-import { STREAM_READ } from '../../../requests/stream-ids.ts';
+import { NEW_AND_ALONE, type Refusal } from '../../requests/refusals.ts';
+import { Read } from '../../requests/request.ts';
+import { STREAM_READ } from '../../../cluster/driver/stream-ids.ts';
 import type { StageDependencies } from '../stage.ts';
 
 /**

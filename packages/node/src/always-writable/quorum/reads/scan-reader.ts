@@ -23,7 +23,7 @@ import {
   SLOT_MAX,
   slotOfAddress,
 } from '@kvd/replication';
-import { type MachineDependencies, slowLast } from '../../../requests/effects.ts';
+import { type MachineDependencies, slowLast } from '../../../cluster/driver/effects.ts';
 
 /** If an owner is silent for this long, another one is asked. */
 const TIMEOUT_MS = 500;

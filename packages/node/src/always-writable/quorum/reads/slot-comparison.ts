@@ -3,7 +3,7 @@
  * the slot needs to be fetched. Writes in flight make leaves differ for a moment, so an owner is asked several times.
  */
 import type { ExchangeLeavesReplyMessage, ReplicaStore } from '@kvd/replication';
-import type { MachineDependencies } from '../../../requests/effects.ts';
+import type { MachineDependencies } from '../../../cluster/driver/effects.ts';
 import type { Runtime } from '../../../runtime/runtime.ts';
 
 const TRIES_MAX = 8;

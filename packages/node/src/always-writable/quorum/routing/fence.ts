@@ -4,8 +4,8 @@
  * acknowledged writes, and says that the slot was taken over.
  */
 import { SLOT_COUNT } from '@kvd/ring';
-import type { Placement } from '../../../membership/placement.ts';
-import type { MemberStatus } from './member-status.ts';
+import type { Placement } from '../../../cluster/placement.ts';
+import type { MemberStatus } from '../../../cluster/member-status.ts';
 
 /** A primary that is this far behind has lost its connections, and pre-reads for that reason. */
 const TAKEN_OVER_MS = 10_000;

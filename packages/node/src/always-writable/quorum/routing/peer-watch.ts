@@ -13,8 +13,8 @@ import {
   slotOfAddress,
 } from '@kvd/replication';
 import { HintKeeper } from '../../maintenance/hints/hint-keeper.ts';
-import type { CurrentSlots } from '../../../membership/current-slots.ts';
-import type { ReplicaStates } from '../../../membership/replica-states.ts';
+import type { CurrentSlots } from '../../../cluster/replicas/current-slots.ts';
+import type { ReplicaStates } from '../../../cluster/replicas/replica-states.ts';
 import { isAddress } from '../../replica/records/known-address.ts';
 import type { StageDependencies } from '../stage.ts';
 

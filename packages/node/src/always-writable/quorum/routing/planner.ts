@@ -5,8 +5,8 @@
 import { buildsOnHeld, type Consistency } from '@kvd/replication';
 import type { Holders, PreRead } from '@kvd/replication/internal';
 import { type PreferenceList, preferenceList, type Ring } from '@kvd/ring';
-import { writeHolders } from '../../../membership/placement.ts';
-import type { Freshness, Received } from '../../../requests/stages.ts';
+import { writeHolders } from '../../../cluster/placement.ts';
+import type { Freshness, Received } from '../../requests/stages.ts';
 
 export interface SlotFacts {
   readonly self: string;

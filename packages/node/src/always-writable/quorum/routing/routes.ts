@@ -5,12 +5,12 @@
  * Only the routes of in-sync copies are kept by slot. The state of any other copy changes without notice.
  */
 import { type Ring, SLOT_COUNT } from '@kvd/ring';
-import type { CurrentSlots } from '../../../membership/current-slots.ts';
-import type { Placement } from '../../../membership/placement.ts';
-import type { ReplicaStates } from '../../../membership/replica-states.ts';
-import type { MemberStatus } from './member-status.ts';
+import type { CurrentSlots } from '../../../cluster/replicas/current-slots.ts';
+import type { Placement } from '../../../cluster/placement.ts';
+import type { ReplicaStates } from '../../../cluster/replicas/replica-states.ts';
+import type { MemberStatus } from '../../../cluster/member-status.ts';
 import { type Route, type ReadReplicas, type WriteReplicas, planRoute } from './planner.ts';
-import type { Freshness } from '../../../requests/stages.ts';
+import type { Freshness } from '../../requests/stages.ts';
 
 export interface RoutesDependencies {
   readonly self: string;

@@ -3,7 +3,7 @@
  * collections that they read up to date, and keeps scripts from reading stale keys (undeclared-keys.ts).
  */
 import { type CommandsOperation, isElement, type RequestHeader } from '@kvd/replication';
-import { fitted } from '../../../keyspaces/consistency.ts';
+import { fitted } from '../../../cluster/keyspaces/consistency.ts';
 import {
   DISK_FULL,
   NO_MEMORY,
@@ -13,8 +13,8 @@ import {
   type Refusal,
   SCRIPTS_WAITING,
   COMPARING,
-} from '../../../requests/refusals.ts';
-import { isReadOnly, type LookedAt, type Received, type Scope } from '../../../requests/stages.ts';
+} from '../../requests/refusals.ts';
+import { isReadOnly, type LookedAt, type Received, type Scope } from '../../requests/stages.ts';
 import { afterWait } from '../../retries/request-ids.ts';
 import { type CollectionSync, ADVANCING } from '../reads/collection-sync.ts';
 import { isVoteEnough } from '../reads/entry-votes.ts';

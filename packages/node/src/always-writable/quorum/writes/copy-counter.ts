@@ -6,7 +6,7 @@
  * An owner that refuses or is disconnected is asked again every half second: it may come back in time.
  */
 import type { Durability, Millis, ReplicateReplyMessage } from '@kvd/replication';
-import type { MachineDependencies } from '../../../requests/effects.ts';
+import type { MachineDependencies } from '../../../cluster/driver/effects.ts';
 
 const AGAIN_MS = 500;
 

@@ -5,9 +5,9 @@
  */
 import { type Durability, type FailureReason, hintTargetOf } from '@kvd/replication';
 import { localDurability, type WriteBatches, type WriteBatchRequest } from '@kvd/replication/internal';
-import type { Refusal } from '../../../requests/refusals.ts';
-import type { PlannedWrite, Received, RunningBatch, RunningWrite, WriteMessages } from '../../../requests/stages.ts';
-import { STREAM_WRITE } from '../../../requests/stream-ids.ts';
+import type { Refusal } from '../../requests/refusals.ts';
+import type { PlannedWrite, Received, RunningBatch, RunningWrite, WriteMessages } from '../../requests/stages.ts';
+import { STREAM_WRITE } from '../../../cluster/driver/stream-ids.ts';
 import type { UnreadAnswers } from '../../retries/unread-answers.ts';
 import type { PeerWatch } from '../routing/peer-watch.ts';
 import type { UndeclaredKeys } from './undeclared-keys.ts';

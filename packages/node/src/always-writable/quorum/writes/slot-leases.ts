@@ -23,9 +23,9 @@ import {
   restsOnHeld,
 } from '@kvd/replication';
 import { SLOT_COUNT } from '@kvd/ring';
-import type { RequestEffects } from '../../../requests/effects.ts';
-import type { Received } from '../../../requests/stages.ts';
-import { STREAM_BACKGROUND } from '../../../requests/stream-ids.ts';
+import type { RequestEffects } from '../../../cluster/driver/effects.ts';
+import type { Received } from '../../requests/stages.ts';
+import { STREAM_BACKGROUND } from '../../../cluster/driver/stream-ids.ts';
 import type { Fence } from '../routing/fence.ts';
 
 /** The first protocol version with `lease` messages. */

@@ -16,7 +16,7 @@
  */
 import type { RequestHeader } from '@kvd/replication';
 import { textOf } from '../../replica/collections/order-cache.ts';
-import { type LookedAt, type Received, isReadOnly, type Scope } from '../../../requests/stages.ts';
+import { type LookedAt, type Received, isReadOnly, type Scope } from '../../requests/stages.ts';
 
 const ROUNDS_MAX = 16;
 const SUSPENDED_MAX = 64;

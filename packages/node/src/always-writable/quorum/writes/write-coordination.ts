@@ -8,12 +8,12 @@ import { WriteBatches } from '@kvd/replication/internal';
 import { memoryShares } from '../../../settings/memory-shares.ts';
 import type { CoordinatedReads } from '../reads/coordinated-reads.ts';
 import type { WriteReplicas } from '../routing/planner.ts';
-import { HANDING_OVER, STOPPING, PASSED_OVER, type Refusal } from '../../../requests/refusals.ts';
+import { HANDING_OVER, STOPPING, PASSED_OVER, type Refusal } from '../../requests/refusals.ts';
 import { LocalCommits, type LocalCommitsDependencies } from './local-commits.ts';
 import { SlotLeases, type WaitingWrite } from './slot-leases.ts';
-import { STREAM_WRITE } from '../../../requests/stream-ids.ts';
+import { STREAM_WRITE } from '../../../cluster/driver/stream-ids.ts';
 import { UnreadAnswers } from '../../retries/unread-answers.ts';
-import { isReadOnly, type PlannedWrite, type Received } from '../../../requests/stages.ts';
+import { isReadOnly, type PlannedWrite, type Received } from '../../requests/stages.ts';
 import { afterWait } from '../../retries/request-ids.ts';
 import { type PathDependencies, PlannedBatches } from '../planned-batches.ts';
 

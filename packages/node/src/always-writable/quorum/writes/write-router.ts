@@ -17,12 +17,12 @@ import { valueBytesOf, OVERRUN_STEP_MS } from '@kvd/replication/internal';
 import type { Transport } from '../../../peers/transport.ts';
 import { Failovers, failoverDelayOf } from '../../retries/failovers.ts';
 import type { Coordination } from '../coordination.ts';
-import { type Batch, OpenBatches } from '../../../requests/open-batches.ts';
-import { failed, UNSURE_AND_ALONE, STOPPING, type Refusal } from '../../../requests/refusals.ts';
-import type { Failover, Routed } from '../../../requests/request.ts';
-import { STREAM_FORWARD } from '../../../requests/stream-ids.ts';
+import { type Batch, OpenBatches } from '../../requests/open-batches.ts';
+import { failed, UNSURE_AND_ALONE, STOPPING, type Refusal } from '../../requests/refusals.ts';
+import type { Failover, Routed } from '../../requests/request.ts';
+import { STREAM_FORWARD } from '../../../cluster/driver/stream-ids.ts';
 import { voteFor } from '../reads/entry-votes.ts';
-import { isReadOnly, type Origin } from '../../../requests/stages.ts';
+import { isReadOnly, type Origin } from '../../requests/stages.ts';
 import type { StageDependencies } from '../stage.ts';
 
 /** Nodes that can reach each other reconnect within this time. */

@@ -20,7 +20,7 @@ import {
   encodeSeen,
   meetSeen,
 } from '@kvd/replication';
-import type { KeyspaceRegistry } from '../../../keyspaces/registry.ts';
+import type { KeyspaceRegistry } from '../../../cluster/keyspaces/registry.ts';
 
 export class RecordRules {
   /** `discarded`: values that a later concurrent one has made this node drop. */

@@ -28,8 +28,8 @@ import {
   isBundle,
   type ReplicaItem,
 } from '@kvd/replication';
-import type { Placement } from '../../../membership/placement.ts';
-import type { ReplicaStates } from '../../../membership/replica-states.ts';
+import type { Placement } from '../../../cluster/placement.ts';
+import type { ReplicaStates } from '../../../cluster/replicas/replica-states.ts';
 import type { AgreedClock } from '../../../peers/agreed-clock.ts';
 import { Receipts } from '../../retries/receipts.ts';
 import type { Summaries } from '../collections/summaries.ts';
@@ -37,7 +37,7 @@ import type { DotIssuer } from '../dot-issuer.ts';
 import type { HintStore } from '../hint-store.ts';
 import type { RecordKeeper } from './record-keeper.ts';
 import type { RecordRules } from './record-rules.ts';
-import type { Planned } from '../../../requests/stages.ts';
+import type { Planned } from '../../requests/stages.ts';
 import { transientKey, decodeOutline, isOutline, hasOmitted, withValuesOf } from '@kvd/replication/internal';
 import { storedOutline, withStoredValues } from './stored-outlines.ts';
 

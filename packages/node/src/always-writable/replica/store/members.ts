@@ -16,7 +16,7 @@ import { formatDouble, NOTHING, READS_PER_ITEM, sliceOf } from '@kvd/redis';
 import { type Bound, deadlineMsOf, prefixEnd } from '@kvd/replication';
 import { scanPage } from './element-cursor.ts';
 import { scoreOf } from '../collections/score-index.ts';
-import { orderOfScore, type ScoredMember, memberAt } from '../../../keyspaces/score-order.ts';
+import { orderOfScore, type ScoredMember, memberAt } from '../../../cluster/keyspaces/score-order.ts';
 import { StoredCollection } from '../transactions/collection.ts';
 import { DELETE_HELD } from '../transactions/touched-record.ts';
 import { LARGE, REMOVED } from '../transactions/transaction-limits.ts';

@@ -1,7 +1,7 @@
 /** The `Store` of @kvd/redis on replicated records: a transaction, as the commands of the data types see it. */
 import { type Collections, type KeyWriter, type RedisValue, Refused, type Store, WRONG_TYPE } from '@kvd/redis';
 import { deadlineMsOf, type DottedRecord, siblings, typeOfValue } from '@kvd/replication';
-import type { Cache } from '../../../eviction/cache.ts';
+import type { Cache } from '../../../database/eviction/cache.ts';
 import { contentOf, deadlineOfKey, writeContent } from './contents.ts';
 import { restoreContent, storedElements } from './restored-values.ts';
 import { StoredStream } from './streams/group.ts';

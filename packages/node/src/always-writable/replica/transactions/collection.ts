@@ -14,7 +14,7 @@ import type { Bound, DottedRecord, KeyType, LiveValue, OperationResult, SingleOp
 import { deadlineMsOf, KEY_TYPES, siblings, STREAM_ENTRY, visibleElement } from '@kvd/replication';
 import { BY_SCORE } from '../collections/order-cache.ts';
 import { scoreOf } from '../collections/score-index.ts';
-import { memberAt, orderOfScore, type ScoredMember } from '../../../keyspaces/score-order.ts';
+import { memberAt, orderOfScore, type ScoredMember } from '../../../cluster/keyspaces/score-order.ts';
 import type { OrderKind } from '../collections/summaries.ts';
 import type { PositionIndex } from '../collections/position-index.ts';
 import { isShown } from '../collections/element-types.ts';

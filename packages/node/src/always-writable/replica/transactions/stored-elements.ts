@@ -18,8 +18,8 @@ import { NO_DEADLINES, SMALL_COLLECTION, unpacked, stringsIn } from '../collecti
 import type { Summary } from '../collections/summary.ts';
 import { findNames, namesWithin } from '../collections/live-names.ts';
 import { dotOf, scoreKey, scoreOf } from '../collections/score-index.ts';
-import { memberAt, orderOfScore, type ScoredMember } from '../../../keyspaces/score-order.ts';
-import { isReadOnly } from '../../../requests/stages.ts';
+import { memberAt, orderOfScore, type ScoredMember } from '../../../cluster/keyspaces/score-order.ts';
+import { isReadOnly } from '../../requests/stages.ts';
 import { elementValue } from '../collections/visibility.ts';
 import { bytesOrOmitted, OMITTED, type StoredElement } from './touched-order.ts';
 import type { ScannedCollection } from './transaction-scope.ts';

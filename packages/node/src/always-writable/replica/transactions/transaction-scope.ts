@@ -10,7 +10,7 @@ import type { TouchedKey } from './touched-record.ts';
 import { GATHERED_MAX, PASSED_IN_ALL, TOO_MANY_TO_GATHER, TOO_MANY_TO_PASS } from './transaction-limits.ts';
 import { TAKES_LONG, tooManyChanges } from '../../../resources/request-budget.ts';
 import { type TransactionDependencies, WorkingSet } from './working-set.ts';
-import { isReadOnly, mayLackElements, type Planned } from '../../../requests/stages.ts';
+import { isReadOnly, mayLackElements, type Planned } from '../../requests/stages.ts';
 
 const TWO_21 = 2 ** 21;
 const TWO_53 = 2 ** 53;

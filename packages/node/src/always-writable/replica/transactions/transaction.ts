@@ -15,14 +15,14 @@ import {
 } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
 import { isCollectionType, Refused, WRONG_TYPE } from '@kvd/redis';
-import { onlySlotOf } from '../../../keyspaces/database-layout.ts';
+import { onlySlotOf } from '../../../cluster/keyspaces/database-layout.ts';
 import type { Extent } from '../records/record-store.ts';
 import { hasHeader } from '../collections/visibility.ts';
 import { DELETE_HELD, type TouchedKey } from './touched-record.ts';
 import { StoredCollection } from './collection.ts';
 import { CROSS_SLOT, LARGE, UNSURE_OF_TYPE } from './transaction-limits.ts';
 import { TransactionScope } from './transaction-scope.ts';
-import { isReadOnly, isStrict, mayLackElements } from '../../../requests/stages.ts';
+import { isReadOnly, isStrict, mayLackElements } from '../../requests/stages.ts';
 import { hasShortKey, addressOfKey } from '@kvd/replication/internal';
 
 type CollectionClass<Opened> = new (

@@ -3,7 +3,7 @@ import { LsmError, WriteBatch } from '@kvd/lsm';
 import { expect, it } from 'vitest';
 import { decodeRecord, FAMILY, slotOfAddress, storageKey } from '@kvd/replication';
 import { FormerSlots } from '../../../../src/always-writable/maintenance/bootstrap/former-slots.ts';
-import type { Placement } from '../../../../src/membership/placement.ts';
+import type { Placement } from '../../../../src/cluster/placement.ts';
 import { DriverCluster } from '../../../driver-cluster.ts';
 import { addressOf, LocalNode, textOf } from '../../replica/local-node.ts';
 

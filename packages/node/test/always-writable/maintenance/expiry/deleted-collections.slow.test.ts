@@ -3,8 +3,8 @@ import { type CommandsOperation, FAMILY, hybridTimeOf, prefixEnd, storageKey } f
 import { LsmError } from '@kvd/lsm';
 import { beforeEach, expect, test } from 'vitest';
 import { bareServices } from '../../../fakes/bare-services.ts';
-import { commandsAtCoordinator } from '../../../../src/commands/execution/coordinator.ts';
-import { OpenReads } from '../../../../src/requests/open-reads.ts';
+import { commandsAtCoordinator } from '../../../../src/always-writable/replica/commands/coordinated-commands.ts';
+import { OpenReads } from '../../../../src/database/executor/open-reads.ts';
 import { addressOf, LocalNode } from '../../replica/local-node.ts';
 
 let node: LocalNode;

@@ -2,7 +2,7 @@
 import { sequenceResults } from '@kvd/replication';
 import { expect, it, vi } from 'vitest';
 import { bareServices } from '../../../fakes/bare-services.ts';
-import { commandsAtCoordinator } from '../../../../src/commands/execution/coordinator.ts';
+import { commandsAtCoordinator } from '../../../../src/always-writable/replica/commands/coordinated-commands.ts';
 import { DriverCluster } from '../../../driver-cluster.ts';
 
 const commands = (line, isReadOnly) => ({

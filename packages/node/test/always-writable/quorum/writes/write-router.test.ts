@@ -2,8 +2,8 @@
 import type { Consistency, Sending, WriteOperation, WriteOutcome } from '@kvd/replication';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { EventQueue } from '../../../../src/always-writable/driver/event-queue.ts';
-import { Routed } from '../../../../src/requests/request.ts';
+import { EventQueue } from '../../../../src/cluster/driver/event-queue.ts';
+import { Routed } from '../../../../src/always-writable/requests/request.ts';
 import { WriteRouter } from '../../../../src/always-writable/quorum/writes/write-router.ts';
 
 const CONSISTENCY: Consistency = {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { TimerHandle } from '../../../../src/runtime/runtime.ts';
-import { OpenReads } from '../../../../src/requests/open-reads.ts';
+import { OpenReads } from '../../../../src/database/executor/open-reads.ts';
 
 test('what nobody comes back for in five minutes is closed, and there is no timer without a read', () => {
   let nowMs = 0;

@@ -1,0 +1,78 @@
+/** MSET and DEL on several keys of one slot and keyspace: one transaction if an owner can run it, else key by key. */
+import { Buffer } from 'node:buffer';
+import { type Consistency, decodeRecordContext, encodeSeen, isLive, seenIn } from '@kvd/replication';
+import { bytesIn, errorOf, firstsOf, type RespValue } from '@kvd/redis';
+import type { Call } from '../../../database/command-spec.ts';
+import { READ_RECORDS, recordsIn, SEEN_LIVE } from '../../../database/executor/internal-commands.ts';
+import { scatter, type Settled } from './scatter.ts';
+import { bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
+import { areOneKey, consistencyOf, readOutline, spansDatacenters } from '../key-requests.ts';
+import { orElse, runThere } from '../at-coordinator.ts';
+import { memoryPlan } from '../../../resources/memory-plan.ts';
+
+/** Writes one key, whose arguments are `args[at]` and those after it. The result says whether it changed the key. */
+export type WriteOne = (call: Call, consistency: Consistency, at: number, settled: Settled<boolean>) => void;
+
+/** Replies with the number of keys that were changed, for DEL. For MSET, any number means success. */
+export function writeAtomically(call: Call, keys: readonly Buffer[], writeOne: WriteOne, deletesKeys: boolean): void {
+  const { services, session, args } = call;
+  const consistency = consistencyOf(call, keys[0]);
+  if ('refusal' in consistency) return call.reply(consistency.refusal);
+  if (keys.length === 1)
+    return writeOne(call, consistency, 1, (hasChanged, failed) => call.reply(failed ?? Number(hasChanged === true)));
+  const separately = (): void => writeSeparately(call, consistency, keys, writeOne);
+  const isTooLarge = !services.memory.affords(bytesIn(args), memoryPlan(services.config).assuredWrittenBytes);
+  if (isTooLarge || areOneKey(keys) || spansDatacenters(services, consistency)) return separately();
+  const recover = orElse(separately, consistency.mode === 'sloppy');
+  const { causal } = session;
+  const madeIn = { generation: services.generation() };
+  findLive(call, consistency, deletesKeys ? keys : [], (before, failed) => {
+    if (before === undefined) return call.reply(failed as RespValue);
+    const commands = [...before, args, ...(causal === undefined ? [] : [[READ_RECORDS, ...keys]])];
+    runThere(call, { commands, keys, isReadOnly: false, options: { madeIn }, recover }, (replies) => {
+      const [reply, written] = (replies as RespValue[]).slice(before.length) as [RespValue, RespValue?];
+      for (const [i, record] of written === undefined ? [] : recordsIn(written).entries())
+        if (record) causal?.wrote(services, madeIn.generation, keys[i] as Buffer, decodeRecordContext(record));
+      call.reply(
+        errorOf(reply) !== undefined ? reply : deletesKeys ? numberAt(bytesOfReply(reply)).value : keys.length,
+      );
+    });
+  });
+}
+
+function writeSeparately(call: Call, consistency: Consistency, keys: readonly Buffer[], writeOne: WriteOne): void {
+  const width = (call.args.length - 1) / keys.length;
+  const isNew = firstsOf();
+  // Go from the last key to the first: if a key is named twice, its last value wins, as in Redis.
+  const each = (i: number, settled: Settled<boolean>): void => {
+    const at = call.args.length - width * (i + 1);
+    if (isNew(call.args[at] as Buffer)) writeOne(call, consistency, at, settled);
+    else settled(false);
+  };
+  const done = (changed: readonly (boolean | undefined)[], failed: RespValue | undefined): void =>
+    call.reply(failed ?? changed.filter(Boolean).length);
+  scatter(call.services.scheduler, keys.length, each, done, { bytes: bytesIn(call.args) });
+}
+
+/**
+ * A coordinator may have missed a write while it was unreachable, and its DEL would then find nothing. So before a
+ * transaction deletes keys, they are read from R replicas. `settled` gets the commands to put first.
+ */
+export function findLive(
+  call: Call,
+  consistency: Consistency,
+  keys: readonly Buffer[],
+  settled: Settled<readonly (readonly Buffer[])[]>,
+): void {
+  const readOne = (i: number, done: Settled<readonly Buffer[]>): void =>
+    readOutline(call, consistency, keys[i] as Buffer, (record, failed) => {
+      const isThere = record !== undefined && isLive(record, call.services.nowMs());
+      done(isThere ? [keys[i] as Buffer, Buffer.from(encodeSeen(seenIn(record)))] : [], failed);
+    });
+  const finish = (pairs: readonly (readonly Buffer[] | undefined)[], failed: RespValue | undefined): void => {
+    if (failed !== undefined) return settled(undefined, failed);
+    const live = pairs.flat() as Buffer[];
+    settled(live.length === 0 ? [] : [[SEEN_LIVE, ...live]]);
+  };
+  scatter(call.services.scheduler, keys.length, readOne, finish, { mayRepeat: true });
+}

@@ -1,0 +1,93 @@
+/**
+ * MGET, EXISTS, MSET and DEL take keys of any slots. Their keys are grouped by slot and keyspace, and each group runs
+ * as a command of its own: a read sees one moment, and a write is atomic.
+ */
+import type { Keyspace } from '@kvd/replication';
+import { bytesIn, errorOf, type RespValue } from '@kvd/redis';
+import { slotIn } from '../../../cluster/keyspaces/database-layout.ts';
+import { type Call, derivedCall } from '../../../database/command-spec.ts';
+import { scatter, type Settled } from './scatter.ts';
+import type { NodeServices } from '../../../database/cluster-services.ts';
+
+/** A group with more keys runs as several commands, one after the other. */
+const GROUP_KEYS_MAX = 1000;
+/** A command with more keys starts in a turn of its own. */
+const KEYS_PER_TURN = 16;
+/** What a key weighs beside its bytes. It bounds the keys in flight, whose groups would time out behind each other. */
+const KEY_WEIGHT_BYTES = 2048;
+
+export interface BySlot {
+  /** Arguments per key. */
+  readonly width: 1 | 2 | 3;
+  readonly isWrite: boolean;
+  /** Runs the command on the keys of one group. */
+  readonly runGroup: (call: Call, keys: readonly Buffer[]) => void;
+  /** A shorter way for a group of one key. It takes the reply itself. */
+  readonly runKey?: (position: number, settled: Settled<boolean>) => void;
+  /** Takes the reply of a group; `positions` are those of its keys among all keys. May return an error. */
+  readonly take: (reply: RespValue, positions: readonly number[]) => RespValue | undefined;
+  readonly result: () => RespValue;
+}
+
+export function runBySlot(call: Call, { width, isWrite, runGroup, runKey, take, result }: BySlot): void {
+  const { args, services } = call;
+  const keyAt = (position: number): Buffer => args[1 + position * width] as Buffer;
+  const runFrom = (group: readonly number[], from: number, hadEffect: boolean, settled: Settled<boolean>): void => {
+    if (group.length === 1 && runKey !== undefined) return runKey(group[0] as number, settled);
+    const positions = group.slice(from, from + GROUP_KEYS_MAX);
+    const own = [args[0] as Buffer];
+    for (const at of positions) for (let i = 1; i <= width; i++) own.push(args[at * width + i] as Buffer);
+    const reply = (value: RespValue): void => {
+      const failed = errorOf(value) === undefined ? take(value, positions) : value;
+      const hasEffect = hadEffect || (failed === undefined && value !== 0);
+      if (failed !== undefined || from + positions.length === group.length) settled(hasEffect, failed);
+      else runFrom(group, from + positions.length, hasEffect, settled);
+    };
+    const start = (): void => runGroup(derivedCall(call, { args: own, reply }), positions.map(keyAt));
+    if (positions.length > KEYS_PER_TURN) services.scheduler.later(start);
+    else start();
+  };
+  const count = (args.length - 1) / width;
+  const bytes = bytesIn(args) + count * KEY_WEIGHT_BYTES;
+  groupKeys(services, count, keyAt, (groups) =>
+    scatter<boolean>(
+      services.scheduler,
+      groups.length,
+      (i, settled) => runFrom(groups[i] as number[], 0, false, settled),
+      (_, failed) => call.reply(failed ?? result()),
+      // Repeating a group of several commands would take the first replies twice.
+      { mayRepeat: !isWrite && groups.every(({ length }) => length <= GROUP_KEYS_MAX), bytes },
+    ),
+  );
+}
+
+/** Groups the positions of the keys. Very many keys take several turns. */
+function groupKeys(
+  services: NodeServices,
+  count: number,
+  keyAt: (position: number) => Buffer,
+  done: (groups: readonly (readonly number[])[]) => void,
+): void {
+  const byKeyspace = new Map<Keyspace, Map<number, number[]>>();
+  const groups: number[][] = [];
+  const goOn = (from: number): void => {
+    for (let at = from; at < count; at++) {
+      if (at > from && at % GROUP_KEYS_MAX === 0 && services.scheduler.isSpent)
+        return services.scheduler.later(() => goOn(at));
+      const [keyspace, slot] = [services.keyspaceOf(keyAt(at)), slotIn(services, keyAt(at))];
+      const bySlot = byKeyspace.get(keyspace) ?? new Map<number, number[]>();
+      const group = bySlot.get(slot) ?? [];
+      if (group.push(at) > 1) continue;
+      byKeyspace.set(keyspace, bySlot.set(slot, group));
+      groups.push(group);
+    }
+    done(groups);
+  };
+  goOn(0);
+}
+
+/** `take` and `result` for a command that replies with a count. */
+export function summed(): Pick<BySlot, 'take' | 'result'> {
+  let sum = 0;
+  return { take: (count) => void (sum += count as number), result: () => sum };
+}

@@ -1,0 +1,84 @@
+/** How MGET, MSET, DEL and EXISTS reach keys in any slots (by-slot.ts). */
+import { exists, mget, OK, REPLY_BYTES_MAX, replyTooLarge, type RespValue, wrongArity } from '@kvd/redis';
+import { encodeSeen, isLive, seenIn } from '@kvd/replication';
+import { blindPut, DELETE_HELD } from '../../replica/transactions/touched-record.ts';
+import type { Call } from '../../../database/command-spec.ts';
+import { keyProblem, operate, readOutline, sizeProblem, OUTLINE, consistencyOf, readBytes } from '../key-requests.ts';
+import { readAtEntry } from '../at-entry.ts';
+import { writeAtomically, type WriteOne } from './atomic-writes.ts';
+import { runBySlot, summed, type BySlot } from './by-slot.ts';
+import { RecordView } from '../record-view.ts';
+import { replyOfError } from '../../../database/reply-errors.ts';
+
+export function mgetBySlot(call: Call): void {
+  const values = new Array<RespValue>(call.args.length - 1);
+  let bytes = 0;
+  const takeValue = (value: Uint8Array | null, position: number): RespValue | undefined => {
+    values[position] = value;
+    bytes += value?.length ?? 0;
+    return bytes > REPLY_BYTES_MAX ? replyTooLarge(REPLY_BYTES_MAX) : undefined;
+  };
+  const take = (reply: RespValue, positions: readonly number[]): RespValue | undefined =>
+    (reply as (Uint8Array | null)[]).map((value, i) => takeValue(value, positions[i] as number)).at(-1);
+  const runGroup = (group: Call, keys: readonly Buffer[]): void => readAtEntry(group, mget, keys);
+  const runKey: BySlot['runKey'] = (position, settled) => {
+    const key = call.args[1 + position] as Buffer;
+    const consistency = consistencyOf(call, key);
+    if ('refusal' in consistency) return settled(false, consistency.refusal);
+    readBytes(call, consistency, key, (record, failed) => settled(false, failed ?? takeRecord(record, key, position)));
+  };
+  const takeRecord = (record: Uint8Array | undefined, key: Buffer, position: number): RespValue | undefined => {
+    try {
+      const view = new RecordView(call, record);
+      const value = view.peek(key) ?? null;
+      view.countLookups();
+      return takeValue(value, position);
+    } catch (error) {
+      return replyOfError(error);
+    }
+  };
+  runBySlot(call, { width: 1, isWrite: false, runGroup, runKey, take, result: () => values });
+}
+
+const setOne: WriteOne = (call, consistency, at, settled) =>
+  operate(call, consistency, call.args[at] as Buffer, blindPut(call.args[at + 1] as Buffer), (outcome, failed) =>
+    settled(outcome !== undefined, failed),
+  );
+
+export function msetBySlot(call: Call): void {
+  const { args } = call;
+  let problem = args.length % 2 === 0 ? wrongArity('mset') : undefined;
+  for (let i = 1; i < args.length; i += 2) problem ??= sizeProblem(call, args[i] as Buffer, args[i + 1] as Buffer);
+  if (problem !== undefined) return call.reply(problem);
+  const runGroup = (group: Call, keys: readonly Buffer[]): void => writeAtomically(group, keys, setOne, false);
+  runBySlot(call, { width: 2, isWrite: true, runGroup, take: () => undefined, result: () => OK });
+}
+
+/**
+ * If the coordinator finds nothing, R replicas are read before the client is answered. So a value that was written
+ * while the coordinator was unreachable is deleted too, with the context that was read.
+ */
+const deleteOne: WriteOne = (call, consistency, at, settled) => {
+  const key = call.args[at] as Buffer;
+  operate(call, consistency, key, DELETE_HELD, (outcome, failed) => {
+    if (outcome === undefined || outcome.result.applied) return settled(outcome !== undefined, failed);
+    readOutline(call, consistency, key, (record, unread) => {
+      if (record === undefined || !isLive(record, call.services.nowMs())) return settled(false, unread);
+      const seen = { ...DELETE_HELD, supersedes: encodeSeen(seenIn(record)) };
+      operate(call, consistency, key, seen, (again, unwritten) => settled(again?.result.applied, unwritten));
+    });
+  });
+};
+
+export function delBySlot(call: Call): void {
+  let problem: RespValue | undefined;
+  for (let i = 1; i < call.args.length; i++) problem ??= keyProblem(call.args[i] as Buffer);
+  if (problem !== undefined) return call.reply(problem);
+  const runGroup = (group: Call, keys: readonly Buffer[]): void => writeAtomically(group, keys, deleteOne, true);
+  runBySlot(call, { width: 1, isWrite: true, runGroup, ...summed() });
+}
+
+export function existsBySlot(call: Call): void {
+  const runGroup = (group: Call, keys: readonly Buffer[]): void => readAtEntry(group, exists, keys, OUTLINE);
+  runBySlot(call, { width: 1, isWrite: false, runGroup, ...summed() });
+}

@@ -1,0 +1,248 @@
+/**
+ * The entry node's side of commands that run at the coordinator of their slot, on all that it holds.
+ *
+ *   handler ─► one operation with the arguments ─► coordinator.ts: `run` of each spec ─► replies in the client's protocol
+ */
+import { Buffer } from 'node:buffer';
+import type { CommandsOperation, Consistency, SeenKey, SequenceResult, WriteOutcome } from '@kvd/replication';
+import { sequenceResults, VersionVector } from '@kvd/replication';
+import { compactCommands, valueBytesOf } from '@kvd/replication/internal';
+import {
+  bytesIn,
+  failure,
+  type Read,
+  type RespProtocol,
+  type RespValue,
+  spells,
+  type Steps,
+  valueTooLarge,
+} from '@kvd/redis';
+import { commonSlot, isConsistent } from '../../cluster/keyspaces/database-layout.ts';
+import { hasScripts, PIPELINED } from '../requests/internal-operations.ts';
+import type { RequestOptions } from '../requests/request.ts';
+import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
+import { MANY_ARGUMENTS } from '../../settings/client-limits.ts';
+import { TIMEOUT_MS_MAX } from '../../settings/config.ts';
+import { tooManyBytes } from '../../resources/request-budget.ts';
+import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../../database/command-spec.ts';
+import { publishLeftMessages } from '../../commands/compat/old-coordinators.ts';
+import { ARGUMENTS_AT_ONCE, isTooMuch, needsSteps, runInSteps, type RunStep } from './steps/in-steps.ts';
+import { hasCount, popInSteps } from './steps/large-pops.ts';
+import { withKeyPinned } from '../../database/eviction/cache-use.ts';
+import { removeInSteps } from '../replica/commands/large-removals.ts';
+import { consistencyOf, keyProblem, ofReads, sendWrite, settleWrite, watchOf } from './key-requests.ts';
+import { CROSS_SLOT, readFailed, replyFrom, writeFailed, type WriteFailure } from '../../database/reply-errors.ts';
+import { FEATURES, featureProblem } from '../../commands/compat/features.ts';
+import { afterEarlierMessages, isPublishCommand } from '../../database/messages/publish.ts';
+import { withSteps } from './steps/several-writes.ts';
+import { collect, replyInPieces, REST_LOST } from './reply-pieces.ts';
+import { BODY_NEEDED, isScript, ship } from '../../database/scripts/shipping.ts';
+import { internalSpec, unwrapped } from '../../database/executor/internal-commands.ts';
+import { memoryPlan } from '../../resources/memory-plan.ts';
+
+const NOT_WATCHED: readonly SeenKey[] = [];
+const SCRIPT_TIMEOUTS = 3;
+const PIPELINE_END = [Buffer.from(PIPELINED)];
+
+/** Completes the spec of a command that is always sent to the coordinator of its keys. */
+export function atCoordinator(spec: CommandSpec): CommandSpec {
+  const isRead = isReadOnly(spec);
+  const mayNeedSteps = spec.removal !== undefined || spec.pop !== undefined;
+  const handler = (call: Call): void => {
+    const keys = keysOf(spec, call.args);
+    // The command reports an invalid number of keys before it looks at the store.
+    if (keys.length === 0) return call.reply(replyFrom(undefined as never, spec.run as Read, call.args));
+    const assuredBytes = memoryPlan(call.services.config).assuredWrittenBytes;
+    const isLong =
+      spec.steps !== undefined && (call.args.length > ARGUMENTS_AT_ONCE || bytesIn(call.args) > assuredBytes);
+    const steps = isLong ? spec.steps?.(call.args) : undefined;
+    if (steps !== undefined && needsSteps(call.args, steps, assuredBytes)) return addLarge(call, keys, steps);
+    const request = { commands: [call.args], keys, isReadOnly: isRead, takesPieces: true };
+    runThere(mayNeedSteps ? stepsIfTooMuch(call, spec, keys) : call, request, (replies) =>
+      call.reply(replies?.[0] as RespValue),
+    );
+  };
+  return { ...spec, handler };
+}
+
+/** Adds many elements in steps. A few large ones are added atomically if there is the memory for that. */
+function addLarge(call: Call, keys: readonly Buffer[], steps: Steps): void {
+  const { args, services } = call;
+  const inSteps = (): void => stepwise(call, keys, steps, runInSteps);
+  if (needsSteps(args, steps) || !services.memory.affords(bytesIn(args), 0)) return inSteps();
+  runOneThere(call, { commands: [args], keys, isReadOnly: false }, (reply) =>
+    isTooMuch(reply) ? inSteps() : call.reply(reply),
+  );
+}
+
+/** The call for the atomic attempt at a removal. If that is refused for its size, the command runs in steps. */
+function stepsIfTooMuch(call: Call, { removal, pop }: CommandSpec, keys: readonly Buffer[]): Call {
+  const reply = (refusal: RespValue): void => {
+    if (!isTooMuch(refusal)) call.reply(refusal);
+    else if (removal !== undefined) stepwise(call, keys, removal, removeInSteps);
+    else if (pop !== undefined && hasCount(call.args, pop)) stepwise(call, keys, pop, popInSteps);
+    else call.reply(refusal);
+  };
+  return derivedCall(call, { reply });
+}
+
+function stepwise<How>(
+  call: Call,
+  keys: readonly Buffer[],
+  how: How,
+  runAll: (call: Call, how: How, run: RunStep) => void,
+): void {
+  withKeyPinned(call, keys[0] as Buffer, (pinned) => {
+    const steps = withSteps(pinned);
+    runAll(steps, how, (args, reply) => runOneThere(steps, { commands: [args], keys, isReadOnly: false }, reply));
+  });
+}
+
+/** `context`: that of the first key after the commands. */
+type OnReplies = (replies: readonly RespValue[] | undefined, context?: Uint8Array) => void;
+
+export interface CommandsThere {
+  readonly commands: readonly (readonly Buffer[])[];
+  /** At least one key. */
+  readonly keys: readonly Buffer[];
+  readonly isReadOnly: boolean;
+  readonly watched?: readonly SeenKey[];
+  /** @default that of the client */
+  readonly protocol?: RespProtocol;
+  /** True if a long reply may come in pieces. Otherwise it is collected first. */
+  readonly takesPieces?: boolean;
+  /** True if the commands can also run separately. The coordinator then refuses them if they are too much for one turn. */
+  readonly isPipelined?: boolean;
+  readonly options?: RequestOptions;
+  /** For `math.random` in scripts. Absent: each script gets a new one. */
+  readonly seed?: number;
+  /** Called if the request does not succeed. Returns true if it takes over, so that the client gets no error. */
+  readonly recover?: (failure: WriteFailure) => boolean;
+}
+
+/** Whether the request certainly did nothing because no owner could coordinate it. A fallback may still serve single keys. */
+export function lacksOwner({ status, reason }: WriteFailure): boolean {
+  return status === 'failed' && (reason === 'unreachable' || reason === 'refused' || reason === 'filling');
+}
+
+/** Whether the request certainly did nothing because it cannot run as a whole. Smaller ones may succeed. */
+export function isRejected({ status, reason }: WriteFailure): boolean {
+  return status === 'failed' && (reason === 'rejected' || reason === 'limit');
+}
+
+/** A `recover` that calls `separately` if the request was rejected or, with `mayFallBack`, found no owner. */
+export function orElse(separately: () => void, mayFallBack: boolean): (failure: WriteFailure) => boolean {
+  return (failure) => {
+    const mayRecover = isRejected(failure) || (mayFallBack && lacksOwner(failure));
+    if (mayRecover) separately();
+    return mayRecover;
+  };
+}
+
+/** `runThere` for one command. `done` gets its reply, or the error of the whole request in place of the client. */
+export function runOneThere(call: Call, request: CommandsThere, done: (reply: RespValue) => void): void {
+  runThere(derivedCall(call, { reply: done }), request, (replies) => done(replies?.[0] as RespValue));
+}
+
+/**
+ * `done` gets the reply to each command, or undefined if a watched key has changed. If the whole request fails, the
+ * client gets the error.
+ */
+export function runThere(call: Call, request: CommandsThere, done: OnReplies): void {
+  const problem = problemOf(call, request);
+  if (problem !== undefined) return call.reply(problem);
+  if (request.commands.some(isScript)) afterEarlierMessages(call, () => sendScripts(call, request, done));
+  else if (request.commands.some(isPublishCommand)) afterEarlierMessages(call, () => send(call, request, done));
+  else send(call, request, done);
+}
+
+/** A script or a large request within the limits can take seconds to run, and half as long again to merge. A client's own TIMEOUT stays. */
+function withScriptTimeout(call: Call, consistency: Consistency): Consistency {
+  if ((call.overrides?.timeoutMs ?? call.session.overrides.timeoutMs) !== undefined) return consistency;
+  return { ...consistency, timeoutMs: Math.min(SCRIPT_TIMEOUTS * consistency.timeoutMs, TIMEOUT_MS_MAX) };
+}
+
+function sendScripts(call: Call, request: CommandsThere, done: OnReplies): void {
+  ship(call, request, (shipped) => {
+    const recover = (failure: WriteFailure): boolean => {
+      if (!isRejected(failure) || failure.detail !== BODY_NEEDED) return request.recover?.(failure) === true;
+      send(call, { ...request, commands: compactCommands(shipped(true)) }, done);
+      return true;
+    };
+    send(call, { ...request, commands: compactCommands(shipped(false)), recover }, done);
+  });
+}
+
+function send(call: Call, request: CommandsThere, done: OnReplies): void {
+  const { keys, isReadOnly: isRead, watched = NOT_WATCHED, protocol = call.protocol } = request;
+  const key = keys[0] as Buffer;
+  const consistency = consistencyOf(call, key);
+  if ('refusal' in consistency) return call.reply(consistency.refusal);
+  const commands = request.isPipelined ? [...request.commands, PIPELINE_END] : request.commands;
+  const operation: CommandsOperation = { type: 'commands', commands, protocol, isReadOnly: isRead, watched };
+  const [bytes, assuredBytes] = [valueBytesOf(operation), memoryPlan(call.services.config).assuredWrittenBytes];
+  // The coordinator would refuse it only after it has taken that much memory there. A lone RESTORE needs its checks.
+  if (!isRead && commands.length > 1 && !call.services.memory.affords(bytes, assuredBytes))
+    return call.reply(failure(tooManyBytes(assuredBytes).message));
+  const settled = (outcome: WriteOutcome): void => {
+    if (outcome.status !== 'ok') {
+      if (!request.recover?.(outcome)) call.reply(isRead ? readFailed(outcome) : writeFailed(outcome, call.services));
+      return;
+    }
+    if (!isRead) settleWrite(call, key, consistency, outcome);
+    if (outcome.result.value === undefined) return done(undefined);
+    if (isRead) watchOf(call, key)?.noteRead(VersionVector.decode(outcome.context));
+    const results = publishLeftMessages(call, sequenceResults(outcome.result));
+    if (results.length === request.commands.length) return done(results.map(replyOf), outcome.context);
+    const reply = replyInPieces(call, key, consistency, results);
+    if (request.takesPieces) done([reply]);
+    else collect(call, reply, (whole) => (whole === undefined ? call.reply(REST_LOST) : done([whole])));
+  };
+  const timed =
+    hasScripts(operation) || bytes > SMALL_REQUEST_BYTES ? withScriptTimeout(call, consistency) : consistency;
+  sendWrite(call, key, operation, isRead ? ofReads(timed) : timed, settled, request.options);
+}
+
+function replyOf(result: SequenceResult): RespValue {
+  return 'rejected' in result ? failure(result.rejected) : { kind: 'encoded', bytes: result.value as Uint8Array };
+}
+
+function problemOf(call: Call, { commands, keys }: CommandsThere): RespValue | undefined {
+  for (const key of keys) {
+    const problem = keyProblem(key);
+    if (problem !== undefined) return problem;
+  }
+  if (keys.length > 1 && commonSlot(call.services, keys) === undefined) return CROSS_SLOT;
+  for (const args of commands) {
+    const problem = argumentProblem(call, args);
+    if (problem !== undefined) return problem;
+  }
+  return undefined;
+}
+
+/** The error for too many arguments, for one that is longer than a value may be, or for one that an older member lacks. */
+export function argumentProblem(
+  { services }: Pick<Call, 'services'>,
+  command: readonly Buffer[],
+): RespValue | undefined {
+  const { maxValueBytes } = services.config;
+  const { args } = unwrapped(command);
+  const tooMany = args.length > MANY_ARGUMENTS ? whyTooMany(services, args.length) : undefined;
+  if (tooMany !== undefined) return failure(tooMany);
+  for (let i = 1; i < args.length; i++) {
+    const { length } = args[i] as Buffer;
+    // RESTORE checks each element of its payload. Internal commands carry no values.
+    if (length <= maxValueBytes || (i === 3 && spells(args[0] as Buffer, 'restore'))) continue;
+    if (internalSpec(args) === undefined) return valueTooLarge(length, maxValueBytes);
+  }
+  return featureProblem(services, args);
+}
+
+/** A coordinator decodes the commands of all entry nodes before it can refuse one. A leader takes them in turns. */
+function whyTooMany(services: Call['services'], count: number): string | undefined {
+  const [most, advice] = isConsistent(services)
+    ? [memoryPlan(services.config).leaderArguments, 'raise max-memory-bytes']
+    : [MANY_ARGUMENTS, 'use a consistent database'];
+  if (count <= most) return services.versions.refusalOf(FEATURES.manyArguments);
+  return `ERR kvd: a command that runs atomically can have at most ${most} arguments here; send it in smaller parts, or ${advice}; nothing was done`;
+}

@@ -1,0 +1,199 @@
+/**
+ * One blocking command at its entry node. It never waits at a coordinator: each attempt is an ordinary request, so a
+ * change of coordinator loses nothing, and a client that has gone makes no further attempt.
+ *
+ *   first attempts, slot by slot ─► nothing ─► wait ─► woken (messaging/waiting-clients.ts) ─► attempt ─► reply
+ *                                               ▲─────────────────── nothing ─────────────────────┘
+ *
+ * Invariants: at most one attempt is under way, and the command ends only between attempts. So it takes at most once,
+ * and a timeout never hides what was taken.
+ */
+import { WHY_OVERTAKEN, WHY_UNCHECKED } from '@kvd/replication/internal';
+import { errorOf, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
+import type { Waiter } from '../../messaging/waiting-clients.ts';
+import type { TimerHandle, Timers } from '../../runtime/runtime.ts';
+import { type Blocked, Session } from '../../sessions/session.ts';
+import { whyNotPermitted } from '../../database/rights/authorization.ts';
+import { type Attempt, type Call, derivedCall, type Wait } from '../../database/command-spec.ts';
+import { bytesOfReply, isNothing } from '../../database/encoded-replies.ts';
+import { consistencyOf } from './key-requests.ts';
+import { writeFailed, type WriteFailure } from '../../database/reply-errors.ts';
+import { runOneThere, runThere } from './at-coordinator.ts';
+import { attemptOf } from '../../database/executor/internal-commands.ts';
+
+/** After an attempt that certainly did nothing because nodes are away or busy. */
+const RETRY_MS = 100;
+/** No timer may be longer. */
+export const TIMER_MS_MAX = 2 ** 30;
+/** How a coordinator reports that another one has, or may have, written the same element. */
+const CONFLICTS: readonly string[] = [WHY_OVERTAKEN, WHY_UNCHECKED];
+
+export class BlockedCommand implements Waiter, Blocked {
+  readonly database: number;
+  readonly keys: readonly Buffer[];
+  readonly queue: string | undefined;
+  readonly #call: Call;
+  readonly #wait: Wait;
+  readonly #timers: Timers;
+  readonly #first: Attempt[];
+  /** The indexes of the keys that were written since their last attempt began. */
+  readonly #woken = new Set<number>();
+  #isWaiting = false;
+  #isRunning = false;
+  /** The reply with which the command ends, unless the running attempt finds something. */
+  #ending: RespValue | undefined;
+  #timeout: TimerHandle | undefined;
+  #retry: TimerHandle | undefined;
+  /** By the index of the key. */
+  readonly #wakeTimers = new Map<number, TimerHandle>();
+  /** The error of the attempts that have failed in a row, and since when. */
+  #failing: { readonly error: RespValue; readonly sinceMs: number } | undefined;
+
+  constructor(call: Call, wait: Wait) {
+    this.#call = call;
+    this.#wait = wait;
+    this.#timers = call.services.runtime.clientTimers ?? call.services.runtime.timers;
+    this.#first = [...wait.first];
+    this.database = call.services.database;
+    this.keys = wait.keys.filter(firstsOf());
+    this.queue = wait.queue;
+  }
+
+  start(): void {
+    if (this.#wait.timeoutMs > 0) this.#timeOutAfter(this.#wait.timeoutMs);
+    this.#goOn();
+  }
+
+  wake(index: number): void {
+    this.#woken.add(index);
+    if (this.#retry === undefined) this.#goOn();
+  }
+
+  unblock(reply: RespValue): void {
+    this.#ending ??= reply;
+    this.#goOn();
+  }
+
+  #timeOutAfter(ms: number): void {
+    this.#timeout = this.#timers.set(Math.min(ms, TIMER_MS_MAX), () => {
+      if (ms > TIMER_MS_MAX) this.#timeOutAfter(ms - TIMER_MS_MAX);
+      else this.unblock(this.#failing?.error ?? NO_ARRAY);
+    });
+  }
+
+  #wakeAfter(index: number, ms: number | undefined): void {
+    const timers = this.#timers;
+    const earlier = this.#wakeTimers.get(index);
+    if (earlier !== undefined) timers.clear(earlier);
+    if (ms === undefined) return void this.#wakeTimers.delete(index);
+    const timer = timers.set(Math.min(ms, TIMER_MS_MAX), () => this.wake(index));
+    this.#wakeTimers.set(index, timer);
+  }
+
+  #goOn(): void {
+    if (this.#isRunning) return;
+    const first = this.#first.shift();
+    if (first !== undefined) return this.#run(first, undefined);
+    if (this.#ending !== undefined) return this.#end(this.#ending);
+    if (!this.#isWaiting) return this.#beginWaiting();
+    const index = [...this.#woken].reduce((least, each) => Math.min(least, each), Infinity);
+    if (this.#woken.delete(index)) this.#run(this.#wait.again(this.keys[index] as Buffer), index);
+  }
+
+  #beginWaiting(): void {
+    const { session, services } = this.#call;
+    if (!session.mayWait()) return this.#end(NO_ARRAY);
+    session.blocked = this;
+    this.#isWaiting = true;
+    services.waitingClients.enter(this);
+    // No node signals a key that was deleted between the first attempt and the announcement.
+    if (this.#wait.endsWithKey) for (const index of this.keys.keys()) this.wake(index);
+  }
+
+  /** `index` is that of the key that has woken the client; undefined for a first attempt. */
+  #run({ args, keys, beside }: Attempt, index: number | undefined): void {
+    const { services, session } = this.#call;
+    const denial = whyNotPermitted(services, session, this.#call.args);
+    if (denial !== undefined) return this.#end(denial);
+    const { isReadOnly } = this.#wait;
+    let earlyReply: Uint8Array | undefined;
+    const early = isReadOnly ? undefined : services.waitingClients.listenForReply((reply) => (earlyReply = reply));
+    const finished = (next: () => void): void => {
+      early?.stop();
+      this.#isRunning = false;
+      next();
+    };
+    const recover = (failure: WriteFailure): boolean => {
+      finished(() => this.#failed(failure, index, earlyReply));
+      return true;
+    };
+    const commands = [attemptOf(args, { isFirst: index === undefined, reportTo: early?.name })];
+    if (beside !== undefined) commands.push(beside.args);
+    const call = derivedCall(this.#call, { reply: (refusal) => finished(() => this.#end(refusal)) });
+    this.#isRunning = true;
+    runThere(call, { commands, keys, isReadOnly, recover }, (replies) => {
+      const [reply, besideReply] = replies as readonly [RespValue, RespValue];
+      this.#failing = undefined;
+      if (!isNothing(reply)) return finished(() => this.#found(reply));
+      const againInMs = beside?.took(besideReply);
+      if (index !== undefined) this.#wakeAfter(index, againInMs);
+      finished(() => this.#goOn());
+    });
+  }
+
+  #failed(failure: WriteFailure, index: number | undefined, earlyReply: Uint8Array | undefined): void {
+    const { services, session } = this.#call;
+    const { clock } = services.runtime;
+    const consistency = consistencyOf(this.#call, this.keys[0]);
+    if ('refusal' in consistency) return this.#end(consistency.refusal);
+    // The coordinator took an element and could not confirm it. Unless the client gets it, nobody may ever. It may also
+    // come twice. After a conflict, the client of the other coordinator has probably got it.
+    const isUnconfirmed = failure.status === 'indeterminate' && !CONFLICTS.includes(failure.detail);
+    if (isUnconfirmed && earlyReply !== undefined && consistency.mode === 'sloppy')
+      return this.#found({ kind: 'encoded', bytes: earlyReply });
+    const error = writeFailed(failure, services);
+    const sinceMs = this.#failing?.sinceMs ?? clock.monotonicMs();
+    const isPassing = failure.status === 'failed' && failure.reason !== 'rejected' && failure.reason !== 'limit';
+    const hasTime = clock.monotonicMs() - sinceMs < consistency.timeoutMs && !session.isClientGone;
+    if (index === undefined || !isPassing || !hasTime) return this.#end(error);
+    if (this.#ending !== undefined) return this.#end(this.#ending);
+    this.#failing = { error, sinceMs };
+    this.#woken.add(index);
+    this.#retry = this.#timers.set(RETRY_MS, () => {
+      this.#retry = undefined;
+      this.#goOn();
+    });
+  }
+
+  #found(reply: RespValue): void {
+    const undo = this.#call.session.isClientGone && errorOf(reply) === undefined && this.#wait.undo;
+    if (!undo) return this.#end(reply);
+    const args = undo(bytesOfReply(reply));
+    const { services, session } = this.#call;
+    const ended = (result: RespValue): void => {
+      const error = errorOf(result);
+      if (error !== undefined) services.runtime.log('warn', 'element-not-returned', { client: session.address, error });
+      this.#end(NO_ARRAY);
+    };
+    // The client's own session starts no more writes.
+    const own = Object.assign(new Session({ id: session.id, clients: session.clients }), {
+      overrides: session.overrides,
+    });
+    const call = derivedCall(this.#call, { session: own });
+    this.#isRunning = true;
+    runOneThere(call, { commands: [args], keys: [args[1] as Buffer], isReadOnly: false }, ended);
+  }
+
+  #end(reply: RespValue): void {
+    const { services, session } = this.#call;
+    for (const timer of [this.#timeout, this.#retry, ...this.#wakeTimers.values()])
+      if (timer !== undefined) this.#timers.clear(timer);
+    // Nothing may run after the end.
+    this.#isRunning = true;
+    if (this.#isWaiting) {
+      session.blocked = undefined;
+      services.waitingClients.leave(this);
+    }
+    this.#call.reply(reply);
+  }
+}

@@ -1,0 +1,65 @@
+/**
+ * Cursors of SCAN: a decimal below 2^53, since many clients make a JavaScript number or a double of it, and would come
+ * back with another one. A cursor depends on no state that could be lost.
+ *
+ *   slot, 14 bits | mark, 39 bits of a hash of the last address that was looked at; 0: the slot's start
+ *
+ * Keys are visited slot by slot, and in a slot in the order of addresses. The mark finds the address again: quickly in the
+ * memory of the node that gave the cursor, else by looking through the slot for it. When it is no longer there, the slot is begun
+ * again: a key may come twice then, and none is missed.
+ */
+import { Buffer } from 'node:buffer';
+import { murmur3 } from '@kvd/replication';
+import type { ScanPlace } from '../../quorum/reads/scan-reader.ts';
+import { SizedCache } from '../../../runtime/sized-cache.ts';
+import { readOldCursor } from './compat/old-scan-cursor.ts';
+
+/** The number of possible marks in a slot. */
+const MARKS = 2 ** 39;
+const HIGH_BITS = 0x7f;
+const CURSOR_DIGITS_MAX = 20;
+/** An address begins with its slot. A position that is not longer than this has no mark. */
+const SLOT_BYTES = 2;
+/** The memory for scan positions: about 20,000 of them. */
+const REMEMBERED_BYTES_MAX = 4 * 1024 * 1024;
+
+/** Where a scan goes on; `mark` 0: at the start of the slot. */
+export interface ScanCursor {
+  readonly slot: number;
+  readonly mark: number;
+}
+
+/** Accepts only digits, as Redis does; `undefined` for an invalid cursor. */
+export function readCursor(word: Buffer): ScanCursor | undefined {
+  const text = word.toString('latin1', 0, CURSOR_DIGITS_MAX + 1);
+  if (!/^\d{1,20}$/.test(text)) return undefined;
+  const number = Number(text);
+  if (Number.isSafeInteger(number)) return { slot: Math.floor(number / MARKS), mark: number % MARKS };
+  return readOldCursor(BigInt(text));
+}
+
+/** Returns '0' when the scan is complete. */
+export function cursorOf(place: ScanPlace | undefined): string {
+  if (place === undefined) return '0';
+  return String(place.slot * MARKS + (place.after.length > SLOT_BYTES ? markOf(place.after) : 0));
+}
+
+/** Never 0. */
+export function markOf(address: Uint8Array): number {
+  const [high, low] = murmur3(address, address.length, 0);
+  return (high & HIGH_BITS) * 2 ** 32 + (low >>> 0) || 1;
+}
+
+/** The places of the last cursors that this node has given. */
+export class ScanMemory {
+  readonly #places = new SizedCache<string>({ bytesMax: REMEMBERED_BYTES_MAX });
+
+  remember(cursor: string, { after }: ScanPlace): void {
+    if (after.length > SLOT_BYTES) this.#places.set(cursor, Buffer.from(after).toString('latin1'), after.length);
+  }
+
+  find(cursor: string): Uint8Array | undefined {
+    const address = this.#places.get(cursor);
+    return address === undefined ? undefined : Buffer.from(address, 'latin1');
+  }
+}

@@ -1,0 +1,117 @@
+/** SCAN KEYS DBSIZE RANDOMKEY: commands on all keys of the cluster, wherever they are. */
+import { Buffer } from 'node:buffer';
+import { databaseOfAddress, generationOfAddress } from '@kvd/replication';
+import { SLOT_COUNT } from '@kvd/ring';
+import { checkedPattern, failure, Glob, readScanOptions, type RespValue, type ScanOptions } from '@kvd/redis';
+import type { ScanPlace } from '../../quorum/reads/scan-reader.ts';
+import { FIRST_PLACE, type KeyPage, walkPages } from './all-keys.ts';
+import type { Call, CommandSpec } from '../../../database/command-spec.ts';
+import { readFailed } from '../../../database/reply-errors.ts';
+import { cursorOf, markOf, readCursor, type ScanCursor } from './scan-cursor.ts';
+import { family } from '../../../commands/spec-builders.ts';
+
+const INVALID_CURSOR = failure('ERR invalid cursor');
+/** An owner reads a page in one go, and hashes its records: some 3 ms. */
+export const PAGE_MAX = 250;
+/** The first protocol version whose nodes match the pattern of KEYS themselves. */
+const PATTERNS_VERSION = 7;
+/**
+ * The most pages that one SCAN reads. Many are needed if neighbouring slots mostly have different owners, or most
+ * records are deleted.
+ */
+const PAGES_MAX = 64;
+const KEYS_PER_DRAW = 32;
+
+function scan(call: Call): void {
+  const word = call.args[1] as Buffer;
+  const cursor = readCursor(word);
+  if (cursor === undefined) return call.reply(INVALID_CURSOR);
+  const options = readScanOptions(call.args, 'keys');
+  placeOf(call, word, cursor, (place) => scanFrom(call, place, options));
+}
+
+function scanFrom(call: Call, place: ScanPlace, options: ScanOptions): void {
+  const found: Buffer[] = [];
+  let left = options.count;
+  let pages = 0;
+  const more = (page: KeyPage): boolean => {
+    for (const { key, type } of page.matching) if ((options.type ?? type) === type) found.push(key);
+    left -= page.keys.length;
+    return left > 0 && ++pages < PAGES_MAX;
+  };
+  const wanted = { place, limit: Math.min(options.count, PAGE_MAX), match: options.match };
+  walkPages(call, wanted, more, (next) => {
+    const cursor = cursorOf(next);
+    if (next !== undefined) call.session.clients.scans.remember(cursor, next);
+    call.reply([cursor, found]);
+  });
+}
+
+/** The position of the cursor's mark, or the start of its slot if the mark is not found. */
+function placeOf(call: Call, word: Buffer, { slot, mark }: ScanCursor, done: (place: ScanPlace) => void): void {
+  const start = { slot, after: FIRST_PLACE.after };
+  if (mark === 0) return done(start);
+  const known = call.session.clients.scans.find(word.toString('latin1'));
+  if (known !== undefined) return done(isHere(call, known) ? { slot, after: known } : start);
+  let place: ScanPlace = start;
+  const more = ({ visited }: KeyPage): boolean => {
+    const last = visited.find(({ address }) => markOf(address) === mark);
+    if (last !== undefined) place = { slot, after: last.address };
+    return last === undefined;
+  };
+  walkPages(call, { place: start, toSlot: slot, limit: PAGE_MAX }, more, () => done(place));
+}
+
+/** The cursor may belong to another database, or date from before a FLUSH. Then the slot is scanned from its start. */
+function isHere({ services }: Call, address: Uint8Array): boolean {
+  const isOfDatabase = databaseOfAddress(address) === services.database;
+  return isOfDatabase && generationOfAddress(address) === services.generation();
+}
+
+function keys(call: Call): void {
+  const match = new Glob(checkedPattern(call.args[1] as Buffer));
+  const most = call.session.clients.settings.keysMax;
+  const found: Buffer[] = [];
+  const more = (page: KeyPage): boolean => {
+    // Copy the key: a view would keep its whole page in memory.
+    for (const { key } of page.matching) found.push(Buffer.from(key));
+    return found.length <= most && !call.session.isClientGone;
+  };
+  const pattern = call.services.versions.lowest >= PATTERNS_VERSION ? match.pattern : undefined;
+  const wanted = { place: FIRST_PLACE, limit: PAGE_MAX, match, pattern };
+  walkPages(call, wanted, more, () => call.reply(found.length > most ? tooMany(most) : found));
+}
+
+function tooMany(most: number): RespValue {
+  return failure(`ERR kvd: more than kvd-keys-max ${most} keys match; use SCAN, or raise the limit with CONFIG SET`);
+}
+
+function dbsize(call: Call): void {
+  call.services.countKeys((outcome) => call.reply(outcome.status === 'ok' ? outcome.keys : readFailed(outcome)));
+}
+
+/** Starts at a random slot and wraps around, so keys that follow empty slots are more likely than others. */
+function randomKey(call: Call): void {
+  const { random } = call.services.runtime;
+  const slot = random.uint32() % SLOT_COUNT;
+  const from = (place: ScanPlace, otherwise: () => void): void => {
+    let drawn: Buffer | undefined;
+    const more = (page: KeyPage): boolean => {
+      drawn = page.keys[random.uint32() % page.keys.length]?.key;
+      return drawn === undefined;
+    };
+    walkPages(call, { place, limit: KEYS_PER_DRAW }, more, () =>
+      drawn === undefined ? otherwise() : call.reply(drawn),
+    );
+  };
+  from({ slot, after: FIRST_PLACE.after }, () => from(FIRST_PLACE, () => call.reply(null)));
+}
+
+const reads = family({ flags: ['readonly'], group: 'generic', alone: true });
+
+export const SCAN_COMMANDS: readonly CommandSpec[] = [
+  reads('scan', -2, scan, { categories: ['keyspace'], alone: 'behind-keys' }),
+  reads('keys', 2, keys, { categories: ['dangerous'] }),
+  reads('dbsize', 1, dbsize, { group: 'server', categories: ['keyspace', 'fast'] }),
+  reads('randomkey', 1, randomKey),
+];

@@ -1,0 +1,152 @@
+/**
+ * KVD.GET KVD.PUT KVD.DEL KVD.SIBLINGS: values with what their reader has seen, so that a write replaces that and nothing else.
+ *
+ * The context that a write answers with stands for what its writer has seen: its own write, and all before it but the values that were
+ * left beside it. A writer that always gives its last context has one value, whoever else writes.
+ */
+import { isString } from '@kvd/replication/internal';
+import type { DottedRecord, DottedValue, Supersedes, WriteOperation } from '@kvd/replication';
+import {
+  deadlineMsOf,
+  encodeSeen,
+  formatDot,
+  memberNumberOf,
+  seenIn,
+  siblings,
+  VersionVector,
+  wallMsOf,
+} from '@kvd/replication';
+import {
+  failure,
+  fieldMap,
+  lifetime,
+  ONE_KEY,
+  optionName,
+  Refused,
+  REPLY_BYTES_MAX,
+  replyTooLarge,
+  type RespValue,
+  SYNTAX,
+  TIME_UNITS,
+  WRONG_TYPE,
+} from '@kvd/redis';
+import type { NodeServices } from '../../../database/cluster-services.ts';
+import { openContext, sealContext } from './context-token.ts';
+import type { Call, CommandSpec } from '../../../database/command-spec.ts';
+import { keyProblem, operate, readRecord, sizeProblem, withConsistency } from '../key-requests.ts';
+import { noteLookup } from '../../../database/eviction/cache-use.ts';
+import { family } from '../../../commands/spec-builders.ts';
+
+const NOTHING_SEEN = VersionVector.EMPTY.encode();
+
+function kvdGet(call: Call): void {
+  replyFromRecord(call, (record, key) => {
+    const values = record === undefined ? [] : siblings(record, call.services.nowMs());
+    const cache = call.services.caches[call.services.database];
+    if (cache !== undefined) noteLookup(cache, call, key, values.length > 0);
+    if (!values.every(isString)) return failure(WRONG_TYPE);
+    const shown = values.map((value) => value.bytes);
+    if (shown.reduce((sum, bytes) => sum + bytes.length, 0) > REPLY_BYTES_MAX) return replyTooLarge(REPLY_BYTES_MAX);
+    return [tokenOf(call.services, key, record), shown];
+  });
+}
+
+function kvdSiblings(call: Call): void {
+  replyFromRecord(call, (record, key) =>
+    fieldMap({
+      context: tokenOf(call.services, key, record),
+      vector: record?.context.toString() ?? VersionVector.EMPTY.toString(),
+      siblings: (record?.values ?? []).map((value) => describe(call.services, value)),
+    }),
+  );
+}
+
+function tokenOf(services: NodeServices, key: Buffer, record: DottedRecord | undefined): string {
+  return sealContext(services, key, record === undefined ? NOTHING_SEEN : encodeSeen(seenIn(record)));
+}
+
+/**
+ * Reads the record and answers with what `reply` returns for it. `reply` gets `undefined` if the key was never written.
+ */
+function replyFromRecord(call: Call, reply: (record: DottedRecord | undefined, key: Buffer) => RespValue): void {
+  const key = call.args[1] as Buffer;
+  withConsistency(call, key, (consistency) =>
+    readRecord(call, consistency, key, (record, failed) => call.reply(failed ?? reply(record, key))),
+  );
+}
+
+function describe(services: NodeServices, value: DottedValue): RespValue {
+  const number = memberNumberOf(value.dot.actor);
+  const node = services.ring().members.find((member) => member.number === number)?.id ?? null;
+  const liveKind = value.delta ? 'delta' : value.collection === 'mark' ? 'collection' : 'value';
+  return fieldMap({
+    dot: formatDot(value.dot),
+    node,
+    'time-ms': wallMsOf(value.hybridTime),
+    bytes: value.lengthBytes,
+    kind: value.tombstone ? 'tombstone' : liveKind,
+    'expires-ms': deadlineMsOf(value) ?? null,
+  });
+}
+
+interface WriteOptions {
+  readonly context: Uint8Array | undefined;
+  readonly deadlineMs: number | undefined;
+}
+
+function kvdPut(call: Call): void {
+  const [, key, value] = call.args as readonly [Buffer, Buffer, Buffer];
+  const problem = sizeProblem(call, key, value);
+  if (problem !== undefined) return call.reply(problem);
+  const { context, deadlineMs } = readOptions(call, key, 3, true);
+  const supersedes: Supersedes = context ?? 'nothing';
+  const deadline = deadlineMs === undefined ? undefined : { deadline: deadlineMs };
+  write(call, key, { type: 'put', value, supersedes, ...deadline });
+}
+
+/** Without a context it deletes what DEL would: all that the coordinator holds or reads. */
+function kvdDel(call: Call): void {
+  const key = call.args[1] as Buffer;
+  const problem = keyProblem(key);
+  if (problem !== undefined) return call.reply(problem);
+  write(call, key, { type: 'delete', supersedes: readOptions(call, key, 2, false).context ?? 'held' });
+}
+
+/** Each option may be given once, in any order. Throws Refused. */
+function readOptions(call: Call, key: Buffer, from: number, mayExpire: boolean): WriteOptions {
+  const { args, services } = call;
+  let context: Uint8Array | undefined;
+  let deadlineMs: number | undefined;
+  for (let i = from; i < args.length; i += 2) {
+    const option = optionName(args[i]);
+    const word = args[i + 1];
+    if (word === undefined) throw new Refused(SYNTAX);
+    if (option === 'CONTEXT' && context === undefined) {
+      const opened = openContext(services, key, word);
+      if (typeof opened === 'string') throw new Refused(`ERR ${opened}`);
+      context = opened;
+    } else if (mayExpire && (option === 'EX' || option === 'PX') && deadlineMs === undefined) {
+      deadlineMs = lifetime(word, TIME_UNITS[option], services.livesFromMs(), 'kvd.put');
+    } else throw new Refused(SYNTAX);
+  }
+  return { context, deadlineMs };
+}
+
+function write(call: Call, key: Buffer, operation: WriteOperation): void {
+  withConsistency(call, key, (consistency) =>
+    operate(call, consistency, key, operation, (outcome, failed) =>
+      call.reply(outcome === undefined ? (failed as RespValue) : sealContext(call.services, key, outcome.context)),
+    ),
+  );
+}
+
+const STRING = { ...ONE_KEY, group: 'kvd', categories: ['string'] } as const;
+const reads = family({ ...STRING, flags: ['readonly', 'fast'], local: true });
+const writes = family({ ...STRING, flags: ['write'] });
+
+export const VERSION_COMMANDS: readonly CommandSpec[] = [
+  reads('kvd.get', 2, kvdGet, { keyFlags: ['RO', 'access'] }),
+  reads('kvd.siblings', 2, kvdSiblings, { keyFlags: ['RO'] }),
+  writes('kvd.put', -3, kvdPut, { flags: ['write', 'denyoom'], keyFlags: ['OW', 'update'] }),
+  writes('kvd.del', -2, kvdDel, { keyFlags: ['RM', 'delete'] }),
+];

@@ -1,0 +1,242 @@
+/**
+ * Evicts keys of this node's part of an always-writable database while the database exceeds its limit.
+ *
+ *   over the limit ─► sample keys ─► choose victims ─► an ordinary write deletes each at its coordinator ─► again
+ *
+ * Every owner does this, so no member has to take over from one that is down.
+ */
+import { Buffer } from 'node:buffer';
+import {
+  type CommandsOperation,
+  decodeAddress,
+  FAMILY,
+  isElement,
+  SLOT_MAX,
+  slotOfAddress,
+  storageKey,
+} from '@kvd/replication';
+import type { Cache, Candidate, Sample } from '../../database/eviction/cache.ts';
+import { addressIn } from '../../cluster/keyspaces/database-layout.ts';
+import { AT_ONCE } from '../replica/collections/summaries.ts';
+import type { ExpiryIndex } from '../replica/records/expiry-index.ts';
+import type { SizeObserver } from '../replica/records/record-keeper.ts';
+import { EVICT } from '../requests/internal-operations.ts';
+import type { Runtime } from '../../runtime/runtime.ts';
+import { BackgroundJob, type BackgroundGroup } from '../../resources/background.ts';
+import { KeyPool } from './key-pool.ts';
+import { type LocalDatabase, SizeMeter } from './size-meter.ts';
+import { storedOutline } from '../replica/records/stored-outlines.ts';
+
+/** The pause after a round that has freed nothing here. It doubles with each such round. */
+const BACKOFF_MS = { min: 10, max: 5000 };
+/** The deletes of a round share messages and syncs, so an excess below this share of the size waits for more. */
+const GATHERING = { share: 0.01, bytes: 16 * 1024 * 1024, ms: 400 };
+const COUNT_AGAIN_MS = 1000;
+/** Eviction waits while this many deleted collections still have their elements. */
+const UNSWEPT_MAX = 512;
+/** The coordinator reads each victim, so a round has no more than this. */
+const ROUND_BYTES_MAX = 4 * 1024 * 1024;
+const KEYS_PER_WRITE = 64;
+
+export interface EvictorDependencies extends LocalDatabase {
+  readonly runtime: Runtime;
+  readonly background: BackgroundGroup;
+  readonly gone: ExpiryIndex;
+  readonly poolBytes: () => number;
+  /** Removes some elements of deleted collections. */
+  readonly sweep: () => void;
+  /** Whether the local size may include keys that are gone elsewhere. */
+  readonly isStale: () => boolean;
+  /** Calls `done` with the number of evicted keys. */
+  readonly write: (key: Uint8Array, operation: CommandsOperation, done: (evicted: number) => void) => void;
+  /** A round has ended, and `evict` has more to do. */
+  readonly onUrgent: () => void;
+}
+
+interface Victim {
+  readonly key: Buffer;
+  readonly address: Buffer;
+}
+
+export class Evictor implements SizeObserver {
+  readonly meter: SizeMeter;
+  readonly generation: number;
+  readonly #cache: Cache;
+  readonly #deps: EvictorDependencies;
+  readonly #counting: BackgroundJob;
+  #pool: KeyPool | undefined;
+  #isInRound = false;
+  #backoffMs = 0;
+  #nextRoundMs = 0;
+  #lastRoundMs = -Infinity;
+
+  constructor(cache: Cache, dependencies: EvictorDependencies) {
+    const { runtime, background, generation } = dependencies;
+    this.#cache = cache;
+    this.#deps = dependencies;
+    this.generation = generation;
+    this.meter = new SizeMeter(dependencies);
+    this.#counting = new BackgroundJob({ timers: runtime.timers, background }, () => this.#count());
+    cache.bar.add(this);
+    this.#count();
+  }
+
+  get isUrgent(): boolean {
+    return this.#cache.excessBytes > Math.min(GATHERING.bytes, this.meter.bytes * GATHERING.share);
+  }
+
+  stop(): void {
+    this.#counting.stop();
+    this.#cache.bar.remove(this);
+    this.#cache.unsweptBytes = 0;
+  }
+
+  changed(address: Uint8Array, bytesBefore: number, bytes: number, untilMs: number): void {
+    this.meter.changed(address, bytesBefore, bytes);
+    this.#cache.resized();
+    if (isElement(address)) return;
+    const { key } = decodeAddress(address);
+    this.#pool?.changed(key, untilMs);
+    if (bytes > 0) this.#cache.noteChange(key);
+  }
+
+  recount(slot: number): void {
+    this.meter.recount(slot);
+  }
+
+  /** Starts a round if one is needed. */
+  evict(): void {
+    const [cache, { runtime, isStale }] = [this.#cache, this.#deps];
+    if (!this.meter.isCounted && !this.#counting.isDue) this.#counting.soon();
+    const pool = this.#currentPool();
+    if (this.#isInRound || runtime.clock.monotonicMs() < this.#nextRoundMs) return;
+    cache.eviction = cache.isConfirmed && !isStale() ? 'running' : 'paused';
+    cache.unsweptBytes = 0;
+    if (cache.overflowBytes === 0) return;
+    this.#guarded(() => {
+      cache.unsweptBytes = this.#sweep();
+      const bytes = cache.excessBytes - cache.unsweptBytes;
+      if (pool === undefined || bytes <= 0) return;
+      if (cache.needsDeadline && pool.eligible() === 0) cache.eviction = 'exhausted';
+      if (cache.eviction === 'running') this.#startRound(pool, bytes);
+    });
+  }
+
+  #currentPool(): KeyPool | undefined {
+    const [{ evicts, needsDeadline }, { runtime, poolBytes }] = [this.#cache, this.#deps];
+    if (!evicts) this.#pool = undefined;
+    else if (this.#pool?.options.needsDeadline !== needsDeadline) {
+      const draw = (count: number): number => runtime.random.uint32() % count;
+      this.#pool = new KeyPool(this.#deps, { needsDeadline, bytesMax: poolBytes, draw });
+    }
+    return this.#pool;
+  }
+
+  #count(): void {
+    let hasMore = false;
+    try {
+      hasMore = this.meter.step();
+    } catch (error) {
+      this.#deps.engine.report(error);
+    }
+    if (hasMore) this.#counting.soon();
+    else if (!this.meter.isCounted) this.#counting.after(COUNT_AGAIN_MS);
+  }
+
+  /** Returns an estimate of what is still counted, but belongs to deleted collections. */
+  #sweep(): number {
+    const { gone, database, sweep } = this.#deps;
+    const deleted = gone.due(database, AT_ONCE, UNSWEPT_MAX);
+    if (deleted.length > 0) sweep();
+    if (deleted.length === UNSWEPT_MAX) return Infinity;
+    return deleted.reduce((sum, { address }) => sum + this.#elementBytesOf(address), 0);
+  }
+
+  #elementBytesOf(address: Uint8Array): number {
+    const { meanElementBytes } = this.meter;
+    return meanElementBytes > 0 ? this.#deps.keeper.stores.summaries.of(address).stored * meanElementBytes : 0;
+  }
+
+  #startRound(pool: KeyPool, excessBytes: number): void {
+    const [cache, { engine, placement, database, generation, keeper }] = [this.#cache, this.#deps];
+    const nowMs = this.#deps.runtime.clock.monotonicMs();
+    if (!this.isUrgent && nowMs - this.#lastRoundMs < GATHERING.ms) return;
+    this.#lastRoundMs = nowMs;
+    // The other owners see the same excess.
+    const bytes = Math.min(ROUND_BYTES_MAX, excessBytes / placement.ring.row(0).length);
+    const { keys } = keeper.stores.sums.count(database, 0, SLOT_MAX);
+    const place = { database, generation: () => generation };
+    const located = ({ key }: Candidate): Victim => ({ key, address: addressIn(place, key) });
+    const sample = pool.sample(cache.sampleSize(bytes, keys));
+    const victims = cache.victimsAmong(this, sample)?.map(located);
+    if (victims === undefined) return;
+    if (victims.length === 0) return this.#foundNone(sample);
+    this.#isInRound = true;
+    const send = (): void => this.#guarded(() => this.#delete(this.#enoughOf(victims, bytes)));
+    if (!engine.isDiskSlow) return send();
+    engine.prefetch(
+      victims.map(({ address }) => storageKey(address, FAMILY.records)),
+      send,
+    );
+  }
+
+  #foundNone({ candidates }: Sample): void {
+    if (candidates.length === 0) return;
+    // If only protected keys are left, their writers must not wait for this node.
+    if (candidates.every(({ key }) => this.#cache.isProtected(key))) this.#cache.eviction = 'paused';
+    else {
+      this.#lastRoundMs = -Infinity;
+      this.#deps.onUrgent();
+    }
+  }
+
+  #enoughOf(victims: readonly Victim[], wantedBytes: number): readonly Victim[] {
+    const { engine, keeper, placement } = this.#deps;
+    let left = this.#counting.isStopped ? 0 : wantedBytes;
+    return victims.filter(({ key, address }) => {
+      if (left <= 0) return false;
+      const held =
+        placement.holds(slotOfAddress(address)) && storedOutline(engine, storageKey(address, FAMILY.records));
+      const bytes = held ? keeper.sizeOf(address, held) : 0;
+      if (bytes === 0) this.#pool?.changed(key, 0);
+      else left -= bytes + this.#elementBytesOf(address);
+      return bytes > 0;
+    });
+  }
+
+  #delete(victims: readonly Victim[]): void {
+    const bySlot = Map.groupBy(
+      victims,
+      ({ address }, i) => `${slotOfAddress(address)} ${Math.floor(i / KEYS_PER_WRITE)}`,
+    );
+    const { freedBytes } = this.meter;
+    let open = bySlot.size;
+    this.#isInRound = open > 0;
+    for (const group of bySlot.values()) {
+      const commands = group.map(({ key }) => [Buffer.from(EVICT), key]);
+      const operation = { type: 'commands', commands, protocol: 2, isReadOnly: false, watched: [] } as const;
+      this.#deps.write((group[0] as Victim).key, operation, (evicted) => {
+        this.#cache.counters.evictions += evicted;
+        if (--open === 0) this.#endRound(this.meter.freedBytes > freedBytes);
+      });
+    }
+  }
+
+  /** A replica that the deletes do not reach must not go on until it has emptied the others. */
+  #endRound(hasFreed: boolean): void {
+    this.#isInRound = false;
+    this.#backoffMs = hasFreed ? 0 : Math.min(BACKOFF_MS.max, Math.max(BACKOFF_MS.min, 2 * this.#backoffMs));
+    this.#nextRoundMs = this.#deps.runtime.clock.monotonicMs() + this.#backoffMs;
+    if (this.#backoffMs > 16 * BACKOFF_MS.min) this.#cache.eviction = 'paused';
+    if (this.isUrgent) this.#deps.onUrgent();
+  }
+
+  #guarded(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.#deps.engine.report(error);
+      this.#endRound(false);
+    }
+  }
+}

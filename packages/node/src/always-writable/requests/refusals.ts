@@ -1,0 +1,81 @@
+/** How this node ends requests that it does not run. Certainly nothing has happened. */
+import type { ForwardBatchMessage, ForwardBatchReplyMessage, WriteOutcome } from '@kvd/replication';
+import { MEMORY_IN_USE } from '../../resources/request-budget.ts';
+
+export type Refusal = Extract<WriteOutcome, { readonly status: 'failed' }>;
+
+export function failed(reason: Refusal['reason'], detail: string): Refusal {
+  return { status: 'failed', reason, detail };
+}
+
+/**
+ * A coordinator refuses older forwarded writes. More than the entry node's patience, and less than the 3 s after which a
+ * silent connection is closed, with room for clocks that differ by up to a second.
+ */
+export const FORWARD_AGE_MAX_MS = 2000;
+
+/** The write fails before the replica is asked, so another node may run it. */
+export const ENGINE_FAILED = failed('engine', 'the storage engine of the coordinator takes no more writes');
+/** Requests that this node has in flight, as entry and as coordinator. One more is refused. */
+export const IN_FLIGHT_MAX = 50_000;
+export const OVERLOADED = failed('overload', `${IN_FLIGHT_MAX} requests are in flight here`);
+export const STALE = failed(
+  'refused',
+  `the request is older than ${FORWARD_AGE_MAX_MS} ms by the coordinator's clock, or one of the two does not know the time`,
+);
+export const NO_OWNER = failed(
+  'refused',
+  'the node that was asked does not own the slot; collections are read and changed by owners',
+);
+/** The entry node waits for a permit, and sends the request again. */
+export const NO_MEMORY = failed('rejected', MEMORY_IN_USE);
+export const DISK_FULL = failed('overload', 'the disk of the coordinator is full');
+export const NOT_ACROSS = failed(
+  'rejected',
+  'ERR kvd: collection reads, pops and EXEC after WATCH are answered by one data centre; use the preset local-quorum',
+);
+export const NOT_IN_SYNC = failed(
+  'filling',
+  'the coordinator is still comparing its copy of the collection with those of other owners, or they do not answer; try again in a few seconds',
+);
+/** The entry node counts this as long work. */
+export const COMPARING = failed(
+  'filling',
+  'the coordinator is still comparing its copy of a large collection with those of other owners; try again in a few seconds',
+);
+export const SCRIPTS_WAITING = failed(
+  'outdated',
+  'the coordinator is comparing the keys of scripts with other owners, and had no time for this one; try again',
+);
+export const NOT_UNDERSTOOD = failed(
+  'refused',
+  'the coordinator does not know the keyspace, or cannot meet the consistency',
+);
+/** The client's request is made again, once the two nodes have told each other what they know. */
+export const OTHER_GENERATION = failed(
+  'outdated',
+  'the database was emptied meanwhile, or a member has not heard of it yet; try again',
+);
+export const OTHER_RING = failed('outdated', 'the slot has other owners now; try again');
+export const PASSED_OVER = failed('outdated', 'another owner coordinates the slot now; try again');
+export const HANDING_OVER = failed('late', 'another owner is still handing the slot over; try again');
+export const UNSURE_AND_ALONE = failed(
+  'outdated',
+  'this node has a new or corrupt directory and has not heard from another member yet, so it cannot know ' +
+    'whether the database was flushed; nothing was done; try again when another member is up',
+);
+export const NEW_AND_ALONE = failed(
+  'outdated',
+  'this node has a new or corrupt directory and has not heard from another member yet, so it cannot know ' +
+    'which keys there are; try again when another member is up',
+);
+export const AWAITING_CLUSTER =
+  'this node has an empty directory and --cluster-state existing, and has not heard from a member that has data; ' +
+  'start such a member, or start without that setting to found a new cluster';
+export const NO_CLUSTER = failed('unreachable', AWAITING_CLUSTER);
+export const STOPPING = failed('stopping', 'the node is stopping');
+
+/** The reply that refuses every write of the batch. */
+export function refusalOfAll({ stream, writes }: ForwardBatchMessage, outcome: Refusal): ForwardBatchReplyMessage {
+  return { kind: 'forward-batch-reply', stream, outcomes: writes.map((_, item) => ({ item, outcome })), isLast: true };
+}

@@ -1,0 +1,249 @@
+/**
+ * Reads a backup as clients would have seen the cluster: the checkpoints of all members are merged record by record, by
+ * the rules of replication. Only keys and values come out. Dots, the ring and the cluster's identity stay behind.
+ */
+import { Buffer } from 'node:buffer';
+import { Engine, type FileSystem } from '@kvd/lsm';
+import { SPLICE_OPERATOR } from '@kvd/lsm/internal';
+import { DATABASES, type KeyspaceSettings, KeyspaceTable } from '@kvd/replication';
+import { rulesOf, type User } from '../../database/rights/user.ts';
+import { type DatabaseLayout, layoutOf, shardOfKey, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { LOADING_PREFIX } from '../../cluster/keyspaces/loading-markers.ts';
+import { loadKeyspaces } from '../../cluster/keyspaces/registry.ts';
+import { NO_LIMIT, sizeLimitOf } from '../../cluster/keyspaces/size-limits.ts';
+import { MERGE_OPERATOR } from '../../always-writable/replica/records/slot-sums.ts';
+import { KEY_BYTES_MAX } from '../../settings/config.ts';
+import { startsWith } from './merged-records.ts';
+import { keysOfShard, type PagedCheckpoint, pagedKey, pagedKeys } from './paged-keys.ts';
+import { NO_SIBLINGS, ReplicatedKeys, type SlotRange, type StoredKey } from './replicated-keys.ts';
+
+export type { StoredElement, StoredKey } from './replicated-keys.ts';
+export { DATA_FORMAT } from '../../cluster/directory/directory-format.ts';
+/** The data formats of release 0.3.0, without and with consistent databases. */
+export const DIRECTORY_FORMAT = 4;
+export const CONSISTENT_FORMAT = 5;
+
+/** Every table is read once, in order, so the caches can be small. Blob files are read in turns, and must stay open. */
+const ENGINE_OPTIONS = {
+  ...{ readOnly: true, mergeOperatorName: MERGE_OPERATOR, leakWarningMs: 0 },
+  ...{ memtableSizeBytes: 2 ** 16, blockCacheSizeBytes: 2 ** 20, openTablesSizeBytes: 2 ** 22 },
+} as const;
+const ALL_DATABASES = Array.from({ length: DATABASES }, (_, database) => database);
+
+/** What a FLUSHDB has removed from a database. */
+interface Flushed {
+  readonly database: number;
+  readonly generation: number;
+  readonly pagedGeneration?: number;
+}
+
+/** Where a shard of a consistent database is in a checkpoint. */
+export interface StoredShard {
+  readonly shard: number;
+  readonly prefix: string;
+  /** In a kept flush: the generation of its pages before the flush. */
+  readonly pagedGeneration?: number;
+}
+
+interface OpenShard extends StoredShard {
+  readonly engine: Engine;
+}
+
+const ONLY_SHARD: readonly StoredShard[] = [{ shard: 0, prefix: '' }];
+
+export interface Selection {
+  /** Keys that begin with any of these; all keys if there are none. */
+  readonly prefixes: readonly Buffer[];
+  readonly database: number | undefined;
+  /** Leaves out the keys for which it returns false, before their values are read. */
+  readonly filter?: ((key: Buffer) => boolean) | undefined;
+  /** Only the keys whose `slot` is in the range. */
+  readonly slots?: SlotRange | undefined;
+}
+
+export class BackupReader implements AsyncDisposable {
+  readonly #engines: readonly Engine[];
+  readonly #replicas: Engine[] = [];
+  /** By database, in ascending order. */
+  readonly #consistent = new Map<number, readonly OpenShard[]>();
+  readonly #table: KeyspaceTable;
+  readonly #timeMs: number;
+  #flushed: Flushed | undefined;
+
+  private constructor(engines: readonly Engine[], timeMs: number) {
+    this.#engines = engines;
+    this.#table = engines.reduce((table, engine) => table.merge(loadKeyspaces(engine)), KeyspaceTable.EMPTY);
+    this.#timeMs = timeMs;
+  }
+
+  /** `directories` hold one checkpoint each. What had expired at `timeMs` is left out. Rejects as `Engine.open` does. */
+  static async open(directories: readonly string[], timeMs: number, fileSystem?: FileSystem): Promise<BackupReader> {
+    const engines: Engine[] = [];
+    try {
+      for (const directory of directories)
+        engines.push(await Engine.open(directory, ENGINE_OPTIONS, fileSystem && { fileSystem }));
+      return new BackupReader(engines, timeMs);
+    } catch (error) {
+      await Promise.all(engines.map((engine) => engine.close()));
+      throw error;
+    }
+  }
+
+  /** Adds a checkpoint of a consistent database, or of some of its shards. Rejects as `Engine.open` does. */
+  async addDatabase(
+    database: number,
+    directory: string,
+    fileSystem?: FileSystem,
+    shards: readonly StoredShard[] = ONLY_SHARD,
+  ): Promise<void> {
+    const options = { ...ENGINE_OPTIONS, mergeOperatorName: SPLICE_OPERATOR };
+    const engine = await Engine.open(directory, options, fileSystem && { fileSystem });
+    this.#replicas.push(engine);
+    const all = [...(this.#consistent.get(database) ?? []), ...shards.map((each) => ({ ...each, engine }))];
+    this.#consistent.set(
+      database,
+      all.sort((a, b) => a.shard - b.shard),
+    );
+  }
+
+  /** 1 unless the database is consistent and has several shards. */
+  shardCount(database: number): number {
+    return shardsOf(this.#generationOf(database) ?? 0);
+  }
+
+  /** Each function library with the code for FUNCTION LOAD. */
+  libraries(): readonly { readonly name: string; readonly code: Buffer }[] {
+    return [...this.#table.libraries.values()]
+      .filter(({ definition }) => definition !== '')
+      .map(({ name, code }) => ({ name, code: Buffer.from(code) }));
+  }
+
+  /** Each user with the rules of ACL SETUSER that make it. */
+  users(): readonly { readonly name: Buffer; readonly rules: readonly Buffer[] }[] {
+    const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
+    return [...this.#table.users.values()]
+      .filter(({ definition }) => definition !== '')
+      .map(({ name, definition }) => ({
+        name: bytesOf(name),
+        rules: rulesOf(JSON.parse(definition) as User).map(bytesOf),
+      }));
+  }
+
+  /** Each prefix with the options of the KVD.KEYSPACE SET commands that configure it. The default keyspace is first. */
+  keyspaces(): readonly { readonly prefix: Buffer; readonly commands: readonly (readonly string[])[] }[] {
+    return this.#table.entries.flatMap(({ prefix, settings }) =>
+      settings === undefined ? [] : [{ prefix: Buffer.from(prefix), commands: optionsOf(settings) }],
+    );
+  }
+
+  singleSlotDatabases(): readonly number[] {
+    return this.databasesWith('single-slot');
+  }
+
+  databasesWith(layout: DatabaseLayout): readonly number[] {
+    return ALL_DATABASES.filter((database) => {
+      const generation = this.#generationOf(database);
+      return generation !== undefined && layoutOf(generation) === layout;
+    });
+  }
+
+  /** The databases that have a size limit or an eviction policy. */
+  sizeLimits(): readonly { readonly database: number; readonly maxBytes: number; readonly policy: string }[] {
+    return ALL_DATABASES.flatMap((database) => {
+      const limit = sizeLimitOf(this.#table, database);
+      return limit === NO_LIMIT ? [] : { database, ...limit };
+    });
+  }
+
+  /** For the checkpoints of a kept flush: from now on, the reader shows only what that flush has removed. */
+  rewindTo(flushed: Flushed): void {
+    this.#flushed = flushed;
+  }
+
+  /** The keys that an import or restore had not finished writing. A marker whose key is absent means nothing. */
+  *incompleteKeys(): Generator<Pick<StoredKey, 'database' | 'key'>> {
+    for (const name of [...this.#markedKeys()]) if (this.find(name.database, name.key) !== undefined) yield name;
+  }
+
+  *#markedKeys(): Generator<Pick<StoredKey, 'database' | 'key'>> {
+    const prefix = Buffer.from(LOADING_PREFIX);
+    for (const database of this.#consistent.keys()) {
+      const shard = this.#shardOf(database, prefix);
+      if (shard === undefined) continue;
+      for (const { slot, key, elements } of pagedKeys(shard, this.#timeMs)) {
+        if (slot > 0) break;
+        if (startsWith(key, prefix)) for (const { value } of elements()) yield { database, key: value };
+      }
+    }
+    for (const database of ALL_DATABASES) {
+      for (const marker of this.#replicated(database).from(database, prefix, (key) => startsWith(key, prefix)))
+        for (const { value } of marker.elements()) yield { database, key: value };
+    }
+  }
+
+  /** In the order of their slots, and then those of each consistent database. */
+  *keys({ prefixes, database, filter, slots }: Selection): Generator<StoredKey> {
+    const hasPrefix = (key: Buffer): boolean => prefixes.some((prefix) => startsWith(key, prefix));
+    const isWanted = (key: Buffer): boolean => (prefixes.length === 0 || hasPrefix(key)) && filter?.(key) !== false;
+    yield* this.#replicated(database).all(isWanted, slots);
+    for (const [number, stored] of this.#consistent) {
+      if (number !== (database ?? number)) continue;
+      const shards = this.shardCount(number);
+      for (const shard of stored)
+        for (const found of keysOfShard({ ...this.#paged(shard), shards }, this.#timeMs, isWanted, slots))
+          yield { database: number, ...found, laterSiblings: NO_SIBLINGS };
+    }
+  }
+
+  /** Reads one key, without a scan. */
+  find(database: number, key: Buffer): StoredKey | undefined {
+    if (key.length > KEY_BYTES_MAX) return undefined;
+    if (!this.#consistent.has(database))
+      return [...this.#replicated(database).from(database, key, (each) => each.equals(key))][0];
+    const shard = this.#shardOf(database, key);
+    const found = shard && pagedKey(shard, this.#timeMs, key);
+    return found && { database, ...found, laterSiblings: NO_SIBLINGS };
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all([...this.#engines, ...this.#replicas].map((engine) => engine.close()));
+  }
+
+  #generationOf(database: number): number | undefined {
+    if (this.#flushed === undefined) return this.#table.generationOf(database);
+    return this.#flushed.database === database ? this.#flushed.generation : undefined;
+  }
+
+  /** Undefined if an incomplete backup lacks the key's shard. */
+  #shardOf(database: number, key: Buffer): PagedCheckpoint | undefined {
+    const wanted = shardOfKey(key, this.shardCount(database));
+    const found = this.#consistent.get(database)?.find(({ shard }) => shard === wanted);
+    return found && this.#paged(found);
+  }
+
+  #paged(shard: OpenShard): OpenShard & PagedCheckpoint {
+    return { ...shard, generation: shard.pagedGeneration ?? this.#flushed?.pagedGeneration };
+  }
+
+  #replicated(database: number | undefined): ReplicatedKeys {
+    const generations = {
+      generationOf: (each: number) => (each === (database ?? each) ? this.#generationOf(each) : undefined),
+      areFlushed: this.#flushed !== undefined,
+    };
+    return new ReplicatedKeys(this.#engines, { table: this.#table, generations, timeMs: this.#timeMs });
+  }
+}
+
+/** N by data centre is a command of its own, because N may be given only once. */
+function optionsOf({
+  carried: _,
+  copiesIn,
+  mode,
+  timeoutMs,
+  ...plain
+}: KeyspaceSettings): readonly (readonly string[])[] {
+  const named = Object.entries({ ...plain, timeout: timeoutMs }).filter(([, value]) => value !== undefined);
+  const options = [...named.flatMap(([name, value]) => [name, String(value)]), ...(mode === undefined ? [] : [mode])];
+  const copies = Object.entries(copiesIn ?? {}).map(([name, n]) => `${name}=${n}`);
+  return [options, copies.length === 0 ? [] : ['n', copies.join(',')]].filter(({ length }) => length > 0);
+}

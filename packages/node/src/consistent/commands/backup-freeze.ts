@@ -1,0 +1,68 @@
+/** KVD.BACKUP CUT, FREEZE and THAW: they lock all shards of a database, so that their checkpoints are one moment. */
+import { failure, integerOf, OK, type RespValue, Refused } from '@kvd/redis';
+import { randomId } from '../context.ts';
+import { type Request, STEPS_VERSION } from '../protocol.ts';
+import { type AttemptId, LEASED, LEASES, type Step, wholeRetryMs } from '../transactions/steps.ts';
+import type { Call } from '../../database/command-spec.ts';
+import { toLeaders } from './requests.ts';
+import { hostOf } from '../../commands/cluster/database.ts';
+
+const BROKEN = failure('TRYAGAIN kvd: the freeze has ended early, because it took too long or a leader has changed');
+
+/** How often it tries to lock the shards while one runs a long transaction: for about a minute. */
+const ATTEMPTS_MAX = 300;
+
+export function cut(call: Call): void {
+  const number = cutNumberOf(call);
+  lockAll(call, 'cut', (id) => toAll(call, { kind: 'cut', id, cut: number }, (error) => call.reply(error ?? OK)));
+}
+
+/** Throws Refused. */
+export function cutNumberOf({ services, args }: Call): number {
+  const number = integerOf(args[3]);
+  if (!Number.isSafeInteger(number) || number < 0)
+    throw new Refused('ERR kvd: the number of a cut must be from 0 to 2^53 - 1');
+  if (services.versions.lowest < STEPS_VERSION)
+    throw new Refused('ERR kvd: not all members are upgraded; use KVD.BACKUP FREEZE');
+  return number;
+}
+
+/** Replies with the number for THAW. */
+export function freeze(call: Call): void {
+  lockAll(call, 'freeze', ({ serial }) => call.reply(`${serial}`));
+}
+
+export function thaw(call: Call): void {
+  const id = { shard: LEASES.freeze, term: LEASED, serial: integerOf(call.args[3]) };
+  if (!Number.isSafeInteger(id.serial) || id.serial < 0)
+    throw new Refused('ERR kvd: give the number that FREEZE has returned');
+  toAll(call, { kind: 'prepare', id, nowMs: 0, addsData: false, writes: undefined }, (error) =>
+    call.reply(error ?? OK),
+  );
+}
+
+/** If it fails, the client gets the error. Throws Refused. */
+function lockAll(call: Call, lease: keyof typeof LEASES, done: (id: AttemptId) => void): void {
+  const [{ runtime }, outage] = [call.services, hostOf(call.services).status.problem];
+  if (outage !== null) throw new Refused(`CLUSTERDOWN kvd: ${outage}`);
+  const oldestReader = { priority: 0, isShared: true, isFirst: true, nowMs: 0, watched: [], bytesMax: 0 };
+  const attempt = (attempts: number): void => {
+    const id = { shard: LEASES[lease], term: LEASED, serial: randomId(runtime) };
+    toAll(call, { kind: 'lock', id, ...oldestReader, reads: [{ kind: 'count' }] }, (error) => {
+      if (error === undefined) return done(id);
+      toAll(call, { kind: 'abort', id }, () => {});
+      if (error !== BROKEN || attempts === ATTEMPTS_MAX || call.session.isClientGone) call.reply(error);
+      else runtime.timers.set(wholeRetryMs(attempts), () => attempt(attempts + 1));
+    });
+  };
+  attempt(1);
+}
+
+function toAll(call: Call, step: Step, done: (error: RespValue | undefined) => void): void {
+  const groups = call.services.consistent.host(call.services.database)?.groups ?? [];
+  if (groups.length < 2) return done(failure('ERR kvd: only a database with several shards can be frozen'));
+  const requests = new Map<number, Request>(groups.map(({ shard }) => [shard, { kind: 'step', step }]));
+  toLeaders(call, requests, (results, error) =>
+    done(error ?? ([...results.values()].every(({ status }) => status === 'ok') ? undefined : BROKEN)),
+  );
+}

@@ -1,0 +1,126 @@
+/**
+ * A blocking command of a consistent database, at its entry node. The client waits at the leader, which serves it within
+ * the write that wakes it. The timeout runs here, so it outlasts a failover. A client that needs several shards waits
+ * in each, and makes its attempts from here.
+ *
+ * An attempt runs the command on all its keys, because the key that wakes the client may not be the one that it prefers.
+ */
+import { type Command, errorOf, failure, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
+import type { Outcome, Pending } from '../pending.ts';
+import { type Request, type WaitRequest, WHOLE_ATTEMPTS_VERSION } from '../protocol.ts';
+import { shardOfKey, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { NextStep } from '../../runtime/next-step.ts';
+import type { Clock } from '../../runtime/runtime.ts';
+import type { Blocked } from '../../sessions/session.ts';
+import { whyNotPermitted } from '../../database/rights/authorization.ts';
+import { type Attempt, type Call, derivedCall, type Wait } from '../../database/command-spec.ts';
+import { TIMER_MS_MAX } from '../../always-writable/commands/blocked-command.ts';
+import { bytesOfReply, isNothing } from '../../database/encoded-replies.ts';
+import { attemptOf } from '../../database/executor/internal-commands.ts';
+import { encoded, NOT_WATCHED, runAtLeader, toLeader } from './requests.ts';
+
+export function block(call: Call, wait: Wait): void {
+  const untilMs = timeOf(call.services.runtime.clock) + (wait.timeoutMs || Infinity);
+  const { args, beside } = wait.first[0] as Attempt;
+  const commands = beside === undefined ? [args] : [args, beside.args];
+  const done = ([reply, besideReply]: readonly RespValue[] = []): void => {
+    if (!isNothing(reply as RespValue)) return deliver(call, wait, reply as RespValue);
+    beside?.took(besideReply as RespValue);
+    if (call.session.mayWait()) waitAtLeader(call, wait, untilMs);
+    else call.reply(NO_ARRAY);
+  };
+  runAtLeader({ commands, watched: NOT_WATCHED, isReadOnly: wait.isReadOnly, call, done });
+}
+
+function timeOf(clock: Clock): number {
+  return clock.monotonicMs() + (clock.advancedMs ?? 0);
+}
+
+function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
+  const { session, services, protocol } = call;
+  const { clock, timers, clientTimers = timers } = services.runtime;
+  const shards = new Set(wait.keys.map((key) => shardOfKey(key, shardsOf(services.generation()))));
+  /** By shard. Only the wait of a single shard can have an effect. */
+  let waits = new Map<number, Pending | undefined>();
+  let ending: RespValue | undefined;
+  const cancel = (): void => {
+    for (const [shard, pending] of waits)
+      if (pending !== undefined) services.consistent.group(services.database, shard)?.forwarder.cancel(pending);
+  };
+  const blocked: Blocked = {
+    unblock: (reply) => {
+      if (ending === undefined) cancel();
+      ending ??= reply;
+    },
+  };
+  const checkTime = (): void => {
+    const leftMs = untilMs - timeOf(clock);
+    if (leftMs > 0) timer.after(Math.min(Math.ceil(leftMs), TIMER_MS_MAX));
+    else blocked.unblock(NO_ARRAY);
+  };
+  const timer = new NextStep(clientTimers, checkTime);
+  const end = (reply: RespValue | undefined): void => {
+    timer.stop();
+    session.blocked = undefined;
+    if (reply === undefined) call.reply(ending ?? NO_ARRAY);
+    else deliver(call, wait, reply);
+  };
+  const onAll = services.versions.lowest >= WHOLE_ATTEMPTS_VERSION ? nextAttempt(wait.againOnAll()) : undefined;
+  const tried = (reply: RespValue): void => {
+    if (errorOf(reply) !== undefined || !isNothing(reply)) end(reply);
+    else if (ending === undefined) begin();
+    else end(undefined);
+  };
+  const ended = (outcome: Outcome): void => {
+    cancel();
+    waits = new Map();
+    if (typeof outcome === 'string') return end(failure(outcome));
+    const reply = outcome[0]?.replies.at(0);
+    if (outcome[0]?.status !== 'changed') return end(reply && encoded(reply));
+    if (ending !== undefined) return end(undefined);
+    const [commands, { isReadOnly }] = [
+      [onAll ?? (attempts.find(({ key }) => reply?.equals(key))?.command as Command)],
+      wait,
+    ];
+    runAtLeader({ commands, watched: NOT_WATCHED, isReadOnly, call: derivedCall(call, { reply: tried }) });
+  };
+  const attempts = attemptsOf(wait, shards.size === 1 ? onAll : undefined);
+  const request: Request = { kind: 'wait', protocol, queue: wait.queue, attempts };
+  const begin = (): void => {
+    const own = waits;
+    for (const shard of shards)
+      own.set(
+        shard,
+        toLeader(call, shard, request, (outcome) => own === waits && ended(outcome)),
+      );
+  };
+  session.blocked = blocked;
+  begin();
+  checkTime();
+}
+
+function nextAttempt(args: Command): Command {
+  return attemptOf(args, { isFirst: false, reportTo: undefined });
+}
+
+/** Without a command for all keys, each key gets one of its own. */
+function attemptsOf(wait: Wait, onAll: Command | undefined): WaitRequest['attempts'] {
+  const keys = wait.keys.filter(firstsOf());
+  if (onAll === undefined) return keys.map((key) => ({ key, command: nextAttempt(wait.again(key).args) }));
+  return keys.map((key, i) => ({ key, command: i === 0 ? onAll : [] }));
+}
+
+/** An element goes back if its client has gone or lost its rights meanwhile. */
+function deliver(call: Call, { undo }: Wait, reply: RespValue): void {
+  const { services, session } = call;
+  const denial = whyNotPermitted(services, session, call.args);
+  const isUnwanted = (denial !== undefined || session.isClientGone) && errorOf(reply) === undefined;
+  if (!isUnwanted || undo === undefined) return call.reply(denial ?? reply);
+  const ended = (result: RespValue): void => {
+    const error = errorOf(result);
+    if (error !== undefined) services.runtime.log('warn', 'element-not-returned', { client: session.address, error });
+    call.reply(denial ?? NO_ARRAY);
+  };
+  const commands = [undo(bytesOfReply(reply))];
+  runAtLeader({ commands, watched: NOT_WATCHED, isReadOnly: false, call: derivedCall(call, { reply: ended }) });
+}

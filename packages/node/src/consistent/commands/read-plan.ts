@@ -1,0 +1,85 @@
+/** Divides read commands among the shards of their keys, for an optimistic read (consistent/reads/), and joins the replies. */
+import { Buffer } from 'node:buffer';
+import type { Command } from '@kvd/redis';
+import type { ShardRead } from '../reads/messages.ts';
+import { shardOfKey } from '../../cluster/keyspaces/database-layout.ts';
+import { KEY_BYTES_MAX } from '../../settings/config.ts';
+import { keysOf } from '../../database/command-spec.ts';
+import { resolve } from '../../database/command-table.ts';
+
+/** A node runs its part of a plan in one step. */
+const PLAN_MAX = { arguments: 256, bytes: 32 * 1024 };
+const ARRAY_OF_ONE = '*1\r\n';
+/** Their replies hold only at the time of their own node. */
+const SHOWS_TIME = /^(?:h?p?ttl$|xpending|xinfo|object)/;
+
+type Join = (replies: readonly Buffer[]) => Buffer;
+
+const sum: Join = (replies) =>
+  Buffer.from(`:${replies.reduce((total, reply) => total + Number(reply.toString('latin1', 1)), 0)}\r\n`);
+
+/** These commands run once for each key. None of them fails on a key of a valid length. */
+const JOINS: Readonly<Record<string, Join>> = {
+  exists: sum,
+  touch: sum,
+  mget: (replies) =>
+    Buffer.concat([
+      Buffer.from(`*${replies.length}\r\n`),
+      ...replies.map((each) => each.subarray(ARRAY_OF_ONE.length)),
+    ]),
+};
+
+export class ReadPlan {
+  readonly reads: ShardRead[] = [];
+  /** The number of commands. */
+  length = 0;
+  readonly #shards: number;
+  /** By the place of a command's first read. */
+  #joins: Map<number, readonly [Join, count: number]> | undefined;
+  #arguments = 0;
+  #bytes = 0;
+  #showsTime = false;
+
+  constructor(shards: number) {
+    this.#shards = shards;
+  }
+
+  get isUsable(): boolean {
+    const { reads } = this;
+    return reads.length > 0 && (!this.#showsTime || reads.every(({ shard }) => shard === reads[0]?.shard));
+  }
+
+  /** The command must only read. Returns 'full' or 'unfit' if it was not added. */
+  add(command: Command): 'added' | 'full' | 'unfit' {
+    if ((this.#arguments += command.length) > PLAN_MAX.arguments) return 'full';
+    for (const { length } of command) this.#bytes += length;
+    if (this.#bytes > Math.min(PLAN_MAX.bytes, KEY_BYTES_MAX)) return 'full';
+    const { spec, name } = resolve(command);
+    const keys = spec === undefined ? [] : keysOf(spec, command);
+    const shards = keys.map((key) => shardOfKey(key, this.#shards));
+    const [shard] = shards;
+    if (shard === undefined) return 'unfit';
+    if (shards.every((each) => each === shard)) this.reads.push({ shard, command });
+    else if (JOINS[name] === undefined) return 'unfit';
+    else {
+      (this.#joins ??= new Map()).set(this.reads.length, [JOINS[name], keys.length]);
+      for (const [i, key] of keys.entries())
+        this.reads.push({ shard: shards[i] as number, command: [command[0] as Buffer, key] });
+    }
+    this.#showsTime ||= SHOWS_TIME.test(name);
+    this.length++;
+    return 'added';
+  }
+
+  /** The reply of each command, from those of the reads. */
+  join(replies: readonly Buffer[]): readonly Buffer[] {
+    if (this.#joins === undefined) return replies;
+    const joined: Buffer[] = [];
+    for (let at = 0; at < replies.length; ) {
+      const [join, count = 1] = this.#joins.get(at) ?? [];
+      joined.push(join?.(replies.slice(at, at + count)) ?? (replies[at] as Buffer));
+      at += count;
+    }
+    return joined;
+  }
+}

@@ -1,0 +1,376 @@
+/** Sends commands of a consistent database to the leaders of their shards. Neighbours in a pipeline share a request. */
+import type { Consistency } from '@kvd/replication';
+import {
+  type Command,
+  encodeReply,
+  errorOf,
+  failure,
+  notAvailable,
+  type RespValue,
+  type RestOfReply,
+  spells,
+} from '@kvd/redis';
+import { type OpenPipelines, REQUESTS_PER_TRANSACTION } from '../host/open-pipelines.ts';
+import type { Outcome, Pending } from '../pending.ts';
+import { ONE_BY_ONE, type Request, type Result, type Transaction } from '../protocol.ts';
+import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { COMMAND, PackedList, some } from '../../resources/packed-list.ts';
+import { type Call, type CommandSpec, derivedCall, isReadOnly } from '../../database/command-spec.ts';
+import { resolve } from '../../database/command-table.ts';
+import { CLIENT_GONE, readFailed, STOPPING } from '../../database/reply-errors.ts';
+import { argumentProblem } from '../../always-writable/commands/at-coordinator.ts';
+import { afterEarlierMessages } from '../../database/messages/publish.ts';
+import { BODY_NEEDED, isScript, ship } from '../../database/scripts/shipping.ts';
+import { forShard, shardOfTransaction } from './shards.ts';
+import { ReadPlan } from './read-plan.ts';
+import { fields } from '@kvd/replication/internal';
+import { TRACE } from '../transactions/steps.ts';
+
+export const NOT_WATCHED: Transaction['watched'] = [];
+
+export function notInConsistent(what: string): RespValue {
+  return notAvailable(
+    what,
+    'every command there waits for a majority, and a key has one value',
+    'in a consistent database',
+  );
+}
+
+/** KVD.SESSION is ignored instead, because it applies to all databases. */
+function optionProblem({ overrides, requestToken, local }: Call): RespValue | undefined {
+  if (local) return notInConsistent('KVD.LOCAL');
+  const hasQuorum = overrides !== undefined && Object.keys(overrides).some((name) => name !== 'timeoutMs');
+  return hasQuorum || requestToken !== undefined ? notInConsistent('KVD.WITH, except for TIMEOUT,') : undefined;
+}
+
+function timeoutOf({ services, session, overrides }: Call): number {
+  return overrides?.timeoutMs ?? session.overrides.timeoutMs ?? (services.config.consistency as Consistency).timeoutMs;
+}
+
+export function toLeader(
+  call: Call,
+  shard: number,
+  request: Request,
+  done: (outcome: Outcome) => void,
+): Pending | undefined {
+  const { services, session } = call;
+  const group = services.consistent.use(services.database)?.groups[shard];
+  const problem = optionProblem(call);
+  if (problem !== undefined || group === undefined) return void done(errorOf(problem ?? STOPPING) as string);
+  const pending = group.forwarder.request(request, timeoutOf(call), done);
+  if (session.tracker?.options.noLoop && request.kind !== 'read')
+    session.tracker.noteOwn(group.forwarder.nameOf(pending));
+  return pending;
+}
+
+export function encoded(bytes: Buffer): RespValue {
+  return { kind: 'encoded', bytes };
+}
+
+export interface ClientTransaction extends Transaction {
+  readonly isReadOnly: boolean;
+  /** Found from the keys, unless it is given. */
+  shard?: number | undefined;
+  /** True for a command that is meant for the given shard, whatever its keys are. */
+  readonly isForShard?: boolean;
+  /** How many requests with writes its pipeline needs from here on, if each has one shard. Counted when first needed. */
+  writeRequests?: number | undefined;
+  /** False if none of the commands is a script. */
+  readonly mayHaveScripts?: boolean;
+  /** Gets the error if the whole transaction fails. */
+  readonly call: Call;
+  /** Gets undefined if a watched key has changed. Absent: the client gets the only reply. */
+  readonly done?: ((replies: readonly RespValue[] | undefined) => void) | undefined;
+}
+
+/** The transaction of one command, or of an EXEC that needs nothing else. */
+export function transactionOf(call: Call, spec: CommandSpec): ClientTransaction {
+  const done = spec.queued && (call.reply as ClientTransaction['done']);
+  return {
+    commands: spec.queued ?? [call.args],
+    watched: NOT_WATCHED,
+    isReadOnly: isReadOnly(spec),
+    mayHaveScripts: spec.group === 'scripting' || done !== undefined,
+    takesPieces: done === undefined,
+    shard: undefined,
+    writeRequests: undefined,
+    call,
+    done,
+  };
+}
+
+/** The error for a FLUSHDB or FLUSHALL that this node does not allow. */
+export function flushProblem({ config }: Call['services'], args: Command): RespValue | undefined {
+  const name = args[0] as Buffer;
+  const isForbidden = config.flush === 'no' && (spells(name, 'flushdb') || spells(name, 'flushall'));
+  const why = 'flushing is disabled on this node; enable it with kvd start --flush yes';
+  return isForbidden ? notAvailable(String(name).toUpperCase(), why) : undefined;
+}
+
+export function problemOf({ call, commands }: ClientTransaction): RespValue | undefined {
+  let problem: RespValue | undefined;
+  for (let i = 0; i < commands.length && problem === undefined; i++) {
+    const args = commands.at(i) as Command;
+    problem = argumentProblem(call, args) ?? flushProblem(call.services, args);
+  }
+  return problem;
+}
+
+export function runAtLeader(transaction: ClientTransaction): void {
+  const problem = problemOf(transaction);
+  if (problem === undefined) runInOrder([transaction]);
+  else transaction.call.reply(problem);
+}
+
+function shardOf(transaction: ClientTransaction): number {
+  return (transaction.shard ??= shardOfTransaction(transaction, shardsOf(transaction.call.services.generation())));
+}
+
+/** How many of the transactions come before the first of another shard. */
+function countInFirstShard(transactions: readonly ClientTransaction[]): number {
+  const first = transactions[0] as ClientTransaction;
+  if (shardsOf(first.call.services.generation()) === 1) return transactions.length;
+  const other = transactions.findIndex((each) => shardOf(each) !== shardOf(first));
+  return other < 0 ? transactions.length : other;
+}
+
+/** Undefined unless the transactions are a pipeline in a database with several shards. */
+function pipelinesOf(transactions: readonly ClientTransaction[]): OpenPipelines | undefined {
+  if (transactions.length === 1) return undefined;
+  const { consistent, database } = (transactions[0] as ClientTransaction).call.services;
+  const host = consistent.host(database);
+  return host?.reads && host.pipelines;
+}
+
+/** How many of the first transactions should run as one transaction across shards. 0 if none should. */
+function countToJoin(transactions: readonly ClientTransaction[], most: number): number {
+  const pipelines = pipelinesOf(transactions);
+  const count = Math.min(most, transactions.length, pipelines?.lockable ?? 0);
+  if (pipelines === undefined || count <= REQUESTS_PER_TRANSACTION) return 0;
+  const writeRequests = writeRequestsFrom(transactions, 0) - writeRequestsFrom(transactions, count);
+  if (pipelines.wasBacklogged && !pipelines.isCheaperJoined(count, writeRequests)) return 0;
+  const { consistent, database } = (transactions[0] as ClientTransaction).call.services;
+  let [requests, last] = [0, -1];
+  for (const each of transactions.slice(0, count)) {
+    if (!consistent.group(database, shardOf(each))?.forwarder.isServing) return 0;
+    if (shardOf(each) !== last) requests++;
+    last = shardOf(each);
+  }
+  return requests > REQUESTS_PER_TRANSACTION ? count : 0;
+}
+
+/** It counts once for a pipeline, because a count before each of its requests would take quadratic time. */
+function writeRequestsFrom(transactions: readonly ClientTransaction[], place: number): number {
+  if (transactions[0]?.writeRequests === undefined) {
+    let [count, shard, hasWrite] = [0, -1, false];
+    for (const each of transactions.toReversed()) {
+      if (shardOf(each) !== shard) [shard, hasWrite] = [shardOf(each), false];
+      if (!each.isReadOnly && !hasWrite) [count, hasWrite] = [count + 1, true];
+      each.writeRequests = count;
+    }
+  }
+  return transactions[place]?.writeRequests ?? 0;
+}
+
+/**
+ * The transactions must be of one connection, and have no `problemOf`. The first request has at most `most` of them.
+ * Each request waits for the one before, which keeps their order across shards.
+ */
+export function runInOrder(transactions: readonly ClientTransaction[], most?: number, withBodies?: boolean): void {
+  afterEarlierMessages((transactions[0] as ClientTransaction).call, () => {
+    if (withBodies || !tryReading(transactions)) sendFirst(transactions, most, withBodies);
+  });
+}
+
+/** Covers the first of the transactions. Undefined if a later one needs a request that can take those along. */
+function planReads(transactions: readonly ClientTransaction[], shards: number): ReadPlan | undefined {
+  const plan = new ReadPlan(shards);
+  for (const { call, commands, isReadOnly, mayHaveScripts, isForShard, done } of transactions) {
+    const isPlain = isReadOnly && mayHaveScripts === false && done === undefined && isForShard !== true;
+    const outcome = isPlain && optionProblem(call) === undefined ? plan.add(commands.at(0) as Command) : 'unfit';
+    if (outcome === 'added') continue;
+    if (outcome === 'full') break;
+    if (plan.length === 0 || countInFirstShard(transactions) > plan.length) return undefined;
+    if (countToJoin(transactions, Infinity) > plan.length) return undefined;
+    break;
+  }
+  return plan.isUsable ? plan : undefined;
+}
+
+/** Starts an optimistic read, or returns false. */
+function tryReading(transactions: readonly ClientTransaction[]): boolean {
+  const { call } = transactions[0] as ClientTransaction;
+  const { services, session, protocol } = call;
+  const host = services.consistent.host(services.database);
+  if (host?.reads === undefined || !transactions[0]?.isReadOnly) return false;
+  const plan = planReads(transactions, host.groups.length);
+  if (plan === undefined) return false;
+  const pipelines = transactions.length > 1 ? host.pipelines : undefined;
+  const isStarted = host.reads.read(plan.reads, protocol, timeoutOf(call), (outcome, rounds) => {
+    pipelines?.end(0, false);
+    services.runtime.probe?.(outcome === undefined ? 'optimistic-read-failed' : 'optimistic-read');
+    if (outcome === undefined) return sendFirst(transactions);
+    if (typeof outcome === 'string') return failAll(transactions, failure(outcome));
+    if (plan.reads.length > plan.length) {
+      const shards = [...new Set(plan.reads.map(({ shard }) => shard))];
+      host.totals.transactions++;
+      session.lastTrace = fields.encode(TRACE, { shards, attempts: 1, rounds, waitedMs: 0 });
+    }
+    plan.join(outcome).forEach((bytes, i) => void (transactions[i] as ClientTransaction).call.reply(encoded(bytes)));
+    if (plan.length < transactions.length) runRest(transactions.slice(plan.length));
+  });
+  if (isStarted) pipelines?.begin(0);
+  return isStarted;
+}
+
+function sendFirst(transactions: readonly ClientTransaction[], most = transactions.length, withBodies = false): void {
+  const allowed = most < transactions.length ? transactions.slice(0, most) : transactions;
+  const count = allowed.length === 1 ? 1 : countInFirstShard(allowed);
+  const joined = count < allowed.length ? countToJoin(transactions, most) : 0;
+  const first = count === allowed.length ? allowed : allowed.slice(0, joined || count);
+  // A leader coordinates the whole request if it cannot run the first command itself.
+  const shard = shardOf(allowed[joined > 0 ? count : 0] as ClientTransaction);
+  if (first.some(hasScripts)) sendScripts(transactions, first, shard, withBodies);
+  else send(transactions, first, shard);
+}
+
+function sendScripts(
+  transactions: readonly ClientTransaction[],
+  first: readonly ClientTransaction[],
+  shard: number,
+  withBodies: boolean,
+): void {
+  const head = first[0] as ClientTransaction;
+  ship(head.call, { commands: { [Symbol.iterator]: () => commandsOf(first) } }, (shipped) => {
+    const all = shipped(withBodies);
+    const sent = first.map(({ commands: { length }, watched, takesPieces }) => {
+      const commands = new PackedList(COMMAND);
+      while (commands.length < length) commands.push(all.next().value as Command);
+      return { commands, watched, takesPieces };
+    });
+    send(transactions, sent, shard);
+  });
+}
+
+function* commandsOf(transactions: readonly Transaction[]): Generator<Command> {
+  for (const { commands } of transactions) yield* commands;
+}
+
+function hasScripts({ commands, mayHaveScripts = true }: ClientTransaction): boolean {
+  return mayHaveScripts && some(commands, isScript);
+}
+
+function send(transactions: readonly ClientTransaction[], sent: readonly Transaction[], shard: number): void {
+  const { call } = transactions[0] as ClientTransaction;
+  let kind: 'read' | 'write' = 'read';
+  for (let i = 0; i < sent.length; i++) if (!transactions[i]?.isReadOnly) kind = 'write';
+  const pipelines = pipelinesOf(transactions);
+  const locked = pipelines !== undefined && shardOf(transactions[0] as ClientTransaction) !== shard ? sent.length : 0;
+  pipelines?.begin(locked);
+  toLeader(call, shard, { kind, protocol: call.protocol, transactions: sent }, (outcome) => {
+    pipelines?.end(locked, locked > 0 && hasConflicted(outcome));
+    if (typeof outcome === 'string') {
+      const failed = Math.max(sent.length, countInFirstShard(transactions));
+      failAll(transactions.slice(0, failed), failure(outcome));
+      return runRest(transactions.slice(failed));
+    }
+    const last = outcome.at(-1) as Result;
+    const error = last.status === 'aborted' ? errorOf(encoded(last.replies.at(0) as Buffer)) : undefined;
+    // Halving finds the command that has failed, or a size that fits. The coordinator may also lack a script.
+    if (error === ONE_BY_ONE) return runRest(transactions, Math.ceil(sent.length / 2), true);
+    if (last.status === 'trace') call.session.lastTrace = last.replies.at(0);
+    const needsBodies = error === BODY_NEEDED;
+    const count = outcome.length - Number(needsBodies || last.status === 'trace');
+    for (let i = 0; i < count; i++) settle(transactions[i] as ClientTransaction, outcome[i] as Result, shard);
+    if (count === transactions.length) return;
+    // The leader would cut a longer request short again.
+    const most = last.status === 'trace' || count < countInFirstShard(transactions) ? 2 * count : Infinity;
+    runRest(transactions.slice(count), needsBodies ? 1 : most, needsBodies);
+  });
+}
+
+/** Whether a transaction across shards had to start again, or was given up. */
+function hasConflicted(outcome: Outcome): boolean {
+  const last = typeof outcome === 'string' ? undefined : outcome.at(-1);
+  return last?.status !== 'trace' || fields.decode(TRACE, last.replies.at(0) as Buffer).attempts > 1;
+}
+
+function runRest(rest: readonly ClientTransaction[], most?: number, withBodies?: boolean): void {
+  if (rest[0]?.call.session.isClientGone) failAll(rest, readFailed(CLIENT_GONE));
+  else if (rest.length > 0) runInOrder(rest, most, withBodies);
+}
+
+function failAll(transactions: readonly ClientTransaction[], error: RespValue): void {
+  for (const { call } of transactions) call.reply(error);
+}
+
+function settle({ call, done }: ClientTransaction, { status, replies }: Result, shard: number): void {
+  if (done !== undefined && status !== 'aborted')
+    return done(status === 'ok' ? Array.from(replies, encoded) : undefined);
+  const bytes = replies.at(0) as Buffer;
+  if (status === 'partial')
+    return call.reply({ kind: 'pieces', bytes, rest: restOfReply(call, shard, String(replies.at(1))) });
+  call.reply(encoded(bytes));
+}
+
+function restOfReply(call: Call, shard: number, firstName: string): RestOfReply {
+  let name: string | undefined = firstName;
+  let isWanted = true;
+  const next: RestOfReply['next'] = (done) => {
+    const request: Request = { kind: 'piece', name: name ?? '', isWanted };
+    name = undefined;
+    toLeader(call, shard, request, (outcome) => {
+      const result = typeof outcome === 'string' || outcome[0]?.status === 'aborted' ? undefined : outcome[0];
+      name = result?.replies.at(1)?.toString();
+      rest.isOver = result?.status === 'ok';
+      if (isWanted) done(result?.replies.at(0));
+      else rest.drop();
+    });
+  };
+  const drop = (): void => {
+    isWanted = false;
+    if (name !== undefined) next(() => {});
+  };
+  const rest = { isOver: false, next, drop };
+  return rest;
+}
+
+/** Runs a command of the node's own on the call's whole database. If that fails, the client gets the error. */
+export function askLeader(call: Call, words: readonly string[], done: (reply: Buffer) => void): void {
+  const args = words.map((word) => Buffer.from(word));
+  resolve(args).spec?.consistentHandler?.(ownCall(call, args, done));
+}
+
+/** The same for a read of one shard. */
+export function askShard(
+  call: Call,
+  { shard, args }: { readonly shard: number; readonly args: Command },
+  done: (reply: Buffer) => void,
+): void {
+  const commands = [shardsOf(call.services.generation()) > 1 ? forShard(args) : args];
+  const transaction = transactionOf(ownCall(call, args, done), resolve(args).spec as CommandSpec);
+  runAtLeader({ ...transaction, commands, shard, isForShard: true });
+}
+
+function ownCall(call: Call, args: Command, done: (reply: Buffer) => void): Call {
+  const reply = (value: RespValue): void =>
+    errorOf(value) === undefined ? done(encodeReply(value, call.protocol)) : call.reply(value);
+  return derivedCall(call, { args, reply });
+}
+
+/** Sends the requests at once. Calls `done` with their results by shard, or with the first error. */
+export function toLeaders(
+  call: Call,
+  requests: ReadonlyMap<number, Request>,
+  done: (results: ReadonlyMap<number, Result>, error: RespValue | undefined) => void,
+): void {
+  const [results, errors] = [new Map<number, Result>(), [] as RespValue[]];
+  for (const [shard, request] of requests)
+    toLeader(call, shard, request, (outcome) => {
+      if (typeof outcome === 'string') errors.push(failure(outcome));
+      else if (outcome[0]?.status === 'aborted') errors.push(encoded(outcome[0].replies.at(0) as Buffer));
+      else results.set(shard, outcome[0] as Result);
+      if (results.size + errors.length === requests.size) done(results, errors[0]);
+    });
+  if (requests.size === 0) done(results, undefined);
+}

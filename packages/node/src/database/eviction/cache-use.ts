@@ -1,0 +1,83 @@
+/** What commands do in a database with a size limit: they count as uses of their keys, and are refused when it is full. */
+import { type Command, failure, nameOf, type RespValue, type Store, TooMuch } from '@kvd/redis';
+import type { Cache } from './cache.ts';
+import { EVICT } from '../../always-writable/requests/internal-operations.ts';
+import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
+import { resolve } from '../command-table.ts';
+import { keyProblem } from '../../always-writable/commands/key-requests.ts';
+import { replyOfError } from '../reply-errors.ts';
+
+/** As in Redis, these only inspect a key. */
+const NO_USE = new Set('exists type ttl pttl expiretime pexpiretime object memory'.split(' '));
+/** These leave no key whose use could be remembered. */
+const DELETES = new Set(['del', 'unlink', EVICT]);
+
+/** For a key that the entry node has read. */
+export function noteLookup(cache: Cache, { args, session }: Call, key: Buffer, isHit: boolean): void {
+  const name = nameOf(args[0] as Buffer);
+  if (NO_USE.has(name)) return;
+  cache.noteLookup(isHit);
+  if (isHit && (!session.noTouch || name === 'touch')) cache.noteUse(key);
+}
+
+/** For a command that runs in steps: its key is not evicted before the reply, and a quota refuses all steps or none. */
+export function withKeyPinned(call: Call, key: Buffer, run: (call: Call) => void): void {
+  const cache = call.services.caches[call.services.database];
+  if (!cache?.limit.maxBytes || keyProblem(key) !== undefined) return run(call);
+  const addsData = resolve(call.args).spec?.flags.includes('denyoom');
+  if (!addsData && !cache.evicts) return run(call);
+  const refusal = addsData ? cache.refusal() : undefined;
+  if (refusal !== undefined) return call.reply(failure(refusal));
+  cache.pin(key, (unpin) => {
+    const reply = (value: RespValue): void => {
+      unpin();
+      call.reply(value);
+    };
+    try {
+      run(derivedCall(call, { reply }));
+    } catch (error) {
+      reply(replyOfError(error));
+    }
+  });
+}
+
+/** For the commands of one transaction, at its coordinator or leader. */
+export class CacheUse {
+  /** The error for commands that add data, if the database was full when the transaction began. */
+  readonly refusal: string | undefined;
+  readonly #cache: Cache;
+  readonly #store: Store;
+
+  /** `isRepeated`: another node may have run the transaction, so it is too late to refuse it. */
+  constructor(cache: Cache, store: Store, isRepeated = false) {
+    this.#cache = cache;
+    this.#store = store;
+    this.refusal = isRepeated ? undefined : cache.refusal();
+  }
+
+  /** Checks a command outside of scripts, which have their own rules (script-run.ts). Throws TooMuch. */
+  admit(spec: CommandSpec, args: Command): void {
+    if (this.refusal === undefined || !spec.flags.includes('denyoom')) return;
+    if (!keysOf(spec, args).every((key) => this.#cache.isPinned(key))) throw new TooMuch(this.refusal);
+  }
+
+  /** Counts the hits and uses of a command that only reads. Call it within a command of the store. */
+  noteReads(spec: CommandSpec, args: Command): void {
+    if (!isLookup(spec) || NO_USE.has(nameOf(args[0] as Buffer))) return;
+    for (const key of keysOf(spec, args)) {
+      const isHit = this.#store.typeOf(key) !== undefined;
+      this.#cache.noteLookup(isHit);
+      if (isHit) this.#cache.noteUse(key);
+    }
+  }
+
+  /** As in Redis, a write uses all of its keys, including its sources and those that it leaves unchanged. */
+  noteWrite(spec: CommandSpec, args: Command): void {
+    if (isLookup(spec) || !spec.flags.includes('write') || DELETES.has(spec.name)) return;
+    for (const key of keysOf(spec, args)) this.#cache.noteUse(key);
+  }
+}
+
+function isLookup(spec: CommandSpec): boolean {
+  return isReadOnly(spec) || spec.name === 'getex';
+}

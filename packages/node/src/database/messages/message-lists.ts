@@ -1,0 +1,51 @@
+/**
+ * Publishes the messages of transactions in the order of the calls. A long list goes out in slices, and each slice waits
+ * until the other nodes have the one before. So its messages are never in memory together, and no backlog overflows.
+ */
+import { bytesIn, type Command } from '@kvd/redis';
+import type { NodeServices } from '../cluster-services.ts';
+import { Fifo } from '../../runtime/fifo.ts';
+import { publish } from './publish.ts';
+
+const SLICE_BYTES = 1024 * 1024;
+/** What a message takes in memory on its way to the subscribers, beside its bytes. */
+const MESSAGE_BYTES = 1024;
+
+interface Unpublished {
+  readonly messages: Iterator<Command>;
+  readonly id: string;
+  readonly done: () => void;
+  count: number;
+}
+
+export class MessageLists {
+  readonly #services: () => NodeServices;
+  readonly #lists = new Fifo<Unpublished>();
+
+  constructor(services: () => NodeServices) {
+    this.#services = services;
+  }
+
+  /** Subscribers get the messages once for each id. Calls back when they are delivered. */
+  publish(messages: Iterable<Command>, id: string, done: () => void): void {
+    this.#lists.push({ messages: messages[Symbol.iterator](), id, done, count: 0 });
+    if (this.#lists.length === 1) this.#goOn();
+  }
+
+  readonly #goOn = (): void => {
+    const services = this.#services();
+    const list = this.#lists.first as Unpublished;
+    const sentTo = new Set<string>();
+    for (let bytes = 0; bytes < SLICE_BYTES; ) {
+      const next = list.messages.next();
+      if (next.done) {
+        this.#lists.shift();
+        if (this.#lists.length > 0) services.scheduler.later(this.#goOn);
+        return services.subscriptions.whenDelivered(sentTo, list.done);
+      }
+      publish(services, next.value, { sentTo, id: `${list.id} ${list.count++}` });
+      bytes += MESSAGE_BYTES + bytesIn(next.value);
+    }
+    services.subscriptions.whenDelivered(sentTo, () => services.scheduler.later(this.#goOn));
+  };
+}

@@ -1,0 +1,74 @@
+/** PUBLISH and SPUBLISH: finds the topics that a channel's message goes to. */
+import { refuse, Refused, type RespValue, spells, valueTooLarge } from '@kvd/redis';
+import { type Publishing, SHARD_CHANNEL } from '../../messaging/subscriptions.ts';
+import type { NodeServices } from '../cluster-services.ts';
+import { KEY_BYTES_MAX } from '../../settings/config.ts';
+import type { Call, CommandSpec } from '../command-spec.ts';
+import { replyOfError } from '../reply-errors.ts';
+
+/** For each client, the nodes that may not have received its latest messages yet. */
+const UNCONFIRMED = new WeakMap<Call['session'], Set<string>>();
+
+/** Returns the name in latin1. Throws Refused if it is too long. */
+export function channelName(channel: Buffer): string {
+  if (channel.length <= KEY_BYTES_MAX) return channel.toString('latin1');
+  throw new Refused(`ERR kvd: a channel name has at most ${KEY_BYTES_MAX} bytes`);
+}
+
+export function isPublish({ name }: CommandSpec): boolean {
+  return name === 'publish' || name === 'spublish';
+}
+
+export function isPublishCommand([name]: readonly Uint8Array[]): boolean {
+  return spells(name as Uint8Array, 'publish') || spells(name as Uint8Array, 'spublish');
+}
+
+/** Returns the arguments of the command. Throws Refused if one is too long. */
+export function checkedPublish({ config }: NodeServices, args: readonly Buffer[]): readonly Buffer[] {
+  const { length } = args[2] as Buffer;
+  channelName(args[1] as Buffer);
+  return length > config.maxValueBytes ? refuse(valueTooLarge(length, config.maxValueBytes)) : args;
+}
+
+/** Runs the command, and returns the number of receivers. */
+export function publish(services: NodeServices, args: readonly Buffer[], publishing: Publishing): number {
+  return services.subscriptions.publish(topicsOf(services, args), args[1] as Buffer, args[2] as Buffer, publishing);
+}
+
+/** Like `publish`, at the client's own node. */
+export function publishAtEntry({ services, session }: Call, args: readonly Buffer[]): number {
+  const sentTo = UNCONFIRMED.get(session) ?? new Set<string>();
+  UNCONFIRMED.set(session, sentTo);
+  return publish(services, args, { sentTo });
+}
+
+/** Calls back when no message that a coordinator publishes for the client can overtake its earlier ones. */
+export function afterEarlierMessages({ services, session }: Call, done: () => void): void {
+  const sentTo = UNCONFIRMED.get(session);
+  if (sentTo === undefined) return done();
+  services.subscriptions.whenDelivered(sentTo, () => {
+    UNCONFIRMED.delete(session);
+    done();
+  });
+}
+
+/** Replies to a PUBLISH of a transaction or a script with the number of receivers that it would have now. */
+export function deferPublish(
+  args: readonly Buffer[],
+  transaction: { readonly services: NodeServices; publishLater(args: readonly Buffer[]): void },
+): RespValue {
+  const { services } = transaction;
+  try {
+    checkedPublish(services, args);
+  } catch (error) {
+    return replyOfError(error);
+  }
+  transaction.publishLater(args);
+  return topicsOf(services, args).reduce((sum, topic) => sum + services.subscriptions.count(topic), 0);
+}
+
+function topicsOf({ subscriptions }: NodeServices, args: readonly Buffer[]): readonly string[] {
+  const [command, channel] = args as readonly [Buffer, Buffer];
+  if (spells(command, 'spublish')) return [SHARD_CHANNEL + channel.toString('latin1')];
+  return subscriptions.topicsOf(channel);
+}

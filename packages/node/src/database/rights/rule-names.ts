@@ -1,0 +1,68 @@
+/**
+ * The names that a rule may have, so that the users of Redis and Valkey can be loaded with the rights that they had.
+ * Unknown names are refused, because a mistyped denial would leave the command allowed.
+ */
+import { commandTable, type FoundSpec } from '../command-table.ts';
+import { CATEGORIES } from '../../commands/server/introspection.ts';
+
+const words = (text: string): readonly string[] => text.trim().split(/\s+/);
+const subcommands = (parent: string, text: string): readonly string[] => words(text).map((sub) => `${parent}|${sub}`);
+
+/** What Redis up to 8.8 and Valkey up to 9.1 have, and kvd lacks. */
+const FOREIGN: ReadonlySet<string> = new Set([
+  ...words('@array @bloom @cms @cuckoo @search @tdigest @timeseries @topk'),
+  ...words(`
+    arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring
+    arscan arseek arset bgrewriteaof bgsave clusterscan commandlog debug failover
+    hotkeys increx migrate pfdebug pfselftest psync replconf replicaof
+    restore-asking save shutdown slaveof swapdb sync trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks
+    vrandmember vrange vrem vsetattr vsim xcfgset xidmprecord xnack`),
+  ...subcommands('client', 'capa import-source'),
+  ...subcommands(
+    'cluster',
+    `addslots addslotsrange bumpepoch cancelslotmigrations delslots delslotsrange failover flushslot flushslots forget
+    getslotmigrations meet migrateslots migration replicate reset saveconfig set-config-epoch setslot slot-stats syncslots`,
+  ),
+  ...subcommands('commandlog', 'get help len reset'),
+  ...subcommands('hotkeys', 'get help reset start stop'),
+  ...subcommands('module', 'load loadex unload'),
+  'script|show',
+]);
+/** Such as `ft.search`. */
+const OF_A_MODULE = /^(?!kvd\.)\w+\.[\w.-]+(?:\|[\w-]+)?$/;
+
+/** Whether this is a category with its at-sign, a command or a subcommand. `name` is in lower case. */
+export function isRuleName(name: string): boolean {
+  if (FOREIGN.has(name) || OF_A_MODULE.test(name)) return true;
+  return name.startsWith('@') ? CATEGORIES.includes(name.slice(1)) : commandTable().find(name) !== undefined;
+}
+
+const COUNTERPARTS: ReadonlyMap<string, string> = new Map([
+  ['kvd.get', 'get'],
+  ['kvd.siblings', 'get'],
+  ['kvd.registers', 'pfcount'],
+  ['kvd.put', 'set'],
+  ['kvd.load', 'set'],
+  ['kvd.del', 'del'],
+  ['kvd.hot', 'monitor'],
+  ['kvd.stats', 'info'],
+  ['kvd.members', 'cluster|nodes'],
+  ['kvd.locate', 'cluster|nodes'],
+  ['kvd.cluster', 'cluster|nodes'],
+]);
+/** For the administrative subcommands. */
+const ADMIN_COUNTERPARTS: ReadonlyMap<string, string> = new Map([
+  ['kvd.backup', 'psync'],
+  ['kvd.load', 'restore'],
+  ['kvd.cluster', 'cluster|setslot'],
+  ['kvd.database', 'config|set'],
+  ['kvd.keyspace', 'config|set'],
+]);
+
+/**
+ * The Redis command that gives the same power as this command of kvd. Rules that were written for Redis deny only that
+ * one, and `+@all -get` must not allow KVD.GET.
+ */
+export function counterpartOf({ name, spec }: FoundSpec): string | undefined {
+  return (spec.flags.includes('admin') ? ADMIN_COUNTERPARTS : COUNTERPARTS).get(name.split('|')[0] as string);
+}

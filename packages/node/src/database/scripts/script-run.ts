@@ -1,0 +1,254 @@
+/** Runs a script on this node, and decides what becomes of each command that it calls. */
+import type { Fate, Meter, RespProtocol, RespValue, ScriptHost } from '@kvd/redis';
+import {
+  failure,
+  Interpreter,
+  NOT_AN_INTEGER,
+  notAvailable,
+  OK,
+  readInt64,
+  simple,
+  TooMuch,
+  wrongArity,
+} from '@kvd/redis';
+import type { NodeServices } from '../cluster-services.ts';
+import { textOf } from '../../messaging/broker.ts';
+import type { LogLevel } from '../../runtime/runtime.ts';
+import { detachedClientInfo } from '../rights/client-info.ts';
+import { currentPermissions, type Denial, describeDenial } from '../rights/permissions.ts';
+import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
+import { commandTable, resolve } from '../command-table.ts';
+import { keyProblem } from '../../always-writable/commands/key-requests.ts';
+import { argumentProblem } from '../../always-writable/commands/at-coordinator.ts';
+import { withoutOwnDatabase } from '../../commands/keys/copy.ts';
+import { deferPublish, isPublish } from '../messages/publish.ts';
+import { refusedByDesign } from '../refused-commands.ts';
+import { REDIS_VERSION } from '../../commands/server/info.ts';
+import { MonitoredScript } from '../../commands/server/monitor.ts';
+import { timeReply } from '../../commands/server/server.ts';
+import { flagsOf, identityOf, withinLimits } from './bodies.ts';
+import { catalogOf } from './libraries.ts';
+import { askNode, isAboutNode, stepsOf } from './node-commands.ts';
+import { type ScriptCall, WRITE_FLAG } from './shipping.ts';
+import type { Speculation } from './speculation.ts';
+
+/** Where a script runs. */
+export interface Surroundings {
+  /** Those of the script's database. */
+  readonly services: NodeServices;
+  readonly protocol: RespProtocol;
+  /** Time stands still during a script. */
+  readonly nowMs: number;
+  /** The error for commands that add data, if the database is full. */
+  readonly quotaRefusal?: string | undefined;
+  /** Set if the data may be incomplete. */
+  readonly speculation?: Speculation | undefined;
+  /** Returns the fate of the transaction, on which the local variables of a function depend. */
+  readonly fate: () => Fate;
+  /** Whether `runOnKeys` takes the command. Absent: if it has a `run`. */
+  canRun?(spec: CommandSpec): boolean;
+  /** Runs a command on the keys of a slot. An exception ends the script. */
+  readonly runOnKeys: (spec: CommandSpec, args: readonly Buffer[], keys: readonly Buffer[]) => RespValue;
+  /** Keeps a PUBLISH until the script has taken effect. */
+  readonly publishLater: (args: readonly Buffer[]) => void;
+}
+
+/** The memory for the keys that one script reads for a tracking client, and what each takes beside its name. */
+const TRACKED_BYTES_MAX = 4 * 1024 * 1024;
+const TRACKED_KEY_BYTES = 64;
+
+const UNKNOWN = failure('ERR Unknown Redis command called from script');
+const WRONG_ARITY = failure('ERR Wrong number of args calling Redis command from script');
+const NOT_ALLOWED = failure('ERR This Redis command is not allowed from script');
+const NO_WRITES = failure('ERR Write commands are not allowed from read-only scripts.');
+const OTHER_DATABASE = failure('ERR kvd: a script stays in its database; send SELECT before the script');
+
+type Keyless = (args: readonly Buffer[], surroundings: Surroundings) => RespValue;
+
+/** The commands that scripts may call although they have no `run`. Their handlers need a connection. */
+const KEYLESS: ReadonlyMap<string, Keyless> = new Map<string, Keyless>([
+  ['time', (_, { nowMs }) => timeReply(nowMs)],
+  ['ping', (args) => (args.length > 2 ? wrongArity('ping') : (args[1] ?? simple('PONG')))],
+  ['publish', deferPublish],
+  ['spublish', deferPublish],
+  // They cannot wait, and no replica or disk has the script's writes yet.
+  ['wait', (args) => integerProblem(args) ?? 0],
+  ['waitaof', (args) => integerProblem(args) ?? [0, 0]],
+  ['copy', () => failure('ERR kvd: a script stays in its database; send COPY with DB before or after the script')],
+  ['move', () => failure('ERR kvd: a script stays in its database; send MOVE before or after the script')],
+  ['echo', (args) => args[1] as Buffer],
+  [
+    'select',
+    (args, { services }) => (readInt64(args[1] as Buffer) === BigInt(services.database) ? OK : OTHER_DATABASE),
+  ],
+]);
+
+function integerProblem([, ...args]: readonly Buffer[]): RespValue | undefined {
+  return args.some((each) => readInt64(each) === undefined) ? failure(NOT_AN_INTEGER) : undefined;
+}
+
+export function interpreterFor(
+  { scriptStepsMax, scriptMemoryBytes }: NodeServices['config'],
+  onBusy: () => void,
+): Interpreter {
+  return new Interpreter({
+    steps: scriptStepsMax,
+    memoryBytes: scriptMemoryBytes,
+    redisVersion: REDIS_VERSION,
+    onBusy,
+  });
+}
+
+/** Throws TooMuch if the script exceeds a limit, and what `runOnKeys` throws. */
+export function runScript(call: ScriptCall, surroundings: Surroundings): RespValue {
+  const { script, functionName, keys, args, seed } = call;
+  const { services, protocol } = surroundings;
+  const promisesNoWrites = functionName === undefined ? flagsOf(script.body)?.includes('no-writes') : undefined;
+  if (call.isReadOnly && promisesNoWrites === false) return failure(WRITE_FLAG);
+  const host = new Host(call, surroundings, call.isReadOnly || promisesNoWrites === true);
+  const fate = functionName === undefined ? undefined : surroundings.fate();
+  const invocation = { user: identityOf(call.user), functionName, fate, keys, args, protocol, seed, host };
+  const bytes = withinLimits(services, () => services.lua.run(script, invocation));
+  if (host.isSpeculating) return { kind: 'encoded', bytes };
+  if (call.reader !== undefined) services.tracking.invalidations.reportReads(call.reader, host.undeclaredReads());
+  host.monitored?.send();
+  return { kind: 'encoded', bytes };
+}
+
+class Host implements ScriptHost {
+  readonly monitored: MonitoredScript | undefined;
+  readonly #call: ScriptCall;
+  readonly #surroundings: Surroundings;
+  readonly #isReadOnly: boolean;
+  /** The keys that were read for a tracking client, as latin1. */
+  readonly #reads = new Set<string>();
+  #readBytes = 0;
+  #hasWritten = false;
+
+  constructor(call: ScriptCall, surroundings: Surroundings, isReadOnly: boolean) {
+    if (call.monitoredAt !== undefined) this.monitored = new MonitoredScript(surroundings.services, call.monitoredAt);
+    this.#call = call;
+    this.#surroundings = surroundings;
+    this.#isReadOnly = isReadOnly;
+  }
+
+  /** If true, the script may have seen wrong data, and nobody may learn what it does. */
+  get isSpeculating(): boolean {
+    return this.#surroundings.speculation?.hasBegun === true;
+  }
+
+  onBusy(meter: Meter): void {
+    this.#surroundings.speculation?.check(meter);
+  }
+
+  call(given: readonly Buffer[], meter: Meter): RespValue {
+    this.#surroundings.speculation?.check(meter);
+    const args = withoutOwnDatabase(given, this.#surroundings.services.database);
+    const { spec, name } = resolve(args);
+    if (spec === undefined) return whyNotFound(name, args);
+    if (spec.flags.includes('noscript') && !spec.flags.includes('blocking') && !KEYLESS.has(name)) return NOT_ALLOWED;
+    const denial = this.#denialOf(args);
+    if (denial !== undefined) return this.#deny(denial);
+    if (this.#isReadOnly && hasEffects(spec)) return NO_WRITES;
+    this.monitored?.add(given);
+    const canRun = this.#surroundings.canRun?.(spec) ?? spec.run !== undefined;
+    if (!canRun && isAboutNode(name)) {
+      meter.spend(stepsOf(this.#surroundings.services, name));
+      return askNode(this.#surroundings.services, args);
+    }
+    if (!canRun) return (KEYLESS.get(name) ?? unavailable(name))(args, this.#surroundings);
+    const keys = keysOf(spec, args);
+    let problem = argumentProblem(this.#surroundings, args);
+    for (const key of keys) problem ??= keyProblem(key);
+    problem ??= this.#quotaProblem(spec);
+    if (problem !== undefined) return problem;
+    if (this.#call.reader !== undefined && isReadOnly(spec)) for (const key of keys) this.#noteRead(key);
+    return this.#surroundings.runOnKeys(spec, args, keys);
+  }
+
+  /**
+   * As in Redis, a script goes on once it has written, so workers can drain a full queue. A script that declares flags
+   * cannot catch the error, because Redis would not have started it. Throws TooMuch.
+   */
+  #quotaProblem({ flags }: CommandSpec): RespValue | undefined {
+    const { quotaRefusal, services } = this.#surroundings;
+    if (quotaRefusal === undefined || this.#hasWritten) return undefined;
+    if (flags.includes('denyoom')) {
+      const declared = declaredFlags(services, this.#call);
+      if (declared === undefined) return failure(quotaRefusal);
+      if (!declared.includes('allow-oom')) throw new TooMuch(quotaRefusal);
+    }
+    this.#hasWritten = flags.includes('write');
+    return undefined;
+  }
+
+  #noteRead(key: Buffer): void {
+    const name = textOf(key);
+    if (this.#readBytes > TRACKED_BYTES_MAX || this.#reads.has(name)) return;
+    this.#reads.add(name);
+    this.#readBytes += TRACKED_KEY_BYTES + name.length;
+  }
+
+  /** The entry node tracks the declared keys itself. Undefined if there are too many others. */
+  undeclaredReads(): readonly string[] | undefined {
+    for (const key of this.#call.keys) this.#reads.delete(textOf(key));
+    return this.#readBytes > TRACKED_BYTES_MAX ? undefined : [...this.#reads];
+  }
+
+  isPermitted(args: readonly Buffer[]): boolean | undefined {
+    return resolve(args).spec === undefined ? undefined : this.#denialOf(args) === undefined;
+  }
+
+  log(level: LogLevel, message: string): void {
+    if (this.isSpeculating) return;
+    this.#surroundings.services.runtime.log(level, 'script-log', {
+      script: this.#call.functionName ?? this.#call.script.digest,
+      text: message,
+    });
+  }
+
+  monotonicMs(): number {
+    return this.#surroundings.services.runtime.clock.monotonicMs();
+  }
+
+  /** The client may be connected to another node, so the log knows only its user. */
+  #deny(denial: Denial): RespValue {
+    const { services } = this.#surroundings;
+    const user = this.#call.user?.name ?? '';
+    const client = detachedClientInfo(services, this.#call.user);
+    if (!this.isSpeculating) services.denials.note({ ...denial, context: 'lua', user }, client, services.nowMs());
+    return failure(`ERR ACL failure in script: ${describeDenial(user, denial)}`);
+  }
+
+  /** A user that was deleted meanwhile has no rights. */
+  #denialOf(args: readonly Buffer[]): Denial | undefined {
+    const { user } = this.#call;
+    if (user === undefined) return undefined;
+    const permissions = currentPermissions(this.#surroundings.services.keyspaces(), user);
+    return permissions === undefined
+      ? { reason: 'command', object: resolve(args).name }
+      : permissions.denialOf(args, this.#surroundings.services.database);
+  }
+}
+
+/** The flags of a function, or those in a shebang. Undefined for a script without a shebang. */
+function declaredFlags(services: NodeServices, { script, functionName }: ScriptCall): readonly string[] | undefined {
+  if (functionName === undefined) return flagsOf(script.body);
+  return catalogOf(services.keyspaces()).functions.get(functionName.toLowerCase())?.flags ?? [];
+}
+
+/** `name` is that of the command, if only its subcommand or its number of arguments is wrong. */
+function whyNotFound(name: string, args: readonly Buffer[]): RespValue {
+  if (refusedByDesign(args) !== undefined) return NOT_ALLOWED;
+  const spec = commandTable().find(name)?.spec;
+  return spec === undefined || (spec.subcommands !== undefined && args.length > 1) ? UNKNOWN : WRONG_ARITY;
+}
+
+function hasEffects(spec: CommandSpec): boolean {
+  return spec.run === undefined ? spec.flags.includes('write') || isPublish(spec) : !isReadOnly(spec);
+}
+
+function unavailable(name: string): Keyless {
+  const advice = 'a script sees only the keys of its slot, by name; send the command before or after the script';
+  return () => notAvailable(name.replace('|', ' ').toUpperCase(), advice, 'in a script');
+}

@@ -1,0 +1,222 @@
+/**
+ * How a script travels to its coordinator: as an internal command that names it by its digest, and carries what only the
+ * entry node knows. The body goes along only after a coordinator has said that it lacks it.
+ *
+ *   EVAL body numkeys key… arg…  ─►  run-script digest body mode seed user numkeys key… arg…
+ *
+ * FCALL travels in the same way. The body is the code of the library, and the mode names the function.
+ */
+import { Buffer } from 'node:buffer';
+import { type Command, int64Of, NOTHING, readInt64, Refused, type Source, spells, unlessRefused } from '@kvd/redis';
+import type { NodeServices } from '../cluster-services.ts';
+import type { Reader } from '../../messaging/tracking/invalidations.ts';
+import { RUN_SCRIPT } from '../../always-writable/requests/internal-operations.ts';
+import type { Session } from '../../sessions/session.ts';
+import type { Call } from '../command-spec.ts';
+import { identityOf, scriptWithBody } from './bodies.ts';
+import { catalogOf, currentCatalog } from './libraries.ts';
+
+/** `reply-error text` takes the place of a script that cannot run. */
+export const REPLY_ERROR = 'reply-error';
+/** A coordinator rejects a request with this text, before it runs any of it. */
+export const BODY_NEEDED = 'ERR kvd: the coordinator does not have the script';
+
+export const WRITE_FLAG = 'ERR Can not execute a script with write flag using *_ro command.';
+
+const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
+const NAME = Buffer.from(RUN_SCRIPT);
+const READ_ONLY = Buffer.from('ro');
+/** The first protocol version in which a reader, and a node with monitors, may follow the seed. */
+const READER_VERSION = 6;
+const COUNT_AT = 2;
+export const SHIPPED_COUNT_AT = 6;
+
+/** One EVAL, EVALSHA or FCALL, ready to run on any node. */
+export interface ScriptCall {
+  readonly script: Source;
+  /** Set if `script` is a library. */
+  readonly functionName?: string | undefined;
+  /** True for EVAL_RO, EVALSHA_RO and a function with the flag `no-writes`. */
+  readonly isReadOnly: boolean;
+  readonly seed: number;
+  /** Set if the client tracks the keys that the script reads. */
+  readonly reader?: Reader | undefined;
+  /** The entry node, if it has clients that have sent MONITOR. */
+  readonly monitoredAt?: string | undefined;
+  /** Undefined for the default user. */
+  readonly user: Session['user'];
+  readonly keys: readonly Buffer[];
+  readonly args: readonly Buffer[];
+}
+
+export function isScript(command: Command): boolean {
+  const name = command[0] as Buffer;
+  return spells(name, 'eval') || spells(name, 'eval_ro') || isByDigest(command) || isFunctionCall(command);
+}
+
+export function isFunctionCall(command: Command): boolean {
+  return spells(command[0] as Buffer, 'fcall') || spells(command[0] as Buffer, 'fcall_ro');
+}
+
+function isByDigest(command: Command): boolean {
+  return spells(command[0] as Buffer, 'evalsha') || spells(command[0] as Buffer, 'evalsha_ro');
+}
+
+/** The keys after their number. None if the number is invalid. */
+export function declaredKeys(command: Command, countAt = COUNT_AT): readonly Buffer[] {
+  const count = Number(readInt64(command[countAt] as Buffer) ?? 0);
+  return count < 0 || countAt + count >= command.length ? [] : command.slice(countAt + 1, countAt + 1 + count);
+}
+
+/** In lower case; '' if the argument cannot be a digest. */
+export function digestOf(argument: Buffer): string {
+  return argument.length === 40 ? argument.toString('latin1').toLowerCase() : '';
+}
+
+/** Calls back once this node has the scripts and functions that the commands name, if any member has them. */
+export function fetchScripts(
+  { scripts, keyspaceSync }: NodeServices,
+  commands: Iterable<Command>,
+  done: () => void,
+): void {
+  const digests = new Set<string>();
+  let hasFunctions = false;
+  for (const command of commands) {
+    if (isByDigest(command)) digests.add(digestOf(command[1] as Buffer));
+    hasFunctions ||= isFunctionCall(command);
+  }
+  digests.delete('');
+  scripts.fetch([...digests], hasFunctions ? () => keyspaceSync.catchUp(done) : done);
+}
+
+/**
+ * Stores the body of an EVAL or a queued SCRIPT LOAD as soon as the connection has read it. The command may have to wait,
+ * while an EVALSHA behind it for another slot does not.
+ */
+export function storeEarly(services: NodeServices, session: Session, name: string, command: Command): void {
+  const isLoad = name === 'script|load' && session.queued !== undefined;
+  if (!isLoad && name !== 'eval' && name !== 'eval_ro') return;
+  unlessRefused(() => scriptWithBody({ services, session }, command[isLoad ? 2 : 1] as Buffer));
+}
+
+/** Call `fetchScripts` first. Throws Refused. */
+export function scriptCallOf({ services, session }: Call, command: Command, seed: number): ScriptCall {
+  const [name, source] = command as [Buffer, Buffer];
+  const isTracked = (session.tracker?.scriptReads.size ?? 0) > 0 && services.versions.lowest >= READER_VERSION;
+  const reader = isTracked ? { node: services.config.id, clientId: session.id } : undefined;
+  const isMonitored = session.clients.monitors.size > 0 && services.versions.lowest >= READER_VERSION;
+  const monitoredAt = isMonitored ? services.config.id : undefined;
+  if (isFunctionCall(command))
+    return { ...functionCallOf(services, command), seed, reader, monitoredAt, user: session.user };
+  if (isByDigest(command) && digestOf(source) === '') throw new Refused(NO_SCRIPT);
+  const { keys, args } = keysAndArguments(command);
+  const script = isByDigest(command)
+    ? services.scripts.get(digestOf(source))
+    : scriptWithBody({ services, session }, source);
+  if (script === undefined) throw new Refused(NO_SCRIPT);
+  const isReadOnly = spells(name, 'eval_ro') || spells(name, 'evalsha_ro');
+  return { script, isReadOnly, seed, reader, monitoredAt, user: session.user, keys, args };
+}
+
+function functionCallOf(services: NodeServices, command: Command): Omit<ScriptCall, 'seed' | 'user'> {
+  const found = currentCatalog(services).find(command[1] as Buffer);
+  if (found === undefined) throw new Refused('ERR Function not found');
+  const { keys, args } = keysAndArguments(command, 'ERR Bad number of keys provided');
+  const isReadOnly = found.flags.includes('no-writes');
+  if (!isReadOnly && spells(command[0] as Buffer, 'fcall_ro')) throw new Refused(WRITE_FLAG);
+  return { script: found.library, functionName: found.name, isReadOnly, keys, args };
+}
+
+function keysAndArguments(command: Command, notANumber?: string): Pick<ScriptCall, 'keys' | 'args'> {
+  const count = Number(int64Of(command[COUNT_AT], notANumber));
+  if (COUNT_AT + count >= command.length) throw new Refused("ERR Number of keys can't be greater than number of args");
+  if (count < 0) throw new Refused("ERR Number of keys can't be negative");
+  return { keys: declaredKeys(command), args: command.slice(COUNT_AT + 1 + count) };
+}
+
+/**
+ * Replaces the scripts among the commands with internal ones. `send` gets a function that lists the commands with or
+ * without the bodies. `seed`: that of an earlier run, if there was one.
+ */
+export function ship(
+  call: Call,
+  { commands, seed }: { readonly commands: Iterable<Command>; readonly seed?: number },
+  send: (shipped: (hasBodies: boolean) => Generator<Command, void>) => void,
+): void {
+  const prepare = (command: Command): ScriptCall | Command => {
+    try {
+      return isScript(command) ? scriptCallOf(call, command, seed ?? call.services.runtime.random.uint32()) : command;
+    } catch (error) {
+      if (!(error instanceof Refused)) throw error;
+      return [Buffer.from(REPLY_ERROR), Buffer.from(error.message)];
+    }
+  };
+  function* shipped(hasBodies: boolean): Generator<Command, void> {
+    // A transaction may run one script thousands of times in a row.
+    let last = '';
+    for (const command of commands) {
+      const each = prepare(command);
+      yield 'script' in each ? encode(each, hasBodies && each.script.digest !== last) : each;
+      if ('script' in each) last = each.script.digest;
+    }
+  }
+  fetchScripts(call.services, commands, () => send(shipped));
+}
+
+function encode(
+  { script, functionName, isReadOnly, seed, reader, monitoredAt, user, keys, args }: ScriptCall,
+  hasBody: boolean,
+): Command {
+  const mode = isReadOnly ? READ_ONLY : NOTHING;
+  const observers =
+    (reader ?? monitoredAt) === undefined ? '' : ['', reader?.node, reader?.clientId, monitoredAt].join(' ').trimEnd();
+  return [
+    NAME,
+    Buffer.from(script.digest, 'latin1'),
+    hasBody ? script.body : NOTHING,
+    functionName === undefined ? mode : Buffer.from(`${mode} ${functionName}`),
+    Buffer.from(`${seed}${observers}`, 'latin1'),
+    Buffer.from(identityOf(user)),
+    Buffer.from(String(keys.length), 'latin1'),
+    ...keys,
+    ...args,
+  ];
+}
+
+export function isShipped(command: readonly Uint8Array[]): boolean {
+  return spells(command[0] as Uint8Array, RUN_SCRIPT);
+}
+
+const DIGEST_OF_NOTHING = 'da39a3ee5e6b4b0d3255bfef95601890afd80709';
+
+/** The coordinator's side. Throws Refused with BODY_NEEDED. */
+export function decodeShipped(services: NodeServices, command: Command): ScriptCall {
+  const { scripts } = services;
+  const [, name, body, mode, seed, login] = command as [Buffer, Buffer, Buffer, Buffer, Buffer, Buffer];
+  const digest = name.toString('latin1');
+  const hasBody = body.length > 0 || digest === DIGEST_OF_NOTHING;
+  const [access, functionName] = mode.toString('latin1').split(' ');
+  const library = functionName === undefined ? undefined : catalogOf(services.keyspaces()).byDigest.get(digest);
+  const script = library ?? scripts.get(digest) ?? (hasBody ? scripts.keep(digest, body) : undefined);
+  if (script === undefined) throw new Refused(BODY_NEEDED);
+  const [seedText, node, clientId, monitoredAt] = seed.toString('latin1').split(' ');
+  const reader = node ? { node, clientId: Number(clientId) } : undefined;
+  const space = login.indexOf(' ');
+  const user =
+    space < 0
+      ? undefined
+      : { createdAt: Number(login.toString('latin1', 0, space)), name: login.toString('utf8', space + 1) };
+  const keys = declaredKeys(command, SHIPPED_COUNT_AT);
+  const args = command.slice(SHIPPED_COUNT_AT + 1 + keys.length);
+  return {
+    script,
+    functionName,
+    isReadOnly: access !== '',
+    seed: Number(seedText),
+    reader,
+    monitoredAt,
+    user,
+    keys,
+    args,
+  };
+}
