@@ -7,8 +7,8 @@ import { ClusterClient } from '../../packages/cli/src/kvctl/transfer/cluster-cli
 import { Follower } from '../../packages/cli/src/kvctl/transfer/import/follow/follower.ts';
 import { SourceKeyReader } from '../../packages/cli/src/kvctl/transfer/import/redis/source-key-reader.ts';
 import { runAlone } from '../../packages/cli/test/kvctl/run-kvctl.ts';
-import { RdbWriter } from '../../packages/redis/src/rdb/rdb-writer.ts';
-import { rdbTargetOf } from '../../packages/redis/src/rdb/rdb-targets.ts';
+import { RdbWriter } from '../../packages/redis/src/rdb/writing/rdb-writer.ts';
+import { rdbTargetOf } from '../../packages/redis/src/rdb/writing/rdb-targets.ts';
 import { connectTo, scratchDirectory } from './support/migration.ts';
 import { startSingleNode } from './support/single-node.ts';
 

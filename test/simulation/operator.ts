@@ -2,7 +2,7 @@
  * An operator who replaces the disks of a cluster, one after the other, each as soon as `kvctl status` of every node says that nothing is
  * wrong, while clients go on. What was acknowledged may not depend on a disk that is taken away then (I30).
  */
-import type { ClusterState } from '../../packages/cli/src/kvctl/commands/cluster-state.ts';
+import type { ClusterState } from '../../packages/cli/src/kvctl/commands/cluster/cluster-state.ts';
 import { membersOf } from '../../packages/cli/src/kvctl/member-connections.ts';
 import { findProblems } from '../../packages/cli/src/kvctl/problems.ts';
 import { datacentersOf, hintsOf, parseInfo, parseJson } from '../../packages/cli/src/kvctl/replies.ts';

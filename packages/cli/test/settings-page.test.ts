@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { LIVE_SETTINGS, liveSettings } from '../../node/src/settings/live-settings.ts';
 import { runProgram } from '../src/command-line.ts';
-import { environmentName } from '../src/config.ts';
+import { environmentName } from '../src/settings/config.ts';
 import { createKvdProgram } from '../src/kvd/program.ts';
-import { autoscaleSettings, devSettings, listSettings, nodeSettings, type Setting } from '../src/settings.ts';
+import { autoscaleSettings, devSettings, listSettings, nodeSettings, type Setting } from '../src/settings/settings.ts';
 import { FakeTerminal } from './fake-terminal.ts';
 
 const page = readFileSync(new URL('../../../docs/reference/configuration.md', import.meta.url), 'utf8');

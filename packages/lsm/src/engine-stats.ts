@@ -2,7 +2,7 @@
 import { blobBytesOf } from './blob/table-references.ts';
 import type { EngineParts } from './engine-parts.ts';
 import type { EngineStatus } from './health.ts';
-import { compactionDebtBytes, sizeOf } from './compaction/picker.ts';
+import { compactionDebtBytes, sizeOf } from './compaction/picking/picker.ts';
 import type { ReadCounters } from './sstable/read-counters.ts';
 
 export interface EngineStats {

@@ -13,7 +13,7 @@ import { type EngineDependencies, type EngineParts, openParts } from './engine-p
 import { makeCheckpoint } from './checkpoint.ts';
 import { RangeCompaction } from './compaction/range-compaction.ts';
 import type { LostRange } from './compaction/job.ts';
-import type { TableWork } from './compaction/work-picker.ts';
+import type { TableWork } from './compaction/picking/work-picker.ts';
 import type { EventHub } from './event-hub.ts';
 import { loadExtensions } from './extensions.ts';
 import { ingestTables } from './writes/ingestion.ts';

@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { CODEC_SNAPPY, CODEC_ZSTD, compress, uncompress } from '../src/encoding/compression.ts';
 import { decodeLockHolder, encodeLockHolder } from '../src/file-system/directory-lock.ts';
-import { filterHash, FilterProbe } from '../src/encoding/filter.ts';
-import { FilterBuilder } from '../src/encoding/filter-builder.ts';
+import { filterHash, FilterProbe } from '../src/encoding/bloom-filter.ts';
+import { FilterBuilder } from '../src/encoding/bloom-filter-builder.ts';
 import {
   compareInternalKeys,
   KIND_DELETE,

@@ -21,7 +21,7 @@ export type { Meter, ScriptHost } from './lua/redis-library.ts';
 export * from './lua/registration.ts';
 export * from './lua/system.ts';
 export * from './rdb/library-payload.ts';
-export * from './rdb/payload-builder.ts';
+export * from './rdb/writing/payload-builder.ts';
 export * from './rdb/rdb-cursor.ts';
 export * from './rdb/rdb-format.ts';
 export * from './rdb/stream-elements.ts';

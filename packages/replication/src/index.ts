@@ -40,7 +40,7 @@ export type {
   RoundEnd,
 } from './anti-entropy/context.ts';
 export { AntiEntropy, type ExchangeMessage } from './anti-entropy/exchange.ts';
-export { LEFT_SLOTS, type SharedSlots, type SlotRun } from './anti-entropy/leaves.ts';
+export { LEFT_SLOTS, type SharedSlots, type SlotRun } from './anti-entropy/merkle-leaves.ts';
 export { ANTI_ENTROPY_DEFAULTS, type AntiEntropyOptions } from './anti-entropy/options.ts';
 export {
   addHashes,

@@ -23,7 +23,7 @@ import {
 import { byDatacenter, type Standing } from './datacenters.ts';
 import { RingError } from './errors.ts';
 import { copiesAmong, type Member } from './member.ts';
-import { after, planRing } from './next-ring.ts';
+import { after, planRing } from './planning/next-ring.ts';
 import type { RingChange, RingRun } from './ring-parts.ts';
 import { isAlike, isSameRow, Ring } from './ring.ts';
 

@@ -4,10 +4,10 @@
  * One that is added begins with a ring of its own, and all of its copies are filled from the others. One that is taken away stays as it is until the others have what it
  * has. Then its members leave as members of another data centre that keep no slots: what is left with them goes to the owners there.
  */
-import { createRing } from './create-ring.ts';
+import { createRing } from './planning/create-ring.ts';
 import type { Standing, Standings } from './datacenters.ts';
 import type { Member } from './member.ts';
-import { after } from './next-ring.ts';
+import { after } from './planning/next-ring.ts';
 import type { RingChange } from './ring-parts.ts';
 import { Ring } from './ring.ts';
 import { SLOT_COUNT } from './slot.ts';

@@ -1,8 +1,8 @@
 /** The nodes to ask for a slot, in order: the owners, then the fallbacks. */
-import { zoneOf } from './failure-domains.ts';
+import { zoneOf } from './planning/failure-domains.ts';
 import { copiesAmong, type Member, nodeOf } from './member.ts';
 import type { RingView } from './ring-parts.ts';
-import { distinctFrom, spreadOverZones } from './walk.ts';
+import { distinctFrom, spreadOverZones } from './planning/walk.ts';
 
 export interface PreferenceList {
   /** Ids of the first n of the slot's row, the primary first. */

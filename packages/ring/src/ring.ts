@@ -7,7 +7,7 @@
  * Invariants: runs cover slots 0 to 16383 without gap or overlap; neighbours differ; a row names distinct members, as
  * many as there are replicas (or members, if they are fewer). Only while the members change some rows may be shorter.
  */
-import { createRing } from './create-ring.ts';
+import { createRing } from './planning/create-ring.ts';
 import {
   byDatacenter,
   type DatacenterQuorums,

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parseInitialMembers } from '../src/initial-members.ts';
-import { planRing } from '../src/next-ring.ts';
+import { planRing } from '../src/planning/next-ring.ts';
 import { Ring } from '../src/ring.ts';
 import { SLOT_COUNT } from '../src/slot.ts';
 import { inZones, someMembers } from './members.ts';

@@ -1,7 +1,7 @@
 /** How well the copies of slots are spread over zones and hosts, found by trying every set of members. */
 import * as fc from 'fast-check';
 import { expect } from 'vitest';
-import { zoneOf } from '../src/failure-domains.ts';
+import { zoneOf } from '../src/planning/failure-domains.ts';
 import type { Member } from '../src/member.ts';
 import type { Ring } from '../src/ring.ts';
 import { someMembers } from './members.ts';

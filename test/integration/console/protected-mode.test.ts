@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { createConsole } from '../../../packages/cli/src/console/server.ts';
-import type { NodeSettings } from '../../../packages/cli/src/settings.ts';
+import type { NodeSettings } from '../../../packages/cli/src/settings/settings.ts';
 import { KvdNode } from '../../../packages/node/src/node.ts';
 import { connectInProcess } from '../../../packages/node/src/runtime/real/node-network.ts';
 import { createRealRuntime } from '../../../packages/node/src/runtime/real/real-runtime.ts';

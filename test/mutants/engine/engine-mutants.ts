@@ -189,7 +189,7 @@ export const ENGINE_MUTANTS: readonly EngineMutant[] = [
     bug: 'B12: the filter is asked with another hash than it was made with, and says no',
     edits: [
       {
-        file: `${SRC}/encoding/filter.ts`,
+        file: `${SRC}/encoding/bloom-filter.ts`,
         find: '    let index = hash;\n',
         replace: '    let index = hash >>> 1;\n',
       },

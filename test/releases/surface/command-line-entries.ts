@@ -4,7 +4,7 @@ import type { Command } from '../../../packages/cli/src/command-line.ts';
 import { FakeTerminal } from '../../../packages/cli/test/fake-terminal.ts';
 
 type Programs = typeof import('../../../packages/cli/src/index.ts');
-type Settings = typeof import('../../../packages/cli/src/settings.ts');
+type Settings = typeof import('../../../packages/cli/src/settings/settings.ts');
 type CommandLine = typeof import('../../../packages/cli/src/command-line.ts');
 
 const SCHEMAS = { start: 'nodeSettings', dev: 'devSettings', autoscale: 'autoscaleSettings' } as const;

@@ -1,7 +1,7 @@
 /** The data of the cluster page: what `kvctl status`, `top` and `ring` report. */
 import { type DatabaseStatus, isLoopback } from '@kvd/node/internal';
 import { formatAddress } from '../address.ts';
-import { slotRunsOf } from '../kvctl/commands/ring.ts';
+import { slotRunsOf } from '../kvctl/commands/cluster/ring.ts';
 import { diagnose } from '../kvctl/commands/status.ts';
 import { topRows } from '../kvctl/commands/top.ts';
 import type { Connection } from '../kvctl/connection.ts';

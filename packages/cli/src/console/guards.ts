@@ -2,7 +2,7 @@
 import { isIP } from 'node:net';
 import type { ConsoleRequest } from '@kvd/node/internal';
 import { withoutBrackets } from '../address.ts';
-import type { NodeSettings } from '../settings.ts';
+import type { NodeSettings } from '../settings/settings.ts';
 import { HttpError } from './input.ts';
 
 export const SECURITY_HEADERS = {

@@ -6,7 +6,7 @@ import type { ConsoleHandler, ConsoleRequest, HttpAnswer } from '@kvd/node/inter
 import { CliError } from '../errors.ts';
 import { connect } from '../kvctl/connection.ts';
 import { tlsOfNode } from '../kvctl/tls-files.ts';
-import type { NodeSettings } from '../settings.ts';
+import type { NodeSettings } from '../settings/settings.ts';
 import { hot, slow } from './activity.ts';
 import { asset } from './assets.ts';
 import type { Call } from './call.ts';

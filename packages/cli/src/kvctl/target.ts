@@ -5,7 +5,7 @@
 import { splitAddress, withoutBrackets } from '../address.ts';
 import type { Flags } from '../command-line.ts';
 import { CliError } from '../errors.ts';
-import { booleanOf } from '../setting-values.ts';
+import { booleanOf } from '../settings/setting-values.ts';
 import { suggestOrList } from '../suggest.ts';
 import type { ConnectionTarget } from './connection.ts';
 import { type ClientTls, readClientTls } from './tls-files.ts';

@@ -1,8 +1,8 @@
 /** From the settings of `kvd dev` to the nodes that it runs: pure. */
 import { join } from 'node:path';
 import { formatAddress } from '../address.ts';
-import { plainFlags } from '../secrets.ts';
-import { type DevSettings, sharedOf } from '../settings.ts';
+import { plainFlags } from '../settings/secrets.ts';
+import { type DevSettings, sharedOf } from '../settings/settings.ts';
 import type { KnownNodes } from './growth.ts';
 import { ADMIN_PORT_OFFSET, PEER_PORT_OFFSET, PORT_MAX, type PortUse } from './ports.ts';
 

@@ -5,7 +5,7 @@ import { parseDuration } from '../duration.ts';
 import { tlsOfNode } from '../kvctl/tls-files.ts';
 import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
-import type { DevSettings } from '../settings.ts';
+import type { DevSettings } from '../settings/settings.ts';
 import type { Terminal } from '../terminal.ts';
 import { coreNames } from './cores.ts';
 import { consoleLines, nextSteps, type PlannedNode, planNodes, portUses, sentinelLines } from './dev-plan.ts';

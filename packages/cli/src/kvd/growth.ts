@@ -6,9 +6,9 @@
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ClusterState } from '../kvctl/commands/cluster-state.ts';
+import type { ClusterState } from '../kvctl/commands/cluster/cluster-state.ts';
 import { type Connection, type ConnectionTarget, connect } from '../kvctl/connection.ts';
-import type { NodeSettings } from '../settings.ts';
+import type { NodeSettings } from '../settings/settings.ts';
 import type { Terminal } from '../terminal.ts';
 
 const FILE = 'cluster.json';

@@ -3,7 +3,7 @@
  * executes itself again, as the same process, with the flags. `kvd dev` passes them to its nodes directly.
  */
 import { heapFlags } from '@kvd/node/memory-shares';
-import type { SettingsOf, SettingsSchema } from '../settings.ts';
+import type { SettingsOf, SettingsSchema } from '../settings/settings.ts';
 
 export function heapFlagsOf(settings: SettingsOf<SettingsSchema>): readonly string[] {
   const hasTls = settings['tls-cert-file'] !== undefined;

@@ -3,7 +3,7 @@ import { createServer } from 'node:net';
 import { ADMIN_PORT_OFFSET, defaultAdminPort, PEER_PORT_OFFSET, PORT_MAX } from '@kvd/node/internal/settings';
 import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
-import type { NodeSettings } from '../settings.ts';
+import type { NodeSettings } from '../settings/settings.ts';
 
 export { ADMIN_PORT_OFFSET, PEER_PORT_OFFSET, PORT_MAX };
 export const SENTINEL_PORT_OFFSET = 19_000;

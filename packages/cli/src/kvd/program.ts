@@ -1,8 +1,14 @@
 import { type Command, createProgram, Option } from '../command-line.ts';
 import { InputFiles } from '../input-files.ts';
-import { secretVariables, secretWarnings } from '../secrets.ts';
-import { addSettingFlags, settingsOf } from '../setting-flags.ts';
-import { autoscaleSettings, devSettings, nodeSettings, type SettingsOf, type SettingsSchema } from '../settings.ts';
+import { secretVariables, secretWarnings } from '../settings/secrets.ts';
+import { addSettingFlags, settingsOf } from '../settings/setting-flags.ts';
+import {
+  autoscaleSettings,
+  devSettings,
+  nodeSettings,
+  type SettingsOf,
+  type SettingsSchema,
+} from '../settings/settings.ts';
 import type { Terminal } from '../terminal.ts';
 import { packageVersion } from '../version.ts';
 import { addCertsCommand } from './certs.ts';

@@ -1,7 +1,7 @@
 /** Why a node did not start, in one line that names the setting to change, and the exit code that goes with it. */
 import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
-import type { NodeSettings } from '../settings.ts';
+import type { NodeSettings } from '../settings/settings.ts';
 import { peerPortOf } from './ports.ts';
 
 /** Error codes of the node and the engine that mean that this node cannot use the directory now. */

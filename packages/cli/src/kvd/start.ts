@@ -6,7 +6,7 @@ import type { ConsoleHandler } from '@kvd/node/internal';
 import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
-import { type NodeSettings, toNodeConfig } from '../settings.ts';
+import { type NodeSettings, toNodeConfig } from '../settings/settings.ts';
 import type { Terminal } from '../terminal.ts';
 import { recordWhenFormed } from './cluster-state-file.ts';
 import { refuseNewerFormat } from './format-check.ts';

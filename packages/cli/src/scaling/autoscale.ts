@@ -5,14 +5,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatAddress, splitAddress } from '../address.ts';
 import { formatDuration, parseDuration } from '../duration.ts';
-import { type ClusterState, clusterStateOf, movingShardsLine } from '../kvctl/commands/cluster-state.ts';
+import { type ClusterState, clusterStateOf, movingShardsLine } from '../kvctl/commands/cluster/cluster-state.ts';
 import { membersOf } from '../kvctl/member-connections.ts';
 import { tlsOfNode } from '../kvctl/tls-files.ts';
 import { CliError } from '../errors.ts';
 import { EXIT_CODES } from '../exit-codes.ts';
 import { type Connection, connect } from '../kvctl/connection.ts';
 import { listenForStop } from '../kvd/stop-signals.ts';
-import type { AutoscaleSettings } from '../settings.ts';
+import type { AutoscaleSettings } from '../settings/settings.ts';
 import type { Terminal } from '../terminal.ts';
 import { type Advice, advise, type Limits, memberToLeave } from './advice.ts';
 import { type MemberLoad, measureLoad } from './load.ts';

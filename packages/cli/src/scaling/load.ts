@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
-import type { MemberOfRing } from '../kvctl/commands/cluster-state.ts';
+import type { MemberOfRing } from '../kvctl/commands/cluster/cluster-state.ts';
 import { type Connection, type ConnectionTarget, connect } from '../kvctl/connection.ts';
 import { parseJson } from '../kvctl/replies.ts';
 

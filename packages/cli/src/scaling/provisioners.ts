@@ -8,7 +8,7 @@ import { putAside } from '../kvd/growth.ts';
 import { spawnNode } from '../kvd/node-process.ts';
 import { requireFreePorts } from '../kvd/ports.ts';
 import { startTimer, Supervisor } from '../kvd/supervisor.ts';
-import type { AutoscaleSettings } from '../settings.ts';
+import type { AutoscaleSettings } from '../settings/settings.ts';
 
 export interface Provisioner {
   /** Starts a node under this name, which asks the member at `joinAt` (host:port) to be taken in. Throws CliError. */

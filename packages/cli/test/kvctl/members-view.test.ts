@@ -1,7 +1,7 @@
 /** What `safe-to-stop`, `top` and `status` conclude from the members' answers. */
 import { describe, expect, test } from 'vitest';
 import { CliError } from '../../src/errors.ts';
-import { reasonsToWait } from '../../src/kvctl/commands/safe-to-stop.ts';
+import { reasonsToWait } from '../../src/kvctl/commands/cluster/safe-to-stop.ts';
 import { topRow } from '../../src/kvctl/commands/top.ts';
 import { certificateWarnings, findProblems, slowWarnings } from '../../src/kvctl/problems.ts';
 

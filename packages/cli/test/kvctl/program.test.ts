@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { runProgram } from '../../src/command-line.ts';
-import { progressLine, shardsLine } from '../../src/kvctl/commands/cluster.ts';
+import { progressLine, shardsLine } from '../../src/kvctl/commands/cluster/cluster.ts';
 import { createKvctlProgram } from '../../src/kvctl/program.ts';
 import { FakeTerminal } from '../fake-terminal.ts';
 import { bulk, resp3, startRespServer } from './resp-server.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { resolveSettings } from '../../src/config.ts';
+import { resolveSettings } from '../../src/settings/config.ts';
 import { jsonLine, planCores, refuseBadDirectPort, refuseIdleWeight, refuseOtherCores } from '../../src/kvd/cores.ts';
-import { type NodeSettings, nodeSettings } from '../../src/settings.ts';
+import { type NodeSettings, nodeSettings } from '../../src/settings/settings.ts';
 
 const settings = (flags: Readonly<Record<string, string>>): NodeSettings =>
   resolveSettings(nodeSettings, { flags: { id: 'a', data: '/d', ...flags }, environment: {} });

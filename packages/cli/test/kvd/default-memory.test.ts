@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { resolveSettings } from '../../src/config.ts';
+import { resolveSettings } from '../../src/settings/config.ts';
 import { defaultMemoryBytes } from '../../src/kvd/default-memory.ts';
-import { nodeSettings } from '../../src/settings.ts';
+import { nodeSettings } from '../../src/settings/settings.ts';
 
 const [MIB, GIB] = [2 ** 20, 2 ** 30];
 

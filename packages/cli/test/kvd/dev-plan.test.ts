@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { resolveSettings } from '../../src/config.ts';
+import { resolveSettings } from '../../src/settings/config.ts';
 import { nextSteps, planNodes, portUses, withDatacenters } from '../../src/kvd/dev-plan.ts';
 import { createProgram } from '../../src/command-line.ts';
-import { addSettingFlags, settingsOf } from '../../src/setting-flags.ts';
-import { devSettings, nodeSettings } from '../../src/settings.ts';
+import { addSettingFlags, settingsOf } from '../../src/settings/setting-flags.ts';
+import { devSettings, nodeSettings } from '../../src/settings/settings.ts';
 import { FakeTerminal } from '../fake-terminal.ts';
 
 const plan = planNodes(resolveSettings(devSettings, { flags: {}, environment: {} }));

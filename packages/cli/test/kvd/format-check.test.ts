@@ -2,10 +2,10 @@ import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { salvageNode } from '@kvd/node/engine';
 import { expect, test } from 'vitest';
-import { resolveSettings } from '../../src/config.ts';
+import { resolveSettings } from '../../src/settings/config.ts';
 import { startCores } from '../../src/kvd/cores.ts';
 import { type StartDependencies, start } from '../../src/kvd/start.ts';
-import { type NodeSettings, nodeSettings } from '../../src/settings.ts';
+import { type NodeSettings, nodeSettings } from '../../src/settings/settings.ts';
 import { FakeTerminal } from '../fake-terminal.ts';
 import { inTemporary, makeDatabase, runDb } from './db/databases.ts';
 

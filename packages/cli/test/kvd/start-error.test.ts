@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { resolveSettings } from '../../src/config.ts';
+import { resolveSettings } from '../../src/settings/config.ts';
 import { describeStartError } from '../../src/kvd/start-error.ts';
-import { nodeSettings } from '../../src/settings.ts';
+import { nodeSettings } from '../../src/settings/settings.ts';
 
 const flags = { id: 'node-1', data: './d', initialMembers: 'node-1=127.0.0.1:7379' };
 const settings = resolveSettings(nodeSettings, { flags, environment: {} });

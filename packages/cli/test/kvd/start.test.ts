@@ -2,10 +2,10 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { resolveSettings } from '../../src/config.ts';
+import { resolveSettings } from '../../src/settings/config.ts';
 import { writePidFile } from '../../src/kvd/pid-file.ts';
 import { type StartDependencies, start } from '../../src/kvd/start.ts';
-import { nodeSettings } from '../../src/settings.ts';
+import { nodeSettings } from '../../src/settings/settings.ts';
 import { FakeTerminal } from '../fake-terminal.ts';
 
 let data: string;

@@ -3,8 +3,8 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { Autoscaler, stoppingLine } from '../../src/scaling/autoscale.ts';
 import type { Provisioner } from '../../src/scaling/provisioners.ts';
-import { resolveSettings } from '../../src/config.ts';
-import { autoscaleSettings } from '../../src/settings.ts';
+import { resolveSettings } from '../../src/settings/config.ts';
+import { autoscaleSettings } from '../../src/settings/settings.ts';
 
 let node: Server;
 let port: number;

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CommandProvisioner, numberOf, planLocalNode } from '../../src/scaling/provisioners.ts';
-import { resolveSettings } from '../../src/config.ts';
-import { autoscaleSettings } from '../../src/settings.ts';
+import { resolveSettings } from '../../src/settings/config.ts';
+import { autoscaleSettings } from '../../src/settings/settings.ts';
 
 test('the command learns what is wanted from its variables, and its failure is told', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'kvd-provisioner-'));

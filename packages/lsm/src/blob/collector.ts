@@ -9,8 +9,8 @@
 import type { JobResult, Marks } from '../compaction/job.ts';
 import type { JobMaker } from '../compaction/job-maker.ts';
 import type { Quarantine } from '../compaction/quarantine.ts';
-import type { Rewrites } from '../compaction/rewrites.ts';
-import type { TableWork } from '../compaction/work-picker.ts';
+import type { Rewrites } from '../compaction/picking/rewrites.ts';
+import type { TableWork } from '../compaction/picking/work-picker.ts';
 import { LsmError } from '../errors.ts';
 import type { Version } from '../version/version.ts';
 import type { VersionEdit } from '../version/version-edit.ts';

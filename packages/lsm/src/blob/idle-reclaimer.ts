@@ -7,8 +7,8 @@
  * No value is read. A table is scanned once, and later checks only look up the same few keys.
  */
 import { Buffer } from 'node:buffer';
-import { HIDDEN_SHARE } from '../compaction/overwrite-picker.ts';
-import { sizeOf } from '../compaction/picker.ts';
+import { HIDDEN_SHARE } from '../compaction/picking/overwrite-picker.ts';
+import { sizeOf } from '../compaction/picking/picker.ts';
 import { KIND_BLOB_REFERENCE, kindAt, sequenceAt, userKeyOf } from '../encoding/internal-key.ts';
 import type { EngineParts } from '../engine-parts.ts';
 import type { TimerHandle } from '../runtime/timers.ts';

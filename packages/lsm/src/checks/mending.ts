@@ -8,7 +8,7 @@ import type { Directory } from '../blob/blob-file.ts';
 import { readReferencedIds } from '../blob/table-references.ts';
 import type { LostRange } from '../compaction/job.ts';
 import { referringTo } from '../compaction/job-maker.ts';
-import type { OnLost, TableWork } from '../compaction/work-picker.ts';
+import type { OnLost, TableWork } from '../compaction/picking/work-picker.ts';
 import type { EngineParts } from '../engine-parts.ts';
 import { isLostForGood, unlessLost } from '../file-system/io-error.ts';
 import { called } from '../promises.ts';

@@ -12,7 +12,7 @@ import type { OpenTable, OpenTableOf } from '../reads/read-path.ts';
 import { countSequences, type KeyBounds, tableBounds } from '../sstable/range-delete-block.ts';
 import { compareEnd, type TableMeta } from '../version/version.ts';
 import type { WritingJob, JobResult, TableOutput } from './job.ts';
-import { factsOf } from './table-facts.ts';
+import { factsOf } from './picking/table-facts.ts';
 
 export interface JobCheck {
   readonly fileSystem: FileSystem;

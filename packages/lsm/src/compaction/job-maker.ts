@@ -8,8 +8,8 @@ import { indexBlockBytesOf } from '../sstable/format.ts';
 import type { CompactJob, FlushJob, MarkJob, Marks, ReferringTable, Separation, SweepJob, TableInput } from './job.ts';
 import { LEVELS, type TableMeta, type Version } from '../version/version.ts';
 import type { SpaceWatch } from '../writes/space-watch.ts';
-import type { CompactionPlan } from './picker.ts';
-import { dataBytesOf, rangeDeletesOfTable } from './table-facts.ts';
+import type { CompactionPlan } from './picking/picker.ts';
+import { dataBytesOf, rangeDeletesOfTable } from './picking/table-facts.ts';
 
 export interface JobMakerDependencies {
   readonly directory: string;

@@ -8,9 +8,9 @@
  */
 import { userKeyOf } from '../encoding/internal-key.ts';
 import { hasRangeDeletes, LEVELS, type TableMeta, type Version } from '../version/version.ts';
-import { fitted, isBottommost, planOf, rangeOf, type CompactionPlan, type PickerOptions } from './picker.ts';
+import { fitted, isBottommost, planOf, rangeOf, type CompactionPlan, type PickerOptions } from './picking/picker.ts';
 import type { Quarantine } from './quarantine.ts';
-import { garbageOf } from './table-facts.ts';
+import { garbageOf } from './picking/table-facts.ts';
 
 export interface KeyLimits {
   readonly gte: Buffer | undefined;

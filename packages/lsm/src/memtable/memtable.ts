@@ -9,7 +9,7 @@
 import { Buffer } from 'node:buffer';
 import { applyAddition, operandBytesOf } from '../encoding/addition.ts';
 import { copyBytes } from '../encoding/copy-bytes.ts';
-import { filterHash } from '../encoding/filter.ts';
+import { filterHash } from '../encoding/bloom-filter.ts';
 import { KIND_ADDITION, KIND_MERGE, KIND_RANGE_DELETE } from '../encoding/internal-key.ts';
 import type { InternalIterator } from '../iterator/iterator.ts';
 import { type RangeDelete, rangeDeletesOf } from '../range-delete/fragment.ts';

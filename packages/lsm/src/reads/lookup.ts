@@ -29,7 +29,7 @@ export function readHead(
 export class Lookup {
   userKey: Buffer;
   sequence: number;
-  /** The hash of the user key, computed once for all memtables and filters; see filter.ts. */
+  /** The hash of the user key, computed once for all memtables and filters; see bloom-filter.ts. */
   filterHash: number;
   /** A copy of the value; `undefined` when absent or deleted. */
   value: Buffer | undefined;

@@ -10,7 +10,7 @@ import type { Buffer } from 'node:buffer';
 import { type BlobReference, rangeWith } from '../blob/blob-format.ts';
 import { type Extent, type PageLoader, WINDOW_BYTES } from './page-loader.ts';
 import type { TableCache } from '../cache/table-cache.ts';
-import { filterHash } from '../encoding/filter.ts';
+import { filterHash } from '../encoding/bloom-filter.ts';
 import type { Loaded } from '../sstable/table-file.ts';
 import type { KeyRange } from './key-range.ts';
 import type { TableMeta } from '../version/version.ts';

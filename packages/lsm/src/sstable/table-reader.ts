@@ -12,7 +12,7 @@ import { blobBytesAt } from '../blob/table-references.ts';
 import type { BlockCache, TableBlocks } from '../cache/block-cache.ts';
 import { LsmError } from '../errors.ts';
 import { copyBytes } from '../encoding/copy-bytes.ts';
-import { FilterProbe } from '../encoding/filter.ts';
+import { FilterProbe } from '../encoding/bloom-filter.ts';
 import { unlessLost } from '../file-system/io-error.ts';
 import {
   KIND_BLOB_REFERENCE,

@@ -11,8 +11,8 @@ import { BlockCompressor, CODEC_NONE, compress, type Compressed } from '../encod
 import { copyBytes } from '../encoding/copy-bytes.ts';
 import { LsmError } from '../errors.ts';
 import type { File } from '../file-system/file-system.ts';
-import { filterHash } from '../encoding/filter.ts';
-import { FilterBuilder } from '../encoding/filter-builder.ts';
+import { filterHash } from '../encoding/bloom-filter.ts';
+import { FilterBuilder } from '../encoding/bloom-filter-builder.ts';
 import {
   KIND_BLOB_REFERENCE,
   KIND_DELETE,

@@ -9,8 +9,8 @@
  * - Open snapshots see the table too. That is why this is not a public call.
  */
 import { Buffer } from 'node:buffer';
-import { levelTargetBytes } from '../compaction/picker.ts';
-import type { TableWork } from '../compaction/work-picker.ts';
+import { levelTargetBytes } from '../compaction/picking/picker.ts';
+import type { TableWork } from '../compaction/picking/work-picker.ts';
 import { userKeyOf } from '../encoding/internal-key.ts';
 import { type Engine, partsOf } from '../engine.ts';
 import type { EngineParts } from '../engine-parts.ts';

@@ -1,6 +1,6 @@
 /** Finds the stored entries that mask those of a table which is ingested behind them. */
 import { Buffer } from 'node:buffer';
-import type { TablePlace } from '../compaction/garbage-picker.ts';
+import type { TablePlace } from '../compaction/picking/garbage-picker.ts';
 import * as keys from '../encoding/internal-key.ts';
 import type { EngineParts } from '../engine-parts.ts';
 import type { SpanCover } from '../range-delete/span-cover.ts';

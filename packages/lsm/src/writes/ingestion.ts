@@ -6,7 +6,7 @@
  * waited for before that, since it may take long, and `Engine.mend` waits for writes of its caller.
  */
 import { Buffer } from 'node:buffer';
-import { factsOf } from '../compaction/table-facts.ts';
+import { factsOf } from '../compaction/picking/table-facts.ts';
 import { LsmError } from '../errors.ts';
 import type { EngineParts } from '../engine-parts.ts';
 import { tableFileName } from '../file-system/file-names.ts';

@@ -9,7 +9,7 @@
  * log writes less than that between two looks. On a small disk a memtable is flushed before it is full, while there is still
  * room for its table.
  */
-import { COMPACTION_TABLES } from '../compaction/picker.ts';
+import { COMPACTION_TABLES } from '../compaction/picking/picker.ts';
 import type { EngineLog } from '../engine-log.ts';
 import { LsmError } from '../errors.ts';
 import type { EventHub } from '../event-hub.ts';

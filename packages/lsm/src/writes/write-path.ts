@@ -19,7 +19,7 @@ import type { DeadSpans } from '../iterator/dead-spans.ts';
 import type { Logs } from '../wal/log-queue.ts';
 import type { RowCache } from '../cache/row-cache.ts';
 import type { SpaceWatch } from './space-watch.ts';
-import { filterHash } from '../encoding/filter.ts';
+import { filterHash } from '../encoding/bloom-filter.ts';
 import { KIND_DELETE, KIND_PUT, KIND_RANGE_DELETE } from '../encoding/internal-key.ts';
 import { BatchReader, operandBytesMax, type WriteBatch } from './write-batch.ts';
 

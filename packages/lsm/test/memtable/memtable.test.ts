@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { filterHash } from '../../src/encoding/filter.ts';
+import { filterHash } from '../../src/encoding/bloom-filter.ts';
 import {
   compareInternalKeys,
   KIND_DELETE,

@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import { BAD_DATA, BAD_PAYLOAD, BUSY_KEY, FormatError, Refused, SYNTAX } from '../errors.ts';
 import { isDumpPayload, readDumpPayload } from '../rdb/dump-payload.ts';
-import { buildDumpPayload, PayloadBuilder } from '../rdb/payload-builder.ts';
+import { buildDumpPayload, PayloadBuilder } from '../rdb/writing/payload-builder.ts';
 import { failure, NOTHING, OK, type RespValue } from '../resp/value.ts';
 import type { Collection, Limits, RedisValue, Store } from '../store.ts';
 import { begun, inTurns } from '../long-read.ts';

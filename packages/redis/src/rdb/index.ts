@@ -1,7 +1,7 @@
 /** `@kvd/redis/rdb`: Redis's RDB files and DUMP payloads. It loads nothing else of the package. */
 export { FormatError } from '../errors.ts';
 export { readDumpPayload } from './dump-payload.ts';
-export { buildDumpPayload } from './payload-builder.ts';
+export { buildDumpPayload } from './writing/payload-builder.ts';
 export type { ByteSource } from './rdb-cursor.ts';
 export {
   BadDocument,
@@ -19,5 +19,5 @@ export * from './stream-elements.ts';
 export { chunksOf, commandsToAdd, stringCommands } from './value-commands.ts';
 export { formatDouble as textOfScore } from '../resp/encoder.ts';
 export { Glob } from '../arguments/glob.ts';
-export { NotInTarget, type RdbTarget, rdbTargetOf } from './rdb-targets.ts';
-export { RdbWriter } from './rdb-writer.ts';
+export { NotInTarget, type RdbTarget, rdbTargetOf } from './writing/rdb-targets.ts';
+export { RdbWriter } from './writing/rdb-writer.ts';

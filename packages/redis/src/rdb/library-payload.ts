@@ -2,7 +2,7 @@
 import { BAD_DATA, BAD_PAYLOAD, FormatError, Refused } from '../errors.ts';
 import { Crc64 } from './crc64.ts';
 import { FOOTER_BYTES, hasValidFooter } from './dump-payload.ts';
-import { RdbBuilder } from './rdb-builder.ts';
+import { RdbBuilder } from './writing/rdb-builder.ts';
 import { RdbCursor, sourceOfBuffer } from './rdb-cursor.ts';
 import { OPCODE, StringTooLarge } from './rdb-format.ts';
 

@@ -14,7 +14,7 @@ import { parseJson } from '../json/parser.ts';
 import { NOTHING } from '../resp/value.ts';
 import { cborOfJson, jsonOfCbor } from './cbor.ts';
 import { jsonOfTree } from './json-tree.ts';
-import type { RdbBuilder } from './rdb-builder.ts';
+import type { RdbBuilder } from './writing/rdb-builder.ts';
 import type { RdbCursor } from './rdb-cursor.ts';
 import { BadDocument, badRdb, MODULE_OPCODE, type RdbElement } from './rdb-format.ts';
 

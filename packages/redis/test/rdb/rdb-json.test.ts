@@ -3,8 +3,8 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { cborOfJson } from '../../src/rdb/cbor.ts';
 import { readDumpPayload } from '../../src/rdb/dump-payload.ts';
-import { buildDumpPayload } from '../../src/rdb/payload-builder.ts';
-import { RdbBuilder } from '../../src/rdb/rdb-builder.ts';
+import { buildDumpPayload } from '../../src/rdb/writing/payload-builder.ts';
+import { RdbBuilder } from '../../src/rdb/writing/rdb-builder.ts';
 import { canonicalJson, elementOfDocument, mayChangeAsText } from '../../src/rdb/rdb-json.ts';
 
 const fromHex = (hex) => Buffer.from(hex.replaceAll(' ', ''), 'hex');

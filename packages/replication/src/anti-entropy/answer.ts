@@ -17,7 +17,7 @@ import type {
 import { type AntiEntropyContext, isStillShared } from './context.ts';
 import { type RebuildPage, readRebuildPage } from './rebuild.ts';
 import { compareKeys, isOfSlot, type KeyComparison, NO_BYTES } from './keys.ts';
-import { compareLeaves, LEFT_SLOTS, type SharedSlots, type SlotRun } from './leaves.ts';
+import { compareLeaves, LEFT_SLOTS, type SharedSlots, type SlotRun } from './merkle-leaves.ts';
 import { SLOTS_PER_MESSAGE_MAX } from './options.ts';
 import { compareSums, SPAN_SLOTS } from './spans.ts';
 

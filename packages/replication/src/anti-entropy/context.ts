@@ -5,7 +5,7 @@ import type { Millis, Reachability } from '../effects.ts';
 import type { SlotSpan } from '../replica-store.ts';
 import type { TransferThrottle } from '../transfer-throttle.ts';
 import type { ExchangeTableMessage, NodeId, TablePage } from '../wire/messages.ts';
-import type { SharedSlots, SlotRun } from './leaves.ts';
+import type { SharedSlots, SlotRun } from './merkle-leaves.ts';
 import type { AntiEntropyOptions } from './options.ts';
 
 export interface AntiEntropyDependencies extends RecordSenderDependencies {

@@ -7,7 +7,7 @@ import { Buffer } from 'node:buffer';
 import { slotOfAddress } from '../records/address.ts';
 import type { ExchangeKeysMessage, ExchangeKeysReplyMessage, ReplicaItem } from '../wire/messages.ts';
 import type { ReplicaStore, SlotListing, SlotSpan } from '../replica-store.ts';
-import { LEFT_SLOTS } from './leaves.ts';
+import { LEFT_SLOTS } from './merkle-leaves.ts';
 import { hashesEqual } from './record-hash.ts';
 
 export const NO_BYTES = new Uint8Array(0);

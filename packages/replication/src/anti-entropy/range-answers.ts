@@ -1,12 +1,12 @@
 /**
- * The answering side of questions about ranges (ranges.ts). One question covers thousands of records, so it is answered
+ * The answering side of questions about ranges (merkle-ranges.ts). One question covers thousands of records, so it is answered
  * over several ticks, a page's worth of records in each. Questions are answered in the order of their arrival.
  */
 import type { Millis } from '../effects.ts';
 import type { ExchangeRangesMessage, NodeId } from '../wire/messages.ts';
 import { mayCompare } from './answer.ts';
 import type { AntiEntropyContext } from './context.ts';
-import { compareRanges, readSome, unpackRanges } from './ranges.ts';
+import { compareRanges, readSome, unpackRanges } from './merkle-ranges.ts';
 
 /** More questions than this are refused: they would not be answered in time. */
 const WAITING_MAX = 64;

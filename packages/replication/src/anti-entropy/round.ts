@@ -19,7 +19,7 @@ import type { ExchangeLeavesReplyMessage, NodeId } from '../wire/messages.ts';
 import { SLOT_MAX } from '../records/address.ts';
 import type { AntiEntropyContext, RoundEnd } from './context.ts';
 import { SlotRebuild } from './rebuild.ts';
-import { LEFT_SLOTS, type LeafChunk, readChunk, runsWithout, type SharedSlots } from './leaves.ts';
+import { LEFT_SLOTS, type LeafChunk, readChunk, runsWithout, type SharedSlots } from './merkle-leaves.ts';
 import { SLOTS_PER_MESSAGE_MAX } from './options.ts';
 import { type Lane, type LaneReply, type SlotEnd, SlotExchange } from './slot-exchange.ts';
 import { partsIn, readSums, SPAN_SLOTS, type SpanSums } from './spans.ts';

@@ -1,7 +1,7 @@
 /**
  * Goes through one differing slot with the peer, from the asking side:
  *
- *   in a large slot:              sums of ranges ──► which of them differ, down to small ranges (ranges.ts)
+ *   in a large slot:              sums of ranges ──► which of them differ, down to small ranges (merkle-ranges.ts)
  *   for each page of keys:        keys ──► what the peer wants, what it holds differently, how far it came
  *                                 merge what came, durably; then replicate what is wanted, if it is not what came
  *
@@ -17,9 +17,9 @@ import type {
   ReplicateReplyMessage,
 } from '../wire/messages.ts';
 import type { AntiEntropyContext, RoundEnd } from './context.ts';
-import { Descent, type Part } from './descent.ts';
+import { Descent, type Part } from './merkle-descent.ts';
 import { type KeyPage, NO_BYTES, readPage } from './keys.ts';
-import { packRanges, type Reading, readSome, type SummedRange, splitSpan } from './ranges.ts';
+import { packRanges, type Reading, readSome, type SummedRange, splitSpan } from './merkle-ranges.ts';
 import { SlotRepair } from './slot-repair.ts';
 
 export type LaneReply =

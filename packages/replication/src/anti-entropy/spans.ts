@@ -7,7 +7,7 @@
  */
 import type { ExchangeLeavesMessage, Hash128 } from '../wire/messages.ts';
 import type { ReplicaStore } from '../replica-store.ts';
-import { isZero, type LeafComparison, type NamedLeaf, type SharedSlots } from './leaves.ts';
+import { isZero, type LeafComparison, type NamedLeaf, type SharedSlots } from './merkle-leaves.ts';
 import { addHashes, hashesEqual, ZERO_HASH } from './record-hash.ts';
 
 /** Slots of a span. On the wire (docs/reference/protocol.md). Fewer: a larger first message. More: more leaves read for each difference. */

@@ -448,7 +448,7 @@ export interface LoadReplyMessage extends BaseMessage<'load-reply'>, LoadOutcome
 
 export type LoadMessage = LoadKeysMessage | LoadTableMessage | LoadReplyMessage;
 
-/** Sums of the record hashes in consecutive ranges of one large slot. See anti-entropy/ranges.ts. */
+/** Sums of the record hashes in consecutive ranges of one large slot. See anti-entropy/merkle-ranges.ts. */
 export interface ExchangeRangesMessage extends BaseMessage<'exchange-ranges'> {
   readonly ringEpoch: number;
   readonly group: number;

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { SharedSlots, SlotRun } from '../../src/anti-entropy/leaves.ts';
+import type { SharedSlots, SlotRun } from '../../src/anti-entropy/merkle-leaves.ts';
 import { compareSums, partsIn, readSums, SPAN_SLOTS } from '../../src/anti-entropy/spans.ts';
 import { MemoryReplicaStore } from '../support/memory-replica-store.ts';
 

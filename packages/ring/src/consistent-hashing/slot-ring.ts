@@ -1,5 +1,5 @@
 import type { Member } from '../member.ts';
-import { planRing } from '../next-ring.ts';
+import { planRing } from '../planning/next-ring.ts';
 import type { Ring } from '../ring.ts';
 import { slotOf } from '../slot.ts';
 import type { ConsistentHash } from './consistent-hash.ts';

@@ -12,7 +12,7 @@
 import { chance, murmur3 } from '../hash.ts';
 import { checkMembers, type Member } from '../member.ts';
 import { type InitialRingOptions, resolveOptions } from '../options.ts';
-import { distinctFrom } from '../walk.ts';
+import { distinctFrom } from '../planning/walk.ts';
 import type { ConsistentHash } from './consistent-hash.ts';
 
 /** With T tokens in all, a lookup takes O(log T), and a new ring O(T log T). */

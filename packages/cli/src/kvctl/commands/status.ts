@@ -15,9 +15,9 @@ import {
 import { certificateWarnings, type ClusterView, findProblems, type Problem, slowWarnings } from '../problems.ts';
 import { datacentersOf, hintsOf, type MemberStatus, parseInfo, parseJson, textOf } from '../replies.ts';
 import { byShard } from '../shards.ts';
-import { type ClusterState, clusterStateOf, type MemberOfRing, movingShardsLine } from './cluster-state.ts';
-import { memberTable } from './members.ts';
-import { percentOfSlots } from './ring.ts';
+import { type ClusterState, clusterStateOf, type MemberOfRing, movingShardsLine } from './cluster/cluster-state.ts';
+import { memberTable } from './cluster/members.ts';
+import { percentOfSlots } from './cluster/ring.ts';
 import { shown } from '../../byte-text.ts';
 import { CliError } from '../../errors.ts';
 import { printable } from '../../output.ts';

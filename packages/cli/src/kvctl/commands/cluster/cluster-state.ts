@@ -1,0 +1,66 @@
+/** The ring and its current change, as a node reports them. */
+import type { Connection } from '../../connection.ts';
+import { parseJson } from '../../replies.ts';
+
+export interface MemberOfRing {
+  readonly id: string;
+  readonly host: string;
+  readonly port: number;
+  readonly weight: number;
+  readonly datacenter?: string;
+  readonly zone?: string;
+  readonly isLost?: boolean;
+  readonly slots: number;
+}
+
+/** What is said of a data centre that comes or goes. */
+export const STANDINGS = {
+  planned: 'is to be added',
+  coming: 'is being added: its nodes start',
+  filling: 'is being added: its nodes are bootstrapping, and no quorum counts it yet',
+  joining: 'is whole, and counts',
+  dropped: 'is to be removed',
+  leaving: 'is being removed: it is handing its data over',
+  left: 'is almost removed',
+} as const;
+
+export interface ClusterState {
+  readonly epoch: number;
+  readonly replicas: number;
+  /** Slots with two copies on the cores of one node. Absent if there are none. */
+  readonly slotsSharingNode?: number;
+  /** Shards of consistent databases that lack their planned voters, also after a change. Absent if there are none. */
+  readonly movingShards?: number;
+  /** The lasting limit on each node's transfers. Absent if there is none. */
+  readonly mibPerSecond?: number;
+  /** Absent if transfers give way to clients. */
+  readonly pace?: 'fast';
+  readonly members: readonly MemberOfRing[];
+  readonly change?: {
+    readonly state: 'staged' | 'moving' | 'paused';
+    readonly members: readonly Pick<MemberOfRing, 'id' | 'weight' | 'zone'>[];
+    /** The names of the members before the change. Older versions do not report them. */
+    readonly before?: readonly string[];
+    /** Copies of slots that have not reached their new owners yet; absent while the change is staged. */
+    readonly left?: number;
+    readonly moving?: number;
+    /** 0: no limit. */
+    readonly mibPerSecond: number;
+    readonly waitsFor: readonly string[];
+    /** The members that the asked node cannot reach. Older versions do not report them. */
+    readonly silent?: readonly string[];
+    /** The silent members that are new and have asked to join a moment ago. Older versions do not report them. */
+    readonly starting?: readonly string[];
+    /** The progress of each data centre that joins or leaves as a whole. */
+    readonly datacenters?: Readonly<Record<string, keyof typeof STANDINGS>>;
+  };
+  readonly applicants: readonly Pick<MemberOfRing, 'id' | 'host' | 'port'>[];
+}
+
+export async function clusterStateOf(connection: Connection): Promise<ClusterState> {
+  return parseJson(await connection.command('KVD.CLUSTER', 'STATUS')) as ClusterState;
+}
+
+export function movingShardsLine(count: number): string {
+  return `${count} ${count === 1 ? 'shard is' : 'shards are'} still to move`;
+}

@@ -1,0 +1,327 @@
+/**
+ * Which tables to compact next: a pure look at a version. Leveled: level 0 by its number of tables, each deeper level by
+ * its size against a target that grows from level to level. The level furthest over its bound goes first; within a level
+ * the choice goes round, from where it left off.
+ *
+ * When no level is over its bound, tables that keep deleted data alive go: those with many deletes, or range deletes
+ * (garbage-picker.ts).
+ */
+import { compareInternalKeys, userKeyOf } from '../../encoding/internal-key.ts';
+import type { ResolvedOptions } from '../../options.ts';
+import type { KeyBounds } from '../../sstable/range-delete-block.ts';
+import type { EngineState } from '../../version/engine-state.ts';
+import { LEVELS, type TableMeta, type Version } from '../../version/version.ts';
+import { isSpanWithin, spanOf } from '../key-span.ts';
+import { type Descent, Quarantine } from '../quarantine.ts';
+import type { EngineEvent } from '../../event-hub.ts';
+import type { VersionEdit } from '../../version/version-edit.ts';
+
+export interface CompactionPlan extends Descent {
+  /** Tables of `outputLevel`, none of them damaged. */
+  readonly lower: readonly TableMeta[];
+  /** Runs, the newest first; the tables of a run are sorted and do not overlap. */
+  readonly runs: readonly (readonly TableMeta[])[];
+  /** No level below the output holds any key of the range. */
+  readonly bottommost: boolean;
+  /** Nothing to merge with: the one table changes its level and keeps its file. */
+  readonly isMove: boolean;
+  /** User keys at which an output table ends at the latest. */
+  readonly cutKeys: readonly Buffer[];
+  /** Damaged tables: an output that lies within the keys of one stays in `level`. */
+  readonly blockers: readonly TableMeta[];
+}
+
+export type PickerOptions = Pick<
+  ResolvedOptions,
+  'level0CompactionTables' | 'level1SizeBytes' | 'levelSizeRatio' | 'tableSizeBytes'
+> & {
+  /** The free space of the disk, if it is known. */
+  readonly freeBytes?: number;
+};
+
+const NOTHING_DAMAGED = new Quarantine();
+
+/** A table may overlap this many tables' worth of the level below it, or its own compaction becomes too long. */
+const OVERLAP_TABLES_MAX = 10;
+/**
+ * The most smaller plans tried in a level when the usual plan is too large. Each takes some microseconds, and there may
+ * be thousands of tables.
+ */
+const SMALLER_PLANS_MAX = 200;
+/** A compaction below level 0 takes further tables while its inputs stay within this many tables' worth. */
+export const COMPACTION_TABLES = 25;
+/** They must also stay within this share of the free space, because they are removed only at the end. */
+const FREE_SHARE = 1 / 16;
+/** A compaction opens all its inputs at once, and ingestion can put thousands of tables into level 0. */
+export const LEVEL0_INPUTS_MAX = 128;
+/** About the ratio between levels that writes least. */
+const RATIO_LEAST = 4;
+/** The ratio rises so that this level could hold all data, because each further level slows reads down. */
+const FITTED_LEVEL = 4;
+
+/** `undefined` when no level is over its bound. `pointers[level]` is where the last compaction of the level ended. */
+export function pickCompaction(
+  version: Version,
+  pointers: readonly (Buffer | undefined)[],
+  options: PickerOptions,
+  quarantine: Quarantine = NOTHING_DAMAGED,
+): CompactionPlan | undefined {
+  const scaled = { ...options, levelSizeRatio: fittedRatio(version, options) };
+  const level = quarantine.isUrgent(version) ? 0 : worstLevel(version, scaled, quarantine);
+  if (level === undefined) return undefined;
+  const movable = quarantine.movable(version, level);
+  const upper = level === 0 ? movable.slice(-LEVEL0_INPUTS_MAX) : [nextTable(movable, pointers[level])];
+  // The quarantine expects a table to go down by exactly one level, and its neighbours may be corrupt.
+  if (level === 0 || quarantine.tables.size > 0)
+    return planOf(version, { level, upper, outputLevel: level + 1 }, options, quarantine);
+  const descent = { level, upper, outputLevel: outputLevelOf(version, level, scaled) };
+  return planOf(version, withNeighbours(version, descent, scaled), options);
+}
+
+/** The ratio between the targets of two levels. It rises with the data, up to `levelSizeRatio`. */
+function fittedRatio(version: Version, { level1SizeBytes, levelSizeRatio }: PickerOptions): number {
+  const needed = (bytesBelow(version, 0) / level1SizeBytes) ** (1 / (FITTED_LEVEL - 1));
+  return Math.min(levelSizeRatio, Math.max(RATIO_LEAST, needed));
+}
+
+/**
+ * Skips empty levels if all data below them would fit into the first. Ingested tables lie deeper than their size
+ * requires: newer values would otherwise gather above them, and never replace the old ones.
+ */
+function outputLevelOf(version: Version, level: number, options: PickerOptions): number {
+  const occupied = version.levels.findIndex((tables, other) => other > level && tables.length > 0);
+  return occupied !== -1 && bytesBelow(version, level) <= levelTargetBytes(level + 1, options) ? occupied : level + 1;
+}
+
+/**
+ * Adds the following tables of the level while it stays over its target. Two neighbours usually share a table of the
+ * output level, which separate compactions would write twice.
+ */
+function withNeighbours(version: Version, descent: Descent, options: PickerOptions): Descent {
+  const { level, outputLevel } = descent;
+  const lowerOf = (tables: readonly TableMeta[]): TableMeta[] => {
+    const { smallest, largest } = rangeOf(tables);
+    return version.overlapping(outputLevel, smallest, largest);
+  };
+  const tables = version.level(level);
+  const excessBytes = sizeOf(tables) - levelTargetBytes(level, options);
+  const bytesMax = Math.min(COMPACTION_TABLES * options.tableSizeBytes, (options.freeBytes ?? Infinity) * FREE_SHARE);
+  let { upper } = descent;
+  const from = tables.indexOf(upper[0] as TableMeta) + 1;
+  for (const next of tables.slice(from, from + COMPACTION_TABLES)) {
+    const shared = lowerOf(upper).at(-1);
+    if (sizeOf(upper) > excessBytes || shared === undefined || shared !== lowerOf([next])[0]) break;
+    const wider = [...upper, next];
+    if (sizeOf(wider) + sizeOf(lowerOf(wider)) > bytesMax) break;
+    upper = wider;
+  }
+  return { ...descent, upper };
+}
+
+function bytesBelow(version: Version, level: number): number {
+  return version.levels.slice(level + 1).reduce((sum, tables) => sum + sizeOf(tables), 0);
+}
+
+/** Like `pickCompaction`, when the disk has room for only `bytesMax` of outputs. */
+export function pickFitting(
+  { version, pointers }: Pick<EngineState, 'version' | 'pointers'>,
+  options: PickerOptions,
+  quarantine: Quarantine,
+  bytesMax: number,
+): CompactionPlan | undefined {
+  const usual = pickCompaction(version, pointers, options, quarantine);
+  return usual && fitted(version, usual, options, quarantine, bytesMax);
+}
+
+/**
+ * The plan if its inputs are within `bytesMax`, or else a smaller one that prepares it: inputs are removed only after
+ * the outputs are written. In level 0, as many of the oldest tables go down as fit, and the newer ones stay above them.
+ * In a deeper level, another table is picked, or one is cut into pieces that overlap less. If none fits, a table of the
+ * level below goes first, so that there is less to merge with. Returns the plan itself if there is no smaller one,
+ * because its outputs may still fit.
+ */
+export function fitted(
+  version: Version,
+  usual: CompactionPlan,
+  options: PickerOptions,
+  quarantine: Quarantine,
+  bytesMax: number,
+): CompactionPlan {
+  const fits = ({ isMove, runs }: CompactionPlan): boolean => isMove || sizeOf(runs.flat()) <= bytesMax;
+  if (usual.outputLevel === usual.level || fits(usual)) return usual;
+  for (let level = usual.level; level <= usual.outputLevel && level < LEVELS - 1; level++) {
+    const tables = quarantine.movable(version, level);
+    const tried = Math.min(tables.length, SMALLER_PLANS_MAX);
+    for (let i = 0; i < tried; i++) {
+      const upper = level === 0 ? tables.slice(i) : tables.slice(i, i + 1);
+      const plan = planOf(version, { level, upper, outputLevel: level + 1 }, options, quarantine);
+      if (fits(plan)) return plan;
+    }
+    for (let i = 0; i < tried && level > 0 && quarantine.tables.size === 0; i++) {
+      const cut = planOf(version, { level, upper: tables.slice(i, i + 1), outputLevel: level }, options);
+      if (cut.cutKeys.length > 0 && fits(cut)) return cut;
+    }
+  }
+  return usual;
+}
+
+/** Target size of a level below 0. */
+export function levelTargetBytes(level: number, options: PickerOptions): number {
+  return options.level1SizeBytes * options.levelSizeRatio ** (level - 1);
+}
+
+/**
+ * Bytes that stand above the targets of their levels, level 0 above its trigger included. What damage keeps where it is
+ * does not count: no compaction could bring it down. The targets are those of the full `levelSizeRatio`, so that writes
+ * are not delayed when the fitted ratio falls.
+ */
+export function compactionDebtBytes(
+  version: Version,
+  options: PickerOptions,
+  quarantine: Quarantine = NOTHING_DAMAGED,
+): number {
+  const level0 = quarantine.pressing(version, 0);
+  let debt = level0.length > options.level0CompactionTables ? sizeOf(level0) : 0;
+  for (let level = 1; level < LEVELS - 1; level++) {
+    debt += Math.max(0, sizeOf(quarantine.pressing(version, level)) - levelTargetBytes(level, options));
+  }
+  return debt;
+}
+
+function worstLevel(version: Version, options: PickerOptions, quarantine: Quarantine): number | undefined {
+  let worst: number | undefined;
+  let worstScore = 1;
+  for (let level = 0; level < LEVELS - 1; level++) {
+    const tables = quarantine.pressing(version, level);
+    const score =
+      level === 0 ? tables.length / options.level0CompactionTables : sizeOf(tables) / levelTargetBytes(level, options);
+    if (score < worstScore || (score === worstScore && worst !== undefined)) continue;
+    if (tables.length === 0) continue;
+    worst = level;
+    worstScore = score;
+  }
+  return worst;
+}
+
+export function nextTable(tables: readonly TableMeta[], pointer: Buffer | undefined): TableMeta {
+  const next = pointer && tables.find((table) => compareInternalKeys(table.smallest, pointer) > 0);
+  return next ?? (tables[0] as TableMeta);
+}
+
+/**
+ * `upper` is what goes down together of level 0, or disjoint tables of a deeper one; the level below is the output's, or
+ * the same one for a rewrite in place.
+ */
+export function planOf(
+  version: Version,
+  descent: Descent,
+  options: PickerOptions,
+  quarantine: Quarantine = NOTHING_DAMAGED,
+): CompactionPlan {
+  const splits = quarantine.splits(version, descent);
+  if (splits.length > 0) return splitOf(descent.upper, splits);
+  const { level, upper, outputLevel } = descent;
+  const { smallest, largest } = rangeOf(upper);
+  const blockers = quarantine.blockers(version, descent);
+  const overlapped = outputLevel === level ? [] : version.overlapping(outputLevel, smallest, largest);
+  const lower = overlapped.filter((table) => !quarantine.has(table));
+  const range = rangeOf([...upper, ...lower]);
+  const upperRuns = level === 0 ? upper.map((table) => [table]) : [upper];
+  const isFree = blockers.length === 0;
+  return {
+    level,
+    outputLevel,
+    upper,
+    lower,
+    runs: lower.length === 0 ? upperRuns : [...upperRuns, lower],
+    bottommost: isFree && isBottommost(version, outputLevel, range.smallest, range.largest),
+    isMove: isFree && lower.length === 0 && upper.length === 1 && outputLevel !== level,
+    cutKeys: isFree ? cutKeysOf(version, outputLevel, range, options) : edgesOf(blockers),
+    blockers,
+  };
+}
+
+/** Cuts tables of level 0 at the edges of damaged ones and leaves all of them there. */
+function splitOf(upper: readonly TableMeta[], damaged: readonly TableMeta[]): CompactionPlan {
+  const runs = upper.map((table) => [table]);
+  const places = { level: 0, outputLevel: 0, upper, lower: [], runs, blockers: [] };
+  return { ...places, bottommost: false, isMove: false, cutKeys: edgesOf(damaged) };
+}
+
+/** The keys that separate the outputs that stay above from those that go down. */
+function edgesOf(blockers: readonly TableMeta[]): Buffer[] {
+  return blockers
+    .map(spanOf)
+    .flatMap(({ start, end }) => [start, end])
+    .sort((a, b) => a.compare(b));
+}
+
+/** Nothing below the level holds a key of the range. */
+export function isBottommost(version: Version, level: number, smallest: Buffer, largest: Buffer): boolean {
+  for (let below = level + 1; below < LEVELS; below++) {
+    if (version.overlapping(below, smallest, largest).length > 0) return false;
+  }
+  return true;
+}
+
+/** Where the tables of the level below the output add up to the most that one output may overlap. */
+function cutKeysOf(version: Version, outputLevel: number, range: KeyBounds, options: PickerOptions): Buffer[] {
+  if (outputLevel + 1 >= LEVELS) return [];
+  const cutKeys: Buffer[] = [];
+  let bytes = 0;
+  for (const table of version.overlapping(outputLevel + 1, range.smallest, range.largest)) {
+    if (bytes > options.tableSizeBytes * OVERLAP_TABLES_MAX) {
+      cutKeys.push(userKeyOf(table.smallest));
+      bytes = 0;
+    }
+    bytes += table.sizeBytes;
+  }
+  return cutKeys;
+}
+
+/** The range of user keys that the tables cover. */
+export function rangeOf(tables: readonly TableMeta[]): KeyBounds {
+  let smallest = userKeyOf((tables[0] as TableMeta).smallest);
+  let largest = userKeyOf((tables[0] as TableMeta).largest);
+  for (const table of tables) {
+    if (userKeyOf(table.smallest).compare(smallest) < 0) smallest = userKeyOf(table.smallest);
+    if (userKeyOf(table.largest).compare(largest) > 0) largest = userKeyOf(table.largest);
+  }
+  return { smallest, largest };
+}
+
+export function sizeOf(tables: readonly Pick<TableMeta, 'sizeBytes'>[]): number {
+  return tables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+}
+
+/** Outputs go to the output level, but for those within the keys of a damaged table. */
+export function compactionEdit(plan: CompactionPlan, tables: readonly TableMeta[]): VersionEdit {
+  const last = plan.upper.at(-1) as TableMeta;
+  const blocked = plan.blockers.map(spanOf);
+  const levelOf = (table: TableMeta) => {
+    if (blocked.length === 0) return plan.outputLevel;
+    const span = spanOf(table);
+    return blocked.some((outer) => isSpanWithin(span, outer)) ? plan.level : plan.outputLevel;
+  };
+  return {
+    added: tables.map((table) => ({ level: levelOf(table), table })),
+    removed: [
+      ...plan.upper.map(({ number }) => ({ level: plan.level, number })),
+      ...plan.lower.map(({ number }) => ({ level: plan.outputLevel, number })),
+    ],
+    pointers: plan.level === 0 || plan.outputLevel === plan.level ? [] : [{ level: plan.level, key: last.largest }],
+  };
+}
+
+export function compactionEvent(plan: CompactionPlan, tables: readonly TableMeta[]): EngineEvent {
+  const inputs = plan.runs.flat();
+  return {
+    type: 'compaction',
+    level: plan.level,
+    outputLevel: plan.outputLevel,
+    tablesIn: inputs.length,
+    tablesOut: tables.length,
+    bytesRead: sizeOf(inputs),
+    bytesWritten: sizeOf(tables),
+  };
+}
