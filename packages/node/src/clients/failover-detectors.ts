@@ -13,8 +13,6 @@ import type { ClientRegistry } from '../sessions/client-registry.ts';
 import type { Session } from '../sessions/session.ts';
 
 const TOPIC = CHANNEL + SWITCH_MASTER;
-/** The first protocol version whose members announce their referrals. */
-const REFERRALS_VERSION = 7;
 /** How often this node withdraws the referrals of hosts that have no connection to it. */
 const PRUNE_MS = 5000;
 
@@ -61,7 +59,7 @@ export class FailoverDetectors {
   }
 
   #detectorsOf(referrals: readonly Referral[]): readonly Session[] {
-    if (referrals.length === 0 || this.#services.versions.lowest < REFERRALS_VERSION) return [];
+    if (referrals.length === 0) return [];
     const hosts = new Set(referrals.map(({ host }) => host));
     return [...this.#clients.sessions()].filter(
       (session) =>

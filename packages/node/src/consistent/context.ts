@@ -109,14 +109,6 @@ export interface NodeFacilities {
   readonly scheduler: Scheduler;
   readonly memory: MemoryAccount;
   readonly caches: Caches;
-  /** Whether all members know the request `offer`, and receipts in pieces. */
-  readonly takesOffers: () => boolean;
-  /** Whether all members can read paged strings. */
-  readonly pagesStrings: () => boolean;
-  /** Whether all members can lock watched keys without fetching them. */
-  readonly locksWatched: () => boolean;
-  /** Whether all members know STEPS_VERSION. */
-  readonly runsInSteps: () => boolean;
   /** Whether all members know the read request `run-since`. */
   readonly takesRunSince: () => boolean;
   readonly events: () => KeyspaceEvents;

@@ -210,10 +210,9 @@ export class Forwarder implements ShardRoute {
   }
 
   #needsOffer({ bytes, isInvited, request }: Pending, { node }: KnownLeader): boolean {
-    const { self, takesOffers } = this.#context;
     // A step holds locks, so it must not wait for memory.
     const mayWait = request !== CANCEL && request.kind !== 'step';
-    return bytes >= SMALL_REQUEST_BYTES && !isInvited && mayWait && node !== self && takesOffers();
+    return bytes >= SMALL_REQUEST_BYTES && !isInvited && mayWait && node !== this.#context.self;
   }
 
   tick(): void {

@@ -14,19 +14,7 @@ import { READS_BODIES, type ReadsBody, type ReadRequest } from './reads/messages
 
 const { byte, flag, list, nodeId, number, optional, structure, text, variants, word } = fields;
 
-/** The first version of the peer protocol that has the request `offer`. */
-export const OFFERS_VERSION = 6;
-export const PAGED_STRINGS_VERSION = 6;
-export const WATCHED_LOCKS_VERSION = 7;
-/** The first version in which the leader answers a transaction's TIME. */
-export const LEADER_TIME_VERSION = 7;
-/** The first version in which a blocked client's next attempt may have several keys. */
-export const WHOLE_ATTEMPTS_VERSION = 7;
-/**
- * The first version with changes that enter the log ahead of their batch, splices, optimistic reads, the steps `list` and
- * `cut`, and the reads `head` and `outline`.
- */
-export const STEPS_VERSION = 7;
+/** The first version of the peer protocol that has the read request `run-since`. */
 export const RUN_SINCE_VERSION = 8;
 
 export interface Transaction {

@@ -19,11 +19,6 @@ export function numberAt(source: Buffer, at = 0): { readonly value: number; read
   return { value: Number(source.toString('latin1', at + 1, end - 2)) || 0, end };
 }
 
-/** Whether the reply is null, in either protocol. It must be null or a bulk string. */
-export function isNull(source: Buffer): boolean {
-  return source[0] !== BULK || source[1] === MINUS;
-}
-
 /** Whether an encoded reply is null or the null array, in either protocol. */
 export function isNothing(reply: RespValue): boolean {
   if (typeof reply !== 'object' || reply === null || !('kind' in reply) || reply.kind !== 'encoded') return false;

@@ -1,19 +1,18 @@
 /** The state that the steps of starting and stopping a node share, and the health that follows from it. */
 import type { Engine, EngineStats } from '@kvd/lsm';
-import type { ConsistentDatabases } from '../consistent/databases.ts';
-import { type RebuildWatch, NOT_REBUILT, warmUpHealth } from '../cluster/replicas/rebuild-progress.ts';
-import type { CorruptionRepair } from '../always-writable/maintenance/scrub/corruption-repair.ts';
-import type { NodeConfig } from '../settings/config.ts';
 import type { Driver } from '../always-writable/driver/driver.ts';
-import { NodeError } from '../errors.ts';
+import type { CorruptionRepair } from '../always-writable/maintenance/scrub/corruption-repair.ts';
+import type { RespServer } from '../clients/server.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
+import { NOT_REBUILT, type RebuildWatch, warmUpHealth } from '../cluster/replicas/rebuild-progress.ts';
 import type { ReplicaStates } from '../cluster/replicas/replica-states.ts';
+import type { ConsistentDatabases } from '../consistent/databases.ts';
+import type { NodeServices } from '../database/cluster-services.ts';
+import { NodeError } from '../errors.ts';
+import type { Transport } from '../peers/transport.ts';
 import type { DiskShares } from '../resources/disk-shares.ts';
 import type { Runtime } from '../runtime/runtime.ts';
-import type { RespServer } from '../clients/server.ts';
-import type { NodeServices } from '../database/cluster-services.ts';
-import type { MemberVersions } from '../peers/member-versions.ts';
-import type { Transport } from '../peers/transport.ts';
+import type { NodeConfig } from '../settings/config.ts';
 
 const POLL_MS = 5;
 
@@ -23,7 +22,6 @@ export interface Running {
   diskShares?: DiskShares;
   driver?: Driver;
   transport?: Transport;
-  versions?: MemberVersions;
   consistent?: ConsistentDatabases;
   server?: RespServer;
   services?: NodeServices;

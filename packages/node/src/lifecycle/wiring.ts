@@ -3,79 +3,71 @@ import type { Engine } from '@kvd/lsm';
 import { type Consistency, DATABASES, hashOfCluster, SLOT_MAX, wallMsOf } from '@kvd/replication';
 import { TransferThrottle } from '@kvd/replication/internal';
 import type { Ring } from '@kvd/ring';
-import { CommandsAtLeader } from '../consistent/commands/leader-commands.ts';
-import { TICK_MS } from '../consistent/context.ts';
-import { ConsistentDatabases } from '../consistent/databases.ts';
-import {
-  OFFERS_VERSION,
-  PAGED_STRINGS_VERSION,
-  RUN_SINCE_VERSION,
-  STEPS_VERSION,
-  WATCHED_LOCKS_VERSION,
-} from '../consistent/protocol.ts';
-import { RebuildWatch } from '../cluster/replicas/rebuild-progress.ts';
-import { LoadTables } from '../always-writable/maintenance/bulk-load/load-tables.ts';
+import { LocalReplicaStore } from '../always-writable/maintenance/anti-entropy/local-replica-store.ts';
+import { FormerSlots } from '../always-writable/maintenance/bootstrap/former-slots.ts';
 import { BootstrapTables } from '../always-writable/maintenance/bootstrap/table-transfer.ts';
 import { TransferMeter } from '../always-writable/maintenance/bootstrap/transfer-meter.ts';
-import { FileTransfer } from '../peers/file-transfer.ts';
+import { LoadTables } from '../always-writable/maintenance/bulk-load/load-tables.ts';
+import { AFTER_ALL_OWNERS, EmptiedCollections } from '../always-writable/maintenance/expiry/emptied-collections.ts';
+import { GenerationSweeper } from '../always-writable/maintenance/expiry/generation-sweeper.ts';
+import { Expiry } from '../always-writable/maintenance/expiry/tombstones-and-expiry.ts';
 import { CorruptionRepair } from '../always-writable/maintenance/scrub/corruption-repair.ts';
-import { featureVersionOf } from '../peers/compat/feature-version.ts';
-import type { ReplicaParts } from '../always-writable/replica/dependencies.ts';
-import { configIn, type NodeConfig } from '../settings/config.ts';
+import { ALL_SLOTS, Recount } from '../always-writable/maintenance/scrub/recount.ts';
+import { TransactionMessages } from '../always-writable/quorum/writes/transaction-messages.ts';
+import { type ClusterFacts, Summaries } from '../always-writable/replica/collections/summaries.ts';
 import {
   areRepeatable,
   commandsAtCoordinator,
   lookedAt,
 } from '../always-writable/replica/commands/coordinated-commands.ts';
-import { TransactionMessages } from '../always-writable/quorum/writes/transaction-messages.ts';
-import { interpreterFor } from '../database/scripts/script-run.ts';
-import type { Access } from '../settings/access.ts';
-import { KeyspaceRegistry } from '../cluster/keyspaces/registry.ts';
-import { currentLimit, transferPace } from '../cluster/keyspaces/transfer-limit.ts';
-import type { Backlog } from '../resources/background.ts';
-import { MemoryAccount } from '../resources/memory-account.ts';
-import { tooManyBytes } from '../resources/request-budget.ts';
-import type { NodeParts } from './node-parts.ts';
-import { ClusterState } from '../cluster/cluster-state.ts';
-import { ReplicaStates } from '../cluster/replicas/replica-states.ts';
-import { AFTER_ALL_OWNERS, EmptiedCollections } from '../always-writable/maintenance/expiry/emptied-collections.ts';
-import { Expiry } from '../always-writable/maintenance/expiry/tombstones-and-expiry.ts';
-import { ALL_SLOTS, Recount } from '../always-writable/maintenance/scrub/recount.ts';
-import { AgreedClock } from '../peers/agreed-clock.ts';
-import { DatabasesInUse } from '../always-writable/replica/records/databases-in-use.ts';
+import { CoordinatorMemory } from '../always-writable/replica/coordinator-memory.ts';
+import type { ReplicaParts } from '../always-writable/replica/dependencies.ts';
 import { DotIssuer } from '../always-writable/replica/dot-issuer.ts';
-import { ExpiryIndex } from '../always-writable/replica/records/expiry-index.ts';
-import { GenerationSweeper } from '../always-writable/maintenance/expiry/generation-sweeper.ts';
 import { HintStore } from '../always-writable/replica/hint-store.ts';
-import { MemberVersions } from '../peers/member-versions.ts';
-import { KnownIncarnations } from '../cluster/known-incarnations.ts';
-import { LocalReplicaStore } from '../always-writable/maintenance/anti-entropy/local-replica-store.ts';
-import { hasWrittenNothing, type LocalState, saveLocalState } from '../cluster/directory/local-state.ts';
+import { LONG_WRITE_SIZES, TINY_LONG_WRITES } from '../always-writable/replica/long-writes/step-sizes.ts';
+import { DatabasesInUse } from '../always-writable/replica/records/databases-in-use.ts';
+import { ExpiryIndex } from '../always-writable/replica/records/expiry-index.ts';
 import { RecordKeeper } from '../always-writable/replica/records/record-keeper.ts';
 import { RecordRules } from '../always-writable/replica/records/record-rules.ts';
-import { type ClusterFacts, Summaries } from '../always-writable/replica/collections/summaries.ts';
-import { OpenReads } from '../database/executor/open-reads.ts';
+import { SlotSums } from '../always-writable/replica/records/slot-sums.ts';
 import type { OpenRead } from '../always-writable/replica/replica-contract.ts';
-import { LONG_WRITE_SIZES, TINY_LONG_WRITES } from '../always-writable/replica/long-writes/step-sizes.ts';
-import { CoordinatorMemory } from '../always-writable/replica/coordinator-memory.ts';
 import { Replica } from '../always-writable/replica/replica.ts';
 import type { Applicants } from '../cluster/applicants.ts';
-import { FormerSlots } from '../always-writable/maintenance/bootstrap/former-slots.ts';
-import { StableTime } from '../cluster/replicas/stable-time.ts';
+import { ClusterState } from '../cluster/cluster-state.ts';
 import { ForcedRing } from '../cluster/consensus/forced-ring.ts';
-import { isPlannedMove, Placement } from '../cluster/placement.ts';
-import { presentAddresses } from '../cluster/member-addresses.ts';
 import { RingVotes } from '../cluster/consensus/ring-votes.ts';
+import { hasWrittenNothing, type LocalState, saveLocalState } from '../cluster/directory/local-state.ts';
+import { KeyspaceRegistry } from '../cluster/keyspaces/registry.ts';
+import { currentLimit, transferPace } from '../cluster/keyspaces/transfer-limit.ts';
+import { KnownIncarnations } from '../cluster/known-incarnations.ts';
+import { presentAddresses } from '../cluster/member-addresses.ts';
+import { isPlannedMove, Placement } from '../cluster/placement.ts';
 import { CurrentSlots } from '../cluster/replicas/current-slots.ts';
-import { SlotSums } from '../always-writable/replica/records/slot-sums.ts';
-import { Scheduler } from '../resources/scheduler.ts';
+import { RebuildWatch } from '../cluster/replicas/rebuild-progress.ts';
+import { ReplicaStates } from '../cluster/replicas/replica-states.ts';
+import { StableTime } from '../cluster/replicas/stable-time.ts';
+import { CommandsAtLeader } from '../consistent/commands/leader-commands.ts';
+import { TICK_MS } from '../consistent/context.ts';
+import { ConsistentDatabases } from '../consistent/databases.ts';
+import { RUN_SINCE_VERSION } from '../consistent/protocol.ts';
 import type { NodeServices } from '../database/cluster-services.ts';
+import { OpenReads } from '../database/executor/open-reads.ts';
+import { interpreterFor } from '../database/scripts/script-run.ts';
+import { AgreedClock } from '../peers/agreed-clock.ts';
+import { FileTransfer } from '../peers/file-transfer.ts';
+import { MemberVersions } from '../peers/member-versions.ts';
 import { Transport } from '../peers/transport.ts';
+import type { Backlog } from '../resources/background.ts';
+import { MemoryAccount } from '../resources/memory-account.ts';
+import { memoryPlan } from '../resources/memory-plan.ts';
+import { tooManyBytes } from '../resources/request-budget.ts';
+import { Scheduler } from '../resources/scheduler.ts';
+import type { Access } from '../settings/access.ts';
+import { configIn, type NodeConfig } from '../settings/config.ts';
 import { keepConsistentFlush, keepFlushes } from './flush-keeping.ts';
 import { type NodeContext, reportHealth, type Running } from './node-context.ts';
+import type { NodeParts } from './node-parts.ts';
 import { hasOtherCopies, openDatabaseEngine } from './open-directory.ts';
-import { memoryPlan } from '../resources/memory-plan.ts';
-import { OUTLINES_VERSION } from '../always-writable/replica/records/stored-outlines.ts';
 
 /** The hint ids of an incarnation start at this number times the incarnation. */
 const HINT_IDS_PER_INCARNATION = 2 ** 32;
@@ -250,7 +242,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     commands: commandsAtCoordinator(() => host.services(), openReads),
     areRepeatable,
     onUndone: () => lua.resetLibraries(),
-    sendsOutlines: () => (running.versions?.lowest ?? 0) >= OUTLINES_VERSION && placement.ring.datacenters.size <= 1,
+    sendsOutlines: () => placement.ring.datacenters.size <= 1,
     stable: () => stable.now,
     settled: () => stable.said,
     probe: (name) => runtime.probe?.(name),
@@ -325,7 +317,6 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     running.rebuildWatch?.wake();
     if (placement.isOut) host.onLeft(change.after);
   });
-  running.versions = versions;
   running.transport = makeTransport(node, state, shard, { versions, forced });
   const throttle = new TransferThrottle(() => currentLimit(placement.ring, keyspaces.table) * 2 ** 20);
   const fileTransfer = new FileTransfer({ clock: runtime.clock, background: scheduler.catchUp, throttle });
@@ -334,7 +325,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   const tableParts = {
     backlogOfFill: (slots: readonly number[]) =>
       backlogOfTransfer(slots.every((slot) => isPlannedMove(placement.ring, slot))),
-    ...{ ...storeParts, store: backgroundStore, counting, isUncounted, versions, fileTransfer },
+    ...{ ...storeParts, store: backgroundStore, counting, isUncounted, fileTransfer },
     probe: (name: string) => runtime.probe?.(name),
   };
   running.consistent = new ConsistentDatabases({
@@ -347,11 +338,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       scheduler,
       memory,
       caches,
-      takesOffers: () => versions.lowest >= OFFERS_VERSION,
-      pagesStrings: () => versions.lowest >= PAGED_STRINGS_VERSION,
-      runsInSteps: () => versions.lowest >= STEPS_VERSION,
       takesRunSince: () => versions.lowest >= RUN_SINCE_VERSION,
-      locksWatched: () => versions.lowest >= WATCHED_LOCKS_VERSION,
       events: () => host.services().events,
       invalidations: () => host.services().tracking.invalidations,
       ring: () => placement.ring,
@@ -476,7 +463,7 @@ function makeTransport(
       if (message.kind !== 'consistent') running.driver?.receive(from, message, hybridTime);
       running.consistent?.receive(from, message);
     },
-    onHandshake: (peer) => versions.note(peer.id, featureVersionOf(peer)),
+    onHandshake: (peer) => versions.note(peer.id, peer.version),
     wantsEvidence: () => (running.consistent?.numbers.length ?? 0) > 0,
     onOtherGeneration: (peer, generation) => forced.noteGeneration(peer, generation),
     onReachable: (node) => {

@@ -41,18 +41,18 @@
  *       value: of a database with a size limit: the node's `bytes` in its number of `slots`; its `hits`, `misses` and
  *       `evictions`; 1 if it is `behind` or `full`
  *   `Z`, database, space, node
- *       notice: that node's sizes in a database with a size limit (database/eviction/size-reports.ts); version 7
+ *       notice: that node's sizes in a database with a size limit (database/eviction/size-reports.ts)
  *   `S`
  *       value: the node's Sentinel port
  *   `R`
  *       notice: the host of a client that a Sentinel port has sent to the receiver; for ioredis also the master's
- *       name, which version 6 ignores
+ *       name
  *   `N`, a master's name, space, host
- *       value: 1 while an ioredis client of that host may be using the node for that name; version 7
+ *       value: 1 while an ioredis client of that host may be using the node for that name
  *   `r`, hybrid time, space, node
  *       notice: the reply of an attempt
  *   `?`, hybrid time, space, node
- *       notice without arguments: that node asks for a report; version 4 ignores it
+ *       notice without arguments: that node asks for a report
  *   `!`, and the rest of the `?` topic
  *       notice: the JSON of `KVD.STATS MEMBER id`
  *   `i`, then entry node, incarnation, request number and index of the message, separated by spaces

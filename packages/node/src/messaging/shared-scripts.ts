@@ -19,7 +19,7 @@ const TIMEOUT_MS = 1000;
 const COPIES_OF_EVALUATED = 2;
 
 export interface SharedScriptsDependencies extends Pick<MachineDependencies, 'out' | 'nextStream' | 'now' | 'run'> {
-  /** The other members that can be reached and know scripts. */
+  /** The other members that can be reached. */
   readonly peers: () => readonly string[];
   readonly hybridNow: () => HybridTime;
 }

@@ -30,7 +30,7 @@ export class MemberVersions {
   constructor(engine: Pick<Engine, 'getSync' | 'commit'>, peers: () => readonly string[]) {
     this.#engine = engine;
     this.#peers = peers;
-    this.#lowest = engine.getSync(KEY)?.[0] ?? PROTOCOL_VERSION_MIN;
+    this.#lowest = Math.max(engine.getSync(KEY)?.[0] ?? 0, PROTOCOL_VERSION_MIN);
     this.refresh();
   }
 

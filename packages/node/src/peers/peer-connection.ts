@@ -14,12 +14,13 @@
  */
 import { Buffer } from 'node:buffer';
 import { NodeError } from '../errors.ts';
-import type { ClockReading } from './agreed-clock.ts';
-import type { Socket, SocketHandlers } from '../runtime/runtime.ts';
 import type { Scheduler } from '../resources/scheduler.ts';
+import type { Socket, SocketHandlers } from '../runtime/runtime.ts';
+import type { ClockReading } from './agreed-clock.ts';
 import { BulkWindow } from './bulk-window.ts';
-import { compressed } from './frames/compression.ts';
 import { DeferredRequests } from './deferred-requests.ts';
+import { compressed } from './frames/compression.ts';
+import { FrameDecoder } from './frames/frame-decoder.ts';
 import {
   badFrame,
   controlFrame,
@@ -31,13 +32,12 @@ import {
   TYPE_PROOF,
   TYPE_REFUSAL,
 } from './frames/frame.ts';
-import { FrameDecoder } from './frames/frame-decoder.ts';
-import { type AcceptedPeer, CAPABILITY_COMPRESSION, CAPABILITY_TIME, type Handshake } from './handshake/handshake.ts';
-import { encodeRefusal, HELLO_BYTES_MAX, type Refusal } from './handshake/hello.ts';
 import { MessageAssembly, type MessageSink } from './frames/message-assembly.ts';
-import type { TransportOptions } from './options.ts';
 import { OutgoingQueue } from './frames/outgoing-queue.ts';
 import type { MessageBytes } from './frames/scattered-bytes.ts';
+import type { AcceptedPeer, Handshake } from './handshake/handshake.ts';
+import { encodeRefusal, HELLO_BYTES_MAX, type Refusal } from './handshake/hello.ts';
+import type { TransportOptions } from './options.ts';
 
 export type CloseReason =
   | { readonly kind: 'ended' | 'silent' | 'slow-handshake' | 'replaced' | 'stopped' }
@@ -64,7 +64,7 @@ export interface ConnectionOwner {
   /** The peer has announced a long write, during which it answers other requests. */
   longWrite?(): void;
   /** Whether the message is delivered in a spent turn too. */
-  isUrgent(connection: PeerConnection, type: number, payload: Buffer): boolean;
+  isUrgent(type: number, payload: Buffer): boolean;
   /** `payload` belongs to the receiver. */
   message(connection: PeerConnection, type: number, payload: Buffer): void;
   closed(connection: PeerConnection, reason: CloseReason): void;
@@ -186,7 +186,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   /** False: not open, or too much waits. */
   send(type: number, payload: MessageBytes, deadline: number, isBulk = false): boolean {
     if (this.#state !== 'open') return false;
-    const small = this.#isFar && this.#can(CAPABILITY_COMPRESSION) ? compressed(payload) : undefined;
+    const small = this.#isFar ? compressed(payload) : undefined;
     const isTaken =
       small === undefined
         ? this.#queue.push(type, payload, deadline, 0, isBulk)
@@ -323,7 +323,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     if (this.#state === 'handshake')
       throw new NodeError('NODE_BAD_FRAME', 'a message came before the handshake was done');
     if (this.#state !== 'open') return;
-    if (this.#unread.length === 0 && (!this.#owner.scheduler.isTaken || this.#owner.isUrgent(this, type, payload)))
+    if (this.#unread.length === 0 && (!this.#owner.scheduler.isTaken || this.#owner.isUrgent(type, payload)))
       return this.#owner.message(this, type, payload);
     this.#unread.push({ type, payload });
     if (this.#unread.length > 1) return;
@@ -343,7 +343,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     do this.#readOne();
     while (
       this.#unread[0] !== undefined &&
-      (!this.#owner.scheduler.isSpent || this.#owner.isUrgent(this, this.#unread[0].type, this.#unread[0].payload))
+      (!this.#owner.scheduler.isSpent || this.#owner.isUrgent(this.#unread[0].type, this.#unread[0].payload))
     );
     if (this.#unread.length > 0) this.#readLater();
     else if (this.#state === 'open') this.#socket?.resume();
@@ -392,7 +392,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     this.#become('open');
     this.openedAt = this.#since;
     this.#decoder.payloadBytesMax = FRAME_PAYLOAD_BYTES_MAX;
-    this.#decoder.takesCompressed = this.#can(CAPABILITY_COMPRESSION);
+    this.#decoder.takesCompressed = true;
     this.#isFar = this.#owner.isFar(peer.id);
     this.#owner.opened(this, peer);
     // Ping at once: a node that has just started must know the time before it serves anybody.
@@ -435,16 +435,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     if (this.isOpen) this.#pushControl(controlFrame(TYPE_PING, LONG_WRITE_PING));
   }
 
-  #can(capability: number): boolean {
-    return ((this.#peer?.capabilities ?? 0) & capability) !== 0;
-  }
-
-  get #reportsTime(): boolean {
-    return this.#can(CAPABILITY_TIME);
-  }
-
   #pong(ping: Buffer): void {
-    if (!this.#reportsTime) return this.#pushControl(controlFrame(TYPE_PONG, ping));
     const { wallMs, agreedMs } = this.#owner.reading();
     const payload = Buffer.allocUnsafe(TIMED_PONG_BYTES);
     payload.set(ping);
@@ -459,15 +450,13 @@ export class PeerConnection implements SocketHandlers, MessageSink {
 
   /** Of the heartbeats, only the last one's answer counts. */
   #measure(payload: Buffer): void {
-    const bytes = this.#reportsTime ? TIMED_PONG_BYTES : PING_BYTES;
-    if (payload.length !== bytes) return;
+    if (payload.length !== TIMED_PONG_BYTES) return;
     const echo = payload.readDoubleBE(0);
     if (echo < 0) this.#bulkWindow.echoed(echo);
     if (this.#queue.hasBulk && !this.#blocked) this.#owner.waiting(this);
     if (echo !== this.#pingedAt) return;
     const elapsed = this.#owner.now() - this.#pingedAt;
     this.roundTripMs = Math.min(elapsed, this.roundTripMs ?? elapsed);
-    if (!this.#reportsTime) return;
     const reading = { wallMs: payload.readDoubleBE(PING_BYTES), agreedMs: payload.readDoubleBE(PING_BYTES + 8) };
     this.#owner.timeReported(this, reading, elapsed);
   }

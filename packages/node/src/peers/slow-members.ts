@@ -12,8 +12,6 @@ import { NextStep } from '../runtime/next-step.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { PeerHealth, type PeerHealthDependencies, STEADY_MS } from './peer-health.ts';
 
-/** The first protocol version with `health` messages. */
-export const HEALTH_VERSION = 5;
 const REPEAT_MS = 1000;
 /** In multiples of the limit for slow replies: 20 and 800 ms on a quiet cluster. */
 const LATE = 0.5;
@@ -26,8 +24,6 @@ export interface SlowMembersDependencies
   readonly log: Runtime['log'];
   readonly send: (to: string, message: Message) => void;
   readonly nextStream: () => number;
-  /** Whether every member takes `health` messages. Until then nobody is slow. */
-  readonly isSupported: () => boolean;
   /** Called when `names` has changed, with the members that are new in it. */
   readonly changed: (slowed: readonly string[]) => void;
 }
@@ -74,7 +70,7 @@ export class SlowMembers {
 
   /** Whether the member is measured, and answers as quickly as the others or has announced long work. */
   isResponsive(member: string): boolean {
-    return this.#deps.isSupported() && this.#health.has(member) && !this.isSlow(member);
+    return this.#health.has(member) && !this.isSlow(member);
   }
 
   /** For how long each slow member has been so. */
@@ -106,7 +102,7 @@ export class SlowMembers {
     const hasRestarted = (this.#incarnations.get(peer) ?? incarnation) !== incarnation;
     this.#incarnations.set(peer, incarnation);
     this.#peers.add(peer);
-    this.#health.add(peer, hasRestarted && this.#deps.isSupported());
+    this.#health.add(peer, hasRestarted);
     if (this.names.length > 0) this.#report(peer);
   }
 
@@ -123,7 +119,7 @@ export class SlowMembers {
   }
 
   asked(member: string, stream: number, isSample: boolean): void {
-    if (this.#peers.size > 0 && this.#deps.isSupported()) this.#health.asked(member, stream, isSample);
+    if (this.#peers.size > 0) this.#health.asked(member, stream, isSample);
   }
 
   answered(member: string, stream: number): void {
@@ -132,11 +128,11 @@ export class SlowMembers {
 
   /** While true, this node counts as slow, because it asks to be passed over. */
   setAvoided(isAvoided: boolean): void {
-    this.#health.setAvoided(isAvoided && this.#deps.isSupported());
+    this.#health.setAvoided(isAvoided);
   }
 
   busy(peer: string): void {
-    if (this.#deps.isSupported()) this.#health.busy(peer);
+    this.#health.busy(peer);
   }
 
   receive(from: string, { slow }: HealthMessage): void {
@@ -190,7 +186,7 @@ export class SlowMembers {
     const stream = this.#deps.nextStream();
     const own = this.#health.slow;
     const slow = this.isSlow(to) && !this.isSlow(this.#deps.self) && !own.includes(to) ? [...own, to] : own;
-    if (this.#deps.isSupported()) this.#deps.send(to, { kind: 'health', stream, slow });
+    this.#deps.send(to, { kind: 'health', stream, slow });
     return stream;
   }
 }

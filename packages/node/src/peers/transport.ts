@@ -11,10 +11,10 @@
  * had, and its reply gets the asker's number back.
  */
 import { Buffer } from 'node:buffer';
-import type { Message, NodeId } from '@kvd/replication';
+import { decodeMessage, encodeMessage, type Message, messageType, type NodeId } from '@kvd/replication';
 import { NodeError } from '../errors.ts';
+import type { Scheduler } from '../resources/scheduler.ts';
 import { hostOf, isLoopback } from '../runtime/address.ts';
-import type { AgreedClock, ClockReading } from './agreed-clock.ts';
 import {
   type Listener,
   LOCAL_ADDRESS,
@@ -23,20 +23,19 @@ import {
   type SocketHandlers,
   type TimerHandle,
 } from '../runtime/runtime.ts';
-import type { Scheduler } from '../resources/scheduler.ts';
+import type { AgreedClock, ClockReading } from './agreed-clock.ts';
 import { ConnectionReport, TransportCounters } from './connection-report.ts';
-import { MESSAGE_BYTES_MAX, CHUNK_BYTES } from './frames/frame.ts';
+import { encodeConsistent, type Payload } from './consistent-message.ts';
+import { isAnsweredAtLength } from './deferred-requests.ts';
+import { CHUNK_BYTES, MESSAGE_BYTES_MAX } from './frames/frame.ts';
+import type { MessageBytes } from './frames/scattered-bytes.ts';
 import { type AcceptedPeer, Handshake, type Identity, refuse } from './handshake/handshake.ts';
 import { type Hello, NONCE_BYTES, type Refusal } from './handshake/hello.ts';
-import { isAnsweredAtLength } from './deferred-requests.ts';
+import { PeerSecret } from './handshake/peer-proof.ts';
+import { LinkPace } from './link-pace.ts';
 import { resolveTransportOptions, type TransportOptions } from './options.ts';
 import { type CloseReason, type ConnectionOwner, PeerConnection } from './peer-connection.ts';
-import { LinkPace } from './link-pace.ts';
-import { encodeConsistent, type Payload } from './consistent-message.ts';
-import type { MessageBytes } from './frames/scattered-bytes.ts';
 import { PeerLink } from './peer-link.ts';
-import { PeerSecret } from './handshake/peer-proof.ts';
-import { codecOf, type MessageCodec } from './handshake/protocol-version.ts';
 
 export interface PeerAddress {
   readonly id: NodeId;
@@ -108,7 +107,6 @@ const BULK_BYTES_MIN = 32 * 1024;
 
 interface EncodedMessage {
   readonly message: Message;
-  readonly codec: MessageCodec;
   readonly payload: MessageBytes;
 }
 
@@ -247,11 +245,6 @@ export class Transport implements ConnectionOwner {
     return this.#links.get(node)?.open !== undefined || this.#accepted.has(node);
   }
 
-  /** Whether there is a connection to the node, and both ends have the capability. */
-  can(node: NodeId, capability: number): boolean {
-    return ((this.#links.get(node)?.open?.peer?.capabilities ?? 0) & capability) !== 0;
-  }
-
   /**
    * Sends a reply on the connection that the request came on, if that is still open and the request has no reply yet.
    */
@@ -267,13 +260,12 @@ export class Transport implements ConnectionOwner {
   }
 
   #put(connection: PeerConnection, message: Message, encoded?: MessageBytes): boolean {
-    const codec = codecOf((connection.peer as AcceptedPeer).version);
-    const last = this.#lastLong?.message === message && this.#lastLong.codec === codec ? this.#lastLong : undefined;
-    const payload = encoded ?? last?.payload ?? codec.encode(message, this.#setup.hybridNow());
-    if (message.kind === 'replicate' && payload.length > CHUNK_BYTES) this.#share({ message, codec, payload });
+    const last = this.#lastLong?.message === message ? this.#lastLong : undefined;
+    const payload = encoded ?? last?.payload ?? encodeMessage(message, this.#setup.hybridNow());
+    if (message.kind === 'replicate' && payload.length > CHUNK_BYTES) this.#share({ message, payload });
     const deadline = this.now() + remainingMs(message);
     const isBulk = payload.length >= BULK_BYTES_MIN && isCatchUp(message);
-    if (payload.length > MESSAGE_BYTES_MAX || !connection.send(codec.typeOf(message), payload, deadline, isBulk)) {
+    if (payload.length > MESSAGE_BYTES_MAX || !connection.send(messageType(message), payload, deadline, isBulk)) {
       this.counters.droppedOverflow++;
       this.#setup.runtime.probe?.('transport-overflow');
       return false;
@@ -437,11 +429,8 @@ export class Transport implements ConnectionOwner {
    * would read fewer than its peers write, and Raft would take the growing delay for a failure. Long ones do wait,
    * because they would fill the memory.
    */
-  isUrgent(connection: PeerConnection, type: number, payload: Buffer): boolean {
-    return (
-      payload.length <= CHUNK_BYTES / 2 &&
-      type === codecOf((connection.peer as AcceptedPeer).version).typeOf(CONSISTENT)
-    );
+  isUrgent(type: number, payload: Buffer): boolean {
+    return payload.length <= CHUNK_BYTES / 2 && type === messageType(CONSISTENT);
   }
 
   message(connection: PeerConnection, type: number, payload: Buffer): void {
@@ -694,9 +683,9 @@ export class Transport implements ConnectionOwner {
     if (dialled && dialled !== connection && older(dialled)) dialled.close({ kind: 'replaced' });
   }
 
-  #decode(connection: PeerConnection, type: number, payload: Buffer): ReturnType<MessageCodec['decode']> | undefined {
+  #decode(connection: PeerConnection, type: number, payload: Buffer): ReturnType<typeof decodeMessage> | undefined {
     try {
-      return codecOf((connection.peer as AcceptedPeer).version).decode(type, payload);
+      return decodeMessage(type, payload);
     } catch (error) {
       if ((error as { code?: unknown }).code !== 'REPLICATION_BAD_MESSAGE') throw error;
       connection.close({ kind: 'bad-message', error: error as Error });

@@ -4,9 +4,6 @@
  *   handler ─► one operation with the arguments ─► coordinator.ts: `run` of each spec ─► replies in the client's protocol
  */
 import { Buffer } from 'node:buffer';
-import type { CommandsOperation, Consistency, SeenKey, SequenceResult, WriteOutcome } from '@kvd/replication';
-import { sequenceResults, VersionVector } from '@kvd/replication';
-import { compactCommands, valueBytesOf } from '@kvd/replication/internal';
 import {
   bytesIn,
   failure,
@@ -17,28 +14,36 @@ import {
   type Steps,
   valueTooLarge,
 } from '@kvd/redis';
+import {
+  type CommandsOperation,
+  type Consistency,
+  type SeenKey,
+  type SequenceResult,
+  sequenceResults,
+  VersionVector,
+  type WriteOutcome,
+} from '@kvd/replication';
+import { compactCommands, valueBytesOf } from '@kvd/replication/internal';
 import { commonSlot, isConsistent } from '../../cluster/keyspaces/database-layout.ts';
-import { hasScripts, PIPELINED } from '../requests/internal-operations.ts';
-import type { RequestOptions } from '../requests/request.ts';
+import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../../database/command-spec.ts';
+import { withKeyPinned } from '../../database/eviction/cache-use.ts';
+import { internalSpec, unwrapped } from '../../database/executor/internal-commands.ts';
+import { afterEarlierMessages, isPublishCommand } from '../../database/messages/publish.ts';
+import { CROSS_SLOT, readFailed, replyFrom, writeFailed, type WriteFailure } from '../../database/reply-errors.ts';
+import { BODY_NEEDED, isScript, ship } from '../../database/scripts/shipping.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
+import { memoryPlan } from '../../resources/memory-plan.ts';
+import { tooManyBytes } from '../../resources/request-budget.ts';
 import { MANY_ARGUMENTS } from '../../settings/client-limits.ts';
 import { TIMEOUT_MS_MAX } from '../../settings/config.ts';
-import { tooManyBytes } from '../../resources/request-budget.ts';
-import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../../database/command-spec.ts';
-import { publishLeftMessages } from '../../commands/compat/old-coordinators.ts';
+import { removeInSteps } from '../replica/commands/large-removals.ts';
+import { hasScripts, PIPELINED } from '../requests/internal-operations.ts';
+import type { RequestOptions } from '../requests/request.ts';
+import { consistencyOf, keyProblem, ofReads, sendWrite, settleWrite, watchOf } from './key-requests.ts';
+import { collect, replyInPieces, REST_LOST } from './reply-pieces.ts';
 import { ARGUMENTS_AT_ONCE, isTooMuch, needsSteps, runInSteps, type RunStep } from './steps/in-steps.ts';
 import { hasCount, popInSteps } from './steps/large-pops.ts';
-import { withKeyPinned } from '../../database/eviction/cache-use.ts';
-import { removeInSteps } from '../replica/commands/large-removals.ts';
-import { consistencyOf, keyProblem, ofReads, sendWrite, settleWrite, watchOf } from './key-requests.ts';
-import { CROSS_SLOT, readFailed, replyFrom, writeFailed, type WriteFailure } from '../../database/reply-errors.ts';
-import { FEATURES, featureProblem } from '../../commands/compat/features.ts';
-import { afterEarlierMessages, isPublishCommand } from '../../database/messages/publish.ts';
 import { withSteps } from './steps/several-writes.ts';
-import { collect, replyInPieces, REST_LOST } from './reply-pieces.ts';
-import { BODY_NEEDED, isScript, ship } from '../../database/scripts/shipping.ts';
-import { internalSpec, unwrapped } from '../../database/executor/internal-commands.ts';
-import { memoryPlan } from '../../resources/memory-plan.ts';
 
 const NOT_WATCHED: readonly SeenKey[] = [];
 const SCRIPT_TIMEOUTS = 3;
@@ -192,7 +197,7 @@ function send(call: Call, request: CommandsThere, done: OnReplies): void {
     if (!isRead) settleWrite(call, key, consistency, outcome);
     if (outcome.result.value === undefined) return done(undefined);
     if (isRead) watchOf(call, key)?.noteRead(VersionVector.decode(outcome.context));
-    const results = publishLeftMessages(call, sequenceResults(outcome.result));
+    const results = sequenceResults(outcome.result);
     if (results.length === request.commands.length) return done(results.map(replyOf), outcome.context);
     const reply = replyInPieces(call, key, consistency, results);
     if (request.takesPieces) done([reply]);
@@ -220,7 +225,7 @@ function problemOf(call: Call, { commands, keys }: CommandsThere): RespValue | u
   return undefined;
 }
 
-/** The error for too many arguments, for one that is longer than a value may be, or for one that an older member lacks. */
+/** The error for too many arguments, or for one that is longer than a value may be. */
 export function argumentProblem(
   { services }: Pick<Call, 'services'>,
   command: readonly Buffer[],
@@ -235,7 +240,7 @@ export function argumentProblem(
     if (length <= maxValueBytes || (i === 3 && spells(args[0] as Buffer, 'restore'))) continue;
     if (internalSpec(args) === undefined) return valueTooLarge(length, maxValueBytes);
   }
-  return featureProblem(services, args);
+  return undefined;
 }
 
 /** A coordinator decodes the commands of all entry nodes before it can refuse one. A leader takes them in turns. */
@@ -243,6 +248,6 @@ function whyTooMany(services: Call['services'], count: number): string | undefin
   const [most, advice] = isConsistent(services)
     ? [memoryPlan(services.config).leaderArguments, 'raise max-memory-bytes']
     : [MANY_ARGUMENTS, 'use a consistent database'];
-  if (count <= most) return services.versions.refusalOf(FEATURES.manyArguments);
+  if (count <= most) return undefined;
   return `ERR kvd: a command that runs atomically can have at most ${most} arguments here; send it in smaller parts, or ${advice}; nothing was done`;
 }

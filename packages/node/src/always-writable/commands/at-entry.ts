@@ -9,29 +9,36 @@
  * answer, or if the key has another type.
  */
 import { Buffer } from 'node:buffer';
+import {
+  allAfterKey,
+  errorOf,
+  type Lookup,
+  type Read,
+  REPLY_BYTES_MAX,
+  replyTooLarge,
+  type RespValue,
+  TYPE_OF_GROUP,
+} from '@kvd/redis';
 import { type Consistency, KEY_TYPES, type KeyType, type ReadOutcome } from '@kvd/replication';
-import type { Lookup, Read, RespValue } from '@kvd/redis';
-import { allAfterKey, errorOf, REPLY_BYTES_MAX, replyTooLarge, TYPE_OF_GROUP } from '@kvd/redis';
+import type { Call, CommandSpec, Handler } from '../../database/command-spec.ts';
+import { bytesOfReply, numberAt } from '../../database/encoded-replies.ts';
+import { noteLookup } from '../../database/eviction/cache-use.ts';
+import { READ_OUTLINES, READ_RECORDS, recordsIn } from '../../database/executor/internal-commands.ts';
+import { readFailed, replyFrom } from '../../database/reply-errors.ts';
+import type { RequestOptions } from '../requests/request.ts';
+import { scatter, type Settled } from './across-slots/scatter.ts';
+import { argumentProblem, atCoordinator, orElse, runOneThere } from './at-coordinator.ts';
 import {
   areOneKey,
   consistencyOf,
   keyProblem,
   noteIfWatched,
+  OUTLINE,
   readBytes,
   sendRead,
   spansDatacenters,
-  OUTLINE,
 } from './key-requests.ts';
-import type { Call, CommandSpec, Handler } from '../../database/command-spec.ts';
-import { noteLookup } from '../../database/eviction/cache-use.ts';
-import { READ_RECORDS, recordsIn, READ_OUTLINES } from '../../database/executor/internal-commands.ts';
-import type { RequestOptions } from '../requests/request.ts';
-import { scatter, type Settled } from './across-slots/scatter.ts';
-import { bytesOfReply, numberAt } from '../../database/encoded-replies.ts';
-import { readFailed, replyFrom } from '../../database/reply-errors.ts';
 import { elementView, type EncodedRecords, RecordView } from './record-view.ts';
-import { argumentProblem, atCoordinator, orElse, runOneThere } from './at-coordinator.ts';
-import { OUTLINES_VERSION } from '../replica/records/stored-outlines.ts';
 
 const EXISTS = Buffer.from('EXISTS');
 
@@ -145,7 +152,7 @@ export function readRecords(
   if (call.local || spansDatacenters(services, consistency)) return otherwise();
   const recover = orElse(otherwise, consistency.mode === 'sloppy');
   const madeIn = { generation: services.generation() };
-  const name = options?.takesOutline && services.versions.lowest >= OUTLINES_VERSION ? READ_OUTLINES : READ_RECORDS;
+  const name = options?.takesOutline ? READ_OUTLINES : READ_RECORDS;
   const request = { commands: [[name, ...keys]], keys, isReadOnly: true, options: { madeIn }, recover };
   runOneThere(call, request, (reply) => {
     if (errorOf(reply) !== undefined) return settled(undefined, reply);

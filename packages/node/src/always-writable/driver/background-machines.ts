@@ -116,7 +116,7 @@ export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
     filling: copies,
     onFetched: (page) => parts.transferMeter.add(page),
     tables: {
-      isSupported: () => parts.tables.isSupported(),
+      isSupported: () => true,
       read: (request, done) => parts.tables.read(request, (page) => needs.inBackground(() => done(page))),
       merge: (page, done, spans) => parts.tables.merge(page, (error) => needs.inBackground(() => done(error)), spans),
     },

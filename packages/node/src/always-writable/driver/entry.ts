@@ -329,11 +329,11 @@ export class Entry implements NodeServices {
       this.nodeCaches.delays(cache, operation, this.write.bind(this, key, operation, consistency, done, options))
     )
       return;
-    const id = failed?.memoryWaits ? failed.n : this.#driver.machines.ids.reserve(requestsIn(operation));
+    const id = failed?.hasWaitedForMemory ? failed.n : this.#driver.machines.ids.reserve(requestsIn(operation));
     const write = new Routed(this.#addressOf(key, generation), consistency, done, operation, id);
     if (failed === undefined) this.hot.note(this.database, write.slot, key);
     else write.follows(failed);
-    write.memoryWaits = failed?.memoryWaits ?? 0;
+    write.hasWaitedForMemory = failed?.hasWaitedForMemory ?? false;
     write.keyspaceVersion = this.keyspaceOf(key).version;
     write.onFailure = this.#retryWrite;
     if (options !== undefined) this.#apply(options, write);
@@ -341,16 +341,16 @@ export class Entry implements NodeServices {
   }
 
   readonly #retryWrite = (failed: Routed, failure: WriteOutcome): void => {
-    const { runtime, versions } = this;
+    const { runtime } = this;
     const again = (leftMs: number): void => {
       const { address, operation, consistency, done, options } = failed;
       this.write(decodeAddress(address).key, operation, within(consistency, leftMs), done, options, failed);
     };
     if (!lacksMemory(failure)) return retryOrEnd(runtime, failed, failure, again, this.#driver);
     // After the wait, its timeout and its attempts begin again.
-    [failed.memoryWaits, failed.tries] = [failed.memoryWaits + 1, 0];
+    [failed.hasWaitedForMemory, failed.tries] = [true, 0];
     const route = (request: Routed): void => this.#driver.machines.router.write(request);
-    awaitMemory({ runtime, versions, route }, failed, () => again(failed.timeoutMs));
+    awaitMemory(route, failed, () => again(failed.timeoutMs));
   };
 
   #apply(options: RequestOptions, request: Read | Routed): void {

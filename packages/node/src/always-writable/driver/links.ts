@@ -1,9 +1,8 @@
 /** Reports to the machines that a connection to a peer has opened or closed. */
 import { hintTargetOf } from '@kvd/replication';
-import { CAPABILITY_NOTICES } from '../../peers/handshake/handshake.ts';
 import type { RequestEffects } from '../../cluster/driver/effects.ts';
-import type { Machines } from './machines.ts';
 import type { DriverParts } from './driver-parts.ts';
+import type { Machines } from './machines.ts';
 
 export class Links {
   readonly #parts: DriverParts;
@@ -27,7 +26,7 @@ export class Links {
       machines.keyspaces.connected(node);
       machines.scripts.connected(node);
       machines.changes.connected(node, this.#effects.now());
-      if (this.#parts.transport.can(node, CAPABILITY_NOTICES)) machines.messaging.broker.connected(node);
+      machines.messaging.broker.connected(node);
     });
   }
 

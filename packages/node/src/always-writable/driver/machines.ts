@@ -9,42 +9,40 @@ import {
   WriteGroups,
 } from '@kvd/replication';
 import type { PreReads, ReadBatches, WriteBatches } from '@kvd/replication/internal';
-import { KeyspaceSpread } from '../../cluster/keyspaces/spread.ts';
 import { RingAdmin } from '../../cluster/consensus/ring-admin.ts';
 import { RingChanges } from '../../cluster/consensus/ring-changes.ts';
+import type { RequestEffects } from '../../cluster/driver/effects.ts';
+import { STREAM_BACKGROUND, STREAM_GROUP, STREAM_READ } from '../../cluster/driver/stream-ids.ts';
+import { KeyspaceSpread } from '../../cluster/keyspaces/spread.ts';
+import { MemberStatus } from '../../cluster/member-status.ts';
 import type { Placement } from '../../cluster/placement.ts';
+import { type Messaging, nodeMessaging } from '../../messaging/node-messaging.ts';
 import { SharedScripts } from '../../messaging/shared-scripts.ts';
-import { CAPABILITY_SCRIPTS } from '../../peers/handshake/handshake.ts';
-import { HEALTH_VERSION, SlowMembers } from '../../peers/slow-members.ts';
+import { SlowMembers } from '../../peers/slow-members.ts';
+import { Coordination } from '../quorum/coordination.ts';
 import { AcrossDatacenters } from '../quorum/datacenters/across-datacenters.ts';
 import { DatacenterGateway } from '../quorum/datacenters/datacenter-gateway.ts';
+import { PrefetchQueue } from '../quorum/prefetch-queue.ts';
 import { CollectionSync } from '../quorum/reads/collection-sync.ts';
-import { SlotComparison } from '../quorum/reads/slot-comparison.ts';
 import { KeyCounter } from '../quorum/reads/key-count.ts';
 import { ReadRouter } from '../quorum/reads/read-router.ts';
 import { ScanReader } from '../quorum/reads/scan-reader.ts';
+import { SlotComparison } from '../quorum/reads/slot-comparison.ts';
 import { ReplicaRequests } from '../quorum/replica-requests.ts';
 import { Fence } from '../quorum/routing/fence.ts';
-import { MemberStatus } from '../../cluster/member-status.ts';
 import { PeerWatch } from '../quorum/routing/peer-watch.ts';
 import { Routes } from '../quorum/routing/routes.ts';
 import { CopyCounter } from '../quorum/writes/copy-counter.ts';
 import { ForwardedWrites } from '../quorum/writes/forwarded-writes.ts';
-import { LEASE_VERSION } from '../quorum/writes/slot-leases.ts';
-import { Coordination } from '../quorum/coordination.ts';
 import { WriteRouter } from '../quorum/writes/write-router.ts';
-import { PrefetchQueue } from '../quorum/prefetch-queue.ts';
-import type { RequestEffects } from '../../cluster/driver/effects.ts';
 import { IN_FLIGHT_MAX } from '../requests/refusals.ts';
 import { RequestTraces } from '../requests/request-traces.ts';
 import type { Read } from '../requests/request.ts';
-import { STREAM_BACKGROUND, STREAM_GROUP, STREAM_READ } from '../../cluster/driver/stream-ids.ts';
+import type { Planned, PlannedWrite } from '../requests/stages.ts';
 import { RequestIds } from '../retries/request-ids.ts';
 import { backgroundMachines } from './background-machines.ts';
 import { BulkLoads } from './bulk-loads.ts';
-import { type Messaging, nodeMessaging } from '../../messaging/node-messaging.ts';
 import type { DriverParts } from './driver-parts.ts';
-import type { Planned, PlannedWrite } from '../requests/stages.ts';
 
 export interface DriverHooks {
   /** Gives the message to the transport as it is. Returns false if it will not arrive. */
@@ -109,7 +107,6 @@ export class Machines {
       // A node without clients of its own learns in this way that requests are late.
       sampled: (tookMs, nowMs) => scheduler.clients.noteSmallAnswer(tookMs, nowMs),
       hasUnread: (member) => transport.hasUnread(member),
-      isSupported: () => parts.versions.lowest >= HEALTH_VERSION,
       changed: (slowed) => {
         this.status.changed();
         if (slowed.length > 0) run(() => this.#passOver(slowed, now()));
@@ -185,7 +182,7 @@ export class Machines {
     });
     this.scripts = new SharedScripts({
       ...shared,
-      peers: () => placement.ring.members.map(({ id }) => id).filter((id) => transport.can(id, CAPABILITY_SCRIPTS)),
+      peers: () => placement.ring.members.map(({ id }) => id).filter((id) => id !== self && transport.reachable(id)),
       hybridNow: parts.hybridNow,
     });
     this.collectionSync = new CollectionSync({
@@ -232,7 +229,6 @@ export class Machines {
       slotComparison: this.slotComparison,
       bypasses: machines.bypasses,
       isOverloaded,
-      hasLeases: () => parts.versions.lowest >= LEASE_VERSION,
     });
     this.router = new WriteRouter({ ...stage, transport, hybridNow }, this.local);
     this.readRouter = new ReadRouter(stage);

@@ -38,7 +38,7 @@ export interface ReplicaDependencies extends ReplicaParts {
   readonly onUndone: () => void;
   /** No member's stable time is later than this. */
   readonly settled: () => HybridTime;
-  /** Whether a write may be replicated as an outline. Older releases and other data centres need whole records. */
+  /** Whether a write may be replicated as an outline. Other data centres need whole records. */
   readonly sendsOutlines: () => boolean;
   readonly probe: (name: string) => void;
   /** Bytes that a value may grow to. */

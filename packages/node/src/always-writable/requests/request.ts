@@ -76,8 +76,8 @@ export class Routed extends Request<WriteOutcome> implements ForwardedWrite {
   /** The nodes that may coordinate it, best first. */
   candidates: readonly string[] = NONE;
   sending: Sending = UNSENT;
-  /** How often it was sent back for lack of memory. It then keeps its number, by which its permit is known. */
-  memoryWaits = 0;
+  /** True once it was sent back for lack of memory. It then keeps its number, by which its permit is known. */
+  hasWaitedForMemory = false;
   /** Set once the first coordinator has failed, or is silent. */
   failover: Failover | undefined = undefined;
 

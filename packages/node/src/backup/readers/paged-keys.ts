@@ -84,7 +84,7 @@ export function estimateKeys({ engine, prefix }: PagedCheckpoint, generation: nu
 /** Each key gets a transaction of its own, so that the removals of expired ones do not pile up. */
 function transactionsOn({ engine, prefix, generation }: PagedCheckpoint, nowMs: number): () => PagedStore {
   const cache = new RecordCache(engine, CACHE_BYTES, { prefix });
-  const options = { ...UNLIMITED, nowMs, valueBytesMax: Infinity, draw: () => 0, pagesStrings: () => true };
+  const options = { ...UNLIMITED, nowMs, valueBytesMax: Infinity, draw: () => 0 };
   return () => {
     const store = new PagedStore(cache, options);
     if (generation !== undefined) store.keys.generation = generation;

@@ -3,20 +3,25 @@
  * node's `requirepass` and has all rights, so that an operator can never be locked out.
  */
 import { Buffer } from 'node:buffer';
+import {
+  errorOf,
+  failure,
+  fieldMap,
+  integerOf,
+  nameOf,
+  notAvailable,
+  OK,
+  Refused,
+  type RespValue,
+  setOf,
+  wrongUse,
+} from '@kvd/redis';
 import type { KeyspaceTable } from '@kvd/replication';
-import type { RespValue } from '@kvd/redis';
-import { errorOf, failure, fieldMap, integerOf, nameOf, notAvailable, OK, Refused, setOf, wrongUse } from '@kvd/redis';
 import type { TableChange } from '../../cluster/keyspaces/registry.ts';
 import type { NodeServices } from '../../database/cluster-services.ts';
 import type { Call, CommandSpec } from '../../database/command-spec.ts';
 import { resolve } from '../../database/command-table.ts';
-import { changeAtMajority } from '../common/majority-change.ts';
-import { FEATURES, requireFeature } from '../compat/features.ts';
-import { CATEGORIES, namesBy } from '../server/introspection.ts';
-import { container, family } from '../spec-builders.ts';
-import { DEFAULT_USER, USER_NAME_BYTES_MAX } from './login.ts';
 import { currentPermissions, explainDenial, permissionsOf } from '../../database/rights/permissions.ts';
-import type { Selector, User } from '../../database/rights/user.ts';
 import {
   ALL_RIGHTS,
   describeSelector,
@@ -25,8 +30,14 @@ import {
   newUser,
   passwordHash,
   rulesOf,
+  type Selector,
+  type User,
   withRules,
 } from '../../database/rights/user.ts';
+import { changeAtMajority } from '../common/majority-change.ts';
+import { CATEGORIES, namesBy } from '../server/introspection.ts';
+import { container, family } from '../spec-builders.ts';
+import { DEFAULT_USER, USER_NAME_BYTES_MAX } from './login.ts';
 
 const RULES_MAX = 1024;
 /** Every command of the user is matched against its patterns, so they are few. */
@@ -64,8 +75,6 @@ function setUser(call: Call): void {
   const make: TableChange = (table, stamp) => {
     const before = permissionsOf(table, name)?.user ?? newUser(stamp.hybridTime);
     const user = withRules(before, rules);
-    if ([user.root, ...user.selectors].some(({ databases }) => databases !== undefined))
-      requireFeature(call.services, FEATURES.databaseRights);
     const definition = JSON.stringify(user);
     if (definition.length > DEFINITION_BYTES_MAX) throw new Refused(tooLong);
     return table.withUser({ name, definition, ...stamp });

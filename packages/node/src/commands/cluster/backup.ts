@@ -32,27 +32,26 @@
  *   `KVD.BACKUP END [COMPLETE]`
  *       Removes the connection's checkpoints. `COMPLETE` records the time for the metric of the last backup.
  */
-import type { Consistency } from '@kvd/replication';
 import { integerOf, OK, optionName, Refused, type RespValue, SYNTAX } from '@kvd/redis';
-import { mayLackWrites, readHealth } from '../../cluster/replicas/rebuild-progress.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
+import type { Consistency } from '@kvd/replication';
 import type { FileOfCheckpoint } from '../../backup/checkpoints.ts';
 import { awaitsCheckpoint } from '../../backup/flush-notes.ts';
-import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
 import { DATA_FORMAT } from '../../cluster/directory/directory-format.ts';
+import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { mayLackWrites, readHealth } from '../../cluster/replicas/rebuild-progress.ts';
+import { checkpointAtCut, expectCut, forgetCut } from '../../consistent/commands/backup-cut.ts';
+import { cut, cutNumberOf, freeze, thaw } from '../../consistent/commands/backup-freeze.ts';
+import { askShard } from '../../consistent/commands/requests.ts';
 import type { Group } from '../../consistent/group/group.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
 import { type Call, type CommandSpec, derivedCall, type Handler } from '../../database/command-spec.ts';
 import { whenTrue } from '../../database/poll.ts';
 import { replyOfError } from '../../database/reply-errors.ts';
-import { askShard } from '../../consistent/commands/requests.ts';
-import { KVD_VERSION } from '../server/info.ts';
 import { ALL_DATABASES } from '../../database/rights/permissions.ts';
 import { keysIn } from '../keys/flush.ts';
+import { KVD_VERSION } from '../server/info.ts';
 import { container, family } from '../spec-builders.ts';
-import { checkpointAtCut, expectCut, forgetCut } from '../../consistent/commands/backup-cut.ts';
-import { cut, cutNumberOf, freeze, thaw } from '../../consistent/commands/backup-freeze.ts';
 import { hostOf, inNamedDatabase } from './database.ts';
-import { STEPS_VERSION } from '../../consistent/protocol.ts';
 
 const FLUSH_CHECKPOINT_MS = 10_000;
 const CATCH_UP_MS = 5000;
@@ -75,7 +74,7 @@ async function begin({ services, session }: Call): Promise<RespValue> {
     format: DATA_FORMAT,
     consistent,
     shardCounts: Object.fromEntries(consistent.map((each) => [each, shardsOf(services.inDatabase(each).generation())])),
-    hasCuts: services.versions.lowest >= STEPS_VERSION,
+    hasCuts: true,
     timeMs: services.nowMs(),
     isInTransit: wasInTransit || isInTransit(services),
     leastCopies: leastCopies(services),

@@ -1,9 +1,7 @@
 /** KVD.DATABASE: shows and changes the layouts and size limits of databases (keyspaces/). */
-import { DATABASES } from '@kvd/replication';
 import { failure, fieldMap, integerOf, OK, optionName, Refused, type RespValue } from '@kvd/redis';
+import { DATABASES } from '@kvd/replication';
 import { SHARDS_MAX } from '@kvd/ring/internal';
-import type { Host } from '../../consistent/host/host.ts';
-import type { DatabaseStatus, ShardsSummary } from '../../consistent/group/status.ts';
 import {
   type DatabaseLayout,
   isConsistent,
@@ -12,17 +10,18 @@ import {
   shardOfKey,
   shardsOf,
 } from '../../cluster/keyspaces/database-layout.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
 import type { FlushOutcome } from '../../cluster/keyspaces/flush.ts';
+import type { SizeLimit } from '../../cluster/keyspaces/size-limits.ts';
+import { askLeader } from '../../consistent/commands/requests.ts';
+import type { DatabaseStatus, ShardsSummary } from '../../consistent/group/status.ts';
+import type { Host } from '../../consistent/host/host.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
 import { type Call, type CommandSpec, derivedCall } from '../../database/command-spec.ts';
 import { numberAt } from '../../database/encoded-replies.ts';
 import { whenTrue } from '../../database/poll.ts';
-import { FEATURES, requireFeature } from '../compat/features.ts';
-import { askLeader } from '../../consistent/commands/requests.ts';
 import { flushReply } from '../keys/flush.ts';
-import type { SizeLimit } from '../../cluster/keyspaces/size-limits.ts';
-import { cacheStatusOf, changeLimit, limitOf, readLimitField } from './size-limit.ts';
 import { container, family } from '../spec-builders.ts';
+import { cacheStatusOf, changeLimit, limitOf, readLimitField } from './size-limit.ts';
 
 const LAYOUTS: Readonly<Record<string, DatabaseLayout>> = {
   CONSISTENT: 'consistent',
@@ -98,9 +97,6 @@ function set(call: Call): void {
   // Without SHARDS, a consistent database keeps those that it has.
   const hasShards = shards === undefined || shards === shardsOf(services.generation());
   if (layoutOf(services.generation()) === layout && hasShards) return reply(OK);
-  if ((shards ?? 1) > 1) requireFeature(services, FEATURES.shards);
-  if (layout !== 'spread')
-    requireFeature(services, layout === 'consistent' ? FEATURES.consistent : FEATURES.singleSlot);
   const changed = (outcome: FlushOutcome): void => {
     const fields = { client: session.described, database, layout, outcome: outcome.status };
     services.runtime.log('warn', 'database-layout', fields);

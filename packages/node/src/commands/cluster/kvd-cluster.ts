@@ -11,8 +11,8 @@
  *   RING                             the owners of the slots, in the form of CLUSTER SHARDS
  *   FORCE                            go on without members that are gone for good, where they are half or more
  */
+import { failure, isFailure, Refused } from '@kvd/redis';
 import { KeyspaceTable } from '@kvd/replication';
-import type { Member, Ring } from '@kvd/ring';
 import {
   abortChange,
   beginChange,
@@ -21,19 +21,18 @@ import {
   isDatacenterName,
   isZoneName,
   loseMember,
+  type Member,
   nameDatacenter,
   nextStep,
   pauseChange,
   resumeChange,
+  type Ring,
   SLOT_COUNT,
   stageMembers,
   throttleChange,
   unstage,
 } from '@kvd/ring';
-import { failure, isFailure } from '@kvd/redis';
 import { type Applicant, parseApplication, placeOf } from '../../cluster/applicants.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
-import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/handshake/protocol-version.ts';
 import { layoutOf } from '../../cluster/keyspaces/database-layout.ts';
 import {
   currentLimit,
@@ -42,15 +41,18 @@ import {
   setTransferPace,
   transferPace,
 } from '../../cluster/keyspaces/transfer-limit.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
 import { type Call, type CommandSpec, derivedCall } from '../../database/command-spec.ts';
+import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/handshake/protocol-version.ts';
+import type { Feature } from '../../peers/member-versions.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
-import { FEATURES, requireFeature } from '../compat/features.ts';
 import { container, family } from '../spec-builders.ts';
-import { shardsReply } from './cluster.ts';
 import { isReachable, ringView } from './cluster-view.ts';
+import { shardsReply } from './cluster.ts';
 
 const NO_WEIGHT = failure('ERR kvd: a weight is a number above 0, and at most 1000');
 const MIB_PER_SECOND_MAX = 65_535;
+const FAST_PACE: Feature = { name: 'a fast pace of transfers', version: 8 };
 const NO_RATE = failure('ERR kvd: THROTTLE takes a number of MiB a second, from 1 to 65535; 0 lifts the limit');
 const NO_PACE = failure('ERR kvd: PACE takes GENTLE, with which transfers give way to clients, or FAST');
 const NO_ZONE = failure('ERR kvd: a zone is 1 to 63 characters of A-Z a-z 0-9 . _ -');
@@ -130,7 +132,6 @@ function throttle(call: Call): void {
 
 function throttleAll(call: Call, limit: number): void {
   const { services } = call;
-  if (limit > 0) requireFeature(services, FEATURES.lastingThrottle);
   changeAtMajority(call, {
     subject: 'the throttle',
     make: setLastingLimit(limit),
@@ -143,7 +144,8 @@ function pace(call: Call): void {
   const { services } = call;
   const word = textAt(call, 2).toLowerCase();
   if (word !== 'fast' && word !== 'gentle') return call.reply(NO_PACE);
-  if (word === 'fast') requireFeature(services, FEATURES.transferPace);
+  const refusal = word === 'fast' ? services.versions.refusalOf(FAST_PACE) : undefined;
+  if (refusal !== undefined) throw new Refused(refusal);
   changeAtMajority(call, {
     subject: 'the pace',
     make: setTransferPace(word),

@@ -170,9 +170,7 @@ function stats(call: Call): void {
   const id = (args[2] as Buffer).toString('utf8', 0, 128);
   if (services.ring().member(id) === undefined)
     return reply(failure(`ERR kvd: '${id}' is not a member; KVD.MEMBERS lists them`));
-  services.reports.fetch(id, (report) =>
-    reply(report ?? failure(`ERR kvd: ${id} did not answer; it may be down, or run a release before 0.3.0`)),
-  );
+  services.reports.fetch(id, (report) => reply(report ?? failure(`ERR kvd: ${id} did not answer; it may be down`)));
 }
 
 /** The reply to `KVD.STATS MEMBER` for this node. */

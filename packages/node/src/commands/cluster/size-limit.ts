@@ -1,18 +1,17 @@
 /** Reads and changes the size limit of a database, for KVD.DATABASE and CONFIG. */
 import { OK, Refused } from '@kvd/redis';
-import type { CacheStatus } from '../../database/eviction/cache-reports.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
 import {
   EVICTION_POLICIES,
   readPolicy,
-  type SizeLimit,
   setSizeLimit,
+  type SizeLimit,
   sizeLimitOf,
 } from '../../cluster/keyspaces/size-limits.ts';
-import { readSize } from '../../settings/encoding-thresholds.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
 import type { Call } from '../../database/command-spec.ts';
+import type { CacheStatus } from '../../database/eviction/cache-reports.ts';
+import { readSize } from '../../settings/encoding-thresholds.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
-import { FEATURES, requireFeature } from '../compat/features.ts';
 
 export function limitOf(services: NodeServices): SizeLimit {
   return sizeLimitOf(services.keyspaces(), services.database);
@@ -39,7 +38,7 @@ export function readLimitField(field: keyof SizeLimit, value: Buffer, errorPrefi
 export function changeLimit(call: Call, change: Partial<SizeLimit>): void {
   const { services, session } = call;
   const { database, runtime } = services;
-  // Tools set the defaults just to be sure. That needs neither new members nor a majority.
+  // Tools set the defaults just to be sure. That needs no majority.
   const isDefault = !change.maxBytes && (change.policy ?? 'noeviction') === 'noeviction';
   const apply = (): void =>
     changeAtMajority(call, {
@@ -50,6 +49,5 @@ export function changeLimit(call: Call, change: Partial<SizeLimit>): void {
       succeeded: () => OK,
     });
   if (isDefault) return services.keyspaceSync.catchUp(() => (services.caches[database] ? apply() : call.reply(OK)));
-  requireFeature(services, FEATURES.sizeLimits);
   apply();
 }

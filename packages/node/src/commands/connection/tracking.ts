@@ -1,15 +1,14 @@
 /** The subcommands of CLIENT for client-side caching (messaging/tracking/). */
 import type { Buffer } from 'node:buffer';
 import { fieldMap, integerOf, nameOf, OK, Refused, type RespValue, setOf, SYNTAX } from '@kvd/redis';
+import { bufferOf } from '../../consistent/pages/binary.ts';
+import type { Call, CommandSpec } from '../../database/command-spec.ts';
+import { currentPermissions } from '../../database/rights/permissions.ts';
 import { textOf } from '../../messaging/broker.ts';
 import { Tracker, type TrackingClient, type TrackingOptions } from '../../messaging/tracking/tracker.ts';
 import type { Session } from '../../sessions/session.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
-import { currentPermissions } from '../../database/rights/permissions.ts';
-import type { Call, CommandSpec } from '../../database/command-spec.ts';
-import { FEATURES, requireFeature } from '../compat/features.ts';
 import { family } from '../spec-builders.ts';
-import { bufferOf } from '../../consistent/pages/binary.ts';
 
 /** Each changed key is compared with each prefix. */
 const PREFIXES_MAX = 1024;
@@ -28,7 +27,6 @@ function tracking(call: Call): void {
     return reply(OK);
   }
   if (nameOf(args[2]) !== 'on') throw new Refused(SYNTAX);
-  requireFeature(services, FEATURES.tracking);
   const options = optionsOf(request, session.tracker?.options);
   const tracker = (session.tracker ??= new Tracker(options, clientOf(call)));
   Object.assign(tracker, { options, isRedirectBroken: false, isReversed: false });

@@ -1,5 +1,4 @@
 /** MULTI EXEC DISCARD: commands on keys of one slot, run at its coordinator as one, and written as one. */
-import { compactCommands, compactSeenKeys } from '@kvd/replication/internal';
 import {
   type Command,
   errorOf,
@@ -11,24 +10,23 @@ import {
   OK,
   type RespValue,
 } from '@kvd/redis';
-import { isLeftToEntry } from '../compat/old-coordinators.ts';
-import { runAtLeader } from '../../consistent/commands/requests.ts';
+import { compactCommands, compactSeenKeys } from '@kvd/replication/internal';
 import { type Parts, partsOf } from '../../always-writable/commands/across-slots/per-slot-parts.ts';
-import { LEADER_TIME_VERSION } from '../../consistent/protocol.ts';
-import { commonSlot, isConsistent, onlySlotOf, slotIn } from '../../cluster/keyspaces/database-layout.ts';
-import { COMMAND, PackedList } from '../../resources/packed-list.ts';
-import { ORDERED_KEYS_MAX } from '../../settings/client-limits.ts';
-import type { QueuedCommands } from '../../sessions/queued.ts';
-import type { WatchedKey } from '../../sessions/watched-key.ts';
-import { whyNotPermitted } from '../../database/rights/authorization.ts';
+import { scatter } from '../../always-writable/commands/across-slots/scatter.ts';
 import { argumentProblem, runThere } from '../../always-writable/commands/at-coordinator.ts';
+import { keyProblem } from '../../always-writable/commands/key-requests.ts';
+import { commonSlot, isConsistent, onlySlotOf, slotIn } from '../../cluster/keyspaces/database-layout.ts';
+import { runAtLeader } from '../../consistent/commands/requests.ts';
 import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../../database/command-spec.ts';
 import { resolve, run } from '../../database/command-table.ts';
-import { keyProblem } from '../../always-writable/commands/key-requests.ts';
-import { CROSS_SLOT } from '../../database/reply-errors.ts';
-import { scatter } from '../../always-writable/commands/across-slots/scatter.ts';
 import { isPublish } from '../../database/messages/publish.ts';
+import { CROSS_SLOT } from '../../database/reply-errors.ts';
+import { whyNotPermitted } from '../../database/rights/authorization.ts';
 import { isScript } from '../../database/scripts/shipping.ts';
+import { COMMAND, PackedList } from '../../resources/packed-list.ts';
+import type { QueuedCommands } from '../../sessions/queued.ts';
+import type { WatchedKey } from '../../sessions/watched-key.ts';
+import { ORDERED_KEYS_MAX } from '../../settings/client-limits.ts';
 import { usesTwoDatabases } from '../keys/move.ts';
 import { earlyCommands, orderProblem, type Queued } from './transaction-order.ts';
 import { isAnyGone, seenKeys, transactional, WATCH_COMMANDS, watchedProblem } from './watch.ts';
@@ -170,10 +168,7 @@ function exec(call: Call, queued: readonly Queued[], watched: readonly WatchedKe
   const key = keys.find(keyProblem) ?? (keys[0] as Buffer);
   runThere(call, { commands, keys: [key], isReadOnly: isRead, watched: seen }, (replies) => {
     if (replies === undefined) return call.reply(CHANGED);
-    const done = new Map<Queued, RespValue>();
-    for (const [i, each] of sent.entries())
-      if (!isLeftToEntry(each.spec, replies[i] as RespValue)) done.set(each, replies[i] as RespValue);
-    callHere(call, queued, done);
+    callHere(call, queued, new Map(sent.map((each, i) => [each, replies[i] as RespValue])));
   });
 }
 
@@ -204,8 +199,7 @@ function execAtLeader(
   const isOnKeys = ({ spec }: Queued): boolean => spec.consistentHandler !== undefined;
   if (watched.length === 0 && !queued.some(isOnKeys)) return callHere(call, queued, new Map());
   // TIME must return the moment at which the other commands run.
-  const sendsTime = !publishesHere && call.services.versions.lowest >= LEADER_TIME_VERSION;
-  const there = queued.filter((each) => isOnKeys(each) || (sendsTime && each.spec.name === 'time'));
+  const there = queued.filter((each) => isOnKeys(each) || (!publishesHere && each.spec.name === 'time'));
   const sent = publishesHere ? there : withMessages(call, queued, there);
   runAtLeader({
     commands: new PackedList(COMMAND, commandsOf(sent)),

@@ -6,7 +6,6 @@ import { Buffer } from 'node:buffer';
 import { type Command, readCopyOptions, spells, unlessRefused } from '@kvd/redis';
 import { type Call, type CommandSpec, derivedCall } from '../../database/command-spec.ts';
 import { resolve, run } from '../../database/command-table.ts';
-import { FEATURES, requireFeature } from '../compat/features.ts';
 import { COPY_TO } from '../../database/executor/internal-commands.ts';
 import { ABSTTL, callIn, contentsIn, readsOf, transact } from './across-databases.ts';
 
@@ -38,7 +37,6 @@ function copyToDatabase(call: Call): void {
   const { database, replaces } = readCopyOptions(args);
   if (database === undefined) return run(resolve(args), derivedCall(call, { args }));
   const inTarget = callIn(call, database);
-  requireFeature(services, FEATURES.copyToDatabase);
   const [, from, to] = args as readonly [Buffer, Buffer, Buffer];
   transact(call, { commands: readsOf(from), key: from, isReadOnly: true }, (replies) => {
     const contents = contentsIn(replies);

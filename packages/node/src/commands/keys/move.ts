@@ -13,7 +13,6 @@ import { type Command, errorOf, failure, integerOf, ONE_KEY, Refused, spells } f
 import { MOVE_FROM } from '../../always-writable/requests/internal-operations.ts';
 import { type Call, type CommandSpec, derivedCall } from '../../database/command-spec.ts';
 import { bulkStrings, bytesOfReply, numberAt } from '../../database/encoded-replies.ts';
-import { FEATURES, requireFeature } from '../compat/features.ts';
 import { checksumOf, KEY_CHECKSUM, MOVE_TO, MOVE_UNDO } from '../../database/executor/internal-commands.ts';
 import { ABSTTL, callIn, contentsIn, readsOf, transact } from './across-databases.ts';
 import { isCopyWithDatabase } from './copy.ts';
@@ -40,7 +39,6 @@ function move(call: Call, attempt = 1): void {
   const inTarget = callIn(call, integerOf(args[2]));
   if (inTarget.services.database === services.database)
     throw new Refused('ERR source and destination objects are the same');
-  if (attempt === 1) requireFeature(services, FEATURES.move);
   const retry = (): void => (attempt < ATTEMPTS_MAX ? move(call, attempt + 1) : reply(KEEPS_CHANGING));
   transact(call, { commands: readsOf(key), key, isReadOnly: true, needsVersion: true }, (replies, readVersion) => {
     const contents = contentsIn(replies);

@@ -1,16 +1,27 @@
 /** FUNCTION. The libraries are in the keyspace table, so they are durable and all members have the same. */
 import { Buffer } from 'node:buffer';
-import type { RespValue } from '@kvd/redis';
-import { buildLibraryPayload, checkedPattern, fieldMap, Glob, nameOf, NOTHING, OK, optionName } from '@kvd/redis';
-import { readLibraryPayload, refuse, Refused, setOf, simple, wrongUse } from '@kvd/redis';
+import {
+  buildLibraryPayload,
+  checkedPattern,
+  fieldMap,
+  Glob,
+  nameOf,
+  NOTHING,
+  OK,
+  optionName,
+  readLibraryPayload,
+  refuse,
+  Refused,
+  type RespValue,
+  setOf,
+  simple,
+  wrongUse,
+} from '@kvd/redis';
 import { type KeyspaceStamp, type KeyspaceTable, type LibraryEntry, wallMsOf } from '@kvd/replication';
 import { LIBRARIES_BYTES_MAX } from '@kvd/replication/internal';
 import type { TableChange } from '../../cluster/keyspaces/registry.ts';
 import type { Call, CommandSpec } from '../../database/command-spec.ts';
-import { changeAtMajority } from '../common/majority-change.ts';
 import { replyFrom, replyOfError } from '../../database/reply-errors.ts';
-import { FEATURES, requireFeature } from '../compat/features.ts';
-import { container, family } from '../spec-builders.ts';
 import {
   type Catalog,
   catalogOf,
@@ -19,6 +30,8 @@ import {
   type Library,
   lineOf,
 } from '../../database/scripts/libraries.ts';
+import { changeAtMajority } from '../common/majority-change.ts';
+import { container, family } from '../spec-builders.ts';
 import { kill } from './scripts.ts';
 
 const POLICIES = ['APPEND', 'REPLACE', 'FLUSH'] as const;
@@ -65,8 +78,6 @@ function restore(call: Call): void {
 function adding({ services, args }: Call, added: readonly Library[], policy: (typeof POLICIES)[number]): TableChange {
   const quote = nameOf(args[1]) === 'load' ? "'" : '';
   return (before, stamp) => {
-    // An earlier library proves that all members support them, even if this node has not reached each one.
-    if (before.libraries.size === 0) requireFeature(services, FEATURES.functions);
     const table = policy === 'FLUSH' ? withoutAll(before, stamp) : before;
     const catalog = catalogOf(table);
     for (const { name, digest } of policy === 'APPEND' ? added : []) {

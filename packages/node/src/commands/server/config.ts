@@ -5,7 +5,6 @@
  * size limit of the selected database.
  */
 import { Buffer } from 'node:buffer';
-import { DATABASES } from '@kvd/replication';
 import {
   BULK_BYTES_MAX,
   checkedPattern,
@@ -22,19 +21,19 @@ import {
   type RespValue,
   unlessRefused,
 } from '@kvd/redis';
-import { PASSWORD_CHARACTERS_MAX } from '../../settings/config.ts';
+import { DATABASES } from '@kvd/replication';
+import type { SizeLimit } from '../../cluster/keyspaces/size-limits.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
+import { type Call, type CommandSpec, derivedCall } from '../../database/command-spec.ts';
+import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import type { ClientRegistry } from '../../sessions/client-registry.ts';
+import { PASSWORD_CHARACTERS_MAX } from '../../settings/config.ts';
 import { ENCODING_THRESHOLDS, type EncodingThreshold, readSize } from '../../settings/encoding-thresholds.ts';
 import { EVENT_FLAGS, readEventFlags, shortEventFlags } from '../../settings/event-flags.ts';
-import { FEATURES, requireFeature } from '../compat/features.ts';
 import { LIVE_SETTINGS } from '../../settings/live-settings.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
-import type { SizeLimit } from '../../cluster/keyspaces/size-limits.ts';
 import { changeLimit, limitOf, readLimitField } from '../cluster/size-limit.ts';
-import { type Call, type CommandSpec, derivedCall } from '../../database/command-spec.ts';
-import { expiredKeys } from './info.ts';
-import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
+import { expiredKeys } from './info.ts';
 
 const NOT_WHILE_RUNNING =
   'settings are flags of kvd start, KVD_* variables or the config file, and are read when it starts';
@@ -205,7 +204,6 @@ function changeOf(place: Place, word: string, value: Buffer): Change {
 function eventsChange({ services }: Place, value: Buffer): Change {
   const flags = readEventFlags(value.toString('latin1'));
   if (flags === undefined) refuse(badValue(EVENTS, `Invalid event class character. Use '${EVENT_FLAGS}'.`));
-  if (flags !== '') requireFeature(services, FEATURES.notifications);
   return () => services.events.set(flags, services.mark());
 }
 

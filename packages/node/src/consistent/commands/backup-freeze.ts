@@ -1,11 +1,11 @@
 /** KVD.BACKUP CUT, FREEZE and THAW: they lock all shards of a database, so that their checkpoints are one moment. */
-import { failure, integerOf, OK, type RespValue, Refused } from '@kvd/redis';
-import { randomId } from '../context.ts';
-import { type Request, STEPS_VERSION } from '../protocol.ts';
-import { type AttemptId, LEASED, LEASES, type Step, wholeRetryMs } from '../transactions/steps.ts';
-import type { Call } from '../../database/command-spec.ts';
-import { toLeaders } from './requests.ts';
+import { failure, integerOf, OK, Refused, type RespValue } from '@kvd/redis';
 import { hostOf } from '../../commands/cluster/database.ts';
+import type { Call } from '../../database/command-spec.ts';
+import { randomId } from '../context.ts';
+import type { Request } from '../protocol.ts';
+import { type AttemptId, LEASED, LEASES, type Step, wholeRetryMs } from '../transactions/steps.ts';
+import { toLeaders } from './requests.ts';
 
 const BROKEN = failure('TRYAGAIN kvd: the freeze has ended early, because it took too long or a leader has changed');
 
@@ -18,12 +18,10 @@ export function cut(call: Call): void {
 }
 
 /** Throws Refused. */
-export function cutNumberOf({ services, args }: Call): number {
+export function cutNumberOf({ args }: Call): number {
   const number = integerOf(args[3]);
   if (!Number.isSafeInteger(number) || number < 0)
     throw new Refused('ERR kvd: the number of a cut must be from 0 to 2^53 - 1');
-  if (services.versions.lowest < STEPS_VERSION)
-    throw new Refused('ERR kvd: not all members are upgraded; use KVD.BACKUP FREEZE');
   return number;
 }
 

@@ -6,17 +6,17 @@
  * An attempt runs the command on all its keys, because the key that wakes the client may not be the one that it prefers.
  */
 import { type Command, errorOf, failure, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
-import type { Outcome, Pending } from '../pending.ts';
-import { type Request, type WaitRequest, WHOLE_ATTEMPTS_VERSION } from '../protocol.ts';
+import { TIMER_MS_MAX } from '../../always-writable/commands/blocked-command.ts';
 import { shardOfKey, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { type Attempt, type Call, derivedCall, type Wait } from '../../database/command-spec.ts';
+import { bytesOfReply, isNothing } from '../../database/encoded-replies.ts';
+import { attemptOf } from '../../database/executor/internal-commands.ts';
+import { whyNotPermitted } from '../../database/rights/authorization.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import type { Clock } from '../../runtime/runtime.ts';
 import type { Blocked } from '../../sessions/session.ts';
-import { whyNotPermitted } from '../../database/rights/authorization.ts';
-import { type Attempt, type Call, derivedCall, type Wait } from '../../database/command-spec.ts';
-import { TIMER_MS_MAX } from '../../always-writable/commands/blocked-command.ts';
-import { bytesOfReply, isNothing } from '../../database/encoded-replies.ts';
-import { attemptOf } from '../../database/executor/internal-commands.ts';
+import type { Outcome, Pending } from '../pending.ts';
+import type { Request, WaitRequest } from '../protocol.ts';
 import { encoded, NOT_WATCHED, runAtLeader, toLeader } from './requests.ts';
 
 export function block(call: Call, wait: Wait): void {
@@ -65,7 +65,7 @@ function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
     if (reply === undefined) call.reply(ending ?? NO_ARRAY);
     else deliver(call, wait, reply);
   };
-  const onAll = services.versions.lowest >= WHOLE_ATTEMPTS_VERSION ? nextAttempt(wait.againOnAll()) : undefined;
+  const onAll = nextAttempt(wait.againOnAll());
   const tried = (reply: RespValue): void => {
     if (errorOf(reply) !== undefined || !isNothing(reply)) end(reply);
     else if (ending === undefined) begin();
@@ -78,10 +78,7 @@ function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
     const reply = outcome[0]?.replies.at(0);
     if (outcome[0]?.status !== 'changed') return end(reply && encoded(reply));
     if (ending !== undefined) return end(undefined);
-    const [commands, { isReadOnly }] = [
-      [onAll ?? (attempts.find(({ key }) => reply?.equals(key))?.command as Command)],
-      wait,
-    ];
+    const [commands, { isReadOnly }] = [[onAll], wait];
     runAtLeader({ commands, watched: NOT_WATCHED, isReadOnly, call: derivedCall(call, { reply: tried }) });
   };
   const attempts = attemptsOf(wait, shards.size === 1 ? onAll : undefined);

@@ -1,43 +1,47 @@
 /** The leader's side: runs the commands and scripts of one transaction, and encodes their replies. */
-import type { Command, DataCommand, Fate, RespProtocol, RespValue, Run } from '@kvd/redis';
 import {
   bytesIn,
   checkedPattern,
+  type Command,
+  type DataCommand,
   encodeReply,
   failure,
+  type Fate,
   isFailure,
   Refused,
+  type RespProtocol,
+  type RespValue,
   RespWriter,
+  type Run,
   spells,
   TooMuch,
   unlessRefused,
   weightOf,
 } from '@kvd/redis';
-import { type Execution, type LeaderCommands, noSpace } from '../context.ts';
-import type { PagedStore } from '../store/paged-store.ts';
-import { STILL_SORTING } from '../store/scope.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
-import { hasCode, reportBug } from '../../errors.ts';
-import { BUFFER, COMMAND, type List, PackedList } from '../../resources/packed-list.ts';
-import { SHORT_OF_MEMORY, TAKES_LONG, WORK_BYTES_PER_STEP } from '../../resources/request-budget.ts';
-import { memoryPlan } from '../../resources/memory-plan.ts';
-import { type CommandSpec, isReadOnly, keysOf } from '../../database/command-spec.ts';
-import { checkRestoredType } from '../../commands/compat/features.ts';
-import { isNothing } from '../../database/encoded-replies.ts';
-import { replyOfError } from '../../database/reply-errors.ts';
 import { resolve } from '../../commands/dispatch.ts';
+import { timeReply } from '../../commands/server/server.ts';
+import type { NodeServices } from '../../database/cluster-services.ts';
+import { type CommandSpec, isReadOnly, keysOf } from '../../database/command-spec.ts';
+import { isNothing } from '../../database/encoded-replies.ts';
 import { CacheUse } from '../../database/eviction/cache-use.ts';
 import { internalSpec, unwrapped, WATCH_AFTER } from '../../database/executor/internal-commands.ts';
 import { countLookups, hasLookups } from '../../database/executor/key-lookups.ts';
-import { RunCounts } from '../../stats/run-counts.ts';
 import { hasEvents, runWithEvents } from '../../database/messages/command-events.ts';
 import { MessageLists } from '../../database/messages/message-lists.ts';
 import { deferPublish, isPublish } from '../../database/messages/publish.ts';
+import { replyOfError } from '../../database/reply-errors.ts';
 import { runScript, type Surroundings } from '../../database/scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../../database/scripts/shipping.ts';
 import { Speculation, SPECULATION_ENDED } from '../../database/scripts/speculation.ts';
-import { timeReply } from '../../commands/server/server.ts';
-import { finishCommand, inParts, splitOf, inBulk } from './long-commands.ts';
+import { hasCode, reportBug } from '../../errors.ts';
+import { memoryPlan } from '../../resources/memory-plan.ts';
+import { BUFFER, COMMAND, type List, PackedList } from '../../resources/packed-list.ts';
+import { SHORT_OF_MEMORY, TAKES_LONG, WORK_BYTES_PER_STEP } from '../../resources/request-budget.ts';
+import { RunCounts } from '../../stats/run-counts.ts';
+import { type Execution, type LeaderCommands, noSpace } from '../context.ts';
+import type { PagedStore } from '../store/paged-store.ts';
+import { STILL_SORTING } from '../store/scope.ts';
+import { finishCommand, inBulk, inParts, splitOf } from './long-commands.ts';
 import { encoded, flushProblem } from './requests.ts';
 import { isForShard, usesAllKeys } from './shards.ts';
 
@@ -190,7 +194,6 @@ class LeaderTransaction implements Surroundings {
         : this.#execute({ ...internal, paged: internal as DataCommand }, args, undefined);
     }
     if (isPublish(spec)) return deferPublish(args, this);
-    if (spec.name === 'restore') checkRestoredType(this.services, args);
     if (spec.name === 'time') return timeReply(this.nowMs);
     if (attempt !== undefined) return this.#run(spec, { run: spec.runAgain } as DataCommand, args);
     this.#cacheUse?.admit(spec, args);

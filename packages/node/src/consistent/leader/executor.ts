@@ -6,11 +6,12 @@ import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import { ColdRead, type DiskWait, prepareCursor } from '@kvd/lsm/internal';
 import { type Command, type RespProtocol, TooMuch, TrimPauses } from '@kvd/redis';
-import { checkDuration, MemoryInUse, TAKES_LONG } from '../../resources/request-budget.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { COMMAND, type List, PackedList } from '../../resources/packed-list.ts';
-import { ANSWER_BYTES_MAX, PENDING_BYTES_MAX } from '../../settings/transaction-sizes.ts';
+import { checkDuration, MemoryInUse, TAKES_LONG } from '../../resources/request-budget.ts';
+import { ANSWER_BYTES_MAX } from '../../settings/transaction-sizes.ts';
 import { type Execution, type GroupContext, noSpace } from '../context.ts';
+import { Eviction } from '../eviction/leader-eviction.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import { HEADER_ADDRESS, splitAddress } from '../pages/addresses.ts';
 import { binaryOf } from '../pages/binary.ts';
@@ -24,7 +25,6 @@ import { KEYS_AT_ONCE, removeSomeExpired, StillExpiring, sweep } from '../store/
 import { PagedStore } from '../store/paged-store.ts';
 import { ELSEWHERE, INDIVISIBLE, STILL_SORTING, type TransactionOptions } from '../store/scope.ts';
 import { Locked } from '../transactions/locks.ts';
-import { Eviction } from '../eviction/leader-eviction.ts';
 import { HeldKeys } from './held-keys.ts';
 import { LongReplies, LongReply } from './long-replies.ts';
 import type { Task } from './sessions.ts';
@@ -93,7 +93,6 @@ export class Executor {
       memoryBytes: transactionBytes,
       workBytes: WORK_BYTES_MAX,
       valueBytesMax: config.maxValueBytes,
-      pagesStrings: context.pagesStrings,
       sizes: this.sizes,
       prepareCursor: () => prepareCursor(engine),
       guard: undefined,
@@ -257,10 +256,7 @@ export class Executor {
   }
 
   #outputBytesMax({ kind, session, replyBytes }: Task): number {
-    const { self, takesOffers } = this.#context;
-    if (kind === 'read' && session.node === self) return Infinity;
-    // Beside a member of 0.3.0, all receipts of a batch are one value of the engine, which holds as much as a message.
-    return ANSWER_BYTES_MAX - (takesOffers() ? replyBytes : PENDING_BYTES_MAX);
+    return kind === 'read' && session.node === this.#context.self ? Infinity : ANSWER_BYTES_MAX - replyBytes;
   }
 
   /** The rest of a long reply is read later, as of now. */

@@ -583,10 +583,9 @@ export class Leader {
     batch.version = this.#versionInBatches;
     const tasks = batch.paused === undefined ? batch.tasks : [...batch.tasks, ...batch.paused];
     if (this.#hasOpenChanges || tasks.some(({ hasEffects }) => hasEffects)) {
-      const [mayCut, isCurrent] = [this.#context.takesOffers(), this.#context.runsInSteps()];
       const stamp = { nowMs, epoch: this.#consensus.epoch };
-      const receipts = this.#sessions.changesFor(tasks, { stamp, mayCut, mayAddTime: isCurrent });
-      const effects = cache.seal(batch.raw.length === 0 ? receipts : [...receipts, ...batch.raw], isCurrent);
+      const receipts = this.#sessions.changesFor(tasks, stamp);
+      const effects = cache.seal(batch.raw.length === 0 ? receipts : [...receipts, ...batch.raw]);
       batch.index = Infinity;
       this.#proposal = { batch, parts: (effects as Iterable<EffectsPart>)[Symbol.iterator]() };
       this.#proposePart();

@@ -65,8 +65,7 @@ export function* runLongTransaction(run: LongTransaction): Job<Result> {
   }
   context.runtime.probe?.('long-transaction');
   const { changes } = store.keys.changes;
-  const isLarge = changes.size > 0 && store.budget.keptBytes > executor.sizes.aheadBytes;
-  const isAhead = isLarge && context.runsInSteps();
+  const isAhead = changes.size > 0 && store.budget.keptBytes > executor.sizes.aheadBytes;
   const { header } = store.keys;
   changes.delete(HEADER_ADDRESS);
   if (isAhead) yield* accounted(run, store, logAhead(run, store));

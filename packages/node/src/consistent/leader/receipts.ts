@@ -31,15 +31,8 @@ export interface Stamp {
   readonly epoch: number | undefined;
 }
 
-export interface BatchOptions {
+interface StoreOptions {
   readonly stamp: Record<keyof Stamp, number>;
-  /** Whether all members can read receipts in pieces. */
-  readonly mayCut: boolean;
-  /** Whether all members can read receipts that end with a time. */
-  readonly mayAddTime: boolean;
-}
-
-interface StoreOptions extends BatchOptions {
   readonly sizeHint: number;
   /** Whether a request has a receipt already. The one with the highest number counts, so no old key may be reused. */
   readonly replacesEarlier: boolean;
@@ -141,8 +134,8 @@ export class Receipts {
   store(changes: RawChange[], receipts: readonly SessionReceipts[], options: StoreOptions): ReceiptRecord {
     const [{ stamp }, writer] = [options, new ByteWriter(options.sizeHint)];
     RECEIPTS.write(writer, receipts);
-    const isWhole = writer.length <= 2 * STEP_BYTES || !options.mayCut;
-    if (isWhole && options.mayAddTime && stamp.epoch === this.stamp.epoch) writer.varint(stamp.nowMs);
+    const isWhole = writer.length <= 2 * STEP_BYTES;
+    if (isWhole && stamp.epoch === this.stamp.epoch) writer.varint(stamp.nowMs);
     else changes.push(this.storeStamp(stamp));
     const value = writer.finish();
     if (isWhole) {

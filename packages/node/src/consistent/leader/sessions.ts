@@ -11,7 +11,7 @@ import { TICK_MS } from '../context.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import type { RawChange } from '../pages/effects.ts';
 import type { Answer, OpenRequests, Request, Result, WaitRequest } from '../protocol.ts';
-import { type BatchOptions, type ReceiptRecord, Receipts, type Stamp } from './receipts.ts';
+import { type ReceiptRecord, Receipts, type Stamp } from './receipts.ts';
 
 const ABSENT_MS = 2000;
 /** Far longer than a message is under way, or than a new member is unknown to this node. */
@@ -185,9 +185,9 @@ export class Sessions {
   }
 
   /** The changes that store the stamp and the receipts of a batch, and remove acknowledged ones. */
-  changesFor(batch: readonly Task[], { stamp, mayCut, mayAddTime }: BatchOptions): readonly RawChange[] {
+  changesFor(batch: readonly Task[], stamp: Record<keyof Stamp, number>): readonly RawChange[] {
     const stored: { readonly node: string; readonly session: number; readonly tasks: Task[] }[] = [];
-    const options = { stamp, mayCut, mayAddTime, sizeHint: 48, replacesEarlier: false };
+    const options = { stamp, sizeHint: 48, replacesEarlier: false };
     const kept = batch.filter(({ hasEffects, state }) => hasEffects && state !== 'closed');
     for (const task of kept) {
       const { node, id } = task.session;

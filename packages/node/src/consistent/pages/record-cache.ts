@@ -189,13 +189,10 @@ export class RecordCache {
     if (isSpliced(base)) (this.#bases ??= new Map()).set(address, base);
   }
 
-  /**
-   * Ends the open batch, and returns its effects. Undefined if it has changed nothing; otherwise `applied` must follow.
-   * `maySplice` is false while a member would not understand splices.
-   */
-  seal(raw: readonly RawChange[] = [], maySplice = true): Iterable<EffectsPart> | undefined {
+  /** Ends the open batch, and returns its effects. Undefined if it has changed nothing; otherwise `applied` must follow. */
+  seal(raw: readonly RawChange[] = []): Iterable<EffectsPart> | undefined {
     if (this.#open.size + raw.length === 0) return undefined;
-    const bases = maySplice && this.#open.size <= this.#splicedChangesMax ? this.#bases : undefined;
+    const bases = this.#open.size <= this.#splicedChangesMax ? this.#bases : undefined;
     const effects = encodeEffects(
       { changes: this.#open, removedPrefixes: this.#removedPrefixes, bases },
       raw,

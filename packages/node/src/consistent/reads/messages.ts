@@ -1,4 +1,4 @@
-/** The messages of optimistic reads. They pass between hosts, and belong to no shard. Version 7, and 8 for `run-since`. */
+/** The messages of optimistic reads. They pass between hosts, and belong to no shard. `run-since` needs protocol 8. */
 import type { Buffer } from 'node:buffer';
 import type { Command, RespProtocol } from '@kvd/redis';
 import { fields, type MemberId, raftFields } from '@kvd/replication/internal';

@@ -55,7 +55,7 @@ export class OptimisticReads {
   /** See `ReadClient.read`. */
   read(reads: readonly ShardRead[], protocol: RespProtocol, timeoutMs: number, done: ReadDone): boolean {
     this.#host.soon();
-    return this.#context.runsInSteps() && this.#client.read(reads, protocol, timeoutMs, done);
+    return this.#client.read(reads, protocol, timeoutMs, done);
   }
 
   receive(from: string, body: ReadsBody): void {

@@ -35,8 +35,6 @@ export interface TransactionOptions extends BudgetLimits, Pick<Limits, 'valueByt
   readonly nowMs: number;
   /** Nothing that was due before this time is left. */
   readonly sweptUntilMs?: number;
-  /** Whether every member can read paged strings. */
-  readonly pagesStrings: () => boolean;
   readonly sizes?: StepSizes;
   /** Returns false after a step that has not yet made the next cursor quick. */
   readonly prepareCursor?: () => boolean;
@@ -55,7 +53,6 @@ export class Scope implements Limits {
   readonly changesMax: number;
   readonly draw: Limits['draw'];
   readonly trimPauses: Limits['trimPauses'];
-  readonly pagesStrings: () => boolean;
   guard: Guard | undefined;
   access: Access = 'write';
   /** True while the command may return a LongRead. */
@@ -81,7 +78,6 @@ export class Scope implements Limits {
     this.changesMax = Math.floor(options.memoryBytes / ELEMENT_BYTES);
     this.draw = options.draw;
     this.trimPauses = options.trimPauses;
-    this.pagesStrings = options.pagesStrings;
     this.guard = options.guard;
     this.sizes = options.sizes ?? STEP_SIZES;
     this.prepareCursor = options.prepareCursor;

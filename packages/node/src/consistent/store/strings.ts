@@ -1,22 +1,19 @@
 /** Strings, and the deadlines of keys. A large string is paged (paged-string.ts). */
-import type {
-  ExpireCondition,
-  KeyWriter,
-  SetOptions,
-  StringPart,
-  StringParts,
-  StringView,
-  WriteResult,
-} from '@kvd/redis';
 import {
   endOfParts,
+  type ExpireCondition,
+  type KeyWriter,
   NEVER_MS,
   refuse,
   Refused,
-  resultTooLarge,
+  type SetOptions,
   STRING_BYTES_MAX,
+  type StringPart,
+  type StringParts,
+  type StringView,
   TOO_LONG,
   withParts,
+  type WriteResult,
   WRONG_TYPE,
 } from '@kvd/redis';
 import { mayExpire } from '@kvd/replication/internal';
@@ -49,9 +46,7 @@ export class PagedStrings implements KeyWriter, StringParts {
     return view?.slice(0, view.length);
   }
 
-  get bytesMax(): number {
-    return this.#scope.pagesStrings() ? STRING_BYTES_MAX : this.#scope.valueBytesMax;
-  }
+  readonly bytesMax = STRING_BYTES_MAX;
 
   view(key: Buffer): StringView | undefined {
     const address = liveAddress(this.#scope, key);
@@ -66,10 +61,10 @@ export class PagedStrings implements KeyWriter, StringParts {
     const before = this.#recordAt(address) ?? newKey(this.#type);
     const inline = isPagedString(before) ? undefined : bufferOf(before.value);
     const length = Math.max(inline?.length ?? Number(before.value), endOfParts(parts));
-    if (length > this.bytesMax) refuse(this.#scope.pagesStrings() ? TOO_LONG : resultTooLarge(this.bytesMax));
+    if (length > this.bytesMax) refuse(TOO_LONG);
     budget.work(inline?.length ?? 0);
     if (inline === undefined) this.#writeParts(address, length, parts);
-    else if (this.#shouldPage(length)) this.#writeParts(address, length, [[0, inline], ...parts]);
+    else if (length > INLINE_BYTES_MAX) this.#writeParts(address, length, [[0, inline], ...parts]);
     else keys.edit(address, this.#type).value = binaryOf(withParts(inline, parts));
     return length;
   }
@@ -84,7 +79,7 @@ export class PagedStrings implements KeyWriter, StringParts {
     const isPast = deadlineMs !== undefined && deadlineMs <= nowMs;
     if (!applied) return { applied, value: old };
     if (isPast) keys.replace(address, undefined);
-    else if (this.#shouldPage(value.length)) {
+    else if (value.length > INLINE_BYTES_MAX) {
       this.#scope.budget.countAsOverhead(PAGING_BYTES);
       keys.replace(address, newKey(this.#type, '', deadlineMs));
       this.#writeParts(address, value.length, [[0, this.#scope.checked(value)]]);
@@ -138,10 +133,6 @@ export class PagedStrings implements KeyWriter, StringParts {
 
   #writeAt(key: Buffer, offset: number, value: Buffer): WriteResult {
     return { applied: true, value: bufferOf(String(this.edit(key, [[offset, this.#scope.checked(value)]]))) };
-  }
-
-  #shouldPage(length: number): boolean {
-    return length > INLINE_BYTES_MAX && this.#scope.pagesStrings();
   }
 
   #writeParts(address: Binary, length: number, parts: readonly StringPart[]): void {

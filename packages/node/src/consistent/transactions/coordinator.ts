@@ -65,24 +65,22 @@ export class Coordinator {
     this.#request = request;
     this.#priority = priority;
     this.#isShared = request.kind === 'read' && this.#watched.length === 0;
-    const [{ commands, runsInSteps }, [first, second]] = [home.context, request.transactions];
-    if (this.#isShared && first?.takesPieces && second === undefined && runsInSteps())
+    const [{ commands }, [first, second]] = [home.context, request.transactions];
+    if (this.#isShared && first?.takesPieces && second === undefined)
       this.#pattern = commands.patternOfKeys(first.commands.at(0) as Command);
     this.#attempt = this.#newAttempt();
   }
 
   start(): void {
-    const [{ overlay }, { commands: handlers, locksWatched, runsInSteps }] = [this.#attempt, this.#home.context];
+    const [{ overlay }, { commands: handlers }] = [this.#attempt, this.#home.context];
     const usesValues = (command: Command): boolean => !handlers.ignoresValues(command);
-    const needsValues = !runsInSteps() || this.#request.transactions.some(({ commands }) => some(commands, usesValues));
+    const needsValues = this.#request.transactions.some(({ commands }) => some(commands, usesValues));
     const onKey = pacedBy(this.#home.context.keepAlive);
     const need = (key: Buffer): void => {
       if (key.length <= KEY_BYTES_MAX) overlay.needKey(key, needsValues ? 'key' : 'head');
       onKey();
     };
-    for (const { key } of this.#watched)
-      if (locksWatched()) overlay.needWatched(key);
-      else need(key);
+    for (const { key } of this.#watched) overlay.needWatched(key);
     for (const { commands } of this.#request.transactions)
       for (const command of commands) handlers.keysOf(command).forEach(need);
     if (this.#pattern !== undefined)
@@ -115,7 +113,6 @@ export class Coordinator {
     const overlay = new Overlay(context.shards, {
       bytesMax: executor.options.memoryBytes,
       pageBytesMax: this.#movedBytesMax,
-      hasOutlines: context.runsInSteps(),
       takesGuesses: (shard) => this.#takesGuesses && !this.#isAbsent(shard),
     });
     const time = new AttemptTime({ nowMs: executor.nowMs, monotonicMs: context.runtime.clock.monotonicMs() });

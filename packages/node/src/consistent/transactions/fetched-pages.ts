@@ -30,8 +30,6 @@ const UNMEASURED_MAX = 4;
 
 export interface FetchLimits {
   readonly pageBytesMax: number;
-  /** False while a member cannot answer the read `outline`. */
-  readonly hasOutlines: boolean;
 }
 
 type Miss = readonly [address: Binary, need: PageNeed];
@@ -77,8 +75,7 @@ export class FetchedPages {
     }
     if (need === 'outline' && this.#outlines.has(address)) return true;
     const misses = this.isGuessing ? this.#guessed : this.#certain;
-    if ((misses.get(address) ?? 'outline') === 'outline')
-      misses.set(address, need === 'outline' && !this.#limits.hasOutlines ? 'element' : need);
+    if ((misses.get(address) ?? 'outline') === 'outline') misses.set(address, need);
     return false;
   }
 
@@ -171,7 +168,7 @@ export class FetchedPages {
     const pages = misses.filter(([, need]) => need === 'page');
     const sample = pages.filter((_, i) => i % Math.ceil(pages.length / SAMPLE.leaves) === 0);
     const elements = misses.filter(([address, need]) => need !== 'page' && !this.#outlines.has(address));
-    if (!this.#limits.hasOutlines || sample.length + elements.length === 0) return false;
+    if (sample.length + elements.length === 0) return false;
     for (const miss of sample) this.#ask(miss, false);
     for (const [address] of elements) this.#ask([address, 'outline'], false);
     this.#sample = sample.map(([address]) => address);
@@ -184,7 +181,7 @@ export class FetchedPages {
       const bytes = this.#mostBytesOf(miss);
       if ((spareBytes -= bytes ?? PAGE_BYTES) < 0) return;
       if (bytes !== undefined) this.#ask(miss, true);
-      else if (this.#limits.hasOutlines) this.#ask([miss[0], 'outline'], true);
+      else this.#ask([miss[0], 'outline'], true);
     }
   }
 

@@ -102,7 +102,7 @@ export class Participant {
     };
     const wait = ({ doubt, waiting }: Blocker, endsSoon: boolean): void => {
       if (doubt !== undefined) this.#answer(part, refusal(doubt));
-      else if (!isWhole || endsSoon || !context.runsInSteps()) waiting.push(attempt);
+      else if (!isWhole || endsSoon) waiting.push(attempt);
       else this.#turnAway(part);
     };
     attempt();

@@ -33,19 +33,19 @@ export interface PageName {
 /** A key is locked for its read, and its lock covers its pages. `count` and `scan` lock the whole shard. */
 export type Read =
   | { readonly kind: 'key'; readonly key: Buffer }
-  /** Like `key`, but the record may have another value. Version 7. */
+  /** Like `key`, but the record may have another value. */
   | { readonly kind: 'head'; readonly key: Buffer }
   | ({ readonly kind: 'page' } & PageName)
-  /** Like `page`, but a large element is answered with its outline. Version 7. */
+  /** Like `page`, but a large element is answered with its outline. */
   | ({ readonly kind: 'outline' } & PageName)
   /** Some of the page numbers in use, from this one on. */
   | ({ readonly kind: 'numbers' } & PageName)
   /**
    * Answered with the number of stored keys, how many of them have expired, and when the next one may. Until then, the
-   * shard's counts and scans stay valid. Version 6 sends only the first number.
+   * shard's counts and scans stay valid.
    */
   | { readonly kind: 'count' }
-  /** Locks the step's watched keys without fetching them. Answered with the time when the first one expires. Version 7. */
+  /** Locks the step's watched keys without fetching them. Answered with the time when the first one expires. */
   | { readonly kind: 'watched' }
   | {
       readonly kind: 'scan';

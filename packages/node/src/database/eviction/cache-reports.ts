@@ -73,7 +73,7 @@ export class CacheReports {
     const sum = (name: keyof typeof own): number => own[name] + this.#ofOthers(database, name);
     const isOwnBest = own.slots === SLOT_COUNT || sum('slots') === 0;
     const estimate = isOwnBest ? local.bytes / (local.share || 1) : (sum('bytes') * SLOT_COUNT) / sum('slots');
-    const bytes = Math.round(local.isCounted ? (cache.totalBytes ?? estimate) : estimate);
+    const bytes = Math.round(local.isCounted ? cache.totalBytes : estimate);
     return { database, ...limit, bytes, hits: sum('hits'), misses: sum('misses'), evictions: sum('evictions') };
   }
 

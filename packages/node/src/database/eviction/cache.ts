@@ -100,7 +100,7 @@ export class Cache {
   readonly #deps: CacheDependencies;
   readonly #startMs: number;
   #limit = NO_LIMIT;
-  #elsewhere: Elsewhere | undefined;
+  #elsewhere: Elsewhere = { bytes: 0, ranges: 0, unsweptBytes: 0, isExhausted: true, medians: [] };
   /** The state at the last exchange with the other members. */
   #exchanged = { share: 0, isFull: false };
   /** The local sizes at the latest ticks. */
@@ -138,22 +138,21 @@ export class Cache {
     return this.#limit.policy.startsWith('volatile');
   }
 
-  /** The size of the whole database. It is undefined while a member runs a release that sends no size reports. */
-  get totalBytes(): number | undefined {
-    return this.#elsewhere && this.local.bytes + this.#elsewhere.bytes;
+  /** The size of the whole database. */
+  get totalBytes(): number {
+    return this.local.bytes + this.#elsewhere.bytes;
   }
 
-  /** By how much the database exceeds its limit. Without size reports, each node has its share of the limit. */
+  /** By how much the database exceeds its limit.  */
   get overflowBytes(): number {
     const { maxBytes } = this.#limit;
-    const totalBytes = this.totalBytes ?? this.local.bytes + maxBytes * (1 - this.local.share);
-    return maxBytes === 0 ? 0 : Math.max(0, totalBytes - maxBytes);
+    return maxBytes === 0 ? 0 : Math.max(0, this.totalBytes - maxBytes);
   }
 
   /** How much of the overflow this node should free now. It assumes that the others have lately done their share too. */
   get excessBytes(): number {
     const [{ bytes, share }, { overflowBytes }] = [this.local, this];
-    if (overflowBytes === 0 || this.#elsewhere === undefined) return overflowBytes;
+    if (overflowBytes === 0) return 0;
     const freedBytes = Math.max(bytes, ...this.#recentBytes) - bytes;
     const liveBytes = Math.max(0, overflowBytes - this.#elsewhere.unsweptBytes);
     return Math.max(0, share * liveBytes - (1 - share) * freedBytes);
@@ -174,7 +173,7 @@ export class Cache {
   }
 
   get isFull(): boolean {
-    const isExhausted = this.eviction === 'exhausted' && this.#elsewhere?.isExhausted !== false;
+    const isExhausted = this.eviction === 'exhausted' && this.#elsewhere.isExhausted;
     return (!this.evicts || isExhausted) && this.overflowBytes > 0;
   }
 
@@ -183,9 +182,9 @@ export class Cache {
     return this.eviction === 'running' ? Math.min(...this.bar.medians()) : NO_CANDIDATES;
   }
 
-  setElsewhere(elsewhere: Elsewhere | undefined): void {
+  setElsewhere(elsewhere: Elsewhere): void {
     // Ranges that were not counted before are no sign that writes outrun the evictions.
-    if (elsewhere?.ranges !== this.#elsewhere?.ranges || this.#laggingTicks > 0) this.#leastOverflow = Infinity;
+    if (elsewhere.ranges !== this.#elsewhere.ranges || this.#laggingTicks > 0) this.#leastOverflow = Infinity;
     this.#elsewhere = elsewhere;
     this.#exchanged = { share: this.local.share, isFull: this.isFull };
   }
@@ -279,7 +278,7 @@ export class Cache {
     const ranked = this.#ranked(reference, nowMs);
     const worthAt = (share: number): number | undefined => ranked[Math.ceil(ranked.length * share) - 1]?.worth;
     this.bar.note(sampler, worthAt(1 / 2) ?? NO_CANDIDATES);
-    const height = this.bar.height(this.#elsewhere?.medians ?? []) + EQUAL_WITHIN_MS;
+    const height = this.bar.height(this.#elsewhere.medians) + EQUAL_WITHIN_MS;
     if (ranked[0] !== undefined && ranked[0].worth > height) return undefined;
     const worthMax = Math.min(height, worthAt(1 / SAMPLES) ?? -Infinity);
     const worst = candidates === reference ? ranked : this.#ranked(candidates, nowMs);

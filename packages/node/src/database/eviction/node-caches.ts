@@ -3,20 +3,20 @@
  * the reports, and holds writes back while they outrun eviction. Without such a database it has no timer and no memory.
  */
 import { type CommandsOperation, DATABASES, sequenceResults, type WriteOperation } from '@kvd/replication';
-import { AccessTable } from './access-table.ts';
-import { Cache, NOTHING_HERE } from './cache.ts';
-import { CacheReports, type CacheStatus } from './cache-reports.ts';
-import { PinnedKeys } from './pinned-keys.ts';
-import { SIZE_REPORTS_VERSION, SizeReports } from './size-reports.ts';
+import { Evictor } from '../../always-writable/eviction/evictor.ts';
+import { isEviction } from '../../always-writable/requests/internal-operations.ts';
 import { isConsistent, shardOfKey, shardsOf, slotIn } from '../../cluster/keyspaces/database-layout.ts';
 import { NO_LIMIT, sizeLimitOf } from '../../cluster/keyspaces/size-limits.ts';
-import { Evictor } from '../../always-writable/eviction/evictor.ts';
-import type { Broker } from '../../messaging/broker.ts';
-import { isEviction } from '../../always-writable/requests/internal-operations.ts';
-import { BackgroundJob } from '../../resources/background.ts';
 import type { NodeParts } from '../../lifecycle/node-parts.ts';
-import type { NodeServices } from '../cluster-services.ts';
+import type { Broker } from '../../messaging/broker.ts';
+import { BackgroundJob } from '../../resources/background.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
+import type { NodeServices } from '../cluster-services.ts';
+import { AccessTable } from './access-table.ts';
+import { CacheReports, type CacheStatus } from './cache-reports.ts';
+import { Cache, NOTHING_HERE } from './cache.ts';
+import { PinnedKeys } from './pinned-keys.ts';
+import { SizeReports } from './size-reports.ts';
 
 const TICK_MS = 50;
 /** While writes wait, or a round has left much to do. */
@@ -128,10 +128,9 @@ export class NodeCaches {
 
   #exchange(cache: Cache): void {
     if (this.#ticks.isStopped || this.#parts.caches[cache.database] !== cache) return;
-    const hasReports = this.#services.versions.lowest >= SIZE_REPORTS_VERSION;
     this.#reports.sendUses(cache);
-    cache.setElsewhere(hasReports ? this.#sizes.elsewhere(cache) : undefined);
-    if (hasReports) this.#sizes.sendIfDue(cache, this.#parts.placement.ring);
+    cache.setElsewhere(this.#sizes.elsewhere(cache));
+    this.#sizes.sendIfDue(cache, this.#parts.placement.ring);
   }
 
   /** A consistent database has none, because its leader evicts. */

@@ -13,7 +13,6 @@ import type { Cache, Elsewhere, RangeSize } from './cache.ts';
 
 /** On the wire: the kind of topic, and the first protocol version that has it. */
 const SIZES = 'Z';
-export const SIZE_REPORTS_VERSION = 7;
 const NUMBER_BYTES = 8;
 const REPORT_EVERY_MS = 500;
 /** The report of a member that has been silent for this long no longer counts. */

@@ -19,33 +19,32 @@
  *   `next-piece NAME [DROP]`
  *       Replies with the next piece of a long reply, or drops the rest.
  *   `evict KEY`
- *       Deletes the key if the policy of its database allows that, and replies 1 or 0. Version 6.
+ *       Deletes the key if the policy of its database allows that, and replies 1 or 0.
  *   `run-script DIGEST BODY MODE SEED USER NUMKEYS KEY … ARG …`
  *       Runs a script. `BODY` is empty at first; a coordinator that lacks the script rejects the operation, and gets it
- *       again with the body. For a tracking client (version 6), its node and its ID follow `SEED`, each after a space.
- *       An entry node with monitors (version 6) adds its name as a fourth word; the two before it may be empty. `MODE`
- *       is `ro` or empty. For `FCALL` (version 5), a space and the function's name follow, and `DIGEST` and `BODY` are
+ *       again with the body. For a tracking client, its node and its ID follow `SEED`, each after a space.
+ *       An entry node with monitors adds its name as a fourth word; the two before it may be empty. `MODE`
+ *       is `ro` or empty. For `FCALL`, a space and the function's name follow, and `DIGEST` and `BODY` are
  *       those of its library. `USER` is the creation time and the name, or empty for the default user.
  *   `copy-to KEY DEADLINE PAYLOAD ABSTTL [REPLACE]`
  *       Writes the target of a `COPY` to another database. It works like `RESTORE`, but replies 1, or 0 if the key is
- *       kept. Version 5.
+ *       kept.
  *   `move-to KEY DEADLINE PAYLOAD ABSTTL`
- *       Like `copy-to`, for the target of a `MOVE`. Version 6.
+ *       Like `copy-to`, for the target of a `MOVE`.
  *   `key-checksum KEY`
- *       Replies with the CRC-64 of the key's `DUMP`. Version 6.
+ *       Replies with the CRC-64 of the key's `DUMP`.
  *   `move-from KEY CRC`, `move-undo KEY CRC`
- *       Delete the source, or the target, of a `MOVE`. They fail if the key's `DUMP` has another CRC-64. Version 6.
+ *       Delete the source, or the target, of a `MOVE`. They fail if the key's `DUMP` has another CRC-64.
  *   `watch-after KEY`
  *       In a consistent database, appends to the replies the version that a `WATCH` right after the transaction gets.
- *       Version 6.
  *   `copy-page TARGET SOURCE FROM`
  *       Copies a page of a staged key's elements, and replies with the next `FROM`. That is empty for the first page,
- *       which replaces the target, and after the last one. A size limit does not refuse it. Version 7.
+ *       which replaces the target, and after the last one. A size limit does not refuse it.
  *   `put-siblings KEY MODE DEADLINE VALUE [DEADLINE VALUE …]`
- *       Runs `KVD.LOAD SIBLINGS`. Version 7.
+ *       Runs `KVD.LOAD SIBLINGS`.
  *   `await-memory`
  *       Alone, and with the id of a request that was refused for lack of memory, waits up to 200 ms for its permit. The
- *       result is applied if that request should be sent again now. Version 7.
+ *       result is applied if that request should be sent again now.
  *   `reply-error TEXT`
  *       Replies with the error, in place of a script that cannot run.
  */

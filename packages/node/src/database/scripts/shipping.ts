@@ -26,8 +26,6 @@ export const WRITE_FLAG = 'ERR Can not execute a script with write flag using *_
 const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
 const NAME = Buffer.from(RUN_SCRIPT);
 const READ_ONLY = Buffer.from('ro');
-/** The first protocol version in which a reader, and a node with monitors, may follow the seed. */
-const READER_VERSION = 6;
 const COUNT_AT = 2;
 export const SHIPPED_COUNT_AT = 6;
 
@@ -102,9 +100,9 @@ export function storeEarly(services: NodeServices, session: Session, name: strin
 /** Call `fetchScripts` first. Throws Refused. */
 export function scriptCallOf({ services, session }: Call, command: Command, seed: number): ScriptCall {
   const [name, source] = command as [Buffer, Buffer];
-  const isTracked = (session.tracker?.scriptReads.size ?? 0) > 0 && services.versions.lowest >= READER_VERSION;
+  const isTracked = (session.tracker?.scriptReads.size ?? 0) > 0;
   const reader = isTracked ? { node: services.config.id, clientId: session.id } : undefined;
-  const isMonitored = session.clients.monitors.size > 0 && services.versions.lowest >= READER_VERSION;
+  const isMonitored = session.clients.monitors.size > 0;
   const monitoredAt = isMonitored ? services.config.id : undefined;
   if (isFunctionCall(command))
     return { ...functionCallOf(services, command), seed, reader, monitoredAt, user: session.user };

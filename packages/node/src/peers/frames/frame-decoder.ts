@@ -95,7 +95,7 @@ export class FrameDecoder {
   #frameBytes(bytes: Buffer, at: number): number {
     if (uint32At(bytes, at + FRAME.magic) >>> 16 !== FRAME_MAGIC) badFrame('does not begin with the magic of a frame');
     const flags = bytes[at + FRAME.flags] as number;
-    if (flags & FLAG_COMPRESSED && !this.takesCompressed) badFrame('is compressed, which was not negotiated');
+    if (flags & FLAG_COMPRESSED && !this.takesCompressed) badFrame('is compressed before the handshake has ended');
     if (flags & ~KNOWN_FLAGS) badFrame(`has unknown flags ${flags}`);
     if (bytes[at + FRAME.type] === 0) badFrame('has type 0');
     if (uint32At(bytes, at + FRAME.credit) !== 0) badFrame('carries credit, which was not negotiated');

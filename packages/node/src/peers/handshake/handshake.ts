@@ -28,18 +28,10 @@ import {
   versionMismatch,
 } from './protocol-version.ts';
 
-/** A pong tells the time. */
-export const CAPABILITY_TIME = 1;
-/** Messages may be compressed. */
-export const CAPABILITY_COMPRESSION = 2;
-/** The node takes `notify` messages. */
-export const CAPABILITY_NOTICES = 4;
-/** The messages that share Lua scripts are understood. */
-export const CAPABILITY_SCRIPTS = 8;
 /** A refusal because of the generation may carry evidence. Only nodes that act on it offer this. */
 const CAPABILITY_EVIDENCE = 16;
-/** Bits of what this code can do. */
-export const CAPABILITIES = CAPABILITY_SCRIPTS | CAPABILITY_TIME | CAPABILITY_COMPRESSION | CAPABILITY_NOTICES;
+/** On the wire: time, compression, notices and scripts. Every peer has them, but 0.5.0 uses only those that are offered. */
+export const CAPABILITIES = 15;
 
 /** What this node says of itself. */
 export interface Identity {
@@ -55,8 +47,6 @@ export interface AcceptedPeer {
   readonly incarnation: number;
   /** The highest version that both speak. */
   readonly version: number;
-  /** What both can do. */
-  readonly capabilities: number;
 }
 
 export type HandshakeResult =
@@ -179,7 +169,6 @@ export class Handshake {
       id: hello.from,
       incarnation: hello.incarnation,
       version: Math.min(hello.versionMax, PROTOCOL_VERSION_MAX),
-      capabilities: hello.offered & CAPABILITIES,
     };
     if (secret === undefined) return { status: 'accepted', peer };
     if (expected !== undefined) return this.#judgeAnswer(payload, peer, secret);

@@ -2,36 +2,11 @@
  * The version of the peer protocol, and the explanation for nodes that have no version in common.
  *
  * Raise the highest version when a message changes or a feature needs every member (member-versions.ts), at most once
- * per release. From version 4 on, a release also speaks the version before its own: keep that version's codec
- * in `CODECS`. Two releases with different messages both announce version 1, so no later release accepts it.
+ * per release. A release speaks its own version and that of the release before, so a cluster upgrades node by node.
  */
-import { decodeMessage, encodeMessage, messageType } from '@kvd/replication';
 
-export const PROTOCOL_VERSION_MIN = 4;
+export const PROTOCOL_VERSION_MIN = 7;
 export const PROTOCOL_VERSION_MAX = 8;
-
-/** How messages are written and read in one version of the protocol. */
-export interface MessageCodec {
-  readonly typeOf: typeof messageType;
-  readonly encode: typeof encodeMessage;
-  readonly decode: typeof decodeMessage;
-}
-
-const CODEC: MessageCodec = { typeOf: messageType, encode: encodeMessage, decode: decodeMessage };
-const CODECS: ReadonlyMap<number, MessageCodec> = new Map([
-  [4, CODEC],
-  [5, CODEC],
-  [6, CODEC],
-  [7, CODEC],
-  [8, CODEC],
-]);
-
-/** Throws RangeError for a version that this release does not speak. */
-export function codecOf(version: number): MessageCodec {
-  const codec = CODECS.get(version);
-  if (codec === undefined) throw new RangeError(`there is no codec for peer protocol ${version}`);
-  return codec;
-}
 
 /** The protocol versions that a node speaks. */
 export interface Speaker {
@@ -48,7 +23,8 @@ export function versionMismatch(self: string, peer: Speaker): string | undefined
   if (peer.versionMin <= PROTOCOL_VERSION_MAX && peer.versionMax >= PROTOCOL_VERSION_MIN) return undefined;
   const local = { id: self, versionMin: PROTOCOL_VERSION_MIN, versionMax: PROTOCOL_VERSION_MAX };
   const [older, newer] = peer.versionMax < PROTOCOL_VERSION_MIN ? [peer, local] : [local, peer];
-  return `${describe(older)} and ${describe(newer)}; upgrade ${older.id} to the kvd release that ${newer.id} runs`;
+  const advice = `upgrade ${older.id} to the kvd release that ${newer.id} runs: stop all nodes for that, or upgrade node by node through each release in between`;
+  return `${describe(older)} and ${describe(newer)}; ${advice}`;
 }
 
 /** The versions in a request to join, or in its reply. */

@@ -3,18 +3,16 @@ import { failure, integerOf, optionName, Refused, type RespValue, SYNTAX } from 
 import type { LoadOutcome } from '@kvd/replication/internal';
 import { SLOT_COUNT } from '@kvd/ring';
 import { onlySlotOf } from '../../../cluster/keyspaces/database-layout.ts';
-import { type LoadPlan, PAGE_MAX } from '../../maintenance/bulk-load/load-format.ts';
-import type { CommandSpec, Handler } from '../../../database/command-spec.ts';
-import { FEATURES, requireFeature } from '../../../commands/compat/features.ts';
-import { sizeProblem } from '../key-requests.ts';
-import { runOneThere } from '../at-coordinator.ts';
-import { PUT_SIBLINGS } from '../../../database/executor/internal-commands.ts';
 import { container, family } from '../../../commands/spec-builders.ts';
+import type { CommandSpec, Handler } from '../../../database/command-spec.ts';
+import { PUT_SIBLINGS } from '../../../database/executor/internal-commands.ts';
+import { type LoadPlan, PAGE_MAX } from '../../maintenance/bulk-load/load-format.ts';
+import { runOneThere } from '../at-coordinator.ts';
+import { sizeProblem } from '../key-requests.ts';
 
 const BAD_DEADLINE = 'ERR kvd: a deadline is a Unix time in milliseconds, or 0 for none';
 
 const plan: Handler = ({ services, reply }) => {
-  requireFeature(services, FEATURES.bulkLoads);
   const obstacle = services.bulkLoads.obstacleOf(services.database, services.generation());
   if (obstacle !== undefined) throw new Refused(refusal(obstacle));
   const runEnds = services
@@ -25,7 +23,6 @@ const plan: Handler = ({ services, reply }) => {
 };
 
 const keys: Handler = ({ services, args, reply }) => {
-  requireFeature(services, FEATURES.bulkLoads);
   const [slot, page] = [integerOf(args[2]), args[3] as Buffer];
   if (slot < 0 || slot >= SLOT_COUNT) throw new Refused('ERR Invalid or out of range slot');
   if (page.length > PAGE_MAX.bytes) throw new Refused(refusal(`a page has at most ${PAGE_MAX.bytes} bytes`));
@@ -35,7 +32,6 @@ const keys: Handler = ({ services, args, reply }) => {
 /** `SIBLINGS key NX|REPLACE deadline value [deadline value …]` writes all values of a string at once, the oldest first. */
 const siblings: Handler = (call) => {
   const { services, args, reply } = call;
-  requireFeature(services, FEATURES.safeReplacements);
   if (args.length % 2 !== 0 || !['NX', 'REPLACE'].includes(optionName(args[3]))) throw new Refused(SYNTAX);
   const key = args[2] as Buffer;
   for (let i = 4; i < args.length; i += 2) {

@@ -13,8 +13,6 @@ import { family } from '../../../commands/spec-builders.ts';
 const INVALID_CURSOR = failure('ERR invalid cursor');
 /** An owner reads a page in one go, and hashes its records: some 3 ms. */
 export const PAGE_MAX = 250;
-/** The first protocol version whose nodes match the pattern of KEYS themselves. */
-const PATTERNS_VERSION = 7;
 /**
  * The most pages that one SCAN reads. Many are needed if neighbouring slots mostly have different owners, or most
  * records are deleted.
@@ -77,8 +75,7 @@ function keys(call: Call): void {
     for (const { key } of page.matching) found.push(Buffer.from(key));
     return found.length <= most && !call.session.isClientGone;
   };
-  const pattern = call.services.versions.lowest >= PATTERNS_VERSION ? match.pattern : undefined;
-  const wanted = { place: FIRST_PLACE, limit: PAGE_MAX, match, pattern };
+  const wanted = { place: FIRST_PLACE, limit: PAGE_MAX, match, pattern: match.pattern };
   walkPages(call, wanted, more, () => call.reply(found.length > most ? tooMany(most) : found));
 }
 

@@ -1,11 +1,9 @@
 /**
  * RESTORE of a collection that is too large for one write. It is built in steps by the entry node, which checks the whole payload first.
- * The key stays as it is, or absent, until its new value is complete in a staged key (staged-renames.ts). Only while a member
- * is too old for that is it built in place, and a key that is then left incomplete keeps its loading marker.
+ * The key stays as it is, or absent, until its new value is complete in a staged key (staged-renames.ts). If its deadline passes meanwhile,
+ * it is written in place, where it expires at once.
  */
 import { Buffer } from 'node:buffer';
-import { elementAddress, KEY_TYPES } from '@kvd/replication';
-import type { RdbElement, RedisValue, RespValue } from '@kvd/redis';
 import {
   buildDumpPayload,
   chunksOf,
@@ -13,36 +11,39 @@ import {
   elementOfItem,
   errorOf,
   failure,
+  type RdbElement,
   readRestoreOptions,
+  type RedisValue,
   redisValueOf,
   Refused,
+  type RespValue,
   restore,
   restoreDeadline,
 } from '@kvd/redis';
+import { elementAddress, KEY_TYPES } from '@kvd/replication';
 import { addressIn } from '../../../cluster/keyspaces/database-layout.ts';
 import { stagedKeyOf } from '../../../cluster/keyspaces/staged-keys.ts';
-import { StagedRename } from './staged-rename.ts';
-import { fitsEngine } from '../../replica/records/known-address.ts';
-import { NAME_TOO_LONG } from '../../replica/transactions/transaction-limits.ts';
 import { type Call, type CommandSpec, derivedCall } from '../../../database/command-spec.ts';
+import { withKeyPinned } from '../../../database/eviction/cache-use.ts';
 import { afterSteps, replyOfError } from '../../../database/reply-errors.ts';
+import { isOldPayload, restoreOld } from '../../replica/compat/old-dump-payloads.ts';
+import { fitsEngine } from '../../replica/records/known-address.ts';
+import { MARK_BYTES } from '../../replica/store/list-positions.ts';
+import { checked, storedElements } from '../../replica/store/restored-values.ts';
+import { NAME_TOO_LONG } from '../../replica/transactions/transaction-limits.ts';
+import { runThere } from '../at-coordinator.ts';
+import { isTooMuch } from './in-steps.ts';
 import { withSteps } from './several-writes.ts';
+import { StagedRename } from './staged-rename.ts';
 import {
   createInSteps,
   hasGivenUp,
   INTERFERED,
   markerEntry,
-  mayRenameInSteps,
   renameInSteps,
   runOnKey,
   whileStored,
 } from './staged-renames.ts';
-import { runThere } from '../at-coordinator.ts';
-import { withKeyPinned } from '../../../database/eviction/cache-use.ts';
-import { isTooMuch } from './in-steps.ts';
-import { MARK_BYTES } from '../../replica/store/list-positions.ts';
-import { isOldPayload, restoreOld } from '../../replica/compat/old-dump-payloads.ts';
-import { checked, storedElements } from '../../replica/store/restored-values.ts';
 
 type Arguments = readonly [name: Buffer, key: Buffer, ttl: Buffer, payload: Buffer];
 type Step = readonly (readonly (string | Buffer)[])[];
@@ -104,8 +105,7 @@ function* restoreInSteps(call: Call): Generator<undefined> {
   const deadlineMs = restoreDeadline(ttl, options, services.livesFromMs());
   const target = { key, deadlineMs, replaces: options.replaces, consequence: PARTIAL };
   const inPlace = (): void => whileStored(call, [markerEntry(key)], (done) => build(call, value, target, done));
-  if (mayRenameInSteps(call)) stage(call, value, target, inPlace);
-  else inPlace();
+  stage(call, value, target, inPlace);
 }
 
 /** Calls `onExpired` in place of a reply if the deadline has passed before the value is complete. */

@@ -7,20 +7,19 @@
  */
 import { Buffer } from 'node:buffer';
 import { BUSY_KEY, type Command, errorOf, failure, NOTHING, OK, type RespValue } from '@kvd/redis';
-import type { CopyState } from '../../replica/store/staged-copy.ts';
 import { addressIn } from '../../../cluster/keyspaces/database-layout.ts';
 import { loadingMarkerOf } from '../../../cluster/keyspaces/loading-markers.ts';
 import { isStagedKey } from '../../../cluster/keyspaces/staged-keys.ts';
-import { StagedRename } from './staged-rename.ts';
 import { type Call, type CommandSpec, derivedCall } from '../../../database/command-spec.ts';
 import { bulkStrings, bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
-import { afterSteps } from '../../../database/reply-errors.ts';
-import { withSteps } from './several-writes.ts';
-import { FEATURES } from '../../../commands/compat/features.ts';
-import { runOneThere, runThere } from '../at-coordinator.ts';
 import { withKeyPinned } from '../../../database/eviction/cache-use.ts';
-import { isTooMuch } from './in-steps.ts';
 import { BEGIN_COPY, COPY_PAGE, RESUME_COPY } from '../../../database/executor/internal-commands.ts';
+import { afterSteps } from '../../../database/reply-errors.ts';
+import type { CopyState } from '../../replica/store/staged-copy.ts';
+import { runOneThere, runThere } from '../at-coordinator.ts';
+import { isTooMuch } from './in-steps.ts';
+import { withSteps } from './several-writes.ts';
+import { StagedRename } from './staged-rename.ts';
 
 export const INTERFERED = 'ERR kvd: another client wrote the key while it was restored';
 const RESUMED_LATER = 'the cluster copies the rest of the new value by itself';
@@ -31,14 +30,10 @@ const [DEL, EXISTS] = [Buffer.from('DEL'), Buffer.from('EXISTS')];
 
 type Entry = readonly [key: Buffer, value: Buffer];
 
-export function mayRenameInSteps({ services }: Call): boolean {
-  return services.versions.refusalOf(FEATURES.safeReplacements) === undefined;
-}
-
 export function withStagedRenames(spec: CommandSpec): CommandSpec {
   const handler = (call: Call): void => {
     const [, staged, key] = call.args as readonly [Buffer, Buffer, Buffer];
-    if (!isStagedKey(staged) || staged.equals(key) || !mayRenameInSteps(call)) return spec.handler?.(call);
+    if (!isStagedKey(staged) || staged.equals(key)) return spec.handler?.(call);
     const reply = (value: RespValue): void =>
       isTooMuch(value)
         ? withKeyPinned(call, key, (pinned) => renameInSteps(pinned, new StagedRename({ staged, target: key })))

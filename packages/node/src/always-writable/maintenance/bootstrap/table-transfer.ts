@@ -9,19 +9,17 @@ import {
   keyAddressOf,
   prefixEnd,
   type ReplicaItem,
-  type SlotSpan,
   slotOfAddress,
+  type SlotSpan,
   storageKey,
 } from '@kvd/replication';
 import { asBuffer, fields, type TablePage, type TableRequest, type TableTransfer } from '@kvd/replication/internal';
 import { badState } from '../../../errors.ts';
-import type { MemberVersions } from '../../../peers/member-versions.ts';
 import type { LocalReplicaStore } from '../anti-entropy/local-replica-store.ts';
 import { DERIVED_DATA } from './derived-data.ts';
 import { OutgoingPage, type OutgoingPageDependencies } from './outgoing-page.ts';
 import { type IngestionDependencies, PageIngestion } from './page-ingestion.ts';
 
-const FIRST_PROTOCOL_VERSION = 5;
 /** A table below this share of the usual size is not worth a file. */
 const TABLE_SHARE_MIN = 1 / 32;
 /** The store compares this much with its own records in one turn. */
@@ -29,7 +27,6 @@ const PIECE_MAX = { records: 768, bytes: 1024 * 1024 };
 
 export interface TableTransferDependencies extends OutgoingPageDependencies, IngestionDependencies {
   readonly store: Pick<LocalReplicaStore, 'merge' | 'mergeConfirmed'>;
-  readonly versions: Pick<MemberVersions, 'lowest'>;
   readonly probe: (name: string) => void;
 }
 
@@ -38,10 +35,6 @@ export class BootstrapTables implements TableTransfer {
 
   constructor(dependencies: TableTransferDependencies) {
     this.#deps = dependencies;
-  }
-
-  isSupported(): boolean {
-    return this.#deps.versions.lowest >= FIRST_PROTOCOL_VERSION;
   }
 
   read(request: TableRequest, done: (page: TablePage | undefined) => void): void {

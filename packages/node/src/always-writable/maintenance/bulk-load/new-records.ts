@@ -4,9 +4,22 @@
  */
 import { Buffer } from 'node:buffer';
 import { NOTHING, Refused } from '@kvd/redis';
-import type { Actor, DottedRecord, HybridTime, Stamp } from '@kvd/replication';
-import { applyWrite, collectionHeaderBytes, elementAddress, encodeRecord, FAMILY, FOREVER_MS } from '@kvd/replication';
-import { KEY_TYPES, rerunsIn, storageKey, VersionVector } from '@kvd/replication';
+import {
+  type Actor,
+  applyWrite,
+  collectionHeaderBytes,
+  type DottedRecord,
+  elementAddress,
+  encodeRecord,
+  FAMILY,
+  FOREVER_MS,
+  type HybridTime,
+  KEY_TYPES,
+  rerunsIn,
+  type Stamp,
+  storageKey,
+  VersionVector,
+} from '@kvd/replication';
 import { PlainRecord } from '@kvd/replication/internal';
 import { scoreEntryOf } from '../../replica/collections/score-index.ts';
 import { encodeSummary } from '../../replica/collections/summary.ts';

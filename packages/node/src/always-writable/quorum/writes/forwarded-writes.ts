@@ -6,22 +6,22 @@ import {
   checkConsistency,
   type ForwardBatchMessage,
   type ForwardedOutcome,
+  type ForwardedWrite,
   type HybridTime,
   wallMsOf,
   type WriteOutcome,
-  type ForwardedWrite,
 } from '@kvd/replication';
-import type { StableTime } from '../../../cluster/replicas/stable-time.ts';
 import type { RingChanges } from '../../../cluster/consensus/ring-changes.ts';
+import type { StableTime } from '../../../cluster/replicas/stable-time.ts';
 import { CLOCKS_APART_MS } from '../../../peers/agreed-clock.ts';
 import { isAddress } from '../../replica/records/known-address.ts';
 import { hasScripts } from '../../requests/internal-operations.ts';
-import type { Coordination } from '../coordination.ts';
 import { BATCH_REQUESTS_MAX } from '../../requests/open-batches.ts';
-import { NOT_UNDERSTOOD, STOPPING, FORWARD_AGE_MAX_MS, refusalOfAll } from '../../requests/refusals.ts';
-import { RecentRequests, afterWait } from '../../retries/request-ids.ts';
+import { FORWARD_AGE_MAX_MS, NOT_UNDERSTOOD, refusalOfAll, STOPPING } from '../../requests/refusals.ts';
 import { Trace } from '../../requests/request-traces.ts';
 import type { Origin, Received } from '../../requests/stages.ts';
+import { afterWait, RecentRequests } from '../../retries/request-ids.ts';
+import type { Coordination } from '../coordination.ts';
 import type { StageDependencies } from '../stage.ts';
 
 /** A reply leaves at once when its values are this large. */

@@ -28,8 +28,6 @@ import type { Received } from '../../requests/stages.ts';
 import { STREAM_BACKGROUND } from '../../../cluster/driver/stream-ids.ts';
 import type { Fence } from '../routing/fence.ts';
 
-/** The first protocol version with `lease` messages. */
-export const LEASE_VERSION = 6;
 /** A lease admits writes for this long after its claim was sent. */
 const LEASE_MS = 2000;
 /** A holder may stall with its last write. After 3 s of silence its connections are closed. */

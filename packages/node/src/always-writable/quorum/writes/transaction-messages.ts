@@ -27,7 +27,7 @@ export function resultOfMessage(command: Command): SequenceResult {
 }
 
 /** The messages are undefined if there are none. They are decoded one at a time, and can be iterated only once. */
-export function splitResults(results: readonly SequenceResult[]): {
+function splitResults(results: readonly SequenceResult[]): {
   readonly replies: readonly SequenceResult[];
   readonly messages: Iterable<Command> | undefined;
 } {

@@ -23,8 +23,6 @@ const REPORT_MS = 200;
 export interface WriteCoordinationDependencies extends PathDependencies, LocalCommitsDependencies {
   /** Called when this node coordinates in place of a reachable first owner, until that time. */
   readonly bypasses: (firstOwner: string, untilMs: number) => void;
-  /** Whether every member takes `lease` messages. */
-  readonly hasLeases: () => boolean;
 }
 
 export class WriteCoordination {
@@ -99,13 +97,13 @@ export class WriteCoordination {
 
   /** For a new write, and for one that has waited for a lease. */
   #route(write: Received, header: RequestHeader, now: number): void {
-    const { across, routes, hasLeases, refusalOf } = this.#deps;
+    const { across, routes, refusalOf } = this.#deps;
     const { slot, address, consistency, operation } = write;
     const refusal = refusalOf(write);
     const replicas = routes.of(slot, consistency.n).writes;
     if (refusal !== undefined) this.#finish(write, refusal);
     else if (operation.type === 'merge') this.#planned.add(write, header, replicas, now);
-    else if (hasLeases() && !this.#admit(write, header, replicas, now)) return;
+    else if (!this.#admit(write, header, replicas, now)) return;
     else if (across.crosses('write', consistency, address)) this.#consultDatacenters(write, header, now);
     else this.#planned.add(write, header, replicas, now);
   }

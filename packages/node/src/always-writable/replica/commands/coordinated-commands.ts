@@ -1,45 +1,52 @@
 /** The coordinator's side of a `commands` operation: runs the commands on one transaction, and encodes their replies. */
 import { Buffer } from 'node:buffer';
-import type { CommandsOperation, SequenceResult } from '@kvd/replication';
-import { decodeAddress, elementAddress, KEY_TYPES, ReplicationError } from '@kvd/replication';
-import type { Fate, RespProtocol, RespValue, Run } from '@kvd/redis';
 import {
   ARGUMENT_OVERHEAD_BYTES,
   bytesIn,
   failure,
+  type Fate,
   isFailure,
   LongRead,
   Refused,
+  type RespProtocol,
+  type RespValue,
   RespWriter,
+  type Run,
   spells,
   TooMuch,
   TYPE_OF_GROUP,
 } from '@kvd/redis';
-import type { NodeServices } from '../../../database/cluster-services.ts';
-import { isOfPipeline, PIPELINED } from '../../requests/internal-operations.ts';
-import { TAKES_LONG, WORK_BYTES_PER_STEP } from '../../../resources/request-budget.ts';
-import type { LookedAt } from '../../requests/stages.ts';
-import type { OpenReads } from '../../../database/executor/open-reads.ts';
-import type { OpenRead } from '../replica-contract.ts';
-import type { UnfinishedCommands } from '../replica-contract.ts';
-import { changedSince } from '../transactions/transaction-limits.ts';
-import type { ReplicatedStore } from '../store/replicated-store.ts';
-import { type CommandSpec, keysOf } from '../../../database/command-spec.ts';
-import { type Execution, hasEvents, type Publisher, runWithEvents } from '../../../database/messages/command-events.ts';
-import { checkRestoredType } from '../../../commands/compat/features.ts';
-import { isNothing } from '../../../database/encoded-replies.ts';
+import {
+  type CommandsOperation,
+  decodeAddress,
+  elementAddress,
+  KEY_TYPES,
+  ReplicationError,
+  type SequenceResult,
+} from '@kvd/replication';
+import { addressOfKey } from '@kvd/replication/internal';
 import { resolve } from '../../../commands/dispatch.ts';
+import type { NodeServices } from '../../../database/cluster-services.ts';
+import { type CommandSpec, keysOf } from '../../../database/command-spec.ts';
+import { isNothing } from '../../../database/encoded-replies.ts';
 import { CacheUse } from '../../../database/eviction/cache-use.ts';
-import { countLookups, hasLookups } from '../../../database/executor/key-lookups.ts';
-import { RunCounts } from '../../../stats/run-counts.ts';
-import { removeSome } from './large-removals.ts';
-import { isRepeatable } from '../../retries/repeatable-commands.ts';
 import { internalSpec, NEXT_PIECE, unwrapped } from '../../../database/executor/internal-commands.ts';
+import { countLookups, hasLookups } from '../../../database/executor/key-lookups.ts';
+import type { OpenReads } from '../../../database/executor/open-reads.ts';
+import { type Execution, hasEvents, type Publisher, runWithEvents } from '../../../database/messages/command-events.ts';
 import { deferPublish, isPublish, isPublishCommand } from '../../../database/messages/publish.ts';
-import { RESULT_BYTES, resultOfMessage } from '../../quorum/writes/transaction-messages.ts';
 import { runScript, type Surroundings } from '../../../database/scripts/script-run.ts';
 import { decodeShipped, isShipped } from '../../../database/scripts/shipping.ts';
-import { addressOfKey } from '@kvd/replication/internal';
+import { TAKES_LONG, WORK_BYTES_PER_STEP } from '../../../resources/request-budget.ts';
+import { RunCounts } from '../../../stats/run-counts.ts';
+import { RESULT_BYTES, resultOfMessage } from '../../quorum/writes/transaction-messages.ts';
+import { isOfPipeline, PIPELINED } from '../../requests/internal-operations.ts';
+import type { LookedAt } from '../../requests/stages.ts';
+import { isRepeatable } from '../../retries/repeatable-commands.ts';
+import type { OpenRead, UnfinishedCommands } from '../replica-contract.ts';
+import type { ReplicatedStore } from '../store/replicated-store.ts';
+import { changedSince } from '../transactions/transaction-limits.ts';
+import { removeSome } from './large-removals.ts';
 
 interface Context extends Publisher {
   readonly cacheUse: CacheUse | undefined;
@@ -253,7 +260,6 @@ function replyTo(transaction: ReplicatedStore, command: readonly Buffer[], publi
   const { args, progress, attempt } = unwrapped(command);
   const spec = internalSpec(args) ?? resolve(args).spec;
   if (spec?.run === undefined) return resolve(args).refusal ?? failure('ERR kvd: the command does not run on keys');
-  if (spec.name === 'restore') checkRestoredType(publisher.services, args);
   // As in Redis, a client that is already blocked is served even if the database has become full.
   if (attempt?.isFirst !== false) publisher.cacheUse?.admit(spec, args);
   const { removal } = spec;

@@ -6,8 +6,6 @@ import { decodeTrustedRecord, type DottedRecord, encodeRecord, type HashedRecord
 import { outlineIn, withValuesOf, decodeOutline, isOmitted } from '@kvd/replication/internal';
 import { badState } from '../../../errors.ts';
 
-/** The first protocol version whose nodes merge an outline. */
-export const OUTLINES_VERSION = 7;
 /** A flush leaves one patch. If a key gets this many before that, it is written whole, because reads pass them all. */
 const PATCHES_MAX = 64;
 

@@ -1,12 +1,28 @@
 /** The consumer groups of a stream. docs/consistency.md says what two sides of a partition get. */
+import {
+  ALL_IDS,
+  bytesOfId,
+  extentOf,
+  type Group,
+  ID_BYTES,
+  ID_MAX,
+  idAt,
+  type IdRange,
+  NEVER_ACTIVE,
+  type Pending,
+  type PendingSummary,
+  positionAfter,
+  sliceOf,
+  type Stream,
+  type StreamId,
+  type Totals,
+} from '@kvd/redis';
 import { prefixEnd } from '@kvd/replication';
-import type { Group, IdRange, Pending, PendingSummary, Stream, StreamId, Totals } from '@kvd/redis';
-import { ALL_IDS, bytesOfId, extentOf, ID_BYTES, ID_MAX, idAt, NEVER_ACTIVE, positionAfter, sliceOf } from '@kvd/redis';
 import { REMOVED } from '../../transactions/transaction-limits.ts';
 import { type Hole, holesOf, mergedGroup, withSpans } from './deliveries.ts';
 import { type GroupState, KIND, nameInGroup, nameOf, type Span, type StoredEntry } from './stored-form.ts';
-import * as form from './stored-form.ts';
 import { StoredEntries } from './stream.ts';
+import * as form from './stored-form.ts';
 
 /** A consumer that polls an empty stream causes at most one replicated write in this time. */
 const SEEN_RESOLUTION_MS = 50;
