@@ -4,8 +4,8 @@ import { expect, test, vi } from 'vitest';
 import { NODES, startCluster } from '../benchmarks/work/cluster.ts';
 import { ReadPath } from '../packages/lsm/src/reads/read-path.ts';
 import { Outbox } from '../packages/node/src/always-writable/driver/outbox.ts';
+import { CommandRunner } from '../packages/node/src/always-writable/replica/commands/command-runner.ts';
 import { ReplicaMerge } from '../packages/node/src/always-writable/replica/replica-merge.ts';
-import { ReplicaReads } from '../packages/node/src/always-writable/replica/replica-reads.ts';
 import { connectIn } from './inline-client.ts';
 
 const times = (length, make) => Array.from({ length }, (_, i) => make(i));
@@ -25,12 +25,13 @@ test.each([
   for (const line of [...writes, read, change]) await send(line);
   await world.wait(10);
   using walks = vi.spyOn(ReadPath.prototype, 'walk');
-  const { run } = ReplicaReads.prototype;
+  const { read: run } = CommandRunner.prototype;
   const cursors = [];
-  using _ = vi.spyOn(ReplicaReads.prototype, 'run').mockImplementation(function (...args) {
+  using _ = vi.spyOn(CommandRunner.prototype, 'read').mockImplementation(function (...args) {
     walks.mockClear();
-    run.apply(this, args);
+    const ran = run.apply(this, args);
     cursors.push(walks.mock.calls.length);
+    return ran;
   });
   expect([await send(read), cursors]).toEqual([reply, [0]]);
 });

@@ -19,8 +19,9 @@ import {
   checkCircles,
   checkCliFiles,
   checkDeclared,
-  checkLibraries,
+  checkKinds,
   checkLayers,
+  checkLibraries,
   checkSeams,
   SEAMS,
 } from './tidy/import-rules.ts';
@@ -41,11 +42,20 @@ describe('imports', () => {
     const planted = [
       toSource('packages/node/src/peers/a.ts', "import { b } from '../commands/b.ts';\n"),
       toSource('packages/node/src/always-writable/replica/c.ts', "import { d } from '../../node.ts';\n"),
-      toSource('packages/node/src/always-writable/replica/f.ts', "import { g } from '../../consistent/g.ts';\n"),
       toSource('packages/node/src/attic/e.ts', ''),
     ];
-    expect(checkLayers(planted)).toHaveLength(4);
+    expect(checkLayers(planted)).toHaveLength(3);
     expect(checkLayers(sources)).toEqual([]);
+  });
+
+  test('only the wiring and the readers of backups import from a kind of database', () => {
+    const planted = [
+      toSource('packages/node/src/always-writable/replica/a.ts', "import { b } from '../../consistent/b.ts';\n"),
+      toSource('packages/node/src/commands/c.ts', "import type { D } from '../always-writable/d.ts';\n"),
+      toSource('packages/node/src/lifecycle/e.ts', "import { b } from '../consistent/b.ts';\n"),
+    ];
+    expect(checkKinds(planted)).toHaveLength(2);
+    expect(checkKinds(sources)).toEqual([]);
   });
 
   test('no source file is part of an import cycle', () => {

@@ -23,7 +23,7 @@ export interface Stage {
   readonly largeValues: number;
 }
 
-export interface LargeWork {
+export interface LongWork {
   readonly name: string;
   /** It needs so many nodes of kvd. */
   readonly nodes?: number;
@@ -42,7 +42,7 @@ const NOISE = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16))
   .update(Buffer.alloc(3e6))
   .toString('base64');
 
-export const EVENTS: readonly LargeWork[] = [
+export const EVENTS: readonly LongWork[] = [
   { name: 'load', run: load },
   { name: 'keys', after: 'load', run: listKeys },
   { name: 'backup', nodes: 1, after: 'load', run: backUp },
@@ -68,8 +68,8 @@ export async function runEvents(
 ): Promise<void> {
   const all = [...EVENTS, { name: 'fill-cache', run: fillCache }];
   const done = new Set<string>();
-  const run = async ({ name, after, run: work }: LargeWork): Promise<void> => {
-    if (after !== undefined && !done.has(after)) await run(all.find((each) => each.name === after) as LargeWork);
+  const run = async ({ name, after, run: work }: LongWork): Promise<void> => {
+    if (after !== undefined && !done.has(after)) await run(all.find((each) => each.name === after) as LongWork);
     done.add(name);
     await (names.includes(name) ? measure(name, () => work(stage)) : work(stage));
   };

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
-import type { DatabaseStatus } from '../../packages/node/src/consistent/group/status.ts';
+import type { DatabaseStatus } from '../../packages/node/src/database/node-stats.ts';
 import { HOST } from '../shared/load.ts';
 import { removeDataAtExit, rootDirectory, withDirectory } from '../shared/places.ts';
 import { type Service, serve } from '../shared/processes.ts';

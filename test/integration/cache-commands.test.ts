@@ -2,7 +2,7 @@
 import { delimiter } from 'node:path';
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { takesKeys } from '../../packages/node/src/database/command-spec.ts';
+import { takesKeys } from '../../packages/node/src/database/command-traits.ts';
 import { commandTable } from '../../packages/node/src/commands/dispatch.ts';
 import { start } from '../simulation/scenarios/commands/cache-scenario.ts';
 import { textOf } from '../simulation/workloads/kind.ts';

@@ -60,9 +60,9 @@ export const SEEDED_COLLECTION_MUTANTS: readonly Mutant[] = [
       // Requests of one turn share a batch, which would hide the bug.
       {
         file: 'packages/node/src/always-writable/driver/entry.ts',
-        find: 'this.#driver.machines.readRouter.read(read);',
+        find: 'this.#machines.readRouter.read(read);',
         replace:
-          'this.runtime.timers.set(this.runtime.random.uint32() % 4, () => this.#driver.machines.readRouter.read(read));',
+          'this.#parts.runtime.timers.set(this.#parts.runtime.random.uint32() % 4, () => this.#machines.readRouter.read(read));',
       },
     ],
     foundBy: ['I38'],
@@ -81,9 +81,9 @@ export const SEEDED_COLLECTION_MUTANTS: readonly Mutant[] = [
       // Requests of one turn share a batch, which would hide the bug.
       {
         file: 'packages/node/src/always-writable/driver/entry.ts',
-        find: 'this.#driver.machines.router.write(write);',
+        find: '    router.route(request);',
         replace:
-          'this.runtime.timers.set(this.runtime.random.uint32() % 4, () => this.#driver.machines.router.write(write));',
+          'this.#parts.runtime.timers.set(this.#parts.runtime.random.uint32() % 4, () => router.route(request));',
       },
     ],
     foundBy: ['I38'],

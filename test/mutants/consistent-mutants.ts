@@ -56,7 +56,11 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
     name: 'consistent-cache-kept',
     bug: 'CONSISTENT: a leader keeps its cache after stepping down',
     edits: [
-      { file: `${SRC}/leader/executor.ts`, find: 'new RecordCache(', replace: 'engine.keptCache ??= new RecordCache(' },
+      {
+        file: `${SRC}/leader/transaction-runner.ts`,
+        find: 'new RecordCache(',
+        replace: 'engine.keptCache ??= new RecordCache(',
+      },
     ],
     test,
     only: 'dropped its cache',
@@ -252,7 +256,13 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
   {
     name: 'shards-reads-not-validated',
     bug: 'SHARDS: a read of several nodes overlooks a write between its rounds',
-    edits: [{ file: `${SRC}/leader/executor.ts`, find: 'this.#context.versions?.committed(store.keys);', replace: '' }],
+    edits: [
+      {
+        file: `${SRC}/leader/transaction-runner.ts`,
+        find: 'this.#context.versions?.committed(store.keys);',
+        replace: '',
+      },
+    ],
     test: shortcutsTest,
     only: 'second of two',
   },

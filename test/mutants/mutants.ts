@@ -2,12 +2,13 @@
  * Bugs that a first implementation is likely to have, as changes to the source. The simulator must find each of them; one that it
  * does not find means that it is weaker than it claims. They are applied to copies only (run-mutant.ts).
  */
-import { SCRIPT_MUTANTS } from './script-mutants.ts';
+
 import { SEEDED_COLLECTION_MUTANTS } from './collection-mutants.ts';
 import type { Edit } from './edit.ts';
 import { QUEUE_MUTANTS } from './queue-mutants.ts';
 import { RECOVERY_MUTANTS } from './recovery-mutants.ts';
 import { REPLAY_MUTANTS } from './replay-mutants.ts';
+import { SCRIPT_MUTANTS } from './script-mutants.ts';
 
 export interface Mutant {
   readonly name: string;
@@ -53,7 +54,7 @@ export const MUTANTS: readonly Mutant[] = [
         replace: '() => {}',
       },
       {
-        file: 'packages/node/src/always-writable/quorum/routing/peer-watch.ts',
+        file: 'packages/node/src/always-writable/driver/quorum-driver.ts',
         find: '    antiEntropy.memberReturned(node, now);\n',
         replace: '',
       },

@@ -98,9 +98,9 @@ export const RARE_MUTANTS: readonly TestMutant[] = [
     bug: 'B29: timeouts are counted by a clock that may jump',
     edits: [
       {
-        file: 'packages/node/src/always-writable/driver/driver.ts',
-        find: '    return this.parts.runtime.clock.monotonicMs();\n',
-        replace: '    return this.parts.runtime.clock.wallMs();\n',
+        file: 'packages/node/src/cluster/driver/driver.ts',
+        find: 'this.#runtime.clock.monotonicMs()',
+        replace: 'this.#runtime.clock.wallMs()',
       },
     ],
     test: RARE,

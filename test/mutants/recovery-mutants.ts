@@ -10,8 +10,8 @@ const PAUSES = '--faults pause,standstill,slow-host --operations 400 --drills='.
 const TWO_COORDINATORS: Mutant['edits'] = [
   {
     file: 'packages/node/src/always-writable/quorum/writes/slot-leases.ts',
-    find: 'LEASE_VERSION = 6',
-    replace: 'LEASE_VERSION = 99',
+    find: 'if (this.#needsLease(write, slot, owners, now)) {',
+    replace: 'if (slot < 0) {',
   },
   {
     file: 'packages/node/src/always-writable/quorum/routing/planner.ts',

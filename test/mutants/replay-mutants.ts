@@ -32,8 +32,8 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'packages/node/src/consistent/commands/blocking.ts',
-        find: 'services.versions.lowest >= WHOLE_ATTEMPTS_VERSION',
-        replace: 'shards.size === 1',
+        find: '[[onAll], wait]',
+        replace: '[[attempts.find(({ key }) => reply?.equals(key))?.command], wait]',
       },
     ],
     ...REPLAY,

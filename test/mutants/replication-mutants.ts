@@ -74,8 +74,8 @@ export const REPLICATION_MUTANTS: readonly TestMutant[] = [
     edits: [
       {
         file: 'packages/node/src/always-writable/replica/commands/coordinated-commands.ts',
-        find: 'if (transaction.records.isRepeated) throw',
-        replace: 'if (transaction.records.commands < 0) throw',
+        find: 'if (store.records.isRepeated) throw',
+        replace: 'if (store.records.commands < 0) throw',
       },
     ],
     test: 'test/simulation/scenarios/cluster/lost-coordinator.slow.test.ts',

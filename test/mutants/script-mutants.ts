@@ -7,7 +7,7 @@ export const SCRIPT_MUTANTS: readonly Mutant[] = [
     bug: 'EVAL: a coordinator that has missed writes brings only the declared keys of a script up to date',
     edits: [
       {
-        file: 'packages/node/src/always-writable/quorum/writes/undeclared-keys.ts',
+        file: 'packages/node/src/always-writable/quorum/undeclared-keys.ts',
         find: 'search.isDiscarded = stale.length > 0;',
         replace: 'search.isDiscarded = false;',
       },

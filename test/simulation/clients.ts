@@ -4,24 +4,24 @@
  */
 import { resolveFor } from '../../packages/node/src/clients/queued-commands.ts';
 import { run } from '../../packages/node/src/commands/dispatch.ts';
+import type { NodeServices } from '../../packages/node/src/database/database.ts';
 import { ClientRegistry } from '../../packages/node/src/sessions/client-registry.ts';
 import { Session } from '../../packages/node/src/sessions/session.ts';
-import type { NodeServices } from '../../packages/node/src/database/cluster-services.ts';
-import type { Acknowledgements } from './observers/acknowledgements.ts';
-import { ClientSocket } from './world/client-socket.ts';
-import type { Cluster, Machine } from './world/cluster.ts';
-import { whole } from './world/encoded-reply.ts';
 import type { History } from './models/history.ts';
-import type { HostProcess } from './world/host-process.ts';
-import { EVENT, type Scheduler } from './world/scheduler.ts';
-import type { Operation, Schedule } from './schedule.ts';
+import type { Acknowledgements } from './observers/acknowledgements.ts';
 import { ServiceTap } from './observers/service-tap.ts';
 import type { StoreTap } from './observers/store-tap.ts';
 import type { Timeline } from './runner/timeline.ts';
-import { digestOf } from './world/trace-hash.ts';
+import type { Operation, Schedule } from './schedule.ts';
 import { asConsistent } from './workloads/consistent.ts';
 import { workloadKind } from './workloads/index.ts';
 import { isError, LOST, type Reply, type Step, textOf } from './workloads/kind.ts';
+import { ClientSocket } from './world/client-socket.ts';
+import type { Cluster, Machine } from './world/cluster.ts';
+import { whole } from './world/encoded-reply.ts';
+import type { HostProcess } from './world/host-process.ts';
+import { EVENT, type Scheduler } from './world/scheduler.ts';
+import { digestOf } from './world/trace-hash.ts';
 
 export interface ClientsWorld {
   readonly cluster: Cluster;

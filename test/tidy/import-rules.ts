@@ -81,20 +81,21 @@ const LAYERS = [
   'resources',
   'peers',
   'stats',
-  'keyspaces',
-  'requests',
-  'membership',
+  'cluster',
   'messaging',
-  'eviction',
+  'backup',
+  'sessions',
+  'database',
   'consistent',
+  'always-writable/requests',
   'always-writable/retries',
   'always-writable/replica',
   'always-writable/maintenance',
   'always-writable/quorum',
   'always-writable/driver',
-  'backup',
-  'services',
-  'sessions',
+  'always-writable/commands',
+  'always-writable/eviction',
+  'backup/readers',
   'commands',
   'clients',
   'admin',
@@ -103,30 +104,36 @@ const LAYERS = [
 const NODE = 'packages/node/src/';
 /** Errors are for all layers. */
 const GROUND = `${NODE}errors.ts`;
-/** An entry point of the package, like the top-level files. */
-const BACKUP_READER = `${NODE}backup/readers/backup-reader.ts`;
 /** It builds whole nodes, so it stands among the top-level files too. */
 const WARM_UP = `${NODE}warm-up/`;
+
+const KINDS = [`${NODE}always-writable/`, `${NODE}consistent/`];
+/** The wiring and the readers of backups. */
+const USERS_OF_KINDS = [`${NODE}lifecycle/`, `${NODE}node.ts`, `${NODE}backup/readers/`];
+
+/** A kind of database is known only in its own folder, to the wiring, and to the readers of backups. */
+export function checkKinds(sources: readonly SourceFile[]): string[] {
+  return sources.flatMap(({ path, imports }) => {
+    if (!path.startsWith(NODE) || USERS_OF_KINDS.some((user) => path.startsWith(user))) return [];
+    const targets = imports.filter((specifier) => specifier.startsWith('.')).map((to) => resolveImport(path, to));
+    const foreign = targets.filter((to) => KINDS.some((kind) => to.startsWith(kind) && !path.startsWith(kind)));
+    return foreign.map((to) => `${path}: imports ${to}, which belongs to one kind of database`);
+  });
+}
 
 export function checkLayers(sources: readonly SourceFile[]): string[] {
   const layerOf = (path: string): number => {
     const name = path.slice(NODE.length);
     return name.includes('/') && !path.startsWith(WARM_UP)
-      ? LAYERS.findIndex((layer) => name.startsWith(`${layer}/`))
+      ? LAYERS.findLastIndex((layer) => name.startsWith(`${layer}/`))
       : LAYERS.length;
   };
   return sources.flatMap(({ path, imports }) => {
-    if (!path.startsWith(NODE) || path === BACKUP_READER) return [];
+    if (!path.startsWith(NODE)) return [];
     if (layerOf(path) < 0) return [`${path}: its folder is not listed in LAYERS`];
     const targets = imports.filter((specifier) => specifier.startsWith('.')).map((to) => resolveImport(path, to));
     const upward = targets.filter((to) => to !== GROUND && layerOf(to) > layerOf(path));
-    const sideways = targets.filter(
-      (to) => path.startsWith(`${NODE}always-writable/`) && to.startsWith(`${NODE}consistent/`),
-    );
-    return [
-      ...upward.map((to) => `${path}: imports ${to}, which is above it`),
-      ...sideways.map((to) => `${path}: imports ${to}, which belongs to the other kind of database`),
-    ];
+    return upward.map((to) => `${path}: imports ${to}, which is above it`);
   });
 }
 
@@ -175,7 +182,7 @@ const CLI_FILE_READERS = [
   'kvctl/transfer/export/output.ts',
   'kvctl/transfer/import/files/import-file.ts',
   'kvctl/transfer/writing/bulk/key-sorter.ts',
-  'redis-defaults.ts',
+  'settings/redis-defaults.ts',
   'kvd/format-check.ts',
   'kvd/cluster-state-file.ts',
   'scaling/provisioners.ts',

@@ -9,35 +9,39 @@ import { BlobCollector, type Collection, type Goal } from './blob/collector.ts';
 import { DoubtedTables } from './checks/doubted-tables.ts';
 import { rangesOf } from './checks/table-damage.ts';
 import { runChecked } from './compaction/checked-run.ts';
-import { type ExpectedCounts, expectedOf } from './compaction/job-check.ts';
 import { type Job, type JobResult, outputsOf, type WritingJob } from './compaction/job.ts';
+import { type ExpectedCounts, expectedOf } from './compaction/job-check.ts';
 import { JobMaker } from './compaction/job-maker.ts';
-import { type ManualTask, ManualWork, type TableWork, WorkPicker } from './compaction/picking/work-picker.ts';
-import { Quarantine } from './compaction/quarantine.ts';
 import type { TablePlace } from './compaction/picking/garbage-picker.ts';
-import { compactionDebtBytes, type CompactionPlan } from './compaction/picking/picker.ts';
-import { compactionEdit, compactionEvent } from './compaction/picking/picker.ts';
+import {
+  type CompactionPlan,
+  compactionDebtBytes,
+  compactionEdit,
+  compactionEvent,
+} from './compaction/picking/picker.ts';
 import type { Rewrites } from './compaction/picking/rewrites.ts';
 import { rangeDeletesOfTable } from './compaction/picking/table-facts.ts';
-import type { EngineEvent } from './event-hub.ts';
+import { type ManualTask, ManualWork, type TableWork, WorkPicker } from './compaction/picking/work-picker.ts';
+import { Quarantine } from './compaction/quarantine.ts';
 import { engineClosed, LsmError } from './errors.ts';
+import type { EngineEvent } from './event-hub.ts';
 import { messageOf } from './file-system/file-error.ts';
 import type { FileRemover } from './file-system/file-remover.ts';
 import type { Done } from './file-system/file-system.ts';
-import type { Health } from './health.ts';
 import { isNoSpace } from './file-system/io-error.ts';
+import type { Health } from './health.ts';
 import { called } from './promises.ts';
 import type { OpenTableOf } from './reads/read-path.ts';
 import type { SnapshotList } from './reads/snapshot.ts';
+import type { LoggedMemtable, Tree } from './reads/tree.ts';
+import type { Random, TimerHandle } from './runtime/timers.ts';
 import type { TaskRunner } from './task-runner/task-runner.ts';
 import { inputBytes } from './task-runner/watched-runner.ts';
-import type { Random, TimerHandle } from './runtime/timers.ts';
-import type { LoggedMemtable, Tree } from './reads/tree.ts';
-import type { VersionEdit } from './version/version-edit.ts';
 import type { TableMeta, Version } from './version/version.ts';
+import type { VersionEdit } from './version/version-edit.ts';
 import type { Logs } from './wal/log-queue.ts';
 import type { SpaceWatch, SpaceWatchDependencies } from './writes/space-watch.ts';
-import { compactionBacklog, LEVEL0_OVERDRAFT, writeDelayMs, type WriteStall } from './writes/write-stall.ts';
+import { compactionBacklog, LEVEL0_OVERDRAFT, type WriteStall, writeDelayMs } from './writes/write-stall.ts';
 
 const RETRY_DELAY_MS = 100;
 const RETRY_DELAY_MAX_MS = 30_000;

@@ -1,25 +1,25 @@
 /** What tools that look at a data directory need: the engine, and what a node's entries mean. */
 export {
-  directoryKind,
   type DirectoryVerifyReport,
+  directoryKind,
   Engine,
   type EngineEvent,
   type EngineOptions,
   type EngineStats,
-  inspect,
   type Inspection,
+  inspect,
   type Loss,
   LsmError,
   type LsmErrorCode,
   NodeFileSystem,
-  salvage,
   type SalvageReport,
-  verifyDirectory,
+  salvage,
   type VerifyProgress,
+  verifyDirectory,
 } from '@kvd/lsm';
 export {
   type DescribedEntry,
   type DescribedValue,
   describeEntry,
-} from './always-writable/replica/records/entry-description.ts';
+} from './backup/readers/entry-description.ts';
 export { salvageNode } from './lifecycle/salvage.ts';

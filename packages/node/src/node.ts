@@ -7,22 +7,14 @@ import { promisify } from 'node:util';
 import { DEFAULTS, type Engine } from '@kvd/lsm';
 import { type HybridTime, SLOT_MAX } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
-import { CONNECTIONS_MAX } from './settings/client-limits.ts';
 import type { Phase } from './admin/http.ts';
 import type { MetricSources } from './admin/metrics.ts';
-import { AWAITING_CLUSTER } from './always-writable/requests/refusals.ts';
-import { type NodeConfig, resolveConfig } from './settings/config.ts';
-import { announcePort } from './commands/cluster/cluster-ports.ts';
 import { RenameRecovery } from './always-writable/commands/steps/rename-recovery.ts';
-import { takeSettings } from './commands/server/config.ts';
-import { keysHere } from './commands/server/info.ts';
-import { Access } from './settings/access.ts';
-import { type LiveSettings, liveSettings } from './settings/live-settings.ts';
-import { readHealth } from './cluster/replicas/rebuild-progress.ts';
-import { Driver } from './always-writable/driver/driver.ts';
-import { Entry } from './always-writable/driver/entry.ts';
-import { NodeError } from './errors.ts';
-import type { NodeParts } from './lifecycle/node-parts.ts';
+import { QuorumDriver } from './always-writable/driver/quorum-driver.ts';
+import { RespServer } from './clients/server.ts';
+import { Applicants } from './cluster/applicants.ts';
+import { Cluster } from './cluster/cluster.ts';
+import { AWAITING_CLUSTER } from './cluster/cluster-state.ts';
 import { checkFormat } from './cluster/directory/directory-format.ts';
 import {
   type FirstStart,
@@ -31,25 +23,28 @@ import {
   openLocalState,
   outgrow,
 } from './cluster/directory/local-state.ts';
-import { SentinelState } from './messaging/sentinel-state.ts';
-import { Applicants } from './cluster/applicants.ts';
 import { dialledHost, whoIsThere } from './cluster/member-addresses.ts';
-import type { Runtime, Socket } from './runtime/runtime.ts';
-import type { FileShares } from './runtime/open-files.ts';
-import { heavyClients } from './sessions/heavy-clients.ts';
-import { RespServer } from './clients/server.ts';
-import type { NodeServices } from './database/cluster-services.ts';
-import { nodeStats } from './lifecycle/node-stats.ts';
+import { readHealth } from './cluster/replicas/rebuild-progress.ts';
+import { announcePort } from './commands/cluster/cluster-ports.ts';
+import { takeSettings } from './commands/server/config.ts';
+import { keysHere } from './commands/server/info.ts';
+import type { NodeServices } from './database/database.ts';
+import type { NodeStats } from './database/node-stats.ts';
+import { NodeError } from './errors.ts';
+import { facadeOf, type PublicServices } from './lifecycle/compat/services-facade.ts';
+import { FirstLeaders } from './lifecycle/first-leaders.ts';
+import { FirstStarts, refuseTwin } from './lifecycle/first-start.ts';
 import {
   NODE_CONTEXTS,
   type NodeContext,
   pause,
-  reportHealth,
   type Running,
+  reportHealth,
   throwIfStopped,
   waitWhile,
 } from './lifecycle/node-context.ts';
-import { FirstStarts, refuseTwin } from './lifecycle/first-start.ts';
+import type { NodeParts } from './lifecycle/node-parts.ts';
+import { nodeStats } from './lifecycle/node-stats.ts';
 import {
   DISK_RETRY_MS,
   isDiskFull,
@@ -57,10 +52,19 @@ import {
   shareFiles,
   staggerAmongMembers,
 } from './lifecycle/open-directory.ts';
-import { FirstLeaders } from './lifecycle/first-leaders.ts';
+import { buildServices } from './lifecycle/services.ts';
 import { awaitCallers, hearOthers, learnRing } from './lifecycle/startup-waits.ts';
 import { WarmUp } from './lifecycle/warm-up.ts';
 import { buildParts, forgetCopies, type Host } from './lifecycle/wiring.ts';
+import { Messaging } from './messaging/node-messaging.ts';
+import { SentinelState } from './messaging/sentinel-state.ts';
+import type { FileShares } from './runtime/open-files.ts';
+import type { Runtime, Socket } from './runtime/runtime.ts';
+import { heavyClients } from './sessions/heavy-clients.ts';
+import { Access } from './settings/access.ts';
+import { CONNECTIONS_MAX } from './settings/client-limits.ts';
+import { type NodeConfig, resolveConfig } from './settings/config.ts';
+import { type LiveSettings, liveSettings } from './settings/live-settings.ts';
 
 const CLOCK_POLL_MS = 10;
 const ADVERTISED =
@@ -153,7 +157,7 @@ export class KvdNode {
     if (this.#running.clusterState?.isWaiting) return AWAITING_CLUSTER;
     if (copies === undefined || copies.answer(0, SLOT_MAX)) return undefined;
     const seconds = readHealth(this.#running.rebuildWatch?.health() ?? '').filling?.secondsLeft;
-    const pace = this.#running.driver?.parts.scheduler.catchUp.isGivingWay ? ', giving way to clients' : '';
+    const pace = this.#running.parts?.scheduler.catchUp.isGivingWay ? ', giving way to clients' : '';
     const time = typeof seconds === 'number' ? `, about ${seconds} s left` : '';
     return `being rebuilt, ${Math.floor(copies.progress.share * 100)} %${pace}${time}; do not stop another node`;
   }
@@ -195,7 +199,7 @@ export class KvdNode {
       memoryMaxBytes: this.config.maxMemoryBytes,
       cpu: this.#runtime.cpu,
       keys: () => keysHere(services),
-      shards: () => services.consistent.groups.map(({ status }) => status),
+      shards: () => (this.#running.consistent?.groups ?? []).map(({ status }) => status),
       caches: () =>
         services.cacheStatuses().map((status) => ({ ...status, ...services.caches[status.database]?.counters })),
       clockAheadMs: () => services.clockAheadMs(this.config.id) ?? 0,
@@ -204,7 +208,11 @@ export class KvdNode {
   }
 
   /** What commands are run against; after `start`. */
-  get services(): NodeServices {
+  get services(): PublicServices {
+    return facadeOf(this.#services, (this.#running.parts as NodeParts).replica);
+  }
+
+  get #services(): NodeServices {
     if (this.#running.services === undefined) throw new NodeError('NODE_NOT_STARTED', 'the node has not been started');
     return this.#running.services;
   }
@@ -241,8 +249,8 @@ export class KvdNode {
 
   /** Takes no more writes of other members' clients, and answers those that it has. */
   async dismissOthers(): Promise<void> {
-    this.#running.driver?.machines.forwarded.refuseAll();
-    await waitWhile(this.#context, DISMISS_MS, () => (this.#running.driver?.machines.local.inFlight ?? 0) > 0);
+    this.#running.quorum?.machines.forwarded.refuseAll();
+    await waitWhile(this.#context, DISMISS_MS, () => (this.#running.quorum?.machines.local.inFlight ?? 0) > 0);
   }
 
   /** Takes no more requests, ends those in flight, closes the data. */
@@ -269,7 +277,7 @@ export class KvdNode {
     const closed = consistent?.stop();
     this.#running.rebuildWatch?.stop();
     this.#running.corruptionRepair?.stop();
-    this.#running.driver?.stop();
+    this.#running.cluster?.driver.stop();
     for (const job of this.#running.jobs) job.stop();
     await new Promise<void>((resolve) => {
       if (this.#running.transport === undefined) resolve();
@@ -297,7 +305,7 @@ export class KvdNode {
       access: this.#access,
       applicants: this.#applicants,
       beganEmpty: this.#beganEmpty,
-      services: () => this.services,
+      services: () => this.#services,
       // The delay lets its last messages to the others go out.
       onLeft: (ring) => this.#leftCluster(ring, LEAVE_MS),
       onOutgrown: (known, hasLostData) => this.#outgrown(engine, known, hasLostData, state),
@@ -330,17 +338,16 @@ export class KvdNode {
     await this.#runtime.tls?.verify?.(() => dialledHost(parts.placement.ring, this.config));
     await refuseTwin(this.#context, parts.forced.identity, parts.placement.ring);
     throwIfStopped(this.#context);
-    const driver = new Driver(parts);
-    this.#running.driver = driver;
-    announcePort(driver.machines.messaging.broker, this.config.announcedPort);
-    const sentinel = new SentinelState(
-      driver.machines.messaging.broker,
-      this.#runtime.timers,
-      this.config.sentinelPort,
-    );
+    const cluster = new Cluster(parts);
+    const messaging = new Messaging(parts, cluster);
+    const machines = { cluster, messaging, quorum: new QuorumDriver(parts, cluster, messaging) };
+    Object.assign(this.#running, { parts, cluster, quorum: machines.quorum });
+    announcePort(messaging.broker, this.config.announcedPort);
+    const sentinel = new SentinelState(messaging.broker, this.#runtime.timers, this.config.sentinelPort);
     parts.stable.adopt(this.#outdatedBy);
-    const entry = new Entry(parts, driver, () => nodeStats(parts, driver, this.#running, this.#startedMs));
-    this.#running.services = entry;
+    const stats = (): NodeStats => nodeStats(parts, machines, this.#running, this.#startedMs);
+    const { services, nodeCaches } = buildServices(parts, machines, stats);
+    this.#running.services = services;
     engine.onFailure((error) => {
       if (this.#phase === 'ready' && isDiskFull(error)) this.#starting = this.#openAgain(engine, error);
       else this.#engineFailed(error);
@@ -349,7 +356,7 @@ export class KvdNode {
     engine.events.subscribe(() => void reportHealth(this.#running));
     this.#running.rebuildWatch?.wake();
     await promisify((done: (error?: Error) => void) => parts.transport.start(done))();
-    driver.tick();
+    cluster.driver.tick();
     // A copy cannot count as whole before its records are counted.
     parts.counting.wake();
     if (parts.votes.mayHaveForgottenOthers(parts.placement.ring)) {
@@ -358,12 +365,12 @@ export class KvdNode {
       // knew it.
       if (parts.placement.ring.members.length > 1) forgetCopies(this.#running, parts.copies);
     }
-    if (parts.copies.progress.missing > 0) await hearOthers(this.#context, parts, driver);
+    if (parts.copies.progress.missing > 0) await hearOthers(this.#context, parts, cluster);
     while (!parts.clock.isKnown && this.#phase === 'starting') await pause(this.#context, CLOCK_POLL_MS);
     throwIfStopped(this.#context);
     if (this.#outgrownBy !== undefined) return this.#beginAgain(first, engine);
-    this.#running.jobs = [...this.#running.jobs, entry.nodeCaches, new RenameRecovery(entry, engine)];
-    entry.nodeCaches.start();
+    this.#running.jobs = [...this.#running.jobs, nodeCaches, new RenameRecovery(services, engine)];
+    nodeCaches.start();
     parts.flushes.start();
     parts.consistent.start();
     parts.sweeper.wake();
@@ -371,9 +378,9 @@ export class KvdNode {
     parts.expiry.start();
     parts.emptiedCollections.start();
     this.#running.corruptionRepair?.start();
-    const server = new RespServer(this.#running.services, this.#files.clients, this.#liveSettings);
+    const server = new RespServer(services, this.#files.clients, this.#liveSettings);
     this.#running.server = server;
-    this.#runtime.sharedSettings?.take((settings) => takeSettings(this.services, server.clients, settings));
+    this.#runtime.sharedSettings?.take((settings) => takeSettings(services, server.clients, settings));
     await server.start();
     throwIfStopped(this.#context);
     await server.startSentinel(sentinel);
@@ -381,7 +388,7 @@ export class KvdNode {
     this.#firstLeaders = new FirstLeaders(this.#context);
     this.#phase = 'ready';
     if (this.#outgrownBy !== undefined) return this.#beginAgain(first, engine);
-    this.#running.warmUp = this.#warmUp = new WarmUp(this.#context, parts, entry);
+    this.#running.warmUp = this.#warmUp = new WarmUp(this.#context, parts, services);
     this.#warmUp.start();
   }
 
@@ -417,7 +424,7 @@ export class KvdNode {
       error: error.message,
       next: 'the data is reopened read-only; writes resume when space is freed',
     });
-    this.#running.driver?.machines.membership.setHealth('READ_ONLY');
+    this.#running.cluster?.membership.setHealth('READ_ONLY');
     await this.#leave();
     // Closing only reports the same failure again.
     await engine.close().catch(() => {});
@@ -480,7 +487,7 @@ export class KvdNode {
       error: error.message,
       ...(cause instanceof Error ? { cause: cause.message } : undefined),
     });
-    this.#running.driver?.machines.membership.setHealth('FAILED');
+    this.#running.cluster?.membership.setHealth('FAILED');
     this.#failed.resolve(error);
   }
 }

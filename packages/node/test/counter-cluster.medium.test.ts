@@ -3,13 +3,13 @@
  * it counts once. Requests go in at all nodes; one node at a time is away; messages are delivered step by step between.
  */
 import type { Consistency, WriteOperation, WriteOutcome } from '@kvd/replication';
+import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { sized } from '../../../test/size.ts';
 import { commandsAtCoordinator } from '../src/always-writable/replica/commands/coordinated-commands.ts';
 import { OpenReads } from '../src/database/executor/open-reads.ts';
-import { DriverCluster } from './driver-cluster.ts';
 import { textOf } from './always-writable/replica/local-node.ts';
-import fc from 'fast-check';
-import { sized } from '../../../test/size.ts';
+import { DriverCluster } from './driver-cluster.ts';
 
 const NODES = ['n1', 'n2', 'n3', 'n4'];
 const step = fc.oneof(
@@ -90,7 +90,7 @@ it('counts every acknowledged addition once, and no other that is not in doubt',
       const value = scene.read();
       expect(value).toBeGreaterThanOrEqual(scene.count('ok'));
       expect(value).toBeLessThanOrEqual(scene.count('ok') + scene.count('indeterminate'));
-      for (const { driver } of scene.cluster.nodes.values()) rerouted += driver.machines.router.counters.rerouted;
+      for (const { machines } of scene.cluster.nodes.values()) rerouted += machines.router.counters.rerouted;
     }),
     { numRuns: sized({ full: 30, short: 10 }), examples: [[LOST_COORDINATOR, true]] },
   );

@@ -57,16 +57,19 @@ it('a node that says that it has room again is given within seconds what it refu
   cluster.agree();
   cluster.tickAll();
   const [first, , third] = cluster.rowOf('a') as [string, string, string];
-  const { local, driver } = cluster.node(third);
+  const {
+    local,
+    cluster: { membership },
+  } = cluster.node(third);
   const waiting = () => cluster.node(first).local.hints.slotsOf(third);
   const restore = local.refuseCommits(FULL);
-  driver.machines.membership.setHealth('READ_ONLY');
+  membership.setHealth('READ_ONLY');
   cluster.node(first).write('a', '1');
   cluster.settle();
   cluster.advance(100_000);
   restore();
   expect(waiting()).toBe(1);
-  driver.machines.membership.setHealth('OK');
+  membership.setHealth('OK');
   cluster.advance(4000);
   expect([waiting(), local.read('a')]).toEqual([0, '1']);
 });
@@ -75,13 +78,17 @@ it.each(['DEL h', 'DEL h {h}s', 'HDEL h f', 'DEL {h}s'])(
   'a full node takes %s, whose tombstones are larger than the data',
   async (line) => {
     const cluster = await DriverCluster.start(1);
-    const { local, entry, driver } = cluster.node('n1');
+    const {
+      local,
+      entry,
+      cluster: { membership },
+    } = cluster.node('n1');
     local.commands = commandsAtCoordinator(() => entry, new OpenReads({ timers: cluster.time, clock: cluster.time }));
     const client = new ClusterClient(cluster, 'n1');
     client.say('HSET', 'h', 'f', '', 'g', '');
     client.say('SET', '{h}s', '');
     local.refuseCommits(FULL, (batch) => !batch.isOnlyDeletes && !batch.isEssential);
-    driver.machines.membership.setHealth('READ_ONLY');
+    membership.setHealth('READ_ONLY');
     expect(client.say(...line.split(' '))).not.toMatch(/^-/);
     expect(client.say('HSET', 'h', 'new', 'value')).toMatch(/^-TRYAGAIN/);
   },

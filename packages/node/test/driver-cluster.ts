@@ -2,6 +2,7 @@
  * Drivers of several nodes, each over a real engine on a disk in memory, joined by a wire that encodes every message. Nothing
  * moves by itself: `settle` delivers, turns and syncs until all is quiet; `advance` moves time.
  */
+
 import {
   type Consistency,
   decodeMessage,
@@ -14,28 +15,32 @@ import {
   type WriteOutcome,
 } from '@kvd/replication';
 import { preferenceList, slotOf } from '@kvd/ring';
-import { TransactionMessages } from '../src/always-writable/quorum/writes/transaction-messages.ts';
-import { interpreterFor } from '../src/database/scripts/script-run.ts';
-import { DEFAULT_CONSISTENCY, resolveConfig } from '../src/settings/config.ts';
-import { Driver } from '../src/always-writable/driver/driver.ts';
+import { QuorumDriver } from '../src/always-writable/driver/quorum-driver.ts';
 import { TransferMeter } from '../src/always-writable/maintenance/bootstrap/transfer-meter.ts';
-import { Entry } from '../src/always-writable/driver/entry.ts';
-import type { NodeParts } from '../src/lifecycle/node-parts.ts';
-import { StableTime } from '../src/cluster/replicas/stable-time.ts';
+import { TransactionMessages } from '../src/always-writable/quorum/writes/transaction-messages.ts';
 import { Applicants } from '../src/cluster/applicants.ts';
-import { ForcedRing } from '../src/cluster/consensus/forced-ring.ts';
-import { KnownIncarnations } from '../src/cluster/known-incarnations.ts';
+import { Cluster } from '../src/cluster/cluster.ts';
 import { ClusterState } from '../src/cluster/cluster-state.ts';
+import { ForcedRing } from '../src/cluster/consensus/forced-ring.ts';
+import type { Driver } from '../src/cluster/driver/driver.ts';
+import { KnownIncarnations } from '../src/cluster/known-incarnations.ts';
 import { CurrentSlots } from '../src/cluster/replicas/current-slots.ts';
-import type { Runtime } from '../src/runtime/runtime.ts';
-import { nodeMac } from '../src/runtime/node-mac.ts';
-import { Access } from '../src/settings/access.ts';
+import { StableTime } from '../src/cluster/replicas/stable-time.ts';
+import { interpreterFor } from '../src/database/scripts/script-run.ts';
+import { facadeOf } from '../src/lifecycle/compat/services-facade.ts';
+import type { NodeParts } from '../src/lifecycle/node-parts.ts';
+import { buildServices } from '../src/lifecycle/services.ts';
+import { Messaging } from '../src/messaging/node-messaging.ts';
 import { MemoryAccount } from '../src/resources/memory-account.ts';
 import { Scheduler } from '../src/resources/scheduler.ts';
-import { NO_CONSISTENT_DATABASES } from './fakes/no-consistent-databases.ts';
-import { ALL_CURRENT, versionsOf } from './fakes/member-versions.ts';
-import { ManualTime } from './fakes/manual-time.ts';
+import { nodeMac } from '../src/runtime/node-mac.ts';
+import type { Runtime } from '../src/runtime/runtime.ts';
+import { Access } from '../src/settings/access.ts';
+import { DEFAULT_CONSISTENCY, resolveConfig } from '../src/settings/config.ts';
 import { addressOf, LocalNode, type LocalNodeOptions } from './always-writable/replica/local-node.ts';
+import { ManualTime } from './fakes/manual-time.ts';
+import { ALL_CURRENT } from './fakes/member-versions.ts';
+import { NO_CONSISTENT_DATABASES } from './fakes/no-consistent-databases.ts';
 
 export interface Sent {
   readonly from: string;
@@ -45,9 +50,13 @@ export interface Sent {
 
 export class DriverNode {
   readonly local: LocalNode;
+  readonly parts;
+  readonly cluster: Cluster;
   readonly driver: Driver;
+  readonly quorum: QuorumDriver;
+  readonly machines;
   readonly stable: StableTime;
-  readonly entry: Entry;
+  readonly entry;
   readonly currentSlots: CurrentSlots;
   isFailed = false;
   #isGathering = false;
@@ -73,7 +82,6 @@ export class DriverNode {
       send: (to: string, message: Message) => cluster.post(self, to, message),
       flush: () => {},
       reachable: (node: string) => cluster.isUp(self, node),
-      can: (node: string) => cluster.isUp(self, node),
       counters: {},
       incarnation: () => undefined,
       roundTripMs: () => undefined,
@@ -86,7 +94,7 @@ export class DriverNode {
       isNew: true,
     });
     const parts = {
-      versions: cluster.versions,
+      versions: ALL_CURRENT,
       consistent: NO_CONSISTENT_DATABASES,
       messages: new TransactionMessages(() => this.entry),
       self,
@@ -109,7 +117,9 @@ export class DriverNode {
       applicants: new Applicants(cluster.time),
       formerSlots: local.formerSlots,
       replica: local.replica,
-      lookedAt: () => ({ records: [], collections: [], isTaking: false, hasScripts: false }),
+      holdsShards: () => false,
+      leaders: () => [],
+      holds: (database, key) => local.replica.mayHold(database, key),
       lua: interpreterFor(config),
       store: local.store,
       backgroundStore: local.store,
@@ -141,19 +151,29 @@ export class DriverNode {
       clusterState: new ClusterState({ engine: local.engine, setting: 'new', log: () => {}, unheard: () => [] }),
       onNewerSelf: (known: number) => void this.newerSelf.push(known),
     } satisfies NodeParts;
-    this.driver = new Driver(parts);
-    this.entry = new Entry(parts, this.driver, () => ({}) as never);
+    this.parts = parts;
+    this.cluster = new Cluster(parts);
+    this.driver = this.cluster.driver;
+    const messaging = new Messaging(parts, this.cluster);
+    this.quorum = new QuorumDriver(parts, this.cluster, messaging);
+    this.machines = this.quorum.machines;
+    const { services } = buildServices(
+      parts,
+      { cluster: this.cluster, messaging, quorum: this.quorum },
+      () => ({}) as never,
+    );
+    this.entry = facadeOf(services, local.replica);
   }
 
   /** Both connections to the peer are there, or gone. */
   link(peer: string): void {
-    this.driver.links.calledBy(peer, true);
-    this.driver.links.connected(peer);
+    this.cluster.callerChanged(peer, true);
+    this.cluster.linkChanged(peer, true);
   }
 
   unlink(peer: string): void {
-    this.driver.links.calledBy(peer, false);
-    this.driver.links.disconnected(peer);
+    this.cluster.callerChanged(peer, false);
+    this.cluster.linkChanged(peer, false);
   }
 
   /** The outcomes that the client of a write is given; one, if all is well. */
@@ -187,8 +207,8 @@ export class DriverNode {
 
   #startBatches() {
     if (this.#isGathering) return;
-    this.driver.run(() => this.driver.machines.router.flush());
-    this.driver.run(() => this.driver.machines.readRouter.flush());
+    this.driver.run(() => this.machines.router.flush());
+    this.driver.run(() => this.machines.readRouter.flush());
   }
 
   #consistency(more: Partial<Consistency>): Consistency {
@@ -218,13 +238,15 @@ export class DriverCluster {
 
   versions = ALL_CURRENT;
 
-  /** As during an upgrade from protocol 5. Two connected owners can then coordinate one key at the same time. */
-  static startWithoutLeases(members: number): Promise<DriverCluster> {
-    return DriverCluster.start(members, {}, versionsOf({ earlier: 5 }));
+  /** Every write is admitted at once, as it is when its lease has not come in time. */
+  static async startWithoutLeases(members: number): Promise<DriverCluster> {
+    const cluster = await DriverCluster.start(members);
+    for (const { machines } of cluster.nodes.values()) machines.local.writes.leases.admits = () => true;
+    return cluster;
   }
 
-  static async start(members: number, options: LocalNodeOptions = {}, versions = ALL_CURRENT): Promise<DriverCluster> {
-    const cluster = Object.assign(new DriverCluster(), { versions });
+  static async start(members: number, options: LocalNodeOptions = {}): Promise<DriverCluster> {
+    const cluster = new DriverCluster();
     for (let i = 1; i <= members; i++) {
       const local = await LocalNode.start({ members, time: cluster.time, ...options, self: `n${i}` });
       local.dots.whenReady(() => {});

@@ -1,6 +1,6 @@
-import { resolve, run } from '../src/commands/dispatch.ts';
-import type { NodeServices } from '../src/database/cluster-services.ts';
 import type { RespValue } from '../../redis/src/resp/value.ts';
+import { resolve, run } from '../src/commands/dispatch.ts';
+import type { NodeServices } from '../src/database/database.ts';
 import type { Session } from '../src/sessions/session.ts';
 
 /**

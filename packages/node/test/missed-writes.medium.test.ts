@@ -4,8 +4,8 @@
  */
 import { decodeRecord, type ReadOutcome, type WriteOperation, type WriteOutcome } from '@kvd/replication';
 import { describe, expect, it } from 'vitest';
-import { addressOf, DriverCluster, type Sent } from './driver-cluster.ts';
 import { type LocalNodeOptions, textOf } from './always-writable/replica/local-node.ts';
+import { addressOf, DriverCluster, type Sent } from './driver-cluster.ts';
 
 const NX: WriteOperation = { type: 'put', value: Buffer.from('nx'), supersedes: 'held', condition: 'absent' };
 const INCR: WriteOperation = { type: 'add', delta: 1n };
@@ -208,7 +208,7 @@ describe('what a healthy cluster pays', () => {
     });
     cluster.settle();
     cluster.node(fallback).driver.tick();
-    cluster.node(fallback).driver.machines.membership.keepsFor(first);
+    cluster.node(fallback).cluster.membership.keepsFor(first);
     cluster.settle();
     expect(fetchesOf(cluster, () => write(first, '2'))).toBeGreaterThan(0);
     cluster.tickAll();
@@ -233,7 +233,7 @@ describe('a node that stood still', () => {
     const { cluster, row, first } = await scene(3);
     const plan = () => {
       const told: unknown[] = [];
-      cluster.node(first).driver.machines.ringAdmin.force(false, (each) => told.push(each));
+      cluster.node(first).cluster.ringAdmin.force(false, (each) => told.push(each));
       cluster.advance(500);
       return told;
     };
@@ -305,7 +305,7 @@ describe('a write that waited at the first owner, while another owner coordinate
   it('for another data centre builds on what was written meanwhile (an acknowledged SET was gone)', async () => {
     const { cluster, row, first, run, write, read } = await scene(3);
     write(first, 'old');
-    const { across } = cluster.node(first).driver.machines;
+    const { across } = cluster.node(first).machines;
     const { crosses, prepare } = across;
     let answer = (): void => {};
     across.crosses = () => true;
@@ -323,7 +323,7 @@ describe('a write that waited at the first owner, while another owner coordinate
 
   it('for another data centre is not made once its client has given it up (it took the place of what the client wrote next)', async () => {
     const { cluster, first, write, read } = await scene(3);
-    const { across } = cluster.node(first).driver.machines;
+    const { across } = cluster.node(first).machines;
     const { crosses, prepare } = across;
     let answer = (): void => {};
     across.crosses = () => true;

@@ -1,35 +1,30 @@
 /** What other kvd packages need from this one. Any release may change or remove these exports. */
-export { PauseDetector } from './pause-detector.ts';
+
+export type { TableRequest, TableTransfer } from './anti-entropy/context.ts';
 export { addPlainHash } from './anti-entropy/record-hash.ts';
-export { formatDecimal, parseDecimal } from './crdt/decimal.ts';
-export { addressOfKey, hasShortKey, transientKey } from './records/address.ts';
-export { mayExpire, timeOfWrite } from './records/operation.ts';
-export { asBuffer, ByteReader, ByteWriter, uint32At, viewOf, writeUint32, writeUint64 } from './wire/encoding.ts';
-export { PlainRecord } from './records/plain-record.ts';
-export { compactCommands, compactSeenKeys } from './wire/compact-lists.ts';
-export { valueBytesOf } from './wire/message-size.ts';
+export { ReadBatches } from './coordinator/reads/read-batches.ts';
+export type { BatchedRead } from './coordinator/reads/read-entry.ts';
+export { headerToCheck, unlessHeld } from './coordinator/reads/version-checks.ts';
 export { OVERRUN_STEP_MS } from './coordinator/waits.ts';
 export { PreReads } from './coordinator/writes/pre-reads.ts';
-export { ReadBatches } from './coordinator/reads/read-batches.ts';
-export { headerToCheck, unlessHeld } from './coordinator/reads/version-checks.ts';
-export type { BatchedRead } from './coordinator/reads/read-entry.ts';
 export {
   type BatchedOperation,
   type Holders,
   MADE,
   NOT_RUN,
-  type WriteEffect,
   type PreRead,
   type WriteBatchRequest,
+  type WriteEffect,
 } from './coordinator/writes/write-batch.ts';
 export { WriteBatches } from './coordinator/writes/write-batches.ts';
 export { WHY_OVERTAKEN, WHY_UNCHECKED } from './coordinator/writes/write-failure.ts';
 export { localDurability } from './coordinator/writes/write-plan.ts';
-export { FENCED, isStoredDespite, MIXED } from './wire/messages.ts';
+export { formatDecimal, parseDecimal } from './crdt/decimal.ts';
+export { LIBRARIES_BYTES_MAX } from './keyspaces/libraries.ts';
+export { PauseDetector } from './pause-detector.ts';
 export type { DataLoser, RaftEffects, SnapshotRequest } from './raft/context.ts';
-export * as fields from './wire/fields.ts';
 export * as raftFields from './raft/fields.ts';
-export { type MemberId, memberId, type Membership, type MembershipChange, nodeOf } from './raft/membership.ts';
+export { type MemberId, type Membership, type MembershipChange, memberId, nodeOf } from './raft/membership.ts';
 export type { RaftMessage } from './raft/messages.ts';
 export type { RaftOptions } from './raft/options.ts';
 export { Raft } from './raft/raft.ts';
@@ -42,23 +37,36 @@ export {
   type RaftVote,
   type SnapshotPoint,
 } from './raft/storage.ts';
-export type { TableRequest, TableTransfer } from './anti-entropy/context.ts';
-export type { TablePage } from './wire/messages.ts';
-export { TransferThrottle } from './transfer-throttle.ts';
-export { LIBRARIES_BYTES_MAX } from './keyspaces/libraries.ts';
-export type { LoadKeysMessage, LoadMessage, LoadOutcome, LoadTable, LoadTableMessage } from './wire/messages.ts';
+export { addressOfKey, hasShortKey, transientKey } from './records/address.ts';
 export { sizeOfBundle } from './records/bundle.ts';
+export { mayExpire, timeOfWrite } from './records/operation.ts';
+export type { DocumentPut } from './records/operation-types.ts';
 export {
   hasOmitted,
   isOmitted,
   isOutline,
   lengthOfValue,
-  needsNoValue,
   NO_VALUE,
+  needsNoValue,
   outlineIn,
   withValuesOf,
 } from './records/outline.ts';
+export { PlainRecord } from './records/plain-record.ts';
+export { hasLaterDeadline, isString } from './records/record.ts';
 export { decodeOutline, expiringValue, OMITTED_BYTES_MIN, verifiedBeside } from './records/record-codec.ts';
-export { hasLaterDeadline } from './records/record.ts';
-export { isString } from './records/record.ts';
-export type { DocumentPut } from './records/operation-types.ts';
+export { TransferThrottle } from './transfer-throttle.ts';
+export { compactCommands, compactSeenKeys } from './wire/compact-lists.ts';
+export { asBuffer, ByteReader, ByteWriter, uint32At, viewOf, writeUint32, writeUint64 } from './wire/encoding.ts';
+export * as fields from './wire/fields.ts';
+export { valueBytesOf } from './wire/message-size.ts';
+export {
+  FENCED,
+  isStoredDespite,
+  type LoadKeysMessage,
+  type LoadMessage,
+  type LoadOutcome,
+  type LoadTable,
+  type LoadTableMessage,
+  MIXED,
+  type TablePage,
+} from './wire/messages.ts';

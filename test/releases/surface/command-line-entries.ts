@@ -1,4 +1,5 @@
 /** Lists the commands, flags and config keys of a checkout's `kvd` and `kvctl`, and the fields that `--json` prints. */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from '../../../packages/cli/src/command-line.ts';
 import { FakeTerminal } from '../../../packages/cli/test/fake-terminal.ts';
@@ -14,7 +15,9 @@ const load = <Module>(checkout: string, file: string): Promise<Module> =>
 
 export async function commandLineEntries(checkout: string): Promise<string[]> {
   const { createKvctlProgram, createKvdProgram } = await load<Programs>(checkout, 'index.ts');
-  const settings = await load<Settings>(checkout, 'settings.ts');
+  // Up to 0.5.0, the file had no folder.
+  const hasFolder = existsSync(join(checkout, 'packages/cli/src/settings'));
+  const settings = await load<Settings>(checkout, hasFolder ? 'settings/settings.ts' : 'settings.ts');
   const programs = [createKvdProgram(new FakeTerminal(), {}), createKvctlProgram(new FakeTerminal())];
   const keys = Object.entries(SCHEMAS).flatMap(([command, schema]) =>
     (schema in settings ? settings.listSettings(settings[schema]) : []).map(

@@ -1,4 +1,5 @@
 /** A connection to the consistent database through a simulated node. It has no timeout: a live node must answer. */
+import { databasesOf } from '../../../packages/node/src/consistent/commands/requests.ts';
 import { LOST, type Reply } from '../workloads/kind.ts';
 import type { ClientSocket } from '../world/client-socket.ts';
 import type { Machine } from '../world/cluster.ts';
@@ -20,7 +21,7 @@ export async function withLink<T>({ socket, machine, later }: LinkSetup, use: (l
       const look = (): void => {
         if (replies.length === commands.length) return;
         // A node that restarts within its process closes its clients, but it does not know this socket.
-        const isServed = machine.databases === socket.services.consistent;
+        const isServed = machine.databases === databasesOf(socket.services);
         if (socket.isOpen && isServed) later(LOOK_EVERY_MS, look);
         else resolve(commands.map((_, i) => (i < replies.length ? replies[i] : LOST)));
       };

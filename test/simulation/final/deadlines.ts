@@ -2,18 +2,18 @@
 import {
   areOneWrite,
   type Deadline,
-  deadlineMsOf,
   type DottedRecord,
   type DottedValue,
+  deadlineMsOf,
   formatDot,
   siblings,
 } from '@kvd/replication';
+import type { NodeServices } from '../../../packages/node/src/database/database.ts';
 import { CLOCKS_APART_MS } from '../../../packages/node/src/peers/agreed-clock.ts';
-import type { NodeServices } from '../../../packages/node/src/database/cluster-services.ts';
-import type { Cluster, Machine } from '../world/cluster.ts';
+import { InvariantViolation } from '../invariant.ts';
 import { isSame, type WriteRecord } from '../models/history.ts';
 import { examined } from '../observers/examined.ts';
-import { InvariantViolation } from '../invariant.ts';
+import type { Cluster, Machine } from '../world/cluster.ts';
 import type { FinalState } from './state.ts';
 
 export function theTimeIsRight({ machines, cluster }: FinalState): void {

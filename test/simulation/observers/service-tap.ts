@@ -8,38 +8,44 @@
  *   I22  where most clocks are right, a node goes by the right time, once it has heard a member that knows it
  *   I24  what was written before a FLUSH that succeeded is not read after it, and all members know of it when it is answered
  */
+
 import {
   type Consistency,
   decodeRecord,
+  decodeRecordContext,
   decodeSeen,
   type ReadOutcome,
-  siblings,
   type Supersedes,
+  siblings,
   VersionVector,
   type WriteOperation,
   type WriteOutcome,
-  decodeRecordContext,
 } from '@kvd/replication';
+import { isOutline } from '@kvd/replication/internal';
 import { slotOf } from '@kvd/ring';
+import { AlwaysWritableDatabase } from '../../../packages/node/src/always-writable/commands/always-writable-database.ts';
+import { entryOf } from '../../../packages/node/src/always-writable/commands/key-requests.ts';
 import type { RequestOptions } from '../../../packages/node/src/always-writable/requests/request.ts';
-import { idOfRequest } from '../../../packages/replication/src/crdt/delta.ts';
 import { fitted } from '../../../packages/node/src/cluster/keyspaces/consistency.ts';
-import type { NodeServices } from '../../../packages/node/src/database/cluster-services.ts';
 import type { FlushOutcome } from '../../../packages/node/src/cluster/keyspaces/flush.ts';
+import type { NodeServices } from '../../../packages/node/src/database/database.ts';
+import { idOfRequest } from '../../../packages/replication/src/crdt/delta.ts';
 import type { ClientsWorld } from '../clients.ts';
-import type { Machine } from '../world/cluster.ts';
-import type { WriteRecord } from '../models/history.ts';
-import type { Holdings } from './holdings.ts';
-import { examined } from './examined.ts';
+import { checkTime } from '../final/deadlines.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { latestRing } from '../members.ts';
-import { checkTime } from '../final/deadlines.ts';
+import type { WriteRecord } from '../models/history.ts';
 import { addressOfName, isLookedAtApart, keyName } from '../models/key-names.ts';
+import type { Machine } from '../world/cluster.ts';
 import { BEGINNING_MS } from '../world/simulated-runtime.ts';
-import { isOutline } from '@kvd/replication/internal';
+import { examined } from './examined.ts';
+import type { Holdings } from './holdings.ts';
 
 /** What one connection has seen of each key. Undefined: it is not causal. */
 type Seen = Map<string, VersionVector> | undefined;
+
+/** The history follows single keys. Two of them in one command may share a slot by chance, so they are sent separately. */
+const NOT_TAPPED = { status: 'failed', reason: 'limit', detail: 'not through this tap' } as const;
 
 interface Tapped {
   readonly services: NodeServices;
@@ -75,10 +81,18 @@ export class ServiceTap {
   #tapped(tapped: Tapped): NodeServices {
     const { services } = tapped;
     const others = new Map<number, NodeServices>();
-    return withReplaced(services, {
+    const inner = entryOf(services);
+    const entry = withReplaced(inner, {
       read: (key, consistency, done, options) => this.#read(tapped, { key, consistency, options }, done),
+      query: (key, query, consistency, done, options) =>
+        isLookedAtApart(keyName(services.database, key))
+          ? inner.query(key, query, consistency, done, options)
+          : done(NOT_TAPPED),
       write: (key, operation, consistency, done, options) =>
         this.#write(tapped, { key, consistency, options }, operation, done),
+    });
+    return withReplaced(services, {
+      kinds: { ...services.kinds, alwaysWritable: new AlwaysWritableDatabase(services, entry) },
       nowMs: () => this.#checkedNowMs(tapped),
       inDatabase: (database) => {
         const known = others.get(database) ?? this.#tapped({ ...tapped, services: services.inDatabase(database) });
@@ -106,10 +120,8 @@ export class ServiceTap {
   ): void {
     const { cluster, history, scheduler, acknowledgements } = this.#world;
     if (isLookedAtApart(keyName(services.database, key)))
-      return services.write(key, operation, consistency, done, options);
-    // The history follows single keys. Two of them in one command may share a slot by chance: have them sent separately.
-    if (operation.type === 'commands')
-      return done({ status: 'failed', reason: 'limit', detail: 'not through this tap' });
+      return entryOf(services).write(key, operation, consistency, done, options);
+    if (operation.type === 'commands') return done(NOT_TAPPED);
     const madeIn = options?.madeIn ?? { generation: services.generation() };
     const ring = latestRing(cluster);
     const write = history.begin({
@@ -127,7 +139,7 @@ export class ServiceTap {
       if (write.context !== undefined) note(seen, seenAs(write.key, madeIn), write.context);
       done(outcome);
     };
-    services.write(key, operation, consistency, ended, { ...options, madeIn });
+    entryOf(services).write(key, operation, consistency, ended, { ...options, madeIn });
   }
 
   #read(tapped: Tapped, { key, consistency, options }: ReadCall, done: (outcome: ReadOutcome) => void): void {
@@ -152,7 +164,7 @@ export class ServiceTap {
       }
       done(outcome);
     };
-    services.read(key, consistency, ended, { ...options, madeIn });
+    entryOf(services).read(key, consistency, ended, { ...options, madeIn });
   }
 
   /** I3, I24. */
@@ -225,9 +237,9 @@ export class ServiceTap {
   }
 }
 
-/** A view of the services in which some members are replaced. */
-function withReplaced(services: NodeServices, replaced: Partial<NodeServices>): NodeServices {
-  return new Proxy(services, {
+/** A view of an object in which some members are replaced. */
+function withReplaced<Whole extends object>(whole: Whole, replaced: Partial<Whole>): Whole {
+  return new Proxy(whole, {
     get(target, name) {
       if (name in replaced) return Reflect.get(replaced, name) as unknown;
       const member: unknown = Reflect.get(target, name);

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { commandTable } from '../../../packages/node/src/database/command-table.ts';
 import { resolve } from '../../../packages/node/src/commands/dispatch.ts';
+import { commandTable } from '../../../packages/node/src/database/command-table.ts';
 import { RandomStream } from '../world/random.ts';
 import { CommandDraw, FAMILIES } from './commands.ts';
 
@@ -18,6 +18,9 @@ test('the serial replay draws every command that a consistent database runs on k
   }
   const missing = commandTable()
     .specs.flatMap((spec) => spec.subcommands?.map((each) => ({ ...each, name: `${spec.name}|${each.name}` })) ?? spec)
-    .filter(({ name, group, consistentHandler }) => consistentHandler && group !== 'kvd' && !drawn.has(name));
+    .filter(
+      ({ name, group, handler, usesAllKeys }) =>
+        (handler === undefined || usesAllKeys) && group !== 'kvd' && !drawn.has(name),
+    );
   expect(missing.map(({ name }) => name)).toEqual([]);
 });

@@ -4,19 +4,19 @@
  */
 import { crc32 } from 'node:zlib';
 import { CommandsAtLeader } from '../../../packages/node/src/consistent/commands/leader-commands.ts';
+import { ReadPlan } from '../../../packages/node/src/consistent/commands/read-plan.ts';
 import { Forwarder } from '../../../packages/node/src/consistent/forwarder.ts';
-import { Executor } from '../../../packages/node/src/consistent/leader/executor.ts';
 import { Leader } from '../../../packages/node/src/consistent/leader/leader.ts';
 import { LongReplies, LongReply } from '../../../packages/node/src/consistent/leader/long-replies.ts';
 import { Sessions } from '../../../packages/node/src/consistent/leader/sessions.ts';
+import { ReadClient } from '../../../packages/node/src/consistent/reads/read-client.ts';
+import { ReadServer } from '../../../packages/node/src/consistent/reads/read-server.ts';
+import { ShardReader } from '../../../packages/node/src/consistent/reads/shard-reader.ts';
 import { PagedStore } from '../../../packages/node/src/consistent/store/paged-store.ts';
 import { Attempt } from '../../../packages/node/src/consistent/transactions/attempt.ts';
+import { Executor } from '../../../packages/node/src/database/executor/executor.ts';
 import type { Session } from '../../../packages/node/src/sessions/session.ts';
 import { RandomStream } from '../world/random.ts';
-import { ReadPlan } from '../../../packages/node/src/consistent/commands/read-plan.ts';
-import { ReadClient } from '../../../packages/node/src/consistent/reads/read-client.ts';
-import { ShardReader } from '../../../packages/node/src/consistent/reads/shard-reader.ts';
-import { ReadServer } from '../../../packages/node/src/consistent/reads/read-server.ts';
 
 /** One run of a transaction at a leader. */
 export interface Moment {
@@ -131,7 +131,7 @@ export class Moments {
       tap(ShardReader, 'read', (real, { leader }, command, _, dependencies) => {
         // Here the random numbers depend on the time, which a validation may advance.
         const reply = dependencies && /RAND/.test(command[0]) ? undefined : real();
-        if (reply !== undefined) ofReply.set(reply, { nowMs: leader.executor.nowMs, number: nextNumber() });
+        if (reply !== undefined) ofReply.set(reply, { nowMs: leader.runner.nowMs, number: nextNumber() });
         return reply;
       }),
       tap(ReadServer, 'takeAnswers', (real) => {

@@ -4,7 +4,8 @@
  *
  * A request's time must also lie between its sending and its reply, so the order agrees with real time.
  */
-import type { NodeServices } from '../../../packages/node/src/database/cluster-services.ts';
+
+import type { NodeServices } from '../../../packages/node/src/database/database.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { examined } from '../observers/examined.ts';
 import { type Reply, textOf } from '../workloads/kind.ts';

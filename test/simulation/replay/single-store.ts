@@ -1,11 +1,11 @@
 /** The reference of the serial replay: one store without shards, locks or a log, which runs one request at a time. */
 import { CommandsAtLeader } from '../../../packages/node/src/consistent/commands/leader-commands.ts';
-import { ship } from '../../../packages/node/src/database/scripts/shipping.ts';
 import { splitAddress } from '../../../packages/node/src/consistent/pages/addresses.ts';
 import { RecordCache } from '../../../packages/node/src/consistent/pages/record-cache.ts';
 import { removeAllExpired } from '../../../packages/node/src/consistent/store/expiry.ts';
 import { PagedStore } from '../../../packages/node/src/consistent/store/paged-store.ts';
-import type { NodeServices } from '../../../packages/node/src/database/cluster-services.ts';
+import type { NodeServices } from '../../../packages/node/src/database/database.ts';
+import { ship } from '../../../packages/node/src/database/scripts/shipping.ts';
 import { Session } from '../../../packages/node/src/sessions/session.ts';
 import type { Reply } from '../workloads/kind.ts';
 import { repliesIn } from '../world/encoded-reply.ts';
@@ -13,7 +13,7 @@ import { type Command, RUN_ALL } from './commands.ts';
 
 /** Nothing is ever applied, so the cache keeps all records. */
 const EMPTY_ENGINE = { getSync: () => undefined, cursor: () => ({ next: () => false, [Symbol.dispose]: () => {} }) };
-const UNLIMITED = { memoryBytes: 2 ** 32, workBytes: Infinity, pagesStrings: () => true };
+const UNLIMITED = { memoryBytes: 2 ** 32, workBytes: Infinity };
 
 export class SingleStore {
   readonly #services: NodeServices;

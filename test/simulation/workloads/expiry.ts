@@ -4,10 +4,10 @@
  *
  * What is returned is compared with what was ever asked for that value, by the time that the answering node goes by.
  */
-import { examined } from '../observers/examined.ts';
+
 import { InvariantViolation } from '../invariant.ts';
-import type { DrawContext, Step, WorkloadKind } from './kind.ts';
-import { isOk, oneCommand, textOf } from './kind.ts';
+import { examined } from '../observers/examined.ts';
+import { type DrawContext, isOk, oneCommand, type Step, textOf, type WorkloadKind } from './kind.ts';
 
 /** Beyond the end of any seed, and what clocks jump. */
 export const LONG_MS = 3_600_000;

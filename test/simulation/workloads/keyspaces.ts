@@ -2,11 +2,11 @@
  * KVD.KEYSPACE: what holds for the keys of a prefix is set and unset while others write them. Each reply names members that have the
  * change on disk (I25); that all come to one table is checked at the end.
  */
-import type { Holdings } from '../observers/holdings.ts';
-import { examined } from '../observers/examined.ts';
+
 import { InvariantViolation } from '../invariant.ts';
-import type { DrawContext, Reply, Step, WorkloadKind } from './kind.ts';
-import { isOk, textOf } from './kind.ts';
+import { examined } from '../observers/examined.ts';
+import type { Holdings } from '../observers/holdings.ts';
+import { type DrawContext, isOk, type Reply, type Step, textOf, type WorkloadKind } from './kind.ts';
 
 /** Of keys that other work uses (names.ts). */
 const PREFIXES = ['k', 'k1', 'c', 'c1', 'e', 'x', 'n', 'm', 'f', 'a'];

@@ -1,5 +1,5 @@
 /** What a kind of work is: it draws what it will do, and does it as a client would. */
-import type { RespValue } from '../../../packages/redis/src/resp/value.ts';
+import { errorOf, isFailure, type RespValue } from '../../../packages/redis/src/resp/value.ts';
 import type { ClientSocket } from '../world/client-socket.ts';
 import type { Client } from '../clients.ts';
 import type { History } from '../models/history.ts';
@@ -76,6 +76,7 @@ export function textOf(reply: Reply): string {
   if (reply === LOST) return 'lost';
   if (reply instanceof Uint8Array) return Buffer.from(reply).toString('latin1');
   if (Array.isArray(reply)) return reply.map((each) => textOf(each as RespValue)).join(',');
+  if (isFailure(reply)) return JSON.stringify({ kind: 'error', text: errorOf(reply) });
   if (typeof reply === 'object' && reply !== null) return JSON.stringify(reply);
   return String(reply);
 }

@@ -1,11 +1,11 @@
 /** A client's connection that stays open: real bytes through the node's own parser, queues and encoder. */
 import { Connection, type ConnectionOwner } from '../../../packages/node/src/clients/connection.ts';
-import type { NodeServices } from '../../../packages/node/src/database/cluster-services.ts';
-import { encodeReply, RespWriter } from '../../../packages/redis/src/resp/encoder.ts';
-import type { RespValue } from '../../../packages/redis/src/resp/value.ts';
+import type { NodeServices } from '../../../packages/node/src/database/database.ts';
 import type { Socket, SocketHandlers } from '../../../packages/node/src/runtime/runtime.ts';
 import type { ClientRegistry } from '../../../packages/node/src/sessions/client-registry.ts';
 import { Session } from '../../../packages/node/src/sessions/session.ts';
+import { encodeReply, RespWriter } from '../../../packages/redis/src/resp/encoder.ts';
+import type { RespValue } from '../../../packages/redis/src/resp/value.ts';
 import { repliesIn } from './encoded-reply.ts';
 import type { HostProcess } from './host-process.ts';
 

@@ -13,23 +13,25 @@
  */
 import { Buffer } from 'node:buffer';
 import { type BlobReference, decodeReference, referenceBytesOf } from '../blob/blob-format.ts';
+import { copyBytes, copyOf, copyRange } from '../encoding/copy-bytes.ts';
+import { ValueHead } from '../encoding/head-patch.ts';
 import {
   KIND_BLOB_REFERENCE,
   KIND_DELETE,
   KIND_MERGE,
   KIND_PUT,
   KIND_SEEK,
+  kindAt,
   makeInternalKey,
   SEQUENCE_MAX,
+  sequenceAt,
+  TRAILER_BYTES,
 } from '../encoding/internal-key.ts';
-import { kindAt, sequenceAt, TRAILER_BYTES } from '../encoding/internal-key.ts';
-import { copyBytes, copyOf, copyRange } from '../encoding/copy-bytes.ts';
-import { LsmError } from '../errors.ts';
 import { compareRanges } from '../encoding/key-order.ts';
+import { LsmError } from '../errors.ts';
 import type { SpanCover } from '../range-delete/span-cover.ts';
 import type { DeadSpans } from './dead-spans.ts';
 import type { InternalIterator } from './iterator.ts';
-import { ValueHead } from '../encoding/head-patch.ts';
 
 export interface Bounds {
   readonly gte?: Uint8Array | undefined;

@@ -29,8 +29,16 @@ import { readUInt64LE } from '../encoding/encoding.ts';
 import { LsmError } from '../errors.ts';
 import type { File } from '../file-system/file-system.ts';
 import { readWhole } from '../file-system/io-error.ts';
-import { decodeLogHeader, isRecordAt, LOG_HEADER_BYTES, type LogHeader } from './log-format.ts';
-import { RECORD_BATCH, RECORD_CLEAN_SHUTDOWN, RECORD_HEADER_BYTES, RECORD_SEAL } from './log-format.ts';
+import {
+  decodeLogHeader,
+  isRecordAt,
+  LOG_HEADER_BYTES,
+  type LogHeader,
+  RECORD_BATCH,
+  RECORD_CLEAN_SHUTDOWN,
+  RECORD_HEADER_BYTES,
+  RECORD_SEAL,
+} from './log-format.ts';
 
 export interface LogRecord {
   readonly kind: number;

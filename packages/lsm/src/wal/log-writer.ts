@@ -8,8 +8,15 @@
 import { Buffer } from 'node:buffer';
 import { crc32 } from '../encoding/checksum.ts';
 import type { Done, File } from '../file-system/file-system.ts';
-import { encodeLogHeader, LOG_HEADER_BYTES, LOG_NUMBER_MAX, type LogHeader } from './log-format.ts';
-import { RECORD_BATCH, RECORD_HEADER_BYTES, writeRecordHeader } from './log-format.ts';
+import {
+  encodeLogHeader,
+  LOG_HEADER_BYTES,
+  LOG_NUMBER_MAX,
+  type LogHeader,
+  RECORD_BATCH,
+  RECORD_HEADER_BYTES,
+  writeRecordHeader,
+} from './log-format.ts';
 
 /** A record above this is written apart: copying it first would cost more than a second write. */
 const APART_BYTES = 256 * 1024;

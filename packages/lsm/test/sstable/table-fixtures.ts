@@ -1,15 +1,15 @@
 /** Tables over a memory disk, for the tests of everything that reads or writes them. */
 import fc from 'fast-check';
 import type { BlockCache } from '../../src/cache/block-cache.ts';
-import { MemoryFileSystem } from '../../src/testing/memory-file-system.ts';
-import { filterHash } from '../../src/encoding/filter.ts';
+import { filterHash } from '../../src/encoding/bloom-filter.ts';
 import { KIND_DELETE, KIND_PUT, makeInternalKey } from '../../src/encoding/internal-key.ts';
-import type { InternalIterator } from '../../src/iterator/iterator.ts';
 import { compareKeys } from '../../src/encoding/key-order.ts';
+import type { InternalIterator } from '../../src/iterator/iterator.ts';
 import { Lookup } from '../../src/reads/lookup.ts';
 import { createReadCounters, type ReadCounters } from '../../src/sstable/read-counters.ts';
 import { TableReader } from '../../src/sstable/table-reader.ts';
 import { type TableSummary, TableWriter, type TableWriterOptions } from '../../src/sstable/table-writer.ts';
+import { MemoryFileSystem } from '../../src/testing/memory-file-system.ts';
 
 export interface Entry {
   readonly key: Buffer;

@@ -4,16 +4,15 @@
  * collection) have their own timers, so this file belongs to the real entry.
  */
 import { collectDefaultMetrics, type Metric, Registry } from 'prom-client';
-import type { CacheStatus } from '../database/eviction/cache-reports.ts';
-import type { DatabaseStatus } from '../consistent/group/status.ts';
 import { takesWrites } from '../cluster/replicas/rebuild-progress.ts';
-import type { ClientRegistry } from '../sessions/client-registry.ts';
-import type { NodeStats } from '../database/cluster-services.ts';
-import type { Cpu, TlsStatus } from '../runtime/runtime.ts';
-import { KVD_VERSION } from '../commands/server/info.ts';
-import type { Session } from '../sessions/session.ts';
+import type { CacheStatus } from '../database/eviction/cache-reports.ts';
+import type { DatabaseStatus, NodeStats } from '../database/node-stats.ts';
 import type { GroupTotals } from '../resources/group-times.ts';
+import type { Cpu, TlsStatus } from '../runtime/runtime.ts';
+import type { ClientRegistry } from '../sessions/client-registry.ts';
 import type { HeavyClient } from '../sessions/heavy-clients.ts';
+import type { Session } from '../sessions/session.ts';
+import { KVD_VERSION } from '../settings/config.ts';
 import { TIME_BOUNDS_SECONDS, TimeHistogram } from '../stats/histograms.ts';
 
 /** What is asked at each scrape. */

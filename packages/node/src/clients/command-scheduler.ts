@@ -4,9 +4,11 @@
  * Commands on one slot take effect in request order (slot-queues.ts). A barrier takes effect after all earlier commands
  * and before all later ones. Large writes and long replies wait for memory (large-requests.ts, postponed-commands.ts).
  */
+
 import { type Command, errorOf, isInPieces, type RespValue, weightOf } from '@kvd/redis';
+import { run } from '../database/command-table.ts';
+import { kindOf } from '../database/database.ts';
 import * as errors from '../database/reply-errors.ts';
-import { runPipeline } from '../always-writable/commands/pipeline.ts';
 import { KIB_SHIFT } from '../resources/client-usage.ts';
 import { Fifo } from '../runtime/fifo.ts';
 import { isLarge, type Place } from '../sessions/large-requests.ts';
@@ -120,11 +122,11 @@ export class CommandScheduler implements CommandOwner {
   #run(command: RunningCommand): void {
     command.stage = 'running';
     if (command.failure !== undefined) return command.reply(command.failure);
-    if (this.session.isClientGone) return command.reply(errors.readFailed(errors.CLIENT_GONE));
+    if (this.session.isClientGone) return command.reply(errors.CLIENT_HAS_GONE);
     if (this.mode !== 'serving') return command.reply(errors.STOPPING);
     const { doing } = this.#context.services.runtime;
     doing?.(command.resolved.name, this.#context.isPumping ? this.nowMs : undefined);
-    runPipeline(command);
+    if (!kindOf(command.services).runPipeline(command)) run(command.resolved, command);
     // A pump ends the last of its commands itself, which saves a reading of the clock for each.
     if (!this.#context.isPumping) doing?.('');
   }

@@ -9,9 +9,9 @@
  * node stops, every command that was received gets a reply (server.ts).
  */
 import { errorOf, failure, isHttp, NO_ARRAY, type RespValue, type RespWriter } from '@kvd/redis';
-import { hasLostAccess } from '../database/rights/authorization.ts';
+import type { NodeServices } from '../database/database.ts';
 import { TOO_MANY_REQUESTS } from '../database/reply-errors.ts';
-import type { NodeServices } from '../database/cluster-services.ts';
+import { hasLostAccess } from '../database/rights/authorization.ts';
 import { NodeError } from '../errors.ts';
 import type { Socket } from '../runtime/runtime.ts';
 import type { Session } from '../sessions/session.ts';

@@ -3,10 +3,10 @@
  * whatever name it is for, and then resends the unanswered commands. A restart of any node moves some names, and moves
  * them back later. But every node serves every database, so a client has to leave only when its own node is lost.
  */
+import { directPortOf } from '../commands/cluster/cluster-ports.ts';
 import { addressOf, SWITCH_MASTER } from '../commands/sentinel/events.ts';
 import { type Master, usableMembers } from '../commands/sentinel/masters.ts';
-import { directPortOf } from '../commands/cluster/cluster-ports.ts';
-import type { NodeServices } from '../database/cluster-services.ts';
+import type { NodeServices } from '../database/database.ts';
 import { clientHostOf, isIoredis, type Referral, type SentinelState } from '../messaging/sentinel-state.ts';
 import { CHANNEL, type Subscriber } from '../messaging/subscriptions.ts';
 import type { ClientRegistry } from '../sessions/client-registry.ts';

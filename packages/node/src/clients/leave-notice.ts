@@ -4,11 +4,11 @@
  *
  * The notice is the push SMIGRATED of Redis's maintenance notifications: docs/reference/protocol.md "Notice of leaving".
  */
-import type { Member, Ring } from '@kvd/ring';
 import type { RespValue } from '@kvd/redis';
+import type { Member, Ring } from '@kvd/ring';
 import { directPortOf } from '../commands/cluster/cluster-ports.ts';
 import { clusterView } from '../commands/cluster/cluster-view.ts';
-import type { NodeServices } from '../database/cluster-services.ts';
+import type { NodeServices } from '../database/database.ts';
 import { addressText } from '../runtime/address.ts';
 
 /** Whether the change from `before` to `after` is about to close a client port of this node. */

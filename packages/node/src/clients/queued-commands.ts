@@ -2,24 +2,24 @@
  * MULTI: the commands of a connection up to EXEC are queued and run as one. Each is handled when it is taken, because
  * pipelined commands arrive faster than they run.
  */
-import { type Command, errorOf, failure, nameOf, NOTHING, REQUEST_BYTES_MAX, type RespValue, simple } from '@kvd/redis';
-import { onlyKeyOf, takesKeys } from '../database/command-spec.ts';
-import { commandChain } from '../database/command-table.ts';
-import { resolve, type Resolved } from '../commands/dispatch.ts';
-import { TOO_MANY_REQUESTS } from '../database/reply-errors.ts';
+import { type Command, errorOf, failure, NOTHING, nameOf, REQUEST_BYTES_MAX, type RespValue, simple } from '@kvd/redis';
 import { execSpec, whyNotInside } from '../commands/connection/transactions.ts';
 import { watchSpec } from '../commands/connection/watch.ts';
-import { withoutOwnDatabase } from '../commands/keys/copy.ts';
-import { isScript, storeEarly } from '../database/scripts/shipping.ts';
+import { type Resolved, resolve } from '../commands/dispatch.ts';
 import { whyNotWhileSubscribed } from '../commands/pubsub/pubsub.ts';
 import { onOwnPort } from '../commands/sentinel/port-commands.ts';
 import { showToMonitors } from '../commands/server/monitor.ts';
-import type { NodeServices } from '../database/cluster-services.ts';
+import { withoutOwnDatabase } from '../database/argument-checks.ts';
+import { commandChain } from '../database/command-table.ts';
+import { onlyKeyOf, takesKeys } from '../database/command-traits.ts';
+import type { NodeServices } from '../database/database.ts';
+import { TOO_MANY_REQUESTS } from '../database/reply-errors.ts';
 import { changesRights, whyNotPermitted } from '../database/rights/authorization.ts';
+import { isScript, storeEarly } from '../database/scripts/shipping.ts';
 import { COMMAND, PackedList } from '../resources/packed-list.ts';
 import type { QueuedCommands } from '../sessions/queued.ts';
-import { WatchedKey, watchName } from '../sessions/watched-key.ts';
 import type { Session } from '../sessions/session.ts';
+import { WatchedKey, watchName } from '../sessions/watched-key.ts';
 import { MANY_ARGUMENTS } from '../settings/client-limits.ts';
 
 const QUEUED = simple('QUEUED');

@@ -2,9 +2,16 @@
  * Encodes the replies of a connection in the order of their requests, and the pushes between them. A long reply is
  * encoded in parts, as fast as the client reads it.
  */
-import type { RespProtocol, RespValue, RespWriter, ValueInPieces } from '@kvd/redis';
-import { isArray, LongReply, weightOf } from '@kvd/redis';
-import type { NodeServices } from '../database/cluster-services.ts';
+import {
+  isArray,
+  LongReply,
+  type RespProtocol,
+  type RespValue,
+  type RespWriter,
+  type ValueInPieces,
+  weightOf,
+} from '@kvd/redis';
+import type { NodeServices } from '../database/database.ts';
 import { KIB_SHIFT } from '../resources/client-usage.ts';
 import { Fifo } from '../runtime/fifo.ts';
 import type { Session } from '../sessions/session.ts';

@@ -1,18 +1,17 @@
 /** One command of a connection, from its arguments to its reply. It is the call that its handler gets. */
-import { slotOf } from '@kvd/ring';
 import { type Command, errorOf, isArray, type LongReply, type RespProtocol, type RespValue } from '@kvd/redis';
-import { ORDERED_KEYS_MAX } from '../settings/client-limits.ts';
-import { commonSlot, slotIn, shardOfKey, shardsOf } from '../cluster/keyspaces/database-layout.ts';
-import { type CommandSpec, isReadOnly, keysOf, onlyKeyOf, takesKeys } from '../database/command-spec.ts';
-import { commandChain, commandTable, type Resolved } from '../database/command-table.ts';
-import { isScript } from '../database/scripts/shipping.ts';
-import type { NodeServices } from '../database/cluster-services.ts';
+import { slotOf } from '@kvd/ring';
 import type { ConsistencyOverrides } from '../cluster/keyspaces/consistency.ts';
-import type { ReplyInPieces } from './reply-in-pieces.ts';
+import { commonSlot, shardOfKey, shardsOf, slotIn } from '../cluster/keyspaces/database-layout.ts';
+import { commandChain, commandTable, type Resolved } from '../database/command-table.ts';
+import { isReadOnly, keysOf, onlyKeyOf, takesKeys } from '../database/command-traits.ts';
+import type { CommandSpec, Grouping, NodeServices, PipelinedCall, Stage } from '../database/database.ts';
+import { isScript } from '../database/scripts/shipping.ts';
 import { type Admitted, type Cohort, loadOf } from '../sessions/admission.ts';
 import type { Place } from '../sessions/large-requests.ts';
 import type { Session } from '../sessions/session.ts';
-import type { Grouping, PipelinedCall, Stage } from '../always-writable/commands/pipeline.ts';
+import { ORDERED_KEYS_MAX } from '../settings/client-limits.ts';
+import type { ReplyInPieces } from './reply-in-pieces.ts';
 import type { QueuedCommand, QueueEntry, SlotQueues } from './slot-queues.ts';
 
 /** With ORDERED ON, all commands on keys wait in this one queue. */

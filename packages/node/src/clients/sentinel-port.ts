@@ -11,9 +11,9 @@
  *   ask only the first sentinel that accepts them.
  */
 import { DATABASES } from '@kvd/replication';
-import { type Master, mastersOf } from '../commands/sentinel/masters.ts';
 import { CHECK_MS, MasterEvents, publishTo, SentinelEvents } from '../commands/sentinel/events.ts';
-import type { NodeServices } from '../database/cluster-services.ts';
+import { type Master, mastersOf } from '../commands/sentinel/masters.ts';
+import type { NodeServices } from '../database/database.ts';
 import { isIoredis, type SentinelState } from '../messaging/sentinel-state.ts';
 import { hostOf } from '../runtime/address.ts';
 import type { Listener, Socket, TimerHandle } from '../runtime/runtime.ts';

@@ -3,20 +3,20 @@
  * and the Sentinel port share their users and limits.
  */
 import { encodeReply, failure, RespWriter } from '@kvd/redis';
-import { AUTHENTICATION_MS, CONNECTIONS_MAX, STALL_LOOK_MS, UNAUTHENTICATED_MAX } from '../settings/client-limits.ts';
-import { ClientRegistry } from '../sessions/client-registry.ts';
-import { liveSettings } from '../settings/live-settings.ts';
-import { Connection, type ConnectionOwner } from './connection.ts';
+import type { RingChanged } from '../cluster/placement.ts';
 import { memberReport } from '../commands/cluster/kvd.ts';
+import type { NodeServices } from '../database/database.ts';
 import { runDetached } from '../database/scripts/node-commands.ts';
 import { NodeError } from '../errors.ts';
+import type { SentinelState } from '../messaging/sentinel-state.ts';
 import { memoryPlan } from '../resources/memory-plan.ts';
 import { NextStep } from '../runtime/next-step.ts';
 import type { Listener, Socket, TimerHandle } from '../runtime/runtime.ts';
-import type { NodeServices } from '../database/cluster-services.ts';
+import { ClientRegistry } from '../sessions/client-registry.ts';
 import { Session } from '../sessions/session.ts';
-import type { RingChanged } from '../cluster/placement.ts';
-import type { SentinelState } from '../messaging/sentinel-state.ts';
+import { AUTHENTICATION_MS, CONNECTIONS_MAX, STALL_LOOK_MS, UNAUTHENTICATED_MAX } from '../settings/client-limits.ts';
+import { liveSettings } from '../settings/live-settings.ts';
+import { Connection, type ConnectionOwner } from './connection.ts';
 import { beginsToLeave, leaveNotice } from './leave-notice.ts';
 import { SentinelPort } from './sentinel-port.ts';
 

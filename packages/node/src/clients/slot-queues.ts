@@ -9,7 +9,7 @@
  * The first command may take those behind it along (always-writable/commands/pipeline.ts). Those have then begun, and are
  * answered in order.
  */
-import type { Stage } from '../always-writable/commands/pipeline.ts';
+import type { Stage } from '../database/database.ts';
 
 /** A command's place in one queue. */
 export interface QueueEntry<Command> {

@@ -1,6 +1,6 @@
 /** Notes what a client with CLIENT TRACKING ON reads and writes. */
 import { type Command, nameOf, spells } from '@kvd/redis';
-import { isReadOnly, keysOf } from '../database/command-spec.ts';
+import { isReadOnly, keysOf } from '../database/command-traits.ts';
 import { commandChain } from '../database/command-table.ts';
 import { textOf } from '../messaging/broker.ts';
 import type { Tracker } from '../messaging/tracking/tracker.ts';

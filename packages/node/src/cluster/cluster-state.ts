@@ -11,7 +11,6 @@
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
 import { FAMILY, localKey, type Millis } from '@kvd/replication';
-import { AWAITING_CLUSTER } from '../always-writable/requests/refusals.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 
 const KEY = localKey(FAMILY.nodeState, Buffer.from('awaits-cluster'));
@@ -77,3 +76,8 @@ export class ClusterState {
     this.#deps.engine.commit(new WriteBatch().useReserve().delete(KEY), 'sync', () => {});
   }
 }
+
+/** Why a node with an empty directory serves nothing yet. */
+export const AWAITING_CLUSTER =
+  'this node has an empty directory and --cluster-state existing, and has not heard from a member that has data; ' +
+  'start such a member, or start without that setting to found a new cluster';

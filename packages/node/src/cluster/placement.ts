@@ -161,6 +161,11 @@ export class Placement {
     return false;
   }
 
+  /** The node's data centre; undefined if it is the same as this node's. */
+  remoteDatacenterOf(node: string): string | undefined {
+    return this.near.member(node) === undefined ? this.ring.member(node)?.datacenter : undefined;
+  }
+
   /** Whether this node is the slot's first owner, in both replica sets if the slot is moving. */
   isFirst(slot: number): boolean {
     const { row, move } = this.#near.run(slot);

@@ -2,54 +2,50 @@
  * The entry to the command layer. Importing this file fills the command table. The families cannot be imported by the
  * table itself, because some of their commands look up other commands.
  */
-import { DATA_COMMANDS, unlessRefused } from '@kvd/redis';
-import { ACL_COMMAND } from './access/acl.ts';
-import { withConsistentRoute } from '../consistent/commands/routes.ts';
-import { MONITOR_COMMAND } from './server/monitor.ts';
-import { BACKUP_COMMAND } from './cluster/backup.ts';
-import { LOAD_COMMAND } from '../always-writable/commands/keys/load.ts';
-import { BLOCKING_POPS } from './blocking/blocking-pops.ts';
+import { unlessRefused } from '@kvd/redis';
+import { commandChain, commandTable, type Resolved, resolve, run } from '../database/command-table.ts';
+import { isReadOnly } from '../database/command-traits.ts';
+import type { CommandSpec, NodeServices } from '../database/database.ts';
+import { withStatistics } from '../database/executor/key-lookups.ts';
 import { isPublish } from '../database/messages/publish.ts';
-import { PUBSUB_COMMANDS } from './pubsub/pubsub.ts';
-import { CLUSTER_COMMAND } from './cluster/cluster.ts';
-import { CONNECTION_COMMANDS } from './connection/connection.ts';
-import { CLIENT_COMMAND } from './connection/client.ts';
-import { CONFIG_COMMAND } from './server/config.ts';
-import { FLUSH_COMMANDS } from './keys/flush.ts';
-import { MOVE_COMMAND } from './keys/move.ts';
-import { INFO_COMMANDS } from './server/info.ts';
-import { INTROSPECTION_COMMAND } from './server/introspection.ts';
-import { DATABASE_COMMAND } from './cluster/database.ts';
-import { KEYSPACE_COMMAND } from './cluster/keyspace.ts';
-import { KVD_CLUSTER_COMMAND } from './cluster/kvd-cluster.ts';
-import { KVD_COMMANDS } from './cluster/kvd.ts';
-import { EXPLAIN_COMMANDS } from './cluster/explain.ts';
-import { SCRIPT_COMMANDS } from './scripts/scripts.ts';
 import { flagsOf } from '../database/scripts/bodies.ts';
-import { FUNCTION_COMMAND } from './scripts/functions.ts';
 import { catalogOf } from '../database/scripts/libraries.ts';
 import { digestOf, isFunctionCall, isScript } from '../database/scripts/shipping.ts';
-import { SENTINEL_COMMAND } from './sentinel/sentinel.ts';
-import { SESSION_COMMANDS } from './connection/session.ts';
-import { TRANSACTION_COMMANDS } from './connection/transactions.ts';
-import { VERSION_COMMANDS } from '../always-writable/commands/keys/versions.ts';
-import { SCAN_COMMANDS } from '../always-writable/commands/keys/scan.ts';
-import { SERVER_COMMANDS } from './server/server.ts';
-import { SLOW_LOG_COMMANDS } from './server/slow-log.ts';
-import { WAIT_COMMANDS } from './connection/wait.ts';
-import type { NodeServices } from '../database/cluster-services.ts';
 import { some } from '../resources/packed-list.ts';
 import type { PauseMode } from '../sessions/client-pause.ts';
-import { type CommandSpec, isReadOnly } from '../database/command-spec.ts';
-import { commandChain, commandTable, resolve, type Resolved, run } from '../database/command-table.ts';
-import { withStatistics } from '../database/executor/key-lookups.ts';
-import { routed } from '../always-writable/commands/routes.ts';
+import { ACL_COMMAND } from './access/acl.ts';
+import { BLOCKING_POPS } from './blocking/blocking-pops.ts';
+import { BACKUP_COMMAND } from './cluster/backup.ts';
+import { CLUSTER_COMMAND } from './cluster/cluster.ts';
+import { DATABASE_COMMAND } from './cluster/database.ts';
+import { EXPLAIN_COMMANDS } from './cluster/explain.ts';
+import { KEYSPACE_COMMAND } from './cluster/keyspace.ts';
+import { KVD_COMMANDS } from './cluster/kvd.ts';
+import { KVD_CLUSTER_COMMAND } from './cluster/kvd-cluster.ts';
+import { CLIENT_COMMAND } from './connection/client.ts';
+import { CONNECTION_COMMANDS } from './connection/connection.ts';
+import { SESSION_COMMANDS } from './connection/session.ts';
+import { TRANSACTION_COMMANDS } from './connection/transactions.ts';
+import { WAIT_COMMANDS } from './connection/wait.ts';
+import { FLUSH_COMMANDS } from './keys/flush.ts';
+import { KEY_COMMANDS } from './keys/key-commands.ts';
+import { MOVE_COMMAND } from './keys/move.ts';
+import { PUBSUB_COMMANDS } from './pubsub/pubsub.ts';
+import { FUNCTION_COMMAND } from './scripts/functions.ts';
+import { SCRIPT_COMMANDS } from './scripts/scripts.ts';
+import { SENTINEL_COMMAND } from './sentinel/sentinel.ts';
+import { CONFIG_COMMAND } from './server/config.ts';
+import { INFO_COMMANDS } from './server/info.ts';
+import { INTROSPECTION_COMMAND } from './server/introspection.ts';
 import { MEMORY_COMMAND } from './server/memory.ts';
+import { MONITOR_COMMAND } from './server/monitor.ts';
+import { SERVER_COMMANDS } from './server/server.ts';
+import { SLOW_LOG_COMMANDS } from './server/slow-log.ts';
 
 export { commandTable, type Resolved, resolve, run };
 
 const SPECS = [
-  ...DATA_COMMANDS.map(routed),
+  ...KEY_COMMANDS,
   ...CONNECTION_COMMANDS,
   CLIENT_COMMAND,
   INTROSPECTION_COMMAND,
@@ -60,7 +56,6 @@ const SPECS = [
   ...SCRIPT_COMMANDS,
   FUNCTION_COMMAND,
   ...TRANSACTION_COMMANDS,
-  ...SCAN_COMMANDS,
   ...FLUSH_COMMANDS,
   MOVE_COMMAND,
   ...WAIT_COMMANDS,
@@ -76,13 +71,11 @@ const SPECS = [
   DATABASE_COMMAND,
   KVD_CLUSTER_COMMAND,
   BACKUP_COMMAND,
-  LOAD_COMMAND,
-  ...VERSION_COMMANDS,
   ...SESSION_COMMANDS,
   ...EXPLAIN_COMMANDS,
 ];
 
-commandTable().add(SPECS.map((spec) => withStatistics(withConsistentRoute(spec))));
+commandTable().add(SPECS.map((spec) => withStatistics(spec)));
 
 type KnownScripts = Pick<NodeServices, 'scripts' | 'keyspaces'>;
 

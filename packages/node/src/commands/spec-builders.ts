@@ -3,16 +3,17 @@
  * arity and a function. A command with subcommands gets a HELP in the format of Redis.
  */
 import { type RespValue, simple } from '@kvd/redis';
-import type { CommandSpec, Handler } from '../database/command-spec.ts';
+import { resolve } from '../database/command-table.ts';
+import type { Call, CommandSpec, Handler, NodeServices } from '../database/database.ts';
 import { type ArgumentDoc, type CommandDocs, commandDocs } from './docs.ts';
 
 /** The fields of a spec other than its name and arity. */
 type Traits = Omit<CommandSpec, 'name' | 'arity'>;
 
 /** Builds the spec of one command of a family. `own` overrides the traits of the family. */
-export type SpecBuilder = (name: string, arity: number, handler: Handler, own?: Partial<Traits>) => CommandSpec;
+export type SpecBuilder = (name: string, arity: number, handler?: Handler, own?: Partial<Traits>) => CommandSpec;
 
-/** A family of commands whose handlers run at the entry node. */
+/** A command without a handler goes to the client's database. */
 export function family(shared: Traits): SpecBuilder {
   return (name, arity, handler, own) => ({ name, arity, ...shared, ...own, handler });
 }
@@ -54,4 +55,12 @@ function inner(doc: ArgumentDoc): string {
   if (doc.type === 'block') return (doc.arguments ?? []).map(usage).join(' ');
   if (doc.type === 'oneof') return (doc.arguments ?? []).map(usage).join(' | ');
   return `<${doc.name}>`;
+}
+
+/** The handler of a command that only one kind of database has, whatever the kind of the call's database is. */
+export function inKind(kind: keyof NodeServices['kinds'], placed = (call: Call): Call => call): Handler {
+  return (given) => {
+    const call = placed(given);
+    call.services.kinds[kind].run(call, resolve(call.args).spec as CommandSpec);
+  };
 }

@@ -2,15 +2,15 @@
 import type { EngineStats } from '@kvd/lsm';
 import { DATABASES, type Message } from '@kvd/replication';
 import { ByteReader, type MemberId, nodeOf } from '@kvd/replication/internal';
-import { hasCode } from '../errors.ts';
 import { layoutOf, mayHaveBeenConsistent, shardsOf } from '../cluster/keyspaces/database-layout.ts';
 import type { KeyspaceRegistry } from '../cluster/keyspaces/registry.ts';
+import type { DatabaseStatus } from '../database/node-stats.ts';
+import { hasCode } from '../errors.ts';
 import type { Transport } from '../peers/transport.ts';
 import type { Log } from '../runtime/runtime.ts';
 import { consistentShares } from '../settings/memory-shares.ts';
 import type { NodeFacilities } from './context.ts';
 import type { Group } from './group/group.ts';
-import type { DatabaseStatus } from './group/status.ts';
 import { Host } from './host/host.ts';
 import type { Network } from './host/outbox.ts';
 import { DatabaseDirectory, FOLDERS } from './log/directory.ts';

@@ -1,6 +1,8 @@
-/** Finds a command by its name, and calls its handler. dispatch.ts fills the table. */
+/** Finds a command by its name, and runs it. commands/dispatch.ts fills the table. */
 import { Buffer } from 'node:buffer';
 import {
+  encodeReply,
+  errorOf,
   failure,
   NAME_BYTES_MAX,
   nameOf,
@@ -12,10 +14,10 @@ import {
   wrongArity,
 } from '@kvd/redis';
 import { hasCode, reportBug } from '../errors.ts';
-import { isConsistent } from '../cluster/keyspaces/database-layout.ts';
-import { arityFits, type Call, type CommandSpec } from './command-spec.ts';
-import { internalError, NOT_AUTHENTICATED } from './reply-errors.ts';
+import { arityFits } from './command-traits.ts';
+import { type Call, type CommandSpec, derivedCall, kindOf } from './database.ts';
 import { refusedByDesign } from './refused-commands.ts';
+import { internalError, NOT_AUTHENTICATED } from './reply-errors.ts';
 
 /** A command that can be run, with its full name (`client|info`). */
 export interface FoundSpec {
@@ -156,10 +158,9 @@ export function run(resolved: Resolved, call: Call): void {
   if (resolved.spec === undefined) return call.reply(resolved.refusal);
   if (!call.session.authenticated && !resolved.spec.flags.includes('no_auth')) return call.reply(NOT_AUTHENTICATED);
   try {
-    // A spec without a handler has subcommands, and its arity asks for one.
-    const { handler, consistentHandler } = resolved.spec;
-    if (consistentHandler !== undefined && isConsistent(call.services)) consistentHandler(call);
-    else handler?.(call);
+    const { spec } = resolved;
+    if (spec.handler === undefined) kindOf(call.services).run(call, spec);
+    else spec.handler(call);
   } catch (error) {
     if (error instanceof Refused) return call.reply(failure(error.message));
     if (!hasCode(error)) return call.reply(internalError(reportBug(call.services.runtime.log, error)));
@@ -167,4 +168,17 @@ export function run(resolved: Resolved, call: Call): void {
     call.services.runtime.log('error', 'command-failed', fields);
     call.reply(internalError(error));
   }
+}
+
+/** The call for a command of the node's own. `done` gets its encoded reply. If it fails, the client gets the error. */
+export function ownCall(call: Call, words: readonly (Buffer | string)[], done: (reply: Buffer) => void): Call {
+  const reply = (value: RespValue): void =>
+    errorOf(value) === undefined ? done(encodeReply(value, call.protocol)) : call.reply(value);
+  return derivedCall(call, { args: words.map((word) => (typeof word === 'string' ? Buffer.from(word) : word)), reply });
+}
+
+/** Runs a command of the node's own on the call's database, as `ownCall` describes. */
+export function ask(call: Call, words: readonly string[], done: (reply: Buffer) => void): void {
+  const own = ownCall(call, words, done);
+  kindOf(call.services).run(own, resolve(own.args).spec as CommandSpec);
 }

@@ -4,7 +4,6 @@ import { asBuffer } from '@kvd/replication/internal';
 
 const LF = 0x0a;
 const BULK = 0x24;
-const MINUS = 0x2d;
 const DOUBLE = 0x2c;
 
 /** The bytes of a reply that is `encoded`, or the first of its `pieces`. */
@@ -46,4 +45,12 @@ export function integers(source: Buffer): readonly number[] {
     at = end;
   }
   return items;
+}
+
+export function timeReply(nowMs: number): readonly string[] {
+  return [`${Math.floor(nowMs / 1000)}`, `${(nowMs % 1000) * 1000}`];
+}
+
+export function encoded(bytes: Uint8Array): RespValue {
+  return { kind: 'encoded', bytes };
 }

@@ -1,5 +1,5 @@
 /** Waiting for a state that no event announces. */
-import type { Call } from './command-spec.ts';
+import type { Call } from './database.ts';
 
 const POLL_MS = 20;
 
@@ -19,3 +19,6 @@ export function whenTrue(
   };
   check();
 }
+
+/** How long a command waits for a new Raft group. */
+export const GROUP_MS = 8000;

@@ -1,18 +1,21 @@
 /** The state that the steps of starting and stopping a node share, and the health that follows from it. */
 import type { Engine, EngineStats } from '@kvd/lsm';
-import type { Driver } from '../always-writable/driver/driver.ts';
+import type { QuorumDriver } from '../always-writable/driver/quorum-driver.ts';
 import type { CorruptionRepair } from '../always-writable/maintenance/scrub/corruption-repair.ts';
 import type { RespServer } from '../clients/server.ts';
+import type { Cluster } from '../cluster/cluster.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import { NOT_REBUILT, type RebuildWatch, warmUpHealth } from '../cluster/replicas/rebuild-progress.ts';
 import type { ReplicaStates } from '../cluster/replicas/replica-states.ts';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
-import type { NodeServices } from '../database/cluster-services.ts';
+import type { NodeServices } from '../database/database.ts';
 import { NodeError } from '../errors.ts';
+import type { Messaging } from '../messaging/node-messaging.ts';
 import type { Transport } from '../peers/transport.ts';
 import type { DiskShares } from '../resources/disk-shares.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { NodeConfig } from '../settings/config.ts';
+import type { NodeParts } from './node-parts.ts';
 
 const POLL_MS = 5;
 
@@ -20,7 +23,9 @@ const POLL_MS = 5;
 export interface Running {
   engine?: Engine;
   diskShares?: DiskShares;
-  driver?: Driver;
+  parts?: NodeParts;
+  cluster?: Cluster;
+  quorum?: QuorumDriver;
   transport?: Transport;
   consistent?: ConsistentDatabases;
   server?: RespServer;
@@ -34,6 +39,13 @@ export interface Running {
   jobs: readonly { stop(): void }[];
   /** Why the engine takes no more writes. */
   failure?: Error;
+}
+
+/** The state machines of a node, which share one driver. */
+export interface NodeMachines {
+  readonly cluster: Cluster;
+  readonly messaging: Messaging;
+  readonly quorum: QuorumDriver;
 }
 
 export interface NodeContext {
@@ -69,22 +81,15 @@ export function throwIfStopped(node: NodeContext): void {
 }
 
 /** Returns the current health, and passes it to the membership protocol. */
-export function reportHealth({
-  driver,
-  engine,
-  clusterState,
-  rebuildWatch,
-  corruptionRepair,
-  warmUp,
-  failure,
-}: Running): string {
-  if (driver === undefined) return 'OK';
+export function reportHealth(running: Running): string {
+  const { cluster, engine, clusterState, rebuildWatch, corruptionRepair, warmUp, failure } = running;
+  if (cluster === undefined) return 'OK';
   const ofCopies = clusterState?.isWaiting ? NOT_REBUILT : rebuildWatch?.health(corruptionRepair?.healing);
   const warming = warmUpHealth(warmUp?.secondsLeft);
   // A warm-up usually outlasts the comparison after a crash, and both make it unsafe to stop another node.
   const ofData = (ofCopies === 'COMPARING' ? warming : undefined) ?? ofCopies ?? corruptionRepair?.health() ?? warming;
   const health = failure === undefined ? healthOf(engine?.stats(), ofData) : 'FAILED';
-  driver.machines.membership.setHealth(health);
+  cluster.membership.setHealth(health);
   return health;
 }
 

@@ -1,11 +1,11 @@
 /** What a program does with a node that it embeds, apart from starting and stopping it. Each call needs a node that serves. */
 import { Buffer } from 'node:buffer';
 import { errorOf, NO_ARRAY, type RespValue } from '@kvd/redis';
+import { layoutOf } from '../cluster/keyspaces/database-layout.ts';
 import { resolve, run } from '../database/command-table.ts';
+import type { NodeServices } from '../database/database.ts';
 import { detachedCall } from '../database/scripts/node-commands.ts';
 import { NodeError } from '../errors.ts';
-import { layoutOf } from '../cluster/keyspaces/database-layout.ts';
-import type { NodeServices } from '../database/cluster-services.ts';
 import { NODE_CONTEXTS, type NodeContext, type Running } from './node-context.ts';
 
 export class NodeControls {
@@ -27,19 +27,19 @@ export class NodeControls {
 
   /** Whether requests can go to the member now. */
   reaches(member: string): boolean {
-    const { transport, driver } = this.#running;
-    return transport.reachable(member) && driver.machines.membership.member(member)?.state === 'alive';
+    const { transport, cluster } = this.#running;
+    return transport.reachable(member) && cluster.membership.member(member)?.state === 'alive';
   }
 
   /** The node that serves the first shard of the database, as far as this node knows. */
   leaderOf(database: number): string | undefined {
-    const forwarder = this.#services.consistent.use(database)?.groups[0]?.forwarder;
+    const forwarder = this.#running.consistent.use(database)?.groups[0]?.forwarder;
     return forwarder?.isServing ? forwarder.leader?.node : undefined;
   }
 
   /** Whether every shard in use has a leader and all its voters. A new one serves before it could survive a loss. */
   get areShardsComplete(): boolean {
-    return this.#services.consistent.groups.every(({ forwarder: { leader } }) => {
+    return this.#running.consistent.groups.every(({ forwarder: { leader } }) => {
       if (leader === undefined) return false;
       const { isServing, isSettled, members, wanted } = leader.announcement;
       return isServing && isSettled && members.filter(({ isVoter }) => isVoter).length >= wanted.length;
@@ -78,11 +78,11 @@ export class NodeControls {
    * passes over a database without a leader.
    */
   async settle(): Promise<void> {
-    const { consistent } = this.#services;
+    const { consistent } = this.#running;
     const serving = consistent.numbers.filter((each) => consistent.host(each)?.groups[0]?.forwarder.isServing);
     // A leader removes the expired keys before it counts the others.
     await Promise.allSettled(serving.map((database) => this.#command(['DBSIZE'], database)));
-    const { expiry } = this.#running.driver.parts;
+    const { expiry } = this.#running.parts;
     for (let before = -1; before !== expiry.counters.records; ) {
       before = expiry.counters.records;
       expiry.hurry();

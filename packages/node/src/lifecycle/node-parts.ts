@@ -1,9 +1,21 @@
 /** The parts of a running node, with both kinds of database. */
 import type { DriverParts } from '../always-writable/driver/driver-parts.ts';
+import type { EmptiedCollections } from '../always-writable/maintenance/expiry/emptied-collections.ts';
+import type { GenerationSweeper } from '../always-writable/maintenance/expiry/generation-sweeper.ts';
 import type { KeptFlushes } from '../backup/kept-flushes.ts';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
+import type { ClusterServices } from '../database/cluster-services.ts';
+import type { MessagingParts } from '../messaging/node-messaging.ts';
+import type { FileTransfer } from '../peers/file-transfer.ts';
+import type { MemberVersions } from '../peers/member-versions.ts';
 
-export interface NodeParts extends DriverParts {
+type OfServices = Pick<ClusterServices, 'access' | 'applicants' | 'lua' | 'memory'>;
+
+export interface NodeParts extends DriverParts, Pick<MessagingParts, 'holds' | 'leaders'>, OfServices {
+  readonly fileTransfer: FileTransfer;
   readonly consistent: ConsistentDatabases;
   readonly flushes: KeptFlushes;
+  readonly versions: MemberVersions;
+  readonly sweeper: GenerationSweeper;
+  readonly emptiedCollections: EmptiedCollections;
 }

@@ -1,13 +1,12 @@
 /** The statistics of a node as flat numbers, for INFO, kvctl and metrics. */
 import type { EngineStats } from '@kvd/lsm';
-import { reportHealth, type Running } from './node-context.ts';
-import type { Driver } from '../always-writable/driver/driver.ts';
+import type { NodeStats } from '../database/node-stats.ts';
+import { type NodeMachines, type Running, reportHealth } from './node-context.ts';
 import type { NodeParts } from './node-parts.ts';
-import type { NodeStats } from '../database/cluster-services.ts';
 
-export function nodeStats(parts: NodeParts, driver: Driver, running: Running, startedMs: number): NodeStats {
-  const { machines } = driver;
-  const uptimeMs = driver.now() - startedMs;
+export function nodeStats(parts: NodeParts, all: NodeMachines, running: Running, startedMs: number): NodeStats {
+  const [{ cluster, messaging }, { machines }] = [all, all.quorum];
+  const uptimeMs = cluster.driver.now() - startedMs;
   const health = reportHealth(running);
   const stats = parts.engine.stats();
   const tableBytes = tableBytesOf(stats);
@@ -36,18 +35,18 @@ export function nodeStats(parts: NodeParts, driver: Driver, running: Running, st
       ...prefixed('lww', parts.rules.counters),
       // Deprecated. A node with a wrong clock uses the time of the others, so it refuses no write.
       lww_clock_refusals: 0,
-      ...prefixed('keyspaces', machines.keyspaces.counters),
+      ...prefixed('keyspaces', cluster.keyspaces.counters),
       ...prefixed('swept', { ...parts.sweeper.counters, databasesPending: parts.sweeper.pending }),
       ...prefixed('expiry', parts.expiry.counters),
-      expiry_keys: parts.keeper.expiredKeys + parts.rules.expiredOnArrival + machines.messaging.events.expiredKeys,
-      ...prefixed('ring', machines.changes.counters),
+      expiry_keys: parts.keeper.expiredKeys + parts.rules.expiredOnArrival + messaging.events.expiredKeys,
+      ...prefixed('ring', cluster.changes.counters),
       ...prefixed('left', parts.formerSlots.counters),
-      ...prefixed('handoff', machines.handoff.counters),
-      ...prefixed('exchange', machines.antiEntropy.counters),
+      ...prefixed('handoff', machines.repair.handoff.counters),
+      ...prefixed('exchange', machines.repair.antiEntropy.counters),
       exchange_bytes_fetched: parts.transferMeter.totalBytes,
-      ...prefixed('gossip', machines.membership.counters),
-      ...prefixed('health', machines.status.slow.counters),
-      ...prefixed('notices', machines.messaging.broker.counters),
+      ...prefixed('gossip', cluster.membership.counters),
+      ...prefixed('health', cluster.status.slow.counters),
+      ...prefixed('notices', messaging.broker.counters),
       ...prefixed('transport', parts.transport.counters),
     },
     hintsPending,
@@ -56,7 +55,7 @@ export function nodeStats(parts: NodeParts, driver: Driver, running: Running, st
     transfer: parts.transferMeter.progress,
     isGivingWay: parts.scheduler.catchUp.isGivingWay,
     consistent: parts.consistent.statuses,
-    slowMembers: machines.status.slow.durationsMs(),
+    slowMembers: cluster.status.slow.durationsMs(),
     datacenters: machines.across.status(),
   };
 }

@@ -1,17 +1,17 @@
 /** Opens the engine of a data directory. A corrupt directory is moved aside, and what is readable is salvaged. */
 import { Engine, type EngineDependencies, type EngineOptions } from '@kvd/lsm';
+import { favourSmallWrites, SPLICE_OPERATOR, staggerFlushes } from '@kvd/lsm/internal';
 import type { Ring } from '@kvd/ring';
-import { favourSmallWrites, staggerFlushes, SPLICE_OPERATOR } from '@kvd/lsm/internal';
+import { MERGE_OPERATOR } from '../always-writable/replica/records/slot-sums.ts';
+import type { FirstStart } from '../cluster/directory/local-state.ts';
+import { openNodeEngine } from '../cluster/directory/node-engine.ts';
 import { isCausedBy } from '../errors.ts';
 import { DiskShares } from '../resources/disk-shares.ts';
+import { type FileShares, shareOpenFiles } from '../runtime/open-files.ts';
 import { CONNECTIONS_MAX } from '../settings/client-limits.ts';
 import { memoryShares } from '../settings/memory-shares.ts';
-import { refuse, takeOver, unfinishedRefusal } from './salvage.ts';
-import { openNodeEngine } from '../cluster/directory/node-engine.ts';
-import type { FirstStart } from '../cluster/directory/local-state.ts';
-import { MERGE_OPERATOR } from '../always-writable/replica/records/slot-sums.ts';
-import { type FileShares, shareOpenFiles } from '../runtime/open-files.ts';
 import { type NodeContext, pause, reportHealth, throwIfStopped } from './node-context.ts';
+import { refuse, takeOver, unfinishedRefusal } from './salvage.ts';
 
 export const DISK_RETRY_MS = 500;
 /** Enough for the outline of a leaf whose one element has a name of 115 bytes. */
@@ -159,7 +159,7 @@ export function staggerAmongMembers(engine: Engine, ring: Ring, self: string): v
 }
 
 function diskSharesOf({ runtime, running }: NodeContext): DiskShares {
-  running.diskShares ??= new DiskShares(runtime, () => running.driver?.parts.scheduler.clients);
+  running.diskShares ??= new DiskShares(runtime, () => running.parts?.scheduler.clients);
   return running.diskShares;
 }
 

@@ -1,8 +1,8 @@
 /** What a starting node waits to hear from the other members. Each wait has a timeout. */
-import type { Driver } from '../always-writable/driver/driver.ts';
-import type { NodeParts } from './node-parts.ts';
+import type { Cluster } from '../cluster/cluster.ts';
 import { RECONNECT_MAX_MS } from '../peers/peer-link.ts';
 import { type NodeContext, waitWhile } from './node-context.ts';
+import type { NodeParts } from './node-parts.ts';
 
 /** How long a node with a new directory waits to hear from members that do not answer. */
 const HEAR_MS_MAX = 3000;
@@ -26,7 +26,7 @@ export async function awaitCallers(node: NodeContext, { placement, votes }: Node
 export async function hearOthers(
   node: NodeContext,
   { placement, self, transport, copies }: NodeParts,
-  { machines: { membership } }: Driver,
+  { membership }: Cluster,
 ): Promise<void> {
   const others = placement.ring.members.map(({ id }) => id).filter((id) => id !== self);
   const isHeard = (id: string): boolean => (membership.member(id)?.heartbeat ?? 0) > 0 && transport.reachable(id);
@@ -44,9 +44,5 @@ export async function hearOthers(
  * would displace.
  */
 export async function learnRing(node: NodeContext): Promise<void> {
-  await waitWhile(
-    node,
-    RING_MS_MAX,
-    () => node.isStarting() && node.running.driver?.machines.changes.isBehind === true,
-  );
+  await waitWhile(node, RING_MS_MAX, () => node.isStarting() && node.running.cluster?.changes.isBehind === true);
 }

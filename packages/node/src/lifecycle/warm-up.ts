@@ -11,10 +11,10 @@
  * warm-up.
  */
 import { layoutOf, shardsOf } from '../cluster/keyspaces/database-layout.ts';
+import type { NodeServices } from '../database/database.ts';
 import type { WarmUpWork } from '../runtime/runtime.ts';
-import type { NodeParts } from './node-parts.ts';
-import type { NodeServices } from '../database/cluster-services.ts';
 import { type NodeContext, pause, reportHealth, waitWhile } from './node-context.ts';
+import type { NodeParts } from './node-parts.ts';
 
 /** A member that has run for less cannot serve better than this node. */
 const ESTABLISHED_MS = 15_000;
@@ -130,9 +130,9 @@ export class WarmUp {
 
   #enter(state: 'running' | 'taking-over' | 'over'): void {
     this.#state = state;
-    const { driver } = this.#node.running;
-    if (driver?.parts !== this.#parts) return;
-    driver.run(() => driver.machines.status.slow.setAvoided(state === 'running'));
+    const { parts, cluster } = this.#node.running;
+    if (parts !== this.#parts) return;
+    cluster?.driver.run(() => cluster.status.slow.setAvoided(state === 'running'));
     reportHealth(this.#node.running);
   }
 
@@ -157,7 +157,7 @@ export class WarmUp {
     const { placement, self, transport, config } = this.#parts;
     const others = placement.near.members.map(({ id }) => id).filter((id) => id !== self);
     const heartbeatOf = (id: string): number =>
-      transport.reachable(id) ? (this.#node.running.driver?.machines.membership.member(id)?.heartbeat ?? 0) : 0;
+      transport.reachable(id) ? (this.#node.running.cluster?.membership.member(id)?.heartbeat ?? 0) : 0;
     const isUnheard = (id: string): boolean => heartbeatOf(id) === 0 && !transport.hasFailed(id);
     await waitWhile(this.#node, HEAR_MS_MAX, () => this.isAsking && others.some(isUnheard));
     // A member that is starting itself would not answer.

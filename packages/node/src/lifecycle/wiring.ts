@@ -3,6 +3,7 @@ import type { Engine } from '@kvd/lsm';
 import { type Consistency, DATABASES, hashOfCluster, SLOT_MAX, wallMsOf } from '@kvd/replication';
 import { TransferThrottle } from '@kvd/replication/internal';
 import type { Ring } from '@kvd/ring';
+import { entryOf } from '../always-writable/commands/key-requests.ts';
 import { LocalReplicaStore } from '../always-writable/maintenance/anti-entropy/local-replica-store.ts';
 import { FormerSlots } from '../always-writable/maintenance/bootstrap/former-slots.ts';
 import { BootstrapTables } from '../always-writable/maintenance/bootstrap/table-transfer.ts';
@@ -15,11 +16,7 @@ import { CorruptionRepair } from '../always-writable/maintenance/scrub/corruptio
 import { ALL_SLOTS, Recount } from '../always-writable/maintenance/scrub/recount.ts';
 import { TransactionMessages } from '../always-writable/quorum/writes/transaction-messages.ts';
 import { type ClusterFacts, Summaries } from '../always-writable/replica/collections/summaries.ts';
-import {
-  areRepeatable,
-  commandsAtCoordinator,
-  lookedAt,
-} from '../always-writable/replica/commands/coordinated-commands.ts';
+import { commandsAtCoordinator } from '../always-writable/replica/commands/coordinated-commands.ts';
 import { CoordinatorMemory } from '../always-writable/replica/coordinator-memory.ts';
 import type { ReplicaParts } from '../always-writable/replica/dependencies.ts';
 import { DotIssuer } from '../always-writable/replica/dot-issuer.ts';
@@ -30,8 +27,8 @@ import { ExpiryIndex } from '../always-writable/replica/records/expiry-index.ts'
 import { RecordKeeper } from '../always-writable/replica/records/record-keeper.ts';
 import { RecordRules } from '../always-writable/replica/records/record-rules.ts';
 import { SlotSums } from '../always-writable/replica/records/slot-sums.ts';
-import type { OpenRead } from '../always-writable/replica/replica-contract.ts';
 import { Replica } from '../always-writable/replica/replica.ts';
+import type { OpenRead } from '../always-writable/replica/replica-contract.ts';
 import type { Applicants } from '../cluster/applicants.ts';
 import { ClusterState } from '../cluster/cluster-state.ts';
 import { ForcedRing } from '../cluster/consensus/forced-ring.ts';
@@ -50,7 +47,7 @@ import { CommandsAtLeader } from '../consistent/commands/leader-commands.ts';
 import { TICK_MS } from '../consistent/context.ts';
 import { ConsistentDatabases } from '../consistent/databases.ts';
 import { RUN_SINCE_VERSION } from '../consistent/protocol.ts';
-import type { NodeServices } from '../database/cluster-services.ts';
+import type { NodeServices } from '../database/database.ts';
 import { OpenReads } from '../database/executor/open-reads.ts';
 import { interpreterFor } from '../database/scripts/script-run.ts';
 import { AgreedClock } from '../peers/agreed-clock.ts';
@@ -65,7 +62,7 @@ import { Scheduler } from '../resources/scheduler.ts';
 import type { Access } from '../settings/access.ts';
 import { configIn, type NodeConfig } from '../settings/config.ts';
 import { keepConsistentFlush, keepFlushes } from './flush-keeping.ts';
-import { type NodeContext, reportHealth, type Running } from './node-context.ts';
+import { type NodeContext, type Running, reportHealth } from './node-context.ts';
 import type { NodeParts } from './node-parts.ts';
 import { hasOtherCopies, openDatabaseEngine } from './open-directory.ts';
 
@@ -158,7 +155,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     write: (database, key, operation, done) => {
       const consistency = host.services().consistency(AFTER_ALL_OWNERS, key);
       if (typeof consistency === 'string') done();
-      else host.services().inDatabase(database).write(key, operation, consistency, done);
+      else entryOf(host.services().inDatabase(database)).write(key, operation, consistency, done);
     },
     nowMs: () => clock.wallMs(),
     stable: () => stable.now,
@@ -183,12 +180,12 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     placement,
     loss: state.loss,
     isUncounted,
-    isGone: (node) => running.driver?.machines.status.isGone(node) === true,
+    isGone: (node) => running.cluster?.status.isGone(node) === true,
     isKnown: (node) => incarnations.of(node) > 0,
-    isRebuilding: (node) => running.driver?.machines.status.mayBeRebuilding(node) !== false,
+    isRebuilding: (node) => running.cluster?.status.mayBeRebuilding(node) !== false,
     remote: {
-      mayHold: (datacenter) => running.driver?.machines.status.mayHold(datacenter) !== false,
-      isRebuilding: (datacenter) => running.driver?.machines.status.isDatacenterRebuilding(datacenter) === true,
+      mayHold: (datacenter) => running.cluster?.status.mayHold(datacenter) !== false,
+      isRebuilding: (datacenter) => running.cluster?.status.isDatacenterRebuilding(datacenter) === true,
     },
   });
   running.copies = copies;
@@ -203,7 +200,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     unheard: () => (copies.isAnyMissing() ? unheard() : []),
   });
   running.clusterState = clusterState;
-  const received = () => running.driver?.machines.antiEntropy.counters.recordsReceived ?? 0;
+  const received = () => running.quorum?.machines.repair.antiEntropy.counters.recordsReceived ?? 0;
   const changed = () => void reportHealth(running);
   running.rebuildWatch = new RebuildWatch({ copies, runtime, received, changed });
   hints.load();
@@ -240,7 +237,6 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     isRebuildingCounts: () => counting.isRebuilding,
     countNow: (slot) => counting.countNow(slot),
     commands: commandsAtCoordinator(() => host.services(), openReads),
-    areRepeatable,
     onUndone: () => lua.resetLibraries(),
     sendsOutlines: () => placement.ring.datacenters.size <= 1,
     stable: () => stable.now,
@@ -254,12 +250,12 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     },
     longWriteSizes: runtime.hasTinySteps ? TINY_LONG_WRITES : LONG_WRITE_SIZES,
     announceLongWork: () => {
-      running.driver?.noteLongWrite();
+      noteLongWork(running);
       running.transport?.announceLongWrite();
     },
     memory: new CoordinatorMemory({
       timers,
-      permitBytes: plan.coordinatedBytes,
+      runBytes: plan.coordinatedBytes,
       account: memory,
       maxValueBytes: config.maxValueBytes,
       backlogBytes: () => flushingBytes(engine) + (running.transport?.unsentBytes() ?? 0),
@@ -271,7 +267,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     ...{ engine, copies, dots, counting, runtime, hasOtherCopies: () => hasOtherCopies(placement.ring) },
     changed: () => {
       running.rebuildWatch?.wake();
-      running.driver?.rebuild();
+      running.quorum?.rebuild();
     },
     saveSelf: (batch, done) => {
       saveLocalState({ ...state, identity: forced.identity }, batch);
@@ -311,7 +307,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   placement.onChange((change) => {
     versions.refresh();
     copies.ringChanged(change.near);
-    running.driver?.ringChanged(change);
+    running.cluster?.driver.tell((participant, now) => participant.ringChanged?.(change, now));
     running.server?.ringChanged(change);
     formerSlots.wake();
     running.rebuildWatch?.wake();
@@ -328,13 +324,13 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     ...{ ...storeParts, store: backgroundStore, counting, isUncounted, fileTransfer },
     probe: (name: string) => runtime.probe?.(name),
   };
-  running.consistent = new ConsistentDatabases({
+  const consistent = new ConsistentDatabases({
     facilities: {
       ...{ config, runtime, clusterId: identity.clusterId.toString('hex'), directoryNumber: votes.directory },
       commands: new CommandsAtLeader(host.services),
       fileTransfer,
       backlogOfTransfer,
-      isSlow: (id) => running.driver?.machines.status.isSlow(id) === true,
+      isSlow: (id) => running.cluster?.status.isSlow(id) === true,
       scheduler,
       memory,
       caches,
@@ -352,8 +348,15 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     isSuspect: () => node.isOutgrown() || clusterState.isWaiting,
     leftBehindBy: () => forced.leftBehindBy,
   });
+  running.consistent = consistent;
   return {
-    consistent: running.consistent,
+    consistent,
+    holdsShards: () => consistent.mayHoldData,
+    leaders: () =>
+      consistent.groups.map(
+        ({ forwarder: { leader } }) => leader && { node: leader.node, term: leader.announcement.term },
+      ),
+    holds: (database, key) => replica.mayHold(database, key),
     self,
     incarnation,
     life: state.life,
@@ -370,7 +373,6 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     formerSlots,
     applicants: host.applicants,
     replica,
-    lookedAt,
     messages: new TransactionMessages(() => host.services()),
     lua,
     store,
@@ -455,32 +457,32 @@ function makeTransport(
     isFar: (node) => placement.near !== placement.ring && placement.near.member(node) === undefined,
     isSameHost: (node) => placement.ring.cores.get(config.id)?.includes(node) === true,
     farBytesPerSecond: config.linkBytesPerSecond,
-    peers: () => presentAddresses(placement.ring.members, running.driver?.machines.membership.members() ?? []),
+    peers: () => presentAddresses(placement.ring.members, running.cluster?.membership.members() ?? []),
     clock,
     hybridNow: () => hybrid.now(clock.wallMs()),
     onMessage: (from, message, hybridTime) => {
       hybrid.observe(hybridTime, clock.wallMs());
-      if (message.kind !== 'consistent') running.driver?.receive(from, message, hybridTime);
+      if (message.kind !== 'consistent') running.cluster?.driver.receive(from, message, hybridTime);
       running.consistent?.receive(from, message);
     },
     onHandshake: (peer) => versions.note(peer.id, peer.version),
     wantsEvidence: () => (running.consistent?.numbers.length ?? 0) > 0,
     onOtherGeneration: (peer, generation) => forced.noteGeneration(peer, generation),
     onReachable: (node) => {
-      running.driver?.links.connected(node);
+      running.cluster?.linkChanged(node, true);
       running.consistent?.connected(node);
     },
     onUnreachable: (node) => {
-      running.driver?.links.disconnected(node);
+      running.cluster?.linkChanged(node, false);
       running.consistent?.disconnected(node);
     },
-    onCaller: (node, isThere) => running.driver?.links.calledBy(node, isThere),
+    onCaller: (node, isThere) => running.cluster?.callerChanged(node, isThere),
     onBusy: (node) => {
-      running.driver?.busy(node);
+      running.cluster?.busy(node);
       running.consistent?.busy(node);
     },
-    onLongWrite: () => running.driver?.noteLongWrite(),
-    onTurnEnd: () => running.driver?.endTurn(),
+    onLongWrite: () => noteLongWork(running),
+    onTurnEnd: () => running.cluster?.driver.endTurn(),
   });
 }
 
@@ -488,12 +490,16 @@ function makeTransport(
 export function forgetCopies(running: Running, copies: ReplicaStates): void {
   copies.lost(ALL_SLOTS);
   running.rebuildWatch?.wake();
-  running.driver?.rebuild();
+  running.quorum?.rebuild();
 }
 
-function keepAlive({ transport, driver }: NodeContext['running'], intervalMs?: number): void {
+function noteLongWork({ cluster }: Running): void {
+  if (cluster !== undefined) cluster.driver.longWorkMs = cluster.driver.now();
+}
+
+function keepAlive({ transport, cluster }: Running, intervalMs?: number): void {
   const isAnnounced = transport?.keepAlive(intervalMs) === true;
-  driver?.working(isAnnounced);
+  cluster?.driver.working(isAnnounced);
 }
 
 /** Nothing may wait for a flush that cannot finish. */

@@ -60,8 +60,7 @@
  *       with that ID.
  *
  * A node ignores topics of an unknown kind. A `commands` operation may contain `PUBLISH` and `SPUBLISH`, which the
- * coordinator sends. One of protocol 4 replies to them with an error, and appends those of scripts to the result as
- * values that are not applied; the entry node then sends them.
+ * coordinator sends.
  */
 import { Buffer } from 'node:buffer';
 import type { Message, Notice, NotifyMessage, NotifyReplyMessage } from '@kvd/replication';

@@ -1,89 +1,112 @@
-/** Builds the broker of a node with its users, and connects them to the node's store. */
-import { Buffer } from 'node:buffer';
-import { decodeTrustedRecord, encodeAddress, isLive } from '@kvd/replication';
-import { slotIn } from '../cluster/keyspaces/database-layout.ts';
-import { Broker } from './broker.ts';
-import { KeyspaceEvents } from './keyspace-events.ts';
-import { TrackingTable } from './tracking/tracking-table.ts';
-import { Subscriptions } from './subscriptions.ts';
-import { WaitingClients } from './waiting-clients.ts';
-import { MemberReports } from './member-reports.ts';
-import { ScriptBridge } from './script-bridge.ts';
-import type { RequestEffects } from '../cluster/driver/effects.ts';
-import { ExpiryReports } from '../always-writable/driver/expiry-reports.ts';
-import { reportsRebuild } from '../cluster/replicas/rebuild-progress.ts';
-import type { DriverParts } from '../always-writable/driver/driver-parts.ts';
+/** The broker of a node with its users, and the scripts that the members share. */
+import type { Buffer } from 'node:buffer';
+import type { Cluster, ClusterParts } from '../cluster/cluster.ts';
+import type { Driver, Participant } from '../cluster/driver/driver.ts';
 import { STREAM_BACKGROUND } from '../cluster/driver/stream-ids.ts';
 import { memoryPlan } from '../resources/memory-plan.ts';
+import { Broker, type BrokerDependencies } from './broker.ts';
+import { KeyspaceEvents } from './keyspace-events.ts';
+import { MemberReports } from './member-reports.ts';
+import { ScriptBridge } from './script-bridge.ts';
+import { SharedScripts } from './shared-scripts.ts';
+import { Subscriptions } from './subscriptions.ts';
+import { TrackingTable } from './tracking/tracking-table.ts';
+import { WaitingClients } from './waiting-clients.ts';
 
-const NO_SUBKEY = Buffer.alloc(0);
+export interface MessagingParts extends ClusterParts {
+  /** Whether this node's replica may have the key, for which a blocked client waits. */
+  readonly holds: (database: number, key: Buffer) => boolean;
+  /** The leader of each shard of the consistent databases, with its term. */
+  readonly leaders: () => readonly ({ readonly node: string; readonly term: number } | undefined)[];
+}
 
-type Reach = (node: string) => boolean;
-
-export interface Messaging {
+export class Messaging implements Participant {
   readonly broker: Broker;
   readonly reports: MemberReports;
   readonly scriptBridge: ScriptBridge;
+  /** The bodies of the Lua scripts that the cluster knows. */
+  readonly scripts: SharedScripts;
   readonly subscriptions: Subscriptions;
   readonly events: KeyspaceEvents;
   readonly tracking: TrackingTable;
   /** The clients of this node that are blocked. */
   readonly waitingClients: WaitingClients;
-}
+  readonly #run: Driver['run'];
 
-export function nodeMessaging(
-  parts: DriverParts,
-  { now, wakeAt, flushSoon, nextStream }: RequestEffects,
-  { reaches, healthOf }: { readonly reaches: Reach; readonly healthOf: (node: string) => string | undefined },
-): Messaging {
-  const { self, scheduler, hybridNow, runtime } = parts;
-  const broker = new Broker({
-    self,
-    timers: runtime.timers,
-    send: (to, message) => parts.transport.send(to, message),
-    nextStream: () => nextStream(STREAM_BACKGROUND),
-    now,
-    wakeAt,
-    flushSoon,
-  });
-  const holds = (database: number, key: Buffer, atMs?: number): boolean => mayHold(parts, database, key, atMs);
-  const waitingClients = new WaitingClients({ broker, timers: runtime.timers, scheduler, hybridNow, holds });
-  const subscriptions = new Subscriptions(broker);
-  const events = new KeyspaceEvents(broker, subscriptions, parts.config.notifyKeyspaceEvents);
-  const bytesMax = memoryPlan(parts.config).trackingBytes;
-  const tracking = new TrackingTable({ broker, timers: runtime.timers, bytesMax, view: () => viewOf(parts, reaches) });
-  parts.keeper.onPut = (address, state) => {
-    waitingClients.stored(address);
-    tracking.invalidations.stored(address, state);
-  };
-  parts.keeper.onDrop = (address) => tracking.invalidations.stored(address, undefined);
-  const isServing = (node: string): boolean => reaches(node) && !reportsRebuild(healthOf(node));
-  const expiries = new ExpiryReports({ ...parts, events, invalidations: tracking.invalidations, isServing, holds });
-  parts.expiry.listener = expiries;
-  parts.keeper.onReplaceExpiring = (address, record) => expiries.replaced(address, record);
-  parts.keyspaces.onGeneration(() => {
-    waitingClients.wakeAll();
-    tracking.invalidateAll();
-  });
-  const reports = new MemberReports({ broker, timers: runtime.timers, hybridNow });
-  return { broker, reports, scriptBridge: new ScriptBridge(broker), subscriptions, events, tracking, waitingClients };
-}
-
-function viewOf({ placement: { ring }, consistent }: DriverParts, reaches: Reach): string | undefined {
-  const leaders = consistent.groups.map(({ forwarder }) => forwarder.leader);
-  if (leaders.some((leader) => leader !== undefined && !reaches(leader.node))) return undefined;
-  const terms = leaders.map((leader) => leader?.announcement.term);
-  return [ring.epoch, ring.members.map(({ id }) => reaches(id)), terms].join();
-}
-
-function mayHold({ keyspaces, replica }: DriverParts, database: number, key: Buffer, atMs?: number): boolean {
-  const generation = keyspaces.generationOf(database);
-  const slot = slotIn({ database, generation: () => generation }, key);
-  try {
-    const record = replica.read(encodeAddress({ slot, keyspace: database, generation, key, subkey: NO_SUBKEY }));
-    return record !== undefined && isLive(decodeTrustedRecord(record), atMs);
-  } catch {
-    // The record cannot be read here. The client's attempt will find it elsewhere, or report the error.
-    return true;
+  constructor(parts: MessagingParts, { driver, status }: Cluster) {
+    const { self, scheduler, hybridNow, holds, config, placement, transport } = parts;
+    const [{ timers }, { now, run, send, wakeAt, flushSoon }] = [parts.runtime, driver];
+    const nextStream = (): number => driver.nextStream(STREAM_BACKGROUND);
+    const transmit: BrokerDependencies['send'] = (to, message) => transport.send(to, message);
+    const broker = new Broker({ self, timers, send: transmit, nextStream, now, wakeAt, flushSoon });
+    const view = (): string | undefined => viewOf(parts, (id) => id === self || status.reachable(id));
+    const peers = (): string[] => placement.ring.members.flatMap(({ id }) => (transport.reachable(id) ? id : []));
+    this.#run = run;
+    this.broker = broker;
+    this.scripts = new SharedScripts({ out: { send, wakeAt }, nextStream, now, run, peers, hybridNow });
+    this.waitingClients = new WaitingClients({ broker, timers, scheduler, hybridNow, holds });
+    this.subscriptions = new Subscriptions(broker);
+    this.events = new KeyspaceEvents(broker, this.subscriptions, config.notifyKeyspaceEvents);
+    this.tracking = new TrackingTable({ broker, timers, bytesMax: memoryPlan(config).trackingBytes, view });
+    this.reports = new MemberReports({ broker, timers, hybridNow });
+    this.scriptBridge = new ScriptBridge(broker);
+    parts.keyspaces.onGeneration(() => {
+      this.waitingClients.wakeAll();
+      this.tracking.invalidateAll();
+    });
+    driver.participants.push(this);
+    driver.handle('scripts scripts-reply notify notify-reply', (from, message) =>
+      run(() => {
+        if (message.kind === 'scripts' || message.kind === 'scripts-reply') this.scripts.receive(from, message);
+        else if (message.kind === 'notify' || message.kind === 'notify-reply') broker.receive(from, message);
+      }),
+    );
   }
+
+  connected(node: string): void {
+    this.scripts.connected(node);
+    this.broker.connected(node);
+  }
+
+  disconnected(node: string): void {
+    this.scripts.unreachable(node);
+    this.broker.disconnected(node);
+  }
+
+  calledBy(node: string): void {
+    this.broker.forget(node);
+  }
+
+  ringChanged(): void {
+    this.#run(() => this.waitingClients.wakeAll());
+  }
+
+  tick(now: number): void {
+    this.scripts.tick(now);
+    this.broker.tick(now);
+  }
+
+  endTurn(): void {
+    this.#run(this.#flush);
+  }
+
+  readonly #flush = (): void => this.broker.flush();
+
+  stopRequests(): void {
+    this.scripts.stop();
+  }
+
+  stop(): void {
+    this.broker.stop();
+  }
+}
+
+/** Changes whenever an invalidation may have been lost. Undefined while a leader is unreachable. */
+function viewOf(
+  { placement: { ring }, leaders }: MessagingParts,
+  reaches: (node: string) => boolean,
+): string | undefined {
+  const known = leaders();
+  if (known.some((leader) => leader !== undefined && !reaches(leader.node))) return undefined;
+  return [ring.epoch, ring.members.map(({ id }) => reaches(id)), known.map((leader) => leader?.term)].join();
 }

@@ -20,7 +20,6 @@ import type { ClockReading } from './agreed-clock.ts';
 import { BulkWindow } from './bulk-window.ts';
 import { DeferredRequests } from './deferred-requests.ts';
 import { compressed } from './frames/compression.ts';
-import { FrameDecoder } from './frames/frame-decoder.ts';
 import {
   badFrame,
   controlFrame,
@@ -32,6 +31,7 @@ import {
   TYPE_PROOF,
   TYPE_REFUSAL,
 } from './frames/frame.ts';
+import { FrameDecoder } from './frames/frame-decoder.ts';
 import { MessageAssembly, type MessageSink } from './frames/message-assembly.ts';
 import { OutgoingQueue } from './frames/outgoing-queue.ts';
 import type { MessageBytes } from './frames/scattered-bytes.ts';
@@ -91,9 +91,9 @@ export interface ConnectionSetup {
 }
 
 const PING_BYTES = 8;
-/** The ping that announces long work. Nodes of protocol 4 answer it like any other. */
+/** The ping that announces long work. */
 const BUSY_PING = Buffer.alloc(PING_BYTES);
-/** The ping that announces a long write. Nodes before protocol 7 answer it like any other. */
+/** The ping that announces a long write. */
 const LONG_WRITE_PING = Buffer.alloc(PING_BYTES, 0xff);
 /** The ping's bytes, wall clock, agreed time. */
 const TIMED_PONG_BYTES = PING_BYTES + 16;

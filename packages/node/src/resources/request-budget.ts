@@ -7,6 +7,7 @@
  * Work is counted in bytes copied. Other work is converted by its measured time, at about one byte per nanosecond.
  */
 import { TooMuch } from '@kvd/redis';
+import { tooMuch } from './error-reply.ts';
 import { SMALL_REQUEST_BYTES } from './memory-account.ts';
 
 const MEBIBYTE = 1024 * 1024;
@@ -37,6 +38,7 @@ export class MemoryInUse extends TooMuch {
   }
 }
 
+/** On the wire: an entry node recognizes the refusal by this text. */
 export const MEMORY_IN_USE = "TRYAGAIN kvd: other large requests use the node's memory; nothing was done";
 
 /** Ends a run without effect: it should run in steps. */
@@ -54,18 +56,18 @@ export function bytesAfterDeath(memoryBytes: number, valueBytesMax: number): num
 }
 
 export function tooLargeAfterDeath(node: string, bytesMax: number): TooMuch {
-  return new TooMuch(
-    `ERR kvd: ${node} has just failed, possibly under this request, so a command or transaction can use at most ${Math.floor(bytesMax / MEBIBYTE)} MB for now; send it in smaller parts; nothing was done`,
+  return tooMuch(
+    `${node} has just failed, possibly under this request, so a command or transaction can use at most ${Math.floor(bytesMax / MEBIBYTE)} MB for now; send it in smaller parts`,
   );
 }
 
 /** Followers replace a leader that is busy for a minute, and its successor would get the same transaction. */
 const TRANSACTION_MS_MAX = 45_000;
-const TOO_LONG = `ERR kvd: a command or transaction can run for at most ${TRANSACTION_MS_MAX / 1000} s; send it in smaller parts; nothing was done`;
+const TOO_LONG = `a command or transaction can run for at most ${TRANSACTION_MS_MAX / 1000} s; send it in smaller parts`;
 
 /** The last resort against work that is not counted, such as passing the engine's tombstones. */
 export function checkDuration(elapsedMs: number): void {
-  if (elapsedMs > TRANSACTION_MS_MAX) throw new TooMuch(TOO_LONG);
+  if (elapsedMs > TRANSACTION_MS_MAX) throw tooMuch(TOO_LONG);
 }
 
 export const UNLIMITED: BudgetLimits = { memoryBytes: Infinity, workBytes: Infinity };
@@ -75,16 +77,14 @@ export const SHORT_OF_MEMORY =
   'while the machine or container has too little free memory for more; send it in smaller parts, or give the node more memory';
 
 export function tooManyBytes(writtenBytes: number): TooMuch {
-  return new TooMuch(
-    `ERR kvd: a command or transaction can write at most ${Math.floor(writtenBytes / MEBIBYTE)} MB ${SHORT_OF_MEMORY}; nothing was done`,
+  return tooMuch(
+    `a command or transaction can write at most ${Math.floor(writtenBytes / MEBIBYTE)} MB ${SHORT_OF_MEMORY}`,
   );
 }
 
 export function tooManyChanges(changesMax: number): TooMuch {
   const what = 'one for each key, field, member and element';
-  return new TooMuch(
-    `ERR kvd: a command or transaction can write at most ${changesMax} records here, ${what}; nothing was done`,
-  );
+  return tooMuch(`a command or transaction can write at most ${changesMax} records here, ${what}`);
 }
 
 export class RequestBudget {
@@ -153,8 +153,8 @@ export class RequestBudget {
     this.workBytes += bytes;
     this.#count(bytes);
     if (this.workBytes <= this.#limits.workBytes) return;
-    throw new TooMuch(
-      'ERR kvd: this command or transaction would keep other clients waiting for too long; send it in smaller parts; nothing was done',
+    throw tooMuch(
+      'this command or transaction would keep other clients waiting for too long; send it in smaller parts',
     );
   }
 
@@ -177,8 +177,8 @@ export class RequestBudget {
     if (dataBytes <= memoryBytes && this.#overheadBytes <= memoryBytes)
       return bytes > SMALL_REQUEST_BYTES ? onLarge?.(bytes) : undefined;
     const most = `${Math.floor(memoryBytes / MEBIBYTE)} MB`;
-    throw new TooMuch(
-      `ERR kvd: a command or transaction can use at most ${most} here for its reads, writes and replies; send it in smaller parts, or raise max-memory-bytes; nothing was done`,
+    throw tooMuch(
+      `a command or transaction can use at most ${most} here for its reads, writes and replies; send it in smaller parts, or raise max-memory-bytes`,
     );
   }
 }

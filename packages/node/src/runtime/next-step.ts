@@ -40,3 +40,6 @@ export class NextStep {
     this.cancel();
   }
 }
+
+/** No timer may be longer. */
+export const TIMER_MS_MAX = 2 ** 30;

@@ -2,9 +2,8 @@
  * CAUSAL ON: within one connection a read never shows less than what the connection has read or written before of the key
  * (read your writes, monotonic reads), whatever R is and whichever replica answers.
  *
- * For each key, in one database and one generation of it, the session keeps the context that it has seen. A read must
- * find a record that has seen all of it: replicas are asked repeatedly until the merge of their answers has seen it. At
- * the timeout the read fails; it never silently returns stale data. The table is bounded. Once a key is dropped from
+ * For each key, in one database and one generation of it, the session keeps the context that it has seen. always-writable/commands/causal-requests.ts
+ * makes reads wait for it. The table is bounded. Once a key is dropped from
  * it, the session no longer knows what it has seen of that key. From then on, keys that are not in the table are read
  * from all N owners, which must all be sure of their log.
  *
@@ -12,25 +11,11 @@
  * forgotten.
  */
 import { Buffer } from 'node:buffer';
-import {
-  type Consistency,
-  decodeRecordContext,
-  decodeSeen,
-  type HybridTime,
-  leafBytes,
-  murmur3,
-  type ReadOutcome,
-  VersionVector,
-  type WriteOperation,
-  type WriteOutcome,
-} from '@kvd/replication';
-import type { KeyRequests, NodeServices } from '../database/cluster-services.ts';
-import type { RequestOptions } from '../always-writable/requests/request.ts';
+import { decodeRecordContext, type HybridTime, leafBytes, murmur3, VersionVector } from '@kvd/replication';
+import type { DatabasePlace } from '../cluster/keyspaces/database-layout.ts';
 
 /** Keys whose context a session remembers. */
 const KEYS_MAX = 4096;
-/** The delay before a retry, when all reachable replicas were asked and the answer was still stale. */
-const RETRY_AFTER_MS = 20;
 const HASH_SEED = 0x63617573;
 
 interface Seen {
@@ -39,9 +24,9 @@ interface Seen {
   readonly mark: HybridTime;
 }
 
-interface Caller {
-  readonly services: NodeServices;
-  readonly via?: KeyRequests | undefined;
+interface Marks extends DatabasePlace {
+  mark(): HybridTime;
+  isStable(mark: HybridTime): boolean;
 }
 
 export class CausalSession {
@@ -60,10 +45,10 @@ export class CausalSession {
   }
 
   /**
-   * Notes a record that was read without `read`, in that generation of its database. Returns false if the record may
+   * Notes a record that was read at a coordinator, in that generation of its database. Returns false if the record may
    * lack something that the session has seen.
    */
-  observe(services: NodeServices, generation: number, key: Uint8Array, record: Uint8Array | undefined): boolean {
+  observe(services: Marks, generation: number, key: Uint8Array, record: Uint8Array | undefined): boolean {
     const name = nameOf(services.database, generation, key);
     const seen = this.#seen.get(name);
     const context = record === undefined ? VersionVector.EMPTY : decodeRecordContext(record);
@@ -73,64 +58,17 @@ export class CausalSession {
     return true;
   }
 
-  /** Notes the record that one of the session's writes has made. */
-  wrote(services: NodeServices, generation: number, key: Uint8Array, context: VersionVector): void {
+  /** What the session has seen of the key. */
+  seenOf(database: number, generation: number, key: Uint8Array): Seen | undefined {
+    return this.#seen.get(nameOf(database, generation, key));
+  }
+
+  /** Notes a record that one of the session's requests has read or written. */
+  saw(services: Marks, generation: number, key: Uint8Array, context: VersionVector): void {
     this.#note(services, nameOf(services.database, generation, key), context);
   }
 
-  read(
-    { services, via = services }: Caller,
-    key: Uint8Array,
-    consistency: Consistency,
-    done: (outcome: ReadOutcome) => void,
-    options: RequestOptions | undefined,
-  ): void {
-    const madeIn = { generation: services.generation() };
-    const name = nameOf(services.database, madeIn.generation, key);
-    const deadlineMs = services.runtime.clock.monotonicMs() + consistency.timeoutMs;
-    const settle = (outcome: ReadOutcome): void => {
-      if (outcome.status === 'ok' && outcome.record !== undefined)
-        this.#note(services, nameOf(services.database, madeIn.generation, key), decodeRecordContext(outcome.record));
-      done(outcome);
-    };
-    const seen = this.#seen.get(name);
-    if (seen === undefined) {
-      const from = this.isForgetful ? fromAllOwners(consistency) : consistency;
-      via.read(key, from, settle, { ...options, madeIn });
-      return;
-    }
-    const attempt = (timeoutMs: number): void => {
-      const includes = services.isStable(seen.mark) ? {} : { includes: seen.context };
-      via.read(key, { ...consistency, timeoutMs }, judge, { ...options, ...includes, madeIn });
-    };
-    const judge = (outcome: ReadOutcome): void => {
-      const leftMs = deadlineMs - services.runtime.clock.monotonicMs() - RETRY_AFTER_MS;
-      if (outcome.status === 'ok' || outcome.reason !== 'quorum' || leftMs < 1) settle(outcome);
-      else {
-        services.runtime.probe?.('causal-read-again');
-        services.runtime.timers.set(RETRY_AFTER_MS, () => attempt(Math.max(1, leftMs)));
-      }
-    };
-    attempt(consistency.timeoutMs);
-  }
-
-  write(
-    { services, via = services }: Caller,
-    key: Uint8Array,
-    operation: WriteOperation,
-    consistency: Consistency,
-    done: (outcome: WriteOutcome) => void,
-    options: RequestOptions | undefined,
-  ): void {
-    const madeIn = options?.madeIn ?? { generation: services.generation() };
-    const settle = (outcome: WriteOutcome): void => {
-      if (outcome.status === 'ok') this.wrote(services, madeIn.generation, key, decodeSeen(outcome.context).vector);
-      done(outcome);
-    };
-    via.write(key, operation, consistency, settle, { ...options, madeIn });
-  }
-
-  #note(services: NodeServices, name: string, context: VersionVector): void {
+  #note(services: Marks, name: string, context: VersionVector): void {
     const before = this.#seen.get(name);
     this.#seen.delete(name);
     const isKnown = before !== undefined && !services.isStable(before.mark);
@@ -140,10 +78,6 @@ export class CausalSession {
     this.#seen.delete(oldest as string);
     this.isForgetful = true;
   }
-}
-
-function fromAllOwners(consistency: Consistency): Consistency {
-  return { ...consistency, r: consistency.n, pr: consistency.n };
 }
 
 /**

@@ -1,22 +1,22 @@
 /** The clients of one node, and what is counted over all of them. */
 import { REQUEST_BYTES_MAX, REQUEST_LIMITS, type RequestLimits } from '@kvd/redis';
-import { CONNECTIONS_MAX } from '../settings/client-limits.ts';
-import { ScanMemory } from '../always-writable/commands/keys/scan-cursor.ts';
-import { type LiveSettings, liveSettings } from '../settings/live-settings.ts';
-import { ClientPause } from './client-pause.ts';
-import { CommandStats } from '../stats/command-stats.ts';
-import { ByteGauge } from './byte-gauge.ts';
-import { Admission } from './admission.ts';
-import { DenialLog } from '../stats/denial-log.ts';
-import { LoginLimit } from './login-limit.ts';
-import { LargeRequests } from './large-requests.ts';
-import { DEFAULTS } from '../settings/config.ts';
-import { MAX_MEMORY_BYTES } from '../settings/memory-shares.ts';
-import { SlowLog } from '../stats/slow-log.ts';
-import { LimitedWarnings } from '../runtime/limited-warnings.ts';
-import { TimeHistogram } from '../stats/histograms.ts';
-import { TrafficRates } from '../stats/traffic-rates.ts';
 import { memoryPlan } from '../resources/memory-plan.ts';
+import { LimitedWarnings } from '../runtime/limited-warnings.ts';
+import { SizedCache } from '../runtime/sized-cache.ts';
+import { CONNECTIONS_MAX } from '../settings/client-limits.ts';
+import { DEFAULTS } from '../settings/config.ts';
+import { type LiveSettings, liveSettings } from '../settings/live-settings.ts';
+import { MAX_MEMORY_BYTES } from '../settings/memory-shares.ts';
+import { CommandStats } from '../stats/command-stats.ts';
+import { DenialLog } from '../stats/denial-log.ts';
+import { TimeHistogram } from '../stats/histograms.ts';
+import { SlowLog } from '../stats/slow-log.ts';
+import { TrafficRates } from '../stats/traffic-rates.ts';
+import { Admission } from './admission.ts';
+import { ByteGauge } from './byte-gauge.ts';
+import { ClientPause } from './client-pause.ts';
+import { LargeRequests } from './large-requests.ts';
+import { LoginLimit } from './login-limit.ts';
 
 /** Only this many different first words of errors are counted, since some come from what clients send. */
 const ERROR_WORDS_MAX = 128;
@@ -145,5 +145,22 @@ export class ClientRegistry<Session extends { readonly id: number } = { readonly
 
   get(id: number): Session | undefined {
     return this.#sessions.get(id);
+  }
+}
+
+/** The memory for scan positions: about 20,000 of them. */
+const REMEMBERED_BYTES_MAX = 4 * 1024 * 1024;
+
+/** The addresses of the last SCAN cursors that this node has given. */
+class ScanMemory {
+  readonly #places = new SizedCache<string>({ bytesMax: REMEMBERED_BYTES_MAX });
+
+  remember(cursor: string, after: Uint8Array): void {
+    this.#places.set(cursor, Buffer.from(after).toString('latin1'), after.length);
+  }
+
+  find(cursor: string): Uint8Array | undefined {
+    const address = this.#places.get(cursor);
+    return address === undefined ? undefined : Buffer.from(address, 'latin1');
   }
 }

@@ -1,7 +1,7 @@
 /** The last acknowledged write of a connection, which WAIT asks about. */
 import { Buffer } from 'node:buffer';
 import type { Consistency, WriteOutcome } from '@kvd/replication';
-import type { NodeServices } from '../database/cluster-services.ts';
+import type { DatabasePlace } from '../cluster/keyspaces/database-layout.ts';
 
 export interface LastWrite {
   readonly key: Uint8Array;
@@ -35,12 +35,11 @@ export class ConnectionWrites {
   }
 
   note(
-    services: Pick<NodeServices, 'database' | 'generation'>,
+    services: DatabasePlace,
     key: Uint8Array,
     consistency: Consistency,
-    outcome: WriteOutcome,
+    outcome: Pick<Extract<WriteOutcome, { status: 'ok' }>, 'context' | 'result'>,
   ): void {
-    if (outcome.status !== 'ok') return;
     this.flushed = undefined;
     if (!outcome.result.applied) return;
     this.#keyEnd = key.length;

@@ -1,17 +1,17 @@
 /** What the node knows of one client between its commands. */
-import type { Consistency, Keyspace } from '@kvd/replication';
 import type { RespProtocol, RespValue } from '@kvd/redis';
-import type { CausalSession } from './causal-session.ts';
+import type { Consistency, Keyspace } from '@kvd/replication';
+import type { Ring } from '@kvd/ring';
+import type { ConsistencyOverrides } from '../cluster/keyspaces/consistency.ts';
 import type { SentinelState } from '../messaging/sentinel-state.ts';
 import type { Subscriber } from '../messaging/subscriptions.ts';
 import type { Tracker } from '../messaging/tracking/tracker.ts';
-import type { NodeServices } from '../database/cluster-services.ts';
-import type { ConsistencyOverrides } from '../cluster/keyspaces/consistency.ts';
+import { ClientUsage } from '../resources/client-usage.ts';
+import type { CausalSession } from './causal-session.ts';
+import { ClientRegistry } from './client-registry.ts';
 import { ConnectionWrites } from './connection-writes.ts';
 import type { QueuedCommands } from './queued.ts';
 import type { WatchedKey } from './watched-key.ts';
-import { ClientUsage } from '../resources/client-usage.ts';
-import { ClientRegistry } from './client-registry.ts';
 
 /** Keyspaces whose consistency a connection remembers. */
 const MADE_MAX = 64;
@@ -32,6 +32,12 @@ export interface SessionOptions {
   readonly authenticated?: boolean;
   /** Given for a client of the Sentinel port. */
   readonly sentinel?: SentinelState | undefined;
+}
+
+interface KeyspaceSettings {
+  ring(): Ring;
+  keyspaceOf(key?: Uint8Array): Keyspace;
+  consistency(overrides: ConsistencyOverrides, key?: Uint8Array): Consistency | string;
 }
 
 /** A command that waits for a write of another client. */
@@ -98,6 +104,8 @@ export class Session {
   /** Set by CLIENT TRACKING ON, as is `stopTracking`. */
   tracker: Tracker | undefined;
   stopTracking: () => void = () => {};
+  /** Set by KVD.BACKUP EXPECT. `end` lets the replicas go past the cut. */
+  expectedCut: { readonly reply: Promise<RespValue>; readonly end: () => void } | undefined;
   /** No command is taken after this one; its reply is sent, then the connection ends. */
   closing = false;
   /**
@@ -123,7 +131,7 @@ export class Session {
    * The consistency of a command that sets none itself: for the key, or for the default keyspace if no key is given. If
    * the settings are invalid, returns the reason.
    */
-  consistency(services: NodeServices, key?: Uint8Array): Consistency | string {
+  consistency(services: KeyspaceSettings, key?: Uint8Array): Consistency | string {
     const { epoch } = services.ring();
     const keyspace = services.keyspaceOf(key);
     if (this.#madeFor.overrides !== this.overrides || this.#madeFor.epoch !== epoch || this.#made.size > MADE_MAX) {
@@ -178,13 +186,20 @@ export class Session {
     this.forgetWatched();
   }
 
+  forgetCut(): void {
+    this.expectedCut?.end();
+    this.expectedCut = undefined;
+  }
+
   forgetWatched(): void {
     if (this.watched.size > 0) this.watched = new Map();
     this.watchedBytes = 0;
   }
 
   /** The node's services, for the database that this client has selected. */
-  servicesOf(services: NodeServices): NodeServices {
+  servicesOf<Services extends { readonly database: number; inDatabase(database: number): Services }>(
+    services: Services,
+  ): Services {
     return services.database === this.database ? services : services.inDatabase(this.database);
   }
 }

@@ -237,3 +237,9 @@ function bad(name: string, value: string, allowed: string): never {
   const what = value === '' ? 'is missing' : `is '${value}'`;
   throw new NodeError('NODE_BAD_CONFIG', `--${name} ${what}: it must be ${allowed}`);
 }
+
+/** The Redis whose commands and replies kvd follows: clients switch features on by it. */
+export const REDIS_VERSION = '7.4.0';
+
+/** The version of this package. */
+export const KVD_VERSION = '0.6.0';

@@ -3,11 +3,9 @@ import { readFileSync } from 'node:fs';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { RespServer } from '../../src/clients/server.ts';
 import { commandTable } from '../../src/commands/dispatch.ts';
-import { counterpartOf } from '../../src/database/rights/rule-names.ts';
-import { CATEGORIES, categoriesOf } from '../../src/commands/server/introspection.ts';
-import { PUSHED_BYTES_MAX, STALL_LOOK_MS } from '../../src/settings/client-limits.ts';
+import { CATEGORIES, categoriesOf, counterpartOf } from '../../src/database/rights/rule-names.ts';
 import { BURST, REFILL_MS } from '../../src/sessions/login-limit.ts';
-import { versionsOf } from '../fakes/member-versions.ts';
+import { PUSHED_BYTES_MAX, STALL_LOOK_MS } from '../../src/settings/client-limits.ts';
 import { MemoryNetwork } from '../fakes/memory-network.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
 
@@ -220,11 +218,6 @@ describe('rules from Redis and Valkey', () => {
     expect(client.ask('PING', 'STRLEN k', 'SELECT 1', 'GET k')).toBe('+PONG :0 +OK $-1');
     admin.ask('ACL SETUSER app resetdbs');
     expect(client.ask('GET k')).toMatch(/^-NOPERM/);
-  });
-
-  test('db= is refused while a member would ignore it', () => {
-    services.versions = versionsOf({ n2: 4 });
-    expect(admin.ask('ACL SETUSER app (db=1)', 'ACL SETUSER app alldbs')).toMatch(/^-.* n2.* \+OK$/);
   });
 
   test('the line of the user default loads only if it changes nothing', () => {

@@ -1,4 +1,5 @@
 /** Runs client commands against one LocalNode, without sockets, and counts the records that they read. */
+
 import type { Cursor } from '@kvd/lsm';
 import {
   type Consistency,
@@ -9,21 +10,21 @@ import {
   type WriteOutcome,
 } from '@kvd/replication';
 import { whole } from '../../../../test/simulation/world/encoded-reply.ts';
-import { CommandStats } from '../../src/stats/command-stats.ts';
+import { errorOf, type RespValue } from '../../../redis/src/resp/value.ts';
+import { AlwaysWritableDatabase } from '../../src/always-writable/commands/always-writable-database.ts';
 import { commandsAtCoordinator } from '../../src/always-writable/replica/commands/coordinated-commands.ts';
 import { resolveFor } from '../../src/clients/queued-commands.ts';
 import { type CommandOwner, RunningCommand } from '../../src/clients/running-command.ts';
 import { SlotQueues } from '../../src/clients/slot-queues.ts';
-import { runPipeline } from '../../src/always-writable/commands/pipeline.ts';
-import type { NodeServices } from '../../src/database/cluster-services.ts';
+import { run } from '../../src/commands/dispatch.ts';
+import { kindOf, type NodeServices } from '../../src/database/database.ts';
+import { OpenReads } from '../../src/database/executor/open-reads.ts';
 import { MemoryAccount } from '../../src/resources/memory-account.ts';
-import { errorOf, type RespValue } from '../../../redis/src/resp/value.ts';
 import { Scheduler } from '../../src/resources/scheduler.ts';
 import { Session } from '../../src/sessions/session.ts';
-import { OpenReads } from '../../src/database/executor/open-reads.ts';
-import { NO_CONSISTENT_DATABASES } from '../fakes/no-consistent-databases.ts';
-import { ALL_CURRENT } from '../fakes/member-versions.ts';
+import { CommandStats } from '../../src/stats/command-stats.ts';
 import { addressOf, LocalNode, type LocalNodeOptions } from '../always-writable/replica/local-node.ts';
+import { ALL_CURRENT } from '../fakes/member-versions.ts';
 
 /** In a key of the engine, the family follows slot, database and generation. */
 const FAMILY_AT = 8;
@@ -42,8 +43,10 @@ export class LocalEntry {
   intercept: (operation: WriteOperation) => WriteOutcome | undefined = () => undefined;
   /** May replace the outcome of each read. */
   interceptRead: (outcome: ReadOutcome) => ReadOutcome = (outcome) => outcome;
-  /** Calls of `NodeServices.read`. */
+  /** Calls of `Entry.read`. */
   readRequests = 0;
+  /** How the bytes of replies become text. */
+  encoding: BufferEncoding = 'utf8';
   /** Set over the consistency of all requests. */
   consistency: Partial<Consistency> = {};
   #requests = 0;
@@ -69,19 +72,19 @@ export class LocalEntry {
   }
 
   /** Sends the commands as a pipeline would, each before the previous one is answered. Errors are their text. */
-  pipeline(...lines: readonly string[]): readonly Reply[] {
+  pipeline(...lines: readonly (string | readonly (string | number | Buffer)[])[]): readonly Reply[] {
     const replies: Reply[] = [];
     let waiting = lines.length;
     const owner: CommandOwner = {
       session: this.session,
       queues: new SlotQueues<RunningCommand>((command) => {
         command.stage = 'running';
-        if (command.failure === undefined) runPipeline(command);
-        else command.reply(command.failure);
+        if (command.failure !== undefined) command.reply(command.failure);
+        else if (!kindOf(command.services).runPipeline(command)) run(command.resolved, command);
       }),
       answered: (command, value) => {
         whole(value, (all) => {
-          replies[commands.indexOf(command)] = plain(all);
+          replies[commands.indexOf(command)] = plain(all, this.encoding);
           waiting--;
         });
         if (command.order === 'slot') owner.queues.leave(command);
@@ -90,7 +93,8 @@ export class LocalEntry {
     const commands: RunningCommand[] = [];
     const services = this.#services();
     for (const line of lines) {
-      const args = line.split(' ').map((word) => Buffer.from(word));
+      const words = typeof line === 'string' ? line.split(' ') : line;
+      const args = words.map((word) => Buffer.from(typeof word === 'number' ? String(word) : word));
       const command = new RunningCommand(owner, services, args, resolveFor(services, this.session, args, 0));
       commands.push(command);
       if (command.order === 'slot') owner.queues.enter(command);
@@ -138,8 +142,8 @@ export class LocalEntry {
 
   #services(): NodeServices {
     const { time, ring } = this.node;
-    const write: NodeServices['write'] = (key, operation, _consistency, done) => this.#write(key, operation, done);
-    const read: NodeServices['read'] = (key, _consistency, done, options) => {
+    const write = (key, operation, _consistency, done) => this.#write(key, operation, done);
+    const read = (key, _consistency, done, options) => {
       this.readRequests++;
       const address = addressOf(String(key));
       const record = this.node.replica.read(address);
@@ -152,7 +156,6 @@ export class LocalEntry {
       runtime: { clock: time, timers: time },
       scheduler: new Scheduler({ clock: time, timers: time }),
       versions: ALL_CURRENT,
-      consistent: NO_CONSISTENT_DATABASES,
       database: 0,
       generation: () => 0,
       mark: () => 0,
@@ -167,9 +170,8 @@ export class LocalEntry {
       hot: { note: () => {} },
       events: { isOn: false },
       inDatabase: () => services,
-      read,
-      write,
     };
+    services.kinds = { alwaysWritable: new AlwaysWritableDatabase(services, { read, query: write, write }) };
     return services as unknown as NodeServices;
   }
 
@@ -187,11 +189,12 @@ export class LocalEntry {
   }
 }
 
-function plain(value: RespValue): Reply {
-  if (Array.isArray(value)) return value.map(plain);
+function plain(value: RespValue, encoding: BufferEncoding): Reply {
+  const item = (each: RespValue): Reply => plain(each, encoding);
+  if (Array.isArray(value)) return value.map(item);
   if (value === null || typeof value === 'number' || typeof value === 'string') return value;
-  if (value instanceof Uint8Array) return String(value);
-  if (typeof value === 'object' && 'items' in value) return value.items.map(plain);
+  if (value instanceof Uint8Array) return Buffer.from(value).toString(encoding);
+  if (typeof value === 'object' && 'items' in value) return value.items.map(item);
   return errorOf(value) ?? (value as { readonly text: string }).text;
 }
 

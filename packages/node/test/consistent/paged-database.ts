@@ -44,7 +44,6 @@ export class PagedDatabase {
     memoryBytes: 96 * MEBIBYTE,
     workBytes: 1024 * MEBIBYTE,
     valueBytesMax: 8 * MEBIBYTE,
-    pagesStrings: () => true,
     draw: (count: number) => this.#draws++ % count,
   };
   /** Point reads of the engine. */

@@ -1,7 +1,9 @@
 import { SeededRandom } from '@kvd/lsm/testing';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { LocalEntry } from '../commands/local-entry.ts';
 import { commandOf, PagedDatabase } from './paged-database.ts';
 
+const KEYS = ['{t}a', '{t}b', '{t}c'];
 const MIB = 2 ** 20;
 let database: PagedDatabase;
 const run = (...args) => database.run(...args);
@@ -10,13 +12,17 @@ beforeEach(async () => {
 });
 afterEach(() => database.close());
 
+/** One of the stores gives 64-bit integers as doubles. */
+const textOf = (reply) => String([reply].flat().map((each) => (typeof each === 'bigint' ? Number(each) : each)));
+
 test.each([1, 2, 3])('paged strings answer as whole ones do (seed %i)', async (seed) => {
-  const whole = await PagedDatabase.open();
-  whole.options.pagesStrings = () => false;
+  // An always-writable database stores each string as one value.
+  const entry = Object.assign(await LocalEntry.start(), { encoding: 'latin1' });
+  const whole = { run: (args) => entry.pipeline(args)[0], close: () => entry.node.stop() };
   const random = new SeededRandom(seed);
   const below = (count) => random.uint32() % count;
   const of = (...choices) => choices[below(choices.length)];
-  const key = () => of('a', 'b', 'c');
+  const key = () => of(...KEYS);
   const offset = () => of(below(300_000), below(20) * 4096 + of(0, 1, 4095), below(100));
   const bit = () => 8 * offset() + below(8);
   const bytes = () =>
@@ -39,14 +45,14 @@ test.each([1, 2, 3])('paged strings answer as whole ones do (seed %i)', async (s
   try {
     for (let i = 0; i < 400; i++) {
       const args = of(...commands)();
-      expect(String(run(args)) === String(whole.run(args)), `${i}: ${args[0]}`).toBe(true);
+      expect(textOf(run(args)) === textOf(whole.run(args)), `${i}: ${args[0]}`).toBe(true);
       if (i % 20 === 0) await database.commit(below(2));
     }
-    expect(String(run('MGET', 'a', 'b', 'c')) === String(whole.run('MGET', 'a', 'b', 'c'))).toBe(true);
+    expect(String(run('MGET', ...KEYS)) === String(whole.run(['MGET', ...KEYS]))).toBe(true);
   } finally {
     await whole.close();
   }
-  run('DEL', 'a', 'b', 'c');
+  run('DEL', ...KEYS);
   expect(await database.storedRecords()).toBe(1);
 });
 
@@ -93,17 +99,4 @@ test('GET sends a string in pieces that is larger than the memory', () => {
     return Buffer.concat(pieces);
   });
   expect(reply.equals(Buffer.from(`$${10 * MIB + 3}\r\n${'\0'.repeat(10 * MIB)}end\r\n`))).toBe(true);
-});
-
-test('no string is paged while a member runs an earlier release', async () => {
-  database.options.pagesStrings = () => false;
-  run('SET', 'k', Buffer.alloc(MIB, 'x'));
-  expect([run('APPEND', 'k', 'y'), run('SETBIT', 'k', 4e9, 1)]).toEqual([
-    MIB + 1,
-    expect.stringMatching(/max-value-bytes/),
-  ]);
-  expect(await database.storedRecords()).toBe(2);
-  database.options.pagesStrings = () => true;
-  expect([run('APPEND', 'k', 'z'), run('GETRANGE', 'k', -3, -1)]).toEqual([MIB + 2, 'xyz']);
-  expect(await database.storedRecords()).toBeGreaterThan(16);
 });

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { Sessions, Task } from '../../src/consistent/leader/sessions.ts';
 
 /** A leader's sessions on a map. `successor` loads what the next leader would. */
-function scene({ mayAddTime = true } = {}) {
+function scene() {
   const stored = new Map();
   const cursor = ({ gte, lt }) => {
     const keys = [...stored.keys()].filter((key) => key >= `${gte}` && key < `${lt}`).sort();
@@ -26,7 +26,7 @@ function scene({ mayAddTime = true } = {}) {
     for (const task of tasks)
       task.results = [...task.results, { status: 'aborted', replies: [Buffer.alloc(replyBytes)] }];
     stamp.nowMs++;
-    const changes = sessions.changesFor(tasks, { stamp: { ...stamp }, mayCut: true, mayAddTime });
+    const changes = sessions.changesFor(tasks, { ...stamp });
     for (const [key, value] of changes)
       if (value === undefined) stored.delete(key);
       else stored.set(key, value);
@@ -70,11 +70,9 @@ test.each([
   },
 );
 
-test.each([
-  { mayAddTime: true, records: [2, 1, 1] },
-  { mayAddTime: false, records: [2, 2, 2] },
-])('with mayAddTime $mayAddTime, batches store $records records beside their effects', ({ mayAddTime, records }) => {
-  const { stamp, successor, newTask, seal } = scene({ mayAddTime });
+test('only the first batch stores its stamp in a record of its own', () => {
+  const { stamp, successor, newTask, seal } = scene();
+  const records = [2, 1, 1];
   expect(records.map(() => seal([newTask()]).length)).toEqual(records);
   expect(successor().stamp).toEqual(stamp);
 });

@@ -1,19 +1,20 @@
-import jsonDocs from '../../src/commands/json-docs.json' with { type: 'json' };
 import { describe, expect, test } from 'vitest';
-import { arityFits, type CommandSpec, takesKeys } from '../../src/database/command-spec.ts';
-import { CommandTable } from '../../src/database/command-table.ts';
-import { commandTable } from '../../src/commands/dispatch.ts';
-import { execute } from '../execute.ts';
-import { commandDocs } from '../../src/commands/docs.ts';
 import { globMatches } from '../../../redis/src/arguments/glob.ts';
-import { keySpecsOf } from '../../src/commands/server/key-specs.ts';
 import { encodeReply } from '../../../redis/src/resp/encoder.ts';
-import { Session } from '../../src/sessions/session.ts';
-import { MemoryServices } from '../fakes/memory-services.ts';
+import { commandTable } from '../../src/commands/dispatch.ts';
 import documented from '../../src/commands/docs.json' with { type: 'json' };
+import { commandDocs } from '../../src/commands/docs.ts';
+import jsonDocs from '../../src/commands/json-docs.json' with { type: 'json' };
 import scriptDocs from '../../src/commands/scripts/docs.json' with { type: 'json' };
 import sentinelDocs from '../../src/commands/sentinel/docs.json' with { type: 'json' };
 import streamDocs from '../../src/commands/stream-docs.json' with { type: 'json' };
+import { CommandTable } from '../../src/database/command-table.ts';
+import { arityFits, takesKeys } from '../../src/database/command-traits.ts';
+import type { CommandSpec } from '../../src/database/database.ts';
+import { keySpecsOf } from '../../src/database/rights/key-specs.ts';
+import { Session } from '../../src/sessions/session.ts';
+import { execute } from '../execute.ts';
+import { MemoryServices } from '../fakes/memory-services.ts';
 
 const services = new MemoryServices();
 
@@ -34,12 +35,22 @@ function everyRow(): readonly CommandSpec[] {
   return commandTable().specs.flatMap((spec) => [spec, ...(spec.subcommands ?? [])]);
 }
 
+/** Each kind of database has its own way for the commands of these groups. */
+const ROUTED = new Set(['scripting', 'kvd']);
+
 describe('specs', () => {
   test('each can be run or has subcommands', () => {
     for (const spec of everyRow()) {
       expect(spec.name).toBe(spec.name.toLowerCase());
       expect(spec.name.length).toBeLessThanOrEqual(32);
-      expect(spec.handler ?? spec.subcommands, spec.name).toBeDefined();
+      expect(
+        spec.handler ??
+          spec.subcommands ??
+          spec.run ??
+          spec.operation ??
+          (ROUTED.has(spec.group) || spec.usesAllKeys || undefined),
+        spec.name,
+      ).toBeDefined();
       expect(spec.flags.includes('readonly') && spec.flags.includes('write'), spec.name).toBe(false);
     }
   });

@@ -2,13 +2,14 @@
  * NodeServices over a map: one replica, no cluster. Answers come at once, unless the test holds them back with `hold` and lets
  * them go one by one; an outcome may be planted for the next requests.
  */
+
 import {
   applyOperation,
   type CommandsOperation,
   type Consistency,
+  type DottedRecord,
   decodeAddress,
   decodeRecord,
-  type DottedRecord,
   encodeAddress,
   encodeRecord,
   encodeResults,
@@ -16,58 +17,64 @@ import {
   type Keyspace,
   KeyspaceTable,
   type LiveValue,
-  type OperationResult,
-  makeActor,
   type MemberView,
+  makeActor,
+  type OperationResult,
   type ReadOutcome,
   type SequenceResult,
   typeOfValue,
   VersionVector,
-  winner,
   type WriteOperation,
   type WriteOutcome,
+  winner,
 } from '@kvd/replication';
 import { parseInitialMembers, Ring, slotOf } from '@kvd/ring';
+import { Refused } from '../../../redis/src/errors.ts';
+import type { Interpreter } from '../../../redis/src/lua/interpreter.ts';
+import { AlwaysWritableDatabase } from '../../src/always-writable/commands/always-writable-database.ts';
+import type { CopiesRequest } from '../../src/always-writable/driver/entry.ts';
+import type { KeyCountOutcome } from '../../src/always-writable/quorum/reads/key-count.ts';
+import type { ScanOutcome, ScanRequest } from '../../src/always-writable/quorum/reads/scan-reader.ts';
+import { commandsAtCoordinator } from '../../src/always-writable/replica/commands/coordinated-commands.ts';
+import { ReplicatedStore } from '../../src/always-writable/replica/store/replicated-store.ts';
+import { DELETE_HELD } from '../../src/always-writable/replica/transactions/touched-record.ts';
+import { isOfPipeline } from '../../src/always-writable/requests/internal-operations.ts';
+import { Applicants } from '../../src/cluster/applicants.ts';
+import {
+  type ConsistencyOverrides,
+  checkedTable,
+  consistencyOver,
+  inheritedBy,
+} from '../../src/cluster/keyspaces/consistency.ts';
+import type { FlushOutcome } from '../../src/cluster/keyspaces/flush.ts';
+import type { TableChange } from '../../src/cluster/keyspaces/registry.ts';
+import type { SpreadDone } from '../../src/cluster/keyspaces/spread.ts';
+import { ConsistentDatabase } from '../../src/consistent/commands/consistent-database.ts';
+import type {} from '../../src/database/cluster-services.ts';
+import type { Copies, NodeServices } from '../../src/database/database.ts';
+import { keyWriter } from '../../src/database/executor/key-operations.ts';
+import { OpenReads } from '../../src/database/executor/open-reads.ts';
+import type { NodeStats } from '../../src/database/node-stats.ts';
+import { interpreterFor } from '../../src/database/scripts/script-run.ts';
 import { Broker } from '../../src/messaging/broker.ts';
 import { KeyspaceEvents } from '../../src/messaging/keyspace-events.ts';
 import { ScriptBridge } from '../../src/messaging/script-bridge.ts';
-import { TrackingTable } from '../../src/messaging/tracking/tracking-table.ts';
+import { SharedScripts } from '../../src/messaging/shared-scripts.ts';
 import { Subscriptions } from '../../src/messaging/subscriptions.ts';
-import { HotKeys } from '../../src/stats/hot-keys.ts';
-import { Applicants } from '../../src/cluster/applicants.ts';
-import { CommandStats } from '../../src/stats/command-stats.ts';
-import { DenialLog } from '../../src/stats/denial-log.ts';
-import { Access } from '../../src/settings/access.ts';
-import { type NodeConfig, resolveConfig } from '../../src/settings/config.ts';
-import {
-  checkedTable,
-  consistencyOver,
-  type ConsistencyOverrides,
-  inheritedBy,
-} from '../../src/cluster/keyspaces/consistency.ts';
-import type { TableChange } from '../../src/cluster/keyspaces/registry.ts';
-import type { SpreadDone } from '../../src/cluster/keyspaces/spread.ts';
+import { TrackingTable } from '../../src/messaging/tracking/tracking-table.ts';
+import { MemoryAccount } from '../../src/resources/memory-account.ts';
+import { RequestBudget, UNLIMITED } from '../../src/resources/request-budget.ts';
+import { Scheduler } from '../../src/resources/scheduler.ts';
 import { nodeMac } from '../../src/runtime/node-mac.ts';
 import type { Runtime } from '../../src/runtime/runtime.ts';
-import { MemoryAccount } from '../../src/resources/memory-account.ts';
-import { Scheduler } from '../../src/resources/scheduler.ts';
-import type { KeyCountOutcome } from '../../src/always-writable/quorum/reads/key-count.ts';
-import type { ScanOutcome, ScanRequest } from '../../src/always-writable/quorum/reads/scan-reader.ts';
-import type { Copies, CopiesRequest, KeysHeld, NodeServices, NodeStats } from '../../src/database/cluster-services.ts';
-import type { FlushOutcome } from '../../src/cluster/keyspaces/flush.ts';
-import { OpenReads } from '../../src/database/executor/open-reads.ts';
-import { RequestBudget, UNLIMITED } from '../../src/resources/request-budget.ts';
-import { commandsAtCoordinator } from '../../src/always-writable/replica/commands/coordinated-commands.ts';
-import { Refused } from '../../../redis/src/errors.ts';
-import { keyWriter } from '../../src/always-writable/replica/store/key-writer.ts';
-import { ReplicatedStore } from '../../src/always-writable/replica/store/replicated-store.ts';
-import { DELETE_HELD } from '../../src/always-writable/replica/transactions/touched-record.ts';
-import { interpreterFor } from '../../src/database/scripts/script-run.ts';
-import type { Interpreter } from '../../../redis/src/lua/interpreter.ts';
-import { SharedScripts } from '../../src/messaging/shared-scripts.ts';
-import { NO_CONSISTENT_DATABASES } from './no-consistent-databases.ts';
-import { ALL_CURRENT } from './member-versions.ts';
+import { Access } from '../../src/settings/access.ts';
+import { type NodeConfig, resolveConfig } from '../../src/settings/config.ts';
+import { CommandStats } from '../../src/stats/command-stats.ts';
+import { DenialLog } from '../../src/stats/denial-log.ts';
+import { HotKeys } from '../../src/stats/hot-keys.ts';
 import { ManualTime } from './manual-time.ts';
+import { ALL_CURRENT } from './member-versions.ts';
+import { NO_CONSISTENT_DATABASES } from './no-consistent-databases.ts';
 
 export const MEMBERS = 'n1=127.0.0.1:7379,n2=127.0.0.1:7380,n3=127.0.0.1:7381';
 const ACTOR = makeActor({ memberNumber: 1, tenureHigh: 0, tenureLow: 1 });
@@ -99,7 +106,7 @@ export class MemoryServices implements NodeServices {
   });
   readonly scriptBridge: ScriptBridge;
   readonly subscriptions: Subscriptions;
-  readonly consistent = NO_CONSISTENT_DATABASES;
+  readonly kinds;
   readonly waitingClients = { size: 0 };
   readonly lua: Interpreter;
   readonly time: ManualTime;
@@ -164,6 +171,10 @@ export class MemoryServices implements NodeServices {
     this.events = of?.first.events ?? new KeyspaceEvents(broker, this.subscriptions, '');
     this.tracking =
       of?.first.tracking ?? new TrackingTable({ broker, timers: this.time, bytesMax: 1e6, view: () => '' });
+    this.kinds = {
+      alwaysWritable: new AlwaysWritableDatabase(this, this),
+      consistent: new ConsistentDatabase(NO_CONSISTENT_DATABASES, this.database),
+    };
     this.lua = of?.first.lua ?? interpreterFor(this.config);
     this.access = of?.first.access ?? new Access(this.config, this.runtime);
     this.#ring = Ring.initial(parseInitialMembers(this.config.initialMembers), { replicas: 2 });
@@ -212,14 +223,6 @@ export class MemoryServices implements NodeServices {
 
   nowMs(): number {
     return this.time.wallMs();
-  }
-
-  hybridNowMs(): number {
-    return this.nowMs();
-  }
-
-  scanLocal(): undefined {
-    return undefined;
   }
 
   livesFromMs(): number {
@@ -354,6 +357,18 @@ export class MemoryServices implements NodeServices {
     });
   }
 
+  query(key, operation, consistency, done): void {
+    this.write(key, operation, consistency, done);
+  }
+
+  blockedClients(): number {
+    return 0;
+  }
+
+  holdsFormerSlots(): boolean {
+    return false;
+  }
+
   #apply(name: string, operation: WriteOperation, consistency: Consistency): WriteOutcome {
     const applied = applyOperation(this.#records.get(name), operation, {
       stamp: () => {
@@ -395,7 +410,9 @@ export class MemoryServices implements NodeServices {
       nowMs: this.nowMs(),
       valueBytesMax: this.config.maxValueBytes,
       budget: new RequestBudget(UNLIMITED),
-      records: { hasChangedKeys: false },
+      records: { hasChangedKeys: false, writtenRecords: 0 },
+      database: this.database,
+      isPipelined: isOfPipeline(operation),
       onLongWork: 'throw',
       isLong: () => false,
       run: (command: () => unknown) => command(),
@@ -444,11 +461,11 @@ export class MemoryServices implements NodeServices {
     done({ status: 'ok', keys, next: isEnd ? undefined : { slot: last.slot, after: last.address } });
   }
 
-  keysHeld(): KeysHeld {
+  keysHeld() {
     const values = [...this.#records.values()].map((record) => winner(record, this.nowMs()));
     const live = values.filter((value) => value !== undefined);
     const expiring = live.filter(({ deadlines }) => deadlines.length > 0).length;
-    return { keys: live.length, expiring, slots: 16_384, progress: 1 };
+    return { keys: live.length, expiring, progress: 1 };
   }
 
   countKeys(done: (outcome: KeyCountOutcome) => void): void {

@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
-import { MemberVersions } from '../../src/peers/member-versions.ts';
 import {
   PROTOCOL_VERSION_MAX as NEW,
   PROTOCOL_VERSION_MIN as OLD,
 } from '../../src/peers/handshake/protocol-version.ts';
+import { MemberVersions } from '../../src/peers/member-versions.ts';
 import { Session } from '../../src/sessions/session.ts';
+import { LocalNode } from '../always-writable/replica/local-node.ts';
 import { execute } from '../execute.ts';
 import { versionsOf } from '../fakes/member-versions.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
-import { LocalNode } from '../always-writable/replica/local-node.ts';
 
 const FEATURE = { name: 'time travel', version: NEW };
 
@@ -55,31 +55,6 @@ function replyBeside(version, command) {
     ),
   );
 }
-
-test.each([
-  ['XADD s * a 1', 'streams'],
-  ['EVAL return 1 k', 'scripts'],
-  ['HGETDEL h FIELDS 1 f', 'HGETEX, HSETEX and HGETDEL'],
-  ['SET k a IFEQ b', 'SET with IFEQ, and DELIFEQ'],
-  ['MOVE a 1', 'MOVE'],
-  ['COPY a b DB 1', 'COPY to another database'],
-  ['KVD.DATABASE SET 0 SINGLE-SLOT', 'single-slot databases'],
-  ['KVD.DATABASE SET 0 CONSISTENT', 'consistent databases'],
-])('%s is refused beside a member without %s', async (command, name) => {
-  expect((await replyBeside(3, command)).text).toContain(`must support ${name}, but b runs an older release`);
-});
-
-test.each([
-  'JSON.SET k $ 1',
-  'JSON.MSET a $ 1 b $ 1',
-  'RESTORE k 0 \x07',
-  'DELEX k',
-  'SET k a IFNE b',
-  'BITOP ONE k k',
-  'XTRIM s MAXLEN 0 ACKED',
-])('%j is refused beside a member of 0.4.0', async (command) => {
-  expect((await replyBeside(6, command)).text).toContain('b runs an older release');
-});
 
 test('a node that is older than all members may not join', async () => {
   const address = { id: 'late', host: 'h', port: 1, peerPort: 2, weight: 1, directory: 1 };

@@ -1,11 +1,19 @@
 /** What the commands on hashes, sets, sorted sets and lists share: their traits, and the commands that each type has. */
-import { Refused, SYNTAX } from '../errors.ts';
-import { NO_ARRAY, type RespValue, bulksOf } from '../resp/value.ts';
-import type { Collections, Element, ElementParts, Hash, Members } from '../store.ts';
-import type { CommandGroup, DataCommand, Run, Steps } from '../command.ts';
-import { COUNTED_KEYS, lookupFamily, runFamily } from '../command.ts';
+
 import { checkedKeys, lastCount, optionName } from '../arguments/arguments.ts';
+import {
+  COUNTED_KEYS,
+  type CommandGroup,
+  type DataCommand,
+  lookupFamily,
+  type Run,
+  runFamily,
+  type Steps,
+} from '../command.ts';
+import { Refused, SYNTAX } from '../errors.ts';
 import { inSlices } from '../long-read.ts';
+import { bulksOf, NO_ARRAY, type RespValue } from '../resp/value.ts';
+import type { Collections, Element, ElementParts, Hash, Members } from '../store.ts';
 import { inCompactOrder, mayBeInteger } from './compact-order.ts';
 
 /** Each argument after the key is one item to add or remove. The reply is the sum over all steps. */

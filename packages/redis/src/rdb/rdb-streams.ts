@@ -12,8 +12,16 @@ import { Buffer } from 'node:buffer';
 import { listpackEntries } from './packed-encodings.ts';
 import type { RdbCursor } from './rdb-cursor.ts';
 import { badRdb, type RdbElement, TYPE } from './rdb-format.ts';
-import type { StreamId, StreamItem } from './stream-elements.ts';
-import { elementOfItem, ID_BYTES, idAt, replayable, streamId, UNKNOWN_COUNT } from './stream-elements.ts';
+import {
+  elementOfItem,
+  ID_BYTES,
+  idAt,
+  replayable,
+  type StreamId,
+  type StreamItem,
+  streamId,
+  UNKNOWN_COUNT,
+} from './stream-elements.ts';
 
 const TIME_BYTES = 8;
 const IS_DELETED = 1n;

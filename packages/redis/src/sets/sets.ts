@@ -1,16 +1,16 @@
 /** Sets: SADD and its family. */
-import { Refused, SYNTAX } from '../errors.ts';
-import { NOTHING, setOf } from '../resp/value.ts';
-import type { RespValue } from '../resp/value.ts';
-import { gathered, inSteps, inStepsIfLong, READS_PER_ITEM, totalSize, WHOLE } from '../long-work.ts';
-import type { Members, Rest, Hash, Store } from '../store.ts';
-import { allAfterKey, COUNTED_KEYS, type DataCommand, type Lookup, type Run } from '../command.ts';
+
+import { checkedKeys, countOf, firstsOf, lastCount } from '../arguments/arguments.ts';
 import { collectionSpecs, oneByOne } from '../collections/collection-specs.ts';
 import { inSetOrder } from '../collections/compact-order.ts';
-import { drawnFrom, randomElements } from '../collections/random-members.ts';
-import { checkedKeys, countOf, firstsOf, lastCount } from '../arguments/arguments.ts';
 import { scanElements } from '../collections/element-scan.ts';
+import { drawnFrom, randomElements } from '../collections/random-members.ts';
 import { bySize, countUpTo, difference, intersection } from '../collections/set-algebra.ts';
+import { allAfterKey, COUNTED_KEYS, type DataCommand, type Lookup, type Run } from '../command.ts';
+import { Refused, SYNTAX } from '../errors.ts';
+import { gathered, inSteps, inStepsIfLong, READS_PER_ITEM, totalSize, WHOLE } from '../long-work.ts';
+import { NOTHING, type RespValue, setOf } from '../resp/value.ts';
+import type { Hash, Members, Rest, Store } from '../store.ts';
 
 function setAt(store: Store, key: Buffer | undefined): Hash {
   return store.collection(key as Buffer, 'set');

@@ -1,7 +1,6 @@
 /** SET SETEX PSETEX SETNX GETSET GETDEL GETEX MSETNX MSETEX. */
-import { inSteps, READS_PER_ITEM } from '../long-work.ts';
-import { refuse, SYNTAX, unlessRefused, wrongArity } from '../errors.ts';
-import { failure, OK, type RespValue } from '../resp/value.ts';
+
+import { countOf, spells } from '../arguments/arguments.ts';
 import {
   type Comparison,
   lifetime,
@@ -10,11 +9,22 @@ import {
   type TimeUnit,
   type ValueOptions,
 } from '../arguments/expiry-options.ts';
-import type { DataCommand, KeyFlag, KeyOperation, Read, Run } from '../command.ts';
-import { COUNTED_KEYS, noElements, operationFamily, runFamily } from '../command.ts';
-import { countOf, spells } from '../arguments/arguments.ts';
+import {
+  COUNTED_KEYS,
+  type DataCommand,
+  type KeyFlag,
+  type KeyOperation,
+  noElements,
+  operationFamily,
+  type Read,
+  type Run,
+  runFamily,
+} from '../command.ts';
+import { refuse, SYNTAX, unlessRefused, wrongArity } from '../errors.ts';
+import { inSteps, READS_PER_ITEM } from '../long-work.ts';
+import { failure, OK, type RespValue } from '../resp/value.ts';
+import { NEVER_MS, type Rest, type SetOptions, type Store, type WriteResult } from '../store.ts';
 import { comparisonHolds } from './comparisons.ts';
-import { NEVER_MS, type SetOptions, type Store, type WriteResult, type Rest } from '../store.ts';
 
 const oldValue = ({ value }: WriteResult): RespValue => value ?? null;
 

@@ -2,16 +2,18 @@
  * Fetching whole slots: what a node asks for where its own copy is not whole (a new or replaced disk, corruption). It lists no keys
  * and takes everything, many slots to a page; what came is merged like any other record.
  *
- * An owner that is in sync is asked for a table (`exchange-table`). Any other peer, and one of an older release, is asked
- * for records: `exchange-keys` without keys.
+ * An owner that is in sync is asked for a table (`exchange-table`). Any other peer is asked for records:
+ * `exchange-keys` without keys.
  *
  * A key for which the receiver already has an entry is merged, not ingested. Records are merged one by one if the table
- * is small, a collection has over 2048 elements or 2 MiB, the receiver has old or many records in the range, the source
- * is not in sync, or any member runs an older release. A slot is the unit of progress: after a crash, a partly fetched
- * one is recounted and fetched again.
+ * is small, a collection has over 2048 elements or 2 MiB, the receiver has old or many records in the range, or the
+ * source is not in sync. A slot is the unit of progress: after a crash, a partly fetched one is recounted and fetched again.
  */
-import { slotOfAddress } from '../records/address.ts';
+
 import type { Millis } from '../effects.ts';
+import { slotOfAddress } from '../records/address.ts';
+import type { ReplicaStore, SlotSpan } from '../replica-store.ts';
+import { TransferThrottle } from '../transfer-throttle.ts';
 import type {
   ExchangeKeysMessage,
   ExchangeKeysReplyMessage,
@@ -19,8 +21,6 @@ import type {
   ReplicaItem,
   TablePage,
 } from '../wire/messages.ts';
-import type { ReplicaStore, SlotSpan } from '../replica-store.ts';
-import { TransferThrottle } from '../transfer-throttle.ts';
 import {
   type AntiEntropyContext,
   type AntiEntropyDependencies,

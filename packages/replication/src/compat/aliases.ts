@@ -1,13 +1,11 @@
 /** What earlier releases exported, and kvd itself no longer uses. */
 import type { WriteOperation } from '../records/operation-types.ts';
 
-export { elementAddress as partAddress } from '../records/address.ts';
-export { isElement as isPart } from '../records/address.ts';
-export { visibleElement as partShown } from '../records/record.ts';
-export { hashOfElement as hashOfPart } from '../retries/duplicate-runs.ts';
-export { collectionHeaderBytes as markBytes } from '../retries/duplicate-runs.ts';
 export { referToAdditions as tellOfAdditions } from '../crdt/counter-absorption.ts';
 export type { ReportedStability as ToldStability } from '../membership/stability.ts';
+export { elementAddress as partAddress, isElement as isPart } from '../records/address.ts';
+export { visibleElement as partShown } from '../records/record.ts';
+export { collectionHeaderBytes as markBytes, hashOfElement as hashOfPart } from '../retries/duplicate-runs.ts';
 
 /**
  * Whether a second run of the operation changes nothing that matters, or is detected by the request's id.

@@ -1,8 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { Agreement } from '../../src/anti-entropy/context.ts';
+import type { Agreement, Filling } from '../../src/anti-entropy/context.ts';
 import { AntiEntropy, type ExchangeMessage } from '../../src/anti-entropy/exchange.ts';
-import type { Filling } from '../../src/anti-entropy/context.ts';
 import { LEFT_SLOTS, type SlotRun } from '../../src/anti-entropy/merkle-leaves.ts';
 import { type AntiEntropyOptions, resolveAntiEntropyOptions } from '../../src/anti-entropy/options.ts';
 import type { Message, NodeId, RequestHeader } from '../../src/wire/messages.ts';

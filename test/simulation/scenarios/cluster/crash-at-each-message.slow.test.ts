@@ -4,13 +4,15 @@
  *
  * `npm run test:full` tries every 16th message. `KVD_CRASH_EVERY=1 npm test -- crash-at-each-message` tries each.
  */
+
 import type { Message } from '@kvd/replication';
 import { beforeAll, expect, test, vi } from 'vitest';
-import { Driver } from '../../../../packages/node/src/always-writable/driver/driver.ts';
+import { Driver } from '../../../../packages/node/src/cluster/driver/driver.ts';
+import { NODE_CONTEXTS } from '../../../../packages/node/src/lifecycle/node-context.ts';
+import { sized } from '../../../size.ts';
+import { textOf } from '../../workloads/kind.ts';
 import type { Machine } from '../../world/cluster.ts';
 import { Scenario } from '../scenario.ts';
-import { textOf } from '../../workloads/kind.ts';
-import { sized } from '../../../size.ts';
 
 const EVERY = Number(process.env['KVD_CRASH_EVERY'] ?? sized({ full: 16, short: 64 }));
 const KEYS = 60;
@@ -29,7 +31,7 @@ let arrived: Arrival[] | undefined;
 beforeAll(() => {
   const { receive } = Driver.prototype;
   const spy = vi.spyOn(Driver.prototype, 'receive').mockImplementation(function (this: Driver, from, message, sentAt) {
-    const at = scenario.cluster.machines.find(({ id }) => id === this.machines.membership.members()[0]?.id);
+    const at = scenario.cluster.machines.find(({ node }) => NODE_CONTEXTS.get(node)?.running.cluster?.driver === this);
     if (at !== undefined && /^(?:ring|exchange)/.test(message.kind)) arrived?.push({ kind: message.kind, at });
     receive.call(this, from, message, sentAt);
   });

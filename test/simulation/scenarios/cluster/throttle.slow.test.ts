@@ -106,5 +106,6 @@ test('a rebuild is a repair, a move is planned, and the fast pace makes both urg
     await cluster(scenario.machine(0), 'COMMIT');
     await scenario.eventually(() => scenario.machine(0).node.services.ring().change === undefined);
   };
-  expect(await backlogsDuring(join)).toEqual(['planned']);
+  // The consistent database has one shard, so it moves at the pace of a repair.
+  expect(await backlogsDuring(join)).toEqual(['planned', 'repair']);
 });

@@ -1,7 +1,7 @@
 /** A scenario with a consistent database. Its requests form one history, which `verify` checks as in a seed. */
 import { expect, onTestFinished } from 'vitest';
-import type { DatabaseStatus } from '../../../../packages/node/src/consistent/group/status.ts';
 import type { Body } from '../../../../packages/node/src/consistent/protocol.ts';
+import type { DatabaseStatus } from '../../../../packages/node/src/database/node-stats.ts';
 import { installMessageTap, Leaders } from '../../consistent/message-tap.ts';
 import { describeReplicas, groupOf, unsettled } from '../../consistent/replicas.ts';
 import { withLink } from '../../consistent/simulated-link.ts';

@@ -51,16 +51,16 @@ test.each([0, 1])('a key stays expired once it has failed an EXEC that shard %i 
   const { cluster, say, pipeline, key } = await start({ shards: 2, ...ALONE });
   await say('SET', key(0), '1', 'PX', '5000');
   // The other shard's time is past the deadline, as if its leader's clock were ahead.
-  const { executor } = groupOf(cluster.up[0], 1).replica.member.reader.leader;
-  executor.adoptTime(Math.floor(cluster.up[0].node.services.nowMs()) + 6000);
+  const { runner } = groupOf(cluster.up[0], 1).replica.member.reader.leader;
+  runner.adoptTime(Math.floor(cluster.up[0].node.services.nowMs()) + 6000);
   const replies = await pipeline([['WATCH', key(first), key(0)], ...multi(`INCR ${key(1)}`)]);
   expect([replies.at(-1), await say('EXISTS', key(0))]).toEqual([null, 0]);
 });
 
 test('the time of a script is not before a write that it has read', async () => {
   const { cluster, say, key } = await start({ shards: 2, ...ALONE });
-  const { executor } = groupOf(cluster.up[0], 1).replica.member.reader.leader;
-  executor.adoptTime(Math.floor(cluster.up[0].node.services.nowMs()) + 500);
+  const { runner } = groupOf(cluster.up[0], 1).replica.member.reader.leader;
+  runner.adoptTime(Math.floor(cluster.up[0].node.services.nowMs()) + 500);
   await say('SET', key(1), 'v', 'PX', '60000');
   // The links take several runs, after which the script's time no longer follows its locks.
   await say('MSET', ...range(8).flatMap((i) => [key(0, i), i < 7 ? key(0, i + 1) : key(1)]));

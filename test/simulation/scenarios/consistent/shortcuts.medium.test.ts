@@ -101,9 +101,7 @@ test('a read does not show one of two keys that expire together', async () => {
   await pipeline([['MULTI'], ...keys.map((key) => ['PEXPIRE', key, '300']), ['EXEC']]);
   await scenario.wait(100);
   // The first leader has not removed its key yet.
-  using _ = vi
-    .spyOn(groupsOf(leaders[0])[0].replica.member.reader.leader.executor, 'needsSweep')
-    .mockReturnValue(false);
+  using _ = vi.spyOn(groupsOf(leaders[0])[0].replica.member.reader.leader.runner, 'needsSweep').mockReturnValue(false);
   const deliver = delayRead(scenario, leaders[1]);
   const read = begin(leaders[2], 'EXISTS', keys[0], keys[1]);
   await scenario.wait(300);

@@ -1,19 +1,10 @@
 /**
  * The entry node's side of commands that run at the coordinator of their slot, on all that it holds.
  *
- *   handler ─► one operation with the arguments ─► coordinator.ts: `run` of each spec ─► replies in the client's protocol
+ *   a query or a write with the arguments ─► replica/commands/ runs each of them ─► replies in the client's protocol
  */
 import { Buffer } from 'node:buffer';
-import {
-  bytesIn,
-  failure,
-  type Read,
-  type RespProtocol,
-  type RespValue,
-  spells,
-  type Steps,
-  valueTooLarge,
-} from '@kvd/redis';
+import { bytesIn, type Read, type RespProtocol, type RespValue, type Steps } from '@kvd/redis';
 import {
   type CommandsOperation,
   type Consistency,
@@ -21,27 +12,30 @@ import {
   type SequenceResult,
   sequenceResults,
   VersionVector,
-  type WriteOutcome,
 } from '@kvd/replication';
 import { compactCommands, valueBytesOf } from '@kvd/replication/internal';
-import { commonSlot, isConsistent } from '../../cluster/keyspaces/database-layout.ts';
-import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../../database/command-spec.ts';
+import { commonSlot } from '../../cluster/keyspaces/database-layout.ts';
+import { argumentProblem, keyProblem } from '../../database/argument-checks.ts';
+import { isReadOnly, keysOf } from '../../database/command-traits.ts';
+import { type Call, type CommandSpec, derivedCall, type Handler } from '../../database/database.ts';
+import { encoded } from '../../database/encoded-replies.ts';
 import { withKeyPinned } from '../../database/eviction/cache-use.ts';
-import { internalSpec, unwrapped } from '../../database/executor/internal-commands.ts';
 import { afterEarlierMessages, isPublishCommand } from '../../database/messages/publish.ts';
-import { CROSS_SLOT, readFailed, replyFrom, writeFailed, type WriteFailure } from '../../database/reply-errors.ts';
-import { BODY_NEEDED, isScript, ship } from '../../database/scripts/shipping.ts';
+import { replyFrom, replyOfError } from '../../database/reply-errors.ts';
+import { isScript, ship } from '../../database/scripts/shipping.ts';
+import { ErrorReply, isOverLimit } from '../../resources/error-reply.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
 import { tooManyBytes } from '../../resources/request-budget.ts';
-import { MANY_ARGUMENTS } from '../../settings/client-limits.ts';
 import { TIMEOUT_MS_MAX } from '../../settings/config.ts';
-import { removeInSteps } from '../replica/commands/large-removals.ts';
+import { REMOVALS } from '../replica/commands/large-removals.ts';
 import { hasScripts, PIPELINED } from '../requests/internal-operations.ts';
-import type { RequestOptions } from '../requests/request.ts';
-import { consistencyOf, keyProblem, ofReads, sendWrite, settleWrite, watchOf } from './key-requests.ts';
-import { collect, replyInPieces, REST_LOST } from './reply-pieces.ts';
-import { ARGUMENTS_AT_ONCE, isTooMuch, needsSteps, runInSteps, type RunStep } from './steps/in-steps.ts';
+import { causeOf } from '../requests/refusals.ts';
+import type { QueryOutcome, RequestOptions, WriteFailure } from '../requests/request.ts';
+import { CROSS_SLOT_ERROR, readFailed, writeFailed } from './failures.ts';
+import { consistencyOf, ofReads, requestsOf, watchOf } from './key-requests.ts';
+import { collect, REST_LOST, replyInPieces } from './reply-pieces.ts';
+import { ARGUMENTS_AT_ONCE, needsSteps, type RunStep, removeInSteps, runInSteps } from './steps/in-steps.ts';
 import { hasCount, popInSteps } from './steps/large-pops.ts';
 import { withSteps } from './steps/several-writes.ts';
 
@@ -49,11 +43,11 @@ const NOT_WATCHED: readonly SeenKey[] = [];
 const SCRIPT_TIMEOUTS = 3;
 const PIPELINE_END = [Buffer.from(PIPELINED)];
 
-/** Completes the spec of a command that is always sent to the coordinator of its keys. */
-export function atCoordinator(spec: CommandSpec): CommandSpec {
+/** The route of a command that is always sent to the coordinator of its keys. */
+export function atCoordinator(spec: CommandSpec): Handler {
   const isRead = isReadOnly(spec);
-  const mayNeedSteps = spec.removal !== undefined || spec.pop !== undefined;
-  const handler = (call: Call): void => {
+  const mayNeedSteps = spec.name in REMOVALS || spec.pop !== undefined;
+  return (call) => {
     const keys = keysOf(spec, call.args);
     // The command reports an invalid number of keys before it looks at the store.
     if (keys.length === 0) return call.reply(replyFrom(undefined as never, spec.run as Read, call.args));
@@ -67,7 +61,6 @@ export function atCoordinator(spec: CommandSpec): CommandSpec {
       call.reply(replies?.[0] as RespValue),
     );
   };
-  return { ...spec, handler };
 }
 
 /** Adds many elements in steps. A few large ones are added atomically if there is the memory for that. */
@@ -76,14 +69,15 @@ function addLarge(call: Call, keys: readonly Buffer[], steps: Steps): void {
   const inSteps = (): void => stepwise(call, keys, steps, runInSteps);
   if (needsSteps(args, steps) || !services.memory.affords(bytesIn(args), 0)) return inSteps();
   runOneThere(call, { commands: [args], keys, isReadOnly: false }, (reply) =>
-    isTooMuch(reply) ? inSteps() : call.reply(reply),
+    isOverLimit(reply) ? inSteps() : call.reply(reply),
   );
 }
 
 /** The call for the atomic attempt at a removal. If that is refused for its size, the command runs in steps. */
-function stepsIfTooMuch(call: Call, { removal, pop }: CommandSpec, keys: readonly Buffer[]): Call {
+function stepsIfTooMuch(call: Call, { name, pop }: CommandSpec, keys: readonly Buffer[]): Call {
+  const removal = REMOVALS[name];
   const reply = (refusal: RespValue): void => {
-    if (!isTooMuch(refusal)) call.reply(refusal);
+    if (!isOverLimit(refusal)) call.reply(refusal);
     else if (removal !== undefined) stepwise(call, keys, removal, removeInSteps);
     else if (pop !== undefined && hasCount(call.args, pop)) stepwise(call, keys, pop, popInSteps);
     else call.reply(refusal);
@@ -104,7 +98,7 @@ function stepwise<How>(
 }
 
 /** `context`: that of the first key after the commands. */
-type OnReplies = (replies: readonly RespValue[] | undefined, context?: Uint8Array) => void;
+export type OnReplies = (replies: readonly RespValue[] | undefined, context?: Uint8Array) => void;
 
 export interface CommandsThere {
   readonly commands: readonly (readonly Buffer[])[];
@@ -170,7 +164,7 @@ function withScriptTimeout(call: Call, consistency: Consistency): Consistency {
 function sendScripts(call: Call, request: CommandsThere, done: OnReplies): void {
   ship(call, request, (shipped) => {
     const recover = (failure: WriteFailure): boolean => {
-      if (!isRejected(failure) || failure.detail !== BODY_NEEDED) return request.recover?.(failure) === true;
+      if (causeOf(failure) !== 'script-unknown') return request.recover?.(failure) === true;
       send(call, { ...request, commands: compactCommands(shipped(true)) }, done);
       return true;
     };
@@ -188,13 +182,15 @@ function send(call: Call, request: CommandsThere, done: OnReplies): void {
   const [bytes, assuredBytes] = [valueBytesOf(operation), memoryPlan(call.services.config).assuredWrittenBytes];
   // The coordinator would refuse it only after it has taken that much memory there. A lone RESTORE needs its checks.
   if (!isRead && commands.length > 1 && !call.services.memory.affords(bytes, assuredBytes))
-    return call.reply(failure(tooManyBytes(assuredBytes).message));
-  const settled = (outcome: WriteOutcome): void => {
+    return call.reply(replyOfError(tooManyBytes(assuredBytes)));
+  const isLong = hasScripts(operation) || bytes > SMALL_REQUEST_BYTES;
+  const timed = isLong ? withScriptTimeout(call, consistency) : consistency;
+  const answered = (outcome: QueryOutcome): void => {
     if (outcome.status !== 'ok') {
       if (!request.recover?.(outcome)) call.reply(isRead ? readFailed(outcome) : writeFailed(outcome, call.services));
       return;
     }
-    if (!isRead) settleWrite(call, key, consistency, outcome);
+    if (!isRead) call.session.writes.note(call.services, key, consistency, outcome);
     if (outcome.result.value === undefined) return done(undefined);
     if (isRead) watchOf(call, key)?.noteRead(VersionVector.decode(outcome.context));
     const results = sequenceResults(outcome.result);
@@ -203,13 +199,12 @@ function send(call: Call, request: CommandsThere, done: OnReplies): void {
     if (request.takesPieces) done([reply]);
     else collect(call, reply, (whole) => (whole === undefined ? call.reply(REST_LOST) : done([whole])));
   };
-  const timed =
-    hasScripts(operation) || bytes > SMALL_REQUEST_BYTES ? withScriptTimeout(call, consistency) : consistency;
-  sendWrite(call, key, operation, isRead ? ofReads(timed) : timed, settled, request.options);
+  if (isRead) requestsOf(call).query(key, operation, ofReads(timed), answered, request.options);
+  else requestsOf(call).write(key, operation, timed, answered, request.options);
 }
 
 function replyOf(result: SequenceResult): RespValue {
-  return 'rejected' in result ? failure(result.rejected) : { kind: 'encoded', bytes: result.value as Uint8Array };
+  return 'rejected' in result ? ErrorReply.parse(result.rejected) : encoded(result.value as Uint8Array);
 }
 
 function problemOf(call: Call, { commands, keys }: CommandsThere): RespValue | undefined {
@@ -217,37 +212,10 @@ function problemOf(call: Call, { commands, keys }: CommandsThere): RespValue | u
     const problem = keyProblem(key);
     if (problem !== undefined) return problem;
   }
-  if (keys.length > 1 && commonSlot(call.services, keys) === undefined) return CROSS_SLOT;
+  if (keys.length > 1 && commonSlot(call.services, keys) === undefined) return CROSS_SLOT_ERROR;
   for (const args of commands) {
     const problem = argumentProblem(call, args);
     if (problem !== undefined) return problem;
   }
   return undefined;
-}
-
-/** The error for too many arguments, or for one that is longer than a value may be. */
-export function argumentProblem(
-  { services }: Pick<Call, 'services'>,
-  command: readonly Buffer[],
-): RespValue | undefined {
-  const { maxValueBytes } = services.config;
-  const { args } = unwrapped(command);
-  const tooMany = args.length > MANY_ARGUMENTS ? whyTooMany(services, args.length) : undefined;
-  if (tooMany !== undefined) return failure(tooMany);
-  for (let i = 1; i < args.length; i++) {
-    const { length } = args[i] as Buffer;
-    // RESTORE checks each element of its payload. Internal commands carry no values.
-    if (length <= maxValueBytes || (i === 3 && spells(args[0] as Buffer, 'restore'))) continue;
-    if (internalSpec(args) === undefined) return valueTooLarge(length, maxValueBytes);
-  }
-  return undefined;
-}
-
-/** A coordinator decodes the commands of all entry nodes before it can refuse one. A leader takes them in turns. */
-function whyTooMany(services: Call['services'], count: number): string | undefined {
-  const [most, advice] = isConsistent(services)
-    ? [memoryPlan(services.config).leaderArguments, 'raise max-memory-bytes']
-    : [MANY_ARGUMENTS, 'use a consistent database'];
-  if (count <= most) return undefined;
-  return `ERR kvd: a command that runs atomically can have at most ${most} arguments here; send it in smaller parts, or ${advice}; nothing was done`;
 }

@@ -13,50 +13,50 @@ import {
   allAfterKey,
   errorOf,
   type Lookup,
-  type Read,
   REPLY_BYTES_MAX,
-  replyTooLarge,
+  type Read,
   type RespValue,
+  replyTooLarge,
   TYPE_OF_GROUP,
 } from '@kvd/redis';
 import { type Consistency, KEY_TYPES, type KeyType, type ReadOutcome } from '@kvd/replication';
-import type { Call, CommandSpec, Handler } from '../../database/command-spec.ts';
+import { argumentProblem, keyProblem } from '../../database/argument-checks.ts';
+import type { Call, CommandSpec, Handler } from '../../database/database.ts';
 import { bytesOfReply, numberAt } from '../../database/encoded-replies.ts';
 import { noteLookup } from '../../database/eviction/cache-use.ts';
-import { READ_OUTLINES, READ_RECORDS, recordsIn } from '../../database/executor/internal-commands.ts';
-import { readFailed, replyFrom } from '../../database/reply-errors.ts';
+import { replyFrom } from '../../database/reply-errors.ts';
+import { READ_OUTLINES, READ_RECORDS, recordsIn } from '../replica/commands/record-commands.ts';
 import type { RequestOptions } from '../requests/request.ts';
-import { scatter, type Settled } from './across-slots/scatter.ts';
-import { argumentProblem, atCoordinator, orElse, runOneThere } from './at-coordinator.ts';
+import { type Settled, scatter } from './across-slots/scatter.ts';
+import { atCoordinator, orElse, runOneThere } from './at-coordinator.ts';
+import { readFailed } from './failures.ts';
 import {
   areOneKey,
   consistencyOf,
-  keyProblem,
   noteIfWatched,
   OUTLINE,
   readBytes,
-  sendRead,
+  requestsOf,
   spansDatacenters,
 } from './key-requests.ts';
-import { elementView, type EncodedRecords, RecordView } from './record-view.ts';
+import { type EncodedRecords, elementView, RecordView } from './record-view.ts';
 
 const EXISTS = Buffer.from('EXISTS');
 
-/** Completes the spec of a read of one key. */
-export function atEntry(spec: CommandSpec, read: Read): CommandSpec {
+/** The route of a read of one key. */
+export function atEntry(spec: CommandSpec, read: Read): Handler {
   // A bound function takes less than half the memory of a closure.
   function answer(this: Call, outcome: ReadOutcome): void {
     if (outcome.status !== 'ok') return this.reply(readFailed(outcome));
     noteIfWatched(this, this.args[1] as Buffer, outcome.record);
     replyFromView(this, read, new RecordView(this, outcome.record));
   }
-  const handler = (call: Call): void => {
+  return (call) => {
     const key = call.args[1] as Buffer;
     const consistency = consistencyOf(call, key);
     if (call.local || 'refusal' in consistency || keyProblem(key) !== undefined) readAtEntry(call, read, [key]);
-    else sendRead(call, key, consistency, answer.bind(call), spec.needsNoValue ? OUTLINE : undefined);
+    else requestsOf(call).read(key, consistency, answer.bind(call), spec.needsNoValue ? OUTLINE : undefined);
   };
-  return { ...spec, local: true, handler };
 }
 
 /** `keys` must share a slot and a keyspace. */
@@ -76,14 +76,14 @@ function replyFromView(call: Call, read: Read, view: RecordView, keys?: readonly
 }
 
 /**
- * Completes the spec of a command that looks elements up by name. Several elements go to the coordinator: hints and
+ * The route of a command that looks elements up by name. Several elements go to the coordinator: hints and
  * repairs arrive record by record, so R replicas may together show half of a write.
  */
-export function lookUpAtEntry(spec: CommandSpec, lookup: Lookup): CommandSpec {
-  const toCoordinator = atCoordinator(spec).handler as Handler;
+export function lookUpAtEntry(spec: CommandSpec, lookup: Lookup): Handler {
+  const toCoordinator = atCoordinator(spec);
   const type = TYPE_OF_GROUP[spec.group] as KeyType;
   const code = Buffer.from([KEY_TYPES.indexOf(type)]);
-  const handler = (call: Call): void => {
+  return (call) => {
     const key = call.args[1] as Buffer;
     const names = allAfterKey(call.args);
     const consistency = consistencyOf(call, key);
@@ -103,9 +103,8 @@ export function lookUpAtEntry(spec: CommandSpec, lookup: Lookup): CommandSpec {
       call.session.clients.commandStats.addLookup(view.keyExists);
       call.reply(replyFrom(view, lookup, call.args));
     };
-    sendRead(call, key, consistency, done, { subkeys: [subkey], takesOutline: spec.needsNoValue === true });
+    requestsOf(call).read(key, consistency, done, { subkeys: [subkey], takesOutline: spec.needsNoValue === true });
   };
-  return { ...spec, handler };
 }
 
 /** False with STRICT, CAUSAL, WATCH or other data centres, which need more for each key than a shared request gives. */

@@ -8,25 +8,24 @@
  * Invariants: at most one attempt is under way, and the command ends only between attempts. So it takes at most once,
  * and a timeout never hides what was taken.
  */
-import { WHY_OVERTAKEN, WHY_UNCHECKED } from '@kvd/replication/internal';
 import { errorOf, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
+import type { Attempt, Wait } from '../../database/command-traits.ts';
+import { type Call, derivedCall } from '../../database/database.ts';
+import { bytesOfReply, isNothing } from '../../database/encoded-replies.ts';
+import { attemptOf } from '../../database/executor/internal-commands.ts';
+import { whyNotPermitted } from '../../database/rights/authorization.ts';
 import type { Waiter } from '../../messaging/waiting-clients.ts';
+import { TIMER_MS_MAX } from '../../runtime/next-step.ts';
 import type { TimerHandle, Timers } from '../../runtime/runtime.ts';
 import { type Blocked, Session } from '../../sessions/session.ts';
-import { whyNotPermitted } from '../../database/rights/authorization.ts';
-import { type Attempt, type Call, derivedCall, type Wait } from '../../database/command-spec.ts';
-import { bytesOfReply, isNothing } from '../../database/encoded-replies.ts';
-import { consistencyOf } from './key-requests.ts';
-import { writeFailed, type WriteFailure } from '../../database/reply-errors.ts';
+import { causeOf } from '../requests/refusals.ts';
+import type { WriteFailure } from '../requests/request.ts';
 import { runOneThere, runThere } from './at-coordinator.ts';
-import { attemptOf } from '../../database/executor/internal-commands.ts';
+import { writeFailed } from './failures.ts';
+import { consistencyOf } from './key-requests.ts';
 
 /** After an attempt that certainly did nothing because nodes are away or busy. */
 const RETRY_MS = 100;
-/** No timer may be longer. */
-export const TIMER_MS_MAX = 2 ** 30;
-/** How a coordinator reports that another one has, or may have, written the same element. */
-const CONFLICTS: readonly string[] = [WHY_OVERTAKEN, WHY_UNCHECKED];
 
 export class BlockedCommand implements Waiter, Blocked {
   readonly database: number;
@@ -148,7 +147,7 @@ export class BlockedCommand implements Waiter, Blocked {
     if ('refusal' in consistency) return this.#end(consistency.refusal);
     // The coordinator took an element and could not confirm it. Unless the client gets it, nobody may ever. It may also
     // come twice. After a conflict, the client of the other coordinator has probably got it.
-    const isUnconfirmed = failure.status === 'indeterminate' && !CONFLICTS.includes(failure.detail);
+    const isUnconfirmed = failure.status === 'indeterminate' && causeOf(failure) !== 'conflict';
     if (isUnconfirmed && earlyReply !== undefined && consistency.mode === 'sloppy')
       return this.#found({ kind: 'encoded', bytes: earlyReply });
     const error = writeFailed(failure, services);

@@ -1,31 +1,28 @@
 /** Makes the requests of commands: chooses their consistency, reads and writes keys, and checks sizes. */
-import type {
-  Consistency,
-  DottedRecord,
-  PutOperation,
-  ReadOutcome,
-  WriteOperation,
-  WriteOutcome,
-} from '@kvd/replication';
-import { decodeRecordContext, decodeSeen, VersionVector } from '@kvd/replication';
 import { failure, type RespValue, valueTooLarge } from '@kvd/redis';
-import { textOf } from '../../messaging/broker.ts';
-import type { RequestOptions } from '../requests/request.ts';
-import { KEY_BYTES_MAX } from '../../settings/config.ts';
-import { type WatchedKey, watchName } from '../../sessions/watched-key.ts';
-import type { Call } from '../../database/command-spec.ts';
 import {
-  CLIENT_GONE,
-  keyTooLarge,
-  NOT_HERE_YET,
-  readFailed,
-  replyOfError,
-  writeFailed,
-} from '../../database/reply-errors.ts';
-import type { Settled } from './across-slots/scatter.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
-import { scopeOf } from '../../cluster/keyspaces/consistency.ts';
+  type Consistency,
+  type DottedRecord,
+  decodeRecordContext,
+  decodeSeen,
+  type PutOperation,
+  type ReadOutcome,
+  VersionVector,
+  type WriteOperation,
+  type WriteOutcome,
+} from '@kvd/replication';
 import { decodeOutline } from '@kvd/replication/internal';
+import { scopeOf } from '../../cluster/keyspaces/consistency.ts';
+import { keyProblem } from '../../database/argument-checks.ts';
+import type { Call, Database, NodeServices } from '../../database/database.ts';
+import { replyOfError } from '../../database/reply-errors.ts';
+import { textOf } from '../../messaging/broker.ts';
+import { type WatchedKey, watchName } from '../../sessions/watched-key.ts';
+import type { Entry } from '../driver/entry.ts';
+import { type KeyRequests, type RequestOptions, type Via, type Written, wrapping } from '../requests/request.ts';
+import type { Settled } from './across-slots/scatter.ts';
+import { causalRequests } from './causal-requests.ts';
+import { CLIENT_GONE, NOT_HERE_YET, readFailed, writeFailed } from './failures.ts';
 
 /** Requests with the same object join a batch without a comparison. */
 let lastOfReads: Record<'from' | 'made', Consistency> | undefined;
@@ -66,35 +63,32 @@ export function spansDatacenters(services: NodeServices, consistency: Consistenc
   return services.ring().datacenters.size > 1 && scopeOf(consistency) !== 'local';
 }
 
-/** Starts a read, with the guarantees of the session. */
-export function sendRead(
-  call: Call,
-  key: Buffer,
-  consistency: Consistency,
-  done: (outcome: ReadOutcome) => void,
-  options?: RequestOptions,
-): void {
-  const { causal } = call.session;
-  if (causal === undefined) (call.via ?? call.services).read(key, consistency, done, options);
-  else causal.read(call, key, consistency, done, options);
+export function entryOf({ kinds }: NodeServices): Entry {
+  return (kinds.alwaysWritable as Database & { readonly entry: Entry }).entry;
 }
 
-/** Starts a write, or read-only commands. `onOutcome` should call `settleWrite` for a write. */
-export function sendWrite(
+/** The requests of a command, with the guarantees of its session. No write starts for a client that has gone. */
+export function requestsOf({ services, session, via }: Call): KeyRequests {
+  let requests: KeyRequests = entryOf(services);
+  if (via !== undefined) requests = (via as Via)(requests);
+  if (session.causal !== undefined) requests = causalRequests(session.causal, services, requests);
+  return session.isClientGone && !requests.outlivesClient ? withoutWrites(requests) : requests;
+}
+
+function withoutWrites(requests: KeyRequests): KeyRequests {
+  return { ...wrapping(requests, (send) => send), write: (_key, _operation, _consistency, done) => done(CLIENT_GONE) };
+}
+
+/** Sends an operation on one record. `done` should call `settleWrite`. */
+export function sendOperation(
   call: Call,
   key: Buffer,
   operation: WriteOperation,
   consistency: Consistency,
-  onOutcome: (outcome: WriteOutcome) => void,
-  options?: RequestOptions,
+  done: Written,
 ): void {
-  const { causal, isClientGone, tracker } = call.session;
-  const done =
-    tracker?.options.noLoop && operation.type === 'put' ? notingOwn(call, key, operation, onOutcome) : onOutcome;
-  if (isClientGone && !call.via?.outlivesClient && !(operation.type === 'commands' && operation.isReadOnly))
-    done(CLIENT_GONE);
-  else if (causal === undefined) (call.via ?? call.services).write(key, operation, consistency, done, options);
-  else causal.write(call, key, operation, consistency, done, options);
+  const isOwn = call.session.tracker?.options.noLoop && operation.type === 'put';
+  requestsOf(call).write(key, operation, consistency, isOwn ? notingOwn(call, key, operation, done) : done);
 }
 
 /** NOLOOP skips only a value that replaces all others. Any other write may build on changes that the client has not seen. */
@@ -119,8 +113,8 @@ export function settleWrite(
   consistency: Consistency,
   outcome: WriteOutcome,
 ): RespValue | undefined {
-  call.session.writes.note(call.services, key, consistency, outcome);
-  return outcome.status === 'ok' ? undefined : writeFailed(outcome, call.services);
+  if (outcome.status !== 'ok') return writeFailed(outcome, call.services);
+  return void call.session.writes.note(call.services, key, consistency, outcome);
 }
 
 /** Runs the operation atomically at the key's coordinator. */
@@ -131,7 +125,7 @@ export function operate(
   operation: WriteOperation,
   settled: Settled<Extract<WriteOutcome, { readonly status: 'ok' }>>,
 ): void {
-  sendWrite(call, key, operation, consistency, (outcome) =>
+  sendOperation(call, key, operation, consistency, (outcome) =>
     settled(outcome.status === 'ok' ? outcome : undefined, settleWrite(call, key, consistency, outcome)),
   );
 }
@@ -147,7 +141,7 @@ export function readBytes(
   const problem = keyProblem(key);
   if (problem !== undefined) return settled(undefined, problem);
   if (call.local) {
-    const held = call.services.readLocal(key);
+    const held = entryOf(call.services).readLocal(key);
     return settled(held ?? undefined, held === null ? NOT_HERE_YET : undefined);
   }
   const done = (outcome: ReadOutcome): void => {
@@ -155,7 +149,7 @@ export function readBytes(
     noteIfWatched(call, key, outcome.record);
     settled(outcome.record);
   };
-  sendRead(call, key, consistency, done, options);
+  requestsOf(call).read(key, consistency, done, options);
 }
 
 /** Like `readBytes`, but decodes the record. */
@@ -197,11 +191,6 @@ export function watchOf({ session, services }: Call, key: Buffer): WatchedKey | 
 export function sizeProblem({ services }: Call, key: Buffer, { length }: Uint8Array): RespValue | undefined {
   const { maxValueBytes } = services.config;
   return keyProblem(key) ?? (length > maxValueBytes ? valueTooLarge(length, maxValueBytes) : undefined);
-}
-
-/** Why the key is invalid; `undefined` if it is valid. */
-export function keyProblem(key: Buffer): RespValue | undefined {
-  return key.length > KEY_BYTES_MAX ? keyTooLarge(key.length, KEY_BYTES_MAX) : undefined;
 }
 
 /** Whether all name the same key. */

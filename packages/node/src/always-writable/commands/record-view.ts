@@ -1,21 +1,23 @@
 /** Read-only transactions over records that the entry node has read. A command cannot tell them from a real one. */
-import type { KeyType, LiveValue, ReadOutcome } from '@kvd/replication';
+import { type ElementReader, type KeyReader, Refused, WRONG_TYPE } from '@kvd/redis';
 import {
   deadlineMsOf,
   decodeTrustedRecord,
+  type KeyType,
+  type LiveValue,
   plainValue,
+  type ReadOutcome,
   rerunsIn,
   typeOfValue,
   winner,
   withoutFirstRuns,
 } from '@kvd/replication';
-import { type ElementReader, type KeyReader, Refused, WRONG_TYPE } from '@kvd/redis';
-import { elementValue, removedAt } from '../replica/collections/visibility.ts';
+import { decodeOutline, expiringValue, isString, lengthOfValue } from '@kvd/replication/internal';
+import type { Call } from '../../database/database.ts';
 import type { Cache } from '../../database/eviction/cache.ts';
 import { noteLookup } from '../../database/eviction/cache-use.ts';
-import type { Call } from '../../database/command-spec.ts';
 import { scoreOf } from '../replica/collections/score-index.ts';
-import { isString, decodeOutline, lengthOfValue, expiringValue } from '@kvd/replication/internal';
+import { elementValue, removedAt } from '../replica/collections/visibility.ts';
 
 export type EncodedRecords = readonly (Uint8Array | undefined)[];
 

@@ -1,13 +1,14 @@
 /** The entry node's side of a long reply: it fetches the pieces one by one from the coordinator that has the rest. */
 import { Buffer } from 'node:buffer';
-import type { CommandsOperation, Consistency, SequenceResult, WriteOutcome } from '@kvd/replication';
-import { sequenceResults } from '@kvd/replication';
 import { collectPieces, failure, type RespValue, type RestOfReply, type ValueInPieces } from '@kvd/redis';
-import { PASSED_IN_ALL, TOO_MANY_TO_PASS } from '../replica/transactions/transaction-limits.ts';
-import type { Call } from '../../database/command-spec.ts';
+import { type CommandsOperation, type Consistency, type SequenceResult, sequenceResults } from '@kvd/replication';
+import type { Call } from '../../database/database.ts';
 import { bytesOfReply, numberAt } from '../../database/encoded-replies.ts';
-import { ofReads } from './key-requests.ts';
-import { NEXT_PIECE } from '../../database/executor/internal-commands.ts';
+import { overLimit } from '../../resources/error-reply.ts';
+import { NEXT_PIECE } from '../replica/commands/record-commands.ts';
+import { PASSED_IN_ALL, TOO_MANY_TO_PASS } from '../replica/transactions/transaction-limits.ts';
+import type { Answered, Via } from '../requests/request.ts';
+import { entryOf, ofReads } from './key-requests.ts';
 
 /** `results`: the first piece, and where the rest is. */
 export function replyInPieces(
@@ -28,7 +29,7 @@ export function collect({ session }: Call, first: ValueInPieces, done: (whole: R
   const { rest } = first;
   if (numberAt(bytesOfReply(first)).value > PASSED_IN_ALL) {
     rest.drop();
-    return done(failure(TOO_MANY_TO_PASS));
+    return done(overLimit(TOO_MANY_TO_PASS));
   }
   const whileWanted: RestOfReply = {
     get isOver() {
@@ -51,10 +52,11 @@ function restOf(call: Call, key: Buffer, consistency: Consistency, place: string
   const [at = '', first = ''] = place.split(' ');
   let name = first;
   const fromThere = ofReads({ ...consistency, r: 1, pr: 0, mode: 'sloppy' });
-  const ask = (args: readonly string[], done: (outcome: WriteOutcome) => void): void => {
+  const ask = (args: readonly string[], done: Answered): void => {
     const commands = [args.map((each) => Buffer.from(each))];
     const operation: CommandsOperation = { type: 'commands', commands, protocol: 2, isReadOnly: true, watched: [] };
-    (call.via ?? call.services).write(key, operation, fromThere, done, { at });
+    const entry = entryOf(call.services);
+    ((call.via as Via | undefined)?.(entry) ?? entry).query(key, operation, fromThere, done, { at });
   };
   const rest = {
     isOver: false,

@@ -1,39 +1,34 @@
-/** The machines that work behind the requests, as this node configures them: membership, handoff, anti-entropy. */
+/** The machines that repair replicas in the background: hinted handoff and anti-entropy. */
 import {
   AntiEntropy,
   type AntiEntropyDependencies,
   datacenterOf,
-  HintedHandoff,
   type HandoffDependencies,
+  HintedHandoff,
   hintTargetOf,
-  Membership,
+  type Membership,
+  type MemberView,
   type Message,
   SLOT_MAX,
 } from '@kvd/replication';
-import { reportsRebuild, takesWrites } from '../../cluster/replicas/rebuild-progress.ts';
-import { ScheduledTicks } from '../maintenance/scheduled-ticks.ts';
-import { ownSlots, slotsToCompare } from '../../cluster/replicas/shared-slots.ts';
-import { isSameAddress, whereabouts } from '../../cluster/member-addresses.ts';
-import type { DriverParts } from './driver-parts.ts';
 import { STREAM_BACKGROUND, streamKind } from '../../cluster/driver/stream-ids.ts';
+import { reportsRebuild, takesWrites } from '../../cluster/replicas/rebuild-progress.ts';
+import { ownSlots, slotsToCompare } from '../../cluster/replicas/shared-slots.ts';
+import { ScheduledTicks } from '../maintenance/scheduled-ticks.ts';
+import type { DriverParts } from './driver-parts.ts';
 
-/** What all three need of the driver. */
+/** What both need of the driver. */
 export type BackgroundNeeds = HandoffDependencies &
   Pick<AntiEntropyDependencies, 'reach'> & {
     readonly now: () => number;
     /** Runs the event as a step of the background scheduler. */
     readonly inBackground: (event: (now: number) => void) => void;
-    /** Called when what a member, or this node, says of its health has changed. */
-    readonly changed: () => void;
-    /** Called when a member, or this node, has begun or ended a rebuild. */
-    readonly rebuildChanged: (member: string) => void;
-    /** Called when the member has announced a new address. */
-    readonly moved: (member: string) => void;
+    readonly membership: Membership;
   };
 
-/** Call `tickInBackground` and `settle` whenever the node's alarm rings. */
+/** Call `tick` whenever the node's alarm rings. */
 export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
-  const { self, config, placement, copies, currentSlots, stable } = parts;
+  const [{ self, config, placement, copies, currentSlots, stable }, { membership }] = [parts, needs];
   const shared = slotsToCompare(placement, copies);
   const bypassedUntilMs = new Map<string, number>();
   /**
@@ -56,48 +51,18 @@ export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
       (target) => datacenterOf(target) === undefined && (target === to || hinted.includes(target)),
     );
   };
-  // A single node hears from no peer, so no peer can vouch for its directory.
-  const unheard = new Set(placement.ring.members.map(({ id }) => id).filter((id) => id !== self));
-  const members = whereabouts(placement.ring, config);
-  // Use the address at which others reach this node: it may listen on 0.0.0.0.
-  const { host, port, peerPort } = members.find(({ id }) => id === self) ?? config;
-  const membership = new Membership({
-    ...needs,
-    self: { id: self, host, port, peerPort, incarnation: parts.incarnation, life: parts.life },
-    members,
-    options: { gossipIntervalMs: config.gossipIntervalMs },
-    knownLife: (id) => parts.incarnations.lifeOf(id),
-    onChange: (member, before) => {
-      const { id, incarnation, life, health } = member;
-      if (health !== before?.health) needs.changed();
-      if (reportsRebuild(health) !== reportsRebuild(before?.health)) needs.rebuildChanged(id);
-      if (id === self) return;
-      if (before !== undefined && !isSameAddress(member, before)) needs.moved(id);
-      parts.incarnations.note(id, { incarnation, life });
-      // While the member was being rebuilt, it refused anti-entropy.
-      if (reportsRebuild(before?.health) && !reportsRebuild(health)) antiEntropy.memberReturned(id, needs.now());
-      if (takesWrites(before?.health) || !takesWrites(health)) return;
-      handoff.takesWritesAgain(id, needs.now());
-      const datacenter = placement.ring.member(id)?.datacenter;
-      if (datacenter !== undefined) handoff.takesWritesAgain(hintTargetOf(datacenter), needs.now());
-    },
-    keeping: keepingForNodes,
-    onKeeping: (from, keeping, now) => {
-      unheard.delete(from);
-      // Do not wait for nodes that are no longer members.
-      for (const id of unheard) if (placement.ring.member(id) === undefined) unheard.delete(id);
-      if (unheard.size === 0) parts.onAllHeard();
-      if (!currentSlots.reported(from, keeping, now)) return;
+  const memberChanged = ({ id, health }: MemberView, before: MemberView | undefined, now: number): void => {
+    // While the member was being rebuilt, it refused anti-entropy.
+    if (reportsRebuild(before?.health) && !reportsRebuild(health)) antiEntropy.memberReturned(id, now);
+    if (takesWrites(before?.health) || !takesWrites(health)) return;
+    handoff.takesWritesAgain(id, now);
+    const datacenter = placement.ring.member(id)?.datacenter;
+    if (datacenter !== undefined) handoff.takesWritesAgain(hintTargetOf(datacenter), now);
+  };
+  const keepingReported = (from: string, targets: readonly string[], now: number): void => {
+    if (currentSlots.reported(from, targets, now))
       for (const { peer } of shared()) antiEntropy.memberReturned(peer, now);
-    },
-    curious: () => [
-      ...currentSlots.toAsk(),
-      ...placement.ring.members.flatMap(({ id }) => (stable.isOutdated(id) ? id : [])),
-    ],
-    keyspaces: () => parts.keyspaces.table.digest(),
-    stability: () => stable.tell(),
-    onNewerSelf: (incarnation, life) => parts.onNewerSelf(incarnation, life),
-  });
+  };
   const ticks = { ...needs, wakeAt: (at: number) => needs.out.wakeAt(at) };
   const outOf = (own: ScheduledTicks): BackgroundNeeds['out'] => ({ ...needs.out, wakeAt: (at) => own.wakeAt(at) });
   const antiEntropyTicks = new ScheduledTicks(ticks, (now) => antiEntropy.tick(now));
@@ -134,15 +99,17 @@ export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
   });
   const handoff: HintedHandoff = new HintedHandoff({ ...needs, out: outOf(handoffTicks), options: { pauseMs: 0 } });
   return {
-    membership,
     handoff,
     antiEntropy,
     bypasses,
-    tickInBackground: (now: number) => {
+    memberChanged,
+    keeping: keepingForNodes,
+    keepingReported,
+    tick: (now: number) => {
       handoffTicks.rang(now);
       antiEntropyTicks.rang(now);
+      stable.advance(now, keeping, shared());
     },
-    settle: (now: number) => stable.advance(now, keeping, shared()),
   };
 }
 

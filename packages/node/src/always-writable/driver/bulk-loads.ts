@@ -10,13 +10,13 @@
 import { Refused } from '@kvd/redis';
 import { type Consistency, DATABASES, ReplicationError } from '@kvd/replication';
 import type { LoadKeysMessage, LoadMessage, LoadOutcome, LoadTableMessage } from '@kvd/replication/internal';
+import { STREAM_BACKGROUND } from '../../cluster/driver/stream-ids.ts';
 import { inheritedBy } from '../../cluster/keyspaces/consistency.ts';
 import { layoutOf } from '../../cluster/keyspaces/database-layout.ts';
+import { NextStep } from '../../runtime/next-step.ts';
 import { slotsOf } from '../maintenance/bulk-load/load-tables.ts';
 import type { PlacedKey } from '../maintenance/bulk-load/new-records.ts';
-import type { RequestEffects } from '../../cluster/driver/effects.ts';
-import { STREAM_BACKGROUND } from '../../cluster/driver/stream-ids.ts';
-import { NextStep } from '../../runtime/next-step.ts';
+import type { RequestEffects } from '../requests/stages.ts';
 import type { DriverParts } from './driver-parts.ts';
 
 /** An owner installs a table between two compactions, so it may take long. */

@@ -48,8 +48,6 @@ export interface ExpiryReportsDependencies
   readonly invalidations: Invalidations;
   /** Whether the node is reachable, and has its data. */
   readonly isServing: (node: string) => boolean;
-  /** Whether this replica has the key. Without `atMs`, an expired one counts until it is removed. */
-  readonly holds: (database: number, key: Buffer, atMs?: number) => boolean;
 }
 
 export class ExpiryReports {
@@ -139,7 +137,7 @@ export class ExpiryReports {
 
   /** Publishes the recent events whose publisher has gone, because it may not have got to them. */
   #takeOver(nowMs: number): void {
-    const { self, isServing, holds } = this.#deps;
+    const { self, isServing, replica } = this.#deps;
     const kept = this.#leftToOthers;
     while (kept.first !== undefined && kept.first.seenMs < nowMs - KEPT_MS) kept.shift();
     const recent = kept.toArray();
@@ -150,17 +148,18 @@ export class ExpiryReports {
       if (expiry.publisher !== self) continue;
       // After a later write, the event would tell subscribers that an existing key is gone.
       const { keyspace, key } = decodeAddress(expiry.address);
-      if (expiry.event === FIELD_EXPIRED || !holds(keyspace, Buffer.from(key), nowMs)) this.#publishHere(expiry);
+      if (expiry.event === FIELD_EXPIRED || !replica.mayHold(keyspace, Buffer.from(key), nowMs))
+        this.#publishHere(expiry);
     }
   }
 
   /** The events of the write that has set the TTL may still wait for its quorum. */
   #publishHere({ address, atMs, event }: Expiry): void {
-    const { events, holds, messages } = this.#deps;
+    const { events, replica, messages } = this.#deps;
     const { slot, keyspace, key: view } = decodeAddress(address);
     const key = Buffer.from(view);
     // The fields of a deleted hash stay until they are swept.
-    if (isElement(address) && !holds(keyspace, key)) return;
+    if (isElement(address) && !replica.mayHold(keyspace, key)) return;
     messages.afterWrites(slot, () =>
       events.publish(keyspace, { ...event, key }, `${event.name} ${keyspace} ${atMs} ${textOf(key)}`),
     );

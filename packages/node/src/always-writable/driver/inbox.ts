@@ -1,17 +1,7 @@
 /** Passes each incoming message to its machine, unless it is stale or has to wait for a ring. */
-import {
-  type ExchangeKeysMessage,
-  type GossipMessage,
-  type GossipReplyMessage,
-  hintTargetOf,
-  type Message,
-  type ReplicateReplyMessage,
-} from '@kvd/replication';
 import { Buffer } from 'node:buffer';
-import { isReply } from '../../peers/transport.ts';
-import { spanReads } from '../quorum/further-reads.ts';
-import type { RequestEffects } from '../../cluster/driver/effects.ts';
-import { failed, refusalOfAll, STALE } from '../requests/refusals.ts';
+import { type ExchangeKeysMessage, hintTargetOf, type Message, type ReplicateReplyMessage } from '@kvd/replication';
+import type { RingChanges } from '../../cluster/consensus/ring-changes.ts';
 import {
   STREAM_BACKGROUND,
   STREAM_GROUP,
@@ -19,9 +9,13 @@ import {
   STREAM_WRITE,
   streamKind,
 } from '../../cluster/driver/stream-ids.ts';
-import type { Machines } from './machines.ts';
-import type { DriverParts } from './driver-parts.ts';
+import { isReply } from '../../peers/transport.ts';
+import { spanReads } from '../quorum/further-reads.ts';
 import { refusedFetch, refusedScan } from '../replica/replica-contract.ts';
+import { failed, refusalOfAll, STALE } from '../requests/refusals.ts';
+import type { RequestEffects } from '../requests/stages.ts';
+import type { DriverParts } from './driver-parts.ts';
+import type { Machines } from './machines.ts';
 
 /** The most requests that wait for this node to learn their sender's ring. Beyond that, the oldest are dropped. */
 const AHEAD_MAX = 16_384;
@@ -33,19 +27,21 @@ interface AheadOfRing {
   readonly staleAt: number;
 }
 
-interface InboxEffects extends Pick<RequestEffects, 'now' | 'run' | 'send'> {
-  readonly stopRequests: () => void;
-}
+const REQUESTS =
+  'forward-batch replicate fetch consult scan lease exchange-leaves exchange-ranges exchange-keys exchange-table';
+export const MESSAGE_KINDS = `${REQUESTS.replace(/\S+/g, '$& $&-reply')} load-keys load-table load-reply`;
 
 export class Inbox {
   readonly #parts: DriverParts;
+  readonly #changes: RingChanges;
   readonly #machines: Machines;
-  readonly #effects: InboxEffects;
+  readonly #effects: RequestEffects;
   /** In the order in which they came. */
   #ahead: AheadOfRing[] = [];
 
-  constructor(parts: DriverParts, machines: Machines, effects: InboxEffects) {
+  constructor(parts: DriverParts, changes: RingChanges, machines: Machines, effects: RequestEffects) {
     this.#parts = parts;
+    this.#changes = changes;
     this.#machines = machines;
     this.#effects = effects;
   }
@@ -63,7 +59,7 @@ export class Inbox {
       this.#effects.send(from, refusalOfAll(message, STALE));
     else if ('header' in message && message.header.ringEpoch > this.#parts.placement.ring.epoch) {
       this.#waitForRing({ epoch: message.header.ringEpoch, from, message, staleAt });
-      machines.changes.behind(from, this.#effects.now());
+      this.#changes.behind(from, this.#effects.now());
     } else this.dispatch(from, message, staleAt);
   }
 
@@ -105,7 +101,7 @@ export class Inbox {
         machines.copies.receive(from, message);
         machines.across.writes.receive(from, message);
         this.#handedOver(from, message, now);
-        return machines.antiEntropy.receive(from, message, now);
+        return machines.repair.antiEntropy.receive(from, message, now);
       case 'fetch-reply':
         if (machines.preReads.has(message.stream)) return machines.preReads.receive(from, message, now);
         if (streamKind(message.stream) === STREAM_WRITE) return machines.writes.receive(from, message, now);
@@ -115,7 +111,7 @@ export class Inbox {
       case 'exchange-keys-reply':
       case 'exchange-leaves-reply':
         if (message.kind === 'exchange-leaves-reply' && machines.slotComparison.receive(message)) return;
-        if (!machines.collectionSync.receive(from, message)) machines.antiEntropy.receive(from, message, now);
+        if (!machines.collectionSync.receive(from, message)) machines.repair.antiEntropy.receive(from, message, now);
         return;
       case 'consult':
         return machines.gateway.consult(from, message);
@@ -126,30 +122,8 @@ export class Inbox {
       case 'scan-reply':
         machines.keys.receive(from, message, now);
         return machines.scans.receive(from, message, now);
-      case 'forward':
-      case 'forward-reply':
-        // No node of this protocol version sends them.
-        return;
-      case 'consistent':
-        // The wiring gives it to the consistent databases.
-        return;
-      case 'gossip':
-      case 'gossip-reply':
-        return this.#gossiped(from, message, now);
-      case 'keyspaces':
-      case 'keyspaces-reply':
-        return machines.keyspaces.receive(from, message);
-      case 'scripts':
-      case 'scripts-reply':
-        return machines.scripts.receive(from, message);
-      case 'notify':
-      case 'notify-reply':
-        return machines.messaging.broker.receive(from, message);
-      case 'health':
-        machines.status.slow.receive(from, message);
-        return machines.replicaRequests.probe(from, message);
       case 'health-reply':
-        // `receive` has done this for replies of other nodes.
+        // This node has answered its own probe.
         return machines.status.slow.answered(from, message.stream);
       case 'lease':
       case 'lease-reply':
@@ -158,25 +132,22 @@ export class Inbox {
       case 'load-table':
       case 'load-reply':
         return machines.bulkLoads.receive(from, message);
-      case 'force':
-        return this.#parts.forced.take(message);
-      case 'ring':
-      case 'ring-reply':
-      case 'ring-vote':
-      case 'ring-vote-reply':
-        return machines.changes.receive(from, message, now);
-      default:
-        return machines.antiEntropy.receive(from, message, now);
+      case 'exchange-leaves':
+      case 'exchange-ranges':
+      case 'exchange-ranges-reply':
+      case 'exchange-table':
+      case 'exchange-table-reply':
+        return machines.repair.antiEntropy.receive(from, message, now);
     }
   }
 
   /** A command on a collection may be waiting for it. Background work must stay within its step. */
   #compareKeys(from: string, message: ExchangeKeysMessage): void {
-    const { prefetches, antiEntropy } = this.#machines;
+    const { prefetches, repair } = this.#machines;
     const { longWrites } = this.#parts.replica;
     const answer = (): void => {
       if (longWrites.holds(message.slot)) longWrites.wait(message.slot, () => this.#effects.run(answer));
-      else antiEntropy.receive(from, message, this.#effects.now());
+      else repair.antiEntropy.receive(from, message, this.#effects.now());
     };
     if (!prefetches.isNeeded || streamKind(message.stream) === STREAM_BACKGROUND) answer();
     else
@@ -190,27 +161,9 @@ export class Inbox {
 
   /** The node answers for itself, or for its data centre. */
   #handedOver(from: string, reply: ReplicateReplyMessage, now: number): void {
-    const datacenter = this.#machines.remoteDatacenterOf(from);
-    this.#machines.handoff.receive(from, reply, now);
-    if (datacenter !== undefined) this.#machines.handoff.receive(hintTargetOf(datacenter), reply, now);
-  }
-
-  #gossiped(from: string, message: GossipMessage | GossipReplyMessage, now: number): void {
-    const machines = this.#machines;
-    const { stable, clusterState } = this.#parts;
-    const isOutdated = stable.isOutdatedBy(message);
-    // First, so that the reply shows that this node knows the sender's stable time.
-    if (!isOutdated) stable.heard(from, message);
-    machines.membership.receive(from, message, now);
-    machines.status.heard(from);
-    machines.changes.heard(from, message.ringEpoch, now);
-    machines.keyspaces.heard(from, message);
-    clusterState.heard(from, !machines.status.mayBeRebuilding(from), now);
-    // A node with a new directory is behind only until it has heard this one.
-    if (message.kind === 'gossip' && stable.isOutdated(from)) machines.membership.reachable(from);
-    if (!isOutdated) return;
-    this.#effects.stopRequests();
-    this.#parts.onOutdated(message.stable);
+    const datacenter = this.#parts.placement.remoteDatacenterOf(from);
+    this.#machines.repair.handoff.receive(from, reply, now);
+    if (datacenter !== undefined) this.#machines.repair.handoff.receive(hintTargetOf(datacenter), reply, now);
   }
 }
 

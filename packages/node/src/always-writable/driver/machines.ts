@@ -1,27 +1,15 @@
-/** Builds the state machines of a node, and connects them to each other. The driver feeds them events. */
-import {
-  type AntiEntropy,
-  datacenterOf,
-  type HintedHandoff,
-  hintTargetOf,
-  type Membership,
-  type Message,
-  WriteGroups,
-} from '@kvd/replication';
+/** Builds the state machines of always-writable databases, and connects them to each other and to the replica. */
+import { datacenterOf, hintTargetOf, type Message, WriteGroups } from '@kvd/replication';
 import type { PreReads, ReadBatches, WriteBatches } from '@kvd/replication/internal';
-import { RingAdmin } from '../../cluster/consensus/ring-admin.ts';
-import { RingChanges } from '../../cluster/consensus/ring-changes.ts';
-import type { RequestEffects } from '../../cluster/driver/effects.ts';
+import type { Cluster } from '../../cluster/cluster.ts';
 import { STREAM_BACKGROUND, STREAM_GROUP, STREAM_READ } from '../../cluster/driver/stream-ids.ts';
-import { KeyspaceSpread } from '../../cluster/keyspaces/spread.ts';
-import { MemberStatus } from '../../cluster/member-status.ts';
-import type { Placement } from '../../cluster/placement.ts';
-import { type Messaging, nodeMessaging } from '../../messaging/node-messaging.ts';
-import { SharedScripts } from '../../messaging/shared-scripts.ts';
-import { SlowMembers } from '../../peers/slow-members.ts';
+import type { MemberStatus } from '../../cluster/member-status.ts';
+import { reportsRebuild } from '../../cluster/replicas/rebuild-progress.ts';
+import type { Messaging } from '../../messaging/node-messaging.ts';
 import { Coordination } from '../quorum/coordination.ts';
 import { AcrossDatacenters } from '../quorum/datacenters/across-datacenters.ts';
 import { DatacenterGateway } from '../quorum/datacenters/datacenter-gateway.ts';
+import { ForwardedRequests } from '../quorum/forwarded-requests.ts';
 import { PrefetchQueue } from '../quorum/prefetch-queue.ts';
 import { CollectionSync } from '../quorum/reads/collection-sync.ts';
 import { KeyCounter } from '../quorum/reads/key-count.ts';
@@ -29,20 +17,20 @@ import { ReadRouter } from '../quorum/reads/read-router.ts';
 import { ScanReader } from '../quorum/reads/scan-reader.ts';
 import { SlotComparison } from '../quorum/reads/slot-comparison.ts';
 import { ReplicaRequests } from '../quorum/replica-requests.ts';
+import { CoordinatorRouter } from '../quorum/routing/coordinator-router.ts';
 import { Fence } from '../quorum/routing/fence.ts';
 import { PeerWatch } from '../quorum/routing/peer-watch.ts';
 import { Routes } from '../quorum/routing/routes.ts';
 import { CopyCounter } from '../quorum/writes/copy-counter.ts';
-import { ForwardedWrites } from '../quorum/writes/forwarded-writes.ts';
-import { WriteRouter } from '../quorum/writes/write-router.ts';
 import { IN_FLIGHT_MAX } from '../requests/refusals.ts';
-import { RequestTraces } from '../requests/request-traces.ts';
 import type { Read } from '../requests/request.ts';
-import type { Planned, PlannedWrite } from '../requests/stages.ts';
+import { RequestTraces } from '../requests/request-traces.ts';
+import type { Planned, PlannedWrite, RequestEffects } from '../requests/stages.ts';
 import { RequestIds } from '../retries/request-ids.ts';
 import { backgroundMachines } from './background-machines.ts';
 import { BulkLoads } from './bulk-loads.ts';
 import type { DriverParts } from './driver-parts.ts';
+import { ExpiryReports } from './expiry-reports.ts';
 
 export interface DriverHooks {
   /** Gives the message to the transport as it is. Returns false if it will not arrive. */
@@ -55,21 +43,16 @@ export interface DriverHooks {
 
 export class Machines {
   readonly status: MemberStatus;
+  readonly repair: ReturnType<typeof backgroundMachines>;
   readonly routes: Routes;
   readonly fence: Fence;
   readonly prefetches: PrefetchQueue;
   readonly ids: RequestIds;
   readonly traces: RequestTraces;
-  readonly membership: Membership;
-  readonly handoff: HintedHandoff;
-  readonly antiEntropy: AntiEntropy;
-  readonly keyspaces: KeyspaceSpread;
-  readonly changes: RingChanges;
-  readonly ringAdmin: RingAdmin;
   readonly across: AcrossDatacenters;
   readonly collectionSync: CollectionSync;
   readonly slotComparison: SlotComparison;
-  readonly router: WriteRouter;
+  readonly router: CoordinatorRouter;
   readonly readRouter: ReadRouter;
   readonly writes: WriteBatches<PlannedWrite>;
   readonly reads: ReadBatches<Read>;
@@ -79,40 +62,18 @@ export class Machines {
   readonly scans: ScanReader;
   readonly copies: CopyCounter;
   readonly keys: KeyCounter;
-  readonly messaging: Messaging;
-  readonly scripts: SharedScripts;
   readonly local: Coordination;
-  readonly forwarded: ForwardedWrites;
+  readonly forwarded: ForwardedRequests;
   readonly replicaRequests: ReplicaRequests;
   readonly gateway: DatacenterGateway;
   readonly watch: PeerWatch;
   readonly bulkLoads: BulkLoads;
-  readonly settle: (now: number) => void;
-  readonly tickInBackground: (now: number) => void;
-  readonly #placement: Placement;
 
-  constructor(parts: DriverParts, effects: RequestEffects, { transmit, deliver, inBackground }: DriverHooks) {
-    const { self, config, runtime, placement, transport, replica, keyspaces, clock, scheduler } = parts;
-    const { now, run, wakeAt, send, nextStream, flushSoon } = effects;
-    this.#placement = placement;
-    const slow = new SlowMembers({
-      ...{ self, clock: runtime.clock, cpu: runtime.cpu, log: runtime.log, limitMinMs: parts.config.slowMemberMs },
-      timers: {
-        defer: (event) => runtime.timers.defer(event),
-        clear: (timer) => runtime.timers.clear(timer),
-        set: (delayMs, event) => runtime.timers.set(delayMs, () => run(event)),
-      },
-      send,
-      nextStream: () => nextStream(STREAM_BACKGROUND),
-      // A node without clients of its own learns in this way that requests are late.
-      sampled: (tookMs, nowMs) => scheduler.clients.noteSmallAnswer(tookMs, nowMs),
-      hasUnread: (member) => transport.hasUnread(member),
-      changed: (slowed) => {
-        this.status.changed();
-        if (slowed.length > 0) run(() => this.#passOver(slowed, now()));
-      },
-    });
-    this.status = new MemberStatus(parts, () => this.membership, slow);
+  constructor(parts: DriverParts, cluster: Cluster, messaging: Messaging, effects: RequestEffects & DriverHooks) {
+    const { self, runtime, placement } = parts;
+    const { now, run, wakeAt, send, nextStream, flushSoon, transmit, deliver, inBackground } = effects;
+    const { status, membership, changes, keyspaces: spread } = cluster;
+    this.status = status;
     this.fence = new Fence(placement, this.status);
     this.routes = new Routes(parts, this.status);
     this.ids = new RequestIds(parts);
@@ -123,7 +84,7 @@ export class Machines {
       out: { send, wakeAt },
       reach: { reachable, isFilling: (node: string) => this.status.isKnownToRebuild(node) },
       reachable,
-      isSlow: (node: string) => slow.isSlow(node),
+      isSlow: (node: string) => status.isSlow(node),
       random: runtime.random,
       store: parts.store,
       nextStream: () => nextStream(STREAM_BACKGROUND),
@@ -131,28 +92,9 @@ export class Machines {
       run,
       header: (remainingMs: number) => this.ids.header(remainingMs),
     };
-    const machines = backgroundMachines(parts, {
-      ...shared,
-      inBackground,
-      changed: () => this.status.changed(),
-      rebuildChanged: (member) => {
-        this.status.rebuildChangedMs = now();
-        // Gossip would take seconds, during which nodes would choose different coordinators.
-        if (member !== self) return;
-        for (const { id } of placement.near.members)
-          if (transport.reachable(id)) run(() => this.membership.reachable(id));
-      },
-      moved: (member) => {
-        transport.redial(member);
-        this.changes.newsOfMember(now());
-      },
-    });
-    this.membership = machines.membership;
-    this.handoff = machines.handoff;
-    this.antiEntropy = machines.antiEntropy;
-    this.settle = machines.settle;
-    this.tickInBackground = machines.tickInBackground;
-    this.watch = new PeerWatch({ ...parts, ...machines, ...effects, reachable });
+    this.repair = backgroundMachines(parts, { ...shared, inBackground, membership });
+    const { handoff, bypasses } = this.repair;
+    this.watch = new PeerWatch({ ...parts, ...effects, membership, handoff, reachable });
     const direct = { send: transmit, wakeAt, flushSoon };
     this.groups = new WriteGroups({
       out: direct,
@@ -174,17 +116,6 @@ export class Machines {
     this.scans = new ScanReader({ ...shared, ring: () => placement.near });
     this.copies = new CopyCounter(shared);
     this.keys = new KeyCounter({ ...shared, ring: () => placement.near, mayOverrun: effects.mayOverrun });
-    this.keyspaces = new KeyspaceSpread({
-      ...shared,
-      registry: parts.keyspaces,
-      hasLostData: () => parts.copies.hasLostData,
-      others: () => placement.ring.members.map(({ id }) => id).filter((id) => id !== self),
-    });
-    this.scripts = new SharedScripts({
-      ...shared,
-      peers: () => placement.ring.members.map(({ id }) => id).filter((id) => id !== self && transport.reachable(id)),
-      hybridNow: parts.hybridNow,
-    });
     this.collectionSync = new CollectionSync({
       ...shared,
       nextStream: () => nextStream(STREAM_READ),
@@ -200,14 +131,6 @@ export class Machines {
       ring: () => placement.ring,
       timers: runtime.timers,
     });
-    this.changes = new RingChanges({
-      ...shared,
-      parts,
-      addressOf: (id) => {
-        const member = this.membership.member(id);
-        return member === undefined || member.heartbeat === 0 ? undefined : member;
-      },
-    });
     parts.replica.store.events = {
       onForeign: (address) => this.collectionSync.changed(address),
       onBehind: (address) => this.collectionSync.foundBehind(address),
@@ -217,37 +140,37 @@ export class Machines {
       onMisplacedHint: () => parts.formerSlots.wake(),
       isApart: (slot) => this.routes.freshnessOf(slot) !== 'current',
     };
-    const { status, routes, fence, ids, traces, across, changes, collectionSync, watch, keyspaces: spread } = this;
-    const { messages, failed, lookedAt, hybridNow, stable, clusterState, forced } = parts;
+    const { routes, fence, ids, traces, across, collectionSync, slotComparison, watch } = this;
     this.prefetches = new PrefetchQueue(parts.engine, runtime.timers, effects);
-    const ofNode = { self, config, runtime, scheduler, clock, placement, keyspaces, replica };
     const ofMachines = { status, routes, fence, prefetches: this.prefetches, ids, traces, spread, across };
-    const stage = { ...effects, ...ofNode, ...ofMachines };
+    const stage = { ...parts, ...effects, ...ofMachines };
     const isOverloaded = (): boolean => this.inFlight > IN_FLIGHT_MAX;
-    this.local = new Coordination({
-      ...{ ...stage, messages, failed, lookedAt, collectionSync, watch },
-      slotComparison: this.slotComparison,
-      bypasses: machines.bypasses,
-      isOverloaded,
-    });
-    this.router = new WriteRouter({ ...stage, transport, hybridNow }, this.local);
+    this.local = new Coordination({ ...stage, collectionSync, slotComparison, watch, bypasses, isOverloaded });
+    this.router = new CoordinatorRouter(stage, this.local);
     this.readRouter = new ReadRouter(stage);
     this.writes = this.local.writes.batches;
     this.reads = this.readRouter.batches;
     this.preReads = this.local.reads.preReads;
-    this.forwarded = new ForwardedWrites({ ...stage, stable, changes }, this.local);
-    this.replicaRequests = new ReplicaRequests({ ...stage, engine: parts.engine }, watch);
+    this.forwarded = new ForwardedRequests({ ...stage, changes }, this.local);
+    this.replicaRequests = new ReplicaRequests(stage, watch);
     this.gateway = new DatacenterGateway(stage, this.router, this.readRouter);
-    this.ringAdmin = new RingAdmin({ ...stage, clusterState, forced, changes }, this.membership);
     this.bulkLoads = new BulkLoads(parts, {
       ...effects,
       isCurrent: (slot) => routes.freshnessOf(slot) === 'current',
-      hasEvents: () => this.messaging.events.isOn,
+      hasEvents: () => messaging.events.isOn,
     });
-    this.messaging = nodeMessaging(parts, effects, {
-      reaches: (id) => id === parts.self || this.reachable(id),
-      healthOf: (id) => this.status.healthOf(id),
-    });
+    const { events, waitingClients, tracking } = messaging;
+    const { invalidations } = tracking;
+    const isServing = (node: string): boolean =>
+      (node === self || status.reachable(node)) && !reportsRebuild(status.healthOf(node));
+    const expiries = new ExpiryReports({ ...parts, events, invalidations, isServing });
+    parts.expiry.listener = expiries;
+    parts.keeper.onReplaceExpiring = (address, record) => expiries.replaced(address, record);
+    parts.keeper.onDrop = (address) => invalidations.stored(address, undefined);
+    parts.keeper.onPut = (address, state) => {
+      waitingClients.stored(address);
+      invalidations.stored(address, state);
+    };
   }
 
   /** Unanswered requests, as entry node and as coordinator. A write counts for each of these roles. */
@@ -259,18 +182,5 @@ export class Machines {
   reachable(target: string): boolean {
     const datacenter = datacenterOf(target);
     return datacenter === undefined ? this.status.reachable(target) : this.across.isReachable(datacenter);
-  }
-
-  /** The node's data centre; undefined if it is the same as this node's. */
-  remoteDatacenterOf(node: string): string | undefined {
-    const { ring, near } = this.#placement;
-    return near.member(node) === undefined ? ring.member(node)?.datacenter : undefined;
-  }
-
-  #passOver(slowed: readonly string[], now: number): void {
-    this.writes.slowed(now);
-    this.preReads.slowed(now);
-    this.collectionSync.tick(now);
-    for (const node of slowed) this.router.slowed(node, now);
   }
 }

@@ -1,20 +1,21 @@
 /** Sends the messages of the machines: to this node, to a peer, or into another data centre. */
 import { datacenterOf, type Message, type ReplicaItem, type ReplicateMessage, slotOfAddress } from '@kvd/replication';
-import type { RequestEffects } from '../../cluster/driver/effects.ts';
-import { failed, refusalOfAll } from '../requests/refusals.ts';
+import type { Cluster } from '../../cluster/cluster.ts';
 import { STREAM_READ, STREAM_WRITE, streamKind } from '../../cluster/driver/stream-ids.ts';
-import type { DriverHooks, Machines } from './machines.ts';
+import { failed, refusalOfAll } from '../requests/refusals.ts';
+import type { RequestEffects } from '../requests/stages.ts';
 import type { DriverParts } from './driver-parts.ts';
-
-type OutboxEffects = Pick<RequestEffects, 'now' | 'run'> & Pick<DriverHooks, 'deliver'>;
+import type { DriverHooks, Machines } from './machines.ts';
 
 export class Outbox {
   readonly #parts: DriverParts;
+  readonly #cluster: Cluster;
   readonly #machines: Machines;
-  readonly #effects: OutboxEffects;
+  readonly #effects: RequestEffects & DriverHooks;
 
-  constructor(parts: DriverParts, machines: Machines, effects: OutboxEffects) {
+  constructor(parts: DriverParts, cluster: Cluster, machines: Machines, effects: RequestEffects & DriverHooks) {
     this.#parts = parts;
+    this.#cluster = cluster;
     this.#machines = machines;
     this.#effects = effects;
   }
@@ -34,8 +35,8 @@ export class Outbox {
   reply(to: string, reply: Message & { readonly reason: string }): void {
     this.send(to, reply);
     if (to === this.#parts.self) return;
-    if (reply.reason === 'generation') this.#machines.keyspaces.exchangeWith(to);
-    else if (reply.reason === 'epoch') this.#machines.changes.teach(to, this.#effects.now());
+    if (reply.reason === 'generation') this.#cluster.keyspaces.exchangeWith(to);
+    else if (reply.reason === 'epoch') this.#cluster.changes.teach(to, this.#effects.now());
   }
 
   /** Returns false if the message will not arrive. */

@@ -12,20 +12,23 @@ import {
   FAMILY,
   isElement,
   SLOT_MAX,
+  sequenceResults,
   slotOfAddress,
   storageKey,
 } from '@kvd/replication';
-import type { Cache, Candidate, Sample } from '../../database/eviction/cache.ts';
 import { addressIn } from '../../cluster/keyspaces/database-layout.ts';
+import type { NodeServices } from '../../database/database.ts';
+import type { Cache, Candidate, Sample } from '../../database/eviction/cache.ts';
+import type { EvictorNeeds } from '../../database/eviction/node-caches.ts';
+import { EVICT } from '../../database/executor/internal-commands.ts';
+import { BackgroundJob } from '../../resources/background.ts';
+import { entryOf } from '../commands/key-requests.ts';
+import type { DriverParts } from '../driver/driver-parts.ts';
 import { AT_ONCE } from '../replica/collections/summaries.ts';
-import type { ExpiryIndex } from '../replica/records/expiry-index.ts';
 import type { SizeObserver } from '../replica/records/record-keeper.ts';
-import { EVICT } from '../requests/internal-operations.ts';
-import type { Runtime } from '../../runtime/runtime.ts';
-import { BackgroundJob, type BackgroundGroup } from '../../resources/background.ts';
+import { storedOutline } from '../replica/records/stored-outlines.ts';
 import { KeyPool } from './key-pool.ts';
 import { type LocalDatabase, SizeMeter } from './size-meter.ts';
-import { storedOutline } from '../replica/records/stored-outlines.ts';
 
 /** The pause after a round that has freed nothing here. It doubles with each such round. */
 const BACKOFF_MS = { min: 10, max: 5000 };
@@ -38,20 +41,9 @@ const UNSWEPT_MAX = 512;
 const ROUND_BYTES_MAX = 4 * 1024 * 1024;
 const KEYS_PER_WRITE = 64;
 
-export interface EvictorDependencies extends LocalDatabase {
-  readonly runtime: Runtime;
-  readonly background: BackgroundGroup;
-  readonly gone: ExpiryIndex;
-  readonly poolBytes: () => number;
-  /** Removes some elements of deleted collections. */
-  readonly sweep: () => void;
-  /** Whether the local size may include keys that are gone elsewhere. */
-  readonly isStale: () => boolean;
-  /** Calls `done` with the number of evicted keys. */
-  readonly write: (key: Uint8Array, operation: CommandsOperation, done: (evicted: number) => void) => void;
-  /** A round has ended, and `evict` has more to do. */
-  readonly onUrgent: () => void;
-}
+type Parts = DriverParts & EvictorNeeds;
+
+const DIGIT_ONE = 0x31;
 
 interface Victim {
   readonly key: Buffer;
@@ -62,7 +54,8 @@ export class Evictor implements SizeObserver {
   readonly meter: SizeMeter;
   readonly generation: number;
   readonly #cache: Cache;
-  readonly #deps: EvictorDependencies;
+  readonly #services: NodeServices;
+  readonly #deps: Parts & LocalDatabase;
   readonly #counting: BackgroundJob;
   #pool: KeyPool | undefined;
   #isInRound = false;
@@ -70,15 +63,19 @@ export class Evictor implements SizeObserver {
   #nextRoundMs = 0;
   #lastRoundMs = -Infinity;
 
-  constructor(cache: Cache, dependencies: EvictorDependencies) {
-    const { runtime, background, generation } = dependencies;
+  constructor(cache: Cache, services: NodeServices, parts: Parts) {
+    const [{ runtime, background }, generation] = [parts, services.generation()];
+    const isUncounted = (slot: number): boolean => parts.counting.isDue(slot);
+    const dependencies = { ...parts, database: cache.database, generation, isUncounted };
     this.#cache = cache;
+    this.#services = services;
     this.#deps = dependencies;
     this.generation = generation;
     this.meter = new SizeMeter(dependencies);
     this.#counting = new BackgroundJob({ timers: runtime.timers, background }, () => this.#count());
     cache.bar.add(this);
     this.#count();
+    parts.keeper.sizeObservers[cache.database] = this;
   }
 
   get isUrgent(): boolean {
@@ -87,6 +84,7 @@ export class Evictor implements SizeObserver {
 
   stop(): void {
     this.#counting.stop();
+    this.#deps.keeper.sizeObservers[this.#cache.database] = undefined;
     this.#cache.bar.remove(this);
     this.#cache.unsweptBytes = 0;
   }
@@ -106,11 +104,13 @@ export class Evictor implements SizeObserver {
 
   /** Starts a round if one is needed. */
   evict(): void {
-    const [cache, { runtime, isStale }] = [this.#cache, this.#deps];
+    const [cache, { runtime, failed, engine, currentSlots }] = [this.#cache, this.#deps];
     if (!this.meter.isCounted && !this.#counting.isDue) this.#counting.soon();
     const pool = this.#currentPool();
     if (this.#isInRound || runtime.clock.monotonicMs() < this.#nextRoundMs) return;
-    cache.eviction = cache.isConfirmed && !isStale() ? 'running' : 'paused';
+    // The local size may include keys that are gone elsewhere.
+    const isStale = failed() || engine.state === 'full' || currentSlots.keepers.length > 0;
+    cache.eviction = cache.isConfirmed && !isStale ? 'running' : 'paused';
     cache.unsweptBytes = 0;
     if (cache.overflowBytes === 0) return;
     this.#guarded(() => {
@@ -145,9 +145,9 @@ export class Evictor implements SizeObserver {
 
   /** Returns an estimate of what is still counted, but belongs to deleted collections. */
   #sweep(): number {
-    const { gone, database, sweep } = this.#deps;
+    const { gone, database, expiry } = this.#deps;
     const deleted = gone.due(database, AT_ONCE, UNSWEPT_MAX);
-    if (deleted.length > 0) sweep();
+    if (deleted.length > 0) expiry.hurry();
     if (deleted.length === UNSWEPT_MAX) return Infinity;
     return deleted.reduce((sum, { address }) => sum + this.#elementBytesOf(address), 0);
   }
@@ -215,11 +215,21 @@ export class Evictor implements SizeObserver {
     for (const group of bySlot.values()) {
       const commands = group.map(({ key }) => [Buffer.from(EVICT), key]);
       const operation = { type: 'commands', commands, protocol: 2, isReadOnly: false, watched: [] } as const;
-      this.#deps.write((group[0] as Victim).key, operation, (evicted) => {
+      this.#send((group[0] as Victim).key, operation, (evicted) => {
         this.#cache.counters.evictions += evicted;
         if (--open === 0) this.#endRound(this.meter.freedBytes > freedBytes);
       });
     }
+  }
+
+  /** Calls `done` with the number of evicted keys. */
+  #send(key: Uint8Array, operation: CommandsOperation, done: (evicted: number) => void): void {
+    const consistency = this.#services.consistency({}, key);
+    if (typeof consistency === 'string') return done(0);
+    entryOf(this.#services).write(key, operation, consistency, (outcome) => {
+      const replies = outcome.status === 'ok' && outcome.result.value ? sequenceResults(outcome.result) : [];
+      done(replies.filter((reply) => !('rejected' in reply) && reply.applied && reply.value?.[1] === DIGIT_ONE).length);
+    });
   }
 
   /** A replica that the deletes do not reach must not go on until it has emptied the others. */

@@ -4,23 +4,23 @@
  *   prefetch ─┬─► reads/coordinated-reads.ts      commands that only read
  *             └─► writes/write-coordination.ts    writes, and strict reads, which give W owners what they have read
  */
-import { type RequestHeader, slotOfAddress, VersionVector, type ForwardedWrite } from '@kvd/replication';
-import { valueBytesOf, needsNoValue } from '@kvd/replication/internal';
-import { collectionReads } from './further-reads.ts';
+import { type ForwardedWrite, type RequestHeader, slotOfAddress, VersionVector } from '@kvd/replication';
+import { needsNoValue, valueBytesOf } from '@kvd/replication/internal';
+import type { PermitAnswer } from '../replica/coordinator-memory.ts';
 import { isCurrent } from '../replica/records/known-address.ts';
-import type { PermitAnswer } from '../replica/memory-permits.ts';
-import { isPermitRequest } from '../requests/internal-operations.ts';
-import { CoordinatedReads } from './reads/coordinated-reads.ts';
+import { isPermitRequest, lookedAt } from '../requests/internal-operations.ts';
 import {
   ENGINE_FAILED,
-  OVERLOADED,
   NO_MEMORY,
   NOT_ACROSS,
   OTHER_GENERATION,
+  OVERLOADED,
   type Refusal,
 } from '../requests/refusals.ts';
 import type { Origin, Received } from '../requests/stages.ts';
 import { afterWait } from '../retries/request-ids.ts';
+import { collectionReads } from './further-reads.ts';
+import { answerOf, CoordinatedReads } from './reads/coordinated-reads.ts';
 import { WriteCoordination, type WriteCoordinationDependencies } from './writes/write-coordination.ts';
 
 export interface CoordinationDependencies extends Omit<WriteCoordinationDependencies, 'refusalOf'> {
@@ -48,7 +48,7 @@ export class Coordination {
 
   /** The origin gets one answer for each request. Call it within an event. */
   coordinate(header: RequestHeader, writes: readonly ForwardedWrite[], origin: Origin): void {
-    const { prefetches, lookedAt } = this.#deps;
+    const { prefetches } = this.#deps;
     if (!prefetches.isNeeded) return this.#receive(header, writes, origin);
     this.#prefetching += writes.length;
     const reads = writes.flatMap(({ address, operation }) =>
@@ -96,23 +96,16 @@ export class Coordination {
 
   #askPermit(request: Received): void {
     this.reads.inFlight++;
-    this.#deps.replica.memory.permits.ask(request, this.#answerPermit.bind(this, request));
+    this.#deps.replica.memory.ask(request, this.#answerPermit.bind(this, request));
   }
 
   #answerPermit(request: Received, answer: PermitAnswer): void {
-    const result = { applied: answer === 'send', value: undefined };
-    const outcome = {
-      status: 'ok',
-      context: VersionVector.EMPTY.encode(),
-      acknowledged: 0,
-      hinted: 0,
-      result,
-    } as const;
+    const outcome = answerOf(VersionVector.EMPTY.encode(), { applied: answer === 'send', value: undefined });
     this.#deps.run(() => this.reads.finish(request, answer === 'stuck' ? NO_MEMORY : outcome));
   }
 
   #refusalOf({ address, consistency, operation }: Received): Refusal | undefined {
-    const { keyspaces, lookedAt, across, failed, isOverloaded } = this.#deps;
+    const { keyspaces, across, failed, isOverloaded } = this.#deps;
     if (failed()) return ENGINE_FAILED;
     if (isOverloaded()) return OVERLOADED;
     if (!isCurrent(address, keyspaces)) return OTHER_GENERATION;
@@ -126,6 +119,6 @@ export class Coordination {
   /** Refuses the requests that wait for a lease or for memory. */
   stop(): void {
     this.writes.stop();
-    this.#deps.replica.memory.permits.stop();
+    this.#deps.replica.memory.stop();
   }
 }

@@ -10,10 +10,10 @@
  */
 import { type Engine, KEY_BYTES_MAX } from '@kvd/lsm';
 import { FAMILY, slotOfAddress, storageKey } from '@kvd/replication';
-import { isAddress } from '../replica/records/known-address.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import type { Timers } from '../../runtime/runtime.ts';
-import type { RequestEffects } from '../../cluster/driver/effects.ts';
+import { isAddress } from '../replica/records/known-address.ts';
+import type { RequestEffects } from '../requests/stages.ts';
 import type { FurtherReads } from './further-reads.ts';
 
 /** Well below the time after which an entry node gives a write to another coordinator. */

@@ -32,8 +32,6 @@ export interface ReplicaDependencies extends ReplicaParts {
     transaction: ReplicatedStore,
     operation: CommandsOperation,
   ) => readonly SequenceResult[] | UnfinishedCommands;
-  /** Whether a second coordinator may run the commands on collections that have changed since they were sent. */
-  readonly areRepeatable: (operation: CommandsOperation) => boolean;
   /** Called when a write is dropped although its commands have run. */
   readonly onUndone: () => void;
   /** No member's stable time is later than this. */

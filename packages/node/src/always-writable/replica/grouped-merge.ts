@@ -5,8 +5,9 @@
  */
 import type { Durability, Engine, WriteBatch } from '@kvd/lsm';
 import { isBundle, type RefusedItem, type ReplicaItem, slotOfAddress } from '@kvd/replication';
-import type { Job, LongWrites } from './long-writes/long-writes.ts';
+import type { Job } from '../../database/executor/long-work.ts';
 import type { Scheduler } from '../../resources/scheduler.ts';
+import type { LongWrites } from './long-writes/long-writes.ts';
 
 /** The turn's budget is checked after this many items. */
 const ITEMS_PER_BATCH = 64;

@@ -3,12 +3,14 @@ import { Buffer } from 'node:buffer';
 import { LsmError } from '@kvd/lsm';
 import type { DiskWait } from '@kvd/lsm/internal';
 import {
+  encodeResults,
   type FailureReason,
   type FetchReplyMessage,
   ReplicationError,
   type ScanReplyMessage,
   type SequenceResult,
 } from '@kvd/replication';
+import type { Scheduler } from '../../resources/scheduler.ts';
 
 /** Read-only commands with a long reply, or the commands of a long write. */
 export interface UnfinishedCommands {
@@ -74,4 +76,25 @@ export function isKeepAliveDue(count: number, record: Uint8Array): boolean {
 export interface OpenRead extends UnfinishedCommands {
   /** Releases the data that the read holds. */
   close(): void;
+}
+
+/** Builds as much of the reply in each turn as the budget and the disk allow. `done` gets the encoded results, or the error. */
+export function buildLongReply(
+  scheduler: Scheduler,
+  unfinished: UnfinishedCommands,
+  done: (value: Uint8Array | undefined, error?: unknown) => void,
+): void {
+  const { diskWait } = unfinished;
+  let results: readonly SequenceResult[] | undefined;
+  try {
+    while (results === undefined && diskWait.isReady()) {
+      results = diskWait.run(() => unfinished.goOn());
+      if (scheduler.isSpent) break;
+    }
+  } catch (error) {
+    return done(undefined, error);
+  }
+  if (results === undefined)
+    diskWait.whenLoaded(() => scheduler.laterBriefly(() => buildLongReply(scheduler, unfinished, done)));
+  else done(encodeResults(results));
 }

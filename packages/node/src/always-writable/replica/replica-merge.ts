@@ -5,17 +5,19 @@
  * record may itself still be on its way to the disk.
  */
 import { type Durability, WriteBatch } from '@kvd/lsm';
+import { expectBytes, retained, TRANSIENT } from '@kvd/lsm/internal';
 import {
+  type DottedRecord,
   decodeBundle,
   decodeRecord,
   decodeRecordContext,
-  type DottedRecord,
   encodeRecord,
   isBundle,
   isElement,
   itemsOf,
   keyAddressOf,
   memberNumberOf,
+  OVERTAKEN,
   type Receipt,
   type RefusedItem,
   type ReplicaItem,
@@ -23,31 +25,30 @@ import {
   ReplicationError,
   slotOfAddress,
   VersionVector,
-  OVERTAKEN,
-  wallMsOf,
   type WatchedState,
+  wallMsOf,
 } from '@kvd/replication';
 import {
   asBuffer,
-  PlainRecord,
-  sizeOfBundle,
   decodeOutline,
   hasOmitted,
   isOutline,
   NO_VALUE,
+  PlainRecord,
+  sizeOfBundle,
   verifiedBeside,
   withValuesOf,
 } from '@kvd/replication/internal';
+import type { Job } from '../../database/executor/long-work.ts';
 import { removedIn } from './collections/visibility.ts';
 import { hasChanged, isConflict, type Writer, writerOfResumed } from './conflicts.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
 import { GroupedMerge, type LongMerge } from './grouped-merge.ts';
-import { commitNow, type Job, type LongWrites } from './long-writes/long-writes.ts';
+import { commitNow, type LongWrites } from './long-writes/long-writes.ts';
 import { logBundle } from './long-writes/unapplied-bundles.ts';
 import { addressProblem, isAddress, isCurrent, PLACE_BYTES } from './records/known-address.ts';
-import { isKeepAliveDue } from './replica-contract.ts';
 import type { RecordStore } from './records/record-store.ts';
-import { retained, TRANSIENT, expectBytes } from '@kvd/lsm/internal';
+import { isKeepAliveDue } from './replica-contract.ts';
 
 /** No record and its address are shorter. */
 const ITEM_BYTES_MIN = 16;

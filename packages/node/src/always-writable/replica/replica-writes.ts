@@ -7,24 +7,26 @@
  * - A write that changes nothing waits for the disk like any other, because its reply rests on earlier writes.
  */
 import { WriteBatch } from '@kvd/lsm';
-import type { FailureReason, Durability } from '@kvd/replication';
+import type { Durability, FailureReason } from '@kvd/replication';
+import type { Job } from '../../database/executor/long-work.ts';
+import { TAKES_LONG } from '../../resources/request-budget.ts';
 import { WORK_MS } from '../../resources/scheduler.ts';
+import type { RunningBatch, RunningWrite } from '../requests/stages.ts';
+import type { CommandRunner, LoggedEffect, Ran } from './commands/command-runner.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
 import { LeaseUsedUp } from './dot-issuer.ts';
 import type { LongRun } from './long-writes/long-run.ts';
-import type { Job, LongWrites } from './long-writes/long-writes.ts';
-import { TAKES_LONG } from '../../resources/request-budget.ts';
+import type { LongWrites } from './long-writes/long-writes.ts';
+import { OperationRunner } from './operation-runner.ts';
 import type { RecordStore } from './records/record-store.ts';
 import {
+  buildLongReply,
   detailOfError,
   isAboutSiblings,
   reasonOfError,
   reasonOfRefusal,
   type UnfinishedCommands,
 } from './replica-contract.ts';
-import { buildLongReply } from './replica-reads.ts';
-import { type LoggedEffect, type Ran, WriteRunner } from './write-runner.ts';
-import type { RunningBatch, RunningWrite } from '../requests/stages.ts';
 
 /** When the records and replies of a batch are this large, its other writes wait for a later turn. */
 const BATCH_BYTES_MAX = 128 * 1024;
@@ -56,15 +58,17 @@ interface Run extends Terms {
 export class ReplicaWrites {
   readonly #deps: ReplicaDependencies;
   readonly #store: RecordStore;
-  readonly #runner: WriteRunner;
+  readonly #commands: CommandRunner;
+  readonly #operations: OperationRunner;
   readonly #longWrites: LongWrites;
   readonly #batch = new WriteBatch();
 
-  constructor(dependencies: ReplicaDependencies, store: RecordStore, longWrites: LongWrites) {
+  constructor(dependencies: ReplicaDependencies, store: RecordStore, longWrites: LongWrites, commands: CommandRunner) {
     this.#longWrites = longWrites;
     this.#deps = dependencies;
     this.#store = store;
-    this.#runner = new WriteRunner(dependencies, store, longWrites);
+    this.#commands = commands;
+    this.#operations = new OperationRunner(dependencies, store, commands);
   }
 
   /** Runs the writes, and reports to the batch of each. Those of one batch must be adjacent. */
@@ -92,7 +96,7 @@ export class ReplicaWrites {
     const ready: RunningWrite[] = [];
     for (const write of writes) {
       const isLate = this.#deps.clock.monotonicMs() >= write.batch.deadline;
-      const refusal = isLate ? TOO_LATE : this.#runner.commands.refusalAfterWait(write, epoch);
+      const refusal = isLate ? TOO_LATE : this.#commands.refusalAfterWait(write, epoch);
       const other = write.batch.refusalOf(write.received);
       if (error !== undefined) this.#refuse(write, reasonOfRefusal(error), error.message);
       else if (refusal !== undefined) this.#refuse(write, refusal.refused, refusal.detail);
@@ -105,9 +109,8 @@ export class ReplicaWrites {
   /** The other owners get the write as soon as it is logged, and store its records while this node does. */
   *#runLong(write: RunningWrite, { durability, epoch }: Terms): Job {
     if (this.#stillWanted([write], epoch).length === 0) return;
-    const long = yield* this.#runner.runInSteps(write);
-    const refusal =
-      write.received.status === 'answered' ? TOO_LATE : this.#runner.commands.refusalAfterWait(write, epoch);
+    const long = yield* this.#commands.runInSteps(write);
+    const refusal = write.received.status === 'answered' ? TOO_LATE : this.#commands.refusalAfterWait(write, epoch);
     if (refusal !== undefined) return this.#refuse(write, refusal.refused, refusal.detail);
     const run: Run = { durability, epoch, uncommitted: [], committed: [], open: 1, error: undefined };
     this.#batch.clear().waitForRoom();
@@ -151,7 +154,7 @@ export class ReplicaWrites {
   /** Runs the write into the engine batch, or leaves nothing of it there. */
   #add(run: Run, write: RunningWrite, long?: LongRun): void {
     const { dots } = this.#deps;
-    const { slot, received } = write;
+    const { slot, received, operation } = write;
     if (!this.#longWrites.isIdle && long === undefined && this.#longWrites.holds(slot))
       return this.#longWrites.wait(slot, this.#postpone(write, run));
     for (const other of run.uncommitted) {
@@ -163,7 +166,10 @@ export class ReplicaWrites {
     batch.savepoint();
     let ran: Ran;
     try {
-      ran = this.#runner.run(write, batch, long);
+      ran =
+        operation.type === 'commands'
+          ? this.#commands.write(write, operation, batch, long)
+          : this.#operations.run(write, batch);
     } catch (error) {
       batch.rollback();
       if (error === TAKES_LONG) {
@@ -178,7 +184,7 @@ export class ReplicaWrites {
     }
     // Asked after the write has its timestamps, because a pause may come at any point. With timestamps from after the
     // pause, it would hide what its client has written since.
-    if ('state' in ran && ran.state !== undefined && received.origin.isAbandoned?.(write.operation)) {
+    if ('state' in ran && ran.state !== undefined && received.origin.isAbandoned?.(operation)) {
       this.#store.undo(slot);
       this.#deps.onUndone();
       ran = ABANDONED;

@@ -10,24 +10,36 @@ import { Buffer } from 'node:buffer';
 import { type Durability, WriteBatch } from '@kvd/lsm';
 import { ColdRead, TRANSIENT } from '@kvd/lsm/internal';
 import {
+  decodeTrustedRecord,
+  type FetchMessage,
   type FetchReplyMessage,
+  isLive,
   type ScanMessage,
   type ScanReplyMessage,
   SLOT_MAX,
-  slotOfAddress,
   type SlotsOfRun,
-  type FetchMessage,
+  slotOfAddress,
 } from '@kvd/replication';
-import { MIXED, headerToCheck, unlessHeld, isOutline, OMITTED_BYTES_MIN, outlineIn } from '@kvd/replication/internal';
+import {
+  addressOfKey,
+  headerToCheck,
+  isOutline,
+  MIXED,
+  OMITTED_BYTES_MIN,
+  outlineIn,
+  unlessHeld,
+} from '@kvd/replication/internal';
+import { slotOf } from '@kvd/ring';
+import { onlySlotOf } from '../../cluster/keyspaces/database-layout.ts';
+import { CommandRunner } from './commands/command-runner.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
 import { LongWrites } from './long-writes/long-writes.ts';
 import { type AddressProblem, addressProblem } from './records/known-address.ts';
 import { recentBytes } from './records/old-values.ts';
 import { type ScanRange, scanRecords } from './records/record-scan.ts';
-import { isCorruption, isKeepAliveDue, refusedFetch, refusedScan } from './replica-contract.ts';
 import { RecordStore } from './records/record-store.ts';
+import { isCorruption, isKeepAliveDue, refusedFetch, refusedScan } from './replica-contract.ts';
 import { ReplicaMerge } from './replica-merge.ts';
-import { ReplicaReads } from './replica-reads.ts';
 import { ReplicaWrites } from './replica-writes.ts';
 import { StillCounting } from './transactions/transaction-limits.ts';
 
@@ -57,20 +69,22 @@ const SHOWN_AS: Readonly<Partial<Record<Standing, Pick<FetchReplyMessage, 'role'
 export class Replica {
   readonly store: RecordStore;
   readonly writes: ReplicaWrites;
-  readonly reads: ReplicaReads;
+  readonly commands: CommandRunner;
   readonly merges: ReplicaMerge;
   readonly longWrites: LongWrites;
   readonly memory: ReplicaDependencies['memory'];
+  readonly summaries: ReplicaDependencies['summaries'];
   readonly #deps: ReplicaDependencies;
   readonly #empty = new WriteBatch();
 
   constructor(dependencies: ReplicaDependencies) {
     this.#deps = dependencies;
     this.memory = dependencies.memory;
+    this.summaries = dependencies.summaries;
     this.store = new RecordStore(dependencies);
     this.longWrites = new LongWrites(dependencies, this.store, (batch, item) => this.merges.mergeRecord(batch, item));
-    this.writes = new ReplicaWrites(dependencies, this.store, this.longWrites);
-    this.reads = new ReplicaReads(dependencies, this.store, this.longWrites);
+    this.commands = new CommandRunner(dependencies, this.store, this.longWrites);
+    this.writes = new ReplicaWrites(dependencies, this.store, this.longWrites, this.commands);
     this.merges = new ReplicaMerge(dependencies, this.store, this.longWrites);
   }
 
@@ -212,6 +226,19 @@ export class Replica {
     const { near: ring, self } = this.#deps.placement;
     const isSound = fromSlot <= toSlot && toSlot <= SLOT_MAX;
     return isSound && ring.runs().every(({ from, to, row }) => to < fromSlot || from > toSlot || row.includes(self));
+  }
+
+  /** Whether the key has a value here. Without `atMs`, an expired one counts until it is removed. */
+  mayHold(database: number, key: Buffer, atMs?: number): boolean {
+    const generation = this.#deps.generations.generationOf(database);
+    const slot = onlySlotOf(database, generation) ?? slotOf(key);
+    try {
+      const record = this.read(addressOfKey(slot, database, generation, key));
+      return record !== undefined && isLive(decodeTrustedRecord(record), atMs);
+    } catch {
+      // The record cannot be read here. The client's attempt will find it elsewhere, or report the error.
+      return true;
+    }
   }
 
   /** The record held here as an owner. Throws what the engine throws. */

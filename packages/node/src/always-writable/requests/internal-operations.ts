@@ -1,38 +1,37 @@
-/** Recognizes the operations that carry a pipeline or a script between nodes. */
+/** What a coordinator can tell about an operation with commands, before it runs them. */
 import { Buffer } from 'node:buffer';
-import type { CommandsOperation, WriteOperation } from '@kvd/replication';
+import { type Command, encodeReply, isFloat, spells, TYPE_OF_GROUP } from '@kvd/redis';
+import {
+  type CommandsOperation,
+  decodeAddress,
+  elementAddress,
+  KEY_TYPES,
+  type SequenceResult,
+  type WriteOperation,
+} from '@kvd/replication';
+import { addressOfKey } from '@kvd/replication/internal';
+import { resolve } from '../../database/command-table.ts';
+import { keysOf } from '../../database/command-traits.ts';
+import { EVICT, specOf, unwrapped } from '../../database/executor/internal-commands.ts';
+import { isPublish } from '../../database/messages/publish.ts';
+import { isShipped } from '../../database/scripts/shipping.ts';
+import type { LookedAt } from './stages.ts';
 
-/**
- * Used only between nodes: the last command of an operation that combines several commands of a pipeline
- * (always-writable/commands/pipeline.ts). Such an operation may change fewer records than a transaction. If it would change
- * more, it is refused, and each command is sent separately.
- */
+/** Ends an operation that joins commands of a pipeline. If they are too much for one turn, each is sent separately. */
 export const PIPELINED = 'pipelined';
 
 export function isOfPipeline({ commands }: CommandsOperation): boolean {
   const last = commands.at(-1);
-  return last?.length === 1 && Buffer.from(last[0] as Uint8Array).toString('latin1') === PIPELINED;
+  return last?.length === 1 && spells(last[0] as Uint8Array, PIPELINED);
 }
-
-/** The internal command that runs a script. */
-export const RUN_SCRIPT = 'run-script';
 
 export function hasScripts(operation: WriteOperation): boolean {
-  if (operation.type !== 'commands') return false;
-  return operation.commands.some(
-    ([name]) => name?.length === RUN_SCRIPT.length && String.fromCharCode(...name) === RUN_SCRIPT,
-  );
+  return operation.type === 'commands' && operation.commands.some(isShipped);
 }
-
-/** The internal command that deletes a key, if the policy of its database allows that. */
-export const EVICT = 'evict';
 
 export function isEviction({ commands }: CommandsOperation): boolean {
   return String(commands[0]?.[0]) === EVICT;
 }
-
-/** Deletes the source of a MOVE. */
-export const MOVE_FROM = 'move-from';
 
 const AWAIT_MEMORY = Buffer.from('await-memory');
 
@@ -48,4 +47,83 @@ export const PERMIT_REQUEST: CommandsOperation = {
 export function isPermitRequest(operation: WriteOperation): boolean {
   const first = operation.type === 'commands' ? operation.commands[0] : undefined;
   return first?.length === 1 && AWAIT_MEMORY.equals(first[0] as Uint8Array);
+}
+
+export function areRepeatable({ commands, watched }: CommandsOperation): boolean {
+  const mayRepeat = (args: readonly Buffer[]): boolean =>
+    spells(args[0] as Buffer, PIPELINED) || isRepeatable(resolve(args).spec, args);
+  return watched.length === 0 && commands.every((command) => mayRepeat(unwrapped(command as Command)));
+}
+
+/** Key flags of commands that return elements to the client and remove them. */
+const TAKES = ['access', 'delete'] as const;
+
+/** The records and collections that the commands read. `address`: the record of their first key. */
+export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): LookedAt {
+  const { slot, keyspace, generation } = decodeAddress(address);
+  const records = new Map<string, Uint8Array>();
+  const keys = new Map<string, Uint8Array>();
+  let hasWhole = false;
+  let isTaking = false;
+  let needsValues = false;
+  for (const command of commands) {
+    const args = unwrapped(command as Command);
+    const spec = specOf(args);
+    if (spec === undefined || isPublish(spec)) continue;
+    const isWhole = spec.elementsOf === undefined;
+    hasWhole ||= isWhole;
+    needsValues ||= !spec.needsNoValue;
+    isTaking ||= isWhole && TAKES.every((flag) => spec.keyFlags?.includes(flag) === true);
+    for (const key of keysOf(spec, args)) {
+      const text = key.toString('latin1');
+      let ofKey = keys.get(text);
+      if (ofKey === undefined) {
+        const made = addressOfKey(slot, keyspace, generation, key);
+        keys.set(text, (ofKey = made));
+        if (!made.equals(address)) records.set(made.toString('latin1'), made);
+      }
+      const type = KEY_TYPES.indexOf(TYPE_OF_GROUP[spec.group] ?? 'string');
+      for (const name of spec.elementsOf?.(args) ?? []) {
+        const element = elementAddress(ofKey, type, name);
+        records.set(element.toString('latin1'), element);
+      }
+    }
+  }
+  // A transaction that reads a whole collection runs only on a node that is not behind on any of its keys (command-runner.ts).
+  const collections = hasWhole ? [...keys.values()] : [];
+  return { records: [...records.values()], collections, isTaking, needsValues, hasScripts: commands.some(isShipped) };
+}
+
+/** What the result for a message takes in the heap, beside its bytes. */
+export const RESULT_BYTES = 160;
+
+/** A PUBLISH follows the replies of its request as a result that is not `applied`. So a receipt includes it. */
+export function resultOfMessage(command: Command): SequenceResult {
+  return { applied: false, value: encodeReply(command, 2) };
+}
+
+/**
+ * The writes that a second coordinator may run on a collection that others have changed since (retries/receipts.ts).
+ *
+ * A first run may still come to light, from the disk of the lost coordinator. The second run hides what the first did to
+ * the same elements (replication duplicate-runs.ts), so both must choose the same ones. These commands name their elements, add
+ * new ones, or take the outermost. An element that the first run took is then also taken by the second, or by another
+ * client.
+ */
+
+const REPEATABLE: ReadonlySet<string> = new Set([
+  ...['hset', 'hmset', 'hdel', 'sadd', 'srem', 'zrem'],
+  ...['lpush', 'rpush', 'lpop', 'rpop', 'lmpop', 'blpop', 'brpop', 'blmpop'],
+  ...['zpopmin', 'zpopmax', 'zmpop', 'bzpopmin', 'bzpopmax', 'bzmpop'],
+  ...['publish', 'spublish'],
+]);
+
+export function isRepeatable(
+  spec: { readonly name: string; readonly flags: readonly string[] } | undefined,
+  args: readonly Buffer[],
+): boolean {
+  if (spec === undefined) return false;
+  // With options, one run may write where the other does not.
+  if (spec.name === 'zadd') return isFloat(String(args[2]));
+  return spec.flags.includes('readonly') || REPEATABLE.has(spec.name);
 }

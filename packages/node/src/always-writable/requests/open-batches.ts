@@ -1,7 +1,7 @@
 /** Gathers the requests of one turn of the event loop into batches: one for each target and consistency. */
 import type { Consistency } from '@kvd/replication';
-import type { RequestEffects } from '../../cluster/driver/effects.ts';
 import type { Read, Routed } from './request.ts';
+import type { RequestEffects } from './stages.ts';
 
 /** A batch leaves at once when it has this many requests. They run well within one turn's budget. */
 export const BATCH_REQUESTS_MAX = 64;

@@ -1,5 +1,9 @@
 /** How this node ends requests that it does not run. Certainly nothing has happened. */
+import { errorOf, TOO_LONG } from '@kvd/redis';
 import type { ForwardBatchMessage, ForwardBatchReplyMessage, WriteOutcome } from '@kvd/replication';
+import { WHY_OVERTAKEN, WHY_UNCHECKED } from '@kvd/replication/internal';
+import { AWAITING_CLUSTER } from '../../cluster/cluster-state.ts';
+import { BODY_NEEDED } from '../../database/scripts/shipping.ts';
 import { MEMORY_IN_USE } from '../../resources/request-budget.ts';
 
 export type Refusal = Extract<WriteOutcome, { readonly status: 'failed' }>;
@@ -69,13 +73,28 @@ export const NEW_AND_ALONE = failed(
   'this node has a new or corrupt directory and has not heard from another member yet, so it cannot know ' +
     'which keys there are; try again when another member is up',
 );
-export const AWAITING_CLUSTER =
-  'this node has an empty directory and --cluster-state existing, and has not heard from a member that has data; ' +
-  'start such a member, or start without that setting to found a new cluster';
 export const NO_CLUSTER = failed('unreachable', AWAITING_CLUSTER);
 export const STOPPING = failed('stopping', 'the node is stopping');
 
 /** The reply that refuses every write of the batch. */
 export function refusalOfAll({ stream, writes }: ForwardBatchMessage, outcome: Refusal): ForwardBatchReplyMessage {
   return { kind: 'forward-batch-reply', stream, outcomes: writes.map((_, item) => ({ item, outcome })), isLast: true };
+}
+
+/** The failures on which an entry node acts in a way of its own. */
+export type Cause = 'memory-in-use' | 'script-unknown' | 'passed-over' | 'comparing' | 'conflict' | 'value-too-long';
+
+/** On the wire, these texts stand for their causes. They must stay as 0.5.0 has them. */
+const CAUSES: ReadonlyMap<string | undefined, Cause> = new Map([
+  [MEMORY_IN_USE, 'memory-in-use'],
+  [BODY_NEEDED, 'script-unknown'],
+  [PASSED_OVER.detail, 'passed-over'],
+  [COMPARING.detail, 'comparing'],
+  [WHY_OVERTAKEN, 'conflict'],
+  [WHY_UNCHECKED, 'conflict'],
+  [errorOf(TOO_LONG), 'value-too-long'],
+]);
+
+export function causeOf({ detail }: { readonly status: string; readonly detail?: string }): Cause | undefined {
+  return CAUSES.get(detail);
 }

@@ -1,15 +1,16 @@
 import {
+  type CommandsOperation,
   type ConflictRule,
   type Consistency,
+  databaseOfAddress,
+  type ForwardedWrite,
   type HybridTime,
   type ReadOutcome,
   type Sending,
+  slotOfAddress,
   type VersionVector,
   type WriteOperation,
   type WriteOutcome,
-  type ForwardedWrite,
-  databaseOfAddress,
-  slotOfAddress,
 } from '@kvd/replication';
 import type { BatchedRead } from '@kvd/replication/internal';
 import type { Trace } from './request-traces.ts';
@@ -148,3 +149,55 @@ export interface Failover {
    */
   shortage: WriteOutcome | undefined;
 }
+
+/** The outcome of commands that only read. `result` has their replies. */
+export type QueryOutcome =
+  | Pick<Extract<WriteOutcome, { status: 'ok' }>, 'status' | 'context' | 'result'>
+  | WriteFailure;
+export type WriteFailure = Exclude<WriteOutcome, { readonly status: 'ok' }>;
+export type Answered = (outcome: QueryOutcome) => void;
+export type Written = (outcome: WriteOutcome) => void;
+
+/** The requests on one key, or on the slot of that key. */
+export interface KeyRequests {
+  /** Reads the key's encoded record from R replicas. */
+  read(key: Uint8Array, consistency: Consistency, done: (outcome: ReadOutcome) => void, options?: RequestOptions): void;
+  /** Runs commands that only read at the coordinator, which has whole collections, and several keys as of one moment. */
+  query(
+    key: Uint8Array,
+    query: CommandsOperation,
+    consistency: Consistency,
+    done: Answered,
+    options?: RequestOptions,
+  ): void;
+  write(
+    key: Uint8Array,
+    operation: WriteOperation,
+    consistency: Consistency,
+    done: Written,
+    options?: RequestOptions,
+  ): void;
+  /** Set if writes go on after the client has disconnected. */
+  readonly outlivesClient?: boolean;
+}
+
+/** Sends a query or a write to its coordinator. */
+export type Send = <Outcome extends QueryOutcome>(
+  key: Uint8Array,
+  operation: WriteOperation,
+  consistency: Consistency,
+  done: (outcome: Outcome) => void,
+  options?: RequestOptions,
+) => void;
+
+/** Wraps the queries and the writes of `inner` in the same way. */
+export function wrapping(inner: KeyRequests, wrap: (send: Send, kind: 'read' | 'write') => Send): KeyRequests {
+  const [query, write] = [
+    wrap(inner.query.bind(inner) as Send, 'read'),
+    wrap(inner.write.bind(inner) as Send, 'write'),
+  ];
+  return { read: inner.read.bind(inner), query, write, outlivesClient: inner.outlivesClient === true };
+}
+
+/** What `Call.via` is in an always-writable database. It gets the requests of the database that the command uses. */
+export type Via = (requests: KeyRequests) => KeyRequests;

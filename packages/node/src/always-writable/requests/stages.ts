@@ -4,8 +4,20 @@
  *   Received ─► Planned                                  commands that only read
  *            └► PlannedWrite ─► RunningWrite ─► Effect   writes, and strict reads
  */
-import type { Consistency, FailureReason, RequestId, Sending, WriteOperation, WriteOutcome } from '@kvd/replication';
+
+import {
+  type Consistency,
+  datacenterOf,
+  type FailureReason,
+  type Message,
+  type Millis,
+  type RequestId,
+  type Sending,
+  type WriteOperation,
+  type WriteOutcome,
+} from '@kvd/replication';
 import type { BatchedOperation, WriteBatchRequest, WriteEffect } from '@kvd/replication/internal';
+import type { Effects } from '../../cluster/driver/effects.ts';
 import type { Refusal } from './refusals.ts';
 
 /** The batch in which requests have come from their entry node, which may be this node. */
@@ -147,4 +159,20 @@ export function mayLackElements({ scope: { collections }, freshness }: Planned):
 /** Whether W owners must hold all that the reply rests on. The others may lack a record from another data centre. */
 export function isStrict({ received: { consistency }, operation }: Planned): boolean {
   return consistency.mode === 'strict' || operation.type === 'merge';
+}
+
+/** What the driver does for the stages of the request path. */
+export interface RequestEffects extends Effects {
+  /** Sends the reply. If it shows that the two nodes disagree on a generation or the ring, they update each other. */
+  readonly reply: (to: string, reply: Message & { readonly reason: string }) => void;
+  /** Why this node takes no client request now. */
+  readonly refusal: () => Refusal | undefined;
+  /** Whether a request goes on waiting for its answers after its deadline, because a member is doing long work. */
+  readonly mayOverrun: (deadline: Millis, timeoutMs: number, now: Millis) => boolean;
+}
+
+/** A record from another data centre is not passed on to a third. */
+export function hintTargets({ batch, operation }: Planned): readonly string[] {
+  const all = batch?.hintFor ?? [];
+  return operation.type === 'merge' ? all.filter((target) => datacenterOf(target) === undefined) : all;
 }

@@ -2,8 +2,8 @@
  * Repeats a request that certainly changed nothing, and failed for a reason that passes by itself. All attempts together
  * stay within the request's timeout. After a pause of this node, or a member's long work, the timeout begins again.
  */
-import { PASSED_OVER } from '../requests/refusals.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
+import { causeOf } from '../requests/refusals.ts';
 
 const FIRST_DELAY_MS = 5;
 const DELAY_MS_MAX = 160;
@@ -18,7 +18,7 @@ export interface Pauses {
   /** When this node last resumed after a pause, monotonic ms. */
   readonly resumedMs: number;
   /** When a member last did long work. A request with under half of the default timeout does not wait for it. */
-  busyMs(timeoutMs: number, failureDetail?: string): number;
+  busyMs(timeoutMs: number, isComparing?: boolean): number;
   /** Whether unreachable owners are expected back at once. */
   readonly isShortageBrief: boolean;
 }
@@ -76,7 +76,7 @@ export function retryOrEnd<Result extends Outcome>(
   const wasPaused =
     mayBeDueToPause(outcome) &&
     ((tries < OUTDATED_TRIES_MAX && pauses.resumedMs > begunMs) ||
-      (tries < BUSY_TRIES_MAX && pauses.busyMs(timeoutMs, outcome.detail) > begunMs));
+      (tries < BUSY_TRIES_MAX && pauses.busyMs(timeoutMs, causeOf(outcome) === 'comparing') > begunMs));
   const deadline = wasPaused ? clock.monotonicMs() + timeoutMs : attempt.deadline;
   const isShortage = outcome.status === 'failed' && outcome.reason === 'unreachable';
   if (!wasPaused && !(isShortage ? pauses.isShortageBrief : isTemporary(outcome, attempt))) return done(outcome);
@@ -91,11 +91,12 @@ export function retryOrEnd<Result extends Outcome>(
  * A replica is being rebuilt or compared, a member has another ring, database generation or coordinator, or busy owners
  * were too late for a pre-read, which ends long before its request's timeout.
  */
-function isTemporary({ status, reason, detail }: Outcome, { tries, operation }: Attempt<never>): boolean {
+function isTemporary(outcome: Outcome, { tries, operation }: Attempt<never>): boolean {
+  const { status, reason } = outcome;
   if (status !== 'failed') return false;
   return (
     reason === 'filling' ||
-    detail === PASSED_OVER.detail ||
+    causeOf(outcome) === 'passed-over' ||
     (reason === 'outdated' && tries < OUTDATED_TRIES_MAX) ||
     (reason === 'quorum' && operation !== undefined)
   );

@@ -11,20 +11,19 @@
  *   connection is closed later than that.
  */
 import {
+  type AddFloatOperation,
+  type AddOperation,
   DeadlineQueue,
   type HybridTime,
   restsOnHeld,
   type Wakeups,
   type WriteOperation,
   type WriteOutcome,
-  type AddOperation,
-  type AddFloatOperation,
 } from '@kvd/replication';
-import { type Failover, Routed } from '../requests/request.ts';
-import { failed, FORWARD_AGE_MAX_MS, type Refusal } from '../requests/refusals.ts';
-import type { RequestEffects } from '../../cluster/driver/effects.ts';
 import { OVERRUN_STEP_MS } from '@kvd/replication/internal';
-import { isReadOnly } from '../requests/stages.ts';
+import { FORWARD_AGE_MAX_MS, failed, type Refusal } from '../requests/refusals.ts';
+import { type Failover, Routed } from '../requests/request.ts';
+import { isReadOnly, type RequestEffects } from '../requests/stages.ts';
 
 /** A silent coordinator that is not known to be responsive is given up after this share of the request's time. */
 const PATIENCE = 0.25;

@@ -1,18 +1,18 @@
 /** Runs an operator's changes of the ring: the planned ones, and the forced one when most members are gone. */
 import type { ForceMessage, Membership, Reachability } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
-import type { RequestEffects } from '../driver/effects.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
-import type { ClusterState } from '../cluster-state.ts';
-import type { ForcedPlan, ForcedRing } from './forced-ring.ts';
-import { AWAITING_CLUSTER, STOPPING } from '../../always-writable/requests/refusals.ts';
+import { AWAITING_CLUSTER, type ClusterState } from '../cluster-state.ts';
+import type { Effects } from '../driver/effects.ts';
 import { STREAM_BACKGROUND } from '../driver/stream-ids.ts';
+import type { ForcedPlan, ForcedRing } from './forced-ring.ts';
 import type { RingChanges } from './ring-changes.ts';
 
 /** How long the members have to say whether they may vote. */
 const VOTERS_REPLY_MS = 500;
+const STOPPING = 'the node is stopping';
 
-export interface RingAdminDependencies extends RequestEffects {
+export interface RingAdminDependencies extends Effects {
   readonly runtime: Runtime;
   readonly clusterState: ClusterState;
   readonly forced: ForcedRing;
@@ -36,7 +36,7 @@ export class RingAdmin {
 
   /** See RingChanges. */
   change(make: (ring: Ring) => Ring, done: (error?: Error) => void): void {
-    if (this.#isStopped) return done(new Error(STOPPING.detail));
+    if (this.#isStopped) return done(new Error(STOPPING));
     if (this.#deps.clusterState.isWaiting) return done(new Error(AWAITING_CLUSTER));
     this.#deps.run(() => this.#deps.changes.change(make, this.#deps.now(), done));
   }
@@ -46,7 +46,7 @@ export class RingAdmin {
    * this is a dry run.
    */
   force(isMeant: boolean, done: (plan: ForcedPlan | Error) => void): void {
-    if (this.#isStopped) return done(new Error(STOPPING.detail));
+    if (this.#isStopped) return done(new Error(STOPPING));
     if (this.#deps.clusterState.isWaiting) return done(new Error(AWAITING_CLUSTER));
     this.#deps.run(() => this.#deps.changes.askAnew(this.#deps.now()));
     this.#deps.runtime.timers.set(VOTERS_REPLY_MS, () => {
@@ -61,7 +61,7 @@ export class RingAdmin {
   }
 
   #force(isMeant: boolean): ForcedPlan {
-    if (this.#isStopped) throw new Error(STOPPING.detail);
+    if (this.#isStopped) throw new Error(STOPPING);
     const { forced } = this.#deps;
     const silentMs = (id: string): number => this.#deps.now() - (this.#membership.member(id)?.movedAtMs ?? 0);
     const mayVote = (id: string): boolean => this.#deps.changes.mayVote(id);

@@ -58,20 +58,23 @@ const ADOPT_AGAIN_MS = 500;
 /** The delay after too few members agreed, or could be asked. */
 const RETRY_FAILED_MS = 500;
 
+export interface RingChangeParts {
+  readonly self: string;
+  readonly config: Required<NodeConfig>;
+  readonly runtime: Runtime;
+  readonly placement: Placement;
+  readonly copies: ReplicaStates;
+  readonly clusterState: ClusterState;
+  readonly currentSlots: CurrentSlots;
+  readonly keyspaces: KeyspaceRegistry;
+  readonly votes: RingVotes;
+  readonly formerSlots: { readonly isEmptied: boolean };
+  /** Whether a database that is not placed by slots has data here. A node may leave the cluster only without it. */
+  readonly holdsShards: () => boolean;
+}
+
 export interface RingChangesDependencies extends BackgroundDependencies {
-  readonly parts: {
-    readonly self: string;
-    readonly config: Required<NodeConfig>;
-    readonly runtime: Runtime;
-    readonly placement: Placement;
-    readonly copies: ReplicaStates;
-    readonly clusterState: ClusterState;
-    readonly currentSlots: CurrentSlots;
-    readonly keyspaces: KeyspaceRegistry;
-    readonly votes: RingVotes;
-    readonly formerSlots: { readonly isEmptied: boolean };
-    readonly consistent: { readonly mayHoldData: boolean };
-  };
+  readonly parts: RingChangeParts;
   readonly reachable: (node: string) => boolean;
   /** Where the member says that it is found; undefined: it has not been heard since this node started. */
   readonly addressOf: (member: string) => MemberAddress | undefined;
@@ -341,7 +344,7 @@ export class RingChanges {
 
   /** This node's own progress report. */
   #report(): Report {
-    const { placement, copies, currentSlots, votes, formerSlots, consistent, self } = this.#deps.parts;
+    const { placement, copies, currentSlots, votes, formerSlots, holdsShards, self } = this.#deps.parts;
     const { ring } = placement;
     const standing = ring.standings.get(placement.datacenter ?? '');
     const isNewHere = standing === 'filling' && copies.areInSync(0, SLOT_MAX);
@@ -359,7 +362,7 @@ export class RingChanges {
     return {
       epoch: ring.epoch,
       filled,
-      isEmptied: formerSlots.isEmptied && !consistent.mayHoldData && (standing !== 'leaving' || this.#haveArrived()),
+      isEmptied: formerSlots.isEmptied && !holdsShards() && (standing !== 'leaving' || this.#haveArrived()),
       directory: votes.directory,
       mayVote: votes.mayVote(ring),
       hasForgotten: votes.hasForgotten(ring),

@@ -1,28 +1,21 @@
-/** What the driver does for the stages of the request path, and for the other state machines. */
+/** What the driver does for the state machines of a node. */
 import type { Message, Millis, RequestHeader, Sender, Wakeups } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
-import type { Refusal } from '../../always-writable/requests/refusals.ts';
 import type { StreamKind } from './stream-ids.ts';
 
-export interface RequestEffects {
+export interface Effects {
   /** Monotonic ms. */
   readonly now: () => Millis;
   /** Runs the event now, or after the one that is running, so that no machine is entered twice. */
   readonly run: (event: () => void) => void;
   readonly wakeAt: (at: Millis) => void;
-  /** Asks for `flush` of all stages at the end of this turn of the event loop. */
+  /** Asks for `endTurn` of all participants at the end of this turn of the event loop. */
   readonly flushSoon: () => void;
   readonly nextStream: (kind: StreamKind) => number;
   readonly send: (to: string, message: Message) => void;
-  /** Sends the reply. If it shows that the two nodes disagree on a generation or the ring, they update each other. */
-  readonly reply: (to: string, reply: Message & { readonly reason: string }) => void;
-  /** Why this node takes no client request now. */
-  readonly refusal: () => Refusal | undefined;
-  /** Whether a request goes on waiting for its answers after its deadline, because a member is doing long work. */
-  readonly mayOverrun: (deadline: Millis, timeoutMs: number, now: Millis) => boolean;
   /** Checks whether the process has just been paused. Returns when it last resumed after a pause. */
   readonly noticePause: (now: Millis) => Millis;
-  /** The same, except that long work is no pause while all peers are told of it. */
+  /** Like `noticePause`, except that long work is no pause while all peers are told of it. */
   readonly noticeSilence: (now: Millis) => Millis;
 }
 

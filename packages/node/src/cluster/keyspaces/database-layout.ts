@@ -29,7 +29,7 @@ export const SLOT_OF_DATABASE: readonly number[] = [
 ];
 
 /** A database as a node knows it now. */
-export interface Database {
+export interface DatabasePlace {
   readonly database: number;
   generation(): number;
 }
@@ -53,7 +53,7 @@ export function mayHaveBeenConsistent(generation: number): boolean {
   return generation > FIRST_GENERATIONS.consistent;
 }
 
-export function isConsistent(place: Database): boolean {
+export function isConsistent(place: DatabasePlace): boolean {
   return layoutOf(place.generation()) === 'consistent';
 }
 
@@ -70,18 +70,18 @@ export function onlySlotOf(database: number, generation: number): number | undef
 }
 
 /** The slot of the key in the database. */
-export function slotIn(place: Database, key: Uint8Array): number {
+export function slotIn(place: DatabasePlace, key: Uint8Array): number {
   return onlySlotOf(place.database, place.generation()) ?? slotOf(key);
 }
 
 /** The address of the key's own record. */
-export function addressIn(place: Database, key: Uint8Array): Buffer {
+export function addressIn(place: DatabasePlace, key: Uint8Array): Buffer {
   const [keyspace, generation] = [place.database, place.generation()];
   return encodeAddress({ slot: slotIn(place, key), keyspace, generation, key, subkey: new Uint8Array() });
 }
 
 /** The slot that all keys are in; undefined if they are in several. There must be a key. */
-export function commonSlot(place: Database, keys: readonly Uint8Array[]): number | undefined {
+export function commonSlot(place: DatabasePlace, keys: readonly Uint8Array[]): number | undefined {
   const only = onlySlotOf(place.database, place.generation());
   if (only !== undefined) return only;
   const slot = slotOf(keys[0] as Uint8Array);

@@ -13,18 +13,24 @@ import {
   hybridTimeOf,
   type KeptStability,
   localKey,
+  type ReportedStability,
   type SharedSlots,
   Stability,
-  type ReportedStability,
 } from '@kvd/replication';
-import type { ReplicaParts } from '../../always-writable/replica/dependencies.ts';
+import type { AgreedClock } from '../../peers/agreed-clock.ts';
 import { TIMEOUT_MS_MAX } from '../../settings/config.ts';
+import type { Placement } from '../placement.ts';
+import type { ReplicaStates } from './replica-states.ts';
 import { comparisonsNeeded } from './shared-slots.ts';
 
 const KEY = localKey(FAMILY.nodeState, Buffer.from('stable'));
 const LOOK_EVERY_MS = 500;
 
-export interface StableTimeDependencies extends Pick<ReplicaParts, 'engine' | 'clock' | 'placement' | 'copies'> {
+export interface StableTimeDependencies {
+  readonly engine: Engine;
+  readonly clock: Pick<AgreedClock, 'passedMs'>;
+  readonly placement: Placement;
+  readonly copies: ReplicaStates;
   /** Writes and deletes younger than this are always kept. */
   readonly graceMs: number;
   readonly onOldDirectory: () => void;

@@ -18,10 +18,10 @@ import {
 } from '@kvd/redis';
 import type { KeyspaceTable } from '@kvd/replication';
 import type { TableChange } from '../../cluster/keyspaces/registry.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
-import type { Call, CommandSpec } from '../../database/command-spec.ts';
 import { resolve } from '../../database/command-table.ts';
+import type { Call, CommandSpec, NodeServices } from '../../database/database.ts';
 import { currentPermissions, explainDenial, permissionsOf } from '../../database/rights/permissions.ts';
+import { CATEGORIES } from '../../database/rights/rule-names.ts';
 import {
   ALL_RIGHTS,
   describeSelector,
@@ -35,7 +35,7 @@ import {
   withRules,
 } from '../../database/rights/user.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
-import { CATEGORIES, namesBy } from '../server/introspection.ts';
+import { namesBy } from '../server/introspection.ts';
 import { container, family } from '../spec-builders.ts';
 import { DEFAULT_USER, USER_NAME_BYTES_MAX } from './login.ts';
 

@@ -1,13 +1,13 @@
 /** Checks a user name and a password, for AUTH and HELLO. */
 import { Buffer } from 'node:buffer';
-import { failure, refuse, type RespValue } from '@kvd/redis';
-import { hostOf } from '../../runtime/address.ts';
-import { isSameSecret } from '../../runtime/constant-time.ts';
+import { failure, type RespValue, refuse } from '@kvd/redis';
+import type { Call } from '../../database/database.ts';
 import { clientInfo } from '../../database/rights/client-info.ts';
-import type { Session } from '../../sessions/session.ts';
-import type { Call } from '../../database/command-spec.ts';
 import { permissionsOf } from '../../database/rights/permissions.ts';
 import { passwordHash } from '../../database/rights/user.ts';
+import { hostOf } from '../../runtime/address.ts';
+import { isSameSecret } from '../../runtime/constant-time.ts';
+import type { Session } from '../../sessions/session.ts';
 
 export const DEFAULT_USER = 'default';
 export const USER_NAME_BYTES_MAX = 128;

@@ -3,13 +3,24 @@
  * MULTI or a script it never waits.
  */
 import { Buffer } from 'node:buffer';
-import type { RespValue, Run, Store } from '@kvd/redis';
-import { checkedKeys, isFloat, lastCount, NO_ARRAY, numberedKeys, optionName, Refused, SYNTAX } from '@kvd/redis';
-import { slotIn } from '../../cluster/keyspaces/database-layout.ts';
-import { type Attempt, type Call, type CommandSpec, keysOf, type Wait } from '../../database/command-spec.ts';
+import {
+  checkedKeys,
+  isFloat,
+  lastCount,
+  NO_ARRAY,
+  numberedKeys,
+  optionName,
+  Refused,
+  type RespValue,
+  type Run,
+  type Store,
+  SYNTAX,
+} from '@kvd/redis';
+import { type DatabasePlace, slotIn } from '../../cluster/keyspaces/database-layout.ts';
 import { resolve } from '../../database/command-table.ts';
+import { type Attempt, keysOf, type Wait } from '../../database/command-traits.ts';
+import type { CommandSpec } from '../../database/database.ts';
 import { bulkStrings } from '../../database/encoded-replies.ts';
-import { BlockedCommand } from '../../always-writable/commands/blocked-command.ts';
 
 type Args = readonly Buffer[];
 
@@ -106,7 +117,7 @@ function undoOf({ type }: Pop, isLeft: boolean, reply: Buffer): Args {
   return [...(type === 'list' ? [isLeft ? LPUSH : RPUSH, key] : [ZADD, key, NX]), ...taken.reverse()];
 }
 
-function waitOf(pop: Pop, spec: CommandSpec, { args, services }: Call): Wait {
+function waitOf(pop: Pop, spec: CommandSpec, args: Args, services: DatabasePlace): Wait {
   const timeoutMs = pop.timeoutOf(args);
   const keys = pop.sources(args);
   const attempt = (sources: Args): Attempt => {
@@ -144,8 +155,7 @@ function blocking(name: string, arity: number, pop: Pop, own: Partial<CommandSpe
       return key === undefined ? NO_ARRAY : pop.run(store, pop.narrowed(args, [key]));
     },
     mayBlock: () => true,
-    waitOf: (call) => waitOf(pop, spec, call),
-    handler: (call) => new BlockedCommand(call, waitOf(pop, spec, call)).start(),
+    waitOf: (args, database) => waitOf(pop, spec, args, database),
   };
   return spec;
 }

@@ -1,10 +1,10 @@
 /** XREAD and XREADGROUP with BLOCK. */
 import { Buffer } from 'node:buffer';
 import { isSign, keysOfStreamRead, NO_ARRAY, optionName, parseStreamRead, type Run, xread } from '@kvd/redis';
-import { type Attempt, type CommandSpec, type Handler, isReadOnly, type Wait } from '../../database/command-spec.ts';
+import { type Attempt, isReadOnly, type Wait } from '../../database/command-traits.ts';
+import type { CommandSpec } from '../../database/database.ts';
 import { bulkStrings, bytesOfReply, numberAt } from '../../database/encoded-replies.ts';
 import { LAST_IDS } from '../../database/executor/internal-commands.ts';
-import { BlockedCommand } from '../../always-writable/commands/blocked-command.ts';
 
 const PTTL = Buffer.from('PTTL');
 
@@ -67,7 +67,5 @@ function waitOf(spec: CommandSpec, args: readonly Buffer[]): Wait {
 
 /** Lets the command wait if it has BLOCK. */
 export function blockingRead(spec: CommandSpec): CommandSpec {
-  const handler: Handler = (call) =>
-    mayBlock(call.args) ? new BlockedCommand(call, waitOf(spec, call.args)).start() : spec.handler?.(call);
-  return { ...spec, mayBlock, runAgain, handler, waitOf: ({ args }) => waitOf(spec, args) };
+  return { ...spec, mayBlock, runAgain, waitOf: (args) => waitOf(spec, args) };
 }

@@ -39,23 +39,16 @@ import { awaitsCheckpoint } from '../../backup/flush-notes.ts';
 import { DATA_FORMAT } from '../../cluster/directory/directory-format.ts';
 import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
 import { mayLackWrites, readHealth } from '../../cluster/replicas/rebuild-progress.ts';
-import { checkpointAtCut, expectCut, forgetCut } from '../../consistent/commands/backup-cut.ts';
-import { cut, cutNumberOf, freeze, thaw } from '../../consistent/commands/backup-freeze.ts';
-import { askShard } from '../../consistent/commands/requests.ts';
-import type { Group } from '../../consistent/group/group.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
-import { type Call, type CommandSpec, derivedCall, type Handler } from '../../database/command-spec.ts';
+import { type Call, type CommandSpec, consistentDatabases, type NodeServices } from '../../database/database.ts';
 import { whenTrue } from '../../database/poll.ts';
-import { replyOfError } from '../../database/reply-errors.ts';
+import { answering } from '../../database/reply-errors.ts';
 import { ALL_DATABASES } from '../../database/rights/permissions.ts';
+import { KVD_VERSION } from '../../settings/config.ts';
 import { keysIn } from '../keys/flush.ts';
-import { KVD_VERSION } from '../server/info.ts';
-import { container, family } from '../spec-builders.ts';
-import { hostOf, inNamedDatabase } from './database.ts';
+import { container, family, inKind } from '../spec-builders.ts';
+import { inNamedDatabase } from './database.ts';
 
 const FLUSH_CHECKPOINT_MS = 10_000;
-const CATCH_UP_MS = 5000;
-const BEHIND = 'TRYAGAIN kvd: the replica on this member is behind';
 
 async function begin({ services, session }: Call): Promise<RespValue> {
   // The state before counts too: data that leaves during the checkpoint may be in none of its files.
@@ -63,7 +56,7 @@ async function begin({ services, session }: Call): Promise<RespValue> {
   refuseIfUnfit(services);
   const checkpoint = await services.checkpoints.begin(session);
   refuseIfUnfit(services);
-  const consistent = services.consistent.numbers;
+  const consistent = consistentDatabases(services).map(({ database }) => database);
   const keys = keysIn(services, ALL_DATABASES);
   return JSON.stringify({
     ...checkpoint,
@@ -79,90 +72,6 @@ async function begin({ services, session }: Call): Promise<RespValue> {
     isInTransit: wasInTransit || isInTransit(services),
     leastCopies: leastCopies(services),
     keys,
-  });
-}
-
-/** `DATABASE n [shard …]`. */
-function beginDatabase(call: Call): void {
-  whenCaughtUp(call, 3, (groups) => checkpointShards(call, groups));
-}
-
-/** `EXPECT n cut shard …`. */
-function expectDatabase(call: Call): void {
-  const number = cutNumberOf(call);
-  forgetCut(call.session);
-  whenCaughtUp(call, 4, async (groups) => {
-    expectCut(call, number, groups, () => checkpointShards(call, groups));
-    return JSON.stringify(groups.map(({ shard }) => shard));
-  });
-}
-
-/**
- * Replies with the result of the work on those of the named shards whose replicas here are up to date. A read through each
- * leader shows how far they must have come.
- */
-function whenCaughtUp(call: Call, shardsAt: number, work: (groups: readonly Group[]) => Promise<RespValue>): void {
-  const groups = namedShards(call, shardsAt).filter(({ replica }) => replica.member !== undefined);
-  if (groups.length === 0)
-    throw new Refused(
-      `ERR kvd: this member has no replica of ${call.args.length > shardsAt ? 'these shards' : 'the database'}`,
-    );
-  const [indexes, errors] = [new Map<Group, number>(), [] as RespValue[]];
-  const areCurrent = (): boolean => [...indexes].every(([group, index]) => group.partitionAt(index) !== undefined);
-  const finish = answering(async () => {
-    const current = [...indexes].flatMap(([group, index]) => (group.partitionAt(index) === undefined ? [] : group));
-    if (current.length === 0) throw new Refused(BEHIND);
-    return work(current);
-  });
-  const answered = (): void => {
-    if (errors.length === groups.length) call.reply(errors[0] as RespValue);
-    else if (errors.length + indexes.size === groups.length)
-      whenTrue(call, CATCH_UP_MS, areCurrent, () => finish(call));
-  };
-  const reply = (error: RespValue): void => {
-    errors.push(error);
-    answered();
-  };
-  for (const group of groups)
-    askShard(derivedCall(call, { reply }), { shard: group.shard, args: [Buffer.from('DBSIZE')] }, () => {
-      indexes.set(group, group.forwarder.answeredIndex);
-      answered();
-    });
-}
-
-/** An older kvctl names none, and could not read the checkpoint of several. Throws Refused. */
-function namedShards({ services, args }: Call, shardsAt: number): readonly Group[] {
-  const [{ groups }, named] = [hostOf(services), new Set(args.slice(shardsAt).map((each) => integerOf(each)))];
-  if (named.size === 0 && groups.length > 1)
-    throw new Refused(`ERR kvd: the database has ${groups.length} shards; name them, or use kvctl ${KVD_VERSION}`);
-  if ([...named].some((shard) => groups[shard] === undefined))
-    throw new Refused(`ERR kvd: the shards of the database are 0 to ${groups.length - 1}`);
-  return groups.filter(({ shard }) => named.size === 0 || named.has(shard));
-}
-
-/** The reply names the shards that the checkpoint holds. */
-async function checkpointShards({ services, session }: Call, groups: readonly Group[]): Promise<RespValue> {
-  const [{ database, config }, isSharded] = [services, shardsOf(services.generation()) > 1];
-  const current = groups.flatMap((group) => {
-    const partition = group.partitionAt(0);
-    return partition === undefined ? [] : { group, partition };
-  });
-  const engine = current[0]?.partition.engine;
-  if (engine === undefined) throw new Refused(BEHIND);
-  const made = await services.checkpoints.begin(session, engine);
-  // The keys of a replica that was replaced or removed meanwhile may be missing from the checkpoint.
-  const shards = current
-    .filter(({ group, partition }) => partition.engine === engine && group.replica.member?.log.partition === partition)
-    .map(({ group, partition }) => ({ shard: group.shard, prefix: partition.prefix }))
-    .sort((a, b) => a.shard - b.shard);
-  if (shards.length === 0) throw new Refused(BEHIND);
-  return JSON.stringify({
-    ...made,
-    member: config.id,
-    version: KVD_VERSION,
-    format: DATA_FORMAT,
-    database,
-    ...(isSharded && { shards }),
   });
 }
 
@@ -219,7 +128,7 @@ const sum = async (call: Call): Promise<RespValue> => call.services.checkpoints.
 
 async function end({ services, session, args }: Call): Promise<RespValue> {
   if (args.length > 3 || (args.length === 3 && optionName(args[2]) !== 'COMPLETE')) throw new Refused(SYNTAX);
-  forgetCut(session);
+  session.forgetCut();
   await services.checkpoints.end(session);
   if (args.length === 2) return OK;
   await services.checkpoints.recordBackup(services.nowMs());
@@ -227,23 +136,19 @@ async function end({ services, session, args }: Call): Promise<RespValue> {
   return OK;
 }
 
-function answering(work: (call: Call) => Promise<RespValue>): Handler {
-  return (call) => void work(call).catch(replyOfError).then(call.reply);
-}
-
 const admin = family({ flags: ['admin', 'noscript'], categories: ['clusteradmin'], group: 'kvd', outermost: true });
 
 export const BACKUP_COMMAND: CommandSpec = container('kvd.backup', [
   admin('begin', 2, answering(begin), { alone: true }),
-  admin('collect', 2, answering(checkpointAtCut), { alone: true }),
-  admin('cut', 4, (call) => cut(inNamedDatabase(call)), { alone: true }),
-  admin('database', -3, (call) => beginDatabase(inNamedDatabase(call)), { alone: true }),
+  admin('collect', 2, inKind('consistent'), { alone: true }),
+  admin('cut', 4, inKind('consistent', inNamedDatabase), { alone: true }),
+  admin('database', -3, inKind('consistent', inNamedDatabase), { alone: true }),
   admin('end', -2, answering(end), { alone: true }),
-  admin('expect', -5, (call) => expectDatabase(inNamedDatabase(call)), { alone: true }),
+  admin('expect', -5, inKind('consistent', inNamedDatabase), { alone: true }),
   admin('flushed', 3, answering(openFlushed), { alone: true }),
   admin('flushes', 2, listFlushes, { alone: true }),
-  admin('freeze', 3, (call) => freeze(inNamedDatabase(call)), { alone: true }),
+  admin('freeze', 3, inKind('consistent', inNamedDatabase), { alone: true }),
   admin('read', -5, answering(read)),
   admin('sum', 4, answering(sum)),
-  admin('thaw', 4, (call) => thaw(inNamedDatabase(call)), { alone: true }),
+  admin('thaw', 4, inKind('consistent', inNamedDatabase), { alone: true }),
 ]);

@@ -4,8 +4,8 @@
  * (docs/reference/protocol.md "Notices"). So it is stored nowhere, and may change with any restart.
  */
 import type { Member } from '@kvd/ring';
+import type { NodeServices } from '../../database/database.ts';
 import type { Broker } from '../../messaging/broker.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
 
 /** The topic whose value is the port. On the wire. */
 const DIRECT_PORT = 'd';

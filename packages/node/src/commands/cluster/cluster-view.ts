@@ -7,9 +7,9 @@
  */
 import type { Member, Ring } from '@kvd/ring';
 import { firstSlotOfShard } from '@kvd/ring/internal';
-import type { Group } from '../../consistent/group/group.ts';
 import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
+import { isReachable } from '../../database/cluster-services.ts';
+import { kindOf, type NodeServices, type Shard } from '../../database/database.ts';
 import { clusterIdOf } from './cluster-id.ts';
 import { directPortOf } from './cluster-ports.ts';
 
@@ -38,18 +38,13 @@ export interface ClusterView {
   readonly ranges: readonly SlotRange[];
 }
 
-/** Whether the member is this node, or connected to it. */
-export function isReachable(services: NodeServices, id: string): boolean {
-  return id === services.config.id || services.reachable(id);
-}
-
 /** For the database of `services`. */
 export function clusterView(services: NodeServices): ClusterView {
   const [view, shards] = [ringView(services), shardsOf(services.generation())];
-  const host = shards === 1 ? undefined : services.consistent.host(services.database);
-  if (host === undefined) return view;
+  const groups = kindOf(services).shards;
+  if (groups.length < 2) return view;
   const byId = new Map(view.nodes.map((node) => [node.member.id, node]));
-  const ranges = host.groups.map((group, shard) => ({
+  const ranges = groups.map((group, shard) => ({
     from: firstSlotOfShard(shard, shards),
     to: firstSlotOfShard(shard + 1, shards) - 1,
     nodes: reachableFirst(votersOf(group, view.ring), byId),
@@ -58,7 +53,7 @@ export function clusterView(services: NodeServices): ClusterView {
 }
 
 /** The last known leader is first. If no voter is a member any more, those that should replace them. */
-export function votersOf(group: Group, ring: Ring): readonly string[] {
+export function votersOf(group: Shard, ring: Ring): readonly string[] {
   const voters = group.voters.filter((id) => ring.member(id) !== undefined);
   return voters.length > 0 ? voters : group.votersIn(ring);
 }

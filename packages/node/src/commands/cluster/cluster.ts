@@ -1,17 +1,11 @@
 /** CLUSTER: what cluster clients ask to find the owner of a key, in the shapes of Redis 7. */
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
+import { failure, fieldMap, mapOf, NOT_AN_INTEGER, type RespValue, readDecimal, verbatim } from '@kvd/redis';
 import { preferenceList, SLOT_COUNT, slotOf } from '@kvd/ring';
-import { shardOfSlot } from '@kvd/ring/internal';
-import { failure, fieldMap, mapOf, NOT_AN_INTEGER, readDecimal, type RespValue, verbatim } from '@kvd/redis';
-import { isConsistent, onlySlotOf, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
-import { bulkStrings } from '../../database/encoded-replies.ts';
-import { askLeader, askShard } from '../../consistent/commands/requests.ts';
-import { type KeyPage, walkPages } from '../../always-writable/commands/keys/all-keys.ts';
-import type { Call, CommandSpec } from '../../database/command-spec.ts';
+import { type Call, type CommandSpec, kindOf } from '../../database/database.ts';
+import { container, family } from '../spec-builders.ts';
 import { clusterIdOf } from './cluster-id.ts';
 import { type ClusterNode, type ClusterView, clusterView, joined, ringView, type SlotRange } from './cluster-view.ts';
-import { PAGE_MAX } from '../../always-writable/commands/keys/scan.ts';
-import { container, family } from '../spec-builders.ts';
 
 const NO_METADATA = mapOf([]);
 
@@ -118,41 +112,10 @@ function isAnswering({ services, session }: Call, all: readonly ClusterNode[]): 
   });
 }
 
-/** Keys of a slot, as R owners hold them. */
 function keysInSlot(call: Call, most: number, done: (keys: readonly Buffer[]) => void): void {
   const slot = readDecimal(call.args[2] as Buffer);
   if (!(slot >= 0 && slot < SLOT_COUNT)) return call.reply(INVALID_SLOT);
-  if (shardsOf(call.services.generation()) > 1) return scanShard(call, { slot, most }, done);
-  if (isConsistent(call.services) && slot === onlySlotOf(call.services.database, call.services.generation()))
-    return askLeader(call, ['KEYS', '*'], (all) => done(bulkStrings(all).slice(0, most)));
-  const keys: Buffer[] = [];
-  const wanted = { place: { slot, after: Buffer.alloc(0) }, toSlot: slot, limit: Math.min(most, PAGE_MAX) };
-  const more = (page: KeyPage): boolean => {
-    for (const { key } of page.keys) keys.push(key);
-    return keys.length < most;
-  };
-  walkPages(call, wanted, more, () => done(keys.slice(0, most)));
-}
-
-/** A shard does not order its keys by slot, so this may read all their names. */
-function scanShard(
-  call: Call,
-  { slot, most }: Record<'slot' | 'most', number>,
-  done: (keys: readonly Buffer[]) => void,
-): void {
-  const shard = shardOfSlot(slot, shardsOf(call.services.generation()));
-  const keys: Buffer[] = [];
-  const from = (cursor: string): void => {
-    const args = ['SCAN', cursor, 'COUNT', `${PAGE_MAX}`].map((word) => Buffer.from(word));
-    askShard(call, { shard, args }, (page) => {
-      const [next, ...names] = bulkStrings(page);
-      // A copy does not keep the whole page in memory.
-      for (const name of names) if (slotOf(name) === slot) keys.push(Buffer.from(name));
-      if (Number(next) === 0 || keys.length >= most) done(keys.slice(0, most));
-      else from(String(next));
-    });
-  };
-  from('0');
+  kindOf(call.services).keysInSlot(call, { slot, most }, done);
 }
 
 function countKeysInSlot(call: Call): void {

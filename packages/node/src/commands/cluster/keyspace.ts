@@ -1,15 +1,21 @@
 /** KVD.KEYSPACE: what is set for keys by their prefix, at all members. Grammar and replies: docs/reference/commands.md "KVD.KEYSPACE". */
 import { Buffer } from 'node:buffer';
-import type { ConflictRule, Consistency, Keyspace, KeyspaceSettings, PresetName } from '@kvd/replication';
-import { CONFLICT_RULES, isPresetName } from '@kvd/replication';
-import { failure, fieldMap, mapOf, optionName, refuse, Refused, type RespValue } from '@kvd/redis';
+import { failure, fieldMap, mapOf, optionName, Refused, type RespValue, refuse } from '@kvd/redis';
+import {
+  CONFLICT_RULES,
+  type ConflictRule,
+  type Consistency,
+  isPresetName,
+  type Keyspace,
+  type KeyspaceSettings,
+  type PresetName,
+} from '@kvd/replication';
 import { consistencyIn, inheritedBy } from '../../cluster/keyspaces/consistency.ts';
 import type { TableChange } from '../../cluster/keyspaces/registry.ts';
 import type { SpreadResult } from '../../cluster/keyspaces/spread.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
-import type { Call, CommandSpec } from '../../database/command-spec.ts';
-import { readOptions } from '../common/consistency-options.ts';
+import type { Call, CommandSpec, NodeServices } from '../../database/database.ts';
 import { givenTwice, internalError, SYNTAX_ERROR } from '../../database/reply-errors.ts';
+import { readOptions } from '../common/consistency-options.ts';
 import { consistencyFields, NO_SUCH_PRESET, presetOverrides } from '../connection/session.ts';
 import { container, family } from '../spec-builders.ts';
 

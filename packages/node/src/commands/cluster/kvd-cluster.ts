@@ -25,8 +25,8 @@ import {
   nameDatacenter,
   nextStep,
   pauseChange,
-  resumeChange,
   type Ring,
+  resumeChange,
   SLOT_COUNT,
   stageMembers,
   throttleChange,
@@ -41,14 +41,21 @@ import {
   setTransferPace,
   transferPace,
 } from '../../cluster/keyspaces/transfer-limit.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
-import { type Call, type CommandSpec, derivedCall } from '../../database/command-spec.ts';
+import { isReachable, slotsOwnedBy } from '../../database/cluster-services.ts';
+import {
+  type Call,
+  type CommandSpec,
+  consistentDatabases,
+  derivedCall,
+  kindOf,
+  type NodeServices,
+} from '../../database/database.ts';
 import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/handshake/protocol-version.ts';
 import type { Feature } from '../../peers/member-versions.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
 import { container, family } from '../spec-builders.ts';
-import { isReachable, ringView } from './cluster-view.ts';
 import { shardsReply } from './cluster.ts';
+import { ringView } from './cluster-view.ts';
 
 const NO_WEIGHT = failure('ERR kvd: a weight is a number above 0, and at most 1000');
 const MIB_PER_SECOND_MAX = 65_535;
@@ -271,17 +278,19 @@ function force(call: Call): void {
 }
 
 /** The consistent databases that would have other voters in the planned ring. Undefined in a cluster that has none. */
-function affectedDatabases({ consistent }: NodeServices, plannedRing: () => Ring): readonly object[] | undefined {
-  if (consistent.numbers.length === 0) return undefined;
+function affectedDatabases(services: NodeServices, plannedRing: () => Ring): readonly object[] | undefined {
+  const databases = consistentDatabases(services);
+  if (databases.length === 0) return undefined;
   const ring = plannedRing();
-  return consistent.numbers.flatMap((database) => {
-    return (consistent.host(database)?.groups ?? []).flatMap((group) => {
+  return databases.flatMap((each) => {
+    const { database } = each;
+    return kindOf(each).shards.flatMap((group) => {
       const [voters, planned, { shard, keys }] = [
         group.voters.toSorted(),
         group.votersIn(ring).toSorted(),
         group.status,
       ];
-      const bytes = shard === undefined ? undefined : group.announcement?.dataBytes;
+      const bytes = shard === undefined ? undefined : group.dataBytes;
       return voters.join() === planned.join() ? [] : { database, shard, keys, bytes, voters, planned };
     });
   });
@@ -366,11 +375,13 @@ function stateOf(services: NodeServices): object {
 
 /** Shards move at their own pace, also after the ring's change has ended. One without a majority cannot move. */
 function movingShards(services: NodeServices): number {
-  return services.consistent.groups.filter((group) => {
-    const [{ voters }, planned] = [group, group.votersIn(services.ring())];
-    const hasMajority = 2 * voters.filter((id) => isReachable(services, id)).length > voters.length;
-    return hasMajority && voters.toSorted().join() !== planned.toSorted().join();
-  }).length;
+  return consistentDatabases(services)
+    .flatMap((each) => kindOf(each).shards)
+    .filter((group) => {
+      const [{ voters }, planned] = [group, group.votersIn(services.ring())];
+      const hasMajority = 2 * voters.filter((id) => isReachable(services, id)).length > voters.length;
+      return hasMajority && voters.toSorted().join() !== planned.toSorted().join();
+    }).length;
 }
 
 /** Slots with two copies on the cores of one node. A first ring has them where such nodes share a host. */
@@ -419,14 +430,14 @@ function plan(call: Call): void {
   }
   const moves = [...members.values()].reduce((sum, { gains }) => sum + gains, 0);
   const { engine } = services.stats();
-  const { slots } = services.keysHeld();
+  const slots = slotsOwnedBy(services);
   const perCopy = slots === 0 ? 0 : 1 / slots;
   // Consistent databases move by shards, and are listed apart.
   const keys = services
     .databases()
     .map((database) => services.inDatabase(database))
     .filter((each) => layoutOf(each.generation()) !== 'consistent')
-    .reduce((sum, each) => sum + each.keysHeld().keys, 0);
+    .reduce((sum, each) => sum + kindOf(each).keysHeld().keys, 0);
   call.reply(
     JSON.stringify({
       copies: moves,

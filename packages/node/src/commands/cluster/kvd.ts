@@ -1,29 +1,32 @@
 /** KVD.WITH KVD.LOCAL KVD.MEMBERS KVD.LOCATE KVD.STATS KVD.HELP: commands that Redis does not have. */
 import { Buffer, isUtf8 } from 'node:buffer';
-import { preferenceList, slotOf } from '@kvd/ring';
 import { failure, notAvailable, optionName, type RespValue, simple, unlessRefused, wrongArity } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
-import { addressIn, slotIn, shardOfKey, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
-import { readHealth, type ReportedHealth } from '../../cluster/replicas/rebuild-progress.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
-import { heavyClients } from '../../sessions/heavy-clients.ts';
+import { preferenceList, slotOf } from '@kvd/ring';
+import { shardsOf, slotIn } from '../../cluster/keyspaces/database-layout.ts';
+import { type ReportedHealth, readHealth } from '../../cluster/replicas/rebuild-progress.ts';
+import { isReachable } from '../../database/cluster-services.ts';
+import { commandTable, type Resolved, resolve, run } from '../../database/command-table.ts';
+import { keysOf } from '../../database/command-traits.ts';
+import {
+  type Call,
+  type CommandSpec,
+  derivedCall,
+  kindOf,
+  type NodeServices,
+  shardWithKey,
+} from '../../database/database.ts';
 import type { ClientRegistry } from '../../sessions/client-registry.ts';
-import { type Call, type CommandSpec, derivedCall, keysOf } from '../../database/command-spec.ts';
-import { commandTable, resolve, type Resolved, run } from '../../database/command-table.ts';
-import { ONE_COUNT } from '../connection/session.ts';
-import { readOptions } from '../common/consistency-options.ts';
-import { commandDocs } from '../docs.ts';
-import { family, helpEntry } from '../spec-builders.ts';
-import { keysHere, KVD_VERSION } from '../server/info.ts';
+import { heavyClients } from '../../sessions/heavy-clients.ts';
+import { KVD_VERSION } from '../../settings/config.ts';
 import { TIME_BOUNDS_SECONDS } from '../../stats/histograms.ts';
+import { readOptions } from '../common/consistency-options.ts';
+import { ONE_COUNT } from '../connection/session.ts';
+import { commandDocs } from '../docs.ts';
+import { keysHere } from '../server/info.ts';
+import { family, helpEntry } from '../spec-builders.ts';
+import { votersOf } from './cluster-view.ts';
 import { machineReport } from './machine-report.ts';
-import { isReachable, votersOf } from './cluster-view.ts';
-import { LOADING_PREFIX } from '../../cluster/keyspaces/loading-markers.ts';
-import type { ScannedKey } from '../../always-writable/quorum/reads/scan-reader.ts';
-import { bulkStrings } from '../../database/encoded-replies.ts';
-import { askShard } from '../../consistent/commands/requests.ts';
-import { type KeyPage, walkPages } from '../../always-writable/commands/keys/all-keys.ts';
-import { statusOfKey } from './database.ts';
 
 /** Keys and slots that KVD.HOT tells of, unless it is asked for another number. */
 const HOT_COUNT = 10;
@@ -145,8 +148,7 @@ function locate(call: Call): void {
 
 /** The ring does not place the keys of a database with several shards. */
 function locationInShard(services: NodeServices, key: Buffer): object | undefined {
-  const shards = shardsOf(services.generation());
-  const group = shards === 1 ? undefined : services.consistent.group(services.database, shardOfKey(key, shards));
+  const group = shardsOf(services.generation()) === 1 ? undefined : shardWithKey(services, key);
   if (group === undefined) return undefined;
   const row = votersOf(group, services.ring());
   const firstReachable = row.find((id) => isReachable(services, id)) ?? null;
@@ -227,36 +229,18 @@ export const KVD_COMMANDS: readonly CommandSpec[] = [
   report('kvd.help', 1, (call) => call.reply(lines())),
 ];
 
-const PREFIX = Buffer.from(LOADING_PREFIX);
-const PAGE_KEYS = 64;
 const MARKERS_MAX = 1000;
 
 /** KVD.STATS LOADING: the markers of incomplete keys in the whole cluster. They show neither a key's name nor its value. */
 function loadingKeys(call: Call): void {
   const found: { readonly database: number; readonly marker: string }[] = [];
-  const isMarker = ({ key }: ScannedKey): boolean => PREFIX.equals(key.subarray(0, PREFIX.length));
   const from = (database: number): void => {
     if (database === DATABASES || found.length >= MARKERS_MAX) return call.reply(JSON.stringify(found));
     const services = call.services.inDatabase(database);
-    const status = statusOfKey(services, PREFIX);
-    // kvctl reports a database without a leader as a problem of its own.
-    if (status?.problem) return from(database + 1);
-    if (status !== undefined) {
-      const { shard = 0 } = status;
-      const args = ['SCAN', '0', 'MATCH', `${LOADING_PREFIX}*`].map((word) => Buffer.from(word));
-      return askShard(derivedCall(call, { services }), { shard, args }, (page) => {
-        for (const key of bulkStrings(page).slice(1, MARKERS_MAX)) found.push({ database, marker: String(key) });
-        from(database + 1);
-      });
-    }
-    const place = { slot: slotIn(services, PREFIX), after: addressIn(services, PREFIX) };
-    const more = ({ keys, visited }: KeyPage): boolean => {
-      for (const { key } of keys.filter(isMarker)) found.push({ database, marker: String(key) });
-      return visited.every(isMarker) && found.length < MARKERS_MAX;
-    };
-    walkPages(derivedCall(call, { services }), { place, toSlot: place.slot, limit: PAGE_KEYS }, more, () =>
-      from(database + 1),
-    );
+    kindOf(services).loadingMarkers(derivedCall(call, { services }), MARKERS_MAX - found.length, (markers) => {
+      for (const marker of markers) found.push({ database, marker: String(marker) });
+      from(database + 1);
+    });
   };
   from(0);
 }

@@ -1,5 +1,5 @@
 /** The fields of KVD.STATS about the node's machine: its disk, memory and CPU, its last backup and its console. */
-import type { NodeServices } from '../../database/cluster-services.ts';
+import type { NodeServices } from '../../database/database.ts';
 
 export interface MachineReport {
   readonly diskFreeBytes: number | undefined;

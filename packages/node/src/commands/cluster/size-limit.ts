@@ -3,12 +3,11 @@ import { OK, Refused } from '@kvd/redis';
 import {
   EVICTION_POLICIES,
   readPolicy,
-  setSizeLimit,
   type SizeLimit,
+  setSizeLimit,
   sizeLimitOf,
 } from '../../cluster/keyspaces/size-limits.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
-import type { Call } from '../../database/command-spec.ts';
+import type { Call, NodeServices } from '../../database/database.ts';
 import type { CacheStatus } from '../../database/eviction/cache-reports.ts';
 import { readSize } from '../../settings/encoding-thresholds.ts';
 import { changeAtMajority } from '../common/majority-change.ts';

@@ -6,7 +6,7 @@
 import { failure, Refused, type RespValue } from '@kvd/redis';
 import type { TableChange } from '../../cluster/keyspaces/registry.ts';
 import type { SpreadResult } from '../../cluster/keyspaces/spread.ts';
-import type { Call } from '../../database/command-spec.ts';
+import type { Call } from '../../database/database.ts';
 
 export interface MajorityChange {
   readonly subject: 'users' | 'functions' | 'the throttle' | 'the pace' | 'a size limit';

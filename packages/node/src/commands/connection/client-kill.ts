@@ -1,11 +1,11 @@
 /** CLIENT KILL: ends connections by their address, or by filters that must all fit. */
 import { Buffer } from 'node:buffer';
-import { failure, int64Of, OK, optionName, readDecimal, Refused, SYNTAX } from '@kvd/redis';
+import { failure, int64Of, OK, optionName, Refused, readDecimal, SYNTAX } from '@kvd/redis';
+import type { Call } from '../../database/database.ts';
+import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
+import { permissionsOf } from '../../database/rights/permissions.ts';
 import { addressText } from '../../runtime/address.ts';
 import type { Session } from '../../sessions/session.ts';
-import { permissionsOf } from '../../database/rights/permissions.ts';
-import type { Call } from '../../database/command-spec.ts';
-import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 
 type Filter = (other: Session) => boolean;
 

@@ -1,24 +1,24 @@
 /** CLIENT: names and configures the connection, and lists and pauses the other clients. */
 import {
   failure,
-  nameOf,
   NO_ARRAY,
   NOT_AN_INTEGER,
+  nameOf,
   OK,
   optionName,
-  readDecimal,
   Refused,
+  readDecimal,
   SYNTAX,
   timeoutOf,
   verbatim,
   wrongUse,
 } from '@kvd/redis';
+import type { Call, CommandSpec, Handler } from '../../database/database.ts';
+import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import { clientInfo } from '../../database/rights/client-info.ts';
 import type { Session } from '../../sessions/session.ts';
-import { hasType, kill } from './client-kill.ts';
-import type { Call, CommandSpec, Handler } from '../../database/command-spec.ts';
-import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
+import { hasType, kill } from './client-kill.ts';
 import { checkedName } from './connection.ts';
 import { TRACKING_SUBCOMMANDS } from './tracking.ts';
 

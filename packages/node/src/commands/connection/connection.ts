@@ -1,11 +1,11 @@
 /** PING ECHO HELLO AUTH SELECT QUIT RESET. */
 import { Buffer } from 'node:buffer';
-import { DATABASES } from '@kvd/replication';
 import { failure, fieldMap, int64Of, OK, Refused, type RespValue, simple, wrongArity } from '@kvd/redis';
-import { logIn } from '../access/login.ts';
-import type { Call, CommandSpec } from '../../database/command-spec.ts';
+import { DATABASES } from '@kvd/replication';
+import type { Call, CommandSpec } from '../../database/database.ts';
 import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
-import { REDIS_VERSION } from '../server/info.ts';
+import { REDIS_VERSION } from '../../settings/config.ts';
+import { logIn } from '../access/login.ts';
 import { family } from '../spec-builders.ts';
 
 const PONG = simple('PONG');

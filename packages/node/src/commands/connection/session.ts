@@ -1,13 +1,12 @@
 /** KVD.SESSION: the consistency of a connection, for all its commands that do not set their own. */
-import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
-import { applyPreset, type Consistency, isPresetName, type PresetName, PRESETS } from '@kvd/replication';
 import { failure, mapOf, notAvailable, OK, optionName, type RespValue } from '@kvd/redis';
-import { CausalSession } from '../../sessions/causal-session.ts';
+import { applyPreset, type Consistency, isPresetName, PRESETS, type PresetName } from '@kvd/replication';
 import { type ConsistencyOverrides, scopeOf } from '../../cluster/keyspaces/consistency.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
-import type { Call, CommandSpec } from '../../database/command-spec.ts';
-import { readOptions } from '../common/consistency-options.ts';
+import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import type { Call, CommandSpec, NodeServices } from '../../database/database.ts';
 import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
+import { CausalSession } from '../../sessions/causal-session.ts';
+import { readOptions } from '../common/consistency-options.ts';
 import { family } from '../spec-builders.ts';
 
 export const NO_SUCH_PRESET = failure(`ERR kvd: there is no such preset; there are ${Object.keys(PRESETS).join(', ')}`);

@@ -1,8 +1,7 @@
 /** The subcommands of CLIENT for client-side caching (messaging/tracking/). */
-import type { Buffer } from 'node:buffer';
-import { fieldMap, integerOf, nameOf, OK, Refused, type RespValue, setOf, SYNTAX } from '@kvd/redis';
-import { bufferOf } from '../../consistent/pages/binary.ts';
-import type { Call, CommandSpec } from '../../database/command-spec.ts';
+import { Buffer } from 'node:buffer';
+import { fieldMap, integerOf, nameOf, OK, Refused, type RespValue, SYNTAX, setOf } from '@kvd/redis';
+import type { Call, CommandSpec } from '../../database/database.ts';
 import { currentPermissions } from '../../database/rights/permissions.ts';
 import { textOf } from '../../messaging/broker.ts';
 import { Tracker, type TrackingClient, type TrackingOptions } from '../../messaging/tracking/tracker.ts';
@@ -91,6 +90,8 @@ function withPrefixes(existing: readonly string[], added: readonly string[]): re
   }
   return all;
 }
+
+const bufferOf = (text: string): Buffer => Buffer.from(text, 'latin1');
 
 function clientOf({ session, services }: Call): TrackingClient {
   return {

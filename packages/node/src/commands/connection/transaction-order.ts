@@ -2,18 +2,12 @@
  * Changes of function libraries, MOVE, and copies to another database are not part of a transaction's atomic write.
  * They run before or after it, and EXEC is refused if the result would differ from that of the queued order.
  */
-import { type Command, failure, type RespValue, spells } from '@kvd/redis';
-import { textOf } from '../../messaging/broker.ts';
-import { type CommandSpec, isReadOnly } from '../../database/command-spec.ts';
-import { isCopyWithDatabase } from '../keys/copy.ts';
+import { failure, type RespValue, spells } from '@kvd/redis';
+import { isCopyWithDatabase } from '../../database/argument-checks.ts';
+import { isReadOnly } from '../../database/command-traits.ts';
+import type { Queued } from '../../database/database.ts';
 import { isFunctionCall, isScript } from '../../database/scripts/shipping.ts';
-
-export interface Queued {
-  readonly args: Command;
-  readonly spec: CommandSpec;
-  /** Its keys in the atomic write. */
-  readonly keys: readonly Buffer[];
-}
+import { textOf } from '../../messaging/broker.ts';
 
 const CHANGE_BEFORE_CALL = failure(
   'EXECABORT kvd: a transaction cannot change functions between two FCALLs, or before an FCALL while keys are watched; send FUNCTION before MULTI',
@@ -53,5 +47,5 @@ export function orderProblem(queued: readonly Queued[], isWatching: boolean): Re
 
 /** Scripts, and commands on the whole database such as DBSIZE, may use any key. */
 function mayUse({ args, spec, keys }: Queued, names: ReadonlySet<string>): boolean {
-  return isScript(args) || (keys.length === 0 ? spec.paged !== undefined : keys.some((key) => names.has(textOf(key))));
+  return isScript(args) || (keys.length === 0 ? spec.usesAllKeys === true : keys.some((key) => names.has(textOf(key))));
 }

@@ -1,26 +1,9 @@
-/** MULTI EXEC DISCARD: commands on keys of one slot, run at its coordinator as one, and written as one. */
-import {
-  type Command,
-  errorOf,
-  failure,
-  isArray,
-  NO_ARRAY,
-  notAvailable,
-  NOTHING,
-  OK,
-  type RespValue,
-} from '@kvd/redis';
-import { compactCommands, compactSeenKeys } from '@kvd/replication/internal';
-import { type Parts, partsOf } from '../../always-writable/commands/across-slots/per-slot-parts.ts';
-import { scatter } from '../../always-writable/commands/across-slots/scatter.ts';
-import { argumentProblem, runThere } from '../../always-writable/commands/at-coordinator.ts';
-import { keyProblem } from '../../always-writable/commands/key-requests.ts';
-import { commonSlot, isConsistent, onlySlotOf, slotIn } from '../../cluster/keyspaces/database-layout.ts';
-import { runAtLeader } from '../../consistent/commands/requests.ts';
-import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../../database/command-spec.ts';
+/** MULTI, EXEC and DISCARD. The database runs the commands on keys as one, and the others then run at the entry node. */
+import { type Command, failure, isArray, NO_ARRAY, notAvailable, OK, type RespValue } from '@kvd/redis';
+import { isConsistent } from '../../cluster/keyspaces/database-layout.ts';
 import { resolve, run } from '../../database/command-table.ts';
-import { isPublish } from '../../database/messages/publish.ts';
-import { CROSS_SLOT } from '../../database/reply-errors.ts';
+import { isReadOnly, keysOf, runsOnKeys } from '../../database/command-traits.ts';
+import { type Call, type CommandSpec, derivedCall, kindOf, type Queued } from '../../database/database.ts';
 import { whyNotPermitted } from '../../database/rights/authorization.ts';
 import { isScript } from '../../database/scripts/shipping.ts';
 import { COMMAND, PackedList } from '../../resources/packed-list.ts';
@@ -28,8 +11,8 @@ import type { QueuedCommands } from '../../sessions/queued.ts';
 import type { WatchedKey } from '../../sessions/watched-key.ts';
 import { ORDERED_KEYS_MAX } from '../../settings/client-limits.ts';
 import { usesTwoDatabases } from '../keys/move.ts';
-import { earlyCommands, orderProblem, type Queued } from './transaction-order.ts';
-import { isAnyGone, seenKeys, transactional, WATCH_COMMANDS, watchedProblem } from './watch.ts';
+import { earlyCommands, orderProblem } from './transaction-order.ts';
+import { transactional, WATCH_COMMANDS } from './watch.ts';
 
 const CHANGED = NO_ARRAY;
 const OTHER_DATABASE = failure('ERR kvd: a watched key is not in the database of the transaction');
@@ -60,11 +43,11 @@ export function whyNotInside(
   spec: CommandSpec,
   args: readonly Buffer[],
 ): RespValue | undefined {
-  const isAtLeader = spec.paged !== undefined && isConsistent(services);
+  const isAtLeader = (runsOnKeys(spec) || spec.usesAllKeys === true) && isConsistent(services);
   const hasKeys = isAtLeader || keysOf(spec, args).length > 0;
   // Commands on keys run before all others, so they would still have the old rights.
   if (queued.changesRights && (hasKeys || isScript(args))) return AFTER_NEW_RIGHTS;
-  const isElsewhere = hasKeys && spec.run === undefined && !isScript(args) && !usesTwoDatabases(args);
+  const isElsewhere = hasKeys && !runsOnKeys(spec) && !isScript(args) && !usesTwoDatabases(args);
   if (isAtLeader || (!isElsewhere && !spec.outermost)) return undefined;
   const name = String(args[0]).toUpperCase();
   const advice =
@@ -140,40 +123,9 @@ function exec(call: Call, queued: readonly Queued[], watched: readonly WatchedKe
   if (problem !== undefined) return call.reply(problem);
   const early = earlyCommands(queued);
   if (early.length > 0) return execAfter(call, early, queued, publishesHere);
-  if (isConsistent(call.services)) return execAtLeader(call, queued, watched, publishesHere);
-  const keyed = queued.filter((each) => each.keys.length > 0);
-  // A script that declares no keys may use those of the transaction's slot.
-  const there = queued.filter((each) => each.keys.length > 0 || isScript(each.args));
-  if (isAnyGone(call, watched)) return call.reply(CHANGED);
-  const keys = there.flatMap((each) => each.keys);
-  const { services } = call;
-  if (keys.length === 0 && watched[0] !== undefined) keys.push(watched[0].key);
-  // In a single-slot database any key leads to the coordinator.
-  if (keys.length === 0 && there.length > 0 && onlySlotOf(services.database, services.generation()) !== undefined)
-    keys.push(NOTHING);
-  if (keys.length === 0) return callHere(call, queued, new Map());
-  const slot = slotIn(services, keys[0] as Buffer);
-  const refusal = watchedProblem(call, watched, slot);
-  if (refusal !== undefined) return call.reply(refusal);
-  if (keys.some((key) => slotIn(services, key) !== slot)) {
-    if (services.config.transactions === 'per-slot' && watched.length === 0) return execPerSlot(call, queued, keyed);
-    const maySplit = watched.length === 0 && keyed.every((each) => partsIn(services, each) !== undefined);
-    return call.reply(maySplit ? SEVERAL_SLOTS : CROSS_SLOT);
-  }
-  const seen = compactSeenKeys(seenKeys(call, watched, slot));
-  const isRead = there.every(({ spec }) => isReadOnly(spec));
-  const sent = isRead || publishesHere ? there : withMessages(call, queued, there);
-  const commands = compactCommands(commandsOf(sent));
-  // One key stands for all, which would fill the heap while the request waits.
-  const key = keys.find(keyProblem) ?? (keys[0] as Buffer);
-  runThere(call, { commands, keys: [key], isReadOnly: isRead, watched: seen }, (replies) => {
-    if (replies === undefined) return call.reply(CHANGED);
-    callHere(call, queued, new Map(sent.map((each, i) => [each, replies[i] as RespValue])));
-  });
-}
-
-function* commandsOf(queued: readonly Queued[]): Generator<Command, void> {
-  for (const { args } of queued) yield args;
+  kindOf(call.services).exec(call, { queued, watched, publishesHere }, (replies) =>
+    replies === undefined ? call.reply(CHANGED) : callHere(call, queued, replies),
+  );
 }
 
 /** Runs `early` here, and then the rest. If that fails as a whole, each of its commands gets the error. */
@@ -189,82 +141,6 @@ function execAfter(call: Call, early: readonly Queued[], queued: readonly Queued
   };
   callHere(derivedCall(call, { reply: execRest }), early, replies);
 }
-
-function execAtLeader(
-  call: Call,
-  queued: readonly Queued[],
-  watched: readonly WatchedKey[],
-  publishesHere: boolean,
-): void {
-  const isOnKeys = ({ spec }: Queued): boolean => spec.consistentHandler !== undefined;
-  if (watched.length === 0 && !queued.some(isOnKeys)) return callHere(call, queued, new Map());
-  // TIME must return the moment at which the other commands run.
-  const there = queued.filter((each) => isOnKeys(each) || (!publishesHere && each.spec.name === 'time'));
-  const sent = publishesHere ? there : withMessages(call, queued, there);
-  runAtLeader({
-    commands: new PackedList(COMMAND, commandsOf(sent)),
-    watched: watched.map(({ key, version }) => ({ key, version })),
-    isReadOnly: sent.every(({ spec }) => isReadOnly(spec) || spec.name === 'time'),
-    call,
-    done: (replies) => {
-      if (replies === undefined) call.reply(CHANGED);
-      else callHere(call, queued, new Map(sent.map((each, i) => [each, replies[i] as RespValue])));
-    },
-  });
-}
-
-/** Adds each PUBLISH to the commands for the coordinator, which knows the order of the slot's writes. */
-function withMessages(call: Call, queued: readonly Queued[], there: readonly Queued[]): readonly Queued[] {
-  const keyed = new Set(there);
-  return queued.filter(
-    (each) => keyed.has(each) || (isPublish(each.spec) && argumentProblem(call, each.args) === undefined),
-  );
-}
-
-/**
- * Runs the commands of each slot as a separate transaction, all concurrently. If one transaction fails as a whole, its
- * commands are answered with the reason; the other transactions stay in effect.
- */
-function execPerSlot(call: Call, queued: readonly Queued[], there: readonly Queued[]): void {
-  const { services } = call;
-  const splits = there.map((each) => partsIn(services, each));
-  if (!splits.every((each) => each !== undefined)) return call.reply(CROSS_SLOT);
-  const parts = splits.map(({ commands }, i) => commands.map((args) => queuedOf(args, there[i]?.spec)));
-  const transactions = [...Map.groupBy(parts.flat(), ({ keys }) => slotIn(services, keys[0] as Buffer)).values()];
-  const replies = new Map<Queued, RespValue>();
-  const joined = (i: number): RespValue =>
-    (splits[i] as Parts).join((parts[i] as Queued[]).map((part) => replies.get(part) as RespValue));
-  scatter<true>(
-    services.scheduler,
-    transactions.length,
-    (i, settled) => {
-      const own = transactions[i] as Queued[];
-      const answer = (replyTo: (place: number) => RespValue): void => {
-        for (const [place, each] of own.entries()) replies.set(each, replyTo(place));
-        settled(true);
-      };
-      const what = {
-        commands: own.map(({ args }) => args),
-        keys: own.flatMap(({ keys }) => keys),
-        isReadOnly: own.every(({ spec }) => isReadOnly(spec)),
-      };
-      runThere(derivedCall(call, { reply: (failed) => answer(() => failed) }), what, (replies) =>
-        answer((place) => replies?.[place] as RespValue),
-      );
-    },
-    () => callHere(call, queued, new Map(there.map((each, i) => [each, joined(i)]))),
-  );
-}
-
-/** The command in parts of one slot each. Undefined if its keys are in several slots and it cannot be split. */
-function partsIn(services: Call['services'], { args, spec, keys }: Queued): Parts | undefined {
-  if (commonSlot(services, keys) === undefined) return partsOf(spec.name, args);
-  return { commands: [args], join: ([reply]) => reply as RespValue };
-}
-
-const SEVERAL_SLOTS = failure(
-  `${errorOf(CROSS_SLOT)}; or send no MULTI (in redis-py: pipeline(transaction=False)); nodes started with --transactions per-slot make one transaction for each slot`,
-);
 
 /** Runs the commands without keys on this node, one by one, after those with keys. Then answers all in their order. */
 function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, RespValue>): void {

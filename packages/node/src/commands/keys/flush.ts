@@ -1,18 +1,20 @@
 /** FLUSHDB and FLUSHALL: at all members, or refused with nothing done (cluster/keyspaces/flush.ts). */
-import { errorOf, Refused, SYNTAX, failure, OK, optionName, type RespValue } from '@kvd/redis';
-import type { NodeServices } from '../../database/cluster-services.ts';
-import type { FlushOutcome } from '../../cluster/keyspaces/flush.ts';
-import { type Call, type CommandSpec, derivedCall } from '../../database/command-spec.ts';
-import { askLeader, flushProblem } from '../../consistent/commands/requests.ts';
-import { keysOfCluster } from '../server/info.ts';
-import { ALL_DATABASES } from '../../database/rights/permissions.ts';
-import { family } from '../spec-builders.ts';
 
-/** ASYNC and SYNC mean the same: the keys disappear at once, and their space is freed in the background. */
-export function checkFlushOptions(args: readonly Buffer[]): void {
-  const isKnown = args.length === 1 || ['ASYNC', 'SYNC'].includes(optionName(args[1]));
-  if (args.length > 2 || !isKnown) throw new Refused(SYNTAX);
-}
+import { errorOf, failure, OK, type RespValue } from '@kvd/redis';
+import { isConsistent } from '../../cluster/keyspaces/database-layout.ts';
+import type { FlushOutcome } from '../../cluster/keyspaces/flush.ts';
+import { checkFlushOptions, flushProblem } from '../../database/argument-checks.ts';
+import { ask } from '../../database/command-table.ts';
+import {
+  type Call,
+  type CommandSpec,
+  consistentDatabases,
+  derivedCall,
+  kindOf,
+  type NodeServices,
+} from '../../database/database.ts';
+import { ALL_DATABASES } from '../../database/rights/permissions.ts';
+import { family, inKind } from '../spec-builders.ts';
 
 function flushDatabases(call: Call, name: string, databases: readonly number[]): void {
   const { args, services, session } = call;
@@ -27,23 +29,30 @@ function flushDatabases(call: Call, name: string, databases: readonly number[]):
     const level = outcome.status === 'failed' ? 'info' : 'warn';
     services.runtime.log(level, 'flush', { ...fields, outcome: outcome.status, ...detail });
     const consistent =
-      outcome.status === 'ok' ? services.consistent.numbers.filter((each) => databases.includes(each)) : [];
+      outcome.status === 'ok'
+        ? consistentDatabases(services).filter(({ database }) => databases.includes(database))
+        : [];
     flushAtLeaders(call, consistent, () => call.reply(flushReply(call, outcome)));
   });
 }
 
-function flushAtLeaders(call: Call, [database, ...rest]: readonly number[], done: () => void): void {
-  if (database === undefined) return done();
+/** A consistent database is emptied by a transaction, which needs only a majority. */
+function flushSelected(call: Call): void {
+  if (isConsistent(call.services)) inKind('consistent')(call);
+  else flushDatabases(call, 'FLUSHDB', [call.services.database]);
+}
+
+function flushAtLeaders(call: Call, [services, ...rest]: readonly NodeServices[], done: () => void): void {
+  if (services === undefined) return done();
   const reply = (error: RespValue): void =>
     call.reply(failure(`UNCERTAIN kvd: only some databases were emptied: ${errorOf(error)}`));
-  const there = derivedCall(call, { services: call.services.inDatabase(database), reply });
-  askLeader(there, ['FLUSHDB'], () => flushAtLeaders(call, rest, done));
+  ask(derivedCall(call, { services, reply }), ['FLUSHDB'], () => flushAtLeaders(call, rest, done));
 }
 
 /** The number of keys in the databases, estimated from what this node holds. */
 export function keysIn(services: NodeServices, databases: readonly number[]): number {
   const used = services.databases().filter((database) => databases.includes(database));
-  return used.reduce((sum, database) => sum + keysOfCluster(services.inDatabase(database)).keys, 0);
+  return used.reduce((sum, database) => sum + kindOf(services.inDatabase(database)).estimatedKeys().keys, 0);
 }
 
 export function flushReply({ session }: Call, outcome: FlushOutcome): RespValue {
@@ -67,6 +76,6 @@ const flush = family({
 });
 
 export const FLUSH_COMMANDS: readonly CommandSpec[] = [
-  flush('flushdb', -1, (call) => flushDatabases(call, 'FLUSHDB', [call.services.database])),
+  flush('flushdb', -1, flushSelected, { usesAllKeys: true }),
   flush('flushall', -1, (call) => flushDatabases(call, 'FLUSHALL', ALL_DATABASES)),
 ];

@@ -10,12 +10,11 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Command, errorOf, failure, integerOf, ONE_KEY, Refused, spells } from '@kvd/redis';
-import { MOVE_FROM } from '../../always-writable/requests/internal-operations.ts';
-import { type Call, type CommandSpec, derivedCall } from '../../database/command-spec.ts';
+import { isCopyWithDatabase } from '../../database/argument-checks.ts';
+import { type Call, type CommandSpec, derivedCall } from '../../database/database.ts';
 import { bulkStrings, bytesOfReply, numberAt } from '../../database/encoded-replies.ts';
-import { checksumOf, KEY_CHECKSUM, MOVE_TO, MOVE_UNDO } from '../../database/executor/internal-commands.ts';
+import { checksumOf, KEY_CHECKSUM, MOVE_FROM, MOVE_TO, MOVE_UNDO } from '../../database/executor/internal-commands.ts';
 import { ABSTTL, callIn, contentsIn, readsOf, transact } from './across-databases.ts';
-import { isCopyWithDatabase } from './copy.ts';
 
 const ATTEMPTS_MAX = 8;
 const KEEPS_CHANGING = failure(

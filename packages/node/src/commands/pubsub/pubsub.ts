@@ -1,16 +1,22 @@
 /** The commands of pub/sub. They work through any node, and see the subscribers of the whole cluster (messaging/). */
 import { Buffer } from 'node:buffer';
 import { checkedPattern, encodeReply, failure, Glob, nameOf, type RespValue, wrongUse } from '@kvd/redis';
-import type { SubscriptionKind, Subscriptions } from '../../messaging/subscriptions.ts';
-import { bytesOfTopic, CHANNEL, PATTERN, SHARD_CHANNEL, Subscriber } from '../../messaging/subscriptions.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
-import type { Session } from '../../sessions/session.ts';
+import type { Call, CommandSpec, Handler, NodeServices } from '../../database/database.ts';
+import { channelName, checkedPublish, publishAtEntry } from '../../database/messages/publish.ts';
 import { currentPermissions } from '../../database/rights/permissions.ts';
-import type { Call, CommandSpec, Handler } from '../../database/command-spec.ts';
+import {
+  bytesOfTopic,
+  CHANNEL,
+  PATTERN,
+  SHARD_CHANNEL,
+  Subscriber,
+  type SubscriptionKind,
+  type Subscriptions,
+} from '../../messaging/subscriptions.ts';
+import { memoryPlan } from '../../resources/memory-plan.ts';
+import type { Session } from '../../sessions/session.ts';
 import { watchMasters } from '../sentinel/events.ts';
 import { container, family } from '../spec-builders.ts';
-import { channelName, checkedPublish, publishAtEntry } from '../../database/messages/publish.ts';
-import { memoryPlan } from '../../resources/memory-plan.ts';
 
 const TOO_MANY = failure(
   'ERR kvd: the subscriptions of this node take an eighth of --max-memory-bytes; unsubscribe, or use another node',

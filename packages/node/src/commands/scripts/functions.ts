@@ -5,14 +5,14 @@ import {
   checkedPattern,
   fieldMap,
   Glob,
-  nameOf,
   NOTHING,
+  nameOf,
   OK,
   optionName,
-  readLibraryPayload,
-  refuse,
   Refused,
   type RespValue,
+  readLibraryPayload,
+  refuse,
   setOf,
   simple,
   wrongUse,
@@ -20,7 +20,7 @@ import {
 import { type KeyspaceStamp, type KeyspaceTable, type LibraryEntry, wallMsOf } from '@kvd/replication';
 import { LIBRARIES_BYTES_MAX } from '@kvd/replication/internal';
 import type { TableChange } from '../../cluster/keyspaces/registry.ts';
-import type { Call, CommandSpec } from '../../database/command-spec.ts';
+import type { Call, CommandSpec } from '../../database/database.ts';
 import { replyFrom, replyOfError } from '../../database/reply-errors.ts';
 import {
   type Catalog,
@@ -75,7 +75,7 @@ function restore(call: Call): void {
   checkNext();
 }
 
-function adding({ services, args }: Call, added: readonly Library[], policy: (typeof POLICIES)[number]): TableChange {
+function adding({ args }: Call, added: readonly Library[], policy: (typeof POLICIES)[number]): TableChange {
   const quote = nameOf(args[1]) === 'load' ? "'" : '';
   return (before, stamp) => {
     const table = policy === 'FLUSH' ? withoutAll(before, stamp) : before;

@@ -1,6 +1,6 @@
 /** The events of Sentinel. Each node publishes them to its own subscribers, from its own view of the cluster. */
 import { Buffer } from 'node:buffer';
-import type { NodeServices } from '../../database/cluster-services.ts';
+import type { NodeServices } from '../../database/database.ts';
 import type { SentinelState } from '../../messaging/sentinel-state.ts';
 import type { Subscriber, Subscriptions } from '../../messaging/subscriptions.ts';
 import { type Master, mastersOf, otherSentinels } from './masters.ts';

@@ -4,14 +4,14 @@
  */
 import { DATABASES } from '@kvd/replication';
 import type { Member, Ring } from '@kvd/ring';
-import type { NodeServices } from '../../database/cluster-services.ts';
 import { SLOT_OF_DATABASE } from '../../cluster/keyspaces/database-layout.ts';
 import { takesWrites } from '../../cluster/replicas/rebuild-progress.ts';
+import { isReachable } from '../../database/cluster-services.ts';
+import { kindOf, type NodeServices } from '../../database/database.ts';
 import type { SentinelState } from '../../messaging/sentinel-state.ts';
 import { sentinelNamesOf } from '../../settings/config.ts';
 import { clusterIdOf } from '../cluster/cluster-id.ts';
 import { directPortOf } from '../cluster/cluster-ports.ts';
-import { isReachable } from '../cluster/cluster-view.ts';
 
 export interface Master {
   readonly name: string;
@@ -53,15 +53,15 @@ function mastersByDatabase(services: NodeServices): readonly Master[] {
   const usable = usableMembers(services, near);
   const lacksQuorum = !reachesQuorum(services, near.members);
   return Array.from({ length: DATABASES }, (_, database) => {
-    const groups = services.consistent.host(database)?.groups ?? [];
+    const groups = kindOf(services.inDatabase(database)).shards;
     // With several shards, no node saves the hop, and following a leader would only make clients reconnect.
-    const leader = groups.length === 1 ? groups[0]?.forwarder.leader?.node : undefined;
+    const leader = groups.length === 1 ? groups[0]?.leaderNode : undefined;
     const owners = near.row(SLOT_OF_DATABASE[database] as number);
     const [member = usable[0] ?? (near.members[0] as Member)] = [
       ...ring.members.filter(({ id }) => id === leader && isReachable(services, id)),
       ...owners.flatMap((owner) => usable.filter(({ id }) => id === owner)),
     ];
-    const isInterim = groups.length > 0 && groups.every(({ forwarder }) => forwarder.leader === undefined);
+    const isInterim = groups.length > 0 && groups.every(({ leaderNode }) => leaderNode === undefined);
     const isDown =
       groups.length === 0 ? lacksQuorum : isInterim && !groups.some(({ voters }) => reachesMajority(services, voters));
     const port = directPortOf(services, member) ?? member.port;

@@ -1,10 +1,9 @@
 /** Which commands each port has. The Sentinel port has only those of a Redis Sentinel, and no access to data. */
 import type { Buffer } from 'node:buffer';
 import { failure, nameOf, unknownCommand } from '@kvd/redis';
-import type { NodeServices } from '../../database/cluster-services.ts';
-import type { Session } from '../../sessions/session.ts';
-import type { Handler } from '../../database/command-spec.ts';
 import type { Resolved } from '../../database/command-table.ts';
+import type { Handler, NodeServices } from '../../database/database.ts';
+import type { Session } from '../../sessions/session.ts';
 import { mastersOf } from './masters.ts';
 
 const ON_SENTINEL_PORT: ReadonlySet<string> = new Set(

@@ -4,10 +4,10 @@
  */
 import { failure, fieldMap, NO_ARRAY, Refused, type RespValue, simple } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
+import type { Call, CommandSpec } from '../../database/database.ts';
 import { SILENCE_MS } from '../../peers/peer-connection.ts';
 import { SENTINEL_NAME_LENGTH_MAX } from '../../settings/config.ts';
 import { clusterIdOf } from '../cluster/cluster-id.ts';
-import type { Call, CommandSpec } from '../../database/command-spec.ts';
 import { container, family } from '../spec-builders.ts';
 import { type Master, mastersOf, type OtherSentinel, otherSentinels, quorumOf } from './masters.ts';
 

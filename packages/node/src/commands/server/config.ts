@@ -14,17 +14,16 @@ import {
   mapOf,
   notAvailable,
   OK,
+  Refused,
+  type RespValue,
   readDecimal,
   readInt64,
   refuse,
-  Refused,
-  type RespValue,
   unlessRefused,
 } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
 import type { SizeLimit } from '../../cluster/keyspaces/size-limits.ts';
-import type { NodeServices } from '../../database/cluster-services.ts';
-import { type Call, type CommandSpec, derivedCall } from '../../database/command-spec.ts';
+import { type Call, type CommandSpec, derivedCall, type NodeServices } from '../../database/database.ts';
 import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import type { ClientRegistry } from '../../sessions/client-registry.ts';
 import { PASSWORD_CHARACTERS_MAX } from '../../settings/config.ts';

@@ -1,22 +1,15 @@
 /** INFO: the sections of Redis that tools read, and one of kvd's own. Numbers that a node does not have are left out. */
-import { SLOT_COUNT } from '@kvd/ring';
 import { verbatim } from '@kvd/redis';
 import { readHealth } from '../../cluster/replicas/rebuild-progress.ts';
-import type { DatabaseStatus } from '../../consistent/group/status.ts';
-import { layoutOf } from '../../cluster/keyspaces/database-layout.ts';
-import type { NodeServices, NodeStats } from '../../database/cluster-services.ts';
+import { type Call, type CommandSpec, kindOf, type NodeServices } from '../../database/database.ts';
+import type { DatabaseStatus, NodeStats } from '../../database/node-stats.ts';
+import { catalogOf } from '../../database/scripts/libraries.ts';
+import { KVD_VERSION, REDIS_VERSION } from '../../settings/config.ts';
 import { allocatedBytes, memoryParts } from '../../stats/memory-parts.ts';
 import { clusterIdOf } from '../cluster/cluster-id.ts';
-import type { Call, CommandSpec } from '../../database/command-spec.ts';
 import { cacheStatusOf, limitOf } from '../cluster/size-limit.ts';
-import { family } from '../spec-builders.ts';
 import { mastersOf, otherSentinels } from '../sentinel/masters.ts';
-import { catalogOf } from '../../database/scripts/libraries.ts';
-
-/** The Redis whose commands and replies kvd follows: clients switch features on by it. */
-export const REDIS_VERSION = '7.4.0';
-/** The version of this package. */
-export const KVD_VERSION = '0.6.0';
+import { family } from '../spec-builders.ts';
 
 /** A field without a value is left out. */
 type Fields = readonly (readonly [string, string | number | undefined])[];
@@ -116,10 +109,7 @@ function clients({ session, services }: Call): Fields {
     ['connected_clients', session.clients.size],
     ['maxclients', session.clients.most],
     // As in Redis, clients held back by CLIENT PAUSE count too.
-    [
-      'blocked_clients',
-      services.waitingClients.size + services.consistent.blockedClients + session.clients.pause.heldCount,
-    ],
+    ['blocked_clients', services.blockedClients() + session.clients.pause.heldCount],
     ['tracking_clients', services.tracking.counts.clients],
     ['kvd_admission_limit', session.clients.admission.limit],
     ['kvd_admission_waiting_clients', session.clients.admission.waiting],
@@ -263,27 +253,14 @@ function commandStats({ session }: Call): Fields {
   });
 }
 
-/**
- * Estimated from the keys that this node holds. Exact if it owns every slot, as each node of three does. Only its owners
- * know the keys of a single-slot database.
- */
-export function keysOfCluster(services: NodeServices): { readonly keys: number; readonly expiring: number } {
-  const host = services.consistent.host(services.database);
-  if (host !== undefined) return host.countKeys(() => true);
-  const { keys, expiring, slots } = services.keysHeld();
-  if (layoutOf(services.generation()) !== 'spread') return { keys, expiring };
-  const ofAll = (count: number): number => (slots === 0 ? 0 : Math.round((count * SLOT_COUNT) / slots));
-  return { keys: ofAll(keys), expiring: ofAll(expiring) };
-}
-
 /** The keys of all databases of which this node holds a replica. */
 export function keysHere(services: NodeServices): number {
-  return services.databases().reduce((sum, database) => sum + services.inDatabase(database).keysHeld().keys, 0);
+  return services.databases().reduce((sum, database) => sum + kindOf(services.inDatabase(database)).keysHeld().keys, 0);
 }
 
 function keyspace({ services }: Call): Fields {
   return services.databases().flatMap((database) => {
-    const { keys, expiring } = keysOfCluster(services.inDatabase(database));
+    const { keys, expiring } = kindOf(services.inDatabase(database)).estimatedKeys();
     return keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=${expiring},avg_ttl=0`] as const];
   });
 }
@@ -315,7 +292,7 @@ function kvd({ services }: Call, stats: NodeStats): Fields {
     ['ring_members', ring.members.length],
     ['slots_owned', slotsOwned],
     ['hints_pending', hints],
-    ['keys_counted_percent', Math.floor(services.keysHeld().progress * 100)],
+    ['keys_counted_percent', Math.floor(kindOf(services).keysHeld().progress * 100)],
     ...(stats.consistent ?? []).flatMap((status) => shardFields(status, id)),
     ...services.cacheStatuses().map(({ database, bytes, maxBytes, policy, hits, misses, evictions }) => {
       const counted = `hits=${hits},misses=${misses},evictions=${evictions}`;

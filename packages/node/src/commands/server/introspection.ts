@@ -1,43 +1,24 @@
 /** COMMAND: the table, in the shapes of Redis 7. */
-import type { RespValue } from '@kvd/redis';
-import { checkedPattern, fieldMap, globMatches, mapOf, nameOf, Refused, setOf, simple } from '@kvd/redis';
-import { arityFits, type Call, type CommandSpec, keysOf, takesKeys } from '../../database/command-spec.ts';
+import {
+  checkedPattern,
+  fieldMap,
+  globMatches,
+  mapOf,
+  nameOf,
+  Refused,
+  type RespValue,
+  setOf,
+  simple,
+} from '@kvd/redis';
 import { commandTable, type FoundSpec } from '../../database/command-table.ts';
+import { arityFits, keysOf, takesKeys } from '../../database/command-traits.ts';
+import type { Call, CommandSpec } from '../../database/database.ts';
+import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
+import { keyFlagsAt, keySpecReply, keySpecsOf, specIndexOf } from '../../database/rights/key-specs.ts';
+import { categoriesOf } from '../../database/rights/rule-names.ts';
 import { type ArgumentDoc, commandDocs } from '../docs.ts';
 import { isOffered } from '../sentinel/port-commands.ts';
-import { keyFlagsAt, keySpecReply, keySpecsOf, specIndexOf } from './key-specs.ts';
-import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import { container, family } from '../spec-builders.ts';
-
-/** The category of a group has the name of the group, except for these. Some groups have no category. */
-const GROUP_CATEGORIES: Readonly<Partial<Record<CommandSpec['group'], string>>> = {
-  generic: 'keyspace',
-  'sorted-set': 'sortedset',
-  transactions: 'transaction',
-  // The flag decides, so that PUBSUB HELP is not in the category.
-  pubsub: '',
-};
-
-/** The ACL categories of Redis in its order, then kvd's own. Some have no commands, but rules may name them. */
-export const CATEGORIES: readonly string[] =
-  'keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin fast slow blocking dangerous connection transaction scripting json clusteradmin'.split(
-    ' ',
-  );
-
-/** Without the at-sign, in the order of Redis. */
-export function categoriesOf(spec: CommandSpec): readonly string[] {
-  const { flags, group } = spec;
-  const names = new Set(spec.categories);
-  const namesSubject = [...names].some((name) => !['admin', 'dangerous', 'fast'].includes(name));
-  if (spec.subcommands === undefined && !namesSubject) names.add(GROUP_CATEGORIES[group] ?? group);
-  if (flags.includes('readonly') && group !== 'scripting') names.add('read');
-  if (flags.includes('pubsub')) names.add('pubsub');
-  if (flags.includes('blocking')) names.add('blocking');
-  if (flags.includes('write')) names.add('write');
-  if (flags.includes('admin')) names.add('admin').add('dangerous');
-  names.add(flags.includes('fast') || names.has('fast') ? 'fast' : 'slow');
-  return CATEGORIES.filter((name) => names.has(name));
-}
 
 function infoOf({ spec, name }: FoundSpec): RespValue {
   const { tips = [], keyNotes } = commandDocs(name);

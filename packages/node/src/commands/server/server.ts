@@ -1,8 +1,9 @@
 /** Small answers that clients and tools of Redis ask for: READONLY READWRITE ASKING ROLE LASTSAVE TIME MODULE LOLWUT. */
 import { integerOf, OK, optionName, verbatim } from '@kvd/redis';
-import type { Call, CommandSpec } from '../../database/command-spec.ts';
+import type { Call, CommandSpec } from '../../database/database.ts';
+import { timeReply } from '../../database/encoded-replies.ts';
+import { KVD_VERSION, REDIS_VERSION } from '../../settings/config.ts';
 import { container, family } from '../spec-builders.ts';
-import { KVD_VERSION, REDIS_VERSION } from './info.ts';
 
 const ok = (call: Call): void => call.reply(OK);
 const emptyList = (call: Call): void => call.reply([]);
@@ -10,10 +11,6 @@ const emptyList = (call: Call): void => call.reply([]);
 /** Uses the clock that decides expiry, which has millisecond resolution. */
 function time(call: Call): void {
   call.reply(timeReply(call.services.nowMs()));
-}
-
-export function timeReply(nowMs: number): readonly string[] {
-  return [`${Math.floor(nowMs / 1000)}`, `${(nowMs % 1000) * 1000}`];
 }
 
 /** Redis 7 draws nothing either. Clients look for `Redis ver.` in the reply. */

@@ -1,11 +1,11 @@
 /** SLOWLOG and LATENCY: what this node has noted of commands that took long. */
-import { failure, fieldMap, mapOf, OK, readDecimal, type RespValue, verbatim, wrongUse } from '@kvd/redis';
+import { failure, fieldMap, mapOf, OK, type RespValue, readDecimal, verbatim, wrongUse } from '@kvd/redis';
+import { commandTable } from '../../database/command-table.ts';
+import type { Call, CommandSpec } from '../../database/database.ts';
 import type { CommandCount } from '../../stats/command-stats.ts';
 import type { SlowCommand } from '../../stats/slow-log.ts';
-import type { Call, CommandSpec } from '../../database/command-spec.ts';
-import { commandTable } from '../../database/command-table.ts';
-import { latencyGraph } from './latency-graph.ts';
 import { container, family } from '../spec-builders.ts';
+import { latencyGraph } from './latency-graph.ts';
 
 const COUNT_DEFAULT = 10;
 const COUNT_OUT_OF_RANGE = failure('ERR count should be greater than or equal to -1');

@@ -1,19 +1,15 @@
 /** SCAN and RANDOMKEY promise no single moment. Outside a transaction they visit one shard after another, without locks. */
-import { readScanOptions, Refused } from '@kvd/redis';
+
+import { readScanOptions } from '@kvd/redis';
+import { slotOf } from '@kvd/ring';
+import { shardOfSlot } from '@kvd/ring/internal';
+import { onlySlotOf, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { ask } from '../../database/command-table.ts';
+import type { Call, Handler } from '../../database/database.ts';
+import { bulkStrings, encoded, isNothing } from '../../database/encoded-replies.ts';
 import { CURSORS_PER_SHARD } from '../store/paged-store.ts';
-import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
-import type { Call, Handler } from '../../database/command-spec.ts';
-import { bulkStrings, isNothing } from '../../database/encoded-replies.ts';
-import { askShard, encoded } from './requests.ts';
-
-export const SCAN_COUNT_MAX = 10_000;
-
-/** Throws Refused. */
-export function cursorOf(argument: Buffer | undefined): number {
-  const cursor = String(argument);
-  if (!/^\d{1,20}$/.test(cursor) || BigInt(cursor) >= 2n ** 64n) throw new Refused('ERR invalid cursor');
-  return Number(cursor);
-}
+import { cursorOf, SCAN_COUNT_MAX } from './all-keys.ts';
+import { askShard } from './requests.ts';
 
 function shardCount({ services }: Call): number {
   return shardsOf(services.generation());
@@ -27,7 +23,7 @@ const scan: Handler = (call) => {
   const from = (shard: number, cursor: number): void => {
     if (shard >= shardCount(call)) return call.reply(['0', found]);
     if (found.length >= wanted) return call.reply([`${shard * CURSORS_PER_SHARD}`, found]);
-    askShard(call, { shard, args: call.args.with(1, Buffer.from(`${cursor}`)) }, (page) => {
+    askShard(call, shard, call.args.with(1, Buffer.from(`${cursor}`)), (page) => {
       const [next, ...names] = bulkStrings(page);
       found = found.concat(names);
       if (Number(next) === 0) from(shard + 1, 0);
@@ -40,10 +36,32 @@ const scan: Handler = (call) => {
 const randomkey: Handler = (call) => {
   const [shards, first] = [shardCount(call), call.services.runtime.random.uint32()];
   const from = (tried: number): void =>
-    askShard(call, { shard: (first + tried) % shards, args: call.args }, (key) =>
+    askShard(call, (first + tried) % shards, call.args, (key) =>
       isNothing(encoded(key)) && tried + 1 < shards ? from(tried + 1) : call.reply(encoded(key)),
     );
   from(0);
 };
 
 export const ON_ALL_SHARDS: Readonly<Record<string, Handler>> = { randomkey, scan };
+
+export function keysOfSlot(
+  call: Call,
+  { slot, most }: Record<'slot' | 'most', number>,
+  done: (keys: readonly Buffer[]) => void,
+): void {
+  const [{ services }, keys] = [call, [] as Buffer[]];
+  if (shardCount(call) === 1) {
+    if (slot !== onlySlotOf(services.database, services.generation())) return done([]);
+    return ask(call, ['KEYS', '*'], (all) => done(bulkStrings(all).slice(0, most)));
+  }
+  // A shard does not order its keys by slot, so this may read all their names.
+  const from = (cursor: string): void =>
+    askShard(call, shardOfSlot(slot, shardCount(call)), ['SCAN', cursor, 'COUNT', '250'], (page) => {
+      const [next, ...names] = bulkStrings(page);
+      // A copy does not keep the whole page in memory.
+      for (const name of names) if (slotOf(name) === slot) keys.push(Buffer.from(name));
+      if (Number(next) === 0 || keys.length >= most) done(keys.slice(0, most));
+      else from(String(next));
+    });
+  from('0');
+}

@@ -1,31 +1,22 @@
 /** Waits until this member's replicas have reached a cut (consistent/log/cut.ts), and keeps them there for a checkpoint. */
 import { Refused, type RespValue } from '@kvd/redis';
-import type { Group } from '../group/group.ts';
-import { latestCut } from '../log/cut.ts';
-import type { Session } from '../../sessions/session.ts';
-import type { Call } from '../../database/command-spec.ts';
+import type { Call } from '../../database/database.ts';
 import { whenTrue } from '../../database/poll.ts';
 import { replyOfError } from '../../database/reply-errors.ts';
+import type { Group } from '../group/group.ts';
+import { latestCut } from '../log/cut.ts';
 
 /** How long the first replica may take to reach the cut, and how long the others may take after it. */
 const WAIT_MS = { first: 60_000, others: 3000 };
 const MISSED = 'TRYAGAIN kvd: not all replicas on this member have reached the cut';
 
-interface Expectation {
-  readonly reply: Promise<RespValue>;
-  readonly end: () => void;
-}
-
-const expectations = new WeakMap<Session, Expectation>();
-
-/** It replaces the connection's earlier expectation. Throws Refused. */
+/** Throws Refused. */
 export function expectCut(
   call: Call,
   cut: number,
   groups: readonly Group[],
   checkpoint: () => Promise<RespValue>,
 ): void {
-  forgetCut(call.session);
   const logs = groups.flatMap(({ replica }) => replica.member?.log ?? []);
   const partitions = logs.map(({ partition }) => partition);
   if (logs.some(({ expectedCut }) => expectedCut !== undefined))
@@ -51,16 +42,11 @@ export function expectCut(
     return reply;
   };
   for (const log of logs) log.expectedCut = cut;
-  expectations.set(call.session, { reply: take().catch(replyOfError).finally(end), end });
+  call.session.expectedCut = { reply: take().catch(replyOfError).finally(end), end };
 }
 
 export async function checkpointAtCut({ session }: Call): Promise<RespValue> {
-  const expectation = expectations.get(session);
+  const expectation = session.expectedCut;
   if (expectation === undefined) throw new Refused('ERR kvd: this connection expects no cut; send KVD.BACKUP EXPECT');
   return expectation.reply;
-}
-
-export function forgetCut(session: Session): void {
-  expectations.get(session)?.end();
-  expectations.delete(session);
 }

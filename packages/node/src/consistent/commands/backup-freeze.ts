@@ -1,11 +1,10 @@
 /** KVD.BACKUP CUT, FREEZE and THAW: they lock all shards of a database, so that their checkpoints are one moment. */
 import { failure, integerOf, OK, Refused, type RespValue } from '@kvd/redis';
-import { hostOf } from '../../commands/cluster/database.ts';
-import type { Call } from '../../database/command-spec.ts';
+import type { Call } from '../../database/database.ts';
 import { randomId } from '../context.ts';
 import type { Request } from '../protocol.ts';
 import { type AttemptId, LEASED, LEASES, type Step, wholeRetryMs } from '../transactions/steps.ts';
-import { toLeaders } from './requests.ts';
+import { databasesOf, hostOf, toLeaders } from './requests.ts';
 
 const BROKEN = failure('TRYAGAIN kvd: the freeze has ended early, because it took too long or a leader has changed');
 
@@ -57,7 +56,7 @@ function lockAll(call: Call, lease: keyof typeof LEASES, done: (id: AttemptId) =
 }
 
 function toAll(call: Call, step: Step, done: (error: RespValue | undefined) => void): void {
-  const groups = call.services.consistent.host(call.services.database)?.groups ?? [];
+  const groups = databasesOf(call.services).host(call.services.database)?.groups ?? [];
   if (groups.length < 2) return done(failure('ERR kvd: only a database with several shards can be frozen'));
   const requests = new Map<number, Request>(groups.map(({ shard }) => [shard, { kind: 'step', step }]));
   toLeaders(call, requests, (results, error) =>

@@ -6,18 +6,18 @@
  * An attempt runs the command on all its keys, because the key that wakes the client may not be the one that it prefers.
  */
 import { type Command, errorOf, failure, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
-import { TIMER_MS_MAX } from '../../always-writable/commands/blocked-command.ts';
 import { shardOfKey, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
-import { type Attempt, type Call, derivedCall, type Wait } from '../../database/command-spec.ts';
-import { bytesOfReply, isNothing } from '../../database/encoded-replies.ts';
+import type { Attempt, Wait } from '../../database/command-traits.ts';
+import { type Call, derivedCall } from '../../database/database.ts';
+import { bytesOfReply, encoded, isNothing } from '../../database/encoded-replies.ts';
 import { attemptOf } from '../../database/executor/internal-commands.ts';
 import { whyNotPermitted } from '../../database/rights/authorization.ts';
-import { NextStep } from '../../runtime/next-step.ts';
+import { NextStep, TIMER_MS_MAX } from '../../runtime/next-step.ts';
 import type { Clock } from '../../runtime/runtime.ts';
 import type { Blocked } from '../../sessions/session.ts';
 import type { Outcome, Pending } from '../pending.ts';
 import type { Request, WaitRequest } from '../protocol.ts';
-import { encoded, NOT_WATCHED, runAtLeader, toLeader } from './requests.ts';
+import { databasesOf, NOT_WATCHED, runAtLeader, toLeader } from './requests.ts';
 
 export function block(call: Call, wait: Wait): void {
   const untilMs = timeOf(call.services.runtime.clock) + (wait.timeoutMs || Infinity);
@@ -45,7 +45,7 @@ function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
   let ending: RespValue | undefined;
   const cancel = (): void => {
     for (const [shard, pending] of waits)
-      if (pending !== undefined) services.consistent.group(services.database, shard)?.forwarder.cancel(pending);
+      if (pending !== undefined) databasesOf(services).group(services.database, shard)?.forwarder.cancel(pending);
   };
   const blocked: Blocked = {
     unblock: (reply) => {

@@ -1,18 +1,8 @@
 /** Runs one command of a long transaction in steps. A command with many arguments becomes several short ones. */
-import {
-  type Command,
-  type DataCommand,
-  errorOf,
-  type RespValue,
-  type Rest,
-  type Run,
-  type Steps,
-  NOTHING,
-  readScore,
-} from '@kvd/redis';
+import { type Command, errorOf, NOTHING, type RespValue, type Rest, type Run, readScore, type Steps } from '@kvd/redis';
+import type { CommandSpec } from '../../database/database.ts';
 import type { PagedStore } from '../store/paged-store.ts';
 import { INDIVISIBLE } from '../store/scope.ts';
-import type { CommandSpec } from '../../database/command-spec.ts';
 
 export interface Split extends Omit<Steps, 'total'> {
   readonly total: Steps['total'] | 'list';
@@ -85,7 +75,7 @@ export function* finishCommand(store: PagedStore, args: Command, first: RespValu
   try {
     while (reply === undefined) {
       // A command that fails must have no effect, but its earlier steps cannot be undone.
-      if (errorOf(first) !== undefined || store.execute({ run } as DataCommand, args) !== null) throw INDIVISIBLE;
+      if (errorOf(first) !== undefined || store.execute({ run }, args) !== null) throw INDIVISIBLE;
       yield;
     }
     return reply;

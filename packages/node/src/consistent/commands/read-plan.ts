@@ -4,7 +4,7 @@ import type { Command } from '@kvd/redis';
 import type { ShardRead } from '../reads/messages.ts';
 import { shardOfKey } from '../../cluster/keyspaces/database-layout.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
-import { keysOf } from '../../database/command-spec.ts';
+import { keysOf } from '../../database/command-traits.ts';
 import { resolve } from '../../database/command-table.ts';
 
 /** A node runs its part of a plan in one step. */

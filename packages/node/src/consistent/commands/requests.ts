@@ -1,30 +1,25 @@
 /** Sends commands of a consistent database to the leaders of their shards. Neighbours in a pipeline share a request. */
+import { type Command, errorOf, failure, notAvailable, Refused, type RespValue, type RestOfReply } from '@kvd/redis';
 import type { Consistency } from '@kvd/replication';
-import {
-  type Command,
-  encodeReply,
-  errorOf,
-  failure,
-  notAvailable,
-  type RespValue,
-  type RestOfReply,
-  spells,
-} from '@kvd/redis';
+import { fields } from '@kvd/replication/internal';
+import { shardOfKey, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { argumentProblem, flushProblem } from '../../database/argument-checks.ts';
+import { ownCall, resolve } from '../../database/command-table.ts';
+import { isReadOnly } from '../../database/command-traits.ts';
+import type { Call, CommandSpec, Database, NodeServices } from '../../database/database.ts';
+import { encoded } from '../../database/encoded-replies.ts';
+import { IN_SHARD, keysNamed } from '../../database/executor/internal-commands.ts';
+import { afterEarlierMessages } from '../../database/messages/publish.ts';
+import { TRACE } from '../../database/node-stats.ts';
+import { CLIENT_HAS_GONE, STOPPING } from '../../database/reply-errors.ts';
+import { BODY_NEEDED, isScript, ship } from '../../database/scripts/shipping.ts';
+import { COMMAND, PackedList, some } from '../../resources/packed-list.ts';
+import type { ConsistentDatabases } from '../databases.ts';
+import type { Host } from '../host/host.ts';
 import { type OpenPipelines, REQUESTS_PER_TRANSACTION } from '../host/open-pipelines.ts';
 import type { Outcome, Pending } from '../pending.ts';
 import { ONE_BY_ONE, type Request, type Result, type Transaction } from '../protocol.ts';
-import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
-import { COMMAND, PackedList, some } from '../../resources/packed-list.ts';
-import { type Call, type CommandSpec, derivedCall, isReadOnly } from '../../database/command-spec.ts';
-import { resolve } from '../../database/command-table.ts';
-import { CLIENT_GONE, readFailed, STOPPING } from '../../database/reply-errors.ts';
-import { argumentProblem } from '../../always-writable/commands/at-coordinator.ts';
-import { afterEarlierMessages } from '../../database/messages/publish.ts';
-import { BODY_NEEDED, isScript, ship } from '../../database/scripts/shipping.ts';
-import { forShard, shardOfTransaction } from './shards.ts';
 import { ReadPlan } from './read-plan.ts';
-import { fields } from '@kvd/replication/internal';
-import { TRACE } from '../transactions/steps.ts';
 
 export const NOT_WATCHED: Transaction['watched'] = [];
 
@@ -54,17 +49,13 @@ export function toLeader(
   done: (outcome: Outcome) => void,
 ): Pending | undefined {
   const { services, session } = call;
-  const group = services.consistent.use(services.database)?.groups[shard];
+  const group = databasesOf(services).use(services.database)?.groups[shard];
   const problem = optionProblem(call);
   if (problem !== undefined || group === undefined) return void done(errorOf(problem ?? STOPPING) as string);
   const pending = group.forwarder.request(request, timeoutOf(call), done);
   if (session.tracker?.options.noLoop && request.kind !== 'read')
     session.tracker.noteOwn(group.forwarder.nameOf(pending));
   return pending;
-}
-
-export function encoded(bytes: Buffer): RespValue {
-  return { kind: 'encoded', bytes };
 }
 
 export interface ClientTransaction extends Transaction {
@@ -99,14 +90,6 @@ export function transactionOf(call: Call, spec: CommandSpec): ClientTransaction 
   };
 }
 
-/** The error for a FLUSHDB or FLUSHALL that this node does not allow. */
-export function flushProblem({ config }: Call['services'], args: Command): RespValue | undefined {
-  const name = args[0] as Buffer;
-  const isForbidden = config.flush === 'no' && (spells(name, 'flushdb') || spells(name, 'flushall'));
-  const why = 'flushing is disabled on this node; enable it with kvd start --flush yes';
-  return isForbidden ? notAvailable(String(name).toUpperCase(), why) : undefined;
-}
-
 export function problemOf({ call, commands }: ClientTransaction): RespValue | undefined {
   let problem: RespValue | undefined;
   for (let i = 0; i < commands.length && problem === undefined; i++) {
@@ -137,8 +120,8 @@ function countInFirstShard(transactions: readonly ClientTransaction[]): number {
 /** Undefined unless the transactions are a pipeline in a database with several shards. */
 function pipelinesOf(transactions: readonly ClientTransaction[]): OpenPipelines | undefined {
   if (transactions.length === 1) return undefined;
-  const { consistent, database } = (transactions[0] as ClientTransaction).call.services;
-  const host = consistent.host(database);
+  const { services } = (transactions[0] as ClientTransaction).call;
+  const host = databasesOf(services).host(services.database);
   return host?.reads && host.pipelines;
 }
 
@@ -149,10 +132,10 @@ function countToJoin(transactions: readonly ClientTransaction[], most: number): 
   if (pipelines === undefined || count <= REQUESTS_PER_TRANSACTION) return 0;
   const writeRequests = writeRequestsFrom(transactions, 0) - writeRequestsFrom(transactions, count);
   if (pipelines.wasBacklogged && !pipelines.isCheaperJoined(count, writeRequests)) return 0;
-  const { consistent, database } = (transactions[0] as ClientTransaction).call.services;
+  const { services } = (transactions[0] as ClientTransaction).call;
   let [requests, last] = [0, -1];
   for (const each of transactions.slice(0, count)) {
-    if (!consistent.group(database, shardOf(each))?.forwarder.isServing) return 0;
+    if (!databasesOf(services).group(services.database, shardOf(each))?.forwarder.isServing) return 0;
     if (shardOf(each) !== last) requests++;
     last = shardOf(each);
   }
@@ -201,7 +184,7 @@ function planReads(transactions: readonly ClientTransaction[], shards: number): 
 function tryReading(transactions: readonly ClientTransaction[]): boolean {
   const { call } = transactions[0] as ClientTransaction;
   const { services, session, protocol } = call;
-  const host = services.consistent.host(services.database);
+  const host = databasesOf(services).host(services.database);
   if (host?.reads === undefined || !transactions[0]?.isReadOnly) return false;
   const plan = planReads(transactions, host.groups.length);
   if (plan === undefined) return false;
@@ -296,7 +279,7 @@ function hasConflicted(outcome: Outcome): boolean {
 }
 
 function runRest(rest: readonly ClientTransaction[], most?: number, withBodies?: boolean): void {
-  if (rest[0]?.call.session.isClientGone) failAll(rest, readFailed(CLIENT_GONE));
+  if (rest[0]?.call.session.isClientGone) failAll(rest, CLIENT_HAS_GONE);
   else if (rest.length > 0) runInOrder(rest, most, withBodies);
 }
 
@@ -335,29 +318,6 @@ function restOfReply(call: Call, shard: number, firstName: string): RestOfReply 
   return rest;
 }
 
-/** Runs a command of the node's own on the call's whole database. If that fails, the client gets the error. */
-export function askLeader(call: Call, words: readonly string[], done: (reply: Buffer) => void): void {
-  const args = words.map((word) => Buffer.from(word));
-  resolve(args).spec?.consistentHandler?.(ownCall(call, args, done));
-}
-
-/** The same for a read of one shard. */
-export function askShard(
-  call: Call,
-  { shard, args }: { readonly shard: number; readonly args: Command },
-  done: (reply: Buffer) => void,
-): void {
-  const commands = [shardsOf(call.services.generation()) > 1 ? forShard(args) : args];
-  const transaction = transactionOf(ownCall(call, args, done), resolve(args).spec as CommandSpec);
-  runAtLeader({ ...transaction, commands, shard, isForShard: true });
-}
-
-function ownCall(call: Call, args: Command, done: (reply: Buffer) => void): Call {
-  const reply = (value: RespValue): void =>
-    errorOf(value) === undefined ? done(encodeReply(value, call.protocol)) : call.reply(value);
-  return derivedCall(call, { args, reply });
-}
-
 /** Sends the requests at once. Calls `done` with their results by shard, or with the first error. */
 export function toLeaders(
   call: Call,
@@ -373,4 +333,37 @@ export function toLeaders(
       if (results.size + errors.length === requests.size) done(results, errors[0]);
     });
   if (requests.size === 0) done(results, undefined);
+}
+
+/** Runs a read of the node's own on one shard. If that fails, the client gets the error. */
+export function askShard(
+  call: Call,
+  shard: number,
+  words: readonly (Buffer | string)[],
+  done: (reply: Buffer) => void,
+): void {
+  const own = ownCall(call, words, done);
+  const commands = [shardsOf(call.services.generation()) > 1 ? [Buffer.from(IN_SHARD), ...own.args] : own.args];
+  runAtLeader({ ...transactionOf(own, resolve(own.args).spec as CommandSpec), commands, shard, isForShard: true });
+}
+
+/** The consistent databases of the node. */
+export function databasesOf({ kinds }: NodeServices): ConsistentDatabases {
+  return (kinds.consistent as Database & { readonly all: ConsistentDatabases }).all;
+}
+
+/** Creates the database if it is unused so far. Throws Refused. */
+export function hostOf(services: NodeServices): Host {
+  const host = databasesOf(services).use(services.database);
+  if (host === undefined)
+    throw new Refused(`ERR kvd: database ${services.database} is not consistent; see "kvctl database list"`);
+  return host;
+}
+
+/** That of its first key, or else the first shard. Its leader coordinates the others, if the commands need them. */
+function shardOfTransaction({ commands, watched }: Transaction, shards: number): number {
+  if (shards === 1) return 0;
+  let key = watched[0]?.key;
+  for (let i = 0; i < commands.length && key === undefined; i++) key = keysNamed(commands.at(i) as Command)[0];
+  return key === undefined ? 0 : shardOfKey(key, shards);
 }

@@ -6,6 +6,7 @@
  */
 import { nodeOf } from '@kvd/replication/internal';
 import type { Ring } from '@kvd/ring';
+import type { DatabaseStatus } from '../../database/node-stats.ts';
 import type { GroupContext } from '../context.ts';
 import { Forwarder } from '../forwarder.ts';
 import { type Heartbeats, type Leadership, SILENCE_MS } from '../host/heartbeats.ts';
@@ -15,7 +16,7 @@ import type { Announcement, Body, Envelope, Report } from '../protocol.ts';
 import { LocalReplica } from './local-replica.ts';
 import { LongestLog } from './longest-log.ts';
 import { Routes } from './routes.ts';
-import { type DatabaseStatus, type Outage, outageOf, statusOf } from './status.ts';
+import { type Outage, outageOf, statusOf } from './status.ts';
 import { Survey } from './survey.ts';
 
 /** Long enough for an announcement and the reports that answer it. */
@@ -79,6 +80,14 @@ export class Group {
       onTrouble: () => this.wake(),
     };
     this.replica = new LocalReplica(context, hooks, shared);
+  }
+
+  get leaderNode(): string | undefined {
+    return this.forwarder.leader?.node;
+  }
+
+  get dataBytes(): number | undefined {
+    return this.announcement?.dataBytes;
   }
 
   /** The latest that this node knows. */

@@ -2,22 +2,29 @@
  * Drives the Raft machine of an open replica: it passes events in, applies what is committed, cuts the log, and keeps a
  * `Leader` while the machine leads. After any error it does nothing more, and the replica has to be reopened.
  */
-import type { DataLoser, MemberId, RaftEffects, RaftMessage, SnapshotRequest } from '@kvd/replication/internal';
-import { nodeOf, Raft } from '@kvd/replication/internal';
+import {
+  type DataLoser,
+  type MemberId,
+  nodeOf,
+  Raft,
+  type RaftEffects,
+  type RaftMessage,
+  type SnapshotRequest,
+} from '@kvd/replication/internal';
 import { hasCode, isCausedBy } from '../../errors.ts';
 import { AFTER_DEATH_MS } from '../../resources/request-budget.ts';
 import { type GroupContext, TICK_MS } from '../context.ts';
 import { Leader } from '../leader/leader.ts';
+import type { Space } from '../log/disk-space.ts';
 import { type LogStore, PIECE_BYTES, piecesOf } from '../log/log-store.ts';
 import { OutgoingSnapshots } from '../log/outgoing-snapshots.ts';
-import type { Space } from '../log/disk-space.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import type { SpaceGuard } from '../log/space-guard.ts';
 import type { Body, RaftBody, Report } from '../protocol.ts';
+import type { Support } from '../reads/messages.ts';
+import { ShardReader } from '../reads/shard-reader.ts';
 import { RaftClock } from './raft-clock.ts';
 import { Steering } from './steering.ts';
-import { ShardReader } from '../reads/shard-reader.ts';
-import type { Support } from '../reads/messages.ts';
 
 /** The transport keeps the order only of messages that fit one frame. */
 const APPEND_BYTES_MAX = 2.5 * PIECE_BYTES;
@@ -143,7 +150,7 @@ export class Member {
   }
 
   nextExpiryMs(): number {
-    return this.#leader?.executor.nextDueMs() ?? Infinity;
+    return this.#leader?.runner.nextDueMs() ?? Infinity;
   }
 
   get condition(): 'ok' | 'stalled' | 'full' {
@@ -241,7 +248,7 @@ export class Member {
     return {
       send: (message) => {
         if (this.clock.isStopped) return;
-        const spareBytes = Math.max(0, (this.#leader?.executor ?? this.#disk.space).spareBytes);
+        const spareBytes = Math.max(0, (this.#leader?.runner ?? this.#disk.space).spareBytes);
         const [baseIndex, heldIndex] = [this.log.base.index, this.log.heldBy(message.to)];
         send(nodeOf(message.to), { type: 'raft', baseIndex, spareBytes, heldIndex, message });
       },
@@ -325,7 +332,7 @@ export class Member {
   #limitWrites(): void {
     this.#limitedBy = this.#disk.space;
     if (this.#leader === undefined || this.steering === undefined) return;
-    this.#leader.executor.spareBytes = this.steering.spareBytes(this.#disk.space.spareBytes, this.#othersSpareBytes);
+    this.#leader.runner.spareBytes = this.steering.spareBytes(this.#disk.space.spareBytes, this.#othersSpareBytes);
   }
 
   /** A snapshot waits until it fits. A futile transfer would keep deleted tables on this disk. */
@@ -377,7 +384,7 @@ export class Member {
     });
     this.#leader = leader;
     this.reader = new ShardReader(this.#context, {
-      executor: leader.executor,
+      runner: leader.runner,
       engine: log.engine,
       isReady: () => this.#leader === leader && raft.isReady,
       otherVoters: () => raft.membership.voters.filter((voter) => voter !== id),

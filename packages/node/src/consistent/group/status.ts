@@ -1,60 +1,8 @@
 /** A consistent database as one node sees it, for kvctl and the metrics. It is up to half a second old. */
 import { nodeOf } from '@kvd/replication/internal';
+import type { DatabaseStatus } from '../../database/node-stats.ts';
 import type { Announcement } from '../protocol.ts';
 import type { Survey } from './survey.ts';
-
-export interface ReplicaStatus {
-  readonly node: string;
-  /** False while the replica is being filled. */
-  readonly isVoter: boolean;
-  readonly isResponsive: boolean;
-  /** Committed log entries that the replica lacks. Null without a leader, or if the leader does not know. */
-  readonly lag: number | null;
-}
-
-export interface ShardsSummary {
-  readonly count: number;
-  /** The shards that do not serve this node, that have a silent replica, and that lack their wanted voters. */
-  readonly unavailable: readonly number[];
-  readonly degraded: readonly number[];
-  readonly moving: readonly number[];
-  /** The transactions across shards that this node has coordinated, and their repeated attempts. */
-  readonly transactions: number;
-  readonly retries: number;
-  /** The errors for keys that stay locked at this node's leaders, because another shard does not answer. */
-  readonly inDoubt: readonly string[];
-  /** The number of shards by node. */
-  readonly leaders: Readonly<Record<string, number>>;
-  readonly voters: Readonly<Record<string, number>>;
-}
-
-/** Of one shard, or of a database. With several shards, numbers are sums, and the rest describes the worst shard. */
-export interface DatabaseStatus {
-  readonly database: number;
-  /** These two are set only if the database has several shards. */
-  readonly shard?: number;
-  readonly shards?: ShardsSummary;
-  /** Null if this node reaches none. The other fields are then from the last leader. */
-  readonly leader: string | null;
-  readonly term: number;
-  readonly commitIndex: number;
-  /** The leader is first. */
-  readonly replicas: readonly ReplicaStatus[];
-  /** The nodes that should be the voters. */
-  readonly wanted: readonly string[];
-  /** Whether they are. */
-  readonly isSettled: boolean;
-  readonly keys: number;
-  readonly expiring: number;
-  /** Why requests through this node fail. */
-  readonly problem: string | null;
-  /** What an operator should do about the problem. */
-  readonly advice: string | null;
-  /** The condition of this node's replica: `ok`, or what is wrong. Null if it has none. */
-  readonly replica: string | null;
-  /** Folders on this node with former replicas, which hold acknowledged writes that the database has lost. */
-  readonly setAside?: readonly string[];
-}
 
 interface Knowledge {
   readonly shard: number | undefined;

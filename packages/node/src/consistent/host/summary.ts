@@ -1,5 +1,5 @@
 /** The status of a database from those of its shards. It stays short however many there are. */
-import type { DatabaseStatus, ShardsSummary } from '../group/status.ts';
+import type { DatabaseStatus, ShardsSummary } from '../../database/node-stats.ts';
 
 /** The most urgent first. */
 const TROUBLES: readonly ((status: DatabaseStatus) => boolean)[] = [

@@ -3,19 +3,18 @@
  * entry node makes the attempt in a request of its own. So does one whose keys are always locked.
  */
 import type { Command } from '@kvd/redis';
-import type { LeaderCommands } from '../context.ts';
+import { encoded, isNothing } from '../../database/encoded-replies.ts';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import type { Result, WaitRequest } from '../protocol.ts';
 import { ELSEWHERE } from '../store/scope.ts';
 import type { AcrossShards } from '../transactions/across-shards.ts';
 import { Locked } from '../transactions/locks.ts';
-import type { Executor } from './executor.ts';
 import type { Task } from './sessions.ts';
+import type { TransactionRunner } from './transaction-runner.ts';
 import type { AttemptOutcome } from './waiters.ts';
 
 interface Parts {
-  readonly executor: Executor;
-  readonly commands: LeaderCommands;
+  readonly runner: TransactionRunner;
   readonly across: AcrossShards | undefined;
   readonly isFull: () => boolean;
   readonly hold: (task: Task, results: readonly Result[]) => void;
@@ -30,7 +29,7 @@ export class BlockedClients {
 
   /** Returns true if the client now waits. */
   add(task: Task, request: WaitRequest): boolean {
-    this.#parts.executor.waiters.add(task, request);
+    this.#parts.runner.waiters.add(task, request);
     for (const { key, command } of request.attempts)
       if (task.state === 'waiting' && command.length > 0) this.#serves(task, command, binaryOf(key));
     return task.state === 'waiting';
@@ -43,7 +42,7 @@ export class BlockedClients {
   };
 
   #serves(task: Task, command: Command, key: Binary): boolean {
-    const { across, executor } = this.#parts;
+    const { across, runner } = this.#parts;
     if (across?.owns(bufferOf(key)) === false) return false;
     try {
       const isServed = this.#try(task, command, key);
@@ -51,8 +50,8 @@ export class BlockedClients {
       return isServed;
     } catch (error) {
       if (error !== ELSEWHERE && !(error instanceof Locked)) throw error;
-      if (error instanceof Locked && error.holder === executor.held) {
-        error.holder.waiting.unshift(() => executor.waiters.wake(key));
+      if (error instanceof Locked && error.holder === runner.held) {
+        error.holder.waiting.unshift(() => runner.waiters.wake(key));
         return false;
       }
       const mayWait = error instanceof Locked && (error.holder.doubt !== undefined || !task.countLockWait());
@@ -64,13 +63,13 @@ export class BlockedClients {
 
   /** Returns true if the client is served. Throws ELSEWHERE or Locked. */
   #try(task: Task, command: Command, key: Binary): boolean {
-    const [{ executor, commands, across, hold }, { protocol }] = [this.#parts, task.wait as WaitRequest];
+    const [{ runner, across, hold }, { protocol }] = [this.#parts, task.wait as WaitRequest];
     if (across?.waitsElsewhere(task)) {
-      if (executor.wouldServe(command, protocol)) this.#sendBack(task, key);
+      if (runner.wouldServe(command, protocol)) this.#sendBack(task, key);
       return false;
     }
-    const result = executor.run(task, { commands: [command], watched: [] }, protocol) as Result;
-    if (commands.isNothing(result.replies.at(0) as Buffer)) return false;
+    const result = runner.run(task, { commands: [command], watched: [] }, protocol) as Result;
+    if (isNothing(encoded(result.replies.at(0) as Buffer))) return false;
     hold(task, [result]);
     return true;
   }

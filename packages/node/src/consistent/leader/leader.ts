@@ -7,46 +7,54 @@
  * One batch gathers while the one before is under way (host/group-commit.ts). This object is dropped with the leadership,
  * and so is every effect that was not committed.
  *
- * Small requests run at the end of the turn in which they arrive. Large ones (large-work.ts), expiry and eviction run in
+ * Small requests run at the end of the turn in which they arrive. Large ones (long-work.ts), expiry and eviction run in
  * steps of the scheduler, and a long transaction logs its changes between other batches (long-transaction.ts).
  *
  * Any other large batch enters the log in parts, as fast as they are committed. Nothing runs, and nothing else enters
  * the log, until its last part has.
  */
 import { backlogOf, DiskWait } from '@kvd/lsm/internal';
+import { keysNamed } from '../../database/executor/internal-commands.ts';
+import { FLUSH, LongWork } from '../../database/executor/long-work.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { SMALL_COST_MAX } from '../../resources/scheduler.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { type GroupContext, randomId } from '../context.ts';
+import type { Sealer } from '../host/group-commit.ts';
 import type { PieceKind } from '../log/log-store.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import { HEADER_ADDRESS, keyAddress } from '../pages/addresses.ts';
 import { bufferOf } from '../pages/binary.ts';
 import type { EffectsPart } from '../pages/effects.ts';
 import type { Header } from '../pages/records.ts';
-import type { Answer, OpenRequests, Request, Requests, Result, Transaction } from '../protocol.ts';
-import { bytesOfAll, costOfRequest, transferMs } from '../protocol.ts';
+import {
+  type Answer,
+  bytesOfAll,
+  costOfRequest,
+  type OpenRequests,
+  type Request,
+  type Requests,
+  type Result,
+  type Transaction,
+  transferMs,
+} from '../protocol.ts';
 import { AcrossShards } from '../transactions/across-shards.ts';
 import { Locked } from '../transactions/locks.ts';
 import { type Batch, newBatch } from './batch.ts';
 import { BlockedClients } from './blocked-clients.ts';
-import { Executor } from './executor.ts';
-import { LargeWork } from '../../database/executor/long-work.ts';
 import { LeaderMemory } from './leader-memory.ts';
 import type { AheadLog } from './long-transaction.ts';
 import { Pipelines } from './pipelines.ts';
 import { type Session, Sessions, Task } from './sessions.ts';
-import type { Sealer } from '../host/group-commit.ts';
+import { TransactionRunner } from './transaction-runner.ts';
 
 /** A batch of this size does not wait for the one before. */
 const LARGE_BATCH_BYTES = 512 * 1024;
 const PREFETCHED_KEYS_MAX = 1024;
 /** More parts enter the log while fewer entries are uncommitted. Other requests wait behind those that go `ahead`. */
 const UNCOMMITTED_MAX = { batch: 32, ahead: 24 };
-/** At a backlog of 2 memtables, the log's sync waits for a flush. Large work pauses earlier, and leaves the rest to others. */
-const FLUSH = { backlogMax: 1.5, pollMs: 5 };
 /** Expiry that is this late does not keep up with the writes. */
 const EXPIRY_LAG_MS = 5000;
 
@@ -71,7 +79,7 @@ export interface Consensus extends Partition {
 type Queued = { readonly task: Task; readonly request: Request };
 
 export class Leader {
-  readonly executor: Executor;
+  readonly runner: TransactionRunner;
   /** Whether this group has taken a write before. */
   readonly hasServed: boolean;
   /** Set if the database has several shards. */
@@ -81,7 +89,7 @@ export class Leader {
   readonly #consensus: Consensus;
   readonly #sessions: Sessions;
   readonly #small = new Fifo<Queued>();
-  readonly #large = new LargeWork();
+  readonly #large = new LongWork(() => this.#context.soon());
   readonly #pipelines: Pipelines;
   readonly #flushWait: NextStep;
   readonly #sealed = new Fifo<Batch>();
@@ -121,13 +129,13 @@ export class Leader {
     this.#memory = new LeaderMemory(context, consensus.failedPredecessor);
     const onLarge = (task: Task, bytes: number): void => this.#memory.check(task, bytes);
     this.#sessions = new Sessions(consensus, (task) => {
-      this.executor.waiters.remove(task);
+      this.runner.waiters.remove(task);
       this.#memory.release(task);
     });
     const { stamp } = this.#sessions;
     this.hasServed = stamp.epoch === epoch;
-    this.executor = new Executor(context, consensus, stamp.nowMs, { onError, onLarge });
-    const { executor } = this;
+    this.runner = new TransactionRunner(context, consensus, stamp.nowMs, { onError, onLarge });
+    const { runner } = this;
     const hold = (task: Task, results: readonly Result[], confirmed?: () => void): void => {
       for (const result of results) this.#counted(task, result);
       this.#hold(task, results);
@@ -135,7 +143,7 @@ export class Leader {
     };
     if (context.shards > 1)
       this.across = new AcrossShards({
-        ...{ context, executor, hold, large: this.#large, partition: consensus, term: consensus.term },
+        ...{ context, runner, hold, large: this.#large, partition: consensus, term: consensus.term },
         answer: (task, result) => {
           task.results = [result];
           task.outputBytes = task.replyBytes = bytesOfAll(result.replies);
@@ -145,10 +153,10 @@ export class Leader {
         reserve: (task, done) => this.#memory.reserveRun(task, done),
         tryReserve: (task) => this.#memory.tryReserveRun(task),
       });
-    const [{ commands }, { across }] = [context, this];
-    this.#blocked = new BlockedClients({ executor, commands, across, hold, isFull: () => this.#isFull });
+    const { across } = this;
+    this.#blocked = new BlockedClients({ runner, across, hold, isFull: () => this.#isFull });
     this.#pipelines = new Pipelines({
-      ...{ context, executor, across, blocked: this.#blocked, memory: this.#memory, large: this.#large },
+      ...{ context, runner, across, blocked: this.#blocked, memory: this.#memory, large: this.#large },
       log: this.#aheadLog(),
       open: () => this.#open,
       isBehind: () => this.#isFull || context.caches[context.database]?.isBehind() === true,
@@ -166,22 +174,25 @@ export class Leader {
     if (!this.#large.isIdle || this.#isTickDue) return false;
     const waiting = this.#small.length + this.#sealed.length + this.#open.tasks.length + this.#publishing;
     return (
-      waiting + this.#pendingBytes === 0 && !this.#isSweepDue && this.#memory.isEmpty && this.across?.isIdle !== false
+      waiting + this.#pendingBytes === 0 &&
+      !this.#isSweepDue &&
+      this.#memory.gate.requests.size === 0 &&
+      this.across?.isIdle !== false
     );
   }
 
   stop(): void {
     this.#large.stop();
     this.#flushWait.stop();
-    this.executor.longReplies.open.stop();
-    this.executor.eviction.stop();
+    this.runner.longReplies.open.stop();
+    this.runner.eviction.stop();
     this.#memory.stop();
     this.across?.stop();
     this.#context.commands.onUndone();
   }
 
   get counts(): { readonly keys: number; readonly expiring: number } {
-    const header = this.executor.cache.get(HEADER_ADDRESS) as Header | undefined;
+    const header = this.runner.cache.get(HEADER_ADDRESS) as Header | undefined;
     return { keys: header?.keyCount ?? 0, expiring: header?.expiringCount ?? 0 };
   }
 
@@ -193,7 +204,7 @@ export class Leader {
     else {
       // Only this list shows which clients of a node that was absent still wait.
       this.#sessions.acknowledge(session, message);
-      if (session.isAbsent) this.executor.waiters.wakeAll();
+      if (session.isAbsent) this.runner.waiters.wakeAll();
       session.silentMs = 0;
       // An entry node does not resend a waiting request, so it would not notice a lost answer.
       for (const task of session.tasks.values()) if (task.kind === 'wait' && task.state === 'done') this.#answer(task);
@@ -203,7 +214,7 @@ export class Leader {
 
   /** Calls back once all changes so far to the keys in these buckets are committed. That may be within this call. */
   whenCommitted(buckets: readonly number[], done: () => void): void {
-    const isOpenChanged = this.executor.cache.openBytes > 0 || this.#open.commitsAhead;
+    const isOpenChanged = this.runner.cache.openBytes > 0 || this.#open.commitsAhead;
     const batch = isOpenChanged ? this.#open : this.#lastSealed;
     if (batch === undefined) this.#committedVersion = this.#versionInBatches;
     if (batch === undefined || this.#context.versions?.isCurrent(this.#committedVersion, buckets)) done();
@@ -240,7 +251,7 @@ export class Leader {
     if (this.#proposal !== undefined && this.#consensus.takesMore(UNCOMMITTED_MAX.batch)) this.#proposePart();
     if (this.#isLargeOwed) this.#runLarge();
     if (this.#proposal !== undefined) return;
-    const { executor } = this;
+    const { runner } = this;
     const tasksBefore = this.#beginStep();
     const cache = this.#context.caches[this.#context.database];
     if (this.#isTickDue || (cache !== undefined && (cache.isBehind() || !cache.local.isCounted))) this.#checkSweep();
@@ -248,7 +259,7 @@ export class Leader {
       this.#context.scheduler.times.run('small-requests', this.#runSmall);
     this.#noteExpiries(tasksBefore);
     if (this.#proposal !== undefined) return;
-    if (executor.cache.openBytes + this.#open.replyBytes >= LARGE_BATCH_BYTES) this.#seal();
+    if (runner.cache.openBytes + this.#open.replyBytes >= LARGE_BATCH_BYTES) this.#seal();
     else if (this.#sealed.length === 0) this.#offerBatch();
     if ((this.#small.length > 0 || this.across?.hasWork) && !this.#isFull) this.#context.soon();
   }
@@ -267,43 +278,43 @@ export class Leader {
   }
 
   get #hasOpenChanges(): boolean {
-    return this.executor.cache.openBytes + this.#open.raw.length > 0 || this.#open.commitsAhead;
+    return this.runner.cache.openBytes + this.#open.raw.length > 0 || this.#open.commitsAhead;
   }
 
   /** Returns the number of tasks in the open batch. */
   #beginStep(): number {
-    const [tasksBefore, { executor }] = [this.#open.tasks.length, this];
-    executor.readClock(this.#nowMs);
-    executor.waiters.serve(this.#blocked.attempt);
+    const [tasksBefore, { runner }] = [this.#open.tasks.length, this];
+    runner.readClock(this.#nowMs);
+    runner.waiters.serve(this.#blocked.attempt);
     return tasksBefore;
   }
 
   /** Reading the requests may have spent the turn. They get one of their own, or the batches would shrink under load. */
   readonly #runSmall = (): void => {
-    const { executor, across } = this;
+    const { runner, across } = this;
     while (this.#mayRun()) {
       // What holds locks, or has waited for them, goes first.
       if (across?.hasWork) across.work();
       else this.#run(this.#small.shift() as Queued);
-      executor.waiters.serve(this.#blocked.attempt);
+      runner.waiters.serve(this.#blocked.attempt);
       this.#memory.setPending(this.#pendingBytes);
       if ((this.#small.length === 0 && !across?.hasWork) || this.#context.step.isSpent) return;
     }
   };
 
   #runLarge(): void {
-    const { executor } = this;
+    const { runner } = this;
     this.#isLargeOwed = this.#proposal !== undefined || this.#isFull;
     if (this.#isLargeOwed) return;
     this.#context.scheduler.clients.noteRequest(this.#nowMs);
     do {
       const [batch, tasksBefore] = [this.#open, this.#beginStep()];
       if (this.#mayRun()) this.#large.runNext();
-      executor.waiters.serve(this.#blocked.attempt);
+      runner.waiters.serve(this.#blocked.attempt);
       this.#noteExpiries(batch === this.#open ? tasksBefore : 0);
       this.#memory.setPending(this.#pendingBytes);
       if (this.#proposal !== undefined || this.#isFull) break;
-      if (executor.cache.openBytes + this.#open.replyBytes >= LARGE_BATCH_BYTES) break;
+      if (runner.cache.openBytes + this.#open.replyBytes >= LARGE_BATCH_BYTES) break;
     } while (this.#large.isReady && !this.#context.scheduler.isSpent);
     this.#hasAdvanced = true;
     this.#context.soon();
@@ -334,7 +345,7 @@ export class Leader {
 
   #checkSweep(): void {
     this.#isTickDue = false;
-    this.#isSweepDue ||= this.executor.needsSweep();
+    this.#isSweepDue ||= this.runner.needsSweep();
   }
 
   #planSweep(): void {
@@ -346,20 +357,20 @@ export class Leader {
         const tasksBefore = this.#beginStep();
         this.#sweep();
         this.#noteExpiries(tasksBefore);
-        if (this.executor.cache.openBytes + this.#open.tasks.length > 0) this.#context.soon();
+        if (this.runner.cache.openBytes + this.#open.tasks.length > 0) this.#context.soon();
       });
     });
   }
 
   #sweep(): void {
-    const { executor } = this;
-    this.#isSweepDue = executor.sweep();
-    executor.waiters.serve(this.#blocked.attempt);
+    const { runner } = this;
+    this.#isSweepDue = runner.sweep();
+    runner.waiters.serve(this.#blocked.attempt);
     if (this.#isSweepDue && this.#isSweepBehind) this.#context.scheduler.maintenance.noteBacklog('blocking');
   }
 
   get #isSweepBehind(): boolean {
-    const [{ nowMs, options }, { caches, database }] = [this.executor, this.#context];
+    const [{ nowMs, options }, { caches, database }] = [this.runner, this.#context];
     return nowMs - options.sweptUntilMs > EXPIRY_LAG_MS || caches[database]?.isBehind() === true;
   }
 
@@ -419,15 +430,15 @@ export class Leader {
   /** The engine has the oldest batch with effects. */
   applied(): void {
     if (this.#isFull) this.#context.soon();
-    this.executor.cache.applied();
+    this.runner.cache.applied();
   }
 
   get #pendingBytes(): number {
-    return this.executor.cache.pinnedBytes + this.executor.cache.aheadBytes + this.#heldBytes;
+    return this.runner.cache.pinnedBytes + this.runner.cache.aheadBytes + this.#heldBytes;
   }
 
   get #isFull(): boolean {
-    return this.executor.cache.pinnedBytes + this.#heldBytes > this.#pendingBytesMax;
+    return this.runner.cache.pinnedBytes + this.#heldBytes > this.#pendingBytesMax;
   }
 
   get #nowMs(): number {
@@ -479,7 +490,7 @@ export class Leader {
 
   #prefetch(task: Task, request: Request): void {
     const loaded = (): void => this.#loaded({ task, request });
-    const reply = request.kind === 'piece' && request.isWanted && this.executor.longReplies.open.peek(request.name);
+    const reply = request.kind === 'piece' && request.isWanted && this.runner.longReplies.open.peek(request.name);
     if (reply) reply.diskWait.whenLoaded(loaded);
     else if (request.kind !== 'read' && request.kind !== 'write') loaded();
     else this.prefetch(request.transactions, loaded);
@@ -497,12 +508,12 @@ export class Leader {
 
   #addressesOf(transactions: readonly Pick<Transaction, 'commands'>[]): readonly Buffer[] {
     try {
-      const header = this.executor.cache.get(HEADER_ADDRESS) as Header | undefined;
+      const header = this.runner.cache.get(HEADER_ADDRESS) as Header | undefined;
       const generation = header?.generation ?? 0;
       const addresses: Buffer[] = [];
       for (const { commands } of transactions)
         for (const command of commands)
-          for (const key of this.#context.commands.keysOf(command)) {
+          for (const key of keysNamed(command)) {
             if (key.length <= KEY_BYTES_MAX)
               addresses.push(bufferOf(this.#consensus.prefix + keyAddress(generation, key)));
             if (addresses.length === PREFETCHED_KEYS_MAX) return addresses;
@@ -528,13 +539,13 @@ export class Leader {
 
   #watch(task: Task, keys: readonly Buffer[], versions: Buffer[] = []): void {
     try {
-      this.#hold(task, [this.executor.watch(keys, versions)]);
+      this.#hold(task, [this.runner.watch(keys, versions)]);
     } catch (error) {
       if (!(error instanceof Locked)) throw error;
-      if (error.holder === this.executor.held)
+      if (error.holder === this.runner.held)
         return void error.holder.waiting.push(() => task.state === 'queued' && this.#watch(task, keys, versions));
       const isStarving = task.countLockWait();
-      if (isStarving) versions.push(this.executor.addWatch(keys[versions.length] as Buffer));
+      if (isStarving) versions.push(this.runner.addWatch(keys[versions.length] as Buffer));
       this.across?.wait(task, error.holder, undefined, () => this.#watch(task, keys, versions));
     }
   }
@@ -552,7 +563,7 @@ export class Leader {
 
   #hold(task: Task, results: readonly Result[], place = Infinity): void {
     const { tasks, paused } = this.#open;
-    this.executor.waiters.remove(task);
+    this.runner.waiters.remove(task);
     this.#memory.release(task);
     if (task.state !== 'closed') task.state = 'held';
     task.results = results;
@@ -563,12 +574,12 @@ export class Leader {
 
   /** Time stands still within a step, so its expiries come after all earlier tasks, and may come before its own. */
   #noteExpiries(tasksBefore: number): void {
-    const { executor } = this;
+    const { runner } = this;
     const { expiryMessages } = this.#open;
-    this.#open.expiredKeys += executor.expiredKeys;
-    executor.expiredKeys = 0;
-    if (executor.expiryMessages.length === 0) return;
-    expiryMessages.set(tasksBefore, (expiryMessages.get(tasksBefore) ?? []).concat(executor.expiryMessages.splice(0)));
+    this.#open.expiredKeys += runner.expiredKeys;
+    runner.expiredKeys = 0;
+    if (runner.expiryMessages.length === 0) return;
+    expiryMessages.set(tasksBefore, (expiryMessages.get(tasksBefore) ?? []).concat(runner.expiryMessages.splice(0)));
   }
 
   #publishExpiries({ expiryMessages }: Batch, tasksBefore: number): void {
@@ -578,7 +589,7 @@ export class Leader {
   }
 
   #seal(): void {
-    const { cache, nowMs } = this.executor;
+    const { cache, nowMs } = this.runner;
     const batch = this.#open;
     batch.version = this.#versionInBatches;
     const tasks = batch.paused === undefined ? batch.tasks : [...batch.tasks, ...batch.paused];

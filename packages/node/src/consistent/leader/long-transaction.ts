@@ -8,16 +8,16 @@
  */
 import type { DiskWait } from '@kvd/lsm/internal';
 import type { RespProtocol } from '@kvd/redis';
-import { Holding } from '../../resources/memory-account.ts';
+import { keysNamed } from '../../database/executor/internal-commands.ts';
+import { type Accounting, accounted, type Job } from '../../database/executor/long-work.ts';
 import type { GroupContext } from '../context.ts';
 import { HEADER_ADDRESS } from '../pages/addresses.ts';
 import { encodeEffects } from '../pages/effects.ts';
 import { CHANGED, type Result, type Transaction } from '../protocol.ts';
 import type { PagedStore } from '../store/paged-store.ts';
-import type { Executor } from './executor.ts';
 import type { HeldKeys } from './held-keys.ts';
-import type { Job } from '../../database/executor/long-work.ts';
 import type { Task } from './sessions.ts';
+import type { TransactionRunner } from './transaction-runner.ts';
 
 /** Locking a key takes a fraction of the time of changing it. */
 const LOCKS_PER_ITEM = 8;
@@ -34,7 +34,7 @@ export interface AheadLog {
 
 export interface LongRun {
   readonly context: GroupContext;
-  readonly executor: Executor;
+  readonly runner: TransactionRunner;
   readonly task: Task;
   readonly diskWait: DiskWait;
   /** If it returns true, a read that would wait for the disk throws ColdRead. */
@@ -48,46 +48,46 @@ interface LongTransaction extends LongRun {
   readonly log: AheadLog;
 }
 
-/** Throws what `Executor.run` does, or INDIVISIBLE. The caller must add the task to the open batch within the last step. */
+/** Throws what `TransactionRunner.run` does, or INDIVISIBLE. The caller must add the task to the open batch within the last step. */
 export function* runLongTransaction(run: LongTransaction): Job<Result> {
-  const { context, executor, task, transaction, protocol, held } = run;
-  const execution = executor.executionOf(task, transaction.commands, protocol);
+  const { context, runner, task, transaction, protocol, held } = run;
+  const execution = runner.executionOf(task, transaction.commands, protocol);
   let store: PagedStore;
   let replies: Result['replies'];
   try {
     yield* lockKeys(run);
-    if (transaction.watched.some((each) => executor.hasChanged(each, 'locked'))) return CHANGED;
-    store = executor.beginLong(held);
-    replies = yield* accounted(run, store, context.commands.runInSteps(store, execution));
-    executor.checkSpace(store, execution);
+    if (transaction.watched.some((each) => runner.hasChanged(each, 'locked'))) return CHANGED;
+    store = runner.beginLong(held);
+    replies = yield* forTask(run, store, context.commands.runInSteps(store, execution));
+    runner.checkSpace(store, execution);
   } catch (error) {
-    return executor.failed(error);
+    return runner.failed(error);
   }
   context.runtime.probe?.('long-transaction');
   const { changes } = store.keys.changes;
-  const isAhead = changes.size > 0 && store.budget.keptBytes > executor.sizes.aheadBytes;
+  const isAhead = changes.size > 0 && store.budget.keptBytes > runner.sizes.aheadBytes;
   const { header } = store.keys;
   changes.delete(HEADER_ADDRESS);
-  if (isAhead) yield* accounted(run, store, logAhead(run, store));
-  if (executor.commitLong(store, { task, header, isAhead }) && execution.isWrite) task.hasEffects = true;
-  executor.release();
-  return executor.conclude(task, execution, replies);
+  if (isAhead) yield* forTask(run, store, logAhead(run, store));
+  if (runner.commitLong(store, { task, header, isAhead }) && execution.isWrite) task.hasEffects = true;
+  runner.release();
+  return runner.conclude(task, execution, replies);
 }
 
-function* lockKeys({ context, executor, transaction, held }: LongTransaction): Job {
-  const most = LOCKS_PER_ITEM * executor.sizes.items;
+function* lockKeys({ runner, transaction, held }: LongTransaction): Job {
+  const most = LOCKS_PER_ITEM * runner.sizes.items;
   let count = 0;
   for (const { key } of transaction.watched) held.add(key);
   for (const command of transaction.commands)
-    for (const key of context.commands.keysOf(command)) {
+    for (const key of keysNamed(command)) {
       held.add(key);
       if (++count % most === 0) yield;
     }
 }
 
-function* logAhead({ context, executor, log }: LongTransaction, { keys, budget }: PagedStore): Job {
+function* logAhead({ context, runner, log }: LongTransaction, { keys, budget }: PagedStore): Job {
   log.begin();
-  for (const { bytes } of encodeEffects(keys.changes, [], budget.keptBytes, executor.sizes.partBytes)) {
+  for (const { bytes } of encodeEffects(keys.changes, [], budget.keptBytes, runner.sizes.partBytes)) {
     yield log.hasSpace;
     log.add(bytes);
   }
@@ -95,29 +95,13 @@ function* logAhead({ context, executor, log }: LongTransaction, { keys, budget }
   context.runtime.probe?.('logged-ahead');
 }
 
-/** Runs the steps within the task's limits. Between them, the store's memory counts, and the disk reads ahead. */
-export function* accounted<Value>(run: LongRun, store: PagedStore, steps: Job<Value>): Job<Value> {
-  const { context, executor, task, diskWait } = run;
-  const memory = new Holding(context.memory, 'changes');
-  try {
-    for (;;) {
-      memory.set(0);
-      const next = executor.runFor(task, () => diskWait.run(() => steps.next(), run.mayRunAgain));
-      if (next.done) return next.value;
-      if (task.memory === undefined) memory.set(store.budget.keptBytes);
-      yield next.value ?? (diskWait.isReady() ? undefined : untilLoaded(run));
-    }
-  } finally {
-    memory.release();
-    steps.return(undefined as Value);
-  }
-}
-
-function untilLoaded({ context, diskWait }: LongRun): () => boolean {
-  let isLoaded = false;
-  diskWait.whenLoaded(() => {
-    isLoaded = true;
-    context.soon();
-  });
-  return () => isLoaded;
+/** Runs the steps within the task's limits. */
+export function forTask<Value>(
+  { context, runner, task, diskWait, mayRunAgain }: LongRun,
+  store: PagedStore,
+  steps: Job<Value>,
+): Job<Value> {
+  const keptBytes = (): number => (task.memory === undefined ? store.budget.keptBytes : 0);
+  const run: Accounting['run'] = (step) => runner.runFor(task, () => diskWait.run(step, mayRunAgain));
+  return accounted(steps, { account: context.memory, diskWait, keptBytes, run });
 }

@@ -6,6 +6,7 @@
  * receipt, so the next leader answers with exactly those that were committed.
  */
 import { ColdRead, type DiskWait } from '@kvd/lsm/internal';
+import { type Job, Lane, type LongWork } from '../../database/executor/long-work.ts';
 import { MemoryInUse, TAKES_LONG } from '../../resources/request-budget.ts';
 import { WORK_MS } from '../../resources/scheduler.ts';
 import type { GroupContext } from '../context.ts';
@@ -17,12 +18,11 @@ import { Locked } from '../transactions/locks.ts';
 import { refusal } from '../transactions/shard.ts';
 import type { Batch } from './batch.ts';
 import type { BlockedClients } from './blocked-clients.ts';
-import { type Executor, isInterruption } from './executor.ts';
-import { type Job, Lane, type LargeWork } from '../../database/executor/long-work.ts';
 import type { LeaderMemory } from './leader-memory.ts';
 import { LongReply } from './long-replies.ts';
-import { accounted, type AheadLog, runLongTransaction } from './long-transaction.ts';
+import { type AheadLog, forTask, runLongTransaction } from './long-transaction.ts';
 import type { Task } from './sessions.ts';
+import { isInterruption, type TransactionRunner } from './transaction-runner.ts';
 
 /** A request with more output does not pause, because each batch would store that again. */
 const PAUSED_BYTES_MAX = 64 * 1024;
@@ -36,11 +36,11 @@ type PieceRequest = Extract<Request, { readonly kind: 'piece' }>;
 
 interface Parts {
   readonly context: GroupContext;
-  readonly executor: Executor;
+  readonly runner: TransactionRunner;
   readonly across: AcrossShards | undefined;
   readonly blocked: BlockedClients;
   readonly memory: LeaderMemory;
-  readonly large: LargeWork;
+  readonly large: LongWork;
   readonly log: AheadLog;
   readonly open: () => Batch;
   /** Whether the log or the eviction is behind. */
@@ -77,7 +77,7 @@ export class Pipelines {
 
   /** Runs one step. `finished` is the result of a transaction that has run in steps of its own. */
   run(pipeline: Pipeline, finished?: Result): void {
-    const { executor, across, open, count, hold } = this.#parts;
+    const { runner, across, open, count, hold } = this.#parts;
     const { task, request, diskWait } = pipeline;
     // Blocked clients that it serves come after it.
     const place = open().tasks.length;
@@ -86,8 +86,7 @@ export class Pipelines {
       for (let ran = 0, given = finished; ; given = undefined) {
         const at = pipeline.results?.length ?? 0;
         const transaction = request.transactions[at] as Transaction;
-        const result =
-          given ?? executor.run(task, transaction, request.protocol, diskWait, at !== pipeline.indivisible);
+        const result = given ?? runner.run(task, transaction, request.protocol, diskWait, at !== pipeline.indivisible);
         if (result instanceof LongReply) return this.#readOn(pipeline, result, place);
         if (pipeline.results === undefined) pipeline.results = [count(task, result)];
         else pipeline.results.push(count(task, result));
@@ -103,11 +102,11 @@ export class Pipelines {
   }
 
   #afterTransaction(task: Task, ran: number): 'continue' | 'pause' | 'end' {
-    const { executor, blocked, isBehind } = this.#parts;
-    executor.waiters.serve(blocked.attempt);
+    const { runner, blocked, isBehind } = this.#parts;
+    runner.waiters.serve(blocked.attempt);
     if (task.state === 'closed' || isBehind()) return 'end';
-    if (!mayPause(task)) return executor.elapsedMs > OVERRUN_TURNS * WORK_MS ? 'end' : 'continue';
-    return ran >= executor.sizes.transactions || executor.elapsedMs > OVERRUN_TURNS * WORK_MS ? 'pause' : 'continue';
+    if (!mayPause(task)) return runner.elapsedMs > OVERRUN_TURNS * WORK_MS ? 'end' : 'continue';
+    return ran >= runner.sizes.transactions || runner.elapsedMs > OVERRUN_TURNS * WORK_MS ? 'pause' : 'continue';
   }
 
   #pause({ task, results }: Pipeline): void {
@@ -158,23 +157,23 @@ export class Pipelines {
   }
 
   #wait(pipeline: Pipeline, error: unknown, again: () => void): void {
-    const [{ executor, across, memory }, { task, request, diskWait }] = [this.#parts, pipeline];
+    const [{ runner, across, memory }, { task, request, diskWait }] = [this.#parts, pipeline];
     if (error instanceof ColdRead) diskWait.whenLoaded(again);
     else if (error === ELSEWHERE) across?.coordinate(task, request);
     else if (error instanceof MemoryInUse) memory.reserveRun(task, again);
     else if (!(error instanceof Locked)) again();
-    else if (error.holder === executor.held) error.holder.waiting.push(() => this.#resume(pipeline));
+    else if (error.holder === runner.held) error.holder.waiting.push(() => this.#resume(pipeline));
     else across?.wait(task, error.holder, request, () => this.#resume(pipeline));
   }
 
   *#runLong(pipeline: Pipeline): Job {
-    const [{ context, executor, log, across }, { task, request, diskWait, results }] = [this.#parts, pipeline];
+    const [{ context, runner, log, across }, { task, request, diskWait, results }] = [this.#parts, pipeline];
     if (across?.isWholeWanted) yield () => !across.isWholeWanted;
     if (task.state !== 'running') return;
     const [transaction, { protocol }] = [request.transactions[results?.length ?? 0] as Transaction, request];
-    const [held, { cache, sizes }] = [executor.holdKeys(), executor];
-    const steps = runLongTransaction({ context, executor, task, diskWait, transaction, protocol, held, log });
-    yield* this.#complete(pipeline, steps, () => executor.release());
+    const [held, { cache, sizes }] = [runner.holdKeys(), runner];
+    const steps = runLongTransaction({ context, runner, task, diskWait, transaction, protocol, held, log });
+    yield* this.#complete(pipeline, steps, () => runner.release());
     // Those that have waited go before the next long transaction, which might need the same keys.
     for (const resume of held.waiting) {
       yield;
@@ -228,22 +227,22 @@ export class Pipelines {
   }
 
   *#answerPiece(task: Task, { name, isWanted }: PieceRequest): Job {
-    const { executor, count, hold } = this.#parts;
-    const reply = executor.longReplies.open.take(name);
+    const { runner, count, hold } = this.#parts;
+    const reply = runner.longReplies.open.take(name);
     if (!isWanted) reply?.close();
     const result = reply !== undefined && isWanted ? yield* this.#nextPiece(task, reply) : REPLY_GONE;
     if (task.state === 'queued') hold(task, [count(task, result)]);
   }
 
   *#nextPiece(task: Task, reply: LongReply): Job<Result> {
-    const [{ context, executor }, { store, diskWait }] = [this.#parts, reply];
+    const [{ context, runner }, { store, diskWait }] = [this.#parts, reply];
     context.runtime.probe?.('long-read');
     try {
       // Until the first piece is sent, the read can start again.
-      const run = { context, executor, task, diskWait, mayRunAgain: () => task.kind !== 'piece' };
-      return yield* accounted(run, store, executor.longReplies.nextPiece(reply));
+      const run = { context, runner, task, diskWait, mayRunAgain: () => task.kind !== 'piece' };
+      return yield* forTask(run, store, runner.longReplies.nextPiece(reply));
     } catch (error) {
-      return executor.failed(error);
+      return runner.failed(error);
     }
   }
 }

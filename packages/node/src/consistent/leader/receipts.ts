@@ -47,7 +47,7 @@ const RECEIPTS = list(
     tasks: list(structure({ id: number, results: list(RESULT), messages: PackedList.field(COMMAND) })),
   }),
 );
-const STAMP = structure<BatchOptions['stamp']>({ nowMs: number, epoch: number });
+const STAMP = structure<Record<keyof Stamp, number>>({ nowMs: number, epoch: number });
 const [RECORD, PIECE, STAMP_ADDRESS] = ['r', 'q', 't'];
 const UNREADABLE: Result = {
   status: 'aborted',
@@ -110,7 +110,7 @@ export class Receipts {
   }
 
   /** Returns the change that stores the stamp in a record of its own. */
-  storeStamp(stamp: BatchOptions['stamp']): RawChange {
+  storeStamp(stamp: Record<keyof Stamp, number>): RawChange {
     this.stamp = stamp;
     return [STAMP_ADDRESS, fields.encode(STAMP, stamp)];
   }

@@ -15,14 +15,24 @@
  */
 import { Buffer } from 'node:buffer';
 import { type Done, type Engine, WriteBatch } from '@kvd/lsm';
-import type { MemberId, Membership, RaftEntry, RaftStorage, RaftVote, SnapshotPoint } from '@kvd/replication/internal';
-import { EMPTY_BASE, entryBytes, fields, raftFields } from '@kvd/replication/internal';
+import {
+  EMPTY_BASE,
+  entryBytes,
+  fields,
+  type MemberId,
+  type Membership,
+  type RaftEntry,
+  type RaftStorage,
+  type RaftVote,
+  raftFields,
+  type SnapshotPoint,
+} from '@kvd/replication/internal';
 import { badState, hasCode } from '../../errors.ts';
 import type { FlushedPages } from '../context.ts';
 import { type Binary, binaryOfNumber, bufferOf } from '../pages/binary.ts';
 import { EffectsReader } from '../pages/effects.ts';
-import type { Partition } from './replica-storage.ts';
 import { latestCut } from './cut.ts';
+import type { Partition } from './replica-storage.ts';
 
 /** The keys below this one are the same on all replicas, and make up a snapshot. */
 export const FIRST_LOCAL_KEY = 'u';

@@ -2,8 +2,7 @@
  * The keys of a database as one transaction sees them, expired ones too. At the end of each command it removes emptied
  * collections, and brings the key count, the size and the expiry index up to date.
  */
-import { isCollectionType } from '@kvd/redis';
-import type { Rest, ValueType } from '@kvd/redis';
+import { isCollectionType, type Rest, type ValueType } from '@kvd/redis';
 import { NodeError } from '../../errors.ts';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
 import {
@@ -25,9 +24,9 @@ import {
   type KeyRecord,
   newKey,
   type Page,
-  pageOf,
-  type PageOutline,
   type PageNeed,
+  type PageOutline,
+  pageOf,
 } from './records.ts';
 import { type Pages, ROOT, Tree } from './tree.ts';
 

@@ -13,8 +13,8 @@ import {
   type ReadRequest,
   type RunRequest,
   type RunSinceRequest,
-  shardsOfRequest,
   type Support,
+  shardsOfRequest,
   type Unvalidated,
   type ValidateRequest,
 } from './messages.ts';
@@ -120,8 +120,8 @@ export class ReadServer {
     const shards = shardsOfRequest(request);
     const readers = this.#readersOf(shards);
     if (readers === undefined || this.#heldBytes > HELD_BYTES_MAX) return false;
-    const nowMs = readers.reduce((latest, { leader }) => Math.max(latest, leader.executor.nowMs), clockMs);
-    for (const { leader } of readers) leader.executor.adoptTime(nowMs);
+    const nowMs = readers.reduce((latest, { leader }) => Math.max(latest, leader.runner.nowMs), clockMs);
+    for (const { leader } of readers) leader.runner.adoptTime(nowMs);
     const dependencies = { buckets: [], validUntilMs: NEVER_MS };
     const replies: Buffer[] = [];
     let bytes = 0;
@@ -159,7 +159,7 @@ export class ReadServer {
   #validate(from: Sender, { id, nowMs, readSet }: ValidateRequest): boolean {
     const readers = this.#readersOf(readSet.shards);
     if (readers === undefined || !this.#parts.versions.isCurrent(readSet.version, readSet.buckets)) return false;
-    for (const { leader } of readers) leader.executor.adoptTime(nowMs);
+    for (const { leader } of readers) leader.runner.adoptTime(nowMs);
     this.#hold({ from, id, readers, bytes: 0, unvalidated: undefined, ticks: 0 }, NONE, readSet.buckets);
     return true;
   }

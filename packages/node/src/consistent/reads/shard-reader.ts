@@ -3,20 +3,21 @@ import type { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import { ColdRead, DiskWait } from '@kvd/lsm/internal';
 import type { Command, RespProtocol } from '@kvd/redis';
+import type { MemberId } from '@kvd/replication/internal';
 import { TAKES_LONG } from '../../resources/request-budget.ts';
-import type { Execution, GroupContext } from '../context.ts';
-import type { Executor } from '../leader/executor.ts';
+import type { Execution } from '../commands/leader-commands.ts';
+import type { GroupContext } from '../context.ts';
+import type { TransactionRunner } from '../leader/transaction-runner.ts';
 import { PagedStore } from '../store/paged-store.ts';
 import { ELSEWHERE, type Guard, type TransactionOptions } from '../store/scope.ts';
 import { bucketOf } from './key-versions.ts';
 import type { Support } from './messages.ts';
-import type { MemberId } from '@kvd/replication/internal';
 
 const ALWAYS = (): boolean => true;
 
 /** What a reader needs from its leader. */
 export interface ReadLeader {
-  readonly executor: Executor;
+  readonly runner: TransactionRunner;
   readonly engine: Engine;
   /** Whether it still leads, and runs requests. */
   isReady(): boolean;
@@ -50,15 +51,15 @@ export class ShardReader implements Guard {
     const onLarge = (): never => {
       throw TAKES_LONG;
     };
-    this.#options = { ...leader.executor.options, guard: this, onLarge, keepAlive: undefined };
+    this.#options = { ...leader.runner.options, guard: this, onLarge, keepAlive: undefined };
   }
 
   /** `cold` if the command would wait for the disk. Undefined if it meets a lock, an expired key or an error, or takes long. */
   read(command: Command, protocol: RespProtocol, dependencies: Dependencies): Buffer | 'cold' | undefined {
     const { database, caches, commands } = this.#context;
-    const { executor, engine } = this.leader;
+    const { runner, engine } = this.leader;
     // Blocked clients are served within the write that wakes them, but a full log can delay that.
-    if (executor.waiters.hasWoken) return undefined;
+    if (runner.waiters.hasWoken) return undefined;
     const execution: Execution = {
       database,
       protocol,
@@ -70,10 +71,10 @@ export class ShardReader implements Guard {
       messages: undefined,
       counts: undefined,
     };
-    this.#options.nowMs = executor.nowMs;
+    this.#options.nowMs = runner.nowMs;
     this.#keys = [];
     try {
-      const store = new PagedStore(executor.cache, this.#options);
+      const store = new PagedStore(runner.cache, this.#options);
       store.access = 'read';
       store.onLongWork = 'throw';
       store.cache = caches[database];
@@ -99,7 +100,7 @@ export class ShardReader implements Guard {
 
   admit(key: Buffer, access: Parameters<Guard['admit']>[1]): void {
     if (access === 'write') throw ELSEWHERE;
-    this.leader.executor.options.guard?.admit(key, access);
+    this.leader.runner.options.guard?.admit(key, access);
     if (this.#keys.at(-1) !== key) this.#keys.push(key);
   }
 

@@ -1,28 +1,35 @@
 /** The `Store` of @kvd/redis on pages: one transaction of a consistent database, as its commands see it. */
-import type { Collections, DataCommand, KeyArguments, Read, RedisValue, RespValue, Store, ValueType } from '@kvd/redis';
 import {
-  isCollectionType,
   asRefusal,
-  BAD_DATA,
-  failure,
-  refuse,
   atOnce,
-  inStepsIfLong,
-  type Rest,
-  Refused,
-  LongRead,
+  BAD_DATA,
+  type Collections,
+  failure,
   type Glob,
+  inStepsIfLong,
+  isCollectionType,
+  type KeyArguments,
+  LongRead,
+  type Read,
+  type RedisValue,
+  Refused,
   type RespProtocol,
+  type RespValue,
+  type Rest,
+  refuse,
+  type Store,
   StringTooLarge,
   TooMuch,
+  type ValueType,
   valueTooLarge,
   WRONG_TYPE,
 } from '@kvd/redis';
+import type { Runnable } from '../../database/executor/executor.ts';
+import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { bufferOf } from '../pages/binary.ts';
 import { isPagedString, type KeyRecord } from '../pages/records.ts';
 import type { PagedCollection } from './collection.ts';
 import { existenceCheck, isLive, liveAddress } from './expiry.ts';
-import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { PagedHash } from './hash.ts';
 import { PagedList } from './list.ts';
 import { FIRST_PIECE_BYTES, ReplyBuilder } from './reply-builder.ts';
@@ -54,7 +61,7 @@ export class PagedStore extends Scope implements Store {
    * Runs a command whose arity has been checked. Its error becomes its reply, except TooMuch. Give a `protocol` for a
    * read whose reply goes to a client. A long one is then encoded as it is read, which takes far less memory.
    */
-  execute({ run, operation, read }: DataCommand, args: readonly Buffer[], protocol?: RespProtocol): RespValue {
+  execute({ run, operation, read }: Runnable, args: readonly Buffer[], protocol?: RespProtocol): RespValue {
     this.isLoneRead = protocol !== undefined;
     try {
       return this.keys.run(() => {

@@ -1,12 +1,11 @@
 /** What the collections of one transaction share: its keys, its time and its limits. */
-import { bytesIn, type Fate, type Limits, refuse, type Rest, TooMuch, valueTooLarge } from '@kvd/redis';
-import { type BudgetLimits, RequestBudget } from '../../resources/request-budget.ts';
-import { TAKES_LONG, tooManyChanges } from '../../resources/request-budget.ts';
+import { bytesIn, type Fate, type Limits, type Rest, refuse, TooMuch, valueTooLarge } from '@kvd/redis';
+import { type BudgetLimits, RequestBudget, TAKES_LONG, tooManyChanges } from '../../resources/request-budget.ts';
+import type { RunCounts } from '../../stats/run-counts.ts';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import { Changes, type Records } from '../pages/changes.ts';
 import { KeyTable } from '../pages/key-table.ts';
 import { STEP_SIZES, type StepSizes } from '../step-sizes.ts';
-import type { RunCounts } from '../../stats/run-counts.ts';
 
 /** The least memory that one changed or gathered element takes. */
 const ELEMENT_BYTES = 64;

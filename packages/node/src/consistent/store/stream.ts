@@ -1,6 +1,21 @@
 /** A stream's entries are a tree by ID, and its totals are the value of its key. stream-group.ts has the groups. */
-import type { Entry, IdRange, RdbElement, Stream, StreamId, StreamItem, Totals } from '@kvd/redis';
-import { ALL_IDS, BAD_DATA, elementOfItem, endEntry, greater, itemOfElement, pack, Refused } from '@kvd/redis';
+import {
+  ALL_IDS,
+  BAD_DATA,
+  type Entry,
+  elementOfItem,
+  endEntry,
+  greater,
+  type IdRange,
+  itemOfElement,
+  pack,
+  type RdbElement,
+  Refused,
+  type Stream,
+  type StreamId,
+  type StreamItem,
+  type Totals,
+} from '@kvd/redis';
 import { binaryOf, bufferOf } from '../pages/binary.ts';
 import { PagedCollection } from './collection.ts';
 import { GROUPS, idAtEnd, nameOfId, namesOfIds, PagedGroup, unpacked } from './stream-group.ts';

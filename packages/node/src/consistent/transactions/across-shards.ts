@@ -1,5 +1,7 @@
 /** What a leader adds in a database with several shards: it coordinates transactions, takes part in them, and waits for them. */
 import { Buffer } from 'node:buffer';
+import { spells } from '@kvd/redis';
+import { IN_SHARD } from '../../database/executor/internal-commands.ts';
 import { randomId } from '../context.ts';
 import type { Task } from '../leader/sessions.ts';
 import type { Binary } from '../pages/binary.ts';
@@ -23,13 +25,13 @@ export class AcrossShards {
 
   /** Throws what the engine does. */
   constructor(parts: LeaderParts) {
-    const { context, term, executor } = parts;
+    const { context, term, runner } = parts;
     const shard = { ...parts, steps: new Steps(context, (step, done) => this.#call(step, done)) };
     const [decisions, participant] = [new Decisions(shard), new Participant(shard)];
     let serial = randomId(context.runtime);
     const newId: Coordination['newId'] = () => ({ shard: context.shard, term, serial: ++serial });
     this.#home = { ...shard, participant, decisions, running: new Map(), newId };
-    executor.options.guard = participant.locks;
+    runner.options.guard = participant.locks;
   }
 
   /** Whether requests may be waiting for other shards. */
@@ -61,14 +63,14 @@ export class AcrossShards {
 
   tick(): void {
     if (this.isIdle || this.#isTickDue) return;
-    const { steps, participant, running, decisions, executor } = this.#home;
+    const { steps, participant, running, decisions, runner } = this.#home;
     this.#isTickDue = true;
     steps.later(() => {
       this.#isTickDue = false;
       participant.tick();
       decisions.dropApplied();
       for (const coordinator of running.values()) coordinator.tick();
-      for (const key of this.#unserved) executor.waiters.wake(key);
+      for (const key of this.#unserved) runner.waiters.wake(key);
       this.#unserved.clear();
     });
   }
@@ -105,15 +107,15 @@ export class AcrossShards {
   }
 
   coordinate(task: Task, request: TransactionsRequest): void {
-    const { context, executor } = this.#home;
-    this.#lastPriority = Math.max(this.#lastPriority + 256, executor.nowMs * PRIORITIES_PER_MS + context.shard);
+    const { context, runner } = this.#home;
+    this.#lastPriority = Math.max(this.#lastPriority + 256, runner.nowMs * PRIORITIES_PER_MS + context.shard);
     new Coordinator(this.#home, task, request, this.#lastPriority).start();
   }
 
   /** A scan waits for the transactions that were prepared before it: clients may know of their new keys. Throws Locked. */
   admit(task: Task, { transactions }: TransactionsRequest): void {
     const first = transactions[0]?.commands.at(0);
-    if (first === undefined || !this.#home.context.commands.isForShard(first)) return;
+    if (first === undefined || !spells(first[0] as Buffer, IN_SHARD)) return;
     const { locks } = this.#home.participant;
     const holder = locks.preparedAmong((task.preparesBefore ??= locks.prepares));
     if (holder !== undefined) throw new Locked(holder);
@@ -139,6 +141,6 @@ export class AcrossShards {
   /** Tries the key's blocked clients again once the holder has gone, or else at the next tick. */
   wakeLater(key: Binary, holder?: Blocker): void {
     if (holder === undefined || holder.doubt !== undefined) this.#unserved.add(key);
-    else holder.waiting.unshift(() => this.#home.executor.waiters.wake(key));
+    else holder.waiting.unshift(() => this.#home.runner.waiters.wake(key));
   }
 }

@@ -13,26 +13,29 @@
 import type { Command } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
 import { shardOfKey } from '../../cluster/keyspaces/database-layout.ts';
-import { MemoryInUse } from '../../resources/request-budget.ts';
-import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
-import { KEY_BYTES_MAX } from '../../settings/config.ts';
-import { noSpace } from '../context.ts';
+import { keysNamed } from '../../database/executor/internal-commands.ts';
 import type { Job } from '../../database/executor/long-work.ts';
+import { TRACE, type TransactionTrace } from '../../database/node-stats.ts';
+import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
+import { memoryPlan } from '../../resources/memory-plan.ts';
+import { some } from '../../resources/packed-list.ts';
+import { MemoryInUse } from '../../resources/request-budget.ts';
+import { KEY_BYTES_MAX } from '../../settings/config.ts';
+import { noSpace } from '../commands/leader-commands.ts';
 import type { Task } from '../leader/sessions.ts';
 import { pacedBy } from '../pages/effects.ts';
-import { CHANGED, ONE_BY_ONE, type Result, type TransactionsRequest, bytesOfAll } from '../protocol.ts';
+import { bytesOfAll, CHANGED, ONE_BY_ONE, type Result, type TransactionsRequest } from '../protocol.ts';
 import { Attempt } from './attempt.ts';
 import { AttemptTime } from './attempt-time.ts';
 import type { Decisions } from './decisions.ts';
 import { type Draft, runDraft } from './draft.ts';
-import { joinLists } from './key-list.ts';
+import { joinLists, patternOfKeys } from './key-list.ts';
+import { usesValues } from './needs.ts';
 import { Overlay } from './overlay.ts';
 import type { Participant } from './participant.ts';
 import { refusal, type Shard } from './shard.ts';
-import { type AttemptId, GRANT, type Step, TRACE, type Trace, locksWholeShard, wholeRetryMs } from './steps.ts';
+import { type AttemptId, GRANT, locksWholeShard, type Step, wholeRetryMs } from './steps.ts';
 import { encodeWrites, type Writes, writesByShard } from './writes.ts';
-import { memoryPlan } from '../../resources/memory-plan.ts';
-import { some } from '../../resources/packed-list.ts';
 
 /** A pipeline that needs many pages runs faster where they are. */
 const PIPELINE_RUNS_MAX = 12;
@@ -51,7 +54,7 @@ export class Coordinator {
   readonly #task: Task;
   readonly #request: TransactionsRequest;
   readonly #priority: number;
-  readonly #trace: Trace = { shards: [], attempts: 0, rounds: 0, waitedMs: 0 };
+  readonly #trace: TransactionTrace = { shards: [], attempts: 0, rounds: 0, waitedMs: 0 };
   #attempt: Attempt;
   #isShared: boolean;
   #wantsWholeShards = false;
@@ -65,15 +68,14 @@ export class Coordinator {
     this.#request = request;
     this.#priority = priority;
     this.#isShared = request.kind === 'read' && this.#watched.length === 0;
-    const [{ commands }, [first, second]] = [home.context, request.transactions];
+    const [first, second] = request.transactions;
     if (this.#isShared && first?.takesPieces && second === undefined)
-      this.#pattern = commands.patternOfKeys(first.commands.at(0) as Command);
+      this.#pattern = patternOfKeys(first.commands.at(0) as Command);
     this.#attempt = this.#newAttempt();
   }
 
   start(): void {
-    const [{ overlay }, { commands: handlers }] = [this.#attempt, this.#home.context];
-    const usesValues = (command: Command): boolean => !handlers.ignoresValues(command);
+    const { overlay } = this.#attempt;
     const needsValues = this.#request.transactions.some(({ commands }) => some(commands, usesValues));
     const onKey = pacedBy(this.#home.context.keepAlive);
     const need = (key: Buffer): void => {
@@ -82,7 +84,7 @@ export class Coordinator {
     };
     for (const { key } of this.#watched) overlay.needWatched(key);
     for (const { commands } of this.#request.transactions)
-      for (const command of commands) handlers.keysOf(command).forEach(need);
+      for (const command of commands) keysNamed(command).forEach(need);
     if (this.#pattern !== undefined)
       for (let shard = 0; shard < overlay.shards; shard++) overlay.ask(shard, `count ${shard}`, { kind: 'count' });
     this.#advance();
@@ -100,7 +102,7 @@ export class Coordinator {
 
   /** For what it fetches and its run together. */
   get #memoryBytes(): number {
-    return this.#task.memory === undefined ? SMALL_REQUEST_BYTES : this.#home.executor.options.memoryBytes;
+    return this.#task.memory === undefined ? SMALL_REQUEST_BYTES : this.#home.runner.options.memoryBytes;
   }
 
   /** The limit on the pages that it reads, and on its changes. Both are copied into messages. */
@@ -109,13 +111,13 @@ export class Coordinator {
   }
 
   #newAttempt(): Attempt {
-    const { context, executor, steps, running, newId } = this.#home;
+    const { context, runner, steps, running, newId } = this.#home;
     const overlay = new Overlay(context.shards, {
-      bytesMax: executor.options.memoryBytes,
+      bytesMax: runner.options.memoryBytes,
       pageBytesMax: this.#movedBytesMax,
       takesGuesses: (shard) => this.#takesGuesses && !this.#isAbsent(shard),
     });
-    const time = new AttemptTime({ nowMs: executor.nowMs, monotonicMs: context.runtime.clock.monotonicMs() });
+    const time = new AttemptTime({ nowMs: runner.nowMs, monotonicMs: context.runtime.clock.monotonicMs() });
     const attempt = new Attempt(newId(), overlay, time, steps);
     running.set(attempt.id.serial, this);
     this.#trace.attempts++;
@@ -174,8 +176,8 @@ export class Coordinator {
   }
 
   #answerList(reply: Buffer): void {
-    const [{ executor, hold }, task] = [this.#home, this.#task];
-    hold(task, [executor.conclude(task, executor.executionOf(task, [], this.#request.protocol), [reply]), this.#end()]);
+    const [{ runner, hold }, task] = [this.#home, this.#task];
+    hold(task, [runner.conclude(task, runner.executionOf(task, [], this.#request.protocol), [reply]), this.#end()]);
   }
 
   /** Ends an attempt that has succeeded, and returns its trace. */
@@ -193,7 +195,7 @@ export class Coordinator {
 
   /** The shards adopt the attempt's time. If that were ahead of their clocks, other keys would expire early. */
   #atItsTime(work: () => void): void {
-    const aheadMs = this.#attempt.time.aheadMs(this.#home.executor.nowMs);
+    const aheadMs = this.#attempt.time.aheadMs(this.#home.runner.nowMs);
     if (aheadMs > 0) this.#after(aheadMs, work);
     else work();
   }
@@ -248,7 +250,7 @@ export class Coordinator {
   }
 
   #prepare(draft: Draft): void {
-    const [{ context, executor }, { id, shards }, { keys, budget, nowMs }] = [this.#home, this.#attempt, draft.store];
+    const [{ context, runner }, { id, shards }, { keys, budget, nowMs }] = [this.#home, this.#attempt, draft.store];
     const common = { nowMs, name: this.#task.name, flushTag: keys.isCleared ? id.serial : undefined };
     const writes = draft.error === undefined ? writesByShard(keys, context.shards, common) : new Map<number, Writes>();
     if (this.#isShared && writes.size > 0) {
@@ -260,7 +262,7 @@ export class Coordinator {
     if (writes.size > 0 && budget.keptDataBytes - replyBytes > this.#movedBytesMax)
       return this.#refuse('change', this.#movedBytesMax);
     const addsData = draft.finished.some(({ execution }) => execution.addsData);
-    if (addsData && !executor.hasSpaceFor(budget.keptBytes))
+    if (addsData && !runner.hasSpaceFor(budget.keptBytes))
       return this.#failed(refusal(noSpace(this.#home.context.runtime)));
     const steps = new Map<number, Step>();
     for (const shard of shards) {
@@ -273,18 +275,18 @@ export class Coordinator {
   }
 
   #decide({ store, finished, error }: Draft, writes: ReadonlyMap<number, Writes>): void {
-    const { context, executor, participant, decisions, hold } = this.#home;
+    const { context, runner, participant, decisions, hold } = this.#home;
     const [task, { id, shards }] = [this.#task, this.#attempt];
     if (task.state !== 'queued') return this.#abort();
     if (shards.has(context.shard) && !participant.locks.holders.has(id.serial)) return this.#restart();
-    executor.adoptTime(store.nowMs);
-    if (error !== undefined) return this.#failed(executor.aborted(error));
+    runner.adoptTime(store.nowMs);
+    if (error !== undefined) return this.#failed(runner.aborted(error));
     if (writes.has(context.shard)) participant.apply(id, writes.get(context.shard) as Writes);
     participant.end(id, 'commit');
     store.keep();
-    executor.noteExpired(store.keys);
+    runner.noteExpired(store.keys);
     task.hasEffects = writes.size > 0 && task.kind === 'write';
-    const results = finished.map(({ execution, replies }) => executor.conclude(task, execution, replies));
+    const results = finished.map(({ execution, replies }) => runner.conclude(task, execution, replies));
     results.push(this.#end());
     const decision = { id, prepared: [...writes.keys()].filter((shard) => shard !== context.shard) };
     if (decision.prepared.length > 0) decisions.add(decision);

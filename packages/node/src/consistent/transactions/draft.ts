@@ -1,9 +1,9 @@
 /** One run of a request's commands on an overlay. It has no effect until the coordinator commits it. */
-import type { Execution } from '../context.ts';
-import { ANSWER_BYTES_MAX } from '../../settings/transaction-sizes.ts';
-import { bytesOfAll, type Result, type TransactionsRequest } from '../protocol.ts';
-import { MemoryInUse } from '../../resources/request-budget.ts';
 import type { Job } from '../../database/executor/long-work.ts';
+import { MemoryInUse } from '../../resources/request-budget.ts';
+import { ANSWER_BYTES_MAX } from '../../settings/transaction-sizes.ts';
+import type { Execution } from '../commands/leader-commands.ts';
+import { bytesOfAll, type Result, type TransactionsRequest } from '../protocol.ts';
 import { INDIVISIBLE, type TransactionOptions } from '../store/scope.ts';
 import type { Overlay } from './overlay.ts';
 import type { Shard } from './shard.ts';
@@ -37,7 +37,7 @@ export function* runDraft(shard: Shard, request: TransactionsRequest, options: D
 }
 
 function* runCommands(
-  { context, executor }: Shard,
+  { context, runner }: Shard,
   { kind, protocol, transactions }: TransactionsRequest,
   { overlay, nowMs, memoryBytes, draws }: DraftOptions,
   onLongWork: SpanningStore['onLongWork'],
@@ -46,9 +46,9 @@ function* runCommands(
   let drawn = 0;
   overlay.beginRun();
   const options: TransactionOptions = {
-    ...executor.options,
+    ...runner.options,
     nowMs,
-    memoryBytes: memoryBytes ?? executor.options.memoryBytes,
+    memoryBytes: memoryBytes ?? runner.options.memoryBytes,
     guard: undefined,
     onLarge: memoryBytes === undefined ? needsTurn : undefined,
     draw: (count) => (draws[drawn++] ??= runtime.random.uint32()) % count,

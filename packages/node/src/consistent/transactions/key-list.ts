@@ -4,9 +4,9 @@
  */
 import { Buffer } from 'node:buffer';
 import { DiskWait } from '@kvd/lsm/internal';
-import { Glob, RespWriter } from '@kvd/redis';
+import { type Command, checkedPattern, Glob, RespWriter, spells, unlessRefused } from '@kvd/redis';
 import type { Job } from '../../database/executor/long-work.ts';
-import { accounted } from '../leader/long-transaction.ts';
+import { forTask } from '../leader/long-transaction.ts';
 import type { Task } from '../leader/sessions.ts';
 import type { Result } from '../protocol.ts';
 import type { PagedStore } from '../store/paged-store.ts';
@@ -16,16 +16,16 @@ import type { ListStep } from './steps.ts';
 const NAMES_PER_ITEM = 8;
 
 /** Its first step takes the snapshot. */
-export function* listKeys({ context, executor, partition, hold }: Shard, task: Task, step: ListStep): Job {
-  const store = executor.viewAt(step.nowMs);
+export function* listKeys({ context, runner, partition, hold }: Shard, task: Task, step: ListStep): Job {
+  const store = runner.viewAt(step.nowMs);
   const snapshot = store.keys.changes.freeze(partition.engine);
-  const run = { context, executor, task, diskWait: new DiskWait(partition.engine) };
+  const run = { context, runner, task, diskWait: new DiskWait(partition.engine) };
   let result: Result;
   context.runtime.probe?.('keys-listed');
   try {
-    result = { status: 'ok', replies: yield* accounted(run, store, encodeMatches(store, step)) };
+    result = { status: 'ok', replies: yield* forTask(run, store, encodeMatches(store, step)) };
   } catch (error) {
-    result = executor.aborted(error);
+    result = runner.aborted(error);
   } finally {
     snapshot.release();
   }
@@ -52,4 +52,10 @@ export function joinLists(results: ReadonlyMap<number, Result>): Buffer | undefi
   if (lists.some(({ length }) => length === 0)) return undefined;
   const count = lists.reduce((sum, list) => sum + Number(String(list.at(0))), 0);
   return Buffer.concat([Buffer.from(`*${count}\r\n`), ...lists.map((list) => list.at(1) as Buffer)]);
+}
+
+/** Undefined unless the command is a valid KEYS. */
+export function patternOfKeys(command: Command): Buffer | undefined {
+  const isKeys = command.length === 2 && spells(command[0] as Buffer, 'keys');
+  return isKeys && unlessRefused(() => checkedPattern(command[1] as Buffer)) ? command[1] : undefined;
 }

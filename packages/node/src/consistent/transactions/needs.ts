@@ -1,4 +1,6 @@
 /** The reads that an attempt has yet to send, and how the shards share its memory. */
+import { type Command, spells } from '@kvd/redis';
+import { resolve } from '../../database/command-table.ts';
 import type { Read } from './steps.ts';
 
 /** What is assumed of a key's record. */
@@ -66,4 +68,16 @@ function bytesOf(needs: ReadonlyMap<string, Need>): number {
   let sum = 0;
   for (const { bytes = USUAL_BYTES } of needs.values()) sum += bytes;
   return sum;
+}
+
+const IGNORING_VALUES = new Set(
+  'exists touch type ttl pttl del unlink mset msetex msetnx setnx setex psetex'.split(' '),
+);
+
+/** False if the command uses only the types and deadlines of the keys that it names. */
+export function usesValues(command: Command): boolean {
+  const { name, spec } = resolve(command);
+  if (name !== 'set') return !IGNORING_VALUES.has(name);
+  // A SET that compares the old value is no operation.
+  return spec?.operation === undefined || command.some((each, i) => i > 2 && spells(each, 'get'));
 }

@@ -8,36 +8,37 @@
  */
 import { Buffer } from 'node:buffer';
 import { fields } from '@kvd/replication/internal';
-import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
-import { BUFFER } from '../../resources/packed-list.ts';
-import { noSpace, TICK_MS } from '../context.ts';
-import { under } from '../leader/receipts.ts';
 import type { Job } from '../../database/executor/long-work.ts';
+import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
+import { memoryPlan } from '../../resources/memory-plan.ts';
+import { BUFFER } from '../../resources/packed-list.ts';
+import { noSpace } from '../commands/leader-commands.ts';
+import { TICK_MS } from '../context.ts';
+import { under } from '../leader/receipts.ts';
 import type { Task } from '../leader/sessions.ts';
+import { markerOf } from '../log/cut.ts';
+import { keyAddress } from '../pages/addresses.ts';
 import { type Binary, binaryOf, binaryOfNumber, numberAt } from '../pages/binary.ts';
 import { STEP_BYTES } from '../pages/effects.ts';
 import { CHANGED, type Result } from '../protocol.ts';
 import { listKeys } from './key-list.ts';
-import { Holder, Locks, type Blocker } from './locks.ts';
+import { type Blocker, Holder, Locks } from './locks.ts';
 import { memoryOfFound, readAll } from './reads.ts';
 import { DONE, refusal, type Shard } from './shard.ts';
 import {
   ATTEMPT_ID,
   type AttemptId,
-  GRANT,
-  leaseMs,
   type CutStep,
+  GRANT,
   LEASED,
   type ListStep,
   type LockStep,
-  type PrepareStep,
+  leaseMs,
   locksWholeShard,
+  type PrepareStep,
   WHOLE_RETRY_MS,
 } from './steps.ts';
 import { applyWrites, WRITES, type Writes } from './writes.ts';
-import { memoryPlan } from '../../resources/memory-plan.ts';
-import { keyAddress } from '../pages/addresses.ts';
-import { markerOf } from '../log/cut.ts';
 
 /** On disk, in pieces under the serial and their offset. */
 const PREPARED_FAMILY = 'p';
@@ -76,7 +77,7 @@ export class Participant {
   }
 
   lock(asker: Asker, step: LockStep): void {
-    const { context, executor, large } = this.#shard;
+    const { context, runner, large } = this.#shard;
     const part = this.locks.holders.get(step.id.serial) ?? (step.isFirst ? new Part(step) : undefined);
     if (part === undefined) return asker.answer(CHANGED);
     part.asker = asker;
@@ -84,21 +85,21 @@ export class Participant {
     const keys: Binary[] = [];
     for (const read of step.reads) if ('key' in read) keys.push(binaryOf(read.key));
     for (const { key } of step.watched) keys.push(binaryOf(key));
-    const [isWhole, sinceMs] = [locksWholeShard(step), executor.nowMs];
+    const [isWhole, sinceMs] = [locksWholeShard(step), runner.nowMs];
     const attempt = (): void => {
       if (part.asker !== asker) return;
-      const { held } = executor;
+      const { held } = runner;
       if (held !== undefined && (isWhole || keys.some((key) => held.has(key)))) return wait(held, false);
       const { blocker, victims } = this.locks.claim(part, keys, isWhole);
       if (blocker !== undefined) return wait(blocker, this.#endsSoon(blocker));
       for (const victim of victims) this.#release(victim);
-      if (part.whole === 'wanted' && !executor.removeExpired()) return large.push(attempt);
-      if (part.whole !== 'held' && (isWhole || keys.length > 0)) part.lockedAtMs = executor.nowMs;
+      if (part.whole === 'wanted' && !runner.removeExpired()) return large.push(attempt);
+      if (part.whole !== 'held' && (isWhole || keys.length > 0)) part.lockedAtMs = runner.nowMs;
       this.locks.grant(part, keys);
       if (!part.isShared) this.#invalidateReads(step, isWhole);
       if (isWhole && this.isWholeWanted) this.#wholeWantedMs = WHOLE_WANTED_MS;
       context.keepAlive();
-      large.start(this.#read(part, step, executor.nowMs - sinceMs));
+      large.start(this.#read(part, step, runner.nowMs - sinceMs));
     };
     const wait = ({ doubt, waiting }: Blocker, endsSoon: boolean): void => {
       if (doubt !== undefined) this.#answer(part, refusal(doubt));
@@ -126,23 +127,23 @@ export class Participant {
   /** An attempt that waited here would hold all other shards meanwhile. So it gives them up, and comes back later. */
   #turnAway(part: Part): void {
     this.#shard.context.runtime.probe?.('whole-lock-turned-away');
-    if (this.#shard.executor.held !== undefined || this.isWholeWanted) this.#wholeWantedMs = WHOLE_WANTED_MS;
+    if (this.#shard.runner.held !== undefined || this.isWholeWanted) this.#wholeWantedMs = WHOLE_WANTED_MS;
     this.#release(part);
   }
 
   /** The result counts once the open batch is confirmed. */
   prepare({ id, nowMs, addsData, writes }: PrepareStep): Result {
-    const { executor, store } = this.#shard;
+    const { runner, store } = this.#shard;
     const part = this.locks.holders.get(id.serial);
     if (part === undefined) return CHANGED;
     if (part.prepared !== undefined) return DONE;
-    executor.adoptTime(nowMs);
+    runner.adoptTime(nowMs);
     if (part.whole === 'held') this.#wholeWantedMs = 0;
     if (writes === undefined) {
       this.#release(part);
       return DONE;
     }
-    if (addsData && !executor.hasSpaceFor(2 * writes.length)) return refusal(noSpace(this.#shard.context.runtime));
+    if (addsData && !runner.hasSpaceFor(2 * writes.length)) return refusal(noSpace(this.#shard.context.runtime));
     // To wait for memory with locks could be a deadlock.
     if (writes.length > SMALL_REQUEST_BYTES && this.#holdsTooMuch) return CHANGED;
     const [value, addresses] = [fields.encode(PREPARED, { id, writes }, writes.length + 32), [] as Binary[]];
@@ -156,10 +157,10 @@ export class Participant {
   }
 
   list(task: Task, step: ListStep): void {
-    const { executor, large, hold } = this.#shard;
+    const { runner, large, hold } = this.#shard;
     const part = this.locks.holders.get(step.id.serial);
     if (part?.whole !== 'held') return hold(task, [CHANGED]);
-    executor.adoptTime(step.nowMs);
+    runner.adoptTime(step.nowMs);
     this.#wholeWantedMs = 0;
     large.start(listKeys(this.#shard, task, step));
     this.#release(part);
@@ -187,13 +188,13 @@ export class Participant {
 
   /** The keys must be locked. Throws what the engine does. */
   apply({ shard }: AttemptId, writes: Writes): void {
-    const { context, executor } = this.#shard;
-    const store = executor.beginLocked(writes.nowMs);
+    const { context, runner } = this.#shard;
+    const store = runner.beginLocked(writes.nowMs);
     store.budget.lift();
     // Tracking clients hear of a flush once, from its coordinator.
     if (writes.flushTag !== undefined && shard !== context.shard) store.keys.expiries = undefined;
     applyWrites(store.keys, writes);
-    executor.commit(store, writes);
+    runner.commit(store, writes);
   }
 
   tick(): void {
@@ -245,10 +246,10 @@ export class Participant {
 
   /** The locks keep the data as it is between the steps. */
   *#read(part: Part, step: LockStep, waitedMs: number): Job {
-    const [{ executor }, { asker, lockedAtMs }] = [this.#shard, part];
+    const [{ runner }, { asker, lockedAtMs }] = [this.#shard, part];
     try {
-      const hasWatchedChanged = step.watched.some((each) => executor.hasChanged(each, 'locked'));
-      const reading = readAll(this.#shard, executor.viewAt(Math.max(step.nowMs, lockedAtMs)), step);
+      const hasWatchedChanged = step.watched.some((each) => runner.hasChanged(each, 'locked'));
+      const reading = readAll(this.#shard, runner.viewAt(Math.max(step.nowMs, lockedAtMs)), step);
       let next = reading.next();
       for (; !next.done; next = reading.next()) {
         yield next.value;
@@ -259,7 +260,7 @@ export class Participant {
       const sizeHint = grant.found.reduce((sum, each) => sum + 8 + memoryOfFound(each), 64);
       this.#answer(part, { status: 'ok', replies: [fields.encode(GRANT, grant, sizeHint)] });
     } catch (error) {
-      this.#answer(part, executor.aborted(error));
+      this.#answer(part, runner.aborted(error));
     }
   }
 

@@ -1,16 +1,16 @@
 /** What coordinators and participants need from the leader of their shard, and how they reach other shards. */
 import { Buffer } from 'node:buffer';
 import type { Consistency } from '@kvd/replication';
+import type { LongWork } from '../../database/executor/long-work.ts';
 import { SMALL_COST_MAX } from '../../resources/scheduler.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import type { TimerHandle } from '../../runtime/runtime.ts';
 import type { GroupContext } from '../context.ts';
-import type { Pending, ShardRoute } from '../pending.ts';
-import type { Executor } from '../leader/executor.ts';
-import type { LargeWork } from '../../database/executor/long-work.ts';
 import type { Task } from '../leader/sessions.ts';
+import type { TransactionRunner } from '../leader/transaction-runner.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import type { RawChange } from '../pages/effects.ts';
+import type { Pending, ShardRoute } from '../pending.ts';
 import { costOfRequest, type Result } from '../protocol.ts';
 import type { Step } from './steps.ts';
 
@@ -24,8 +24,8 @@ export interface LeaderParts {
   readonly context: GroupContext;
   readonly partition: Partition;
   readonly term: number;
-  readonly executor: Executor;
-  readonly large: LargeWork;
+  readonly runner: TransactionRunner;
+  readonly large: LongWork;
   /** Answers once a majority has confirmed this leader and its open batch, and then calls `confirmed`. */
   readonly hold: (task: Task, results: readonly Result[], confirmed?: () => void) => void;
   /** Answers at once, although this leader may be deposed. */

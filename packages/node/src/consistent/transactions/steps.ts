@@ -138,14 +138,6 @@ export type Step =
 
 export type Fate = 'running' | 'commit' | 'abort';
 
-/** What KVD.EXPLAIN shows. */
-export interface Trace {
-  shards: readonly number[];
-  attempts: number;
-  rounds: number;
-  waitedMs: number;
-}
-
 export const RECORD = optional<PagedRecord>({
   bytesMin: 5,
   write: (writer, record) => writer.framed(writePagedRecord, record),
@@ -165,7 +157,6 @@ const FOUND_RECORD = optional<PagedRecord | Buffer>({
 });
 export const PAGE_NAME = { object: number, tree: byte, number };
 export const ATTEMPT_ID = structure<AttemptId>({ shard: byte, term: number, serial: number });
-export const TRACE = structure<Trace>({ shards: list(byte), attempts: number, rounds: number, waitedMs: number });
 
 export const GRANT = structure<Grant>({
   nowMs: number,

@@ -1,11 +1,12 @@
 /** What commands do in a database with a size limit: they count as uses of their keys, and are refused when it is full. */
 import { type Command, failure, nameOf, type RespValue, type Store, TooMuch } from '@kvd/redis';
-import type { Cache } from './cache.ts';
-import { EVICT } from '../../always-writable/requests/internal-operations.ts';
-import { type Call, type CommandSpec, derivedCall, isReadOnly, keysOf } from '../command-spec.ts';
+import { keyProblem } from '../argument-checks.ts';
 import { resolve } from '../command-table.ts';
-import { keyProblem } from '../../always-writable/commands/key-requests.ts';
+import { isReadOnly, keysOf } from '../command-traits.ts';
+import { type Call, type CommandSpec, derivedCall } from '../database.ts';
+import { EVICT } from '../executor/internal-commands.ts';
 import { replyOfError } from '../reply-errors.ts';
+import type { Cache } from './cache.ts';
 
 /** As in Redis, these only inspect a key. */
 const NO_USE = new Set('exists type ttl pttl expiretime pexpiretime object memory'.split(' '));

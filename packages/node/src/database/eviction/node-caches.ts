@@ -2,19 +2,17 @@
  * Follows the size limits in the keyspace table. It keeps a `Cache` for each database that has one, runs the evictors and
  * the reports, and holds writes back while they outrun eviction. Without such a database it has no timer and no memory.
  */
-import { type CommandsOperation, DATABASES, sequenceResults, type WriteOperation } from '@kvd/replication';
-import { Evictor } from '../../always-writable/eviction/evictor.ts';
-import { isEviction } from '../../always-writable/requests/internal-operations.ts';
-import { isConsistent, shardOfKey, shardsOf, slotIn } from '../../cluster/keyspaces/database-layout.ts';
+import { DATABASES } from '@kvd/replication';
+import type { ClusterParts } from '../../cluster/cluster.ts';
+import { isConsistent, slotIn } from '../../cluster/keyspaces/database-layout.ts';
 import { NO_LIMIT, sizeLimitOf } from '../../cluster/keyspaces/size-limits.ts';
-import type { NodeParts } from '../../lifecycle/node-parts.ts';
 import type { Broker } from '../../messaging/broker.ts';
-import { BackgroundJob } from '../../resources/background.ts';
+import { type BackgroundGroup, BackgroundJob } from '../../resources/background.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
-import type { NodeServices } from '../cluster-services.ts';
+import { type NodeServices, shardWithKey } from '../database.ts';
 import { AccessTable } from './access-table.ts';
-import { CacheReports, type CacheStatus } from './cache-reports.ts';
 import { Cache, NOTHING_HERE } from './cache.ts';
+import { CacheReports, type CacheStatus } from './cache-reports.ts';
 import { PinnedKeys } from './pinned-keys.ts';
 import { SizeReports } from './size-reports.ts';
 
@@ -24,7 +22,6 @@ const BUSY_TICK_MS = 2;
 const ANNOUNCE_MS = 500;
 /** No write waits for longer, whatever holds eviction up. */
 const DELAY_MS_MAX = 1000;
-const DIGIT_ONE = 0x31;
 
 interface DelayedWrite {
   readonly cache: Cache;
@@ -32,23 +29,40 @@ interface DelayedWrite {
   readonly send: () => void;
 }
 
+/** Evicts from this node's part of an always-writable database. */
+export interface LocalEvictor {
+  readonly generation: number;
+  readonly meter: Cache['local'] & { ringChanged(): void };
+  evict(): void;
+  stop(): void;
+}
+
+/** `poolBytes`: the memory for its candidates. `onUrgent`: a round has ended, and `evict` has more to do. */
+export type EvictorNeeds = Record<'poolBytes', () => number> & Record<'onUrgent', () => void>;
+
+export interface CacheParts extends Pick<ClusterParts, 'self' | 'config' | 'runtime' | 'keyspaces' | 'placement'> {
+  readonly background: BackgroundGroup;
+  /** By database. */
+  readonly caches: (Cache | undefined)[];
+  readonly newEvictor: (cache: Cache, needs: EvictorNeeds) => LocalEvictor;
+}
+
 export class NodeCaches {
-  readonly #parts: NodeParts;
+  readonly #parts: CacheParts;
   readonly #services: NodeServices;
   readonly #reports: CacheReports;
   readonly #sizes: SizeReports;
   readonly #pinned: PinnedKeys;
-  readonly #evictors = new Map<number, Evictor>();
+  readonly #evictors = new Map<number, LocalEvictor>();
   readonly #ticks: BackgroundJob;
   #active: readonly Cache[] = [];
   #accesses: AccessTable | undefined;
   #delayed: DelayedWrite[] = [];
-  #isReleasing = false;
   #announcedMs = -Infinity;
   #exchangedMs = -Infinity;
   #tickMs = Infinity;
 
-  constructor(parts: NodeParts, broker: Broker, services: NodeServices) {
+  constructor(parts: CacheParts, broker: Broker, services: NodeServices) {
     this.#parts = parts;
     this.#services = services;
     this.#reports = new CacheReports(broker, parts.caches);
@@ -85,9 +99,8 @@ export class NodeCaches {
   }
 
   /** Returns false if the write may start now. Otherwise it calls `send` later. */
-  delays(cache: Cache, operation: WriteOperation, send: () => void): boolean {
-    if (this.#isReleasing || this.#ticks.isStopped || !isAnyBehind(cache)) return false;
-    if (operation.type === 'commands' && (operation.isReadOnly || isEviction(operation))) return false;
+  delays(cache: Cache, send: () => void): boolean {
+    if (this.#ticks.isStopped || !isAnyBehind(cache)) return false;
     this.#delayed.push({ cache, send, untilMs: this.#nowMs + DELAY_MS_MAX });
     this.#hurry();
     return true;
@@ -140,26 +153,12 @@ export class NodeCaches {
     const generation = cache.limit === NO_LIMIT || isConsistent(services) ? undefined : services.generation();
     if (old?.generation === generation) return;
     old?.stop();
-    const evictor = generation === undefined ? undefined : this.#newEvictor(cache, services);
+    const poolBytes = (): number => memoryPlan(this.#parts.config).evictionCandidatesBytes / this.#evictors.size;
+    const onUrgent = (): void => (cache.isShrinking ? this.#tickWithin(0) : this.#hurry());
+    const evictor = generation === undefined ? undefined : this.#parts.newEvictor(cache, { poolBytes, onUrgent });
     if (evictor === undefined) this.#evictors.delete(database);
     else this.#evictors.set(database, evictor);
-    this.#parts.keeper.sizeObservers[database] = evictor;
     cache.local = evictor?.meter ?? NOTHING_HERE;
-  }
-
-  #newEvictor(cache: Cache, services: NodeServices): Evictor {
-    const { config, counting, expiry, engine, currentSlots, failed } = this.#parts;
-    return new Evictor(cache, {
-      ...this.#parts,
-      database: cache.database,
-      generation: services.generation(),
-      isUncounted: (slot) => counting.isDue(slot),
-      poolBytes: () => memoryPlan(config).evictionCandidatesBytes / this.#evictors.size,
-      sweep: () => expiry.hurry(),
-      isStale: () => failed() || engine.state === 'full' || currentSlots.keepers.length > 0,
-      write: (key, operation, done) => sendEviction(services, key, operation, done),
-      onUrgent: () => (cache.isShrinking ? this.#tickWithin(0) : this.#hurry()),
-    });
   }
 
   #hurry(): void {
@@ -207,34 +206,17 @@ export class NodeCaches {
       untilMs > nowMs && isAnyBehind(cache) ? 'later' : 'now',
     );
     this.#delayed = later;
-    this.#isReleasing = true;
     for (const { send } of now) send();
-    this.#isReleasing = false;
   }
 }
 
 /** Any owner of a key may evict it, but in a consistent database only the leader of its shard does. */
 function evictorsOf(services: NodeServices, key: Uint8Array): readonly string[] | undefined {
   if (!isConsistent(services)) return services.ring().row(slotIn(services, key));
-  const shard = shardOfKey(key, shardsOf(services.generation()));
-  const leader = services.consistent.host(services.database)?.groups[shard]?.forwarder.leader?.node;
+  const leader = shardWithKey(services, key)?.leaderNode;
   return leader === undefined || leader === services.config.id ? undefined : [leader];
 }
 
 function isAnyBehind(cache: Cache): boolean {
   return cache.others.isBehind || cache.isBehind();
-}
-
-function sendEviction(
-  services: NodeServices,
-  key: Uint8Array,
-  operation: CommandsOperation,
-  done: (evicted: number) => void,
-): void {
-  const consistency = services.consistency({}, key);
-  if (typeof consistency === 'string') return done(0);
-  services.write(key, operation, consistency, (outcome) => {
-    const replies = outcome.status === 'ok' && outcome.result.value ? sequenceResults(outcome.result) : [];
-    done(replies.filter((reply) => !('rejected' in reply) && reply.applied && reply.value?.[1] === DIGIT_ONE).length);
-  });
 }

@@ -2,9 +2,11 @@
  * Which keys of a command count as hits or misses in INFO. As in Redis, these are the keys that it looks up to read them.
  * A key that exists is a hit, even if it has the wrong type or lacks the element.
  */
-import { type Command, errorOf, type RespValue, spells, WRONG_TYPE } from '@kvd/redis';
+import { type Command, type RespValue, spells } from '@kvd/redis';
+import { errorIn } from '../../resources/error-reply.ts';
 import type { RunCounts } from '../../stats/run-counts.ts';
-import { type Call, type CommandSpec, isReadOnly, keysOf, onlyKeyOf, takesKeys } from '../command-spec.ts';
+import { isReadOnly, keysOf, onlyKeyOf, takesKeys } from '../command-traits.ts';
+import type { Call, CommandSpec } from '../database.ts';
 
 type Lookups = CommandSpec['lookups'];
 
@@ -69,7 +71,7 @@ export function countLookups(
 /** For a write that travels as an operation on its record. Its reply is the old string. Returns the reply. */
 export function countedByReply({ args, session }: Call, lookups: Lookups, reply: RespValue): RespValue {
   if (!hasLookups(lookups, args)) return reply;
-  const error = errorOf(reply);
-  if (error === undefined || error === WRONG_TYPE) session.clients.commandStats.addLookup(reply !== null);
+  if ((errorIn(reply)?.parts.code ?? 'WRONGTYPE') === 'WRONGTYPE')
+    session.clients.commandStats.addLookup(reply !== null);
   return reply;
 }

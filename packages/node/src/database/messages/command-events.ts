@@ -1,13 +1,18 @@
-/** Runs a command of a transaction, and publishes its keyspace events with the transaction's other messages. */
-import type { Command, KeyArguments, KeyOperation, Read, RespValue, Run, Store } from '@kvd/redis';
-import { errorOf, Refused, TooMuch } from '@kvd/redis';
+/** Finds the keyspace events of a command, by watching its keys while it runs. */
+import {
+  type KeyArguments,
+  type KeyOperation,
+  type Read,
+  Refused,
+  type RespValue,
+  type Run,
+  TooMuch,
+} from '@kvd/redis';
 import { textOf } from '../../messaging/broker.ts';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
-import { type CommandSpec, keysOf } from '../command-spec.ts';
-import { resolve } from '../command-table.ts';
-import { checkedOperation } from '../../always-writable/commands/as-operation.ts';
-import { internalSpec } from '../executor/internal-commands.ts';
-import type { Surroundings } from '../scripts/script-run.ts';
+import { keysOf } from '../command-traits.ts';
+import type { CommandSpec } from '../database.ts';
+import { checkedOperation } from '../executor/key-operations.ts';
 import { EVENT_RULES, type Observed, type Rule } from './event-rules.ts';
 import { operationEvents } from './operation-events.ts';
 
@@ -17,29 +22,18 @@ const CREATING: readonly string[] = ['rename_to', 'copy_to', 'restore'];
 /** No `del` follows these. */
 const REMOVING: readonly string[] = ['rename_from', 'move_from', 'evicted', 'json.del'];
 
-export type Publisher = Pick<Surroundings, 'services' | 'publishLater'>;
-
-export function hasEvents({ services }: Publisher, { flags }: CommandSpec): boolean {
-  return services.events.isOn && flags.includes('write');
+export interface Observer {
+  /** Takes the place of the command's own function. */
+  readonly run: Run;
+  /** Call it with the client's reply, after the command has succeeded. */
+  eventsOf(reply: RespValue): readonly KeyEvent[];
 }
 
-export interface Execution<On> {
-  /** What the command does, unless it is one operation on its key. */
-  readonly run: Run<On> | undefined;
-  /** Runs the function as one command of the store, and turns its error into a reply. */
-  readonly execute: (run: Run<On>) => RespValue;
-  /** The reply that a client would get, if `run` returns something else. */
-  readonly clientReply?: ((reply: RespValue) => RespValue) | undefined;
-  /** Returns true if the command goes on in later steps. The caller then calls `publish` with the final reply. */
-  readonly postpone?: (publish: (reply: RespValue) => void) => boolean;
-}
-
-export function runWithEvents<On extends Store>(publisher: Publisher, args: Command, how: Execution<On>): RespValue {
-  const found = resolve(args);
-  const spec = found.spec ?? (internalSpec(args) as CommandSpec);
-  const rule = EVENT_RULES.get(found.name || spec.name);
+/** `own` is what the command does, unless it is one operation on its key. */
+export function observerOf(spec: CommandSpec, own: Run | undefined): Observer {
+  const rule = EVENT_RULES.get(spec.fullName ?? spec.name);
   let finish: ReturnType<Rule> = () => [];
-  const reply = how.execute((store) => {
+  const run: Run = (store, args) => {
     const command = { store, spec, args, keys: keysOf(spec, args) };
     if (spec.operation !== undefined) {
       const [result, events] = runOperation(spec.operation, command);
@@ -47,16 +41,9 @@ export function runWithEvents<On extends Store>(publisher: Publisher, args: Comm
       return result;
     }
     if (rule !== undefined && command.keys.length > 0) finish = observe(rule, command);
-    return (how.run as Run<On>)(store, args);
-  });
-  if (errorOf(reply) !== undefined) return reply;
-  const { events, database } = publisher.services;
-  const publish = (final: RespValue): void => {
-    for (const event of finish(how.clientReply?.(final) ?? final))
-      for (const message of events.messagesOf(database, event)) publisher.publishLater(message);
+    return (own as Run)(store, args);
   };
-  if (!how.postpone?.(publish)) publish(reply);
-  return reply;
+  return { run, eventsOf: (reply) => finish(reply) };
 }
 
 function runOperation(

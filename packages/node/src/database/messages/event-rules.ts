@@ -4,20 +4,20 @@
  */
 import type { Buffer } from 'node:buffer';
 import {
+  bytesChangedBy,
+  type Command,
   comparisonHolds,
   inProtocol,
-  readManySets,
-  type Command,
   isArray,
   nameOf,
-  readFieldOptions,
-  readValueOptions,
   type RespValue,
+  readFieldOptions,
+  readManySets,
+  readValueOptions,
   type Store,
-  bytesChangedBy,
 } from '@kvd/redis';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
-import type { CommandSpec } from '../command-spec.ts';
+import type { CommandSpec } from '../database.ts';
 
 export interface Observed {
   readonly store: Store;

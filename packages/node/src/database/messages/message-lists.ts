@@ -3,8 +3,8 @@
  * until the other nodes have the one before. So its messages are never in memory together, and no backlog overflows.
  */
 import { bytesIn, type Command } from '@kvd/redis';
-import type { NodeServices } from '../cluster-services.ts';
 import { Fifo } from '../../runtime/fifo.ts';
+import type { NodeServices } from '../database.ts';
 import { publish } from './publish.ts';
 
 const SLICE_BYTES = 1024 * 1024;

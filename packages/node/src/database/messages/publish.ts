@@ -1,9 +1,8 @@
 /** PUBLISH and SPUBLISH: finds the topics that a channel's message goes to. */
-import { refuse, Refused, type RespValue, spells, valueTooLarge } from '@kvd/redis';
+import { Refused, type RespValue, refuse, spells, valueTooLarge } from '@kvd/redis';
 import { type Publishing, SHARD_CHANNEL } from '../../messaging/subscriptions.ts';
-import type { NodeServices } from '../cluster-services.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
-import type { Call, CommandSpec } from '../command-spec.ts';
+import type { Call, CommandSpec, NodeServices } from '../database.ts';
 import { replyOfError } from '../reply-errors.ts';
 
 /** For each client, the nodes that may not have received its latest messages yet. */

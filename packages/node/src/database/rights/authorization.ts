@@ -4,9 +4,9 @@
  */
 import { Buffer } from 'node:buffer';
 import { failure, nameOf, type RespValue } from '@kvd/redis';
-import type { NodeServices } from '../cluster-services.ts';
-import { clientInfo } from './client-info.ts';
 import type { Session } from '../../sessions/session.ts';
+import type { NodeServices } from '../database.ts';
+import { clientInfo } from './client-info.ts';
 import { currentPermissions, describeDenial, type Permissions } from './permissions.ts';
 
 const MONITOR = [Buffer.from('monitor')];

@@ -1,8 +1,8 @@
 /** A client as CLIENT LIST, CLIENT INFO and ACL LOG describe it. */
-import type { NodeServices } from '../cluster-services.ts';
 import { addressText } from '../../runtime/address.ts';
 import { ClientRegistry } from '../../sessions/client-registry.ts';
 import { Session } from '../../sessions/session.ts';
+import type { NodeServices } from '../database.ts';
 
 /** One line, with the fields and the order of Redis 7.4; what kvd does not have is 0. */
 export function clientInfo(services: NodeServices, session: Session): string {

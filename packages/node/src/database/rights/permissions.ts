@@ -1,15 +1,14 @@
 /** Decides whether a user may run a command. The user `default` may do everything, and is never checked. */
 import { Buffer } from 'node:buffer';
-import { DATABASES, type KeyspaceTable, type UserEntry } from '@kvd/replication';
 import { Glob, integerOf, nameOf, readCopyOptions, readDecimal, readsKeysByPattern, unlessRefused } from '@kvd/redis';
+import { DATABASES, type KeyspaceTable, type UserEntry } from '@kvd/replication';
 import { targetOfStaged } from '../../cluster/keyspaces/staged-keys.ts';
 import type { Session } from '../../sessions/session.ts';
-import { keysOf, takesKeys } from '../command-spec.ts';
 import { commandChain, commandTable, type FoundSpec } from '../command-table.ts';
-import { categoriesOf } from '../../commands/server/introspection.ts';
-import { keyFlagsAt } from '../../commands/server/key-specs.ts';
+import { keysOf, takesKeys } from '../command-traits.ts';
+import { keyFlagsAt } from './key-specs.ts';
 import { equivalentOf } from './replacement-rights.ts';
-import { counterpartOf } from './rule-names.ts';
+import { categoriesOf, counterpartOf } from './rule-names.ts';
 import type { KeyPattern, Selector, User } from './user.ts';
 
 export interface Denial {

@@ -3,7 +3,37 @@
  * Unknown names are refused, because a mistyped denial would leave the command allowed.
  */
 import { commandTable, type FoundSpec } from '../command-table.ts';
-import { CATEGORIES } from '../../commands/server/introspection.ts';
+import type { CommandSpec } from '../database.ts';
+
+/** The category of a group has the name of the group, except for these. Some groups have no category. */
+const GROUP_CATEGORIES: Readonly<Partial<Record<CommandSpec['group'], string>>> = {
+  generic: 'keyspace',
+  'sorted-set': 'sortedset',
+  transactions: 'transaction',
+  // The flag decides, so that PUBSUB HELP is not in the category.
+  pubsub: '',
+};
+
+/** The ACL categories of Redis in its order, then kvd's own. Some have no commands, but rules may name them. */
+export const CATEGORIES: readonly string[] =
+  'keyspace read write set sortedset list hash string bitmap hyperloglog geo stream pubsub admin fast slow blocking dangerous connection transaction scripting json clusteradmin'.split(
+    ' ',
+  );
+
+/** Without the at-sign, in the order of Redis. */
+export function categoriesOf(spec: CommandSpec): readonly string[] {
+  const { flags, group } = spec;
+  const names = new Set(spec.categories);
+  const namesSubject = [...names].some((name) => !['admin', 'dangerous', 'fast'].includes(name));
+  if (spec.subcommands === undefined && !namesSubject) names.add(GROUP_CATEGORIES[group] ?? group);
+  if (flags.includes('readonly') && group !== 'scripting') names.add('read');
+  if (flags.includes('pubsub')) names.add('pubsub');
+  if (flags.includes('blocking')) names.add('blocking');
+  if (flags.includes('write')) names.add('write');
+  if (flags.includes('admin')) names.add('admin').add('dangerous');
+  names.add(flags.includes('fast') || names.has('fast') ? 'fast' : 'slow');
+  return CATEGORIES.filter((name) => names.has(name));
+}
 
 const words = (text: string): readonly string[] => text.trim().split(/\s+/);
 const subcommands = (parent: string, text: string): readonly string[] => words(text).map((sub) => `${parent}|${sub}`);

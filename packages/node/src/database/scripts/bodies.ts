@@ -1,8 +1,7 @@
 /** Checks the body of a script before a node stores it: its size, its shebang, and that it compiles. */
 import { LimitExceeded, Refused, SCRIPT_FLAGS, sha1Hex, TooMuch } from '@kvd/redis';
 import type { Script } from '../../messaging/script-cache.ts';
-import type { NodeServices } from '../cluster-services.ts';
-import type { Call } from '../command-spec.ts';
+import type { Call, NodeServices } from '../database.ts';
 
 const BODY_BYTES_MAX = 1024 * 1024;
 const HASH = 0x23;

@@ -1,10 +1,9 @@
 /** Checks the code of a function library, and finds libraries and functions in the keyspace table. */
 import { Buffer } from 'node:buffer';
-import { BAD_LIBRARY_NAME, type FunctionInfo, Refused, sha1Hex, type Source } from '@kvd/redis';
+import { BAD_LIBRARY_NAME, type FunctionInfo, Refused, type Source, sha1Hex } from '@kvd/redis';
 import type { KeyspaceTable, LibraryEntry } from '@kvd/replication';
 import { asBuffer } from '@kvd/replication/internal';
-import type { NodeServices } from '../cluster-services.ts';
-import type { Call } from '../command-spec.ts';
+import type { Call, NodeServices } from '../database.ts';
 import { identityOf, withinLimits } from './bodies.ts';
 
 /** A coordinator that lacks a library keeps its code in the script cache, so it must fit there. */

@@ -1,11 +1,10 @@
 /** INFO, PUBSUB and LOLWUT in a script. The node that runs the script answers them with their usual handlers. */
 import type { Command, RespValue } from '@kvd/redis';
-import type { NodeServices } from '../cluster-services.ts';
 import { CHANNEL, SHARD_CHANNEL } from '../../messaging/subscriptions.ts';
 import { ClientRegistry } from '../../sessions/client-registry.ts';
 import { Session } from '../../sessions/session.ts';
-import type { Call } from '../command-spec.ts';
 import { resolve, run } from '../command-table.ts';
+import type { Call, NodeServices } from '../database.ts';
 
 /** These commands take longer than those on keys, and a loop of them must reach the limit on steps as soon. */
 const CALL_STEPS = 2000;

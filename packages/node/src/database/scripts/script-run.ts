@@ -1,33 +1,35 @@
 /** Runs a script on this node, and decides what becomes of each command that it calls. */
-import type { Fate, Meter, RespProtocol, RespValue, ScriptHost } from '@kvd/redis';
 import {
+  type Fate,
   failure,
   Interpreter,
+  type Meter,
   NOT_AN_INTEGER,
   notAvailable,
   OK,
+  type RespProtocol,
+  type RespValue,
   readInt64,
+  type ScriptHost,
   simple,
   TooMuch,
   wrongArity,
 } from '@kvd/redis';
-import type { NodeServices } from '../cluster-services.ts';
 import { textOf } from '../../messaging/broker.ts';
 import type { LogLevel } from '../../runtime/runtime.ts';
-import { detachedClientInfo } from '../rights/client-info.ts';
-import { currentPermissions, type Denial, describeDenial } from '../rights/permissions.ts';
-import { type CommandSpec, isReadOnly, keysOf } from '../command-spec.ts';
+import { REDIS_VERSION } from '../../settings/config.ts';
+import { argumentProblem, keyProblem, withoutOwnDatabase } from '../argument-checks.ts';
 import { commandTable, resolve } from '../command-table.ts';
-import { keyProblem } from '../../always-writable/commands/key-requests.ts';
-import { argumentProblem } from '../../always-writable/commands/at-coordinator.ts';
-import { withoutOwnDatabase } from '../../commands/keys/copy.ts';
+import { isReadOnly, keysOf, runsOnKeys } from '../command-traits.ts';
+import type { CommandSpec, NodeServices } from '../database.ts';
+import { timeReply } from '../encoded-replies.ts';
 import { deferPublish, isPublish } from '../messages/publish.ts';
 import { refusedByDesign } from '../refused-commands.ts';
-import { REDIS_VERSION } from '../../commands/server/info.ts';
-import { MonitoredScript } from '../../commands/server/monitor.ts';
-import { timeReply } from '../../commands/server/server.ts';
+import { detachedClientInfo } from '../rights/client-info.ts';
+import { currentPermissions, type Denial, describeDenial } from '../rights/permissions.ts';
 import { flagsOf, identityOf, withinLimits } from './bodies.ts';
 import { catalogOf } from './libraries.ts';
+import { MonitoredScript } from './monitored-script.ts';
 import { askNode, isAboutNode, stepsOf } from './node-commands.ts';
 import { type ScriptCall, WRITE_FLAG } from './shipping.ts';
 import type { Speculation } from './speculation.ts';
@@ -45,8 +47,8 @@ export interface Surroundings {
   readonly speculation?: Speculation | undefined;
   /** Returns the fate of the transaction, on which the local variables of a function depend. */
   readonly fate: () => Fate;
-  /** Whether `runOnKeys` takes the command. Absent: if it has a `run`. */
-  canRun?(spec: CommandSpec): boolean;
+  /** Whether `runOnKeys` also takes the commands that use all keys. */
+  readonly seesAllKeys?: boolean;
   /** Runs a command on the keys of a slot. An exception ends the script. */
   readonly runOnKeys: (spec: CommandSpec, args: readonly Buffer[], keys: readonly Buffer[]) => RespValue;
   /** Keeps a PUBLISH until the script has taken effect. */
@@ -151,7 +153,7 @@ class Host implements ScriptHost {
     if (denial !== undefined) return this.#deny(denial);
     if (this.#isReadOnly && hasEffects(spec)) return NO_WRITES;
     this.monitored?.add(given);
-    const canRun = this.#surroundings.canRun?.(spec) ?? spec.run !== undefined;
+    const canRun = runsOnKeys(spec) || (spec.usesAllKeys === true && this.#surroundings.seesAllKeys === true);
     if (!canRun && isAboutNode(name)) {
       meter.spend(stepsOf(this.#surroundings.services, name));
       return askNode(this.#surroundings.services, args);
@@ -245,7 +247,7 @@ function whyNotFound(name: string, args: readonly Buffer[]): RespValue {
 }
 
 function hasEffects(spec: CommandSpec): boolean {
-  return spec.run === undefined ? spec.flags.includes('write') || isPublish(spec) : !isReadOnly(spec);
+  return runsOnKeys(spec) ? !isReadOnly(spec) : spec.flags.includes('write') || isPublish(spec);
 }
 
 function unavailable(name: string): Keyless {

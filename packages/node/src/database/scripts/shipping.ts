@@ -7,23 +7,22 @@
  * FCALL travels in the same way. The body is the code of the library, and the mode names the function.
  */
 import { Buffer } from 'node:buffer';
-import { type Command, int64Of, NOTHING, readInt64, Refused, type Source, spells, unlessRefused } from '@kvd/redis';
-import type { NodeServices } from '../cluster-services.ts';
+import { type Command, int64Of, NOTHING, Refused, readInt64, type Source, spells, unlessRefused } from '@kvd/redis';
 import type { Reader } from '../../messaging/tracking/invalidations.ts';
-import { RUN_SCRIPT } from '../../always-writable/requests/internal-operations.ts';
 import type { Session } from '../../sessions/session.ts';
-import type { Call } from '../command-spec.ts';
+import type { Call, NodeServices } from '../database.ts';
 import { identityOf, scriptWithBody } from './bodies.ts';
 import { catalogOf, currentCatalog } from './libraries.ts';
 
 /** `reply-error text` takes the place of a script that cannot run. */
 export const REPLY_ERROR = 'reply-error';
-/** A coordinator rejects a request with this text, before it runs any of it. */
+/** On the wire: a coordinator or leader rejects a request with this text, before it runs any of it. */
 export const BODY_NEEDED = 'ERR kvd: the coordinator does not have the script';
 
 export const WRITE_FLAG = 'ERR Can not execute a script with write flag using *_ro command.';
 
 const NO_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
+export const RUN_SCRIPT = 'run-script';
 const NAME = Buffer.from(RUN_SCRIPT);
 const READ_ONLY = Buffer.from('ro');
 const COUNT_AT = 2;

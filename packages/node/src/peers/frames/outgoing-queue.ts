@@ -5,8 +5,15 @@
  * A message that has waited past its deadline is dropped, unless a part of it is out.
  */
 import { Buffer } from 'node:buffer';
-import { FRAME_HEADER_BYTES, CHUNK_BYTES, PART_HEADER_BYTES } from './frame.ts';
-import { partBytes, partCount, writePart, writeWhole } from './frame.ts';
+import {
+  CHUNK_BYTES,
+  FRAME_HEADER_BYTES,
+  PART_HEADER_BYTES,
+  partBytes,
+  partCount,
+  writePart,
+  writeWhole,
+} from './frame.ts';
 import type { MessageBytes } from './scattered-bytes.ts';
 
 /** Long messages that are under way at a time. */

@@ -90,14 +90,14 @@ describe('a write', () => {
     const cluster = await DriverCluster.start(3);
     cluster.agree();
     const node = cluster.node(cluster.rowOf('h')[0] as string);
-    node.driver.machines.collectionSync.foundBehind(addressOf('h'));
+    node.machines.collectionSync.foundBehind(addressOf('h'));
     const commands = [['HINCRBY', 'h', 'f', '1'].map((word) => Buffer.from(word))];
     const asked = [1, 2, 3].map(() => {
-      const before = node.driver.machines.writes.counters.preReads;
+      const before = node.machines.writes.counters.preReads;
       const outcomes = node.run('h', { type: 'commands', commands, protocol: 2, isReadOnly: false, watched: [] });
       cluster.settle();
       expect(outcomes).toMatchObject([{ status: 'ok' }]);
-      return node.driver.machines.writes.counters.preReads > before;
+      return node.machines.writes.counters.preReads > before;
     });
     expect(asked).toEqual([true, false, false]);
   });
@@ -117,7 +117,7 @@ describe('a write', () => {
     const cluster = await DriverCluster.start(4);
     cluster.agree();
     const [first, second, , other] = cluster.rowOf('a') as [string, string, string, string];
-    cluster.node(first).driver.machines.membership.setHealth('FILLING 3%');
+    cluster.node(first).cluster.membership.setHealth('FILLING 3%');
     cluster.tickAll();
     cluster.advance(5000);
     cluster.said.length = 0;
@@ -180,7 +180,7 @@ describe('a write', () => {
     const outcomes = cluster.node('n1').write('a', '1', { durability: 'memory' });
     cluster.settle();
     expect(outcomes).toMatchObject([{ status: 'ok' }]);
-    for (const { driver } of cluster.nodes.values()) expect(driver.machines.inFlight).toBe(0);
+    for (const { machines } of cluster.nodes.values()) expect(machines.inFlight).toBe(0);
   });
 
   it('that runs out of time here says why, not only that nobody answered', async () => {
@@ -196,7 +196,7 @@ describe('a write', () => {
     expect(late).toMatchObject([{ status: 'indeterminate', reason: 'quorum' }]);
     expect(late[0]).not.toMatchObject({ detail: expect.stringContaining('no coordinator answered') });
     cluster.node(first).local.settle();
-    expect(cluster.node(first).driver.machines.inFlight).toBe(0);
+    expect(cluster.node(first).machines.inFlight).toBe(0);
   });
 });
 
@@ -204,14 +204,14 @@ it('of hints from another data centre one that cannot be read is to blame alone 
   const cluster = await DriverCluster.start(3);
   cluster.agree();
   const [first = '', second = ''] = cluster.rowOf('a');
-  const { driver, local } = cluster.node(first);
+  const { driver, machines, local } = cluster.node(first);
   const items = [
     { address: addressOf('a'), record: written('1') },
     { address: addressOf('b'), record: Buffer.alloc(0) },
   ];
   const asked = {
     stream: 3,
-    header: driver.machines.ids.header(5000),
+    header: machines.ids.header(5000),
     hintFor: undefined,
     durability: 'sync',
     items,
@@ -230,7 +230,7 @@ it('what a strict read has shown while the slot moves is there when it has moved
     local.placement.onPrepare((change, batch) => local.copies.prepare(change.near, batch));
     local.placement.onChange((change) => {
       local.copies.ringChanged(change.near);
-      driver.ringChanged(change);
+      driver.tell((participant, now) => participant.ringChanged?.(change, now));
     });
   }
   const adopt = (ring: Ring): Ring => {
@@ -395,7 +395,7 @@ describe('a forwarded write', () => {
       cluster.post(from, to, {
         ...forward,
         ...part,
-        header: cluster.node(from).driver.machines.ids.header(5000),
+        header: cluster.node(from).machines.ids.header(5000),
         stream: 1002 + 4 * i,
       });
       cluster.settle();
@@ -410,7 +410,7 @@ describe('stop', () => {
   it('ends every request once and leaves no timer behind, also for what the disk answers later', async () => {
     const cluster = await DriverCluster.start(3);
     const [first] = cluster.rowOf('a') as [string];
-    const { driver, local } = cluster.node(first);
+    const { machines, local } = cluster.node(first);
     for (const node of cluster.nodes.values()) node.driver.tick();
     const writes = cluster.node(first).write('a', '1');
     const reads = cluster.node(first).read('a', { r: 3 });
@@ -422,7 +422,7 @@ describe('stop', () => {
     cluster.settle();
     expect(local.replica.counters.coordinated).toBe(0);
     expect(cluster.time.pending).toBe(0);
-    expect(driver.machines.inFlight).toBe(0);
+    expect(machines.inFlight).toBe(0);
     expect([writes.length, reads.length]).toEqual([1, 1]);
     expect(cluster.node(first).write('a', '2')).toMatchObject([{ status: 'failed', reason: 'stopping' }]);
     expect(cluster.node(first).read('a')).toMatchObject([{ status: 'failed', reason: 'stopping' }]);
@@ -481,15 +481,15 @@ it('what a data centre has refused is brought to it as soon as it is well (that 
   const tell = (health: string): void => {
     for (const node of away) {
       node.isFailed = health !== '';
-      node.driver.machines.membership.setHealth(health);
+      node.cluster.membership.setHealth(health);
     }
   };
   tell('FAILED');
   cluster.advance(2000);
-  const { driver } = cluster.node('n1');
+  const { driver, machines } = cluster.node('n1');
   cluster.node('n1').write('a', '1');
   const waitMs = (): number =>
-    (driver.machines.handoff.progress().find(({ target }) => target === '@us')?.nextTryMs ?? 0) - driver.now();
+    (machines.repair.handoff.progress().find(({ target }) => target === '@us')?.nextTryMs ?? 0) - driver.now();
   for (let i = 0; i < 400 && !(waitMs() > 6000); i++) {
     cluster.time.advance(100);
     cluster.settle();

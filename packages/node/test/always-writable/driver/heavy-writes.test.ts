@@ -12,5 +12,5 @@ it.each([
   const startMs = cluster.time.monotonicMs();
   node.write('k', 'v'.repeat(bytes));
   cluster.advance(1500);
-  expect(node.driver.busyMs(5000) >= startMs).toBe(isBusy);
+  expect(node.quorum.busyMs(5000) >= startMs).toBe(isBusy);
 });

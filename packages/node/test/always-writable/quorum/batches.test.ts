@@ -70,7 +70,7 @@ it('reads share one message, and repair only what is missing', async () => {
   cluster.node('n1').local.coordinate(keys[2], 'new');
   const values = atOnce('n2', (node, key) => node.read(key)).map(({ record }) => textOf(record));
   expect(values).toEqual(keys.map((_, i) => (i === 2 ? 'new' : 'old')));
-  expect([count('fetch'), cluster.node('n2').driver.machines.reads.counters.readRepairs]).toEqual([1, 1]);
+  expect([count('fetch'), cluster.node('n2').machines.reads.counters.readRepairs]).toEqual([1, 1]);
   expect(cluster.node('n2').local.read(keys[2])).toBe('new');
 });
 

@@ -1,16 +1,16 @@
 import { expect, test } from 'vitest';
-import { EventQueue } from '../../../src/cluster/driver/event-queue.ts';
 import {
   PREFETCH_WAIT_MS_MAX,
   PrefetchQueue,
   WAITING_BYTES_MAX,
 } from '../../../src/always-writable/quorum/prefetch-queue.ts';
+import { Driver } from '../../../src/cluster/driver/driver.ts';
 import { ManualTime } from '../../fakes/manual-time.ts';
 import { addressOf } from '../replica/local-node.ts';
 
 class Fixture {
   readonly time = new ManualTime();
-  readonly events = new EventQueue();
+  readonly events = new Driver('n1', {}, {});
   readonly loads: (() => void)[] = [];
   readonly ran: string[] = [];
   readonly engine = { isDiskSlow: true, prefetch: (_: unknown, done: () => void) => void this.loads.push(done) };

@@ -1,9 +1,9 @@
 /** Two nodes coordinate writes of one key at the same time, although all nodes are connected. No lease keeps them apart. */
 import { hybridTimeOf, type WriteOperation } from '@kvd/replication';
 import { expect, it } from 'vitest';
-import { bareServices } from '../../fakes/bare-services.ts';
 import { commandsAtCoordinator } from '../../../src/always-writable/replica/commands/coordinated-commands.ts';
 import { addressOf, DriverCluster, type DriverNode } from '../../driver-cluster.ts';
+import { bareServices } from '../../fakes/bare-services.ts';
 
 const SET = { type: 'put', value: Buffer.from('v'), supersedes: 'held', answer: 'presence' } as const;
 const DEL = { type: 'delete', supersedes: 'held', answer: 'presence' } as const;
@@ -15,7 +15,7 @@ function runAt(node: DriverNode, operation: WriteOperation): string[] {
   node.entry.write(Buffer.from('a'), operation, consistency, ({ status }) => statuses.push(status), {
     at: node.local.self,
   });
-  node.driver.run(() => node.driver.machines.router.flush());
+  node.driver.run(() => node.machines.router.flush());
   return statuses;
 }
 
@@ -52,7 +52,7 @@ it.each([3, 5])('of two DELs that found the key, one is uncertain (%i members)',
 it('a coordinator that was paused does not count fallbacks for a conditional write until it could reconnect', async () => {
   const [cluster, first] = await clusterWithKey(5);
   for (const owner of cluster.rowOf('a').slice(1, 3)) cluster.cutLink(first.local.self, owner);
-  first.driver.machines.writes.stoodStill(cluster.time.monotonicMs());
+  first.machines.writes.stoodStill(cluster.time.monotonicMs());
   const [conditional, plain] = [runAt(first, DEL), runAt(first, SET)];
   cluster.advance(1100);
   const later = runAt(first, DEL);

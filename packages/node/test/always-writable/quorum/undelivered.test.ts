@@ -26,7 +26,7 @@ describe('a request that its peer has no room for', () => {
     expect(cluster.node(first).write('a', '1')).toEqual([]);
     cluster.settle();
     expect([...cluster.node(first).local.store.hintTargets()]).toEqual([third]);
-    expect(cluster.node(first).driver.machines.inFlight).toBe(0);
+    expect(cluster.node(first).machines.inFlight).toBe(0);
     cluster.full.clear();
     cluster.advance(1500);
     expect(cluster.node(third).local.read('a')).toBe('1');

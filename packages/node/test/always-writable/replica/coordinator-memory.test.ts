@@ -1,8 +1,8 @@
-import { ManualTime } from '../../fakes/manual-time.ts';
 import { expect, it } from 'vitest';
 import { CoordinatorMemory } from '../../../src/always-writable/replica/coordinator-memory.ts';
-import { MemoryInUse } from '../../../src/resources/request-budget.ts';
 import { MemoryAccount } from '../../../src/resources/memory-account.ts';
+import { MemoryInUse } from '../../../src/resources/request-budget.ts';
+import { ManualTime } from '../../fakes/manual-time.ts';
 
 const MIB = 1024 ** 2;
 const requestOf = (n) => ({ slot: 0, n, origin: { id: { entry: 'n2' } }, operation: { type: 'put' } });
@@ -75,13 +75,12 @@ function withTwoWaiting() {
     ...backlog,
     account,
     timers: time,
-    permitBytes: 128 * MIB,
+    runBytes: 128 * MIB,
     maxValueBytes: MIB,
   });
   const [holder, sent] = [requestOf(0), []];
   const taking = (n) => () => memory.check(requestOf(n), 2 * MIB, Infinity);
-  const ask = (n) =>
-    memory.permits.ask(requestOf(n), (answer) => (answer === 'wait' ? ask(n) : sent.push([n, answer])));
+  const ask = (n) => memory.ask(requestOf(n), (answer) => (answer === 'wait' ? ask(n) : sent.push([n, answer])));
   memory.hold(holder, 16 * MIB);
   for (const n of [1, 2]) {
     expect(taking(n)).toThrow(MemoryInUse);
@@ -108,7 +107,7 @@ it('requests that were sent back get their permits in order, and no new one over
 it('a permit that is not used lapses', () => {
   const { memory, account, holder, pass } = withTwoWaiting();
   memory.release(holder);
-  expect([pass(12_000), account.bytes, memory.permits.count]).toEqual([[1, 'send', 2, 'send'], 0, 0]);
+  expect([pass(12_000), account.bytes]).toEqual([[1, 'send', 2, 'send'], 0]);
 });
 
 it('the wait ends if the holder of the memory is stuck', () => {

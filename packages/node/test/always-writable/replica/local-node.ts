@@ -15,39 +15,39 @@ import {
   type OperationResult,
   type ReplicateMessage,
   recordHash,
+  slotOfAddress,
   winner,
   ZERO_HASH,
-  slotOfAddress,
 } from '@kvd/replication';
+import { NOT_RUN } from '@kvd/replication/internal';
 import { parseInitialMembers, Ring, slotOf } from '@kvd/ring';
-import { KeyspaceRegistry } from '../../../src/cluster/keyspaces/registry.ts';
-import { AgreedClock } from '../../../src/peers/agreed-clock.ts';
-import type { ReplicaDependencies } from '../../../src/always-writable/replica/dependencies.ts';
-import { ManualTime } from '../../fakes/manual-time.ts';
-import { FormerSlots } from '../../../src/always-writable/maintenance/bootstrap/former-slots.ts';
-import { ReplicaStates } from '../../../src/cluster/replicas/replica-states.ts';
-import { Placement } from '../../../src/cluster/placement.ts';
-import { RingVotes } from '../../../src/cluster/consensus/ring-votes.ts';
-import { Recount } from '../../../src/always-writable/maintenance/scrub/recount.ts';
-import { DatabasesInUse } from '../../../src/always-writable/replica/records/databases-in-use.ts';
-import { DotIssuer } from '../../../src/always-writable/replica/dot-issuer.ts';
-import { ExpiryIndex } from '../../../src/always-writable/replica/records/expiry-index.ts';
-import { GenerationSweeper } from '../../../src/always-writable/maintenance/expiry/generation-sweeper.ts';
-import { HintStore } from '../../../src/always-writable/replica/hint-store.ts';
 import { LocalReplicaStore } from '../../../src/always-writable/maintenance/anti-entropy/local-replica-store.ts';
-import { type LocalState, openLocalState } from '../../../src/cluster/directory/local-state.ts';
+import { FormerSlots } from '../../../src/always-writable/maintenance/bootstrap/former-slots.ts';
+import { GenerationSweeper } from '../../../src/always-writable/maintenance/expiry/generation-sweeper.ts';
+import { Expiry } from '../../../src/always-writable/maintenance/expiry/tombstones-and-expiry.ts';
+import { Recount } from '../../../src/always-writable/maintenance/scrub/recount.ts';
 import { Summaries } from '../../../src/always-writable/replica/collections/summaries.ts';
+import { CoordinatorMemory } from '../../../src/always-writable/replica/coordinator-memory.ts';
+import type { ReplicaDependencies } from '../../../src/always-writable/replica/dependencies.ts';
+import { DotIssuer } from '../../../src/always-writable/replica/dot-issuer.ts';
+import { HintStore } from '../../../src/always-writable/replica/hint-store.ts';
+import { LONG_WRITE_SIZES } from '../../../src/always-writable/replica/long-writes/step-sizes.ts';
+import { DatabasesInUse } from '../../../src/always-writable/replica/records/databases-in-use.ts';
+import { ExpiryIndex } from '../../../src/always-writable/replica/records/expiry-index.ts';
 import { RecordKeeper } from '../../../src/always-writable/replica/records/record-keeper.ts';
 import { RecordRules } from '../../../src/always-writable/replica/records/record-rules.ts';
-import { LONG_WRITE_SIZES } from '../../../src/always-writable/replica/long-writes/step-sizes.ts';
-import { Scheduler } from '../../../src/resources/scheduler.ts';
-import { MemoryAccount } from '../../../src/resources/memory-account.ts';
-import { CoordinatorMemory } from '../../../src/always-writable/replica/coordinator-memory.ts';
-import { Replica } from '../../../src/always-writable/replica/replica.ts';
 import { SlotSums } from '../../../src/always-writable/replica/records/slot-sums.ts';
-import { Expiry } from '../../../src/always-writable/maintenance/expiry/tombstones-and-expiry.ts';
+import { Replica } from '../../../src/always-writable/replica/replica.ts';
+import { RingVotes } from '../../../src/cluster/consensus/ring-votes.ts';
+import { type LocalState, openLocalState } from '../../../src/cluster/directory/local-state.ts';
+import { KeyspaceRegistry } from '../../../src/cluster/keyspaces/registry.ts';
+import { Placement } from '../../../src/cluster/placement.ts';
+import { ReplicaStates } from '../../../src/cluster/replicas/replica-states.ts';
+import { AgreedClock } from '../../../src/peers/agreed-clock.ts';
+import { MemoryAccount } from '../../../src/resources/memory-account.ts';
+import { Scheduler } from '../../../src/resources/scheduler.ts';
 import { CHANGES_MAX } from '../../../src/settings/memory-shares.ts';
-import { NOT_RUN } from '@kvd/replication/internal';
+import { ManualTime } from '../../fakes/manual-time.ts';
 
 export const CLUSTER_ID = Buffer.alloc(16, 7);
 const SEED = hashOfCluster(CLUSTER_ID);
@@ -320,7 +320,6 @@ export class LocalNode {
         unsentReplyBytes: () => 0,
         lostOwner: () => undefined,
       }),
-      areRepeatable: () => false,
       onUndone: () => {},
       sendsOutlines: () => false,
     });

@@ -11,9 +11,10 @@ import {
 } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { bareServices } from '../../fakes/bare-services.ts';
-import { commandsAtCoordinator, lookedAt } from '../../../src/always-writable/replica/commands/coordinated-commands.ts';
+import { commandsAtCoordinator } from '../../../src/always-writable/replica/commands/coordinated-commands.ts';
+import { lookedAt } from '../../../src/always-writable/requests/internal-operations.ts';
 import { OpenReads } from '../../../src/database/executor/open-reads.ts';
+import { bareServices } from '../../fakes/bare-services.ts';
 import { addressOf, type Coordinated, LocalNode } from './local-node.ts';
 
 let [whole, partial] = [undefined, undefined] as unknown as [LocalNode, LocalNode];

@@ -62,7 +62,7 @@ it.each([
   const id = cluster.rowOf('a')[owner];
   const held = [];
   cluster.isLate = (sent) => sent.to === id && held.push(sent) > 0;
-  for (const other of cluster.nodes.keys()) if (other !== id) cluster.node(id).driver.busy(other);
+  for (const other of cluster.nodes.keys()) if (other !== id) cluster.node(id).cluster.busy(other);
   const outcomes = [{}, { timeoutMs: 1000 }].map((more) => send(cluster.node(id), more));
   cluster.advance(8000);
   cluster.isLate = () => false;

@@ -14,7 +14,7 @@ test.each([
   cluster.advance(16_000);
   for (const id of ['n1', 'n2']) {
     const told: unknown[] = [];
-    cluster.node(id).driver.machines.ringAdmin.force(false, (each) => told.push(each));
+    cluster.node(id).cluster.ringAdmin.force(false, (each) => told.push(each));
     cluster.advance(500);
     const agreement = { message: expect.stringContaining('they can agree on a change: kvctl cluster lost') };
     expect(told).toMatchObject([voters.length === 2 ? agreement : { staying: ['n1', 'n2'], lost: ['n3'] }]);

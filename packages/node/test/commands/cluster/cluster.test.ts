@@ -1,10 +1,11 @@
 import { parseInitialMembers, Ring } from '@kvd/ring';
 import { beforeEach, expect, test } from 'vitest';
-import { execute } from '../../execute.ts';
+import type { RespValue } from '../../../../redis/src/resp/value.ts';
 import { clusterIdOf } from '../../../src/commands/cluster/cluster-id.ts';
 import { clusterView } from '../../../src/commands/cluster/cluster-view.ts';
-import type { RespValue } from '../../../../redis/src/resp/value.ts';
+import { slotsOwnedBy } from '../../../src/database/cluster-services.ts';
 import { Session } from '../../../src/sessions/session.ts';
+import { execute } from '../../execute.ts';
 import { MemoryServices } from '../../fakes/memory-services.ts';
 
 let services: MemoryServices;
@@ -78,7 +79,8 @@ test('KVD.CLUSTER PLAN says how many slots would have two copies in one zone', (
 });
 
 test('KVD.CLUSTER PLAN counts the keys of all databases', () => {
-  services.inDatabase(5).keysHeld = () => ({ keys: 16_384, expiring: 0, slots: 16_384, progress: 1 });
+  // One key for each slot that this node owns.
+  services.inDatabase(5).keysHeld = () => ({ keys: slotsOwnedBy(services), expiring: 0, progress: 1 });
   run('KVD.CLUSTER LEAVE n3');
   const { copies, keys } = JSON.parse(text('KVD.CLUSTER PLAN'));
   expect([copies > 0, keys]).toEqual([true, copies]);

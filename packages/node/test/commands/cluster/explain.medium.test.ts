@@ -1,6 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import { commandsAtCoordinator } from '../../../src/always-writable/replica/commands/coordinated-commands.ts';
+import { Session } from '../../../src/sessions/session.ts';
 import { Client, type Plain } from '../../client.ts';
 import { DriverCluster } from '../../driver-cluster.ts';
+import { execute } from '../../execute.ts';
 
 type Fields = Readonly<Record<string, Plain>>;
 
@@ -18,6 +21,17 @@ const steps = (request: Fields): string[] =>
   (request.steps as Fields[]).map(({ by, step, node }) => `${by}: ${step} ${node}`);
 
 describe('KVD.EXPLAIN', () => {
+  it('of COPY with DB writes to that database', async () => {
+    const cluster = await clusterOf(3);
+    for (const { local, entry } of cluster.nodes.values()) local.commands = commandsAtCoordinator(() => entry);
+    const client = new Client(cluster, 'n1');
+    client.run('SET', 'k', 'v');
+    const args = 'KVD.EXPLAIN COPY k to DB 1'.split(' ').map((word) => Buffer.from(word));
+    execute(cluster.node('n1').entry, new Session(), args, () => {});
+    cluster.advance(100);
+    expect([client.run('GET', 'to'), client.run('SELECT', '1') && client.run('GET', 'to')]).toEqual([null, 'v']);
+  });
+
   it('of a read tells whom was asked, what each held, and what was repaired', async () => {
     const cluster = await clusterOf(3);
     const row = cluster.rowOf('k') as [string, string, string];
@@ -143,7 +157,7 @@ describe('KVD.EXPLAIN', () => {
       new Client(cluster, node).run('KVD.EXPLAIN', 'DEL', 'k');
     }
     cluster.advance(6000);
-    for (const { driver } of cluster.nodes.values()) expect(driver.machines.traces.isIdle).toBe(true);
+    for (const { machines } of cluster.nodes.values()) expect(machines.traces.isIdle).toBe(true);
     cluster.said.length = 0;
     new Client(cluster, 'n1').run('SET', 'k', 'v');
     for (const { message } of cluster.said) if ('header' in message) expect(message.header.traceId).toBe(0);

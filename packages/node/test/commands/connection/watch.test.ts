@@ -1,6 +1,8 @@
 /** Reads of one connection may ask different replicas, so a GET can show an older value than the WATCH before it saw. */
+
 import { applyWrite, encodeRecord, makeActor, VersionVector } from '@kvd/replication';
 import { expect, it } from 'vitest';
+import { AlwaysWritableDatabase } from '../../../src/always-writable/commands/always-writable-database.ts';
 import { resolveFor } from '../../../src/clients/queued-commands.ts';
 import { run } from '../../../src/commands/dispatch.ts';
 import { MemoryAccount } from '../../../src/resources/memory-account.ts';
@@ -36,6 +38,8 @@ function expectedBy(read: string, answers: readonly (readonly [request: number, 
       waiting.push((version) => done({ status: 'ok', context: versionOf(version).context.encode(), result }));
     },
   };
+  const entry = { ...services, query: services.write };
+  services.kinds = { alwaysWritable: new AlwaysWritableDatabase(services, entry) };
   const session = new Session();
   const say = (line: string): void => {
     const args = line.split(' ').map((word) => Buffer.from(word));

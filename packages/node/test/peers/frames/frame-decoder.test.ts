@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { checksum, CHUNK_BYTES, controlFrame, TYPE_PING, writeWhole } from '../../../src/peers/frames/frame.ts';
+import { CHUNK_BYTES, checksum, controlFrame, TYPE_PING, writeWhole } from '../../../src/peers/frames/frame.ts';
 import { areSame, pattern, Receiver, writesOf } from '../frames.ts';
 
 const shortMessages = fc.array(
@@ -84,7 +84,7 @@ describe('a frame is refused that', () => {
   test('is of another protocol', () => {
     expect(refusal(Buffer.from('*3\r\n$3\r\nSET\r\n$1\r\nk\r\n'))).toMatch(/magic/);
   });
-  test('is compressed', () => expect(refusal(changed(7, 2))).toMatch(/compressed, which was not negotiated/));
+  test('is compressed', () => expect(refusal(changed(7, 2))).toMatch(/compressed before the handshake/));
   test('has an unknown flag', () => expect(refusal(changed(7, 128))).toMatch(/unknown flags 128/));
   test('has type 0', () => expect(refusal(changed(6, 0))).toMatch(/type 0/));
   test('carries credit', () => expect(refusal(changed(19, 1))).toMatch(/credit/));

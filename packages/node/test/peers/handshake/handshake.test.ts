@@ -2,7 +2,6 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { TYPE_HELLO, TYPE_PING, TYPE_REFUSAL } from '../../../src/peers/frames/frame.ts';
 import {
-  CAPABILITIES,
   Handshake,
   type HandshakeOptions,
   type HandshakeResult,
@@ -38,7 +37,7 @@ test('nodes of one cluster accept each other', () => {
   const acceptor = handshake(identity({ id: 'b', incarnation: 9 }));
   expect(acceptor.receive(TYPE_HELLO, dialler.hello('b'))).toEqual({
     status: 'accepted',
-    peer: { id: 'a', incarnation: 5, version: 8, capabilities: CAPABILITIES },
+    peer: { id: 'a', incarnation: 5, version: 8 },
   });
   expect(dialler.receive(TYPE_HELLO, acceptor.hello('a'))).toMatchObject({ peer: { id: 'b', incarnation: 9 } });
 });
@@ -87,10 +86,10 @@ describe('refused is', () => {
   };
   test('a protocol that is too new or too old', () => {
     expect(altered({ versionMin: 9, versionMax: 10 })).toMatchObject(
-      refused('version', /^b speaks peer protocol 4 to 8 and a speaks peer protocol 9 to 10; upgrade b to /),
+      refused('version', /^b speaks peer protocol 7 to 8 and a speaks peer protocol 9 to 10; upgrade b to /),
     );
     expect(altered({ versionMin: 1, versionMax: 1 })).toMatchObject(
-      refused('version', /^a speaks peer protocol 1 and b speaks peer protocol 4 to 8; upgrade a to /),
+      refused('version', /^a speaks peer protocol 1 and b speaks peer protocol 7 to 8; upgrade a to /),
     );
   });
   test('a capability that is unknown here', () => {
@@ -102,11 +101,11 @@ describe('refused is', () => {
   });
   test('nobody who can also speak this version', () => {
     expect(altered({ versionMin: 1, versionMax: 9, offered: 0xff })).toMatchObject({
-      peer: { version: 8, capabilities: CAPABILITIES },
+      peer: { version: 8 },
     });
   });
   test('nobody who can do less', () => {
-    expect(altered({ offered: 0 })).toMatchObject({ status: 'accepted', peer: { capabilities: 0 } });
+    expect(altered({ offered: 0 })).toMatchObject({ status: 'accepted' });
   });
 });
 
@@ -117,7 +116,8 @@ test('a refusal by the other end is told', () => {
 
 test('the refusal of a version 1 node is completed with its name and the way out', () => {
   const sent = encodeRefusal({ code: REFUSAL.version, reason: 'a speaks versions 2 to 2, this node 1 to 1' });
-  const reason = 'b speaks peer protocol 1 and a speaks peer protocol 4 to 8; upgrade b to the kvd release that a runs';
+  const reason =
+    'b speaks peer protocol 1 and a speaks peer protocol 7 to 8; upgrade b to the kvd release that a runs: stop all nodes for that, or upgrade node by node through each release in between';
   expect(handshake(identity(), { expected: 'b' }).receive(TYPE_REFUSAL, sent)).toMatchObject({ refusal: { reason } });
 });
 
@@ -186,7 +186,7 @@ test('a hello has the bytes that docs/reference/protocol.md shows', () => {
   expect(hello.toString('hex')).toBe(
     [
       '6b766470',
-      '0004',
+      '0007',
       '0008',
       'c1'.repeat(16),
       '00000001',

@@ -102,10 +102,10 @@ describe('handshake with a secret', () => {
     const { proof, unproven } = splitProof(answer);
     expect(withProof(unproven, proof)).toEqual(answer);
     expect(proof.toString('hex')).toMatchInlineSnapshot(
-      `"cb2f5b44335774ad4998268cac4706cef5ed5312470800b28f834ae427557656"`,
+      `"6a7c0895bee224fed675975c7e0299e7590e1b42469d8e74c913097e865d2940"`,
     );
     expect(proofOf(dialler.receive(TYPE_HELLO, answer)).toString('hex')).toMatchInlineSnapshot(
-      `"6e1c6d38cb188dec1578769af0093fbf9d680e9d995dcf68294ecf7670c9972b"`,
+      `"a1b4006ebeb8f23a14e42d8d3b7428f42b7f2090a20f4190572c95bdfed08060"`,
     );
   });
 });

@@ -19,7 +19,6 @@ import { parseInitialMembers, Ring } from '@kvd/ring';
 import { expect, test } from 'vitest';
 import { controlFrame, TYPE_PING } from '../../../src/peers/frames/frame.ts';
 import {
-  codecOf,
   PROTOCOL_VERSION_MAX,
   PROTOCOL_VERSION_MIN,
   speakerOf,
@@ -81,25 +80,22 @@ test('no encoding changes without a new protocol version', () => {
   expect(lines, ADVICE).toEqual(readFileSync(FILE, 'utf8').trimEnd().split('\n'));
 });
 
-/** The first version that the next release must still speak. */
-const FIRST_KEPT_VERSION = 4;
 const SPOKEN = Array.from(
   { length: PROTOCOL_VERSION_MAX - PROTOCOL_VERSION_MIN + 1 },
   (_, i) => PROTOCOL_VERSION_MIN + i,
 );
 
 test('a release also speaks the version of the release before, so that a cluster can be upgraded node by node', () => {
-  expect(PROTOCOL_VERSION_MIN).toBeLessThanOrEqual(Math.max(FIRST_KEPT_VERSION, PROTOCOL_VERSION_MAX - 1));
+  expect(PROTOCOL_VERSION_MIN).toBeLessThanOrEqual(PROTOCOL_VERSION_MAX - 1);
 });
 
 test.each(SPOKEN)('the recorded messages of version %i are read, and written again byte for byte', (version) => {
-  const codec = codecOf(version);
   const recorded = readFileSync(new URL(`protocol-${version}.golden.txt`, import.meta.url), 'utf8');
   const messages = [...recorded.matchAll(/^(.+) type (\d+) choices \w+ (\w+)$/gm)];
   expect(messages.length).toBeGreaterThan(0);
   for (const [, name, type, hex = ''] of messages) {
-    const { message, hybridTime } = codec.decode(Number(type), Buffer.from(hex, 'hex'));
-    const written = [codec.typeOf(message), codec.encode(message, hybridTime).toString('hex')];
+    const { message, hybridTime } = decodeMessage(Number(type), Buffer.from(hex, 'hex'));
+    const written = [messageType(message), encodeMessage(message, hybridTime).toString('hex')];
     expect(written, name).toEqual([Number(type), hex]);
   }
 });

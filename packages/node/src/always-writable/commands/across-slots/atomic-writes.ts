@@ -1,14 +1,14 @@
 /** MSET and DEL on several keys of one slot and keyspace: one transaction if an owner can run it, else key by key. */
 import { Buffer } from 'node:buffer';
-import { type Consistency, decodeRecordContext, encodeSeen, isLive, seenIn } from '@kvd/replication';
 import { bytesIn, errorOf, firstsOf, type RespValue } from '@kvd/redis';
-import type { Call } from '../../../database/command-spec.ts';
-import { READ_RECORDS, recordsIn, SEEN_LIVE } from '../../../database/executor/internal-commands.ts';
-import { scatter, type Settled } from './scatter.ts';
+import { type Consistency, decodeRecordContext, encodeSeen, isLive, seenIn } from '@kvd/replication';
+import type { Call } from '../../../database/database.ts';
 import { bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
-import { areOneKey, consistencyOf, readOutline, spansDatacenters } from '../key-requests.ts';
-import { orElse, runThere } from '../at-coordinator.ts';
 import { memoryPlan } from '../../../resources/memory-plan.ts';
+import { READ_RECORDS, recordsIn, SEEN_LIVE } from '../../replica/commands/record-commands.ts';
+import { orElse, runThere } from '../at-coordinator.ts';
+import { areOneKey, consistencyOf, readOutline, spansDatacenters } from '../key-requests.ts';
+import { type Settled, scatter } from './scatter.ts';
 
 /** Writes one key, whose arguments are `args[at]` and those after it. The result says whether it changed the key. */
 export type WriteOne = (call: Call, consistency: Consistency, at: number, settled: Settled<boolean>) => void;
@@ -32,7 +32,7 @@ export function writeAtomically(call: Call, keys: readonly Buffer[], writeOne: W
     runThere(call, { commands, keys, isReadOnly: false, options: { madeIn }, recover }, (replies) => {
       const [reply, written] = (replies as RespValue[]).slice(before.length) as [RespValue, RespValue?];
       for (const [i, record] of written === undefined ? [] : recordsIn(written).entries())
-        if (record) causal?.wrote(services, madeIn.generation, keys[i] as Buffer, decodeRecordContext(record));
+        if (record) causal?.saw(services, madeIn.generation, keys[i] as Buffer, decodeRecordContext(record));
       call.reply(
         errorOf(reply) !== undefined ? reply : deletesKeys ? numberAt(bytesOfReply(reply)).value : keys.length,
       );

@@ -2,12 +2,11 @@
  * MGET, EXISTS, MSET and DEL take keys of any slots. Their keys are grouped by slot and keyspace, and each group runs
  * as a command of its own: a read sees one moment, and a write is atomic.
  */
-import type { Keyspace } from '@kvd/replication';
 import { bytesIn, errorOf, type RespValue } from '@kvd/redis';
+import type { Keyspace } from '@kvd/replication';
 import { slotIn } from '../../../cluster/keyspaces/database-layout.ts';
-import { type Call, derivedCall } from '../../../database/command-spec.ts';
-import { scatter, type Settled } from './scatter.ts';
-import type { NodeServices } from '../../../database/cluster-services.ts';
+import { type Call, derivedCall, type NodeServices } from '../../../database/database.ts';
+import { type Settled, scatter } from './scatter.ts';
 
 /** A group with more keys runs as several commands, one after the other. */
 const GROUP_KEYS_MAX = 1000;

@@ -1,36 +1,36 @@
 /** JSON.MGET, JSON.MSET and MSETEX take keys of any slots, like MGET and MSET. Each slot's part is atomic. */
-import { replyOfError } from '../../../database/reply-errors.ts';
 import { Buffer } from 'node:buffer';
 import {
   canonicalJson,
   OK,
   parsePath,
-  readManySets,
   REPLY_BYTES_MAX,
-  replyTooLarge,
   type RespValue,
+  readManySets,
+  replyTooLarge,
   wrongArity,
 } from '@kvd/redis';
 import { commonSlot } from '../../../cluster/keyspaces/database-layout.ts';
-import { type Call, type CommandSpec, derivedCall, type Handler, keysOf } from '../../../database/command-spec.ts';
+import { argumentProblem, keyProblem } from '../../../database/argument-checks.ts';
+import { keysOf } from '../../../database/command-traits.ts';
+import { type Call, type CommandSpec, derivedCall, type Handler } from '../../../database/database.ts';
 import { bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
-import { keyProblem } from '../key-requests.ts';
-import { argumentProblem, runOneThere } from '../at-coordinator.ts';
+import { replyOfError } from '../../../database/reply-errors.ts';
+import { runOneThere } from '../at-coordinator.ts';
 import { runBySlot } from './by-slot.ts';
 
 const [DOLLAR, LINE_FEED] = [0x24, 0x0a];
 
 /** `inParts` serves keys of several slots. It gets the handler for those of one slot, and may throw Refused. */
-function acrossSlots(inParts: (call: Call, inOneSlot: Handler) => void): (spec: CommandSpec) => CommandSpec {
-  return (spec) => {
-    const handler = (call: Call): void => {
-      const keys = keysOf(spec, call.args);
-      if (keys.length === 0 || commonSlot(call.services, keys) !== undefined) return spec.handler?.(call);
-      const problem = argumentProblem(call, call.args) ?? keys.map(keyProblem).find(Boolean);
-      if (problem === undefined) inParts(call, spec.handler as Handler);
-      else call.reply(problem);
-    };
-    return { ...spec, handler };
+function acrossSlots(
+  inParts: (call: Call, inOneSlot: Handler) => void,
+): (usual: Handler, spec: CommandSpec) => Handler {
+  return (usual, spec) => (call) => {
+    const keys = keysOf(spec, call.args);
+    if (keys.length === 0 || commonSlot(call.services, keys) !== undefined) return usual(call);
+    const problem = argumentProblem(call, call.args) ?? keys.map(keyProblem).find(Boolean);
+    if (problem === undefined) inParts(call, usual);
+    else call.reply(problem);
   };
 }
 

@@ -1,14 +1,16 @@
 /** How MGET, MSET, DEL and EXISTS reach keys in any slots (by-slot.ts). */
-import { exists, mget, OK, REPLY_BYTES_MAX, replyTooLarge, type RespValue, wrongArity } from '@kvd/redis';
+import { exists, mget, OK, REPLY_BYTES_MAX, type RespValue, replyTooLarge, wrongArity } from '@kvd/redis';
 import { encodeSeen, isLive, seenIn } from '@kvd/replication';
-import { blindPut, DELETE_HELD } from '../../replica/transactions/touched-record.ts';
-import type { Call } from '../../../database/command-spec.ts';
-import { keyProblem, operate, readOutline, sizeProblem, OUTLINE, consistencyOf, readBytes } from '../key-requests.ts';
-import { readAtEntry } from '../at-entry.ts';
-import { writeAtomically, type WriteOne } from './atomic-writes.ts';
-import { runBySlot, summed, type BySlot } from './by-slot.ts';
-import { RecordView } from '../record-view.ts';
+import { keyProblem } from '../../../database/argument-checks.ts';
+import type { Call } from '../../../database/database.ts';
+import { blindPut } from '../../../database/executor/key-operations.ts';
 import { replyOfError } from '../../../database/reply-errors.ts';
+import { DELETE_HELD } from '../../replica/transactions/touched-record.ts';
+import { readAtEntry } from '../at-entry.ts';
+import { consistencyOf, OUTLINE, operate, readBytes, readOutline, sizeProblem } from '../key-requests.ts';
+import { RecordView } from '../record-view.ts';
+import { type WriteOne, writeAtomically } from './atomic-writes.ts';
+import { type BySlot, runBySlot, summed } from './by-slot.ts';
 
 export function mgetBySlot(call: Call): void {
   const values = new Array<RespValue>(call.args.length - 1);

@@ -3,15 +3,23 @@
  * coordinator. Keys of different slots are each read at their own.
  */
 import { Buffer } from 'node:buffer';
-import type { RespValue } from '@kvd/redis';
-import { collectPieces, errorOf, isFailure, isInPieces, REPLY_BYTES_MAX, TOO_LARGE_TO_COLLECT } from '@kvd/redis';
+import {
+  collectPieces,
+  errorOf,
+  isFailure,
+  isInPieces,
+  REPLY_BYTES_MAX,
+  type RespValue,
+  TOO_LARGE_TO_COLLECT,
+} from '@kvd/redis';
 import { commonSlot } from '../../../cluster/keyspaces/database-layout.ts';
-import { GATHERED_MAX, TOO_MANY_TO_GATHER } from '../../replica/transactions/transaction-limits.ts';
-import { REST_LOST } from '../reply-pieces.ts';
-import { orElse, runOneThere, runThere } from '../at-coordinator.ts';
-import type { Call, Handler } from '../../../database/command-spec.ts';
+import type { Call, Handler } from '../../../database/database.ts';
 import { bulkStrings, bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
-import { scatter, type Settled } from './scatter.ts';
+import { overLimit } from '../../../resources/error-reply.ts';
+import { GATHERED_MAX, TOO_MANY_TO_GATHER } from '../../replica/transactions/transaction-limits.ts';
+import { orElse, runOneThere, runThere } from '../at-coordinator.ts';
+import { REST_LOST } from '../reply-pieces.ts';
+import { type Settled, scatter } from './scatter.ts';
 
 /** The keys of a command that takes nothing else. */
 export const allKeys = (args: readonly Buffer[]): readonly Buffer[] => args.slice(1);
@@ -60,7 +68,7 @@ function readThere(
     capacity.items -= numberAt(source).value;
     if (capacity.items < 0) {
       if (isInPieces(value)) value.rest.drop();
-      return reply({ kind: 'error', text: TOO_MANY_TO_GATHER });
+      return reply(overLimit(TOO_MANY_TO_GATHER));
     }
     if (!isInPieces(value)) {
       capacity.bytes -= source.length;

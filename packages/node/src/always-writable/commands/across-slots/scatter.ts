@@ -1,5 +1,6 @@
 /** Runs one command over many keys, a limited number at a time, and gives one answer. */
-import { errorOf, type RespValue } from '@kvd/redis';
+import type { RespValue } from '@kvd/redis';
+import { errorIn } from '../../../resources/error-reply.ts';
 import type { Scheduler } from '../../../resources/scheduler.ts';
 import { withoutResend } from '../steps/several-writes.ts';
 
@@ -45,9 +46,9 @@ export function scatter<Result>(
   const start = (index: number, isRepeat = false): void =>
     each(index, (result, failed) => {
       results[index] = result;
-      hasEffect ||= !mayRepeat && (result === true || hasPrefix(failed, 'UNCERTAIN'));
+      hasEffect ||= !mayRepeat && (result === true || errorIn(failed)?.parts.code === 'UNCERTAIN');
       if (isRepeat) repeats.shift();
-      if (mayRepeat && !isRepeat && count > 1 && hasPrefix(failed, 'TRYAGAIN')) repeats.push(index);
+      if (mayRepeat && !isRepeat && count > 1 && errorIn(failed)?.parts.code === 'TRYAGAIN') repeats.push(index);
       else failure ??= failed;
       underWay--;
       goOn();
@@ -79,8 +80,4 @@ export function scatter<Result>(
     goOn();
   };
   goOn();
-}
-
-function hasPrefix(failed: RespValue | undefined, prefix: string): boolean {
-  return failed !== undefined && errorOf(failed)?.startsWith(prefix) === true;
 }

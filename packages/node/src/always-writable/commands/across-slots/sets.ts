@@ -4,23 +4,22 @@
  * set: the smallest for an intersection, the first for a difference.
  */
 import { Buffer } from 'node:buffer';
-import type { RespValue } from '@kvd/redis';
 import {
   errorOf,
-  failure,
   firstsOf,
   inSetOrder,
-  readCardinality,
   REPLY_BYTES_MAX,
+  type RespValue,
+  readCardinality,
   setOf,
   TOO_LARGE_TO_COLLECT,
 } from '@kvd/redis';
+import type { Call } from '../../../database/database.ts';
+import { bulkStrings, bytesOfReply, integers, numberAt } from '../../../database/encoded-replies.ts';
+import { overLimit } from '../../../resources/error-reply.ts';
 import { GATHERED_MAX, TOO_MANY_TO_GATHER } from '../../replica/transactions/transaction-limits.ts';
 import { runOneThere } from '../at-coordinator.ts';
-import type { Call } from '../../../database/command-spec.ts';
-import { bulkStrings, bytesOfReply, integers, numberAt } from '../../../database/encoded-replies.ts';
-import { replyOfError } from '../../../database/reply-errors.ts';
-import { scatter, type Settled } from './scatter.ts';
+import { type Settled, scatter } from './scatter.ts';
 
 const PAGE_MEMBERS = '1000';
 
@@ -76,7 +75,7 @@ function scan(call: Call, key: Buffer, others: readonly Buffer[], { isIntersecti
       // Copied, because a view would keep its whole page in memory.
       for (const member of members) kept.push(Buffer.from(member));
       for (const member of members) bytes += member.length;
-      if (count > GATHERED_MAX) return call.reply(failure(TOO_MANY_TO_GATHER));
+      if (count > GATHERED_MAX) return call.reply(overLimit(TOO_MANY_TO_GATHER));
       if (bytes > REPLY_BYTES_MAX) return call.reply(TOO_LARGE_TO_COLLECT);
     }
     if (String(cursor) !== '0' && count < (countLimit ?? Infinity))
@@ -96,11 +95,6 @@ function read(call: Call, words: readonly (Buffer | string)[], settled: Settled<
 }
 
 export function sintercardAcrossSlots(call: Call): void {
-  let wanted: ReturnType<typeof readCardinality>;
-  try {
-    wanted = readCardinality(call.args);
-  } catch (error) {
-    return call.reply(replyOfError(error));
-  }
+  const wanted = readCardinality(call.args);
   filterAcrossSlots(call, wanted.keys, { isIntersection: true, countLimit: wanted.limit });
 }

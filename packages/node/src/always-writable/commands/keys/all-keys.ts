@@ -4,13 +4,13 @@
  * must see them.
  */
 import { Buffer } from 'node:buffer';
-import { type Consistency, type KeyType, typeOfValue, winner } from '@kvd/replication';
 import { type Glob, MATCH_STEPS_MAX } from '@kvd/redis';
+import { type Consistency, type KeyType, typeOfValue, winner } from '@kvd/replication';
+import type { Call } from '../../../database/database.ts';
 import type { ScannedKey, ScanPlace } from '../../quorum/reads/scan-reader.ts';
-import type { Call } from '../../../database/command-spec.ts';
-import { readOutline, withConsistency } from '../key-requests.ts';
-import { readFailed } from '../../../database/reply-errors.ts';
 import { scatter } from '../across-slots/scatter.ts';
+import { readFailed } from '../failures.ts';
+import { entryOf, readOutline, withConsistency } from '../key-requests.ts';
 
 export const FIRST_PLACE: ScanPlace = Object.freeze({ slot: 0, after: Buffer.alloc(0) });
 
@@ -40,7 +40,7 @@ function readPage(
   { match, ...wanted }: PageWanted,
   done: (page: KeyPage) => void,
 ): void {
-  call.services.scan({ ...wanted, consistency }, (outcome) => {
+  entryOf(call.services).scan({ ...wanted, consistency }, (outcome) => {
     if (outcome.status !== 'ok') return call.reply(readFailed(outcome));
     settleDiffering(call, consistency, outcome.keys, (keys) =>
       filterInTurns(call, keys, match, (matching) =>

@@ -11,8 +11,9 @@
  */
 import { Buffer } from 'node:buffer';
 import { decodeSeen, leafBytes, memberNumberOf, murmur3, type VersionVector } from '@kvd/replication';
+import type { NodeServices } from '../../../database/database.ts';
 import { isSameSecret } from '../../../runtime/constant-time.ts';
-import type { NodeServices } from '../../../database/cluster-services.ts';
+import { entryOf } from '../key-requests.ts';
 
 /** This value is on the wire. */
 const TOKEN_VERSION = 1;
@@ -80,5 +81,5 @@ function keyHash(services: NodeServices, key: Uint8Array): Buffer {
 }
 
 function macOf(services: NodeServices, body: Uint8Array): Buffer {
-  return services.runtime.mac(services.contextKey(), body).subarray(0, MAC_BYTES);
+  return services.runtime.mac(entryOf(services).contextKey(), body).subarray(0, MAC_BYTES);
 }

@@ -2,18 +2,17 @@
 import { failure, integerOf, optionName, Refused, type RespValue, SYNTAX } from '@kvd/redis';
 import type { LoadOutcome } from '@kvd/replication/internal';
 import { SLOT_COUNT } from '@kvd/ring';
+import { type LoadPlan, PAGE_MAX } from '../../../backup/load-format.ts';
 import { onlySlotOf } from '../../../cluster/keyspaces/database-layout.ts';
-import { container, family } from '../../../commands/spec-builders.ts';
-import type { CommandSpec, Handler } from '../../../database/command-spec.ts';
-import { PUT_SIBLINGS } from '../../../database/executor/internal-commands.ts';
-import { type LoadPlan, PAGE_MAX } from '../../maintenance/bulk-load/load-format.ts';
+import type { Handler } from '../../../database/database.ts';
+import { PUT_SIBLINGS } from '../../replica/commands/record-commands.ts';
 import { runOneThere } from '../at-coordinator.ts';
-import { sizeProblem } from '../key-requests.ts';
+import { entryOf, sizeProblem } from '../key-requests.ts';
 
 const BAD_DEADLINE = 'ERR kvd: a deadline is a Unix time in milliseconds, or 0 for none';
 
 const plan: Handler = ({ services, reply }) => {
-  const obstacle = services.bulkLoads.obstacleOf(services.database, services.generation());
+  const obstacle = entryOf(services).bulkLoads.obstacleOf(services.database, services.generation());
   if (obstacle !== undefined) throw new Refused(refusal(obstacle));
   const runEnds = services
     .ring()
@@ -26,12 +25,12 @@ const keys: Handler = ({ services, args, reply }) => {
   const [slot, page] = [integerOf(args[2]), args[3] as Buffer];
   if (slot < 0 || slot >= SLOT_COUNT) throw new Refused('ERR Invalid or out of range slot');
   if (page.length > PAGE_MAX.bytes) throw new Refused(refusal(`a page has at most ${PAGE_MAX.bytes} bytes`));
-  void services.bulkLoads.load(slot, page).then(replyOf).then(reply);
+  void entryOf(services).bulkLoads.load(slot, page).then(replyOf).then(reply);
 };
 
 /** `SIBLINGS key NX|REPLACE deadline value [deadline value …]` writes all values of a string at once, the oldest first. */
 const siblings: Handler = (call) => {
-  const { services, args, reply } = call;
+  const { args, reply } = call;
   if (args.length % 2 !== 0 || !['NX', 'REPLACE'].includes(optionName(args[3]))) throw new Refused(SYNTAX);
   const key = args[2] as Buffer;
   for (let i = 4; i < args.length; i += 2) {
@@ -54,16 +53,8 @@ function refusal(reason: string): string {
   return `ERR kvd: ${reason}; write the keys with ordinary commands`;
 }
 
-const admin = family({ flags: ['admin', 'noscript'], categories: ['clusteradmin'], group: 'kvd', outermost: true });
-const write = family({
-  flags: ['write', 'denyoom', 'noscript'],
-  categories: ['string'],
-  group: 'kvd',
-  outermost: true,
-});
-
-export const LOAD_COMMAND: CommandSpec = container('kvd.load', [
-  admin('keys', 4, keys, { alone: true, flags: ['write', 'denyoom', 'admin', 'noscript'] }),
-  admin('plan', 2, plan),
-  write('siblings', -6, siblings, { firstKey: 2, lastKey: 2, keyFlags: ['OW', 'update'] }),
-]);
+export const LOAD_ROUTES: Readonly<Record<string, Handler>> = {
+  'kvd.load|plan': plan,
+  'kvd.load|keys': keys,
+  'kvd.load|siblings': siblings,
+};

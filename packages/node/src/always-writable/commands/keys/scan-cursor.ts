@@ -8,10 +8,9 @@
  * memory of the node that gave the cursor, else by looking through the slot for it. When it is no longer there, the slot is begun
  * again: a key may come twice then, and none is missed.
  */
-import { Buffer } from 'node:buffer';
+import type { Buffer } from 'node:buffer';
 import { murmur3 } from '@kvd/replication';
 import type { ScanPlace } from '../../quorum/reads/scan-reader.ts';
-import { SizedCache } from '../../../runtime/sized-cache.ts';
 import { readOldCursor } from './compat/old-scan-cursor.ts';
 
 /** The number of possible marks in a slot. */
@@ -20,8 +19,6 @@ const HIGH_BITS = 0x7f;
 const CURSOR_DIGITS_MAX = 20;
 /** An address begins with its slot. A position that is not longer than this has no mark. */
 const SLOT_BYTES = 2;
-/** The memory for scan positions: about 20,000 of them. */
-const REMEMBERED_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Where a scan goes on; `mark` 0: at the start of the slot. */
 export interface ScanCursor {
@@ -48,18 +45,4 @@ export function cursorOf(place: ScanPlace | undefined): string {
 export function markOf(address: Uint8Array): number {
   const [high, low] = murmur3(address, address.length, 0);
   return (high & HIGH_BITS) * 2 ** 32 + (low >>> 0) || 1;
-}
-
-/** The places of the last cursors that this node has given. */
-export class ScanMemory {
-  readonly #places = new SizedCache<string>({ bytesMax: REMEMBERED_BYTES_MAX });
-
-  remember(cursor: string, { after }: ScanPlace): void {
-    if (after.length > SLOT_BYTES) this.#places.set(cursor, Buffer.from(after).toString('latin1'), after.length);
-  }
-
-  find(cursor: string): Uint8Array | undefined {
-    const address = this.#places.get(cursor);
-    return address === undefined ? undefined : Buffer.from(address, 'latin1');
-  }
 }

@@ -1,24 +1,29 @@
 /** SCAN KEYS DBSIZE RANDOMKEY: commands on all keys of the cluster, wherever they are. */
 import { Buffer } from 'node:buffer';
+import { checkedPattern, failure, Glob, type RespValue, readScanOptions, type ScanOptions } from '@kvd/redis';
 import { databaseOfAddress, generationOfAddress } from '@kvd/replication';
 import { SLOT_COUNT } from '@kvd/ring';
-import { checkedPattern, failure, Glob, readScanOptions, type RespValue, type ScanOptions } from '@kvd/redis';
-import type { ScanPlace } from '../../quorum/reads/scan-reader.ts';
+import { addressIn, slotIn } from '../../../cluster/keyspaces/database-layout.ts';
+import { LOADING_PREFIX } from '../../../cluster/keyspaces/loading-markers.ts';
+import type { Call, Handler } from '../../../database/database.ts';
+import type { ScannedKey, ScanPlace } from '../../quorum/reads/scan-reader.ts';
+import { readFailed } from '../failures.ts';
+import { entryOf } from '../key-requests.ts';
 import { FIRST_PLACE, type KeyPage, walkPages } from './all-keys.ts';
-import type { Call, CommandSpec } from '../../../database/command-spec.ts';
-import { readFailed } from '../../../database/reply-errors.ts';
 import { cursorOf, markOf, readCursor, type ScanCursor } from './scan-cursor.ts';
-import { family } from '../../../commands/spec-builders.ts';
 
 const INVALID_CURSOR = failure('ERR invalid cursor');
 /** An owner reads a page in one go, and hashes its records: some 3 ms. */
-export const PAGE_MAX = 250;
+const PAGE_MAX = 250;
 /**
  * The most pages that one SCAN reads. Many are needed if neighbouring slots mostly have different owners, or most
  * records are deleted.
  */
 const PAGES_MAX = 64;
 const KEYS_PER_DRAW = 32;
+const MARKERS_PER_PAGE = 64;
+
+type Found = (keys: readonly Buffer[]) => void;
 
 function scan(call: Call): void {
   const word = call.args[1] as Buffer;
@@ -40,7 +45,8 @@ function scanFrom(call: Call, place: ScanPlace, options: ScanOptions): void {
   const wanted = { place, limit: Math.min(options.count, PAGE_MAX), match: options.match };
   walkPages(call, wanted, more, (next) => {
     const cursor = cursorOf(next);
-    if (next !== undefined) call.session.clients.scans.remember(cursor, next);
+    if (next !== undefined && readCursor(Buffer.from(cursor))?.mark)
+      call.session.clients.scans.remember(cursor, next.after);
     call.reply([cursor, found]);
   });
 }
@@ -84,7 +90,9 @@ function tooMany(most: number): RespValue {
 }
 
 function dbsize(call: Call): void {
-  call.services.countKeys((outcome) => call.reply(outcome.status === 'ok' ? outcome.keys : readFailed(outcome)));
+  entryOf(call.services).countKeys((outcome) =>
+    call.reply(outcome.status === 'ok' ? outcome.keys : readFailed(outcome)),
+  );
 }
 
 /** Starts at a random slot and wraps around, so keys that follow empty slots are more likely than others. */
@@ -104,11 +112,26 @@ function randomKey(call: Call): void {
   from({ slot, after: FIRST_PLACE.after }, () => from(FIRST_PLACE, () => call.reply(null)));
 }
 
-const reads = family({ flags: ['readonly'], group: 'generic', alone: true });
+export const SCAN_ROUTES: Readonly<Record<string, Handler>> = { scan, keys, dbsize, randomkey: randomKey };
 
-export const SCAN_COMMANDS: readonly CommandSpec[] = [
-  reads('scan', -2, scan, { categories: ['keyspace'], alone: 'behind-keys' }),
-  reads('keys', 2, keys, { categories: ['dangerous'] }),
-  reads('dbsize', 1, dbsize, { group: 'server', categories: ['keyspace', 'fast'] }),
-  reads('randomkey', 1, randomKey),
-];
+export function keysInSlot(call: Call, { slot, most }: Record<'slot' | 'most', number>, done: Found): void {
+  const found: Buffer[] = [];
+  const wanted = { place: { slot, after: FIRST_PLACE.after }, toSlot: slot, limit: Math.min(most, PAGE_MAX) };
+  const more = (page: KeyPage): boolean => {
+    for (const { key } of page.keys) found.push(key);
+    return found.length < most;
+  };
+  walkPages(call, wanted, more, () => done(found.slice(0, most)));
+}
+
+/** The markers share a slot, and are neighbours in it. */
+export function loadingMarkers(call: Call, most: number, done: Found): void {
+  const [prefix, found] = [Buffer.from(LOADING_PREFIX), [] as Buffer[]];
+  const isMarker = ({ key }: ScannedKey): boolean => prefix.equals(key.subarray(0, prefix.length));
+  const place = { slot: slotIn(call.services, prefix), after: addressIn(call.services, prefix) };
+  const more = (page: KeyPage): boolean => {
+    for (const { key } of page.keys.filter(isMarker)) found.push(key);
+    return page.visited.every(isMarker) && found.length < most;
+  };
+  walkPages(call, { place, toSlot: place.slot, limit: MARKERS_PER_PAGE }, more, () => done(found));
+}

@@ -4,38 +4,39 @@
  * The context that a write answers with stands for what its writer has seen: its own write, and all before it but the values that were
  * left beside it. A writer that always gives its last context has one value, whoever else writes.
  */
-import { isString } from '@kvd/replication/internal';
-import type { DottedRecord, DottedValue, Supersedes, WriteOperation } from '@kvd/replication';
-import {
-  deadlineMsOf,
-  encodeSeen,
-  formatDot,
-  memberNumberOf,
-  seenIn,
-  siblings,
-  VersionVector,
-  wallMsOf,
-} from '@kvd/replication';
 import {
   failure,
   fieldMap,
   lifetime,
-  ONE_KEY,
   optionName,
-  Refused,
   REPLY_BYTES_MAX,
-  replyTooLarge,
+  Refused,
   type RespValue,
+  replyTooLarge,
   SYNTAX,
   TIME_UNITS,
   WRONG_TYPE,
 } from '@kvd/redis';
-import type { NodeServices } from '../../../database/cluster-services.ts';
-import { openContext, sealContext } from './context-token.ts';
-import type { Call, CommandSpec } from '../../../database/command-spec.ts';
-import { keyProblem, operate, readRecord, sizeProblem, withConsistency } from '../key-requests.ts';
+import {
+  type DottedRecord,
+  type DottedValue,
+  deadlineMsOf,
+  encodeSeen,
+  formatDot,
+  memberNumberOf,
+  type Supersedes,
+  seenIn,
+  siblings,
+  VersionVector,
+  type WriteOperation,
+  wallMsOf,
+} from '@kvd/replication';
+import { isString } from '@kvd/replication/internal';
+import { keyProblem } from '../../../database/argument-checks.ts';
+import type { Call, Handler, NodeServices } from '../../../database/database.ts';
 import { noteLookup } from '../../../database/eviction/cache-use.ts';
-import { family } from '../../../commands/spec-builders.ts';
+import { operate, readRecord, sizeProblem, withConsistency } from '../key-requests.ts';
+import { openContext, sealContext } from './context-token.ts';
 
 const NOTHING_SEEN = VersionVector.EMPTY.encode();
 
@@ -140,13 +141,9 @@ function write(call: Call, key: Buffer, operation: WriteOperation): void {
   );
 }
 
-const STRING = { ...ONE_KEY, group: 'kvd', categories: ['string'] } as const;
-const reads = family({ ...STRING, flags: ['readonly', 'fast'], local: true });
-const writes = family({ ...STRING, flags: ['write'] });
-
-export const VERSION_COMMANDS: readonly CommandSpec[] = [
-  reads('kvd.get', 2, kvdGet, { keyFlags: ['RO', 'access'] }),
-  reads('kvd.siblings', 2, kvdSiblings, { keyFlags: ['RO'] }),
-  writes('kvd.put', -3, kvdPut, { flags: ['write', 'denyoom'], keyFlags: ['OW', 'update'] }),
-  writes('kvd.del', -2, kvdDel, { keyFlags: ['RM', 'delete'] }),
-];
+export const VERSION_ROUTES: Readonly<Record<string, Handler>> = {
+  'kvd.get': kvdGet,
+  'kvd.siblings': kvdSiblings,
+  'kvd.put': kvdPut,
+  'kvd.del': kvdDel,
+};

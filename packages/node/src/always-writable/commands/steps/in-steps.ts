@@ -3,10 +3,12 @@
  * between. A concurrent reader may see only some of the batches. In a transaction everything is written as one, and the
  * limit may be lower.
  */
-import { bytesIn, errorOf, isFailure, type RespProtocol, type RespValue, type Steps } from '@kvd/redis';
+import { bytesIn, NOTHING, OK, type RespProtocol, type RespValue, type Steps } from '@kvd/redis';
+import { bulkStrings, bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
+import { REMOVAL_STEP } from '../../../database/executor/internal-commands.ts';
+import { errorIn } from '../../../resources/error-reply.ts';
 import type { Scheduler } from '../../../resources/scheduler.ts';
-import { bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
-import { afterSteps } from '../../../database/reply-errors.ts';
+import type { Removal } from '../../replica/commands/large-removals.ts';
 
 /** A command with more arguments runs alone on its connection: see running-command.ts. */
 export const ARGUMENTS_AT_ONCE = 1000;
@@ -38,9 +40,9 @@ export function runInSteps({ args, reply, services }: StepwiseCall, { from, widt
     let end = at;
     for (let bytes = 0; end < last && bytes < STEP_BYTES; end += width) bytes += bytesIn(args.slice(end, end + width));
     run([...args.slice(0, from), ...args.slice(at, end)], (result) => {
-      const error = errorOf(result);
+      const error = errorIn(result);
       if (error !== undefined)
-        return reply(at === from ? result : afterSteps(error, `the first ${(at - from) / width} were done`));
+        return reply(at === from ? result : error.after(`the first ${(at - from) / width} were done`));
       sum += numberAt(bytesOfReply(result)).value;
       if (end < args.length) next(end);
       else reply(total === 'sum' ? sum : result);
@@ -49,7 +51,17 @@ export function runInSteps({ args, reply, services }: StepwiseCall, { from, widt
   next(from);
 }
 
-/** Whether the request was refused because it exceeds a limit of what can be done atomically: see TooMuch. */
-export function isTooMuch(reply: RespValue): boolean {
-  return isFailure(reply) && /^ERR kvd: .*; nothing was done$/.test(reply.text);
+/** Sends the steps of a large removal (replica/commands/large-removals.ts). */
+export function removeInSteps({ args, reply }: StepwiseCall, removal: Removal, run: RunStep): void {
+  let removed = 0;
+  const next = (progress: Buffer): void =>
+    run([Buffer.from(REMOVAL_STEP), progress, ...args], (result) => {
+      const error = errorIn(result);
+      if (error !== undefined) return reply(removed === 0 ? result : error.after(`${removed} were removed`));
+      const [count, rest] = bulkStrings(bytesOfReply(result));
+      removed += Number(String(count));
+      if (rest !== undefined) next(rest);
+      else reply(removal.reply === 'ok' ? OK : removed);
+    });
+  next(NOTHING);
 }

@@ -6,10 +6,10 @@
  * gets the elements popped so far instead of an error.
  */
 import { Buffer } from 'node:buffer';
-import { errorOf, type Pop, REPLY_BYTES_MAX } from '@kvd/redis';
+import { type Pop, REPLY_BYTES_MAX } from '@kvd/redis';
 import { bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
-import { afterSteps } from '../../../database/reply-errors.ts';
-import { isTooMuch, type RunStep, type StepwiseCall } from './in-steps.ts';
+import { errorIn, isOverLimit } from '../../../resources/error-reply.ts';
+import type { RunStep, StepwiseCall } from './in-steps.ts';
 
 /** SPOP looks up this many members one by one, without a walk over the whole set. */
 const POPPED_PER_STEP = 250;
@@ -36,9 +36,9 @@ export function popInSteps(
   const next = (most: number): void => {
     const count = Math.min(most, wanted - popped);
     run([...command, Buffer.from(String(count))], (result) => {
-      if (isTooMuch(result) && count > 1) return next(Math.ceil(count / 2));
-      const error = errorOf(result);
-      if (error?.startsWith('UNCERTAIN') && popped > 0) return reply(afterSteps(error, `${popped} were removed`));
+      if (isOverLimit(result) && count > 1) return next(Math.ceil(count / 2));
+      const error = errorIn(result);
+      if (error?.parts.code === 'UNCERTAIN' && popped > 0) return reply(error.after(`${popped} were removed`));
       const step = error === undefined ? parseStep(bytesOfReply(result), namesKey) : undefined;
       if (step === undefined) return popped === 0 ? reply(result) : finish();
       if (step.key !== undefined) command = [args[0] as Buffer, Buffer.from('1'), step.key, ...args.slice(-3, -1)];

@@ -10,29 +10,26 @@ import {
   commandsToAdd,
   elementOfItem,
   errorOf,
-  failure,
   type RdbElement,
-  readRestoreOptions,
   type RedisValue,
-  redisValueOf,
-  Refused,
   type RespValue,
-  restore,
+  readRestoreOptions,
+  redisValueOf,
   restoreDeadline,
 } from '@kvd/redis';
 import { elementAddress, KEY_TYPES } from '@kvd/replication';
 import { addressIn } from '../../../cluster/keyspaces/database-layout.ts';
 import { stagedKeyOf } from '../../../cluster/keyspaces/staged-keys.ts';
-import { type Call, type CommandSpec, derivedCall } from '../../../database/command-spec.ts';
+import { type Call, derivedCall, type Handler } from '../../../database/database.ts';
 import { withKeyPinned } from '../../../database/eviction/cache-use.ts';
-import { afterSteps, replyOfError } from '../../../database/reply-errors.ts';
-import { isOldPayload, restoreOld } from '../../replica/compat/old-dump-payloads.ts';
+import { replyOfError } from '../../../database/reply-errors.ts';
+import { type ErrorReply, errorIn, isOverLimit, tooMuch } from '../../../resources/error-reply.ts';
+import { isOldPayload } from '../../replica/compat/old-dump-payloads.ts';
 import { fitsEngine } from '../../replica/records/known-address.ts';
 import { MARK_BYTES } from '../../replica/store/list-positions.ts';
 import { checked, storedElements } from '../../replica/store/restored-values.ts';
 import { NAME_TOO_LONG } from '../../replica/transactions/transaction-limits.ts';
 import { runThere } from '../at-coordinator.ts';
-import { isTooMuch } from './in-steps.ts';
 import { withSteps } from './several-writes.ts';
 import { StagedRename } from './staged-rename.ts';
 import {
@@ -65,18 +62,13 @@ const UNCHANGED = 'the key is unchanged';
 const PARTIAL = 'the key may hold only a part of the payload, so send RESTORE again with REPLACE';
 
 /** The coordinator checks the options and the checksum before it finds a payload too large. */
-export function withLargeRestores(spec: CommandSpec): CommandSpec {
-  const handler = (call: Call): void => {
+export function withLargeRestores(usual: Handler): Handler {
+  return (call) => {
     const reply = (value: RespValue): void =>
-      isTooMuch(value) && !isOldPayload(call.args[3] as Buffer)
+      isOverLimit(value) && !isOldPayload(call.args[3] as Buffer)
         ? withKeyPinned(call, call.args[1] as Buffer, (pinned) => inSlices(pinned, restoreInSteps(pinned)))
         : call.reply(value);
-    spec.handler?.(derivedCall(call, { reply }));
-  };
-  return {
-    ...spec,
-    handler,
-    run: (store, args) => (isOldPayload(args[3] as Buffer) ? restoreOld : restore)(store, args),
+    usual(derivedCall(call, { reply }));
   };
 }
 
@@ -98,7 +90,7 @@ function* restoreInSteps(call: Call): Generator<undefined> {
   const value = redisValueOf(payload, maxValueBytes);
   const stored = { type: value.type, elements: storedElements(value, () => ANY_MARK) };
   for (const { name } of checked(stored, maxValueBytes)) {
-    if (!fitsEngine(elementAddress(address, KEY_TYPES.indexOf(value.type), name))) throw new Refused(NAME_TOO_LONG);
+    if (!fitsEngine(elementAddress(address, KEY_TYPES.indexOf(value.type), name))) throw tooMuch(NAME_TOO_LONG);
     yield;
   }
   const options = readRestoreOptions(args);
@@ -157,10 +149,10 @@ function build(call: Call, value: RedisValue, target: Target, onComplete: () => 
     if (step.done) return onComplete();
     const watched = context === undefined ? [] : [{ address, context }];
     const fail = (error: RespValue): void =>
-      stepwise.reply(watched.length === 0 ? error : afterSteps(errorOf(error) as string, target.consequence));
+      stepwise.reply(watched.length === 0 ? error : (errorIn(error) as ErrorReply).after(target.consequence));
     const request = { commands: step.value.map(commandOf), keys: [target.key], isReadOnly: false, watched };
     runThere(derivedCall(stepwise, { reply: fail }), request, (replies, written) => {
-      const error = replies === undefined ? failure(INTERFERED) : replies.find((each) => errorOf(each) !== undefined);
+      const error = replies === undefined ? INTERFERED : replies.find((each) => errorOf(each) !== undefined);
       if (error === undefined) next(written);
       else fail(error);
     });

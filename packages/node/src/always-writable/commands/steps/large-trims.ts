@@ -3,28 +3,26 @@
  * entries with approximate trims, each of which fits. Then it sends the client's command again.
  */
 import { Buffer } from 'node:buffer';
-import { errorOf, readTrimOptions, type RespValue, type Trim } from '@kvd/redis';
-import { type Call, type CommandSpec, derivedCall } from '../../../database/command-spec.ts';
+import { type RespValue, readTrimOptions, type Trim } from '@kvd/redis';
+import { type Call, type CommandSpec, derivedCall, type Handler } from '../../../database/database.ts';
 import { bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
-import { afterSteps } from '../../../database/reply-errors.ts';
-import { withSteps } from './several-writes.ts';
+import { errorIn, isOverLimit } from '../../../resources/error-reply.ts';
 import { runOneThere } from '../at-coordinator.ts';
-import { isTooMuch } from './in-steps.ts';
+import { withSteps } from './several-writes.ts';
 
 const [XTRIM, ABOUT, ...STEP_LIMIT] = ['XTRIM', '~', 'LIMIT', '1000'].map((text) => Buffer.from(text));
 
-/** For the specs of XADD and XTRIM. */
-export function trimmingInSteps(spec: CommandSpec): CommandSpec {
-  const isAdd = spec.name === 'xadd';
-  const handler = (call: Call): void => {
+/** The route of XADD and XTRIM. */
+export function trimmingInSteps(usual: Handler, { name }: CommandSpec): Handler {
+  const isAdd = name === 'xadd';
+  return (call) => {
     const reply = (result: RespValue): void => {
-      const trim = isTooMuch(result) ? readTrimOptions(call.args, isAdd ? () => {} : undefined).trim : undefined;
+      const trim = isOverLimit(result) ? readTrimOptions(call.args, isAdd ? () => {} : undefined).trim : undefined;
       if (trim === undefined || trim.isApproximate) call.reply(result);
       else trimFirst(withSteps(call), trim, isAdd);
     };
-    spec.handler?.(derivedCall(call, { reply }));
+    usual(derivedCall(call, { reply }));
   };
-  return { ...spec, handler };
 }
 
 function trimFirst(call: Call, { at, thresholdAt, policy }: Trim, isAdd: boolean): void {
@@ -34,8 +32,8 @@ function trimFirst(call: Call, { at, thresholdAt, policy }: Trim, isAdd: boolean
   let removed = 0;
   const send = (command: readonly Buffer[]): void =>
     runOneThere(call, { commands: [command], keys: [args[1] as Buffer], isReadOnly: false }, (result) => {
-      const error = errorOf(result);
-      if (error !== undefined) return call.reply(removed === 0 ? result : afterSteps(error, `${removed} were removed`));
+      const error = errorIn(result);
+      if (error !== undefined) return call.reply(removed === 0 ? result : error.after(`${removed} were removed`));
       if (command === args && isAdd) return call.reply(result);
       const count = numberAt(bytesOfReply(result)).value;
       removed += count;

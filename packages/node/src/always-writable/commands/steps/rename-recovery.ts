@@ -6,18 +6,18 @@
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import { type Command, errorOf, type RespValue } from '@kvd/redis';
-import type { NodeServices } from '../../../database/cluster-services.ts';
 import { isConsistent, slotIn } from '../../../cluster/keyspaces/database-layout.ts';
 import { loadingMarkerOf } from '../../../cluster/keyspaces/loading-markers.ts';
-import { INTENT_PREFIX, StagedRename } from './staged-rename.ts';
-import { localStrings } from '../../replica/records/local-strings.ts';
-import type { CopyState } from '../../replica/store/staged-copy.ts';
-import { NextStep } from '../../../runtime/next-step.ts';
-import { ClientRegistry } from '../../../sessions/client-registry.ts';
+import type { NodeServices } from '../../../database/database.ts';
 import { bulkStrings, bytesOfReply } from '../../../database/encoded-replies.ts';
 import { detachedCall } from '../../../database/scripts/node-commands.ts';
+import { NextStep } from '../../../runtime/next-step.ts';
+import { ClientRegistry } from '../../../sessions/client-registry.ts';
+import { RESUME_COPY } from '../../replica/commands/record-commands.ts';
+import { localStrings } from '../../replica/records/local-strings.ts';
+import type { CopyState } from '../../replica/store/staged-copy.ts';
 import { runOneThere } from '../at-coordinator.ts';
-import { RESUME_COPY } from '../../../database/executor/internal-commands.ts';
+import { INTENT_PREFIX, StagedRename } from './staged-rename.ts';
 import { DROPPED_KEPT_MS } from './staged-renames.ts';
 
 const LOOK_EVERY_MS = 10_000;

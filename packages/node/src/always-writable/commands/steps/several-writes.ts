@@ -3,13 +3,13 @@
  * libraries resend a command by themselves when its error has one of a few prefixes. So once a command has had an
  * effect, its errors never have those prefixes.
  */
-import type { WriteOutcome } from '@kvd/replication';
-import { errorOf, type RespValue } from '@kvd/redis';
-import { type Call, derivedCall } from '../../../database/command-spec.ts';
-import { afterSteps, CLIENT_GONE, NO_EFFECT } from '../../../database/reply-errors.ts';
-import type { KeyRequests } from '../../../database/cluster-services.ts';
+import type { RespValue } from '@kvd/redis';
+import { type Call, derivedCall } from '../../../database/database.ts';
+import { errorIn } from '../../../resources/error-reply.ts';
+import { type Send, type Via, wrapping } from '../../requests/request.ts';
+import { CLIENT_GONE } from '../failures.ts';
 
-const RESEND_PREFIX = /^(?:TRYAGAIN|CLUSTERDOWN|NOREPLICAS|LOADING) /;
+const RESENT_CODES: ReadonlySet<string> = new Set(['TRYAGAIN', 'CLUSTERDOWN', 'NOREPLICAS', 'LOADING']);
 /** How long a step is retried. Waiting is better than leaving the command half done. */
 const RETRY_FOR_MS = 10_000;
 const FIRST_DELAY_MS = 10;
@@ -19,9 +19,10 @@ const FINAL_REASONS: ReadonlySet<string> = new Set(['rejected', 'limit', 'engine
 
 /** The reply of a command that may have had an effect, without a prefix on which clients resend or a claim of no effect. */
 export function withoutResend(reply: RespValue): RespValue {
-  const error = errorOf(reply) ?? '';
-  if (!RESEND_PREFIX.test(error) && !error.includes(NO_EFFECT)) return reply;
-  return afterSteps(error.replace(RESEND_PREFIX, 'UNCERTAIN '), 'the command may be partly done');
+  const error = errorIn(reply);
+  const isResent = error !== undefined && RESENT_CODES.has(error.parts.code);
+  if (!isResent && !error?.parts.hasNoEffect) return reply;
+  return error.after('the command may be partly done', isResent ? 'UNCERTAIN' : undefined);
 }
 
 /**
@@ -29,27 +30,33 @@ export function withoutResend(reply: RespValue): RespValue {
  * The steps end when the client disconnects, unless `outlivesClient` is set.
  */
 export function withSteps(call: Call, { outlivesClient = false }: { readonly outlivesClient?: boolean } = {}): Call {
-  const { services, session, via = services } = call;
+  const { services, session } = call;
   const { clock, timers } = services.runtime;
   let hasBegun = false;
-  const write: KeyRequests['write'] = (key, operation, consistency, done, options) => {
-    let untilMs: number | undefined;
-    const attempt = (delayMs: number): void => {
-      if (session.isClientGone && !outlivesClient) return done(CLIENT_GONE);
-      const settled = (outcome: WriteOutcome): void => {
-        untilMs ??= clock.monotonicMs() + RETRY_FOR_MS;
-        const mayPass = outcome.status === 'failed' && !FINAL_REASONS.has(outcome.reason);
-        if (hasBegun && mayPass && clock.monotonicMs() < untilMs) {
-          timers.set(delayMs, () => attempt(Math.min(2 * delayMs, DELAY_MAX_MS)));
-          return;
-        }
-        hasBegun ||= outcome.status === 'ok';
-        done(outcome);
+  const retrying =
+    (send: Send): Send =>
+    (key, operation, consistency, done, options) => {
+      let untilMs: number | undefined;
+      const attempt = (delayMs: number): void => {
+        if (session.isClientGone && !outlivesClient) return done(CLIENT_GONE as never);
+        const settled: typeof done = (outcome) => {
+          untilMs ??= clock.monotonicMs() + RETRY_FOR_MS;
+          const mayPass = outcome.status === 'failed' && !FINAL_REASONS.has(outcome.reason);
+          if (hasBegun && mayPass && clock.monotonicMs() < untilMs) {
+            timers.set(delayMs, () => attempt(Math.min(2 * delayMs, DELAY_MAX_MS)));
+            return;
+          }
+          hasBegun ||= outcome.status === 'ok';
+          done(outcome);
+        };
+        send(key, operation, consistency, settled, options);
       };
-      via.write(key, operation, consistency, settled, options);
+      attempt(FIRST_DELAY_MS);
     };
-    attempt(FIRST_DELAY_MS);
-  };
   const reply = (value: RespValue): void => call.reply(hasBegun ? withoutResend(value) : value);
-  return derivedCall(call, { via: { read: via.read.bind(via), write, outlivesClient }, reply });
+  const via: Via = (requests) => ({
+    ...wrapping((call.via as Via | undefined)?.(requests) ?? requests, retrying),
+    outlivesClient,
+  });
+  return derivedCall(call, { via, reply });
 }

@@ -10,18 +10,17 @@ import { BUSY_KEY, type Command, errorOf, failure, NOTHING, OK, type RespValue }
 import { addressIn } from '../../../cluster/keyspaces/database-layout.ts';
 import { loadingMarkerOf } from '../../../cluster/keyspaces/loading-markers.ts';
 import { isStagedKey } from '../../../cluster/keyspaces/staged-keys.ts';
-import { type Call, type CommandSpec, derivedCall } from '../../../database/command-spec.ts';
+import { type Call, derivedCall, type Handler } from '../../../database/database.ts';
 import { bulkStrings, bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
 import { withKeyPinned } from '../../../database/eviction/cache-use.ts';
-import { BEGIN_COPY, COPY_PAGE, RESUME_COPY } from '../../../database/executor/internal-commands.ts';
-import { afterSteps } from '../../../database/reply-errors.ts';
+import { type ErrorReply, errorIn, isOverLimit } from '../../../resources/error-reply.ts';
+import { BEGIN_COPY, COPY_PAGE, RESUME_COPY } from '../../replica/commands/record-commands.ts';
 import type { CopyState } from '../../replica/store/staged-copy.ts';
 import { runOneThere, runThere } from '../at-coordinator.ts';
-import { isTooMuch } from './in-steps.ts';
 import { withSteps } from './several-writes.ts';
 import { StagedRename } from './staged-rename.ts';
 
-export const INTERFERED = 'ERR kvd: another client wrote the key while it was restored';
+export const INTERFERED = failure('ERR kvd: another client wrote the key while it was restored');
 const RESUMED_LATER = 'the cluster copies the rest of the new value by itself';
 /** Consumers that empty a half-copied queue look like a client that deletes it. So its staged key is kept for a while. */
 export const DROPPED_KEPT_MS = 3_600_000;
@@ -30,23 +29,22 @@ const [DEL, EXISTS] = [Buffer.from('DEL'), Buffer.from('EXISTS')];
 
 type Entry = readonly [key: Buffer, value: Buffer];
 
-export function withStagedRenames(spec: CommandSpec): CommandSpec {
-  const handler = (call: Call): void => {
+export function withStagedRenames(usual: Handler): Handler {
+  return (call) => {
     const [, staged, key] = call.args as readonly [Buffer, Buffer, Buffer];
-    if (!isStagedKey(staged) || staged.equals(key)) return spec.handler?.(call);
+    if (!isStagedKey(staged) || staged.equals(key)) return usual(call);
     const reply = (value: RespValue): void =>
-      isTooMuch(value)
+      isOverLimit(value)
         ? withKeyPinned(call, key, (pinned) => renameInSteps(pinned, new StagedRename({ staged, target: key })))
         : call.reply(value);
-    spec.handler?.(derivedCall(call, { reply }));
+    usual(derivedCall(call, { reply }));
   };
-  return { ...spec, handler };
 }
 
 /** Whether the error of `renameInSteps` or `createInSteps` says that nobody will copy the staged key any more. */
 export function hasGivenUp(reply: RespValue): boolean {
-  const error = errorOf(reply) ?? '';
-  return error.startsWith('OOM') || error === BUSY_KEY || error === INTERFERED;
+  const code = errorIn(reply)?.parts.code;
+  return code === 'OOM' || code === 'BUSYKEY' || reply === INTERFERED;
 }
 
 export function renameInSteps(call: Call, rename: StagedRename): void {
@@ -73,7 +71,7 @@ export function createInSteps(call: Call, rename: StagedRename): void {
           steps,
           { commands: [[BEGIN_COPY, ...keys]], keys, isReadOnly: false, watched },
           ([reply] = [], written) => {
-            if (reply === undefined) done(failure(INTERFERED));
+            if (reply === undefined) done(INTERFERED);
             else if (errorOf(reply) !== undefined) steps.reply(reply);
             else copyToNewKey(steps, rename, written, done);
           },
@@ -120,18 +118,18 @@ function copyPages(call: Call, rename: StagedRename, onComplete: () => void, att
   const address = addressIn(call.services, rename.target);
   const fail = (error: RespValue): void => {
     if (attempt < ATTEMPTS) return copyPages(call, rename, onComplete, attempt + 1);
-    call.reply(afterSteps(errorOf(error) as string, RESUMED_LATER));
+    call.reply((errorIn(error) as ErrorReply).after(RESUMED_LATER));
   };
   const failing = derivedCall(call, { reply: fail });
   let isDisturbed = false;
   const step = (from: Buffer | undefined, context?: Uint8Array): void => {
-    if (from === undefined && isDisturbed) return fail(failure(INTERFERED));
+    if (from === undefined && isDisturbed) return fail(INTERFERED);
     const commands = [from === undefined ? [DEL, staged, progress] : [COPY_PAGE, ...keys, from]];
     const watched = context === undefined || isDisturbed ? [] : [{ address, context }];
     runThere(failing, { commands, keys, isReadOnly: false, watched }, ([reply] = [], written) => {
       if (reply === undefined) {
         isDisturbed = true;
-        return attempt < ATTEMPTS ? fail(failure(INTERFERED)) : step(from);
+        return attempt < ATTEMPTS ? fail(INTERFERED) : step(from);
       }
       if (errorOf(reply) !== undefined) return fail(reply);
       if (from === undefined) return onComplete();
@@ -150,7 +148,7 @@ function copyToNewKey(
   onEnd: (result: RespValue) => void,
 ): void {
   const address = addressIn(call.services, target);
-  const fail = (error: RespValue): void => call.reply(afterSteps(errorOf(error) as string, RESUMED_LATER));
+  const fail = (error: RespValue): void => call.reply((errorIn(error) as ErrorReply).after(RESUMED_LATER));
   const commands = [[RESUME_COPY, ...keys, Buffer.from(`${Math.floor(call.services.nowMs() + DROPPED_KEPT_MS)}`)]];
   let [hasPages, isDisturbed] = [false, false];
   const step = (context: Uint8Array | undefined): void => {
@@ -165,7 +163,7 @@ function copyToNewKey(
         }
         if (errorOf(reply) !== undefined) return fail(reply);
         const state = String(bulkStrings(bytesOfReply(reply))[0]) as CopyState;
-        if (state !== 'copying') return onEnd(isDisturbed ? failure(hasPages ? INTERFERED : BUSY_KEY) : OK);
+        if (state !== 'copying') return onEnd(isDisturbed ? (hasPages ? INTERFERED : failure(BUSY_KEY)) : OK);
         // The first page has found the target absent, whatever happened before.
         if (!hasPages) [hasPages, isDisturbed] = [true, false];
         step(written);

@@ -14,8 +14,11 @@ import {
   hashedRecord,
   isElement,
   newestTimeOf,
+  prefixEnd,
+  type ReplicaItem,
+  slotOfAddress,
+  storageKey,
 } from '@kvd/replication';
-import { prefixEnd, type ReplicaItem, slotOfAddress, storageKey } from '@kvd/replication';
 import { addPlainHash, fields, PlainRecord, type TablePage } from '@kvd/replication/internal';
 import { SCORED } from '../../replica/collections/score-index.ts';
 import { decodeSummary } from '../../replica/collections/summary.ts';

@@ -9,8 +9,16 @@
 import { Buffer } from 'node:buffer';
 import { WriteBatch } from '@kvd/lsm';
 import { ingestBehind, type KeyRange, type Mask, type TableImage } from '@kvd/lsm/internal';
-import { addressOfStorageKey, databaseOfAddress, FAMILY, hashedRecord, keyAddressOf } from '@kvd/replication';
-import { type ReplicaItem, slotOfAddress, storageKey } from '@kvd/replication';
+import {
+  addressOfStorageKey,
+  databaseOfAddress,
+  FAMILY,
+  hashedRecord,
+  keyAddressOf,
+  type ReplicaItem,
+  slotOfAddress,
+  storageKey,
+} from '@kvd/replication';
 import { badState } from '../../../errors.ts';
 import { textOf } from '../../replica/collections/order-cache.ts';
 import type { ReplicaParts } from '../../replica/dependencies.ts';

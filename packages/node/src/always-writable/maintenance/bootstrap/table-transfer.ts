@@ -30,7 +30,7 @@ export interface TableTransferDependencies extends OutgoingPageDependencies, Ing
   readonly probe: (name: string) => void;
 }
 
-export class BootstrapTables implements TableTransfer {
+export class BootstrapTables implements Omit<TableTransfer, 'isSupported'> {
   readonly #deps: TableTransferDependencies;
 
   constructor(dependencies: TableTransferDependencies) {

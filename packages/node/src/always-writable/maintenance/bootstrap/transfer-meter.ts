@@ -1,5 +1,6 @@
 /** Measures the bootstrap that is under way, for `kvctl status` and `kvctl cluster watch`. */
 import type { Ring } from '@kvd/ring';
+import type { TransferProgress } from '../../../database/node-stats.ts';
 import type { Runtime } from '../../../runtime/runtime.ts';
 
 /** After this time without a page, the bootstrap counts as ended. */
@@ -7,12 +8,6 @@ const IDLE_MS = 30_000;
 /** The rates cover between one and two such windows. */
 const WINDOW_MS = 5000;
 const ELAPSED_MS_MIN = 1000;
-
-export interface TransferProgress {
-  readonly bytes: number;
-  readonly bytesPerSecond: number;
-  readonly slotsPerSecond: number;
-}
 
 interface Sample {
   readonly atMs: number;

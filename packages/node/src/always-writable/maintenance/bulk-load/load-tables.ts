@@ -2,20 +2,31 @@
 import { Buffer } from 'node:buffer';
 import { type KeyRange, TableImage } from '@kvd/lsm/internal';
 import { Refused } from '@kvd/redis';
-import { addressOfStorageKey, databaseOfAddress, FAMILY, familyPrefix, generationOfAddress } from '@kvd/replication';
-import { keyAddressOf, makeActor, prefixEnd, type ReplicaItem, slotOfAddress, storageKey } from '@kvd/replication';
+import {
+  addressOfStorageKey,
+  databaseOfAddress,
+  FAMILY,
+  familyPrefix,
+  generationOfAddress,
+  keyAddressOf,
+  makeActor,
+  prefixEnd,
+  type ReplicaItem,
+  slotOfAddress,
+  storageKey,
+} from '@kvd/replication';
 import { addressOfKey, asBuffer, fields, type LoadTable } from '@kvd/replication/internal';
 import { slotOf } from '@kvd/ring';
+import { decodeLoadedKeys, entriesOf, PAGE_MAX } from '../../../backup/load-format.ts';
 import { onlySlotOf } from '../../../cluster/keyspaces/database-layout.ts';
-import { textOf } from '../../replica/collections/order-cache.ts';
-import type { ReplicaParts } from '../../replica/dependencies.ts';
 import type { Secrets } from '../../../runtime/runtime.ts';
 import { KEY_BYTES_MAX } from '../../../settings/config.ts';
+import { textOf } from '../../replica/collections/order-cache.ts';
+import type { ReplicaParts } from '../../replica/dependencies.ts';
 import { DERIVED_DATA } from '../bootstrap/derived-data.ts';
 import { PageBuilder } from '../bootstrap/page-builder.ts';
 import { PageIngestion } from '../bootstrap/page-ingestion.ts';
 import { recordsOf, type TableTransferDependencies } from '../bootstrap/table-transfer.ts';
-import { decodeLoadedKeys, entriesOf, PAGE_MAX } from './load-format.ts';
 import { NewRecords, type Origin, type PlacedKey } from './new-records.ts';
 
 /** An ingestion passes the stored keys between those of its table in one turn. */

@@ -21,6 +21,7 @@ import {
   VersionVector,
 } from '@kvd/replication';
 import { PlainRecord } from '@kvd/replication/internal';
+import type { LoadedKey } from '../../../backup/load-format.ts';
 import { scoreEntryOf } from '../../replica/collections/score-index.ts';
 import { encodeSummary } from '../../replica/collections/summary.ts';
 import { fitsEngine } from '../../replica/records/known-address.ts';
@@ -28,7 +29,6 @@ import type { CopiedElement } from '../../replica/store/contents.ts';
 import { MARK_BYTES } from '../../replica/store/list-positions.ts';
 import { checked, storedElements } from '../../replica/store/restored-values.ts';
 import type { PageBuilder } from '../bootstrap/page-builder.ts';
-import type { LoadedKey } from './load-format.ts';
 
 const ELEMENTS_PER_YIELD = 64;
 

@@ -129,10 +129,10 @@ export class HintKeeper {
   #wait(hint: Waiting): void {
     const bytes = bytesOf(hint);
     // A single hint may exceed the limit, for example with the siblings from both sides of a partition.
-    const isTooMuch = this.waiting > 0 && this.#waitingBytes + bytes > WAITING_HINTS_BYTES;
+    const isOverLimit = this.waiting > 0 && this.#waitingBytes + bytes > WAITING_HINTS_BYTES;
     // There may be room for it in the engine.
-    if (isTooMuch && this.#retryAt === Infinity) return this.#try(hint);
-    if (this.#stopped || isTooMuch) {
+    if (isOverLimit && this.#retryAt === Infinity) return this.#try(hint);
+    if (this.#stopped || isOverLimit) {
       this.#deps.replica.counters.hintsLost++;
       return;
     }

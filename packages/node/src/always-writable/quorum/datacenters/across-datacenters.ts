@@ -16,8 +16,8 @@ import {
   type HeldThere,
   holdsState,
   isBehind,
-  mergeAnswers,
   type Millis,
+  mergeAnswers,
   type ReadOutcome,
   type ReadRequest,
   RemoteWrites,
@@ -28,8 +28,9 @@ import {
   type WriteOperation,
   type WriteOutcome,
 } from '@kvd/replication';
-import { scopeOf } from '../../../cluster/keyspaces/consistency.ts';
 import type { MachineDependencies } from '../../../cluster/driver/effects.ts';
+import { scopeOf } from '../../../cluster/keyspaces/consistency.ts';
+import type { RemoteDatacenter } from '../../../database/node-stats.ts';
 import { failed, type Refusal } from '../../requests/refusals.ts';
 
 /** If a node of another data centre is silent for this share of the request's time, a second node is asked too. */
@@ -59,15 +60,6 @@ interface Question {
   readonly untilMs: Millis;
   againMs: Millis;
   readonly done: Consulted;
-}
-
-/** Another data centre, as seen from here. */
-export interface RemoteDatacenter {
-  readonly name: string;
-  /** How long all its nodes have been unreachable; undefined if one is reachable. */
-  readonly awayMs: Millis | undefined;
-  /** Writes that are on their way to it. Others wait as hints. */
-  readonly onTheirWay: number;
 }
 
 /** A write that this node coordinates, and that other data centres must hold, too. */

@@ -11,20 +11,20 @@ import {
 } from '@kvd/replication';
 import { inheritedBy } from '../../../cluster/keyspaces/consistency.ts';
 import { isAddress, isCurrent } from '../../replica/records/known-address.ts';
-import type { ReadRouter } from '../reads/read-router.ts';
 import { NOT_UNDERSTOOD, OTHER_GENERATION } from '../../requests/refusals.ts';
 import { Read, Routed } from '../../requests/request.ts';
-import type { WriteRouter } from '../writes/write-router.ts';
+import type { ReadRouter } from '../reads/read-router.ts';
+import type { CoordinatorRouter } from '../routing/coordinator-router.ts';
 import type { StageDependencies } from '../stage.ts';
 
 export class DatacenterGateway {
   readonly #deps: StageDependencies;
-  readonly #writes: WriteRouter;
+  readonly #router: CoordinatorRouter;
   readonly #reads: ReadRouter;
 
-  constructor(deps: StageDependencies, writes: WriteRouter, reads: ReadRouter) {
+  constructor(deps: StageDependencies, writes: CoordinatorRouter, reads: ReadRouter) {
     this.#deps = deps;
-    this.#writes = writes;
+    this.#router = writes;
     this.#reads = reads;
   }
 
@@ -72,7 +72,7 @@ export class DatacenterGateway {
     if (!isAddress(address)) return done(NOT_UNDERSTOOD);
     if (!isCurrent(address, keyspaces)) return done(OTHER_GENERATION);
     const id = this.#deps.ids.next();
-    this.#writes.write(new Routed(address, this.#quorumHere(address, mode), done, { type: 'merge', record }, id.n));
+    this.#router.route(new Routed(address, this.#quorumHere(address, mode), done, { type: 'merge', record }, id.n));
   }
 
   copiesOf(datacenter: string, address: Uint8Array): number {

@@ -2,16 +2,31 @@
  * Runs commands that only read at the coordinator of their slot: those that need a whole collection, or several keys at
  * one moment. Nothing is written or replicated. Strict reads are not here: they first give W owners what they have read.
  *
- *   plan ─► pre-read, to meet R ─► the local replica runs the commands ─► each outcome
+ *   plan ─► pre-read, to meet R ─► the local replica runs the commands, over several turns if need be ─► each outcome
  *
  * A write that has skipped its pre-read and changed nothing is a read too. It meets R afterwards (`confirm`).
  */
-import type { RequestHeader, WriteOutcome } from '@kvd/replication';
+import type { OperationResult, RequestHeader, WriteOutcome } from '@kvd/replication';
 import { type PreRead, PreReads, type WriteBatchRequest } from '@kvd/replication/internal';
-import { PASSED_OVER } from '../../requests/refusals.ts';
-import type { Planned, Received } from '../../requests/stages.ts';
 import { STREAM_WRITE } from '../../../cluster/driver/stream-ids.ts';
+import { WORK_MS } from '../../../resources/scheduler.ts';
+import type { NotRun } from '../../replica/commands/command-runner.ts';
+import { buildLongReply, detailOfError, reasonOfError } from '../../replica/replica-contract.ts';
+import { failed, PASSED_OVER } from '../../requests/refusals.ts';
+import type { Planned, Received } from '../../requests/stages.ts';
 import { type PathDependencies, PlannedBatches } from '../planned-batches.ts';
+
+/** When the replies of a batch are this large, its other reads wait for a later turn. */
+const BATCH_BYTES_MAX = 128 * 1024;
+
+const TOO_LATE: WriteOutcome = {
+  status: 'failed',
+  reason: 'quorum',
+  detail: 'the coordinator is still reading the key from a slow disk, or counting its elements; try again',
+};
+
+/** The ring's epoch when a batch of reads began, and their deadline. */
+type Terms = Readonly<Record<'epoch' | 'deadline', number>>;
 
 const CONFIRMATION: PreRead = { isRequired: false, ownCopy: 'in-sync', suspects: undefined };
 
@@ -28,6 +43,8 @@ export class CoordinatedReads {
   readonly #unconfirmed = new WeakMap<Planned, Confirmed>();
   /** The writes of this event that need one, by their batch. */
   readonly #toConfirm = new Map<WriteBatchRequest<Planned>, Planned[]>();
+  /** The reads that have timed out, and still run. */
+  readonly #late = new WeakSet<Planned>();
 
   constructor(deps: PathDependencies) {
     this.#deps = deps;
@@ -98,9 +115,60 @@ export class CoordinatedReads {
   }
 
   #run({ writes: reads, header }: WriteBatchRequest<Planned>, startedAt: number): void {
-    const deps = this.#deps;
-    deps.replica.reads.run(reads, startedAt + header.remainingMs, (read, outcome) =>
-      deps.run(() => this.#ran(read, outcome)),
-    );
+    this.#runSome(reads, { epoch: this.#deps.placement.ring.epoch, deadline: startedAt + header.remainingMs }, false);
   }
+
+  #runSome(reads: readonly Planned[], terms: Terms, hasWaited: boolean): void {
+    const { now, replica } = this.#deps;
+    const untilMs = now() + WORK_MS;
+    for (let i = 0, bytes = 0; i < reads.length; i++) {
+      if (i > 0 && (bytes >= BATCH_BYTES_MAX || now() > untilMs)) return this.#runLater(reads.slice(i), terms);
+      const read = reads[i] as Planned;
+      const stale = hasWaited ? replica.commands.refusalAfterWait(read, terms.epoch) : undefined;
+      if (stale !== undefined || replica.longWrites.isIdle || !replica.longWrites.holds(read.slot))
+        bytes += this.#runOne(read, terms, stale);
+      else replica.longWrites.wait(read.slot, () => this.#runLater([read], terms));
+    }
+  }
+
+  #runLater(reads: readonly Planned[], terms: Terms): void {
+    this.#deps.scheduler.later(() => this.#runSome(reads, terms, true));
+  }
+
+  /** Returns the size of the reply, if it is ready. */
+  #runOne(read: Planned, terms: Terms, stale: NotRun | undefined): number {
+    const { now, replica, scheduler } = this.#deps;
+    const ran = stale ?? replica.commands.read(read);
+    if ('result' in ran) {
+      this.#answer(read, answerOf(ran.context, ran.result));
+      return ran.result.value?.length ?? 0;
+    }
+    if ('refused' in ran) {
+      replica.summaries.endWait(read.address);
+      this.#answer(read, failed(ran.refused, ran.detail));
+    } else if ('unfinished' in ran)
+      buildLongReply(scheduler, ran.unfinished, (value, error) =>
+        this.#answer(
+          read,
+          value ? answerOf(ran.context, { applied: false, value }) : failed(reasonOfError(error), detailOfError(error)),
+        ),
+      );
+    else {
+      if (now() >= terms.deadline) this.#answer(read, TOO_LATE);
+      // A late read goes on counting, so that less is left for the next request.
+      ran.diskWait.whenLoaded(() => this.#runLater([read], terms));
+    }
+    return 0;
+  }
+
+  #answer(read: Planned, outcome: WriteOutcome): void {
+    if (this.#late.has(read)) return;
+    if (outcome === TOO_LATE) this.#late.add(read);
+    this.#deps.run(() => this.#ran(read, outcome));
+  }
+}
+
+/** Between nodes, the answer of a read has the form of a write's outcome without copies. */
+export function answerOf(context: Uint8Array, result: OperationResult): WriteOutcome {
+  return { status: 'ok', context, acknowledged: 0, hinted: 0, result };
 }

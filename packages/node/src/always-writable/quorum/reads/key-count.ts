@@ -9,8 +9,9 @@
  */
 import { Buffer } from 'node:buffer';
 import { isOutdated, type Millis, type ScanReplyMessage, type SlotsOfRun } from '@kvd/replication';
-import { type MachineDependencies, type RequestEffects, slowLast } from '../../../cluster/driver/effects.ts';
+import { type MachineDependencies, slowLast } from '../../../cluster/driver/effects.ts';
 import { failed, type Refusal } from '../../requests/refusals.ts';
+import type { RequestEffects } from '../../requests/stages.ts';
 
 /** If an owner is silent for this long, the next one is asked. */
 const TIMEOUT_MS = 500;

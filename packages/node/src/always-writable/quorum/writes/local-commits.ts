@@ -10,7 +10,7 @@ import type { PlannedWrite, Received, RunningBatch, RunningWrite, WriteMessages 
 import { STREAM_WRITE } from '../../../cluster/driver/stream-ids.ts';
 import type { UnreadAnswers } from '../../retries/unread-answers.ts';
 import type { PeerWatch } from '../routing/peer-watch.ts';
-import type { UndeclaredKeys } from './undeclared-keys.ts';
+import type { UndeclaredKeys } from '../undeclared-keys.ts';
 import type { StageDependencies } from '../stage.ts';
 
 export interface LocalCommitsDependencies extends StageDependencies {

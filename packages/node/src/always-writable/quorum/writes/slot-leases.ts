@@ -23,9 +23,8 @@ import {
   restsOnHeld,
 } from '@kvd/replication';
 import { SLOT_COUNT } from '@kvd/ring';
-import type { RequestEffects } from '../../../cluster/driver/effects.ts';
-import type { Received } from '../../requests/stages.ts';
 import { STREAM_BACKGROUND } from '../../../cluster/driver/stream-ids.ts';
+import type { Received, RequestEffects } from '../../requests/stages.ts';
 import type { Fence } from '../routing/fence.ts';
 
 /** A lease admits writes for this long after its claim was sent. */

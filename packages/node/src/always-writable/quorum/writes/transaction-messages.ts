@@ -7,24 +7,21 @@
  * The reply waits for the delivery, because the client's next message may leave from another node. A write that a second
  * coordinator takes over publishes under the same IDs, so subscribers get each message once.
  */
-import type { SequenceResult, WriteOutcome } from '@kvd/replication';
-import { decodeAddress, encodeResults, sequenceResults } from '@kvd/replication';
-import { type Command, encodeReply } from '@kvd/redis';
-import { DELIVER_MS } from '../../../messaging/broker.ts';
-import { hasScripts } from '../../requests/internal-operations.ts';
-import { type Received, type WriteMessages, requestIdOf, type RunningWrite } from '../../requests/stages.ts';
-import type { NodeServices } from '../../../database/cluster-services.ts';
+import type { Command } from '@kvd/redis';
+import {
+  decodeAddress,
+  encodeResults,
+  type SequenceResult,
+  sequenceResults,
+  type WriteOutcome,
+} from '@kvd/replication';
+import type { NodeServices } from '../../../database/database.ts';
 import { bulkStrings, bytesOfReply } from '../../../database/encoded-replies.ts';
 import { operationEvents } from '../../../database/messages/operation-events.ts';
 import { isPublishCommand, publish } from '../../../database/messages/publish.ts';
-
-/** What the result for a message takes in the heap, beside its bytes. */
-export const RESULT_BYTES = 160;
-
-/** A PUBLISH follows the replies of its request as a result that is not `applied`. So a receipt includes it. */
-export function resultOfMessage(command: Command): SequenceResult {
-  return { applied: false, value: encodeReply(command, 2) };
-}
+import { DELIVER_MS } from '../../../messaging/broker.ts';
+import { hasScripts } from '../../requests/internal-operations.ts';
+import { type Received, type RunningWrite, requestIdOf, type WriteMessages } from '../../requests/stages.ts';
 
 /** The messages are undefined if there are none. They are decoded one at a time, and can be iterated only once. */
 function splitResults(results: readonly SequenceResult[]): {

@@ -7,18 +7,23 @@
  * two concurrent LTRIMs never cut off more than one would.
  */
 import { Buffer } from 'node:buffer';
-import type { Command, Range, RespValue, Rest } from '@kvd/redis';
-import { after, errorOf, inSteps, READS_PER_ITEM, integerOf, NOTHING, OK, rangeToRemove, ranksIn } from '@kvd/redis';
-import type { StoredCollection } from '../transactions/collection.ts';
-import type { ReplicatedStore } from '../store/replicated-store.ts';
-import { bulkStrings, bytesOfReply } from '../../../database/encoded-replies.ts';
-import { afterSteps } from '../../../database/reply-errors.ts';
+import {
+  after,
+  type Command,
+  inSteps,
+  integerOf,
+  NOTHING,
+  type Range,
+  READS_PER_ITEM,
+  type RespValue,
+  type Rest,
+  rangeToRemove,
+  ranksIn,
+} from '@kvd/redis';
 import type { StoredList } from '../store/list.ts';
-import { sortKeyAt, type StoredSortedSet } from '../store/members.ts';
-import type { RunStep, StepwiseCall } from '../../commands/steps/in-steps.ts';
-
-/** An internal command between nodes. Its arguments are the progress, empty at first, and the client's command. */
-export const REMOVAL_STEP = 'removal-step';
+import { type StoredSortedSet, sortKeyAt } from '../store/members.ts';
+import type { ReplicatedStore } from '../store/replicated-store.ts';
+import type { StoredCollection } from '../transactions/collection.ts';
 
 /** A step is a long write if it can be, and other clients are then served during it. */
 const REMOVED_PER_STEP = { long: 4000, atOnce: 250 };
@@ -92,21 +97,6 @@ export const REMOVALS: Readonly<Record<string, Removal>> = {
   zremrangebyscore: ofSortedSet('score'),
   zremrangebylex: ofSortedSet('name'),
 };
-
-/** The entry node's side. */
-export function removeInSteps({ args, reply }: StepwiseCall, removal: Removal, run: RunStep): void {
-  let removed = 0;
-  const next = (progress: Buffer): void =>
-    run([Buffer.from(REMOVAL_STEP), progress, ...args], (result) => {
-      const error = errorOf(result);
-      if (error !== undefined) return reply(removed === 0 ? result : afterSteps(error, `${removed} were removed`));
-      const [count, rest] = bulkStrings(bytesOfReply(result));
-      removed += Number(String(count));
-      if (rest !== undefined) next(rest);
-      else reply(removal.reply === 'ok' ? OK : removed);
-    });
-  next(NOTHING);
-}
 
 /** The coordinator's side. Replies with the number of removed elements, and the progress unless all is done. */
 export function removeSome(store: ReplicatedStore, removal: Removal, args: Command, progress: Buffer): RespValue {

@@ -1,12 +1,11 @@
 /** Runs the commands of a long write in steps. Their changes stay in the transaction's working set. */
 import type { CommandsOperation, SequenceResult } from '@kvd/replication';
-import { Holding } from '../../../resources/memory-account.ts';
+import { type Accounting, accounted, calledBack, type Job } from '../../../database/executor/long-work.ts';
 import type { ReplicaDependencies } from '../dependencies.ts';
 import type { UnfinishedCommands } from '../replica-contract.ts';
 import type { ReplicatedStore } from '../store/replicated-store.ts';
 import { StillCounting } from '../transactions/transaction-limits.ts';
 import type { Changed } from '../transactions/working-set.ts';
-import type { Job } from './long-writes.ts';
 
 /** So many records are encoded in the time that one takes to change. */
 const ENCODED_PER_ITEM = 8;
@@ -41,7 +40,7 @@ export function* runLong(deps: ReplicaDependencies, begin: (nowMs: number) => Re
     // A large bundle takes a while to reach the other owners. Among many deadlines, no run would keep that margin.
     const marginMs = runs === 1 ? spentMs / 4 : 0;
     if (run.transaction.records.firstDeadlineMs > clock.wallMs() + marginMs) {
-      while (clock.monotonicMs() < dueMs) yield (resume) => void timers.set(POLL_MS, resume);
+      while (clock.monotonicMs() < dueMs) yield calledBack((done) => timers.set(POLL_MS, done));
       return run;
     }
     // The memory plan has no room for two runs.
@@ -52,24 +51,21 @@ export function* runLong(deps: ReplicaDependencies, begin: (nowMs: number) => Re
 }
 
 /**
- * Between two steps, the transaction's memory counts, and a slow disk reads ahead. Returns undefined if the first command
- * has done a slice of a search or count, and must run again. That has to happen here: an ordinary run would use up the
- * result, and then find itself long again.
+ * Returns undefined if the first command has done a slice of a search or count, and must run again. That has to happen
+ * here: an ordinary run would use up the result, and then find itself long again.
  */
 function* runInSteps(deps: ReplicaDependencies, transaction: ReplicatedStore): Job<LongRun | undefined> {
   const { diskWait, budget } = transaction;
   transaction.onLongWork = 'defer';
-  const [steps, memory] = [stepsOf(deps, transaction), new Holding(deps.memory.account, 'changes')];
+  const run: Accounting['run'] = (step) => {
+    // This extends the lease of dots before it is used up.
+    deps.dots.whenReady(() => {});
+    return diskWait.run(step);
+  };
+  const accounting = { account: deps.memory.account, diskWait, keptBytes: () => budget.keptBytes, run };
   try {
-    for (;;) {
-      memory.release();
-      // This extends the lease of dots before it is used up.
-      deps.dots.whenReady(() => {});
-      const { done, value } = diskWait.run(() => steps.next());
-      if (done) return { transaction, outcome: () => value };
-      memory.set(budget.keptBytes);
-      yield diskWait.isReady() ? undefined : (resume) => diskWait.whenLoaded(resume);
-    }
+    const outcome = yield* accounted(stepsOf(deps, transaction), accounting);
+    return { transaction, outcome: () => outcome };
   } catch (error) {
     if (error instanceof StillCounting) return undefined;
     const outcome = (): never => {
@@ -77,7 +73,6 @@ function* runInSteps(deps: ReplicaDependencies, transaction: ReplicatedStore): J
     };
     return { transaction, outcome };
   } finally {
-    memory.release();
     transaction.rest?.return(undefined);
   }
 }

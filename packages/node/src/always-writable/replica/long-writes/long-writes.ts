@@ -12,24 +12,21 @@
  */
 import { type Durability, type Engine, WriteBatch } from '@kvd/lsm';
 import { backlogOf } from '@kvd/lsm/internal';
-import { newestTimeOf, type ReplicaItem, slotOfAddress, type SlotsOfRun } from '@kvd/replication';
+import { newestTimeOf, type ReplicaItem, type SlotsOfRun, slotOfAddress } from '@kvd/replication';
+import { decodeOutline } from '@kvd/replication/internal';
+import { FLUSH, type Job, Lane, LongWork } from '../../../database/executor/long-work.ts';
 import { LONG_WORK_MS } from '../../../peers/peer-health.ts';
-import { Fifo } from '../../../runtime/fifo.ts';
 import { NextStep } from '../../../runtime/next-step.ts';
 import type { ReplicaDependencies } from '../dependencies.ts';
 import { isCurrent } from '../records/known-address.ts';
 import type { RecordStore } from '../records/record-store.ts';
 import { unappliedBundles, unappliedKey } from './unapplied-bundles.ts';
-import { decodeOutline } from '@kvd/replication/internal';
-
-/** A job yields after each step. If it yields a function, its next step waits until that calls back. */
-export type Job<Value = void> = Generator<undefined | ((resume: () => void) => void), Value>;
 
 /** A larger bundle is stored at once, because the memory plan has no room for another copy of it. */
 const LOGGED_BYTES_MAX = 16 * 1024 * 1024;
 const REPLAY_AFTER_MS = 1000;
-/** A long write leaves the last memtables to other writes, which the engine would refuse. A flush may fail for long. */
-const FLUSH = { backlogMax: 1.5, pollMs: 5, waitMsMax: 10_000 };
+/** A write goes on after it has waited this long for flushes, because a flush may fail for long. */
+const FLUSH_WAIT_MS_MAX = 10_000;
 
 /** The records of a logged bundle, and how to store each. */
 export interface Application<Item extends ReplicaItem = ReplicaItem> {
@@ -49,10 +46,12 @@ export class LongWrites {
   readonly mergeRecord: Application['put'];
   readonly #deps: ReplicaDependencies;
   readonly #store: RecordStore;
-  readonly #queue = new Fifo<{ readonly slot: number; readonly job: Job }>();
-  /** By held slot, the requests that wait for it. */
+  readonly #work = new LongWork(() => this.#later());
+  readonly #lane = new Lane(this.#work, 1);
+  /** By held slot, the requests that wait for it. The slots are in the order of their writes. */
   readonly #held = new Map<number, (() => void)[]>();
   readonly #replayLater: NextStep;
+  #isTurnDue = false;
   #announcedMs = 0;
   /** How long the running write has waited for flushes. */
   #flushWaitMs = 0;
@@ -81,10 +80,9 @@ export class LongWrites {
   /** The slot must not be held. The job must not throw. */
   start(slot: number, job: Job): void {
     this.#held.set(slot, []);
-    this.#queue.push({ slot, job });
-    if (!this.isIdle) return;
+    if (this.isIdle) this.#announcedMs = this.#deps.clock.monotonicMs();
     this.isIdle = false;
-    this.#announcedMs = this.#deps.clock.monotonicMs();
+    this.#lane.start(this.#holding(slot, job));
     this.#later();
   }
 
@@ -162,43 +160,51 @@ export class LongWrites {
 
   stop(): void {
     this.#replayLater.stop();
+    this.#work.stop();
   }
 
-  readonly #later = (): void => this.#deps.scheduler.laterBriefly(this.#step);
+  #later(): void {
+    if (!this.#isTurnDue) this.#deps.scheduler.laterBriefly(this.#turn);
+    this.#isTurnDue = true;
+  }
 
-  readonly #step = (): void => {
-    const { engine, scheduler, timers, clock, announceLongWork, longWriteSizes: sizes } = this.#deps;
-    const { slot, job } = this.#queue.first as { readonly slot: number; readonly job: Job };
-    if (this.#replayLater.isStopped) return void job.return();
-    this.runningSlot = slot;
+  /** Runs some steps of the first write. */
+  readonly #turn = (): void => {
+    const [work, { engine, scheduler, timers, clock, announceLongWork, longWriteSizes: sizes }] = [
+      this.#work,
+      this.#deps,
+    ];
+    this.#isTurnDue = false;
+    if (!work.poll()) return;
+    [this.runningSlot] = this.#held.keys();
     scheduler.pauseBackground();
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#announcedMs >= LONG_WORK_MS) {
       this.#announcedMs = nowMs;
       announceLongWork();
     }
-    if (this.#flushWaitMs < FLUSH.waitMsMax && backlogOf(engine).flush > FLUSH.backlogMax) {
+    if (this.#flushWaitMs < FLUSH_WAIT_MS_MAX && backlogOf(engine).flush > FLUSH.backlogMax) {
       this.#flushWaitMs += FLUSH.pollMs;
-      return void timers.set(FLUSH.pollMs, this.#later);
+      this.#isTurnDue = true;
+      return void timers.set(FLUSH.pollMs, () => scheduler.laterBriefly(this.#turn));
     }
-    let { done, value: wait } = job.next();
-    for (let steps = 1; steps < sizes.stepsPerTurn && !done && wait === undefined && !scheduler.isSpent; steps++)
-      ({ done, value: wait } = job.next());
-    if (done) this.#end(slot);
-    else if (wait === undefined) this.#later();
-    else wait(this.#later);
+    let steps = 0;
+    do work.runNext();
+    while (++steps < sizes.stepsPerTurn && this.runningSlot !== undefined && work.isReady && !scheduler.isSpent);
+    if (work.isReady) this.#later();
   };
 
-  #end(slot: number): void {
+  /** The job begins in a later turn. Its slot is released after it. */
+  *#holding(slot: number, job: Job): Job {
+    yield;
+    yield* job;
     const waiting = this.#held.get(slot) ?? [];
     this.#held.delete(slot);
-    this.#queue.shift();
     this.runningSlot = undefined;
     this.#flushWaitMs = 0;
     for (const resume of waiting) resume();
     this.#deps.scheduler.resumeBackground();
-    this.isIdle = this.#queue.length === 0;
-    if (!this.isIdle) this.#later();
+    this.isIdle = this.#held.size === 0;
   }
 }
 

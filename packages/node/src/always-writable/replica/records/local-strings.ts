@@ -11,7 +11,7 @@ import {
   storageKey,
   winner,
 } from '@kvd/replication';
-import { addressIn, type Database } from '../../../cluster/keyspaces/database-layout.ts';
+import { addressIn, type DatabasePlace } from '../../../cluster/keyspaces/database-layout.ts';
 
 /** In an address, these bytes end the key. */
 const TERMINATOR_BYTES = 2;
@@ -22,7 +22,7 @@ export type LocalString = readonly [key: Uint8Array, value: Buffer];
 /** The prefix must have a hash tag. The list ends early at a record that cannot be read. */
 export function localStrings(
   engine: Engine,
-  database: Database & { nowMs(): number },
+  database: DatabasePlace & { nowMs(): number },
   prefix: Buffer,
 ): readonly LocalString[] {
   const gte = storageKey(addressIn(database, prefix), FAMILY.records).subarray(0, -TERMINATOR_BYTES);

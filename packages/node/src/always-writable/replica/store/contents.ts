@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { deadlineMsOf, type KeyType } from '@kvd/replication';
 import { isCollectionType, atOnce, type Element, NOTHING, refusalOfSize, type Rest, TooMuch } from '@kvd/redis';
 import type { StoredElement } from '../transactions/touched-order.ts';
-import { putDocument, putWith } from './key-writer.ts';
+import { putDocument, putWith } from '../../../database/executor/key-operations.ts';
 import { StoredCollection } from '../transactions/collection.ts';
 import type { Transaction } from '../transactions/transaction.ts';
 import { asBuffer } from '@kvd/replication/internal';

@@ -1,29 +1,32 @@
 /** Hashes, sets and sorted sets. Each element is a record of its own, so a write costs the same whatever their number. */
 import { Buffer } from 'node:buffer';
-import type {
-  Element,
-  ExpireCondition,
-  Glob,
-  Hash,
-  PageScan,
-  Range,
-  Rest,
-  ScoreEdge,
-  SortedSet,
-  WriteResult,
+import {
+  type Element,
+  type ExpireCondition,
+  formatDouble,
+  type Glob,
+  type Hash,
+  NOTHING,
+  type PageScan,
+  type Range,
+  READS_PER_ITEM,
+  type Rest,
+  type ScoreEdge,
+  type SortedSet,
+  sliceOf,
+  type WriteResult,
 } from '@kvd/redis';
-import { formatDouble, NOTHING, READS_PER_ITEM, sliceOf } from '@kvd/redis';
 import { type Bound, deadlineMsOf, prefixEnd } from '@kvd/replication';
-import { scanPage } from './element-cursor.ts';
+import { lengthOfValue } from '@kvd/replication/internal';
+import { memberAt, orderOfScore, type ScoredMember } from '../../../cluster/keyspaces/score-order.ts';
+import { AS_OPERATION } from '../../../database/executor/key-operations.ts';
+import { SMALL_COLLECTION } from '../collections/element-cache.ts';
 import { scoreOf } from '../collections/score-index.ts';
-import { orderOfScore, type ScoredMember, memberAt } from '../../../cluster/keyspaces/score-order.ts';
 import { StoredCollection } from '../transactions/collection.ts';
+import { cachedEnd } from '../transactions/stored-elements.ts';
 import { DELETE_HELD } from '../transactions/touched-record.ts';
 import { LARGE, REMOVED } from '../transactions/transaction-limits.ts';
-import { AS_OPERATION } from './key-writer.ts';
-import { cachedEnd } from '../transactions/stored-elements.ts';
-import { SMALL_COLLECTION } from '../collections/element-cache.ts';
-import { lengthOfValue } from '@kvd/replication/internal';
+import { scanPage } from './element-cursor.ts';
 
 /** Decimals that can be added exactly, in the units of a counter. */
 const EXACT = /^-?\d{1,17}(?:\.\d{1,17})?$/;

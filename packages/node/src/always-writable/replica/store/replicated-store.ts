@@ -7,7 +7,7 @@ import { restoreContent, storedElements } from './restored-values.ts';
 import { StoredStream } from './streams/group.ts';
 import type { StoredCollection } from '../transactions/collection.ts';
 import { Transaction } from '../transactions/transaction.ts';
-import { keyWriter, putDocument } from './key-writer.ts';
+import { keyWriter, putDocument } from '../../../database/executor/key-operations.ts';
 import { StoredList } from './list.ts';
 import { StoredHash, StoredSortedSet } from './members.ts';
 import { asBuffer, isString, isOmitted, lengthOfValue } from '@kvd/replication/internal';

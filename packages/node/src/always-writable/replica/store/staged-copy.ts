@@ -10,7 +10,7 @@ import { removedIn } from '../collections/visibility.ts';
 import { StoredCollection } from '../transactions/collection.ts';
 import type { Transaction } from '../transactions/transaction.ts';
 import { addElements, type CopiedElement, copyOf, deadlineOfKey } from './contents.ts';
-import { putWith } from './key-writer.ts';
+import { putWith } from '../../../database/executor/key-operations.ts';
 
 const NEW = 'new';
 const PAGE = { elements: 1000, bytes: 2 * 1024 * 1024 } as const;

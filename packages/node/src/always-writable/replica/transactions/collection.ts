@@ -3,33 +3,45 @@ import { Buffer } from 'node:buffer';
 import {
   after,
   type Collection,
+  type ElementParts,
   type Limits,
   type Range,
   type RdbElement,
   type Rest,
   sliceOf,
-  type ElementParts,
 } from '@kvd/redis';
-import type { Bound, DottedRecord, KeyType, LiveValue, OperationResult, SingleOperation } from '@kvd/replication';
-import { deadlineMsOf, KEY_TYPES, siblings, STREAM_ENTRY, visibleElement } from '@kvd/replication';
-import { BY_SCORE } from '../collections/order-cache.ts';
-import { scoreOf } from '../collections/score-index.ts';
+import {
+  type Bound,
+  type DottedRecord,
+  deadlineMsOf,
+  KEY_TYPES,
+  type KeyType,
+  type LiveValue,
+  type OperationResult,
+  type SingleOperation,
+  STREAM_ENTRY,
+  siblings,
+  visibleElement,
+} from '@kvd/replication';
 import { memberAt, orderOfScore, type ScoredMember } from '../../../cluster/keyspaces/score-order.ts';
-import type { OrderKind } from '../collections/summaries.ts';
-import type { PositionIndex } from '../collections/position-index.ts';
+import { blindPut } from '../../../database/executor/key-operations.ts';
 import { isShown } from '../collections/element-types.ts';
 import type { ExpiredFields } from '../collections/expired-fields.ts';
-import { cachedScores, storedByName, storedByScore, cachedStrings } from './stored-elements.ts';
+import { BY_SCORE } from '../collections/order-cache.ts';
+import type { PositionIndex } from '../collections/position-index.ts';
+import { scoreOf } from '../collections/score-index.ts';
+import type { OrderKind } from '../collections/summaries.ts';
+import { cachedScores, cachedStrings, storedByName, storedByScore } from './stored-elements.ts';
 import {
-  type Sorted,
-  sortKeyOf,
-  type StoredElement,
-  type Touched,
-  TouchedOrder,
   bytesOrOmitted,
   OMITTED,
+  type Sorted,
+  type StoredElement,
+  sortKeyOf,
+  type Touched,
+  TouchedOrder,
 } from './touched-order.ts';
-import { blindPut, DELETE_HELD, subkeyOf, type TouchedKey } from './touched-record.ts';
+import { DELETE_HELD, subkeyOf, type TouchedKey } from './touched-record.ts';
 import { GATHERED_MAX, LARGE, REMOVED, StillCounting } from './transaction-limits.ts';
 import type { TransactionScope } from './transaction-scope.ts';
 

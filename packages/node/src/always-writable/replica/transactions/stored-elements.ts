@@ -1,9 +1,9 @@
 /** Scans the elements of a collection that the engine holds, by name or by score, without a transaction's changes. */
 import { Buffer } from 'node:buffer';
-import { NOTHING, type Range, type ElementParts } from '@kvd/redis';
 import type { Cursor } from '@kvd/lsm';
-import type { DottedRecord, VersionVector } from '@kvd/replication';
+import { type ElementParts, NOTHING, type Range } from '@kvd/redis';
 import {
+  type DottedRecord,
   decodeTrustedRecord,
   elementAddress,
   encodeRecord,
@@ -11,22 +11,23 @@ import {
   plainValue,
   prefixEnd,
   storageKey,
+  type VersionVector,
   visibleElement,
   withoutFirstRuns,
 } from '@kvd/replication';
-import { NO_DEADLINES, SMALL_COLLECTION, unpacked, stringsIn } from '../collections/element-cache.ts';
-import type { Summary } from '../collections/summary.ts';
-import { findNames, namesWithin } from '../collections/live-names.ts';
-import { dotOf, scoreKey, scoreOf } from '../collections/score-index.ts';
+import { decodeOutline } from '@kvd/replication/internal';
 import { memberAt, orderOfScore, type ScoredMember } from '../../../cluster/keyspaces/score-order.ts';
 import { isReadOnly } from '../../requests/stages.ts';
+import { NO_DEADLINES, SMALL_COLLECTION, stringsIn, unpacked } from '../collections/element-cache.ts';
+import { findNames, namesWithin } from '../collections/live-names.ts';
+import { dotOf, scoreKey, scoreOf } from '../collections/score-index.ts';
+import type { Summary } from '../collections/summary.ts';
 import { elementValue } from '../collections/visibility.ts';
-import { bytesOrOmitted, OMITTED, type StoredElement } from './touched-order.ts';
-import type { ScannedCollection } from './transaction-scope.ts';
-import { storedOfStream } from './stream-gaps.ts';
-import { LARGE, StillCounting } from './transaction-limits.ts';
-import { decodeOutline } from '@kvd/replication/internal';
 import { outlineAt } from '../records/stored-outlines.ts';
+import { storedOfStream } from './stream-gaps.ts';
+import { bytesOrOmitted, OMITTED, type StoredElement } from './touched-order.ts';
+import { LARGE, StillCounting } from './transaction-limits.ts';
+import type { ScannedCollection } from './transaction-scope.ts';
 
 /** Records of removed elements that a walk passes before it looks for a shorter way. */
 const REMOVED_AT_ONCE = 512;

@@ -1,18 +1,22 @@
 /** What a transaction remembers about each record that it has read or written. */
 import { Buffer } from 'node:buffer';
-import type { DottedRecord, KeyType, LiveValue, PutOperation, Reruns } from '@kvd/replication';
-import { rerunsIn, typeOfValue, VersionVector, winner, withoutFirstRuns } from '@kvd/replication';
+import {
+  type DottedRecord,
+  type KeyType,
+  type LiveValue,
+  type Reruns,
+  rerunsIn,
+  typeOfValue,
+  VersionVector,
+  winner,
+  withoutFirstRuns,
+} from '@kvd/replication';
 import type { OrderId } from '../collections/order-cache.ts';
 import { elementValue, removedAt } from '../collections/visibility.ts';
 import type { StringDraft } from './string-draft.ts';
 import type { Touched, TouchedOrder } from './touched-order.ts';
 
 export const DELETE_HELD = { type: 'delete', supersedes: 'held', answer: 'presence' } as const;
-
-/** A put that does not return the old value, so that value need not be sent between nodes. */
-export function blindPut(value: Uint8Array): PutOperation {
-  return { type: 'put', value, supersedes: 'held', answer: 'presence' };
-}
 
 /** The record of a key, and what is known of its collection. */
 export class TouchedKey {

@@ -1,16 +1,16 @@
 /** What the collections of one transaction share: its records, its limits, its time and its random numbers. */
 import { Buffer } from 'node:buffer';
-import { atOnce, bytesIn, type Fate, type Limits, type Rest, TooMuch } from '@kvd/redis';
-import { databaseOfAddress, type KeyType, VersionVector, type WatchedState } from '@kvd/replication';
 import type { Engine } from '@kvd/lsm';
 import type { DiskWait } from '@kvd/lsm/internal';
+import { atOnce, bytesIn, type Fate, type Limits, type Rest } from '@kvd/redis';
+import { databaseOfAddress, type KeyType, VersionVector, type WatchedState } from '@kvd/replication';
+import { tooMuch } from '../../../resources/error-reply.ts';
+import { RequestBudget, TAKES_LONG, tooManyChanges } from '../../../resources/request-budget.ts';
+import { isReadOnly, mayLackElements, type Planned } from '../../requests/stages.ts';
 import type { Summaries } from '../collections/summaries.ts';
-import { RequestBudget } from '../../../resources/request-budget.ts';
 import type { TouchedKey } from './touched-record.ts';
 import { GATHERED_MAX, PASSED_IN_ALL, TOO_MANY_TO_GATHER, TOO_MANY_TO_PASS } from './transaction-limits.ts';
-import { TAKES_LONG, tooManyChanges } from '../../../resources/request-budget.ts';
 import { type TransactionDependencies, WorkingSet } from './working-set.ts';
-import { isReadOnly, mayLackElements, type Planned } from '../../requests/stages.ts';
 
 const TWO_21 = 2 ** 21;
 const TWO_53 = 2 ** 53;
@@ -159,7 +159,7 @@ export class TransactionScope implements Limits {
   gather<Item>(elements: Iterable<Item>): Item[] {
     const all: Item[] = [];
     for (const element of elements) {
-      if (++this.#gathered > GATHERED_MAX) throw new TooMuch(TOO_MANY_TO_GATHER);
+      if (++this.#gathered > GATHERED_MAX) throw tooMuch(TOO_MANY_TO_GATHER);
       this.budget.borrow(bytesIn(element));
       all.push(element);
     }
@@ -170,7 +170,7 @@ export class TransactionScope implements Limits {
   passes(elements: number): void {
     if (!this.hasSeveralCommands) return;
     this.#passed += elements;
-    if (this.#passed > (this.#deps.passedMax ?? PASSED_IN_ALL)) throw new TooMuch(TOO_MANY_TO_PASS);
+    if (this.#passed > (this.#deps.passedMax ?? PASSED_IN_ALL)) throw tooMuch(TOO_MANY_TO_PASS);
   }
 
   /** Runs one command: what it throws undoes all that it has changed. If it leaves a `rest`, it stays open. */

@@ -3,27 +3,32 @@
  * command sees the changes of the commands before it (working-set.ts). All changes are written atomically. A collection
  * without elements does not exist.
  */
-import type { DottedRecord, KeyType, LiveValue, OperationResult, SeenKey, SingleOperation } from '@kvd/replication';
+import { isCollectionType, Refused, WRONG_TYPE } from '@kvd/redis';
 import {
+  type DottedRecord,
   databaseOfAddress,
   deadlineMsOf,
-  wallMsOf,
   decodeSeen,
   encodeRecord,
   generationOfAddress,
+  type KeyType,
+  type LiveValue,
+  type OperationResult,
+  type SeenKey,
+  type SingleOperation,
   VersionVector,
+  wallMsOf,
 } from '@kvd/replication';
+import { addressOfKey, hasShortKey } from '@kvd/replication/internal';
 import { slotOf } from '@kvd/ring';
-import { isCollectionType, Refused, WRONG_TYPE } from '@kvd/redis';
 import { onlySlotOf } from '../../../cluster/keyspaces/database-layout.ts';
-import type { Extent } from '../records/record-store.ts';
+import { isReadOnly, isStrict, mayLackElements } from '../../requests/stages.ts';
 import { hasHeader } from '../collections/visibility.ts';
-import { DELETE_HELD, type TouchedKey } from './touched-record.ts';
+import type { Extent } from '../records/record-store.ts';
 import { StoredCollection } from './collection.ts';
+import { DELETE_HELD, type TouchedKey } from './touched-record.ts';
 import { CROSS_SLOT, LARGE, UNSURE_OF_TYPE } from './transaction-limits.ts';
 import { TransactionScope } from './transaction-scope.ts';
-import { isReadOnly, isStrict, mayLackElements } from '../../requests/stages.ts';
-import { hasShortKey, addressOfKey } from '@kvd/replication/internal';
 
 type CollectionClass<Opened> = new (
   transaction: Transaction,

@@ -7,20 +7,21 @@
  */
 import { Buffer } from 'node:buffer';
 import type { DiskWait } from '@kvd/lsm/internal';
+import { isCollectionType, Refused, TooMuch } from '@kvd/redis';
 import {
   applyOperation,
   applyWrite,
   type Bound,
   collectionHeaderBytes,
+  type DottedRecord,
   deadlineMsOf,
   decodeRecord,
-  type DottedRecord,
   elementAddress,
   encodeRecord,
   FAMILY,
   type Hash128,
-  hashOfElement,
   type HybridTime,
+  hashOfElement,
   isElement,
   isForgotten,
   itemsOf,
@@ -34,9 +35,9 @@ import {
   type ReplicaItem,
   type RequestId,
   type Rerun,
-  shownUntilMs,
   type SingleOperation,
   type Stamp,
+  shownUntilMs,
   storageKey,
   stripExpired,
   type VersionVector,
@@ -44,24 +45,24 @@ import {
   withoutFormerActors,
   withoutRemoved,
 } from '@kvd/replication';
-import { isCollectionType, Refused, TooMuch } from '@kvd/redis';
+import { decodeOutline, hasLaterDeadline, hasOmitted, needsNoValue } from '@kvd/replication/internal';
+import { fitted } from '../../../cluster/keyspaces/consistency.ts';
+import { blindPut } from '../../../database/executor/key-operations.ts';
+import { tooMuch } from '../../../resources/error-reply.ts';
+import { type BudgetLimits, type RequestBudget, tooManyChanges } from '../../../resources/request-budget.ts';
+import { isReadOnly, mayLackElements, type Planned, requestIdOf } from '../../requests/stages.ts';
 import { textOf } from '../collections/order-cache.ts';
+import { cacheNameOf } from '../collections/summary-cache.ts';
 import { hasHeader, isOfCounter, removedIn } from '../collections/visibility.ts';
 import type { LongWriteSizes } from '../long-writes/step-sizes.ts';
-import type { KnownRecords } from '../records/record-keeper.ts';
-import type { BudgetLimits, RequestBudget } from '../../../resources/request-budget.ts';
-import type { Touched } from './touched-order.ts';
-import { StringDraft } from './string-draft.ts';
-import { blindPut, subkeyOf, TouchedKey } from './touched-record.ts';
 import { fitsEngine } from '../records/known-address.ts';
+import type { KnownRecords } from '../records/record-keeper.ts';
 import type { RecordStore, RecordStoreDependencies } from '../records/record-store.ts';
-import { changedSince, NAME_TOO_LONG, STILL_COMPARING } from './transaction-limits.ts';
-import { tooManyChanges } from '../../../resources/request-budget.ts';
-import { fitted } from '../../../cluster/keyspaces/consistency.ts';
-import { isReadOnly, mayLackElements, type Planned, requestIdOf } from '../../requests/stages.ts';
-import { hasOmitted, needsNoValue, hasLaterDeadline, decodeOutline } from '@kvd/replication/internal';
 import { outlineAt } from '../records/stored-outlines.ts';
-import { cacheNameOf } from '../collections/summary-cache.ts';
+import { StringDraft } from './string-draft.ts';
+import type { Touched } from './touched-order.ts';
+import { subkeyOf, TouchedKey } from './touched-record.ts';
+import { changedSince, NAME_TOO_LONG, STILL_COMPARING } from './transaction-limits.ts';
 
 const NAMED_AT_ONCE = 64;
 /** A run that has touched this many keys asks whether it may go on. */
@@ -340,7 +341,7 @@ export class WorkingSet {
 
   /** Throws Refused. */
   applyToElement(key: TouchedKey, element: Touched, operation: SingleOperation, bound?: Bound): OperationResult {
-    if (element.held === undefined && !fitsEngine(element.address)) throw new TooMuch(NAME_TOO_LONG);
+    if (element.held === undefined && !fitsEngine(element.address)) throw tooMuch(NAME_TOO_LONG);
     if (!needsNoValue(operation)) this.wholeRecord(element);
     const base = element.record && baseOfElement(element.record, key.removed);
     const { result, record } = this.#apply(element.address, base, operation, true, bound);

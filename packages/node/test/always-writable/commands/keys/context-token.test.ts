@@ -3,7 +3,7 @@ import type { Ring } from '@kvd/ring';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { openContext, sealContext } from '../../../../src/always-writable/commands/keys/context-token.ts';
-import type { NodeServices } from '../../../../src/database/cluster-services.ts';
+import type { NodeServices } from '../../../../src/database/database.ts';
 import { MemoryServices } from '../../../fakes/memory-services.ts';
 
 const services: NodeServices = new MemoryServices();

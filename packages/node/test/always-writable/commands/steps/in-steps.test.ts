@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Steps } from '../../../../../redis/src/command.ts';
-import { needsSteps, runInSteps } from '../../../../src/always-writable/commands/steps/in-steps.ts';
 import { failure, type RespValue } from '../../../../../redis/src/resp/value.ts';
+import { needsSteps, runInSteps } from '../../../../src/always-writable/commands/steps/in-steps.ts';
 
 const words = (count: number): Buffer[] =>
   ['HSET', 'k', ...Array.from({ length: count }, (_, i) => `${i}`)].map((word) => Buffer.from(word));
@@ -41,5 +41,5 @@ test('a short one, and one that makes no sense, are left alone', () => {
 test('an error ends it, and says how much was done', () => {
   expect(run(2500, {}, () => failure('WRONGTYPE x')).told).toEqual(failure('WRONGTYPE x'));
   const second = run(2500, {}, (step) => (step === 2 ? failure('NOREPLICAS x') : undefined));
-  expect([second.ran.length, second.told]).toEqual([2, failure('NOREPLICAS x; the first 500 were done')]);
+  expect([second.ran.length, second.told.text]).toEqual([2, 'NOREPLICAS x; the first 500 were done']);
 });

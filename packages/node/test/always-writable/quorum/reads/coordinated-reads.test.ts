@@ -1,9 +1,9 @@
 /** Commands that only read run at the coordinator after a pre-read, and never enter the write coordinator or the log. */
 import { sequenceResults } from '@kvd/replication';
 import { expect, it, vi } from 'vitest';
-import { bareServices } from '../../../fakes/bare-services.ts';
 import { commandsAtCoordinator } from '../../../../src/always-writable/replica/commands/coordinated-commands.ts';
 import { DriverCluster } from '../../../driver-cluster.ts';
+import { bareServices } from '../../../fakes/bare-services.ts';
 
 const commands = (line, isReadOnly) => ({
   type: 'commands',
@@ -35,14 +35,14 @@ it.each([
   ['n2', 3, ['fetch', 'fetch-reply', 'forward-batch', 'forward-batch-reply']],
 ])('a read through %s rests on %i replicas, and writes nothing', async (entry, r, messages) => {
   const { cluster, count, sent } = await start();
-  const { driver, local } = cluster.node('n1');
-  const before = { ...driver.machines.writes.counters };
+  const { machines, local } = cluster.node('n1');
+  const before = { ...machines.writes.counters };
   const commit = vi.spyOn(local.engine, 'commit');
   const outcomes = count(entry, { r });
   cluster.settle();
   expect(replyOf(outcomes)).toBe(':2\r\n');
   expect(sent()).toEqual(messages);
-  expect(driver.machines.writes.counters).toEqual(before);
+  expect(machines.writes.counters).toEqual(before);
   expect(commit).not.toHaveBeenCalled();
 });
 
@@ -59,7 +59,7 @@ it('a read fails when its replicas are lost while it waits', async () => {
   cluster.cut('n1');
   cluster.settle();
   expect(outcomes).toMatchObject([{ status: 'failed', reason: 'unreachable' }]);
-  expect(cluster.node('n1').driver.machines.inFlight).toBe(0);
+  expect(cluster.node('n1').machines.inFlight).toBe(0);
 });
 
 it('a read ends when its node stops', async () => {
@@ -71,7 +71,7 @@ it('a read ends when its node stops', async () => {
 
 it('a strict read still gives W owners what it has read', async () => {
   const { cluster, count } = await start();
-  const { counters } = cluster.node('n1').driver.machines.writes;
+  const { counters } = cluster.node('n1').machines.writes;
   const { ok } = counters;
   const outcomes = count('n1', { mode: 'strict' });
   cluster.settle();

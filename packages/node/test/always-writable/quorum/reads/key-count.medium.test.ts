@@ -79,7 +79,7 @@ describe('the number of keys', () => {
     cluster.said.length = 0;
     let steps = 0;
     const work = (): void => {
-      if (isLong) cluster.node('n1').driver.noteLongWrite();
+      if (isLong) cluster.node('n1').driver.longWorkMs = cluster.time.monotonicMs();
       if (++steps === 30) receive.apply(driver, late[0]);
     };
     expect(count(cluster, 'n1', work)).toEqual({ status: 'ok', keys: KEYS.length });

@@ -19,7 +19,7 @@ it('runs the writes of a turn together, with one message to each peer, whatever 
   cluster.agree();
   const keys = Array.from({ length: 180 }, (_, i) => `key${i}`).filter((key) => cluster.rowOf(key)[0] === 'n1');
   expect(new Set(keys.map((key) => cluster.rowOf(key).slice(0, 3).sort().join())).size).toBeGreaterThan(3);
-  const { writes } = cluster.node('n1').driver.parts.replica;
+  const { writes } = cluster.node('n1').parts.replica;
   const coordinate = writes.coordinate.bind(writes);
   const runs = [];
   writes.coordinate = (batch, durability) => {

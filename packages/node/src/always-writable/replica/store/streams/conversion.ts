@@ -1,20 +1,22 @@
 /** Converts between the stored form of a stream and the elements that move it between stores (rdb/stream-elements.ts). */
-import type { Element, RdbElement, StreamItem } from '@kvd/redis';
 import {
   badRdb,
   bytesOfId,
+  type Element,
   elementOfItem,
   ID_BYTES,
   itemOfElement,
   lesser,
+  type RdbElement,
   replayable,
+  type StreamItem,
   UNKNOWN_COUNT,
   Unpacker,
 } from '@kvd/redis';
 import { MARK_BYTES } from '../list-positions.ts';
-import { COUNTERS_NAME, KIND, mergedCounters, nameInGroup, nameOf, NO_COUNTERS, totalsOf } from './stored-form.ts';
-import * as form from './stored-form.ts';
 import { holesOf } from './deliveries.ts';
+import * as form from './stored-form.ts';
+import { COUNTERS_NAME, KIND, mergedCounters, NO_COUNTERS, nameInGroup, nameOf, totalsOf } from './stored-form.ts';
 
 type Stored = Element<Buffer>;
 

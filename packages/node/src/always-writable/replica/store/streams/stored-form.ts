@@ -15,9 +15,20 @@
  * latest `CREATE` or `SETID` count, and their spans are joined.
  */
 import { Buffer } from 'node:buffer';
+import {
+  bytesOfId,
+  type ConsumerTimes,
+  type Entry,
+  greater,
+  ID_BYTES,
+  idAt,
+  type Pending,
+  pack,
+  type StreamId,
+  type Totals,
+  Unpacker,
+} from '@kvd/redis';
 import { STREAM_ENTRY } from '@kvd/replication';
-import type { ConsumerTimes, Entry, Pending, StreamId, Totals } from '@kvd/redis';
-import { bytesOfId, greater, ID_BYTES, idAt, pack, Unpacker } from '@kvd/redis';
 import { STREAM_COUNTERS } from '../../collections/summary.ts';
 
 /** On disk. */

@@ -4,17 +4,37 @@
  * Two coordinators never choose the same ID, because each has its own *lane* of sequence numbers: bits 20 to 35 are its
  * member number. The slot's first owner has lane 0, so its IDs look like those of Redis.
  */
+import {
+  ALL_IDS,
+  begun,
+  bytesOfId,
+  greater,
+  ID_MAX,
+  type IdRange,
+  type RdbElement,
+  Refused,
+  type StreamEntries,
+  type StreamId,
+  type Totals,
+} from '@kvd/redis';
 import { type Actor, memberNumberOf, prefixEnd, slotOfAddress } from '@kvd/replication';
-import type { IdRange, RdbElement, StreamEntries, StreamId, Totals } from '@kvd/redis';
-import { ALL_IDS, begun, bytesOfId, greater, ID_MAX, Refused } from '@kvd/redis';
-import type { StoredElement } from '../../transactions/touched-order.ts';
-import type { Counters, StoredEntry, Writer } from './stored-form.ts';
-import { COUNTERS_NAME, KIND, mergedCounters, nameOf, totalsOf, writerName } from './stored-form.ts';
-import * as form from './stored-form.ts';
-import { REMOVED } from '../../transactions/transaction-limits.ts';
 import { StoredCollection } from '../../transactions/collection.ts';
+import type { StoredElement } from '../../transactions/touched-order.ts';
+import { REMOVED } from '../../transactions/transaction-limits.ts';
 import type { TransactionScope } from '../../transactions/transaction-scope.ts';
 import { elementsOfStored } from './conversion.ts';
+import * as form from './stored-form.ts';
+import {
+  COUNTERS_NAME,
+  type Counters,
+  KIND,
+  mergedCounters,
+  nameOf,
+  type StoredEntry,
+  totalsOf,
+  type Writer,
+  writerName,
+} from './stored-form.ts';
 
 const LANE_SHIFT = 20n;
 const LANE_MASK = 0xffffn;

@@ -1,0 +1,53 @@
+import { failure, type RespValue } from '@kvd/redis';
+import type { FailureReason, ReadOutcome } from '@kvd/replication';
+import type { NodeServices } from '../../database/database.ts';
+import { ErrorReply } from '../../resources/error-reply.ts';
+import { CROSS_SLOT } from '../replica/transactions/transaction-limits.ts';
+import { failed } from '../requests/refusals.ts';
+import type { WriteFailure } from '../requests/request.ts';
+
+/** The error replies for requests that have failed, and those of commands that only an always-writable database refuses. */
+
+export const CROSS_SLOT_ERROR = failure(CROSS_SLOT);
+
+/** The error for a node's own copy that is still being rebuilt and lacks the key. The key may exist elsewhere. */
+export const NOT_HERE_YET = failure(
+  'TRYAGAIN kvd: the replica on this node is being rebuilt and does not have this key yet',
+);
+
+type ReadFailure = Exclude<ReadOutcome, { readonly status: 'ok' }>;
+
+/**
+ * The error says whether the write may have happened. It names members that refuse writes because their disks are full.
+ */
+export function writeFailed(outcome: WriteFailure, services: Pick<NodeServices, 'members' | 'runtime'>): RespValue {
+  const isFewerThanAsked = outcome.reason === 'quorum' || outcome.reason === 'refused';
+  const full = isFewerThanAsked ? services.members().filter(({ health }) => health === 'READ_ONLY') : [];
+  const names = full.map(({ id }) => id).join(', ');
+  const more = full.length === 0 ? '' : `; ${services.runtime.fileSystem.whyFull ?? `the disk is full on ${names}`}`;
+  if (outcome.status === 'failed') return readFailed(outcome, more);
+  // Client libraries retry automatically on the error prefixes below, so an addition would count twice.
+  const { parts } = ErrorReply.parse(`UNCERTAIN kvd: ${outcome.detail}`);
+  return new ErrorReply({ ...parts, advice: `${more}; the write may still appear` });
+}
+
+/** The error code for each reason of a request that has certainly done nothing. */
+const CODES: Readonly<Record<Exclude<FailureReason, 'rejected'>, string>> = {
+  ...{ quorum: 'NOREPLICAS', refused: 'NOREPLICAS', unclear: 'NOREPLICAS', filling: 'NOREPLICAS' },
+  ...{ overload: 'TRYAGAIN', busy: 'TRYAGAIN', generation: 'TRYAGAIN', outdated: 'TRYAGAIN', late: 'TRYAGAIN' },
+  unreachable: 'CLUSTERDOWN',
+  engine: 'MISCONF',
+  stopping: 'LOADING',
+  limit: 'ERR',
+};
+
+export function readFailed({ reason, detail }: WriteFailure | ReadFailure, more = ''): ErrorReply {
+  if (reason === 'rejected') return ErrorReply.parse(detail);
+  return ErrorReply.parse(`${CODES[reason]} kvd: ${reason === 'engine' ? 'the storage failed: ' : ''}${detail}${more}`);
+}
+
+/** The outcome of a write whose client has gone. */
+export const CLIENT_GONE = failed(
+  'late',
+  'the client disconnected while this command waited for earlier ones; nothing was done',
+);

@@ -1,0 +1,90 @@
+import { failure, OK, type RespValue } from '@kvd/redis';
+import { type ReadOutcome, type SeenKey, shownUntilMs, VersionVector } from '@kvd/replication';
+import { addressOfKey, decodeOutline } from '@kvd/replication/internal';
+import { slotIn } from '../../cluster/keyspaces/database-layout.ts';
+import { keyProblem } from '../../database/argument-checks.ts';
+import type { Call } from '../../database/database.ts';
+import { overLimit } from '../../resources/error-reply.ts';
+import { memoryPlan } from '../../resources/memory-plan.ts';
+import { SHORT_OF_MEMORY } from '../../resources/request-budget.ts';
+import type { WatchedKey } from '../../sessions/watched-key.ts';
+import { scatter } from './across-slots/scatter.ts';
+import { readFailed } from './failures.ts';
+import { consistencyOf, OUTLINE, requestsOf } from './key-requests.ts';
+
+/** WATCH in an always-writable database, and what EXEC needs to know of the watched keys. */
+
+const KEYS_PER_KEEP_ALIVE = 64;
+
+export function watchKeys(call: Call, keys: readonly WatchedKey[]): void {
+  const { services } = call;
+  scatter<true>(
+    services.scheduler,
+    keys.length,
+    (i, settled) => {
+      const watched = keys[i] as WatchedKey;
+      // As in Redis, a key that is watched already stays as it was first seen.
+      if (watched.isSeen) return settled(true);
+      const { key } = watched;
+      watched.hasBegun = true;
+      watched.generation = services.generation();
+      watched.sinceMs = services.nowMs();
+      const problem = keyProblem(key);
+      if (problem !== undefined) return settled(undefined, problem);
+      const consistency = consistencyOf(call, key);
+      if ('refusal' in consistency) return settled(undefined, consistency.refusal);
+      const note = (outcome: ReadOutcome): void => {
+        if (outcome.status !== 'ok') return settled(undefined, readFailed(outcome));
+        const record = outcome.record && decodeOutline(outcome.record);
+        const untilMs = record === undefined ? 0 : shownUntilMs(record);
+        watched.noteRead(record?.context ?? VersionVector.EMPTY);
+        watched.untilMs = untilMs > services.nowMs() ? untilMs : 0;
+        watched.isSeen = true;
+        settled(true);
+      };
+      requestsOf(call).read(key, consistency, note, OUTLINE);
+    },
+    (_, failed) => call.reply(failed ?? OK),
+    { mayRepeat: true },
+  );
+}
+
+/** Whether a key has changed in a way that its coordinator cannot see. */
+export function isAnyGone({ services }: Call, watched: readonly WatchedKey[]): boolean {
+  const [generation, nowMs] = [services.generation(), services.nowMs()];
+  if (watched.some((key) => key.untilMs > 0 && (key.generation !== generation || key.untilMs <= nowMs))) return true;
+  // The key may have been deleted since, with no tombstone left to show it.
+  return watched.some(({ sinceMs }) => sinceMs < services.collectedUntilMs());
+}
+
+/** Why the keys cannot go to the coordinator of the slot. They take more copies than written values do. */
+export function watchedProblem(
+  { services }: Call,
+  watched: readonly WatchedKey[],
+  slot: number,
+): RespValue | undefined {
+  let bytes = 0;
+  for (const { key } of keepingAlive(services, watched)) {
+    if (slotIn(services, key) !== slot)
+      return failure(`CROSSSLOT Keys in request don't hash to the same slot: ${key} is watched; UNWATCH forgets it`);
+    bytes += key.length;
+  }
+  const assuredBytes = memoryPlan(services.config).assuredWrittenBytes;
+  if (services.memory.affords(2 * bytes, assuredBytes)) return undefined;
+  return overLimit(
+    `the watched keys exceed ${Math.floor(assuredBytes / 2)} bytes, which is the limit of a transaction ${SHORT_OF_MEMORY}`,
+  );
+}
+
+export function* seenKeys({ services }: Call, watched: readonly WatchedKey[], slot: number): Generator<SeenKey, void> {
+  for (const { key, context } of keepingAlive(services, watched))
+    yield { address: addressOfKey(slot, services.database, services.generation(), key), context };
+}
+
+/** A pass over many long keys takes seconds, and peers must not take the node for failed meanwhile. */
+function* keepingAlive({ scheduler }: Call['services'], watched: readonly WatchedKey[]): Generator<WatchedKey, void> {
+  for (const [i, key] of watched.entries()) {
+    if (i % KEYS_PER_KEEP_ALIVE === KEYS_PER_KEEP_ALIVE - 1) scheduler.keepAlive();
+    yield key;
+  }
+}

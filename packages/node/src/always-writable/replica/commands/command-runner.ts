@@ -1,0 +1,398 @@
+/** Runs commands on the local replica, for reads and for writes. It checks the copy first, and commits nothing. */
+import { Buffer } from 'node:buffer';
+import { WriteBatch } from '@kvd/lsm';
+import { ColdRead, DiskWait, expectBytes, TRANSIENT } from '@kvd/lsm/internal';
+import { Refused } from '@kvd/redis';
+import {
+  buildsOnHeld,
+  type CommandsOperation,
+  decodeBundle,
+  decodeRecord,
+  decodeRecordContext,
+  encodeBundle,
+  encodeResults,
+  type FailureReason,
+  type HybridTime,
+  itemsOf,
+  type OperationResult,
+  type Receipt,
+  restsOnHeld,
+  type SequenceResult,
+  type Stamp,
+  VersionVector,
+  type WatchedState,
+  type WriteOperation,
+} from '@kvd/replication';
+import { WHY_OVERTAKEN } from '@kvd/replication/internal';
+import { MOVE_FROM } from '../../../database/executor/internal-commands.ts';
+import type { Job } from '../../../database/executor/long-work.ts';
+import {
+  checkDuration,
+  TAKES_LONG,
+  tooManyChanges,
+  UNLIMITED,
+  WORK_BYTES_MAX,
+} from '../../../resources/request-budget.ts';
+import { areRepeatable, isOfPipeline } from '../../requests/internal-operations.ts';
+import { NOT_IN_SYNC } from '../../requests/refusals.ts';
+import { type Effect, hintTargets, isStrict, type Planned, requestIdOf } from '../../requests/stages.ts';
+import type { ReceivedRun } from '../../retries/receipts.ts';
+import type { ReplicaDependencies } from '../dependencies.ts';
+import { type LongRun, runLong } from '../long-writes/long-run.ts';
+import type { Application, LongWrites } from '../long-writes/long-writes.ts';
+import { logBundle } from '../long-writes/unapplied-bundles.ts';
+import { isCurrent } from '../records/known-address.ts';
+import { recentBytes } from '../records/old-values.ts';
+import type { RecordStore } from '../records/record-store.ts';
+import { detailOfError, isKeepAliveDue, reasonOfError, type UnfinishedCommands } from '../replica-contract.ts';
+import { ReplicatedStore } from '../store/replicated-store.ts';
+import { changedSince, STILL_COMPARING, StillCounting } from '../transactions/transaction-limits.ts';
+import type { Changed, TransactionDependencies } from '../transactions/working-set.ts';
+
+/**
+ * The most records that a group of pipelined writes may change. The group runs in one turn of the event loop and blocks
+ * all other work.
+ */
+const PIPELINED_CHANGES_MAX = 1000;
+/** The most elements that a group of pipelined writes may visit. A single command can visit more, in slices. */
+const PIPELINED_PASSED_MAX = 5000;
+/** The work that they may do together: some milliseconds. */
+const PIPELINED_WORK_BYTES_MAX = 32 * 1024 * 1024;
+
+export interface Refusal {
+  readonly refused: FailureReason;
+  readonly detail: string;
+}
+
+const refusal = (refused: FailureReason, detail: string): Refusal => ({ refused, detail });
+const FLUSHED = refusal('outdated', 'the database was emptied while the write was on its way; try again');
+const CORRUPTED = refusal('outdated', 'the key was found corrupt while the request was in flight; try again');
+const MOVED = refusal('outdated', 'the slot has other owners now; try again');
+const REBUILDING = refusal(
+  'filling',
+  'the coordinator is rebuilding its replica, and has not heard from an owner that is in sync',
+);
+const UNDECLARED = refusal('outdated', 'the script keeps using new keys that it has not declared; pass them in KEYS');
+const BEHIND = refusal('outdated', 'others have written to the collection meanwhile; try again');
+export const UNCOMPARED: Refusal = refusal('filling', NOT_IN_SYNC.detail);
+const OUTRUN = refusal('outdated', 'others may have written to the key while the request waited here; try again');
+
+/** Commands that have no results yet, or never will. */
+export type NotRun =
+  | { readonly isToRunAgain: true; readonly diskWait: DiskWait }
+  | { readonly unfinished: UnfinishedCommands; readonly context: Buffer }
+  | Refusal;
+
+interface CommandsRun {
+  readonly result: OperationResult;
+  readonly context: Buffer;
+  readonly items: readonly Changed[];
+  readonly watched: readonly WatchedState[];
+}
+
+/** An operation that was run here. `state` undefined: there is nothing to write. */
+export type Ran = LoggedEffect | NotRun;
+
+export interface LoggedEffect extends Effect {
+  /** Set if the batch has only the bundle of a long write. */
+  readonly unapplied?: Application<Changed>;
+}
+
+/** The write may have been given to another coordinator too, and others may have built on it there. It is sent again. */
+export const LATE: Ran = {
+  refused: 'late',
+  detail: 'another node has written to the slot since the write was sent; try again',
+};
+
+const CONFLICTED: Ran = { refused: 'unclear', detail: WHY_OVERTAKEN };
+
+export class CommandRunner {
+  readonly #deps: ReplicaDependencies;
+  readonly #store: RecordStore;
+  readonly #longWrites: LongWrites;
+  /** Takes what a read finds out about its slot's tenure. It is never committed: the slot's next write saves that. */
+  readonly #scratch = new WriteBatch();
+  /** Of the requests that are to run again. */
+  readonly #diskWaits = new WeakMap<Planned, DiskWait>();
+
+  constructor(dependencies: ReplicaDependencies, store: RecordStore, longWrites: LongWrites) {
+    this.#longWrites = longWrites;
+    this.#deps = dependencies;
+    this.#store = store;
+  }
+
+  /** For commands that only read. They need no dot, no commit and no sync. */
+  read(request: Planned): CommandsRun | NotRun {
+    try {
+      const refusal = this.refusalOf(request);
+      if (refusal !== undefined) return refusal;
+      this.#observeSeen(request, this.#scratch);
+      return this.#run(request, request.operation as CommandsOperation, this.#scratch);
+    } catch (error) {
+      return { refused: reasonOfError(error), detail: detailOfError(error) };
+    } finally {
+      if (this.#scratch.count > 0) {
+        this.#deps.dots.unsaved(request.slot);
+        this.#scratch.clear();
+      }
+    }
+  }
+
+  /** Puts the changes of the commands into the batch. Throws LeaseUsedUp, TAKES_LONG, and what the engine throws. */
+  write(request: Planned, operation: CommandsOperation, batch: WriteBatch, long?: LongRun): Ran {
+    const refusal = this.refusalOf(request);
+    if (refusal !== undefined) return refusal;
+    this.#observeSeen(request, batch);
+    const firstRun = request.sending?.repeated ? this.#store.receipts.find(requestIdOf(request.received)) : undefined;
+    if (firstRun !== undefined) return this.#resumeRun(request, firstRun, batch);
+    if (!operation.isReadOnly && this.#store.isLate(request)) return LATE;
+    const ran = this.#run(request, operation, batch, long);
+    if (!('items' in ran)) return ran;
+    const { result, context, items, watched } = ran;
+    const receipt =
+      result.applied && result.value ? this.#store.receipts.issue(request.received, result.value) : undefined;
+    const logged = long && this.#logChanges(batch, request, items, watched, receipt);
+    const state = logged ?? this.putChanges(batch, request, items, watched, receipt);
+    if (receipt !== undefined && state !== undefined) this.#store.receipts.ran(receipt, state);
+    if (logged === undefined) return { state, context, result };
+    return {
+      state,
+      context,
+      result,
+      unapplied: { address: request.address, items, put: this.#putLater.bind(this, request) },
+    };
+  }
+
+  /** For commands that have thrown TAKES_LONG. `write` takes the result. */
+  *runInSteps(request: Planned): Job<LongRun> {
+    const long = yield* runLong(this.#deps, (nowMs) => this.transactionOf(request, new WriteBatch(), nowMs));
+    // That batch is never committed.
+    this.#deps.dots.unsaved(request.slot);
+    return long;
+  }
+
+  /** Another coordinator has run the request, and this copy has its records. They are replicated again. */
+  #resumeRun(request: Planned, { bundle, isOvertaken }: ReceivedRun, batch: WriteBatch): Ran {
+    if (isOvertaken) return CONFLICTED;
+    const { items, receipt } = decodeBundle(bundle);
+    for (const item of items)
+      for (const target of hintTargets(request)) this.#store.putHint(batch, target, item.address, item.record);
+    this.#deps.probe('request-found-by-receipt');
+    const own = items.find((item) => Buffer.compare(item.address, request.address) === 0);
+    const context = (own === undefined ? VersionVector.EMPTY : decodeRecordContext(own.record)).encode();
+    return { state: bundle, context, result: { applied: true, value: receipt?.reply } };
+  }
+
+  /** Puts only the bundle of a long write into the batch, and returns it. Undefined if the records must go there. */
+  #logChanges(
+    batch: WriteBatch,
+    request: Planned,
+    ...[items, watched, receipt]: Parameters<typeof encodeBundle>
+  ): Buffer | undefined {
+    this.#deps.dots.saveAgain(request.slot, batch);
+    const bytes = items.reduce((sum, { address, record }) => sum + address.length + record.length, 0);
+    if (items.length <= this.#deps.longWriteSizes.items || !this.#longWrites.mayLog(bytes)) return undefined;
+    const bundle = encodeBundle(items, watched, receipt);
+    logBundle(this.#deps.databases, batch, { address: request.address, record: bundle });
+    return bundle;
+  }
+
+  #putLater(request: Planned, batch: WriteBatch, item: Changed): void {
+    const { address, held, record, known } = item;
+    for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, record);
+    // An ingestion may have added the record meanwhile, but it replaces none.
+    if (held !== undefined || this.#store.held(address, true, TRANSIENT) === undefined)
+      this.#deps.keeper.put(batch, address, held, record, known);
+    else this.#longWrites.mergeRecord(batch, item);
+  }
+
+  /** Returns the state to send to the other owners; undefined if nothing changed. */
+  putChanges(
+    batch: WriteBatch,
+    request: Planned,
+    items: readonly Changed[],
+    watched: readonly WatchedState[] = [],
+    receipt?: Receipt,
+  ): Buffer | undefined {
+    const { keeper } = this.#deps;
+    const putAll = (): void => {
+      let count = 0;
+      for (const { address, held, record, known } of items) {
+        if (isKeepAliveDue(++count, record)) this.#deps.scheduler.keepAlive();
+        for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, record);
+        keeper.put(batch, address, held, record, known);
+      }
+    };
+    expectBytes(
+      batch,
+      items.reduce((sum, { address, record }) => sum + address.length + record.length, 0),
+    );
+    if (items.length > 1) keeper.together(batch, putAll);
+    else putAll();
+    const [first] = items;
+    if (first === undefined) return undefined;
+    const isAlone = items.length === 1 && watched.length === 0 && first.address.equals(request.address);
+    return isAlone && receipt === undefined ? first.record : encodeBundle(items, watched, receipt);
+  }
+
+  #run(request: Planned, operation: CommandsOperation, batch: WriteBatch, long?: LongRun): CommandsRun | NotRun {
+    const { commands } = this.#deps;
+    const transaction = long?.transaction ?? this.transactionOf(request, batch);
+    const { diskWait } = transaction;
+    const mayWrite = !operation.isReadOnly || isStrict(request);
+    const isWhole = request.scope.collections !== undefined;
+    // If a key's record from other nodes were stored here, its elements would wrongly seem to be known here too.
+    let results: readonly SequenceResult[] | UnfinishedCommands | undefined;
+    let items: readonly Changed[] = [];
+    try {
+      if (long !== undefined) {
+        ({ results, items } = long.outcome());
+        // An ingestion is the only change that does not wait for the slot.
+        if (!transaction.records.areKeysAsRead()) return BEHIND;
+      } else {
+        const behind = isWhole || mayWrite ? transaction.records.behind() : [];
+        for (const address of behind) this.#store.events.onBehind(address);
+        if (isWhole && behind.length > 0) return BEHIND;
+        for (const { address } of operation.watched) transaction.watch(address);
+        if (transaction.areUnchanged(operation.watched))
+          results = diskWait.run(
+            () => commands(transaction, operation),
+            () => transaction.mayWaitForDisk,
+          );
+        // MOVE would delete its target, although a first coordinator may have deleted its source.
+        else if (transaction.records.isRepeated && String(operation.commands[0]?.[0]) === MOVE_FROM)
+          throw changedSince();
+      }
+      if (request.scope.acceptsKeys?.(transaction.records.keyAddresses()) === false) return UNDECLARED;
+      // The first elements of a missed write may have arrived since the comparison.
+      if (isWhole && transaction.records.keyAddresses().some(this.#store.events.isArriving)) return BEHIND;
+      if (long === undefined && mayWrite && !(results !== undefined && 'goOn' in results))
+        items = transaction.records.changes();
+    } catch (error) {
+      if (error instanceof StillCounting || error instanceof ColdRead) {
+        this.#diskWaits.set(request, diskWait);
+        return { isToRunAgain: true, diskWait };
+      }
+      if (error === STILL_COMPARING) return UNCOMPARED;
+      if (error instanceof Refused && error !== TAKES_LONG)
+        return { refused: error.isUnclear ? 'unclear' : 'rejected', detail: error.message };
+      throw error;
+    }
+    if (transaction.fate !== undefined) transaction.fate.isKept = true;
+    const context = transaction.contextOf(request.address);
+    if (results !== undefined && 'goOn' in results) return { unfinished: results, context };
+    const result = { applied: items.length > 0, value: results && encodeResults(results) };
+    return { result, context, items, watched: transaction.watched };
+  }
+
+  /** For a request that has waited here since the ring of `epoch`: the local copy may no longer be a sufficient base. */
+  refusalAfterWait({ slot, operation, freshness }: Planned, epoch: number): Refusal | undefined {
+    const mayLack =
+      (freshness === 'current' && this.#store.events.isApart(slot)) || this.#deps.placement.isOutdated(slot, epoch);
+    return mayLack && buildsOnHeld(operation) ? OUTRUN : undefined;
+  }
+
+  refusalOf(write: Planned): Refusal | undefined {
+    const [{ generations, copies, placement }, { slot }] = [this.#deps, write];
+    const isCommands = write.operation.type === 'commands';
+    // After corruption, a sorted set would seem to have fewer members than it has.
+    if (isCommands) this.#deps.countNow(slot);
+    if (!isCurrent(write.address, generations)) {
+      this.#store.counters.otherGeneration++;
+      return FLUSHED;
+    }
+    // Lost data would look deleted, and the delete would spread to the nodes that still have it.
+    if (copies.isMissing(slot) && write.freshness !== 'incomplete' && write.freshness !== 'rebuilding')
+      return CORRUPTED;
+    // It waited here for dots or for a count, and the slot moved away meanwhile.
+    if (isCommands && !placement.holds(slot)) return MOVED;
+    return this.#mayBuildOnDeleted(write) ? REBUILDING : undefined;
+  }
+
+  /** Whether the operation would read a value that may have been deleted since. A plain SET reads none. */
+  #mayBuildOnDeleted({ slot, address, operation }: Planned): boolean {
+    const doubtedBefore = this.#store.doubtedBefore(slot);
+    if (doubtedBefore === 0 || isPlainSet(operation)) return false;
+    if (operation.type === 'commands') return true;
+    const held = this.#store.held(address, true);
+    return recentBytes(held, doubtedBefore) !== held;
+  }
+
+  /** A trace shows whole records. */
+  readonly sendsOutline = ({ batch }: Planned): boolean => this.#deps.sendsOutlines() && !batch?.request.header.traceId;
+
+  transactionOf(request: Planned, batch: WriteBatch, nowMs: number = this.#deps.clock.wallMs()): ReplicatedStore {
+    const { dots, engine, summaries, rules, clock, placement, maxValueBytes: valueBytesMax, changesMax } = this.#deps;
+    const { slot, operation, received } = request;
+    const isJoined = operation.type === 'commands' && isOfPipeline(operation);
+    const atOnceMax = isJoined ? PIPELINED_CHANGES_MAX : Infinity;
+    const passedMax = isJoined ? PIPELINED_PASSED_MAX : undefined;
+    let changes = 0;
+    const stamp = (after: HybridTime): Stamp => {
+      if (++changes > atOnceMax) throw tooManyChanges(changesMax);
+      return dots.issue(slot, batch, after);
+    };
+    const stable = this.#deps.stable();
+    const isUncounted = this.#deps.isUncounted(slot);
+    const memoryBytes = this.#deps.transactionBytes;
+    const workBytes = isJoined ? PIPELINED_WORK_BYTES_MAX : WORK_BYTES_MAX;
+    let startedMs: number | undefined;
+    const keepAlive = (): void => {
+      this.#deps.scheduler.keepAlive();
+      this.#deps.scheduler.times.noteLongWork();
+      checkDuration(clock.monotonicMs() - (startedMs ??= clock.monotonicMs()));
+    };
+    const { memory, checkWritten } = this.#deps;
+    const onLarge = (bytes: number): void => memory.check(received, bytes, memoryBytes);
+    const limits =
+      operation.type === 'commands' ? { memoryBytes, workBytes, checkWritten, keepAlive, onLarge } : UNLIMITED;
+    const own = this.#store;
+    return new ReplicatedStore(
+      {
+        engine,
+        diskWait: this.#diskWaits.get(request) ?? new DiskWait(engine),
+        summaries,
+        rules,
+        stamp,
+        own,
+        stable,
+        clock,
+        placement,
+        nowMs,
+        valueBytesMax,
+        changesMax,
+        passedMax,
+        sizes: this.#deps.longWriteSizes,
+        limits,
+        isUncounted,
+        sendsOutline: this.sendsOutline,
+        mayRepeatOn: this.#mayRepeatOn(request),
+      },
+      request,
+    );
+  }
+
+  #mayRepeatOn({ operation, sending }: Planned): TransactionDependencies['mayRepeatOn'] {
+    if (sending?.repeated !== true || operation.type !== 'commands' || !areRepeatable(operation)) return undefined;
+    return (keyAddress) => this.#store.receipts.isUnseen(keyAddress, sending.since);
+  }
+
+  /** Checks the records that other nodes hold for the commands' keys. */
+  #observeSeen({ slot, address, seen }: Planned, batch: WriteBatch): void {
+    for (const record of seen) {
+      for (const item of itemsOf({ address, record })) {
+        const theirs = decodeRecord(item.record);
+        if (this.#store.isForgotten(theirs)) continue;
+        const held = this.#store.held(item.address, true, undefined, 'outline');
+        const mine = held === undefined ? undefined : this.#store.decode(item.address, held);
+        this.#store.noteOthers(slot, theirs);
+        this.#store.checkTenure(batch, slot, mine, theirs);
+      }
+    }
+  }
+}
+
+export function isPlainSet(operation: WriteOperation): boolean {
+  const isPut = operation.type === 'put' && operation.supersedes === 'held' && operation.deadline !== 'keep';
+  return isPut && !restsOnHeld(operation);
+}

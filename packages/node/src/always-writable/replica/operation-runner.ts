@@ -1,0 +1,266 @@
+/**
+ * Runs an operation on one record of the local replica: reads it, issues a dot, and puts the result into an engine batch.
+ * It commits nothing. The caller must commit the batch before another write of the same slot runs.
+ */
+import { Buffer } from 'node:buffer';
+import type { WriteBatch } from '@kvd/lsm';
+import { DiskWait, retained, TRANSIENT } from '@kvd/lsm/internal';
+import {
+  type Applied,
+  applyOperation,
+  type DottedRecord,
+  databaseOfAddress,
+  datacenterOf,
+  decodeAddress,
+  decodeRecord,
+  encodeRecord,
+  encodeSeen,
+  FOREVER_MS,
+  isLive,
+  type OperationResult,
+  type PutOperation,
+  seenByClient,
+  seenByWriter,
+  VersionVector,
+  type WriteOperation,
+} from '@kvd/replication';
+import { hasOmitted, MADE, needsNoValue, PlainRecord, timeOfWrite } from '@kvd/replication/internal';
+import { hintTargets, isStrict, mayLackElements, type Planned, requestIdOf } from '../requests/stages.ts';
+import { hasHeader } from './collections/visibility.ts';
+import { type CommandRunner, isPlainSet, LATE, type Ran, UNCOMPARED } from './commands/command-runner.ts';
+import type { ReplicaDependencies } from './dependencies.ts';
+import type { KnownRecords } from './records/record-keeper.ts';
+import type { RecordStore } from './records/record-store.ts';
+import { DELETE_HELD } from './transactions/touched-record.ts';
+import { STILL_COMPARING, StillCounting } from './transactions/transaction-limits.ts';
+
+type PlainSet = PutOperation & { readonly deadline?: number };
+
+const REPLACED: OperationResult = { applied: true, value: Buffer.alloc(0) };
+const NO_KEY: OperationResult = { applied: false, value: undefined };
+
+/** For reading a record that was just made. Its deadline may have passed since it was checked. */
+const BEFORE_ALL_DEADLINES = { wallMs: () => 0 };
+
+export class OperationRunner {
+  readonly #commands: CommandRunner;
+  readonly #deps: ReplicaDependencies;
+  readonly #store: RecordStore;
+  readonly #old: PlainRecord;
+  readonly #new = new PlainRecord(BEFORE_ALL_DEADLINES);
+
+  constructor(dependencies: ReplicaDependencies, store: RecordStore, commands: CommandRunner) {
+    this.#deps = dependencies;
+    this.#store = store;
+    this.#old = new PlainRecord(dependencies.clock);
+    this.#commands = commands;
+  }
+
+  /** Throws LeaseUsedUp, and what the engine or the operation throws. */
+  run(request: Planned, batch: WriteBatch): Ran {
+    const { operation } = request;
+    const refusal = this.#commands.refusalOf(request);
+    if (refusal !== undefined) return refusal;
+    const cache = this.#deps.caches[databaseOfAddress(request.address)];
+    const full = cache?.refusal();
+    // A repeated write may have taken effect already.
+    if (full !== undefined && addsData(operation) && !request.sending?.repeated)
+      return { refused: 'rejected', detail: full };
+    if (cache !== undefined && !isDel(operation) && operation.type !== 'merge')
+      cache.noteUse(decodeAddress(request.address).key);
+    try {
+      return this.#runOperation(request, batch);
+    } catch (error) {
+      if (error === STILL_COMPARING) return UNCOMPARED;
+      if (error instanceof StillCounting) return { isToRunAgain: true, diskWait: new DiskWait(this.#deps.engine) };
+      throw error;
+    }
+  }
+
+  #runOperation(request: Planned, batch: WriteBatch): Ran {
+    const isHolder = this.#deps.placement.holds(request.slot);
+    const extent = needsNoValue(request.operation) ? 'outline' : 'whole';
+    const stored = this.#store.held(request.address, isHolder, TRANSIENT, extent);
+    if (isHolder && this.#mayOverwrite(request, stored)) return this.#overwrite(request, stored, batch);
+    const held = stored && retained(stored);
+    const mine = held === undefined ? undefined : this.#store.decode(request.address, held);
+    const found = this.#baseOf(request, mine, batch);
+    const base = this.#withoutEmptied(request, found, batch);
+    if (this.#store.isLate(request)) return LATE;
+    const ranAtMs = this.#deps.clock.wallMs();
+    const applied = this.#apply(request, base, batch, ranAtMs);
+    if ('rejected' in applied) return { refused: applied.unclear ? 'unclear' : 'rejected', detail: applied.rejected };
+    const result = this.#findsNoKey(request, found, batch) ? NO_KEY : applied.result;
+    if (base !== undefined && applied.record === base) this.#deps.probe('request-found-by-id');
+    const record = applied.record && this.#deps.rules.reduce(request.address, applied.record);
+    const now = record ?? found;
+    const context =
+      now === undefined ? VersionVector.EMPTY.encode() : encodeSeen(seenByWriter(request.operation, base, now));
+    const keyExisted = base !== undefined && isLive(base, ranAtMs);
+    if (isHolder && base !== undefined && record !== undefined && this.#endsCounters(request.address, base, record)) {
+      // It is already decided whether the write may be run again.
+      const { records } = this.#commands.transactionOf({ ...request, sending: undefined }, batch);
+      records.replace(records.key(request.address), record);
+      return {
+        state: this.#commands.putChanges(batch, request, records.changes()),
+        context,
+        result,
+        keyExisted,
+        ranAtMs,
+      };
+    }
+    const changed = record ?? newlySeen(request, held, found);
+    const sent = changed && this.#toSend(request, changed);
+    const state = sent && encodeRecord(sent);
+    if (state !== undefined && isHolder) this.#storeAsOwner(batch, request, held, state, { before: mine, state: sent });
+    else if (state !== undefined) this.#storeAsFallback(batch, request, state);
+    return { state, context, result, keyExisted, ranAtMs };
+  }
+
+  /** The record as it is stored and replicated. It gets its value back if it cannot stay an outline. */
+  #toSend(request: Planned, record: DottedRecord): DottedRecord {
+    if (!hasOmitted(record)) return record;
+    const mayStay = record.values.length === 1 && this.#commands.sendsOutline(request);
+    return mayStay ? record : this.#store.withValue(request.address, record);
+  }
+
+  /** Whether the write replaces a plain string with another one, so that nothing has to be merged. Sets `#old`. */
+  #mayOverwrite({ operation, seen, sending }: Planned, held: Buffer | undefined): boolean {
+    if (!isPlainSet(operation) || seen.length > 0 || sending?.repeated) return false;
+    const { deadline } = operation as PlainSet;
+    if (deadline !== undefined && (deadline >= FOREVER_MS || deadline <= this.#deps.clock.wallMs())) return false;
+    if (held === undefined) this.#old.readAbsent();
+    return held === undefined || (this.#old.read(held, true) && this.#old.mayOverwrite(this.#deps.stable()));
+  }
+
+  #overwrite(request: Planned, held: Buffer | undefined, batch: WriteBatch): Ran {
+    if (this.#store.isLate(request)) return LATE;
+    const { dots, rules, keeper } = this.#deps;
+    const { slot, address, operation, sending } = request;
+    const old = this.#old;
+    const stamp = dots.issue(slot, batch, rules.isLww(address) ? old.hybridTime : 0);
+    const time = timeOfWrite(stamp, sending?.since ?? 0, old.hybridTime);
+    const { value, deadline } = operation as PlainSet;
+    const state = old.overwritten(stamp.dot, time, value, deadline);
+    this.#new.read(state);
+    for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, state);
+    keeper.putPlain(batch, address, held && old, this.#new);
+    return { state, context: this.#new.context(), result: held ? REPLACED : MADE, keyExisted: held !== undefined };
+  }
+
+  /** A collection whose last element has expired no longer exists: string operations find no key there. */
+  #withoutEmptied(request: Planned, base: DottedRecord | undefined, batch: WriteBatch): DottedRecord | undefined {
+    const { address, operation } = request;
+    if (!hasHeader(base) || isDel(operation) || operation.type === 'merge') return base;
+    // A plain SET does the same either way, so it need not wait for a comparison.
+    if (mayLackElements(request) && isPlainSet(operation)) return base;
+    if (!this.#commands.transactionOf(request, batch).hasNoElements(Buffer.from(address))) return base;
+    const emptied = this.#apply({ ...request, operation: DELETE_HELD }, base, batch);
+    return 'record' in emptied ? (emptied.record ?? base) : base;
+  }
+
+  /** Whether DEL hits an emptied collection. It then removes the record, and replies that there was no key. */
+  #findsNoKey(request: Planned, found: DottedRecord | undefined, batch: WriteBatch): boolean {
+    const { address, operation, sending } = request;
+    if (!isDel(operation) || !hasHeader(found) || sending?.repeated === true) return false;
+    const { mayExpire } = this.#deps.summaries.of(address);
+    if (!mayExpire && !mayLackElements(request)) return false;
+    const transaction = this.#commands.transactionOf(request, batch);
+    // A node that has been away may have missed the deadlines of a hash's fields.
+    return (mayExpire || transaction.records.key(address).type === 'hash') && transaction.hasNoElements(address);
+  }
+
+  /** Whether the change deletes a collection that may contain counters. */
+  #endsCounters(address: Uint8Array, before: DottedRecord, after: DottedRecord): boolean {
+    return hasHeader(before) && !hasHeader(after) && this.#deps.summaries.of(address).mayCount;
+  }
+
+  /** What is held here and what others were seen to hold. */
+  #baseOf(
+    { slot, address, operation, seen }: Planned,
+    mine: DottedRecord | undefined,
+    batch: WriteBatch,
+  ): DottedRecord | undefined {
+    const { rules } = this.#deps;
+    let base = mine === undefined ? undefined : this.#store.present(rules.reduce(address, mine));
+    if (base !== undefined && this.#store.mayForget(address, base)) base = undefined;
+    for (const bytes of operation.type === 'merge' ? [...seen, operation.record] : seen) {
+      const record = this.#store.notRemoved(address, this.#store.present(decodeRecord(bytes)));
+      if (record === undefined || this.#store.isForgotten(record)) continue;
+      this.#store.noteOthers(slot, record);
+      this.#store.checkTenure(batch, slot, base, record);
+      base = rules.merge(address, base, record);
+    }
+    return base;
+  }
+
+  #apply(
+    { slot, address, operation, sending, freshness, received, batch: running }: Planned,
+    base: DottedRecord | undefined,
+    batch: WriteBatch,
+    nowMs: number = this.#deps.clock.wallMs(),
+  ): Applied {
+    const { dots, rules, maxValueBytes } = this.#deps;
+    const seen = seenByClient(operation);
+    if (seen !== undefined) dots.observeClient(slot, seen.vector, base?.context, batch);
+    return applyOperation(base, rules.fitted(address, operation, base), {
+      stamp: () => dots.issue(slot, batch, rules.timeBefore(address, base)),
+      nowMs,
+      requestId: requestIdOf(received),
+      sending,
+      isApart: freshness !== 'current',
+      unanswered: running?.idsToRemember(received),
+      stable: this.#deps.stable(),
+      valueBytesMax: maxValueBytes,
+    });
+  }
+
+  #storeAsOwner(
+    batch: WriteBatch,
+    request: Planned,
+    held: Buffer | undefined,
+    state: Buffer,
+    known: KnownRecords,
+  ): void {
+    for (const target of hintTargets(request)) this.#store.putHint(batch, target, request.address, state);
+    if (!held?.equals(state)) this.#deps.keeper.put(batch, request.address, held, state, known);
+  }
+
+  #storeAsFallback(batch: WriteBatch, request: Planned, state: Buffer): void {
+    const [{ slot, address }, hintFor] = [request, hintTargets(request)];
+    this.#deps.probe('coordinate-as-fallback');
+    // A hint for another data centre does not keep the write for any owner in this one.
+    const isForOwner = hintFor.some((target) => datacenterOf(target) === undefined);
+    const [first = ''] = this.#deps.placement.near.row(slot);
+    for (const target of isForOwner ? hintFor : [first, ...hintFor]) this.#store.putHint(batch, target, address, state);
+  }
+}
+
+/**
+ * Returns the record to store and replicate for an operation that changed nothing; undefined if none is needed.
+ *
+ * Such an operation still tells its client something about the key: SET NX says that a value exists, for example. If
+ * only other nodes hold that value (usually a fallback's hint), a read of the owners could say the opposite until the
+ * hint is delivered. So the state that was seen is stored here and replicated like a write, under its existing dots,
+ * before the client is answered. Strict mode does this for everything that an answer relies on, because a value held by
+ * only one owner may still be lost.
+ */
+function newlySeen(
+  request: Planned,
+  held: Uint8Array | undefined,
+  base: DottedRecord | undefined,
+): DottedRecord | undefined {
+  if (base === undefined || (request.seen.length === 0 && !isStrict(request))) return undefined;
+  const isHeld = !isStrict(request) && held !== undefined && encodeRecord(base).equals(held);
+  return isHeld ? undefined : base;
+}
+
+function addsData(operation: WriteOperation): boolean {
+  if (operation.type === 'sequence') return operation.operations.some(addsData);
+  return operation.type !== 'delete' && operation.type !== 'expire' && operation.type !== 'merge';
+}
+
+/** Whether the operation deletes a key of any type. */
+function isDel(operation: WriteOperation): boolean {
+  return operation.type === 'delete' && operation.answer === 'presence';
+}

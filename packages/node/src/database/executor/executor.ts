@@ -1,0 +1,185 @@
+/**
+ * Runs the commands of one transaction on a store: at the coordinator of a slot, or at the leader of a shard. It decides
+ * what is alike in both kinds of database: scripts, keyspace events, messages, quotas, and where long work pauses. Each
+ * difference between the kinds is an abstract member below.
+ */
+import {
+  type Command,
+  type DataCommand,
+  errorOf,
+  type Fate,
+  failure,
+  isFailure,
+  type RespProtocol,
+  type RespValue,
+  type Rest,
+  type Store,
+} from '@kvd/redis';
+import type { List } from '../../resources/packed-list.ts';
+import { type RequestBudget, TAKES_LONG, WORK_BYTES_PER_STEP } from '../../resources/request-budget.ts';
+import type { RunCounts } from '../../stats/run-counts.ts';
+import { flushProblem } from '../argument-checks.ts';
+import { resolve } from '../command-table.ts';
+import type { CommandSpec, NodeServices } from '../database.ts';
+import { timeReply } from '../encoded-replies.ts';
+import { CacheUse } from '../eviction/cache-use.ts';
+import { observerOf } from '../messages/command-events.ts';
+import { deferPublish, isPublish } from '../messages/publish.ts';
+import { runScript, type Surroundings } from '../scripts/script-run.ts';
+import { decodeShipped, isShipped, type ScriptCall } from '../scripts/shipping.ts';
+import { specOf, type Wrapper, wrapperOf } from './internal-commands.ts';
+
+/** A store that counts its memory and work, and can leave the rest of a long command for later steps. */
+export interface TransactionStore extends Store {
+  readonly budget: RequestBudget;
+  /** `items`: the commands or elements of one step. */
+  readonly sizes: { readonly items: number };
+  readonly rest: Rest<unknown> | undefined;
+  fate: Fate | undefined;
+  isLong(items: number): boolean;
+}
+
+/** What runs for a command. It is the command's spec, unless the kind of database needs something else. */
+export interface Runnable extends Pick<DataCommand, 'run' | 'operation' | 'read'> {
+  /** The reply that a client would get, if `run` returns something else. */
+  readonly clientReply?: (reply: RespValue) => RespValue;
+}
+
+const NOT_ON_KEYS = failure('ERR kvd: the command does not run on keys');
+
+export abstract class Executor<On extends TransactionStore> implements Surroundings {
+  readonly services: NodeServices;
+  readonly protocol: RespProtocol;
+  readonly nowMs: number;
+  protected readonly store: On;
+  protected readonly cacheUse: CacheUse | undefined;
+  /** The steps of scripts that the budget has not counted yet. */
+  #uncountedSteps = 0;
+  /** Publishes the events of the command that is under way. */
+  #publishEvents: ((reply: RespValue) => void) | undefined;
+
+  /** `isRepeated`: another node may have run the transaction, so it is too late for a quota to refuse it. */
+  constructor(store: On, services: NodeServices, protocol: RespProtocol, isRepeated: boolean) {
+    const cache = services.caches[services.database];
+    this.store = store;
+    this.services = services;
+    this.protocol = protocol;
+    this.nowMs = store.nowMs;
+    this.cacheUse = cache && new CacheUse(cache, store, isRepeated);
+  }
+
+  /** The statistics of this run, which count once it has taken effect. */
+  protected abstract get counts(): RunCounts;
+  /** The records written so far, where each has a cost of its own. They make a transaction long, as many arguments do. */
+  protected abstract get writtenRecords(): number;
+  /** Returns what runs for the command on this store, or undefined if nothing does. Throws TooMuch. */
+  protected abstract prepare(spec: CommandSpec, args: Command, wrapper: Wrapper | undefined): Runnable | undefined;
+  /** Runs one command of the store, and turns its error into its reply. `mayBeLong`: its reply goes straight to a client. */
+  protected abstract execute(runnable: Runnable, args: Command, spec: CommandSpec, mayBeLong: boolean): RespValue;
+  /** Does what a command has left in `store.rest`, with a pause after each step. Returns its final reply. */
+  protected abstract finish(command: Command, first: RespValue): Generator<undefined, RespValue>;
+  /** Keeps the reply for the client, within the limit on output. */
+  protected abstract addReply(command: Command, reply: RespValue): void;
+  abstract publishLater(args: Command): void;
+
+  /** Throws TAKES_LONG if the commands should run in steps instead. */
+  protected runAtOnce(commands: List<Command>): void {
+    for (let i = 0, items = commands.length; i < commands.length; i++) {
+      const command = commands.at(i) as Command;
+      if (commands.length > 1 && this.store.isLong(Math.max((items += extraItemsOf(command)), this.writtenRecords)))
+        throw TAKES_LONG;
+      this.addReply(command, this.#replyTo(command));
+    }
+  }
+
+  protected *runInSteps(commands: List<Command>): Generator<undefined, void> {
+    let items = 0;
+    for (const command of commands) {
+      if (items >= this.store.sizes.items) {
+        items = 0;
+        yield;
+      }
+      const { writtenRecords } = this;
+      let reply = this.#replyTo(command);
+      if (this.store.rest !== undefined) this.#endEvents((reply = yield* this.finish(command, reply)));
+      this.addReply(command, reply);
+      items += Math.max(1 + extraItemsOf(command), this.writtenRecords - writtenRecords);
+    }
+  }
+
+  #replyTo(command: Command): RespValue {
+    if (isShipped(command)) return this.runScript(decodeShipped(this.services, command));
+    const wrapper = wrapperOf(command);
+    const args = wrapper?.args ?? command;
+    const spec = specOf(args);
+    if (spec === undefined) return resolve(args).refusal as RespValue;
+    if (isPublish(spec)) return deferPublish(args, this);
+    if (spec.name === 'time') return timeReply(this.nowMs);
+    // As in Redis, a client that is already blocked is served even if the database has become full.
+    if (wrapper?.attempt?.isFirst !== false) this.cacheUse?.admit(spec, args);
+    return this.#run(spec, args, wrapper, true);
+  }
+
+  #run(spec: CommandSpec, args: Command, wrapper: Wrapper | undefined, isForClient: boolean): RespValue {
+    const runnable = this.prepare(spec, args, wrapper);
+    if (runnable === undefined) return NOT_ON_KEYS;
+    const hasEvents = this.services.events.isOn && spec.flags.includes('write');
+    const reply = hasEvents ? this.#runObserved(runnable, args, spec) : this.execute(runnable, args, spec, isForClient);
+    this.cacheUse?.noteWrite(spec, args);
+    return reply;
+  }
+
+  #runObserved({ run, clientReply }: Runnable, args: Command, spec: CommandSpec): RespValue {
+    const [{ events, database }, observer] = [this.services, observerOf(spec, run)];
+    const reply = this.execute(observer, args, spec, false);
+    this.#publishEvents = (final) => {
+      for (const event of observer.eventsOf(clientReply?.(final) ?? final))
+        for (const message of events.messagesOf(database, event)) this.publishLater(message);
+    };
+    if (this.store.rest === undefined) this.#endEvents(reply);
+    return reply;
+  }
+
+  #endEvents(reply: RespValue): void {
+    if (errorOf(reply) === undefined) this.#publishEvents?.(reply);
+    this.#publishEvents = undefined;
+  }
+
+  protected runScript(call: ScriptCall): RespValue {
+    const { lua } = this.services;
+    // Each script has its own limit on steps. This limits how many long ones a transaction may have.
+    this.countScripts();
+    const before = lua.stepsTaken;
+    try {
+      return runScript(call, this);
+    } finally {
+      this.#uncountedSteps = lua.stepsTaken - before;
+    }
+  }
+
+  /** Charges the scripts that have run to the budget. Throws TooMuch. */
+  protected countScripts(): void {
+    if (this.#uncountedSteps > 0) this.store.budget.work(this.#uncountedSteps * WORK_BYTES_PER_STEP);
+    this.#uncountedSteps = 0;
+  }
+
+  get quotaRefusal(): string | undefined {
+    return this.cacheUse?.refusal;
+  }
+
+  fate(): Fate {
+    return (this.store.fate ??= { isKept: false });
+  }
+
+  runOnKeys(spec: CommandSpec, args: Command): RespValue {
+    const reply =
+      (spec.usesAllKeys ? flushProblem(this.services, args) : undefined) ?? this.#run(spec, args, undefined, false);
+    this.counts.addCall(spec.fullName ?? spec.name, isFailure(reply));
+    return reply;
+  }
+}
+
+/** A command counts as one item, and as one more for each pair of arguments beyond its fifth. */
+function extraItemsOf(command: Command): number {
+  return Math.max(0, command.length - 5) / 2;
+}
