@@ -14,7 +14,7 @@ import { ReadServer } from '../../../packages/node/src/consistent/reads/read-ser
 import { ShardReader } from '../../../packages/node/src/consistent/reads/shard-reader.ts';
 import { PagedStore } from '../../../packages/node/src/consistent/store/paged-store.ts';
 import { Attempt } from '../../../packages/node/src/consistent/transactions/attempt.ts';
-import { Executor } from '../../../packages/node/src/database/executor/executor.ts';
+import { TransactionRunner } from '../../../packages/node/src/consistent/leader/transaction-runner.ts';
 import type { Session } from '../../../packages/node/src/sessions/session.ts';
 import { RandomStream } from '../world/random.ts';
 
@@ -84,12 +84,12 @@ export class Moments {
         termOfSession.set(session, term);
         return session;
       }),
-      tap(Executor, 'conclude', (real, _, task, execution, replies) => {
+      tap(TransactionRunner, 'conclude', (real, _, task, execution, replies) => {
         note(task, ofExecution.get(execution) ?? listed, replies);
         return real();
       }),
       // A long read takes effect with its snapshot.
-      tap(Executor, 'run', (real, { nowMs }, task) => {
+      tap(TransactionRunner, 'run', (real, { nowMs }, task) => {
         const result = real();
         if (result instanceof LongReply) ofLongReply.set(result, { task, moment: { nowMs, number: number++ } });
         return result;

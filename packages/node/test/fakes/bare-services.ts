@@ -1,3 +1,5 @@
+// It fills the command table.
+import '../../src/commands/dispatch.ts';
 import { CommandStats } from '../../src/stats/command-stats.ts';
 import { ALL_CURRENT } from './member-versions.ts';
 

@@ -34,9 +34,15 @@ test('a script that names a chain of keys after the time finishes, and not befor
     for i = 0, 11 do if not redis.call('get', now % 500 * 12 + i) then return end end return now`;
   await say('MSET', ...range(6000).flatMap((i) => [`${i}`, '1']));
   const nowMs = () => cluster.up[0].node.services.nowMs();
-  const [sentMs, ranMs] = [nowMs(), await say('EVAL', script, '0')];
-  expect(ranMs).toBeGreaterThan(sentMs);
-  expect(ranMs).toBeLessThanOrEqual(nowMs());
+  const delaysMs = [];
+  // A run that gets all its locks within one millisecond needs no later time.
+  for (let run = 0; run < 5; run++) {
+    const [sentMs, ranMs] = [nowMs(), await say('EVAL', script, '0')];
+    expect(ranMs).toBeLessThanOrEqual(nowMs());
+    delaysMs.push(ranMs - sentMs);
+  }
+  expect(Math.min(...delaysMs)).toBeGreaterThanOrEqual(0);
+  expect(Math.max(...delaysMs)).toBeGreaterThan(0);
 });
 
 test('TIME in a transaction is the moment at which its commands run', async () => {
