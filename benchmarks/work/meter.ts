@@ -138,7 +138,9 @@ const results: Work[] = [];
 for (const { command, sample, bytes, allocations } of measured) {
   const samples = await sample(SAMPLES.calls, callsAndIo);
   const { calls, io } = samples.reduce((a, b) => (sumOf(b.calls) < sumOf(a.calls) ? b : a));
-  const counts = { calls: Math.round(sumOf(calls)), heapBytes: Math.round(bytes), ...io };
+  // Each sample logs other pages whole, so the mean counts, not the sample with the fewest calls.
+  const loggedBytes = Math.round(samples.reduce((sum, each) => sum + each.io.loggedBytes, 0) / samples.length);
+  const counts = { calls: Math.round(sumOf(calls)), heapBytes: Math.round(bytes), ...io, loggedBytes };
   results.push({ kind, command, ...counts, ...(withSites && { sites: { calls, heapBytes: allocations } }) });
   await world.wait(REST_MS);
 }

@@ -26,6 +26,7 @@ export * from './rdb/rdb-cursor.ts';
 export * from './rdb/rdb-format.ts';
 export * from './rdb/stream-elements.ts';
 export * from './rdb/value-commands.ts';
+export { bytesOfLatin1, latin1Of, newBytes } from './resp/bytes.ts';
 export * from './resp/decimal.ts';
 export * from './resp/decoder.ts';
 export * from './resp/encoder.ts';

@@ -16,6 +16,9 @@ const HEADER_BYTES = 8;
 export const HASHES_MAX = 30;
 /** On disk: the second hash is the first times this, folded. */
 const SECOND_HASH_MULTIPLIER = 0x9e3779b1 | 0;
+/** MurmurHash3 scrambles each word with these. */
+const C1 = 0xcc9e2d51 | 0;
+const C2 = 0x1b873593;
 
 /**
  * Hash of a user key: MurmurHash3 x86 32 with seed 0, as a signed integer (a small integer to V8: nothing is
@@ -31,19 +34,15 @@ export function filterHash(key: Uint8Array, length = key.length, start = 0): num
       ((key[at + 1] as number) << 8) |
       ((key[at + 2] as number) << 16) |
       ((key[at + 3] as number) << 24);
-    hash ^= scramble(word);
+    const mixed = Math.imul(word, C1);
+    hash ^= Math.imul((mixed << 15) | (mixed >>> 17), C2);
     hash = (hash << 13) | (hash >>> 19);
-    hash = (Math.imul(hash, 5) + 0xe6546b64) | 0;
+    hash = (Math.imul(hash, 5) + (0xe6546b64 | 0)) | 0;
   }
   let tail = 0;
   for (let at = end - 1; at >= blocksEnd; at--) tail = (tail << 8) | (key[at] as number);
-  if (end > blocksEnd) hash ^= scramble(tail);
-  return finalize(hash ^ length);
-}
-
-function scramble(word: number): number {
-  const mixed = Math.imul(word, 0xcc9e2d51 | 0);
-  return Math.imul((mixed << 15) | (mixed >>> 17), 0x1b873593);
+  const mixed = Math.imul(tail, C1);
+  return finalize(hash ^ Math.imul((mixed << 15) | (mixed >>> 17), C2) ^ length);
 }
 
 function finalize(hash: number): number {

@@ -64,11 +64,11 @@ export class Arena {
   }
 
   get keys(): number {
-    return this.#word(KEYS);
+    return this.#words[KEYS] as number;
   }
 
   get versions(): number {
-    return this.#word(VERSIONS);
+    return this.#words[VERSIONS] as number;
   }
 
   /** Appends a key that the arena does not hold yet. The next call must be `addVersion` for it. */
@@ -77,7 +77,7 @@ export class Arena {
     const key = this.#end;
     words[key + KEY_LENGTH] = length;
     words[key + NEWEST] = 0;
-    words[key + PREVIOUS_KEY] = this.#word(LAST_KEY);
+    words[key + PREVIOUS_KEY] = this.#words[LAST_KEY] as number;
     copyBytes(source, start, this.bytes, this.keyStart(key), length);
     words[LAST_KEY] = key;
     words[KEYS] = this.keys + 1;
@@ -106,7 +106,11 @@ export class Arena {
   /** The `count` keys that were added last, oldest first. */
   lastKeys(count: number): Int32Array {
     const keys = new Int32Array(count);
-    for (let i = count - 1, key = this.#word(LAST_KEY); i >= 0; i--, key = this.#word(key + PREVIOUS_KEY))
+    for (
+      let i = count - 1, key = this.#words[LAST_KEY] as number;
+      i >= 0;
+      i--, key = this.#words[key + PREVIOUS_KEY] as number
+    )
       keys[i] = key;
     return keys;
   }
@@ -118,7 +122,7 @@ export class Arena {
   match(key: number, source: Buffer, start: number, length: number, known: number): number {
     const { bytes } = this;
     const from = (key + KEY_WORDS) * 4;
-    const limit = Math.min(length, this.#word(key + KEY_LENGTH));
+    const limit = Math.min(length, this.#words[key + KEY_LENGTH] as number);
     let at = known;
     while (at < limit && bytes[from + at] === source[start + at]) at++;
     const isLower = at < limit ? (bytes[from + at] as number) < (source[start + at] as number) : at < length;
@@ -131,7 +135,7 @@ export class Arena {
   }
 
   keyLength(key: number): number {
-    return this.#word(key + KEY_LENGTH);
+    return this.#words[key + KEY_LENGTH] as number;
   }
 
   /** The order of the key and `length` bytes of `source`. */
@@ -141,7 +145,7 @@ export class Arena {
   }
 
   newest(key: number): number {
-    return this.#word(key + NEWEST);
+    return this.#words[key + NEWEST] as number;
   }
 
   oldest(key: number): number {
@@ -149,11 +153,11 @@ export class Arena {
   }
 
   older(version: number): number {
-    return this.#word(version + OLDER);
+    return this.#words[version + OLDER] as number;
   }
 
   newer(version: number): number {
-    return this.#word(version + NEWER);
+    return this.#words[version + NEWER] as number;
   }
 
   /** The key's newest version with at most this sequence. It passes all newer versions, unless there is none to find. */
@@ -166,11 +170,14 @@ export class Arena {
   }
 
   sequence(version: number): number {
-    return this.#word(version + TRAILER_HIGH) * LOW_SEQUENCES + (this.#word(version + TRAILER_LOW) >>> 8);
+    return (
+      (this.#words[version + TRAILER_HIGH] as number) * LOW_SEQUENCES +
+      ((this.#words[version + TRAILER_LOW] as number) >>> 8)
+    );
   }
 
   kind(version: number): number {
-    return this.#word(version + TRAILER_LOW) & 0xff;
+    return (this.#words[version + TRAILER_LOW] as number) & 0xff;
   }
 
   /** The offset of the value in `bytes`. */
@@ -179,10 +186,6 @@ export class Arena {
   }
 
   valueLength(version: number): number {
-    return this.#word(version + VALUE_LENGTH);
-  }
-
-  #word(index: number): number {
-    return this.#words[index] as number;
+    return this.#words[version + VALUE_LENGTH] as number;
   }
 }

@@ -171,7 +171,7 @@ export class ReadPath {
       if (covers(table, lookup.userKey) && this.#tables.get(table).find(lookup)) return;
     }
     for (let level = 1; level < LEVELS; level++) {
-      if (version.level(level).length === 0) continue;
+      if (version.levels[level]?.length === 0) continue;
       const table = version.tableFor(level, lookup.userKey);
       if (table !== undefined && this.#tables.get(table).find(lookup)) return;
     }

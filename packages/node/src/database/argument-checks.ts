@@ -31,8 +31,12 @@ export function argumentProblem(
   { services }: Pick<Call, 'services'>,
   command: readonly Buffer[],
 ): RespValue | undefined {
+  return sizeProblem(services, unwrapped(command));
+}
+
+/** The same for a command that wraps no other. */
+export function sizeProblem(services: Call['services'], args: Command): RespValue | undefined {
   const { maxValueBytes } = services.config;
-  const args = unwrapped(command);
   const tooMany = args.length > MANY_ARGUMENTS ? whyTooMany(services, args.length) : undefined;
   if (tooMany !== undefined) return overLimit(tooMany);
   for (let i = 1; i < args.length; i++) {

@@ -87,7 +87,8 @@ export class CommandTable {
   /** Finds the command that a client names, in any case. */
   lookUp(name: Buffer): FoundSpec | undefined {
     if (name.length > NAME_BYTES_MAX) return undefined;
-    for (const found of this.#bucketOf(name)) if (spells(name, found.name)) return found;
+    const bucket = this.#bucketOf(name);
+    for (let i = 0; i < bucket.length; i++) if (spells(name, (bucket[i] as FoundSpec).name)) return bucket[i];
     return undefined;
   }
 

@@ -109,7 +109,7 @@ export class RequestBudget {
   /** Counts memory that is needed until the request ends; a negative number gives some back. */
   keep(bytes: number): void {
     this.keptBytes += bytes;
-    this.#count(0);
+    if ((this.#quietBytes += CALL_BYTES) >= MEBIBYTE) this.#keepAlive();
     this.#checkMemory();
   }
 
@@ -151,7 +151,7 @@ export class RequestBudget {
   /** Call it before the work is done. */
   work(bytes: number): void {
     this.workBytes += bytes;
-    this.#count(bytes);
+    if ((this.#quietBytes += bytes + CALL_BYTES) >= MEBIBYTE) this.#keepAlive();
     if (this.workBytes <= this.#limits.workBytes) return;
     throw tooMuch(
       'this command or transaction would keep other clients waiting for too long; send it in smaller parts',
@@ -163,16 +163,14 @@ export class RequestBudget {
     this.#limits = UNLIMITED;
   }
 
-  #count(bytes: number): void {
-    this.#quietBytes += bytes + CALL_BYTES;
-    if (this.#quietBytes < MEBIBYTE) return;
+  #keepAlive(): void {
     this.#quietBytes = 0;
     this.#limits.keepAlive?.();
   }
 
   #checkMemory(moreBytes = 0): void {
     const { memoryBytes, onLarge } = this.#limits;
-    const dataBytes = this.keptDataBytes + this.#commandBytes + moreBytes;
+    const dataBytes = this.keptBytes - this.#keptAsOverhead + this.#commandBytes + moreBytes;
     const bytes = dataBytes + this.#overheadBytes;
     if (dataBytes <= memoryBytes && this.#overheadBytes <= memoryBytes)
       return bytes > SMALL_REQUEST_BYTES ? onLarge?.(bytes) : undefined;

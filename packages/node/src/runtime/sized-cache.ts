@@ -78,7 +78,7 @@ export class SizedCache<Value> {
     entry.value = value;
     entry.bytes = bytes;
     entry.usedAt = ++this.#uses;
-    this.#evict();
+    if (this.#bytes > this.#options.bytesMax) this.#evict();
   }
 
   delete(name: string): void {

@@ -1,4 +1,5 @@
 /** Parsers for the arguments of commands, and the Redis errors that they throw as `Refused`. */
+import { latin1Of } from '../resp/bytes.ts';
 import { NOT_AN_INTEGER, Refused, SYNTAX } from '../errors.ts';
 import { readInt64 } from '../resp/decimal.ts';
 
@@ -48,7 +49,7 @@ const OPTION_BYTES_MAX = 16;
 
 /** An option in capitals; '' if the argument is missing. */
 export function optionName(argument: Buffer | undefined): string {
-  return argument === undefined || argument.length > OPTION_BYTES_MAX ? '' : argument.toString('latin1').toUpperCase();
+  return argument === undefined || argument.length > OPTION_BYTES_MAX ? '' : latin1Of(argument).toUpperCase();
 }
 
 /** No command name is this long. */
@@ -56,7 +57,7 @@ export const NAME_BYTES_MAX = 32;
 
 /** Converts an argument to a name for lookup: ASCII lower case, byte by byte; '' if the argument is missing. */
 export function nameOf(argument: Buffer | undefined): string {
-  return argument === undefined || argument.length > NAME_BYTES_MAX ? '' : argument.toString('latin1').toLowerCase();
+  return argument === undefined || argument.length > NAME_BYTES_MAX ? '' : latin1Of(argument).toLowerCase();
 }
 
 /** The keys that follow their count, which is at `at`. The command itself reports an invalid count. */

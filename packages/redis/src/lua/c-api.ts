@@ -18,6 +18,14 @@ export const GC_COUNT_KIB = 3;
 /** The size of `lua_Debug`, and the offsets of the fields that kvd reads. */
 export const DEBUG_RECORD = { bytes: 100, what: 12, source: 16, line: 20 } as const;
 
+/**
+ * Where Lua keeps its stack, in 32-bit words: the fields of `lua_State`, of a value on the stack, and of a string, whose
+ * bytes follow its header. patches.ts refuses any other build of Lua.
+ */
+export const STATE = { top: 2, base: 3 } as const;
+export const VALUE = { words: 4, pointer: 0, type: 2 } as const;
+export const STRING_HEADER = { words: 4, hash: 2, length: 3 } as const;
+
 type Call<Arity extends number, Args extends number[] = []> = Args['length'] extends Arity
   ? (...args: Args) => number
   : Call<Arity, [...Args, number]>;

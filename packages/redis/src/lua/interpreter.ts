@@ -72,9 +72,9 @@ export class Interpreter {
   /** True within `run`. */
   isRunning = false;
   readonly #options: InterpreterOptions;
-  /** By user. The least recently used one is first. */
+  /** By user. */
   readonly #instances = new Map<string, Instance>();
-  #keptBytes = 0;
+  #uses = 0;
 
   constructor(options: InterpreterOptions) {
     this.#options = options;
@@ -109,7 +109,7 @@ export class Interpreter {
 
   /** Frees all machines with their compiled scripts. */
   clear(): void {
-    for (const user of this.#instances.keys()) this.#take(user);
+    this.#instances.clear();
   }
 
   /** Resets the local variables of all libraries. Call it when runs are undone after they were kept. */
@@ -125,29 +125,38 @@ export class Interpreter {
   }
 
   #use<Result>(user: string, work: (instance: Instance) => Result): Result {
-    const instance = this.#take(user) ?? new Instance(this.#options);
-    const result = instance.stack.machine.limited(() => work(instance));
-    this.stepsTaken += instance.stack.machine.stepsTaken;
-    instance.stack.top = 0;
-    if (instance.isReusable) this.#keep(user, instance);
-    return result;
+    const instance = this.#instances.get(user) ?? new Instance(this.#options);
+    const { machine } = instance.stack;
+    let isReusable = false;
+    try {
+      const result = machine.limited(() => work(instance));
+      this.stepsTaken += machine.stepsTaken;
+      instance.stack.top = 0;
+      isReusable = instance.isReusable;
+      return result;
+    } finally {
+      if (isReusable) this.#keep(user, instance);
+      else this.#instances.delete(user);
+    }
   }
 
-  #take(user: string): Instance | undefined {
-    const instance = this.#instances.get(user);
-    this.#instances.delete(user);
-    this.#keptBytes -= instance?.stack.machine.heapBytes ?? 0;
-    return instance;
-  }
-
+  /** If the machine is new or has grown, the least recently used ones may have to go. */
   #keep(user: string, instance: Instance): void {
+    instance.usedAt = ++this.#uses;
+    if (instance.keptBytes === instance.stack.machine.heapBytes) return;
+    instance.keptBytes = instance.stack.machine.heapBytes;
     this.#instances.set(user, instance);
-    this.#keptBytes += instance.stack.machine.heapBytes;
-    while (this.#keptBytes > KEPT_IN_ALL_BYTES_MAX) this.#take(this.#instances.keys().next().value as string);
+    let bytes = 0;
+    for (const [name, { keptBytes }] of [...this.#instances].sort(([, a], [, b]) => b.usedAt - a.usedAt))
+      if ((bytes += keptBytes) > KEPT_IN_ALL_BYTES_MAX) this.#instances.delete(name);
   }
 }
 
 class Instance {
+  /** The number of its latest use. */
+  usedAt = 0;
+  /** The size of its heap after that use. */
+  keptBytes = 0;
   readonly stack: Stack;
   readonly #sandbox: Sandbox;
   /** The registry's references to the compiled scripts, by digest. */

@@ -45,7 +45,7 @@ const GROWTH_BYTES = 1024 * 1024;
 /** The limit on memory counts from this size at least, which leaves room for libraries and compiled scripts. */
 const BASE_BYTES = 16 * 1024 * 1024;
 /** Copying this many bytes takes about as long as a step. */
-const BYTES_PER_STEP = 16;
+export const BYTES_PER_STEP = 16;
 const STEPS_INDEX = STEPS_ADDRESS / 4;
 /** The counter in the machine's memory gets this many steps at a time. */
 const SLICE_STEPS = 1_000_000;
@@ -183,7 +183,7 @@ export class Machine {
   }
 
   spendOnBytes(length: number): void {
-    this.spend(Math.floor(length / BYTES_PER_STEP));
+    if (length >= BYTES_PER_STEP) this.spend(Math.floor(length / BYTES_PER_STEP));
   }
 
   /** Checks the size of something that JavaScript holds for the script. Throws LimitExceeded. */

@@ -1,23 +1,22 @@
 /** Bytes that JavaScript builds for a script. They count against its limits, because a small table can encode to any size. */
+import { newBytes, partOf, SHORT_BYTES } from '../resp/bytes.ts';
 import { Buffer } from 'node:buffer';
 import type { Machine } from './machine.ts';
 import { VALUE_STEPS } from './stack.ts';
 
 const FIRST_BYTES = 256;
-/** Up to this length, a loop copies faster than a call into Node. */
-const SHORT_BYTES = 32;
 
 export class Output {
   length = 0;
   readonly #machine: Machine;
-  #buffer = Buffer.allocUnsafe(FIRST_BYTES);
+  #buffer = newBytes(FIRST_BYTES);
 
   constructor(machine: Machine) {
     this.#machine = machine;
   }
 
   get bytes(): Buffer {
-    return this.#buffer.subarray(0, this.length);
+    return partOf(this.#buffer, 0, this.length);
   }
 
   /** Text has one character per byte. Throws LimitExceeded. */
@@ -32,7 +31,7 @@ export class Output {
       this.#buffer = larger;
     }
     if (typeof piece !== 'string') this.#buffer.set(piece, at);
-    else if (piece.length > SHORT_BYTES) this.#buffer.write(piece, at, 'latin1');
+    else if (piece.length > SHORT_BYTES) Buffer.prototype.latin1Write.call(this.#buffer, piece, at, piece.length);
     else for (let i = 0; i < piece.length; i++) this.#buffer[at + i] = piece.charCodeAt(i);
   }
 }

@@ -1,10 +1,11 @@
 /** The table `redis`, through which a script reaches its host. */
-import { Buffer } from 'node:buffer';
+import { commandArguments } from './command-arguments.ts';
+import type { Buffer } from 'node:buffer';
 import type { RespProtocol } from '../resp/encoder.ts';
 import { inProtocol, isFailure, type RespValue } from '../resp/value.ts';
 import { sha1Hex } from './system.ts';
-import { NUMBER, STRING } from './c-api.ts';
-import { FORMAT_STEPS, formatShortest } from './numbers.ts';
+import { STRING } from './c-api.ts';
+import { FORMAT_STEPS } from './numbers.ts';
 import { pushReply, pushTagged, withoutOuterBreaks } from './replies.ts';
 import { type Stack, VALUE_STEPS } from './stack.ts';
 
@@ -37,8 +38,7 @@ export interface ScriptRun {
   failure: { readonly error: unknown } | undefined;
 }
 
-/** A command takes some microseconds, and a line in the log more. */
-const COMMAND_STEPS = 500;
+/** A line in the log takes as long as twenty commands. */
 const LOG_STEPS = 10_000;
 const LOG_BYTES_MAX = 1024;
 const LOG_LEVELS: readonly LogLevel[] = ['debug', 'debug', 'info', 'warn'];
@@ -89,7 +89,6 @@ function call(stack: Stack, run: ScriptRun): boolean {
   if (run.failure !== undefined) throw run.failure.error;
   const args = takeCommand(stack);
   if (args === undefined) return false;
-  stack.machine.spend(COMMAND_STEPS);
   let reply: RespValue;
   try {
     reply = inProtocol(run.host.call(args, stack.machine), run.protocol);
@@ -103,33 +102,15 @@ function call(stack: Stack, run: ScriptRun): boolean {
 
 /** Pops all arguments. Undefined if they are not a command; an error is then on the stack. */
 function takeCommand(stack: Stack): readonly Buffer[] | undefined {
-  const { top, machine } = stack;
-  const args: Buffer[] = [];
-  let sizeBytes = 0;
-  for (let index = 1; index <= top; index++) {
-    const type = stack.type(index);
-    if (type !== STRING && type !== NUMBER) break;
-    const argument = type === STRING ? stack.bytes(index) : numberArgument(stack, stack.number(index));
-    sizeBytes += argument.length;
-    machine.mayHold(sizeBytes);
-    args.push(argument);
-  }
-  machine.spend(top * VALUE_STEPS);
+  const args = commandArguments(stack);
   stack.top = 0;
-  if (top === 0) pushError(stack, 'Please specify at least one argument for this redis lib call');
-  else if (args.length < top) pushError(stack, 'Lua redis lib command arguments must be strings or integers');
+  if (args === undefined) pushError(stack, 'Lua redis lib command arguments must be strings or integers');
+  else if (args.length === 0) pushError(stack, 'Please specify at least one argument for this redis lib call');
   else return args;
   return undefined;
 }
 
-/** Lua's own conversion keeps only 14 digits. */
-function numberArgument(stack: Stack, value: number): Buffer {
-  if (!Number.isSafeInteger(value)) stack.machine.spend(FORMAT_STEPS);
-  return Buffer.from(value === 0 ? '0' : formatShortest(value), 'latin1');
-}
-
 function aclCheck(stack: Stack, { host }: ScriptRun): number {
-  stack.machine.spend(COMMAND_STEPS);
   const isPermitted = host.isPermitted(takeCommand(stack) ?? stack.raise());
   return stack.pushBoolean(isPermitted ?? raise(stack, 'Invalid command passed to redis.acl_check_cmd()'));
 }

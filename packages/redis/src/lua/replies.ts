@@ -1,8 +1,9 @@
 /** Converts the replies of commands to Lua values, and the result of a script to a reply, by the rules of Redis. */
+import { SHORT_BYTES } from '../resp/bytes.ts';
 import { Buffer } from 'node:buffer';
 import { formatDouble, type RespProtocol } from '../resp/encoder.ts';
 import { isArray, type RespValue } from '../resp/value.ts';
-import { BOOLEAN, NIL, NUMBER, STRING, TABLE } from './c-api.ts';
+import { BOOLEAN, NUMBER, STRING, TABLE } from './c-api.ts';
 import { FORMAT_STEPS, formatShortest, toInt64 } from './numbers.ts';
 import { Output } from './output.ts';
 import { type Stack, VALUE_STEPS } from './stack.ts';
@@ -124,7 +125,8 @@ export class ResultEncoder {
 
   /** Encodes the value on top, and pops it. */
   addValue(depth = 0): void {
-    const [stack, { output }] = [this.#stack, this];
+    const stack = this.#stack;
+    const { output } = this;
     const type = stack.type(-1);
     stack.machine.spend(VALUE_STEPS);
     if (type === STRING) this.#addBulk('$', stack.text(-1));
@@ -140,13 +142,15 @@ export class ResultEncoder {
   }
 
   #addBulk(type: string, text: string): void {
+    if (text.length <= SHORT_BYTES) return this.output.add(`${type}${text.length}\r\n${text}\r\n`);
     this.output.add(`${type}${text.length}\r\n`);
     this.output.add(text);
     this.output.add('\r\n');
   }
 
   #addTable(depth: number): void {
-    const [stack, { output }] = [this.#stack, this];
+    const stack = this.#stack;
+    const { output } = this;
     if (depth > DEPTH_MAX || !stack.reserve(6)) return output.add('-ERR reached lua stack limit\r\n');
     const table = stack.top;
     const has = (name: string, type: number): boolean => {
@@ -195,9 +199,8 @@ export class ResultEncoder {
   /** An array ends before its first nil. */
   #addArray(table: number, depth: number): void {
     const stack = this.#stack;
-    let count = 0;
-    for (stack.top = table; stack.getItem(table, count + 1) !== NIL; stack.pop()) count++;
-    stack.pop();
+    stack.top = table;
+    const count = stack.countItems(table);
     this.output.add(`*${count}\r\n`);
     for (let position = 1; position <= count; position++) {
       stack.getItem(table, position);

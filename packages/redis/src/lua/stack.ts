@@ -2,7 +2,8 @@
  * The stack of the running Lua thread, as functions written in JavaScript see it. The methods follow Lua's C API. Text
  * has one character per byte.
  */
-import { Buffer } from 'node:buffer';
+import { latin1Of, newBytes, partOf, SHORT_BYTES } from '../resp/bytes.ts';
+import type { Buffer } from 'node:buffer';
 import { type CApi, DEBUG_RECORD, NIL } from './c-api.ts';
 import type { Machine } from './machine.ts';
 
@@ -19,8 +20,6 @@ export interface Frame {
 }
 
 const SCRATCH_BYTES = 16 * 1024;
-/** Up to this length, a loop copies faster than a call into Node. */
-const SHORT_BYTES = 32;
 /** What it costs to call a function that is written in JavaScript, and to pass one value to it or from it. */
 const CALL_STEPS = 40;
 export const VALUE_STEPS = 40;
@@ -103,15 +102,15 @@ export class Stack {
   /** A number on the stack is turned into a string. '' for other types. */
   text(index: number): string {
     const start = this.api.lua_tolstring(this.state, index, this.#length);
-    return this.machine.bytes.toString('latin1', start, start + this.#lastLength());
+    return latin1Of(this.machine.bytes, start, start + this.#lastLength());
   }
 
   /** Like `text`. The bytes are a copy. */
   bytes(index: number): Buffer {
     const start = this.api.lua_tolstring(this.state, index, this.#length);
-    const copy = Buffer.allocUnsafe(this.#lastLength());
+    const copy = newBytes(this.#lastLength());
     const { bytes } = this.machine;
-    if (copy.length > SHORT_BYTES) bytes.copy(copy, 0, start, start + copy.length);
+    if (copy.length > SHORT_BYTES) copy.set(partOf(bytes, start, start + copy.length));
     else for (let i = 0; i < copy.length; i++) copy[i] = bytes[start + i] as number;
     return copy;
   }
@@ -188,12 +187,21 @@ export class Stack {
     return 1;
   }
 
+  /** Pushes the bytes from `from` up to `until` as a string. */
+  pushPart(source: Uint8Array, from: number, until: number): 1 {
+    if (until - from > SHORT_BYTES) return this.pushString(partOf(source, from, until));
+    const { bytes } = this.machine;
+    for (let at = from; at < until; at++) bytes[this.#scratch + at - from] = source[at] as number;
+    this.api.lua_pushlstring(this.state, this.#scratch, until - from);
+    return 1;
+  }
+
   /** Pushes one table. */
   pushStrings(items: readonly Uint8Array[]): 1 {
     this.pushTable(items.length);
     for (let i = 0; i < items.length; i++) {
       this.pushString(items[i] as Uint8Array);
-      this.setItem(-2, i + 1);
+      this.api.lua_rawseti(this.state, -2, i + 1);
     }
     return 1;
   }
@@ -239,12 +247,22 @@ export class Stack {
   getField(table: number, name: string): number {
     this.pushString(name);
     this.api.lua_rawget(this.state, below(table));
-    return this.type(-1);
+    return this.api.lua_type(this.state, -1);
   }
 
   getItem(table: number, position: number): number {
     this.api.lua_rawgeti(this.state, table, position);
-    return this.type(-1);
+    return this.api.lua_type(this.state, -1);
+  }
+
+  /** The number of items before the first nil. `table` must count from the bottom of the stack. */
+  countItems(table: number): number {
+    for (let count = 0; ; count++) {
+      this.api.lua_rawgeti(this.state, table, count + 1);
+      const type = this.api.lua_type(this.state, -1);
+      this.api.lua_settop(this.state, -2);
+      if (type === NIL) return count;
+    }
   }
 
   /** Pops the value. */

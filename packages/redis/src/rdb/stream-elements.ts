@@ -5,6 +5,7 @@
  * The order is fixed, because a writer replays it with commands: each group with its consumers and pending entries, the
  * entries by ID, and last the counters.
  */
+import { bytesOfLatin1, newBytes } from '../resp/bytes.ts';
 import { Buffer } from 'node:buffer';
 import { badRdb, type RdbElement } from './rdb-format.ts';
 
@@ -47,10 +48,14 @@ export function textOfId(id: StreamId): string {
   return `${id >> 64n}-${id & SEQUENCE_MAX}`;
 }
 
+const ID = Buffer.alloc(ID_BYTES);
+const ID_HALVES = new DataView(ID.buffer, ID.byteOffset, ID_BYTES);
+
 export function bytesOfId(id: StreamId): Buffer {
-  const bytes = Buffer.allocUnsafe(ID_BYTES);
-  bytes.writeBigUInt64BE(id >> 64n, 0);
-  bytes.writeBigUInt64BE(id & SEQUENCE_MAX, 8);
+  const bytes = newBytes(ID_BYTES);
+  ID_HALVES.setBigUint64(0, id >> 64n);
+  ID_HALVES.setBigUint64(8, id);
+  bytes.set(ID);
   return bytes;
 }
 
@@ -58,21 +63,26 @@ export function idAt(bytes: Buffer, at = 0): StreamId {
   return streamId(bytes.readBigUInt64BE(at), bytes.readBigUInt64BE(at + 8));
 }
 
-const VARINT_BYTES_MAX = 5;
-
 /** Joins byte strings, each with a varint length. A number becomes decimal text. */
 export function pack(items: readonly (Uint8Array | bigint | number)[]): Buffer {
-  const parts = items.map((item) => (item instanceof Uint8Array ? item : Buffer.from(String(item))));
-  const packed = Buffer.allocUnsafe(parts.reduce((sum, { length }) => sum + VARINT_BYTES_MAX + length, 0));
-  let at = 0;
-  for (const bytes of parts) {
+  const parts = new Array<Uint8Array>(items.length);
+  let size = 0;
+  for (let i = 0; i < items.length; i++) {
+    const item = items[i];
+    const { length } = (parts[i] = item instanceof Uint8Array ? item : bytesOfLatin1(String(item)));
+    size += 1 + length;
+    for (let left = length; left >= 0x80; left >>>= 7) size++;
+  }
+  const packed = newBytes(size);
+  for (let i = 0, at = 0; i < parts.length; i++) {
+    const bytes = parts[i] as Uint8Array;
     let left = bytes.length;
     for (; left >= 0x80; left >>>= 7) packed[at++] = 0x80 | (left & 0x7f);
     packed[at++] = left;
     packed.set(bytes, at);
     at += bytes.length;
   }
-  return packed.subarray(0, at);
+  return packed;
 }
 
 /** Reads what `pack` has joined. Throws FormatError NODE_BAD_RDB if the bytes are malformed. */

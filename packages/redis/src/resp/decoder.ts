@@ -8,6 +8,7 @@
  * after a protocol error nothing more is decoded; the only thing thrown is FormatError NODE_BAD_RESP, its text the one that
  * Redis gives where Redis has one.
  */
+import { partOf } from './bytes.ts';
 import { Buffer } from 'node:buffer';
 import { FormatError } from '../errors.ts';
 import { ARGUMENT_OVERHEAD_BYTES, REQUEST_LIMITS, type RequestLimits } from './limits.ts';
@@ -18,6 +19,8 @@ import { NOTHING } from './value.ts';
 const STAR = 0x2a;
 const DOLLAR = 0x24;
 const ZERO = 0x30;
+const NINE = 0x39;
+const SHORT_DIGITS = 6;
 const CR = 0x0d;
 const LF = 0x0a;
 /** Most lines are short and declare a length. They are searched byte by byte, to avoid allocating a view. */
@@ -142,7 +145,7 @@ export class RespDecoder {
       const after = this.#start + this.#bulkLength;
       if (this.#end < after + 2) return undefined;
       const index = this.#argumentCount - this.#argumentsLeft;
-      args[index] = index === 0 ? sharedName(this.#held, this.#start, after) : this.#held.subarray(this.#start, after);
+      args[index] = index === 0 ? sharedName(this.#held, this.#start, after) : partOf(this.#held, this.#start, after);
       // Like Redis, do not check the two bytes after a bulk string.
       this.#start = after + 2;
       this.#bulkLength = -1;
@@ -181,12 +184,17 @@ export class RespDecoder {
   #length(tooLong: string, type?: number): number | undefined {
     const held = this.#held;
     const first = held[this.#start] as number;
-    // Most counts and lengths have one digit, and need no search.
-    const digit =
-      this.#end >= this.#start + 4 && held[this.#start + 2] === CR ? (held[this.#start + 1] as number) - ZERO : -1;
-    if (digit >= 0 && digit <= 9 && first === (type ?? first)) {
-      this.#start += 4;
-      return digit;
+    // Nearly all counts and lengths have a few digits, and need no search.
+    const digitsEnd = Math.min(this.#start + 1 + SHORT_DIGITS, this.#end - 2);
+    let at = this.#start + 1;
+    let short = 0;
+    for (; at < digitsEnd && (held[at] as number) >= ZERO && (held[at] as number) <= NINE; at++)
+      short = 10 * short + (held[at] as number) - ZERO;
+    const digits = at - this.#start - 1;
+    const isCanonical = digits === 1 || (digits > 1 && held[this.#start + 1] !== ZERO);
+    if (isCanonical && held[at] === CR && first === (type ?? first)) {
+      this.#start = at + 2;
+      return short;
     }
     const lineEnd = this.#find(CR, tooLong);
     if (lineEnd === -1) return undefined;

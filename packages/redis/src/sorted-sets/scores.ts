@@ -1,4 +1,6 @@
 /** What the commands on sorted sets share: reading, storing and returning scores. */
+import { readDecimal } from '../resp/decimal.ts';
+import { latin1Of } from '../resp/bytes.ts';
 import { Buffer } from 'node:buffer';
 import { NOT_A_FLOAT, Refused } from '../errors.ts';
 import type { RespValue } from '../resp/value.ts';
@@ -17,7 +19,9 @@ export function double(value: number): RespValue {
 }
 
 export function readScore(argument: Buffer, problem = NOT_A_FLOAT, isBound = false): number {
-  const text = argument.toString('latin1');
+  const integer = readDecimal(argument);
+  if (Number.isSafeInteger(integer)) return integer;
+  const text = latin1Of(argument);
   if (!isFloat(text, SCORE_LENGTH_MAX)) throw new Refused(problem);
   if (/inf/i.test(text)) return text.startsWith('-') ? -Infinity : Infinity;
   const score = Number(text);

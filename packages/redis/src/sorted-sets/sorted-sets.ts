@@ -27,8 +27,10 @@ export function leadingFlags(args: readonly Buffer[], known: readonly string[]):
   return { given: new Set(args.slice(2, at).map(optionName)), at };
 }
 
+const ADD_FLAGS = ['NX', 'XX', 'GT', 'LT', 'CH', 'INCR'];
+
 function readAddOptions(args: readonly Buffer[]): AddOptions {
-  const { given, at } = leadingFlags(args, ['NX', 'XX', 'GT', 'LT', 'CH', 'INCR']);
+  const { given, at } = leadingFlags(args, ADD_FLAGS);
   const [nx, xx, gt, lt] = [given.has('NX'), given.has('XX'), given.has('GT'), given.has('LT')];
   const left = args.length - at;
   if (left === 0 || left % 2 === 1) throw new Refused(SYNTAX);

@@ -122,6 +122,7 @@ export class ByteReader {
 
   varint(): number {
     const { bytes } = this;
+    if ((bytes[this.at] as number) < 0x80) return bytes[this.at++] as number;
     let value = 0;
     let scale = 1;
     for (let count = 1; count <= VARINT_BYTES_MAX; count++) {
@@ -147,8 +148,10 @@ export class ByteReader {
   /** A view, not a copy. */
   view(length: number): Buffer {
     if (length === 0) return NO_BYTES;
-    const at = this.#take(length);
-    return viewOf(this.bytes, at, at + length);
+    const { bytes, at } = this;
+    if (length > bytes.length - at) this.fail(`${length} bytes expected, end`);
+    this.at = at + length;
+    return new View(bytes.buffer, bytes.byteOffset + at, length);
   }
 
   /** A length and as many bytes, as a view. */
@@ -158,7 +161,7 @@ export class ByteReader {
 
   latin1(length: number): string {
     const at = this.#take(length);
-    return this.bytes.toString('latin1', at, at + length);
+    return Buffer.prototype.latin1Slice.call(this.bytes, at, at + length);
   }
 
   /** Passes over the text, one byte per character, if it comes next. */
@@ -222,7 +225,8 @@ export class ByteWriter {
 
   uint32(value: number): void {
     const at = this.#reserve(4);
-    this.#bytes.writeUInt32BE(value, at);
+    if (value >>> 0 !== value) throw new RangeError(`u32 of ${value}`);
+    writeUint32(this.#bytes, at, value);
   }
 
   /** For leaves, which are little-endian elsewhere too. */
@@ -237,6 +241,7 @@ export class ByteWriter {
   }
 
   varint(value: number): void {
+    if ((value & 0x7f) === value && this.#at < this.#bytes.length) return void (this.#bytes[this.#at++] = value);
     // The length is needed only near the end of the buffer.
     const at = this.#at + VARINT_BYTES_MAX <= this.#bytes.length ? this.#at : this.#reserve(varintLength(value));
     this.#at = writeVarint(this.#bytes, at, value);
@@ -248,8 +253,11 @@ export class ByteWriter {
   }
 
   sized(bytes: Uint8Array): void {
-    const at = this.#reserve(varintLength(bytes.length) + bytes.length);
-    this.#bytes.set(bytes, writeVarint(this.#bytes, at, bytes.length));
+    const { length } = bytes;
+    let at = this.#reserve((length < 0x80 ? 1 : varintLength(length)) + length);
+    if (length < 0x80) this.#bytes[at++] = length;
+    else at = writeVarint(this.#bytes, at, length);
+    this.#bytes.set(bytes, at);
   }
 
   /** The bytes without their length. */
@@ -270,7 +278,7 @@ export class ByteWriter {
   latin1(text: string): void {
     const at = this.#reserve(text.length);
     // For short names, a loop costs less than a call of `write`.
-    if (text.length > SHORT_TEXT) this.#bytes.write(text, at, 'latin1');
+    if (text.length > SHORT_TEXT) Buffer.prototype.latin1Write.call(this.#bytes, text, at, text.length);
     else for (let i = 0; i < text.length; i++) this.#bytes[at + i] = text.charCodeAt(i);
   }
 

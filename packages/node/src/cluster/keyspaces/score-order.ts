@@ -1,5 +1,6 @@
 /** The order in which both kinds of database store the members of a sorted set. */
-import { Buffer } from 'node:buffer';
+import { newBytes } from '@kvd/redis';
+import type { Buffer } from 'node:buffer';
 import { viewOf } from '@kvd/replication/internal';
 
 const SCORE_BYTES = 8;
@@ -10,11 +11,12 @@ const SCORE = new DataView(new ArrayBuffer(SCORE_BYTES));
  * all other bits of a negative score.
  */
 export function orderOfScore(score: number, member: Uint8Array): Buffer {
-  const bytes = Buffer.allocUnsafe(SCORE_BYTES + member.length);
+  const bytes = newBytes(SCORE_BYTES + member.length);
   // Treat -0 as 0.
-  bytes.writeDoubleBE(score === 0 ? 0 : score);
-  if ((bytes[0] as number) >= 0x80) for (let i = 0; i < SCORE_BYTES; i++) bytes[i] = ~(bytes[i] as number);
-  else bytes[0] = (bytes[0] as number) | 0x80;
+  SCORE.setFloat64(0, score === 0 ? 0 : score);
+  const flipped = SCORE.getUint8(0) >= 0x80 ? 0xff : 0;
+  for (let i = 0; i < SCORE_BYTES; i++) bytes[i] = SCORE.getUint8(i) ^ (i === 0 ? flipped | 0x80 : flipped);
+
   bytes.set(member, SCORE_BYTES);
   return bytes;
 }

@@ -108,12 +108,13 @@ function tooMuchOutput(bytesMax: number, advice: string): TooMuch {
 
 class LeaderExecutor extends Executor<PagedStore> {
   readonly seesAllKeys = true;
-  /** That of the script that is running. */
+  /** That of the script that is running, if the store may miss data. */
   speculation: Speculation | undefined = undefined;
   readonly #execution: Execution;
   readonly #writer: RespWriter;
   #replies: Buffer[] | PackedList<Buffer> | undefined;
   #outputBytes = 0;
+  #isInScript = false;
 
   constructor(store: PagedStore, services: NodeServices, execution: Execution, writer: RespWriter) {
     super(store, services, execution.protocol, false);
@@ -164,7 +165,7 @@ class LeaderExecutor extends Executor<PagedStore> {
   /** Throws if other transactions hold keys, or if the list of keys is not ready. A script's commands take no pieces. */
   #admitAll(name: string): void {
     const { store } = this;
-    const listsKeys = store.takesPieces && this.speculation === undefined && (name === 'keys' || name === 'scan');
+    const listsKeys = store.takesPieces && !this.#isInScript && (name === 'keys' || name === 'scan');
     store.guard?.admitAll(store.access, listsKeys && name === 'scan');
     if (listsKeys && store.mayRunAgain && store.prepareCursor?.() === false) throw STILL_SORTING;
   }
@@ -233,7 +234,8 @@ class LeaderExecutor extends Executor<PagedStore> {
     // The first key has chosen this shard. If the second is elsewhere, a run here would most likely be wasted.
     if (call.keys[1]?.length) store.guard?.admit(call.keys[1], 'scan');
     store.onLongWork = 'run';
-    this.speculation = new Speculation(store);
+    this.#isInScript = true;
+    if (store.keys.changes.isPartial) this.speculation = new Speculation(store);
     let reply: RespValue = null;
     try {
       reply = super.runScript(call);
@@ -242,6 +244,7 @@ class LeaderExecutor extends Executor<PagedStore> {
       if (error !== SPECULATION_ENDED) throw error;
     }
     store.onLongWork = onLongWork;
+    this.#isInScript = false;
     this.speculation = undefined;
     this.countScripts();
     return reply;

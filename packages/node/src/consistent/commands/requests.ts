@@ -224,7 +224,8 @@ function sendScripts(
   withBodies: boolean,
 ): void {
   const head = first[0] as ClientTransaction;
-  ship(head.call, { commands: { [Symbol.iterator]: () => commandsOf(first) } }, (shipped) => {
+  const commands = first.length === 1 ? head.commands : { [Symbol.iterator]: () => commandsOf(first) };
+  ship(head.call, { commands }, (shipped) => {
     const all = shipped(withBodies);
     const sent = first.map(({ commands: { length }, watched, takesPieces }) => {
       const commands = new PackedList(COMMAND);

@@ -12,10 +12,22 @@ import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { type Binary, binaryOfNumber, NUMBER_BYTES, numberAt } from './binary.ts';
 
 export const HEADER_ADDRESS = 'h';
-const NUMBER_AT = 2 + NUMBER_BYTES;
+export const FAMILY_AT: number = 1 + NUMBER_BYTES;
+const NUMBER_AT = FAMILY_AT + 1;
 const REST_AT = NUMBER_AT + NUMBER_BYTES;
 /** A concatenated string has to be flattened for its first lookup. Building the bytes here costs less. */
 const SCRATCH = Buffer.alloc(REST_AT + KEY_BYTES_MAX, 'd');
+const SCRATCH_WORDS = new DataView(SCRATCH.buffer, SCRATCH.byteOffset);
+
+interface RecentKey {
+  hash: number;
+  generation: number;
+  address: Binary;
+}
+
+/** The addresses of the latest keys, by their hash. A Map finds a string faster if it has seen that very string before. */
+const RECENT_KEYS = Array.from({ length: 256 }, (): RecentKey => ({ hash: 0, generation: 0, address: '' }));
+const RECENT_KEY_BYTES_MAX = 256;
 
 export function generationPrefix(generation: number): Binary {
   return `d${binaryOfNumber(generation)}`;
@@ -33,7 +45,7 @@ export function flushTagPrefix(generation: number, tag: number): Binary {
 
 /** The inverse of `flushTagPrefix`; undefined for another prefix. */
 export function flushTagOfPrefix(prefix: Binary): number | undefined {
-  return prefix[NUMBER_AT - 1] === 'f' ? numberAt(prefix, NUMBER_AT) : undefined;
+  return prefix[FAMILY_AT] === 'f' ? numberAt(prefix, NUMBER_AT) : undefined;
 }
 
 export function addressIn(generation: number, family: 'k' | 'p' | 'x', number: number, rest: Binary = ''): Binary {
@@ -49,23 +61,35 @@ export function pageAddress(generation: number, objectId: number, tree: number, 
 /** The key must not exceed KEY_BYTES_MAX. */
 export function keyAddress(generation: number, key: Uint8Array): Binary {
   // FNV-1a. A collision only makes one page of SCAN longer.
-  let hash = 0x811c9dc5;
+  let hash = 0x811c9dc5 | 0;
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ (key[i] as number), 0x01000193);
+  const recent = RECENT_KEYS[hash & (RECENT_KEYS.length - 1)] as RecentKey;
+  let isSame =
+    recent.hash === hash && recent.generation === generation && recent.address.length === REST_AT + key.length;
+  for (let i = 0; isSame && i < key.length; i++) isSame = recent.address.charCodeAt(REST_AT + i) === key[i];
+  if (isSame) return recent.address;
   SCRATCH.set(key, REST_AT);
-  const address = fromScratch(generation, 'k', hash >>> 0, key.length);
+  let address = fromScratch(generation, 'k', hash >>> 0, key.length);
   // The first page of a scan has all loading markers.
-  return address.startsWith(LOADING_PREFIX, REST_AT) ? fromScratch(generation, 'k', 0, key.length) : address;
+  if (address.startsWith(LOADING_PREFIX, REST_AT)) address = fromScratch(generation, 'k', 0, key.length);
+  if (key.length > RECENT_KEY_BYTES_MAX) return address;
+  recent.hash = hash;
+  recent.generation = generation;
+  return (recent.address = address);
 }
 
 function fromScratch(generation: number, family: string, number: number, restBytes: number): Binary {
   putNumber(1, generation);
-  SCRATCH[NUMBER_AT - 1] = family.charCodeAt(0);
+  SCRATCH[FAMILY_AT] = family.charCodeAt(0);
   putNumber(NUMBER_AT, number);
   return Buffer.prototype.latin1Slice.call(SCRATCH, 0, REST_AT + restBytes);
 }
 
 function putNumber(at: number, value: number): void {
-  for (let i = NUMBER_BYTES - 1, left = value; i >= 0; i--, left = Math.floor(left / 256)) SCRATCH[at + i] = left;
+  const high = value < 2 ** 32 ? 0 : Math.floor(value / 2 ** 32);
+  SCRATCH[at] = high >>> 16;
+  SCRATCH_WORDS.setUint16(at + 1, high);
+  SCRATCH_WORDS.setUint32(at + 3, value);
 }
 
 /** The hash or time, and the key, of an address in the families `k` and `x`. */
@@ -83,5 +107,5 @@ export function splitPageAddress(address: Binary): Record<'object' | 'tree' | 'n
 
 /** Undefined unless the address is of this generation. */
 export function familyIn(generation: number, address: Binary): string | undefined {
-  return numberAt(address, 1) === generation ? address[NUMBER_AT - 1] : undefined;
+  return numberAt(address, 1) === generation ? address[FAMILY_AT] : undefined;
 }

@@ -1,4 +1,5 @@
 /** Bytes in a string, one for each character. Such strings compare in byte order, and take less memory than buffers. */
+import { bytesOfLatin1 } from '@kvd/redis';
 import { Buffer } from 'node:buffer';
 import type { ByteWriter } from '@kvd/replication/internal';
 
@@ -11,9 +12,7 @@ export function binaryOf(bytes: Buffer): Binary {
   return Buffer.prototype.latin1Slice.call(bytes);
 }
 
-export function bufferOf(binary: Binary): Buffer {
-  return Buffer.from(binary, 'latin1');
-}
+export const bufferOf: (binary: Binary) => Buffer = bytesOfLatin1;
 
 /** A safe integer from 0, big-endian, so that the strings sort as the numbers do. */
 export function binaryOfNumber(value: number): Binary {

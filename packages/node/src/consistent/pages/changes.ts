@@ -43,8 +43,12 @@ export class Changes implements Effects {
   changes = NO_CHANGES;
   readonly removedPrefixes: Binary[] = [];
   readonly budget: RequestBudget;
+  /** Whether some pages may have yet to be fetched. */
+  readonly isPartial: boolean;
   /** True while a command goes on in further steps. It keeps its copies and its borrowed memory. */
   isCommandOpen = false;
+  /** It rises whenever an address gets another record. Until then, a record that was looked up is current. */
+  version = 0;
   #cache: Records;
   /** A command asks for its key's record many times in a row. */
   #lastAddress: Binary = '';
@@ -59,6 +63,7 @@ export class Changes implements Effects {
   constructor(cache: Records, budget: RequestBudget) {
     this.#cache = cache;
     this.budget = budget;
+    this.isPartial = cache.has !== undefined;
   }
 
   /** The address decides the kind. The caller must not change the record. */
@@ -70,10 +75,6 @@ export class Changes implements Effects {
       this.#lastAddress = address;
     }
     return this.#lastRecord as Kind | undefined;
-  }
-
-  get isPartial(): boolean {
-    return this.#cache.has !== undefined;
   }
 
   has(address: Binary, need: PageNeed): boolean {
@@ -112,6 +113,7 @@ export class Changes implements Effects {
       this.#undo = { own, replaced: before, next: this.#undo };
     }
     own.record = record;
+    this.version++;
     this.#lastAddress = address;
     this.#lastRecord = record;
     this.#uncharged = { own, replaced: undefined, next: this.#uncharged };
@@ -162,6 +164,7 @@ export class Changes implements Effects {
 
   undoCommand(): void {
     this.#lastAddress = '';
+    this.version++;
     let freed = 0;
     for (let link = this.#undo; link !== undefined; link = link.next) {
       const { own, replaced } = link;

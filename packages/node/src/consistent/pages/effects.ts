@@ -9,8 +9,8 @@
  */
 import { Buffer } from 'node:buffer';
 import { VALUE_BYTES_MAX, type WriteBatch } from '@kvd/lsm';
-import { NOTHING } from '@kvd/redis';
-import { ByteWriter } from '@kvd/replication/internal';
+import { newBytes, NOTHING } from '@kvd/redis';
+import { ByteWriter, uint32At, viewOf } from '@kvd/replication/internal';
 import { badState } from '../../errors.ts';
 import { flushTagOfPrefix, generationOfPrefix } from './addresses.ts';
 import { afterPrefix, type Binary, binaryOf, bufferOf, writeBinary } from './binary.ts';
@@ -144,10 +144,11 @@ export class EffectsReader {
   #addRecord(batch: WriteBatch): void {
     this.#recordsLeft--;
     const address = this.#keyOf(this.#bytes(this.#varint()));
-    const length = this.#byte() * 2 ** 24 + (this.#byte() << 16) + (this.#byte() << 8) + this.#byte();
-    if (this.recordsRead++ < this.#recordsApplied) this.#copy(length % IS_SPLICE, undefined);
-    else if (length === 0) batch.delete(address);
-    else if (length >= IS_SPLICE) batch.merge(address, this.#bytes(length - IS_SPLICE));
+    const word = this.#int32();
+    const length = word & ~IS_SPLICE;
+    if (this.recordsRead++ < this.#recordsApplied) this.#copy(length, undefined);
+    else if (word === 0) batch.delete(address);
+    else if (word < 0) batch.merge(address, this.#bytes(length));
     else if (length <= VALUE_BYTES_MAX) batch.put(address, this.#bytes(length));
     // 0.3.0 could log receipts that no engine takes. They ended the nodes, so no client waits for them any more.
     else this.#copy(length, undefined);
@@ -156,7 +157,7 @@ export class EffectsReader {
   #keyOf(address: Uint8Array): Uint8Array {
     const prefix = this.#keyPrefix;
     if (prefix === '') return address;
-    const key = Buffer.allocUnsafe(prefix.length + address.length);
+    const key = newBytes(prefix.length + address.length);
     for (let i = 0; i < prefix.length; i++) key[i] = prefix.charCodeAt(i);
     key.set(address, prefix.length);
     return key;
@@ -168,7 +169,15 @@ export class EffectsReader {
     return true;
   }
 
+  #int32(): number {
+    const isWhole = this.#at + 4 <= this.#piece.length;
+    const bytes = isWhole ? this.#piece : this.#bytes(4);
+    const at = isWhole ? (this.#at += 4) - 4 : 0;
+    return uint32At(bytes, at) | 0;
+  }
+
   #varint(): number {
+    if ((this.#piece[this.#at] as number) < 0x80) return this.#piece[this.#at++] as number;
     for (let value = 0, scale = 1; ; scale *= 0x80) {
       const byte = this.#byte();
       value += (byte & 0x7f) * scale;
@@ -182,7 +191,7 @@ export class EffectsReader {
   }
 
   #bytes(length: number): Uint8Array {
-    if (this.#at + length <= this.#piece.length) return this.#piece.subarray(this.#at, (this.#at += length));
+    if (this.#at + length <= this.#piece.length) return viewOf(this.#piece, this.#at, (this.#at += length));
     const bytes = Buffer.allocUnsafe(length);
     this.#copy(length, bytes);
     return bytes;

@@ -37,6 +37,17 @@ export const FIELDS_BY_DEADLINE = 2;
 const BYTES_PER_COUNTED_KEY = 4096;
 const EMPTY = pageOf(0);
 const newHeader = (): Header => ({ kind: 'header', generation: 0, lastObjectId: 0, keyCount: 0, expiringCount: 0 });
+const NEW_KEYS: Partial<Record<ValueType, () => KeyRecord>> = {};
+
+/** A key that the current command has changed, as it was before the command. */
+interface Touched {
+  readonly address: Binary;
+  readonly existed: boolean;
+  readonly hadDeadline: boolean;
+  readonly dueMs: number;
+  readonly bytes: number;
+  next: Touched | undefined;
+}
 
 export class KeyTable {
   readonly changes: Changes;
@@ -53,10 +64,15 @@ export class KeyTable {
   generation: number;
   /** The keys whose hash is below this count towards the size. */
   #countedUntil: number;
-  /** The keys that the current command has changed, by address, as they were before it. */
-  #before:
-    | Map<Binary, { address: Binary; existed: boolean; hadDeadline: boolean; dueMs: number; bytes: number }>
-    | undefined;
+  /** A linked list, in the order of the first changes. */
+  #firstTouched: Touched | undefined;
+  #lastTouched: Touched | undefined;
+  /** Their addresses. Most commands change one key, and need no set. */
+  #touched: Set<Binary> | undefined;
+  /** What `undoCommand` restores. */
+  #generationBefore = 0;
+  #expiriesBefore = 0;
+  #expiredKeysBefore = 0;
 
   constructor(changes: Changes) {
     this.changes = changes;
@@ -80,7 +96,7 @@ export class KeyTable {
   /** Creates the key if it is missing. */
   edit(address: Binary, type: ValueType): KeyRecord {
     this.#touch(address);
-    return this.changes.edit(address, () => newKey(type));
+    return this.changes.edit(address, (NEW_KEYS[type] ??= newKey.bind(undefined, type)));
   }
 
   tree(address: Binary, type: ValueType, index: number): Tree {
@@ -161,7 +177,7 @@ export class KeyTable {
   }
 
   /** When the key or the first of its fields expires. */
-  dueMs(address: Binary, record = this.get(address)): number {
+  dueMs(address: Binary, record = this.changes.get<KeyRecord>(address)): number {
     const deadlineMs = record?.deadlineMs ?? Infinity;
     if (record?.type !== 'hash' || record.roots.length <= FIELDS_BY_DEADLINE) return deadlineMs;
     const first = this.tree(address, 'hash', FIELDS_BY_DEADLINE).at(0);
@@ -170,23 +186,38 @@ export class KeyTable {
 
   /** Runs one command. If it throws, its changes are undone. */
   run<Result>(command: () => Result): Result {
-    const generation = this.generation;
-    const expiries = this.expiries?.length ?? 0;
-    const { expiredKeys } = this;
-    this.changes.beginCommand();
+    this.beginCommand();
     try {
       const result = command();
-      this.#settle();
+      this.endCommand();
       return result;
     } catch (error) {
-      this.generation = generation;
-      this.expiries?.splice(expiries);
-      this.expiredKeys = expiredKeys;
-      this.changes.undoCommand();
+      this.undoCommand();
       throw error;
-    } finally {
-      this.#before = undefined;
     }
+  }
+
+  /** `endCommand` must follow, and `undoCommand` if anything throws until that has returned. */
+  beginCommand(): void {
+    this.#generationBefore = this.generation;
+    this.#expiriesBefore = this.expiries?.length ?? 0;
+    this.#expiredKeysBefore = this.expiredKeys;
+    this.changes.beginCommand();
+  }
+
+  endCommand(): void {
+    if (this.#firstTouched === undefined) return;
+    for (let each: Touched | undefined = this.#firstTouched; each !== undefined; each = each.next) this.#settle(each);
+    this.changes.charge();
+    this.#firstTouched = this.#lastTouched = this.#touched = undefined;
+  }
+
+  undoCommand(): void {
+    this.generation = this.#generationBefore;
+    this.expiries?.splice(this.#expiriesBefore);
+    this.expiredKeys = this.#expiredKeysBefore;
+    this.#firstTouched = this.#lastTouched = this.#touched = undefined;
+    this.changes.undoCommand();
   }
 
   get hasSize(): boolean {
@@ -249,35 +280,34 @@ export class KeyTable {
   }
 
   #touch(address: Binary): void {
-    this.#before ??= new Map();
-    if (this.#before.has(address)) return;
-    const record = this.get(address);
-    const hadDeadline = record?.deadlineMs !== undefined;
-    this.#before.set(address, {
+    const last = this.#lastTouched;
+    if (last?.address === address || this.#touched?.has(address)) return;
+    const record = this.changes.get<KeyRecord>(address);
+    this.#lastTouched = {
       address,
       existed: record !== undefined,
-      hadDeadline,
-      dueMs: this.dueMs(address, record),
+      hadDeadline: record?.deadlineMs !== undefined,
+      dueMs: record === undefined ? Infinity : this.dueMs(address, record),
       bytes: this.#countedUntil > 0 ? sizeOfKey(address, record) : 0,
-    });
+      next: undefined,
+    };
+    if (last === undefined) return void (this.#firstTouched = this.#lastTouched);
+    last.next = this.#lastTouched;
+    (this.#touched ??= new Set([last.address])).add(address);
   }
 
-  #settle(): void {
-    if (this.#before === undefined) return;
-    for (const before of this.#before.values()) {
-      const { address } = before;
-      let record = this.get(address);
-      if (isEmptied(record)) this.replace(address, (record = undefined));
-      if (record !== undefined || before.existed) this.changed?.add(address);
-      const expiring = Number(record?.deadlineMs !== undefined) - Number(before.hadDeadline);
-      if (expiring !== 0) this.#editHeader().expiringCount += expiring;
-      const added = Number(record !== undefined) - Number(before.existed);
-      if (added !== 0) this.#editHeader().keyCount += added;
-      if (this.#countedUntil > 0) this.#resize(address, before.bytes);
-      const dueMs = this.dueMs(address, record);
-      if (dueMs !== before.dueMs) this.#reindex(splitAddress(address)[1], before.dueMs, dueMs);
-    }
-    this.changes.charge();
+  #settle(before: Touched): void {
+    const { address } = before;
+    let record = this.changes.get<KeyRecord>(address);
+    if (isEmptied(record)) this.replace(address, (record = undefined));
+    if (record !== undefined || before.existed) this.changed?.add(address);
+    const expiring = Number(record?.deadlineMs !== undefined) - Number(before.hadDeadline);
+    if (expiring !== 0) this.#editHeader().expiringCount += expiring;
+    const added = Number(record !== undefined) - Number(before.existed);
+    if (added !== 0) this.#editHeader().keyCount += added;
+    if (this.#countedUntil > 0) this.#resize(address, before.bytes);
+    const dueMs = record === undefined ? Infinity : this.dueMs(address, record);
+    if (dueMs !== before.dueMs) this.#reindex(splitAddress(address)[1], before.dueMs, dueMs);
   }
 
   #reindex(key: Binary, beforeMs: number, dueMs: number): void {
@@ -292,15 +322,19 @@ export function isEmptied(record: Readonly<KeyRecord> | undefined): boolean {
   return record !== undefined && isCollectionType(record.type) && record.type !== 'stream' && !record.roots[0]?.size;
 }
 
-/** It looks the key up each time, so several trees on one key agree. */
+/** It looks the key up again after any change, so several trees on one key agree. */
 class KeyPages implements Pages {
+  readonly isPartial: boolean;
   counted: Pages['counted'];
   readonly #keys: KeyTable;
   readonly #address: Binary;
   readonly #type: ValueType;
   readonly #tree: number;
+  #record: Readonly<KeyRecord> | undefined;
+  #version = -1;
 
   constructor(keys: KeyTable, address: Binary, type: ValueType, tree: number) {
+    this.isPartial = keys.changes.isPartial;
     this.#keys = keys;
     this.#address = address;
     this.#type = type;
@@ -308,12 +342,9 @@ class KeyPages implements Pages {
   }
 
   get(number: number): Page {
-    if (number === ROOT) return this.#keys.get(this.#address)?.roots[this.#tree] ?? EMPTY;
-    return this.#keys.changes.get<Page>(this.#addressOf(number)) ?? missingPage();
-  }
-
-  get isPartial(): boolean {
-    return this.#keys.changes.isPartial;
+    const { changes } = this.#keys;
+    if (number !== ROOT) return changes.get<Page>(this.#addressOf(number)) ?? missingPage();
+    return (this.#version === changes.version ? this.#record : this.#lookUp())?.roots[this.#tree] ?? EMPTY;
   }
 
   has(number: number, need: PageNeed): boolean {
@@ -368,12 +399,14 @@ class KeyPages implements Pages {
   }
 
   #addressOf(number: number): Binary {
-    return pageAddress(
-      this.#keys.generation,
-      (this.#keys.get(this.#address) as KeyRecord).objectId,
-      this.#tree,
-      number,
-    );
+    const record = this.#version === this.#keys.changes.version ? this.#record : this.#lookUp();
+    return pageAddress(this.#keys.generation, (record as KeyRecord).objectId, this.#tree, number);
+  }
+
+  #lookUp(): Readonly<KeyRecord> | undefined {
+    this.#record = this.#keys.changes.get<KeyRecord>(this.#address);
+    this.#version = this.#keys.changes.version;
+    return this.#record;
   }
 }
 

@@ -16,7 +16,7 @@ function weightOf({ bytes, names }: Page): number {
 
 /** A large element has a leaf to itself. A branch keeps two children at least, however long their names are. */
 export function isOverfull(page: Page): boolean {
-  return weightOf(page) > PAGE_BYTES && page.names.length >= (page.height === 0 ? 2 : 4);
+  return page.names.length >= (page.height === 0 ? 2 : 4) && weightOf(page) > PAGE_BYTES;
 }
 
 /** Such a leaf is never a root, so that the key's record can be read and changed without it. */

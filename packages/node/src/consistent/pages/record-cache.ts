@@ -8,6 +8,7 @@
  *
  * A record in this cache is never changed. A transaction works on copies (changes.ts).
  */
+import { FAMILY_AT } from './addresses.ts';
 import type { Engine } from '@kvd/lsm';
 import { SizedCache } from '../../runtime/sized-cache.ts';
 import { type Binary, binaryOf, bufferOf } from './binary.ts';
@@ -158,7 +159,7 @@ export class RecordCache {
     for (const [address, { record }] of this.#ahead ?? []) {
       if (left-- === 0) return false;
       this.#ahead?.delete(address);
-      this.#clean.set(address, record ?? null, memoryOf(record));
+      this.#keepClean(address, record);
     }
     [this.#ahead, this.aheadBytes] = [undefined, 0];
     return true;
@@ -206,6 +207,13 @@ export class RecordCache {
     return effects;
   }
 
+  /** Nobody looks up an entry of the expiry index or a deleted page, so these would only evict useful records. */
+  #keepClean(address: Binary, record: PagedRecord | undefined): void {
+    if (record === undefined ? address[FAMILY_AT] === 'k' : record.kind !== 'index')
+      this.#clean.set(address, record ?? null, memoryOf(record));
+    else this.#clean.delete(address);
+  }
+
   /** The engine has the effects of the oldest sealed batch. */
   applied(): void {
     const batch = this.#sealed.shift();
@@ -217,7 +225,7 @@ export class RecordCache {
       if (this.#pinned.get(address) !== change) return;
       this.#ahead?.delete(address);
       if (this.#sealed.length > 0) this.#pinned.delete(address);
-      this.#clean.set(address, change.record ?? null, memoryOf(change.record));
+      this.#keepClean(address, change.record);
     });
     // An old Map with many deletions keeps its former values alive until a major garbage collection.
     if (this.#sealed.length === 0) this.#pinned = new Map(this.#open);

@@ -336,7 +336,7 @@ export class Tree {
     const from = reverse ? Math.max(0, at + 1 - most) : at;
     const names = page.names.slice(from, reverse ? at + 1 : at + most);
     const values = page.values.slice(from, from + names.length);
-    this.pages.charge(names.length * (ITEM_WORK_BYTES + page.bytes / page.size));
+    this.pages.charge(names.length * (ITEM_WORK_BYTES + Math.ceil(page.bytes / page.size)));
     return reverse ? { names: names.reverse(), values: values.reverse() } : { names, values };
   }
 
@@ -477,7 +477,9 @@ function addBytes(counted: { elementBytes: number }, bytes: number): void {
 }
 
 function itemsOf({ names, values }: Run): readonly Item[] {
-  return names.map((name, i) => [name, values[i] as Binary]);
+  const items = new Array<Item>(names.length);
+  for (let i = 0; i < names.length; i++) items[i] = [names[i] as Binary, values[i] as Binary];
+  return items;
 }
 
 function updateInLeaf(

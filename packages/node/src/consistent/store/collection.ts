@@ -35,7 +35,7 @@ export abstract class PagedCollection implements Collection {
     this.limits = scope;
     this.address = address;
     this.type = type;
-    this.elements = this.tree(0);
+    this.elements = scope.keys.tree(address, type, 0);
   }
 
   get size(): number {

@@ -16,6 +16,7 @@ import {
   type RespProtocol,
   type RespValue,
   type Rest,
+  type Run,
   refuse,
   type Store,
   StringTooLarge,
@@ -63,16 +64,20 @@ export class PagedStore extends Scope implements Store {
    */
   execute({ run, operation, read }: Runnable, args: readonly Buffer[], protocol?: RespProtocol): RespValue {
     this.isLoneRead = protocol !== undefined;
+    this.keys.beginCommand();
     try {
-      return this.keys.run(() => {
-        if (operation === undefined) {
-          const reply = run?.(this, args);
-          return reply instanceof LongRead ? this.#replyOf(reply, protocol as RespProtocol) : (reply as RespValue);
-        }
+      let reply: ReturnType<Run> | undefined;
+      if (operation === undefined) {
+        reply = run?.(this, args);
+        if (reply instanceof LongRead) reply = this.#replyOf(reply, protocol as RespProtocol);
+      } else {
         const result = operation.write(this.write, args as KeyArguments, this);
-        return result === undefined ? (read as Read)(this, args) : operation.reply(result, args);
-      });
+        reply = result === undefined ? (read as Read)(this, args) : operation.reply(result, args);
+      }
+      this.keys.endCommand();
+      return reply as RespValue;
     } catch (error) {
+      this.keys.undoCommand();
       if (error instanceof Refused && !(error instanceof TooMuch)) return failure(error.message);
       throw error;
     }

@@ -37,7 +37,7 @@ export class PagedSortedSet extends PagedMembers<number> implements SortedSet {
     if (before === value) return;
     if (before !== undefined) this.#byScore.remove(before + name);
     this.elements.put(name, value);
-    this.#byScore.put(nameAt({ score, member }), '');
+    this.#byScore.put([value, name].join(''), '');
   }
 
   setScores(members: Iterable<Scored>): Rest<number> {

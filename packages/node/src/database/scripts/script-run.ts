@@ -1,15 +1,15 @@
 /** Runs a script on this node, and decides what becomes of each command that it calls. */
 import {
-  type Fate,
   failure,
+  type Fate,
   Interpreter,
   type Meter,
   NOT_AN_INTEGER,
   notAvailable,
   OK,
+  readInt64,
   type RespProtocol,
   type RespValue,
-  readInt64,
   type ScriptHost,
   simple,
   TooMuch,
@@ -18,7 +18,7 @@ import {
 import { textOf } from '../../messaging/broker.ts';
 import type { LogLevel } from '../../runtime/runtime.ts';
 import { REDIS_VERSION } from '../../settings/config.ts';
-import { argumentProblem, keyProblem, withoutOwnDatabase } from '../argument-checks.ts';
+import { keyProblem, sizeProblem, withoutOwnDatabase } from '../argument-checks.ts';
 import { commandTable, resolve } from '../command-table.ts';
 import { isReadOnly, keysOf, runsOnKeys } from '../command-traits.ts';
 import type { CommandSpec, NodeServices } from '../database.ts';
@@ -26,7 +26,7 @@ import { timeReply } from '../encoded-replies.ts';
 import { deferPublish, isPublish } from '../messages/publish.ts';
 import { refusedByDesign } from '../refused-commands.ts';
 import { detachedClientInfo } from '../rights/client-info.ts';
-import { currentPermissions, type Denial, describeDenial } from '../rights/permissions.ts';
+import { currentPermissions, type Denial, describeDenial, type Permissions } from '../rights/permissions.ts';
 import { flagsOf, identityOf, withinLimits } from './bodies.ts';
 import { catalogOf } from './libraries.ts';
 import { MonitoredScript } from './monitored-script.ts';
@@ -123,15 +123,19 @@ class Host implements ScriptHost {
   readonly #surroundings: Surroundings;
   readonly #isReadOnly: boolean;
   /** The keys that were read for a tracking client, as latin1. */
-  readonly #reads = new Set<string>();
+  #reads: Set<string> | undefined;
   #readBytes = 0;
-  #hasWritten = false;
+  /** True if the database is full, until the script has written. */
+  #isOverQuota: boolean;
+  /** Those of the user, from the script's first command on. */
+  #permissions: Permissions | undefined;
 
   constructor(call: ScriptCall, surroundings: Surroundings, isReadOnly: boolean) {
     if (call.monitoredAt !== undefined) this.monitored = new MonitoredScript(surroundings.services, call.monitoredAt);
     this.#call = call;
     this.#surroundings = surroundings;
     this.#isReadOnly = isReadOnly;
+    this.#isOverQuota = surroundings.quotaRefusal !== undefined;
   }
 
   /** If true, the script may have seen wrong data, and nobody may learn what it does. */
@@ -144,25 +148,28 @@ class Host implements ScriptHost {
   }
 
   call(given: readonly Buffer[], meter: Meter): RespValue {
-    this.#surroundings.speculation?.check(meter);
-    const args = withoutOwnDatabase(given, this.#surroundings.services.database);
-    const { spec, name } = resolve(args);
+    const { services, speculation } = this.#surroundings;
+    speculation?.check(meter);
+    let args = given;
+    let found = resolve(args);
+    if (found.name === 'copy') found = resolve((args = withoutOwnDatabase(given, services.database)));
+    const { spec, name } = found;
     if (spec === undefined) return whyNotFound(name, args);
     if (spec.flags.includes('noscript') && !spec.flags.includes('blocking') && !KEYLESS.has(name)) return NOT_ALLOWED;
-    const denial = this.#denialOf(args);
+    const denial = this.#call.user && this.#denialOf(args);
     if (denial !== undefined) return this.#deny(denial);
     if (this.#isReadOnly && hasEffects(spec)) return NO_WRITES;
     this.monitored?.add(given);
     const canRun = runsOnKeys(spec) || (spec.usesAllKeys === true && this.#surroundings.seesAllKeys === true);
     if (!canRun && isAboutNode(name)) {
-      meter.spend(stepsOf(this.#surroundings.services, name));
-      return askNode(this.#surroundings.services, args);
+      meter.spend(stepsOf(services, name));
+      return askNode(services, args);
     }
     if (!canRun) return (KEYLESS.get(name) ?? unavailable(name))(args, this.#surroundings);
     const keys = keysOf(spec, args);
-    let problem = argumentProblem(this.#surroundings, args);
-    for (const key of keys) problem ??= keyProblem(key);
-    problem ??= this.#quotaProblem(spec);
+    let problem = sizeProblem(services, args);
+    for (let i = 0; i < keys.length; i++) problem ??= keyProblem(keys[i] as Buffer);
+    if (this.#isOverQuota) problem ??= this.#quotaProblem(spec);
     if (problem !== undefined) return problem;
     if (this.#call.reader !== undefined && isReadOnly(spec)) for (const key of keys) this.#noteRead(key);
     return this.#surroundings.runOnKeys(spec, args, keys);
@@ -173,28 +180,27 @@ class Host implements ScriptHost {
    * cannot catch the error, because Redis would not have started it. Throws TooMuch.
    */
   #quotaProblem({ flags }: CommandSpec): RespValue | undefined {
-    const { quotaRefusal, services } = this.#surroundings;
-    if (quotaRefusal === undefined || this.#hasWritten) return undefined;
+    const { quotaRefusal = '', services } = this.#surroundings;
     if (flags.includes('denyoom')) {
       const declared = declaredFlags(services, this.#call);
       if (declared === undefined) return failure(quotaRefusal);
       if (!declared.includes('allow-oom')) throw new TooMuch(quotaRefusal);
     }
-    this.#hasWritten = flags.includes('write');
+    this.#isOverQuota = !flags.includes('write');
     return undefined;
   }
 
   #noteRead(key: Buffer): void {
     const name = textOf(key);
-    if (this.#readBytes > TRACKED_BYTES_MAX || this.#reads.has(name)) return;
-    this.#reads.add(name);
+    if (this.#readBytes > TRACKED_BYTES_MAX || this.#reads?.has(name)) return;
+    (this.#reads ??= new Set()).add(name);
     this.#readBytes += TRACKED_KEY_BYTES + name.length;
   }
 
   /** The entry node tracks the declared keys itself. Undefined if there are too many others. */
   undeclaredReads(): readonly string[] | undefined {
-    for (const key of this.#call.keys) this.#reads.delete(textOf(key));
-    return this.#readBytes > TRACKED_BYTES_MAX ? undefined : [...this.#reads];
+    for (const key of this.#call.keys) this.#reads?.delete(textOf(key));
+    return this.#readBytes > TRACKED_BYTES_MAX ? undefined : [...(this.#reads ?? [])];
   }
 
   isPermitted(args: readonly Buffer[]): boolean | undefined {
@@ -226,7 +232,7 @@ class Host implements ScriptHost {
   #denialOf(args: readonly Buffer[]): Denial | undefined {
     const { user } = this.#call;
     if (user === undefined) return undefined;
-    const permissions = currentPermissions(this.#surroundings.services.keyspaces(), user);
+    const permissions = (this.#permissions ??= currentPermissions(this.#surroundings.services.keyspaces(), user));
     return permissions === undefined
       ? { reason: 'command', object: resolve(args).name }
       : permissions.denialOf(args, this.#surroundings.services.database);

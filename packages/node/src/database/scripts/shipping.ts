@@ -7,7 +7,18 @@
  * FCALL travels in the same way. The body is the code of the library, and the mode names the function.
  */
 import { Buffer } from 'node:buffer';
-import { type Command, int64Of, NOTHING, Refused, readInt64, type Source, spells, unlessRefused } from '@kvd/redis';
+import {
+  bytesOfLatin1,
+  type Command,
+  int64Of,
+  latin1Of,
+  NOTHING,
+  readDecimal,
+  Refused,
+  type Source,
+  spells,
+  unlessRefused,
+} from '@kvd/redis';
 import type { Reader } from '../../messaging/tracking/invalidations.ts';
 import type { Session } from '../../sessions/session.ts';
 import type { Call, NodeServices } from '../database.ts';
@@ -61,13 +72,13 @@ function isByDigest(command: Command): boolean {
 
 /** The keys after their number. None if the number is invalid. */
 export function declaredKeys(command: Command, countAt = COUNT_AT): readonly Buffer[] {
-  const count = Number(readInt64(command[countAt] as Buffer) ?? 0);
-  return count < 0 || countAt + count >= command.length ? [] : command.slice(countAt + 1, countAt + 1 + count);
+  const count = readDecimal(command[countAt] as Buffer);
+  return count >= 0 && countAt + count < command.length ? command.slice(countAt + 1, countAt + 1 + count) : [];
 }
 
 /** In lower case; '' if the argument cannot be a digest. */
 export function digestOf(argument: Buffer): string {
-  return argument.length === 40 ? argument.toString('latin1').toLowerCase() : '';
+  return argument.length === 40 ? latin1Of(argument).toLowerCase() : '';
 }
 
 /** Calls back once this node has the scripts and functions that the commands name, if any member has them. */
@@ -76,14 +87,16 @@ export function fetchScripts(
   commands: Iterable<Command>,
   done: () => void,
 ): void {
-  const digests = new Set<string>();
+  let lacking: Set<string> | undefined;
   let hasFunctions = false;
   for (const command of commands) {
-    if (isByDigest(command)) digests.add(digestOf(command[1] as Buffer));
-    hasFunctions ||= isFunctionCall(command);
+    const digest = isByDigest(command) ? digestOf(command[1] as Buffer) : '';
+    if (digest === '') hasFunctions ||= isFunctionCall(command);
+    else if (scripts.get(digest) === undefined) (lacking ??= new Set()).add(digest);
   }
-  digests.delete('');
-  scripts.fetch([...digests], hasFunctions ? () => keyspaceSync.catchUp(done) : done);
+  const next = hasFunctions ? () => keyspaceSync.catchUp(done) : done;
+  if (lacking === undefined) next();
+  else scripts.fetch([...lacking], next);
 }
 
 /**
@@ -98,18 +111,17 @@ export function storeEarly(services: NodeServices, session: Session, name: strin
 
 /** Call `fetchScripts` first. Throws Refused. */
 export function scriptCallOf({ services, session }: Call, command: Command, seed: number): ScriptCall {
-  const [name, source] = command as [Buffer, Buffer];
+  const { 0: name, 1: source } = command as [Buffer, Buffer];
   const isTracked = (session.tracker?.scriptReads.size ?? 0) > 0;
   const reader = isTracked ? { node: services.config.id, clientId: session.id } : undefined;
   const isMonitored = session.clients.monitors.size > 0;
   const monitoredAt = isMonitored ? services.config.id : undefined;
   if (isFunctionCall(command))
     return { ...functionCallOf(services, command), seed, reader, monitoredAt, user: session.user };
-  if (isByDigest(command) && digestOf(source) === '') throw new Refused(NO_SCRIPT);
+  const digest = isByDigest(command) ? digestOf(source) : undefined;
+  if (digest === '') throw new Refused(NO_SCRIPT);
   const { keys, args } = keysAndArguments(command);
-  const script = isByDigest(command)
-    ? services.scripts.get(digestOf(source))
-    : scriptWithBody({ services, session }, source);
+  const script = digest === undefined ? scriptWithBody({ services, session }, source) : services.scripts.get(digest);
   if (script === undefined) throw new Refused(NO_SCRIPT);
   const isReadOnly = spells(name, 'eval_ro') || spells(name, 'evalsha_ro');
   return { script, isReadOnly, seed, reader, monitoredAt, user: session.user, keys, args };
@@ -128,36 +140,48 @@ function keysAndArguments(command: Command, notANumber?: string): Pick<ScriptCal
   const count = Number(int64Of(command[COUNT_AT], notANumber));
   if (COUNT_AT + count >= command.length) throw new Refused("ERR Number of keys can't be greater than number of args");
   if (count < 0) throw new Refused("ERR Number of keys can't be negative");
-  return { keys: declaredKeys(command), args: command.slice(COUNT_AT + 1 + count) };
+  return { keys: command.slice(COUNT_AT + 1, COUNT_AT + 1 + count), args: command.slice(COUNT_AT + 1 + count) };
+}
+
+interface Shipment {
+  readonly commands: Iterable<Command>;
+  /** That of an earlier run, if there was one. */
+  readonly seed?: number;
 }
 
 /**
  * Replaces the scripts among the commands with internal ones. `send` gets a function that lists the commands with or
- * without the bodies. `seed`: that of an earlier run, if there was one.
+ * without the bodies.
  */
 export function ship(
   call: Call,
-  { commands, seed }: { readonly commands: Iterable<Command>; readonly seed?: number },
+  shipment: Shipment,
   send: (shipped: (hasBodies: boolean) => Generator<Command, void>) => void,
 ): void {
-  const prepare = (command: Command): ScriptCall | Command => {
-    try {
-      return isScript(command) ? scriptCallOf(call, command, seed ?? call.services.runtime.random.uint32()) : command;
-    } catch (error) {
-      if (!(error instanceof Refused)) throw error;
-      return [Buffer.from(REPLY_ERROR), Buffer.from(error.message)];
-    }
-  };
-  function* shipped(hasBodies: boolean): Generator<Command, void> {
-    // A transaction may run one script thousands of times in a row.
-    let last = '';
-    for (const command of commands) {
-      const each = prepare(command);
-      yield 'script' in each ? encode(each, hasBodies && each.script.digest !== last) : each;
-      if ('script' in each) last = each.script.digest;
+  fetchScripts(call.services, shipment.commands, () => send((hasBodies) => shipped(call, shipment, hasBodies)));
+}
+
+function* shipped(call: Call, { commands, seed }: Shipment, hasBodies: boolean): Generator<Command, void> {
+  // A transaction may run one script thousands of times in a row.
+  let last = '';
+  for (const command of commands) {
+    const each = isScript(command) ? callOrError(call, command, seed) : command;
+    if (Array.isArray(each)) yield each;
+    else {
+      const { digest } = (each as ScriptCall).script;
+      yield encode(each as ScriptCall, hasBodies && digest !== last);
+      last = digest;
     }
   }
-  fetchScripts(call.services, commands, () => send(shipped));
+}
+
+function callOrError(call: Call, command: Command, seed = call.services.runtime.random.uint32()): ScriptCall | Command {
+  try {
+    return scriptCallOf(call, command, seed);
+  } catch (error) {
+    if (!(error instanceof Refused)) throw error;
+    return [Buffer.from(REPLY_ERROR), Buffer.from(error.message)];
+  }
 }
 
 function encode(
@@ -169,19 +193,23 @@ function encode(
     (reader ?? monitoredAt) === undefined ? '' : ['', reader?.node, reader?.clientId, monitoredAt].join(' ').trimEnd();
   return [
     NAME,
-    Buffer.from(script.digest, 'latin1'),
+    bytesOfLatin1(script.digest),
     hasBody ? script.body : NOTHING,
     functionName === undefined ? mode : Buffer.from(`${mode} ${functionName}`),
-    Buffer.from(`${seed}${observers}`, 'latin1'),
-    Buffer.from(identityOf(user)),
-    Buffer.from(String(keys.length), 'latin1'),
-    ...keys,
-    ...args,
-  ];
+    bytesOfLatin1(`${seed}${observers}`),
+    user === undefined ? NOTHING : Buffer.from(identityOf(user)),
+    bytesOfLatin1(String(keys.length)),
+  ].concat(keys, args);
 }
 
 export function isShipped(command: readonly Uint8Array[]): boolean {
   return spells(command[0] as Uint8Array, RUN_SCRIPT);
+}
+
+/** Most of these arguments are empty or one word, and `split` would take longer than all else in `decodeShipped`. */
+function wordsOf(argument: Buffer): readonly string[] {
+  const text = argument.length === 0 ? '' : latin1Of(argument);
+  return text.includes(' ') ? text.split(' ') : [text];
 }
 
 const DIGEST_OF_NOTHING = 'da39a3ee5e6b4b0d3255bfef95601890afd80709';
@@ -189,16 +217,16 @@ const DIGEST_OF_NOTHING = 'da39a3ee5e6b4b0d3255bfef95601890afd80709';
 /** The coordinator's side. Throws Refused with BODY_NEEDED. */
 export function decodeShipped(services: NodeServices, command: Command): ScriptCall {
   const { scripts } = services;
-  const [, name, body, mode, seed, login] = command as [Buffer, Buffer, Buffer, Buffer, Buffer, Buffer];
-  const digest = name.toString('latin1');
+  const { 1: name, 2: body, 3: mode, 4: seed, 5: login } = command as [Buffer, Buffer, Buffer, Buffer, Buffer, Buffer];
+  const digest = latin1Of(name);
   const hasBody = body.length > 0 || digest === DIGEST_OF_NOTHING;
-  const [access, functionName] = mode.toString('latin1').split(' ');
+  const { 0: access, 1: functionName } = wordsOf(mode);
   const library = functionName === undefined ? undefined : catalogOf(services.keyspaces()).byDigest.get(digest);
   const script = library ?? scripts.get(digest) ?? (hasBody ? scripts.keep(digest, body) : undefined);
   if (script === undefined) throw new Refused(BODY_NEEDED);
-  const [seedText, node, clientId, monitoredAt] = seed.toString('latin1').split(' ');
+  const { 0: seedText, 1: node, 2: clientId, 3: monitoredAt } = wordsOf(seed);
   const reader = node ? { node, clientId: Number(clientId) } : undefined;
-  const space = login.indexOf(' ');
+  const space = login.length === 0 ? -1 : login.indexOf(' ');
   const user =
     space < 0
       ? undefined

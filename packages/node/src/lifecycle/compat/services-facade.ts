@@ -9,8 +9,7 @@ import type { Replica } from '../../always-writable/replica/replica.ts';
 import type { KeyRequests } from '../../always-writable/requests/request.ts';
 import { databasesOf } from '../../consistent/commands/requests.ts';
 import type { ConsistentDatabases } from '../../consistent/databases.ts';
-import type { ClusterServices } from '../../database/cluster-services.ts';
-import { slotsOwnedBy } from '../../database/cluster-services.ts';
+import { type ClusterServices, slotsOwnedBy } from '../../database/cluster-services.ts';
 import { type Database, kindOf, type NodeServices } from '../../database/database.ts';
 import type { Scheduler } from '../../resources/scheduler.ts';
 

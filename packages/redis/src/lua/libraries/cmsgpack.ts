@@ -102,11 +102,10 @@ class Unpacker {
   }
 
   pushValue(): number {
-    const [stack, input] = [this.#stack, this.#input];
-    const tag = this.#unsigned(1);
+    const stack = this.#stack;
+    const input = this.#input;
+    const tag = input[this.#take(1)] as number;
     stack.machine.spend(VALUE_STEPS);
-    if (!stack.reserve(2))
-      stack.fail('stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)');
     if (tag < 0x80 || tag >= 0xe0) return stack.pushNumber((tag << 24) >> 24);
     if (tag < 0x90) return this.#pushMap(tag - 0x80);
     if (tag < 0xa0) return this.#pushArray(tag - 0x90);
@@ -133,7 +132,9 @@ class Unpacker {
   }
 
   #unsigned(size: number): number {
-    return this.#input.readUIntBE(this.#take(size), size);
+    let value = 0;
+    for (let at = this.#take(size); at < this.at; at++) value = value * 256 + (this.#input[at] as number);
+    return value;
   }
 
   #signed(size: number): number {
@@ -141,10 +142,11 @@ class Unpacker {
   }
 
   #pushString(length: number): number {
-    return this.#stack.pushString(this.#input.subarray(this.#take(length), this.at));
+    return this.#stack.pushPart(this.#input, this.#take(length), this.at);
   }
 
   #pushArray(count: number): number {
+    reserve(this.#stack, 3);
     this.#stack.pushTable();
     for (let position = 1; position <= count; position++) {
       this.pushValue();
@@ -154,6 +156,7 @@ class Unpacker {
   }
 
   #pushMap(count: number): number {
+    reserve(this.#stack, 4);
     this.#stack.pushTable();
     for (let left = count; left > 0; left--) {
       this.pushValue();
@@ -162,6 +165,11 @@ class Unpacker {
     }
     return 1;
   }
+}
+
+function reserve(stack: Stack, values: number): void {
+  if (!stack.reserve(values))
+    stack.fail('stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)');
 }
 
 /** With a limit or an offset, the first result is the offset of the rest, or -1 if nothing is left. */
@@ -175,7 +183,10 @@ function unpackSome(stack: Stack, limit: number, offset: number): number {
   const unpacker = new Unpacker(stack, input, offset);
   stack.top = 1;
   let count = 0;
-  while (unpacker.at < length && (isAll || count < limit)) count += unpacker.pushValue();
+  while (unpacker.at < length && (isAll || count < limit)) {
+    reserve(stack, 2);
+    count += unpacker.pushValue();
+  }
   if (isAll) return count;
   stack.pushNumber(unpacker.at === length ? -1 : unpacker.at);
   stack.replace(1);
