@@ -34,6 +34,7 @@ const BENCHMARKS: Readonly<Record<string, string>> = {
   autoscale: 'the autoscaler under a load peak',
   datacenters: 'two data centres and a cut link',
   backup: 'the time and memory of a backup and a restore',
+  history: 'the cost of a change log, the speed of a standby and a restore, and the delay of a reader',
   tombstones: 'the time until deleted keys leave the disk',
   engine: '@kvd/lsm beside LevelDB, LMDB, RocksDB and SQLite',
   'engine-blobs': 'values in tables and in blob files: speed, disk use and the work of an uncached read',

@@ -232,8 +232,8 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
     edits: [
       {
         file: `${SRC}/transactions/coordinator.ts`,
-        find: 'if (shard !== context.shard)',
-        replace: 'if (shard !== context.shard && own)',
+        find: 'if (shard === context.shard) continue;',
+        replace: 'if (shard === context.shard || !writes.has(shard)) continue;',
       },
     ],
     test: commitTest,

@@ -2,6 +2,8 @@
 import type { Mutant } from './mutants.ts';
 
 const TRANSACTIONS = 'packages/node/src/consistent/transactions';
+const HISTORY = 'packages/node/src/consistent/history';
+const CHANGES = { foundBy: ['I56'], flags: ['--replay', '--changes', '--faults', ''], seed: 1 };
 const REPLAY = { foundBy: ['I53'], flags: ['--replay', '--faults', ''] };
 
 export const REPLAY_MUTANTS: readonly Mutant[] = [
@@ -51,6 +53,33 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
     ],
     foundBy: ['I55'],
     flags: ['--replay', '--always-writable'],
-    seed: 6,
+    seed: 41,
+  },
+  {
+    name: 'changes-have-a-gap',
+    bug: 'CHANGES: a reader is moved past the records that a shard has not sent yet',
+    edits: [{ file: `${HISTORY}/merge.ts`, find: 'if (hasMore && ', replace: 'if (false && ' }],
+    ...CHANGES,
+  },
+  {
+    name: 'changes-repeat',
+    bug: 'CHANGES: a reader gets the earlier entries of a record again',
+    edits: [{ file: `${HISTORY}/merge.ts`, find: 'comparePositions(position, after) > 0 && ', replace: '' }],
+    ...CHANGES,
+  },
+  {
+    name: 'changes-split-transaction',
+    bug: 'CHANGES: each piece of a large transaction counts as a whole one',
+    edits: [
+      { file: 'packages/node/src/consistent/commands/changes.ts', find: 'Number(entry.isLast)', replace: '1' },
+      { file: `${HISTORY}/change-list.ts`, find: '32 * 1024', replace: '32' },
+    ],
+    ...CHANGES,
+  },
+  {
+    name: 'changes-early-mark',
+    bug: 'CHANGES: a transaction across shards does not hold the mark back until it is decided',
+    edits: [{ file: `${HISTORY}/change-log.ts`, find: 'of this.#reserved)', replace: 'of [])' }],
+    ...CHANGES,
   },
 ];

@@ -50,11 +50,12 @@
  *   I54            The cached elements of a small collection equal those in its stored records.
  *   I55            While nodes fail one at a time, the only client of some keys in an always-writable database gets the
  *                  replies of a single store, until it gets an error (`--replay --always-writable`).
+ *   I56            The change log has every committed change once, in a serial order (`--changes`).
  *   P              Durable data survives every restart.
  */
 import { areHarmless } from './final/appends.ts';
-import type { Settings } from './swarm.ts';
 import type { Totals } from './runner/totals.ts';
+import type { Settings } from './swarm.ts';
 
 type Scope = (settings: Settings) => boolean;
 
@@ -167,6 +168,8 @@ export const CHECKERS = {
   'I50 evicted keys': ({ evicts }) => evicts === true,
   'I51 keys that must stay': ({ evicts }) => evicts === true,
   'I52 sizes': ({ evicts }) => evicts === true,
+  'I56 positions': ({ keepsChanges, replay }) => keepsChanges === true && replay === true,
+  'I56 end states': never,
   'I53 replies': isReplay,
   'I53 watches': isReplay,
   'I53 woken clients': isReplay,

@@ -3,12 +3,12 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CHECKERS, IDLE_SEEDS_MAX, idleCheckers } from './checker-scopes.ts';
-import { SeedRandom } from './world/random.ts';
 import { failureText } from './runner/report.ts';
+import { addReport, emptyTotals } from './runner/totals.ts';
 import { drawSchedule } from './schedule.ts';
 import { simulate } from './simulator.ts';
-import { addReport, emptyTotals } from './runner/totals.ts';
 import { drawOperations } from './workloads/index.ts';
+import { SeedRandom } from './world/random.ts';
 
 /** Without faults and with majorities, nothing is excused. */
 const CALM = { nodes: 3, faults: [], changesRing: false, replacesDisks: false, drills: [] };
@@ -25,8 +25,8 @@ const RUNS = [
   { operations: 30, workloads: 'blocked-clients pipelines pipelines' },
   { operations: 100, workloads: 'registers', evicts: true },
   { operations: 70, workloads: `registers keyspaces${' flushes'.repeat(15)}` },
-  { operations: 30, workloads: '', consistent: true },
-  { operations: 120, workloads: '', replay: true },
+  { operations: 30, workloads: '', consistent: true, keepsChanges: true },
+  { operations: 120, workloads: '', replay: true, keepsChanges: true },
   {
     operations: 20,
     workloads: 'registers deletions',

@@ -11,16 +11,16 @@ import { parseArgs } from 'node:util';
 import { idleCheckers } from './checker-scopes.ts';
 import { DRILLS } from './drills/index.ts';
 import { FAULT_KINDS } from './faults/index.ts';
-import { failureText, seedText, summaryText } from './runner/report.ts';
 import { readSchedule, writeRegression } from './runner/regression.ts';
-import { drawSchedule, type Schedule } from './schedule.ts';
+import { failureText, seedText, summaryText } from './runner/report.ts';
 import { runPool } from './runner/seed-pool.ts';
 import type { SeedResult } from './runner/seed-runner.ts';
 import { shrink } from './runner/shrink.ts';
-import { simulate, type Violation } from './simulator.ts';
 import { timelineText } from './runner/timeline.ts';
 import { timelineHtml } from './runner/timeline-html.ts';
 import { addReport, emptyTotals, type Totals } from './runner/totals.ts';
+import { drawSchedule, type Schedule } from './schedule.ts';
+import { simulate, type Violation } from './simulator.ts';
 import { WORKLOADS } from './workloads/index.ts';
 
 const HELP = `npm run sim -- [flags]
@@ -45,6 +45,7 @@ const HELP = `npm run sim -- [flags]
   --forget-deletes     deletes are forgotten while the faults go on, as in some of the seeds
   --cold-reads         reads miss the caches, and wait for the disk off the main thread
   --tiny-steps         writes of a few elements run in steps, as long ones do
+  --changes            with --consistent or --replay: a reader follows the change log, which must give the same data
   --blobs              nearly all values go to blob files
   --evicts             another database is a small cache that clients overfill
   --small-tables       tables are so small that every bootstrap ingests them
@@ -79,6 +80,7 @@ const world = {
   ...(values['cold-reads'] ? { coldReads: true } : {}),
   ...(values.evicts ? { evicts: true } : {}),
   ...(values['tiny-steps'] ? { tinySteps: true } : {}),
+  ...(values.changes ? { keepsChanges: true } : {}),
   ...(values.blobs ? { blobs: true } : {}),
   ...(values['small-tables'] ? { smallTables: true } : {}),
   ...(values.consistent ? { consistent: true } : {}),
@@ -175,6 +177,7 @@ function replayArguments(seed: number): string {
     smallTables,
     blobs,
     tinySteps,
+    keepsChanges,
     evicts,
     ...named
   } = world;
@@ -183,6 +186,7 @@ function replayArguments(seed: number): string {
   if (coldReads) flags.push('--cold-reads');
   if (evicts) flags.push('--evicts');
   if (tinySteps) flags.push('--tiny-steps');
+  if (keepsChanges) flags.push('--changes');
   if (blobs) flags.push('--blobs');
   if (smallTables) flags.push('--small-tables');
   if (consistent) flags.push('--consistent');
@@ -274,6 +278,7 @@ function readFlags() {
         'cold-reads': { type: 'boolean', default: false },
         evicts: { type: 'boolean', default: false },
         'tiny-steps': { type: 'boolean', default: false },
+        changes: { type: 'boolean', default: false },
         blobs: { type: 'boolean', default: false },
         'small-tables': { type: 'boolean', default: false },
         'same-members': { type: 'boolean', default: false },

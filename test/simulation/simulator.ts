@@ -2,49 +2,50 @@
  * One seed, from boot to the last check: boot, calm, chaos, a healed core that must serve, all healed, quiesce, verify, restart of
  * every node from its disk, quiesce, verify again, read everything. Real time does not matter for anything.
  */
-import { Acknowledgements } from './observers/acknowledgements.ts';
+import { CacheLoad } from './cache-load.ts';
 import { checkFinal, unrest } from './checkers.ts';
 import { Clients } from './clients.ts';
-import { Cluster, type Machine, machinesOf } from './world/cluster.ts';
 import { installMessageTap } from './consistent/message-tap.ts';
 import { SeedChecks } from './consistent/seed-checks.ts';
 import { withLink } from './consistent/simulated-link.ts';
-import { READ_ALL, SETUP } from './replay/commands.ts';
-import { withReplayClient } from './workloads/replay.ts';
-import { CacheLoad } from './cache-load.ts';
 import { DATABASE } from './consistent/workload.ts';
 import type { DrillWorld } from './drills/drill.ts';
 import { DRILLS } from './drills/index.ts';
-import { installCacheTap } from './observers/cache-tap.ts';
-import { installEngineTap } from './observers/engine-tap.ts';
-import { takeExamined } from './observers/examined.ts';
 import { FaultPlan } from './fault-plan.ts';
 import type { FaultCounters } from './faults/kind.ts';
 import { areHarmless } from './final/appends.ts';
 import { lostWakeUp } from './final/blocked-clients.ts';
+import { checkCollectionSizes } from './final/collection-sizes.ts';
 import { unequalTables } from './final/databases.ts';
 import { overSince } from './final/deletes.ts';
-import { checkCollectionSizes } from './final/collection-sizes.ts';
 import { checkReads, checkSilence, type Reads, type ReadsOptions, workOfExchange } from './final/silence.ts';
 import { finalState } from './final/state.ts';
 import { drainStreams } from './final/streams.ts';
-import { allowGlobals, forbidGlobals } from './world/forbidden-globals.ts';
-import { History } from './models/history.ts';
 import { InvariantViolation } from './invariant.ts';
 import { checkLiveness } from './liveness.ts';
-import { Operator } from './operator.ts';
 import { latestRing, MembersEnding } from './members.ts';
+import { History } from './models/history.ts';
+import { Acknowledgements } from './observers/acknowledgements.ts';
+import { installCacheTap } from './observers/cache-tap.ts';
+import { installEngineTap } from './observers/engine-tap.ts';
+import { takeExamined } from './observers/examined.ts';
 import { collectCounters } from './observers/probes.ts';
-import { type RandomStream, SeedRandom } from './world/random.ts';
-import { EVENT, Scheduler } from './world/scheduler.ts';
-import { drawSchedule, type Schedule } from './schedule.ts';
-import { type NetworkCounters, SimulatedNetwork } from './world/simulated-network.ts';
-import { BEGINNING_MS } from './world/simulated-runtime.ts';
 import { installTap, StoreTap } from './observers/store-tap.ts';
-import type { Settings, SettingsOverrides } from './swarm.ts';
+import { Operator } from './operator.ts';
+import { READ_ALL, SETUP } from './replay/commands.ts';
+import type { Follower } from './replay/follower.ts';
 import { Timeline, type TimelineEvent } from './runner/timeline.ts';
+import { drawSchedule, type Schedule } from './schedule.ts';
+import type { Settings, SettingsOverrides } from './swarm.ts';
 import { PREPARATIONS } from './workloads/index.ts';
 import { isOk } from './workloads/kind.ts';
+import { withReplayClient } from './workloads/replay.ts';
+import { Cluster, type Machine, machinesOf } from './world/cluster.ts';
+import { allowGlobals, forbidGlobals } from './world/forbidden-globals.ts';
+import { type RandomStream, SeedRandom } from './world/random.ts';
+import { EVENT, Scheduler } from './world/scheduler.ts';
+import { type NetworkCounters, SimulatedNetwork } from './world/simulated-network.ts';
+import { BEGINNING_MS } from './world/simulated-runtime.ts';
 
 export interface SimulationOptions extends SettingsOverrides {
   readonly seed: number;
@@ -203,12 +204,16 @@ class Simulation {
     try {
       await this.#boot();
       await checks.settle();
-      if (this.#schedule.settings.replay) return await this.#replayPhases(checks);
+      const follower = this.#schedule.settings.keepsChanges
+        ? await checks.startFollower(this.#random.uint32())
+        : undefined;
+      if (this.#schedule.settings.replay) return await this.#replayPhases(checks, follower);
       await this.#chaos();
       await this.#serveAsCore((core) => checks.serve(core));
       checks.startOperator();
       await this.#healAll();
       await checks.verify();
+      if (follower) await checks.endFollower((link, services) => follower.checkEnd(services, link));
       if (this.#cache) await this.#cache.verify();
       if (!this.#random.chance(0.3)) return;
       await this.#restartAll();
@@ -218,9 +223,10 @@ class Simulation {
     }
   }
 
-  async #replayPhases(checks: SeedChecks): Promise<void> {
+  async #replayPhases(checks: SeedChecks, follower: Follower | undefined): Promise<void> {
     const [cluster, { replay }] = [this.#cluster, this.#history];
     const uninstall = replay.moments.install();
+    const uninstallFollower = follower?.install(replay.moments);
     try {
       await checks.withConnection('the scripts are loaded', (setup) => withLink(setup, (link) => link.send(SETUP)));
       await this.#chaos();
@@ -231,8 +237,10 @@ class Simulation {
           client.send([{ commands: [['EVAL', READ_ALL, '0']] }]),
         ),
       );
-      replay.check(cluster.up[0].node.services.inDatabase(DATABASE));
+      if (follower) await checks.endFollower((link) => follower.catchUp(link));
+      replay.check(cluster.up[0].node.services.inDatabase(DATABASE), follower);
     } finally {
+      uninstallFollower?.();
       uninstall();
     }
   }

@@ -60,6 +60,8 @@ export interface Settings {
   readonly distanceMs?: number;
   /** Database 1 is consistent, and the clients use it instead of `workloads`. */
   readonly consistent?: boolean;
+  /** A reader follows the change log of the consistent database: see replay/follower.ts. */
+  readonly keepsChanges?: boolean;
   /** The clients send all kinds of commands, which must get the replies of a single store: see replay/. */
   readonly replay?: boolean;
   readonly shards?: number;
@@ -94,6 +96,7 @@ export interface SettingsOverrides {
   readonly datacenters?: number;
   readonly consistent?: boolean;
   readonly replay?: boolean;
+  readonly keepsChanges?: boolean;
   /** The replay uses an always-writable database. */
   readonly alwaysWritable?: boolean;
   readonly shards?: number;
@@ -130,6 +133,8 @@ export function drawSettings(random: RandomStream, overrides: SettingsOverrides 
     // These empty the cache.
     return { ...drawn, evicts: true, drills: [], workloads: drawn.workloads.filter((name) => name !== 'flushes') };
   }
+  if (overrides.keepsChanges)
+    return { ...drawSettings(random, { ...overrides, keepsChanges: false }), keepsChanges: true };
   if (overrides.tinySteps) return { ...drawSettings(random, { ...overrides, tinySteps: false }), tinySteps: true };
   if (overrides.blobs) {
     const drawn = drawSettings(random, { ...overrides, blobs: false });

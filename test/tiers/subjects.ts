@@ -47,6 +47,7 @@ export const SUBJECTS: readonly (readonly [sources: RegExp, tests: RegExp])[] = 
   [/json/, /json-clients|import-documents/],
   [/rdb|dump/, /dump-restore|export-rdb|\/import/],
 
+  [/history|change-positions|changes\.ts/, /integration\/history/],
   [/backup|restore/, /backup|restore|integration\/tools\/|kept-flushes/],
   [/cli\/src\/kvctl\/transfer\//, /\/import|export-rdb|-transfer|loader|bulk-load|moving-in/],
   [/cli\/(src\/console|web)\//, /integration\/console\//],

@@ -1,3 +1,4 @@
+export { type Change, type ChangeEntry, type ChangesClient, type ChangesOptions, changes } from './changes.ts';
 export type { Location, Member, NodeStats } from './cluster-commands.ts';
 export type { ConsistencyOptions, Preset, RequestOptions } from './consistency.ts';
 export type { SessionChange, SessionSettings } from './consistency-commands.ts';

@@ -75,6 +75,20 @@ describe.each([
   });
 });
 
+test('reset empties a change log, which stays on, and promotes a standby', async () => {
+  const { kvd, redis, connect } = await opened();
+  await redis.call('KVD.DATABASE', 'HISTORY', 0, 'KEEP', 60_000);
+  await redis.call('KVD.DATABASE', 'ROLE', 1, 'STANDBY');
+  await redis.set('earlier', '1');
+
+  await kvd.reset();
+
+  await redis.set('later', '1');
+  const [, entries] = await redis.call('KVD.CHANGES', '0');
+  expect(entries.map((entry) => entry[3])).toEqual([[['write', 'SET', 'later', '1']]]);
+  expect(await (await connect(0, { db: 1 })).set('k', 'v')).toBe('OK');
+});
+
 test('wrong arguments are refused', async () => {
   const { kvd } = await opened({ alwaysWritable: [1] });
   for (const [call, message] of [

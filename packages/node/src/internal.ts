@@ -20,6 +20,7 @@ export {
   typeOfName,
 } from '@kvd/redis/rdb';
 export { prefixEnd } from '@kvd/replication';
+export { fields } from '@kvd/replication/internal';
 export { SLOT_COUNT, slotOf } from '@kvd/ring';
 export type { ConsoleHandler, ConsoleRequest } from './admin/admin-server.ts';
 export { type FlushNote, nameOfNote } from './backup/flush-notes.ts';
@@ -39,6 +40,15 @@ export { LOADING_PREFIX, loadingMarkerOf } from './cluster/keyspaces/loading-mar
 export { isStagedKey, stagedKeyOf } from './cluster/keyspaces/staged-keys.ts';
 export { clusterIdOf } from './commands/cluster/cluster-id.ts';
 export type { MachineReport } from './commands/cluster/machine-report.ts';
+export {
+  comparePositions,
+  type Cut,
+  keysOfChange,
+  type Position,
+  readPosition,
+  STAMPS_PER_MS,
+  textOfPosition,
+} from './database/change-positions.ts';
 export type { DatabaseStatus, TransferProgress } from './database/node-stats.ts';
 export type { GroupTotals } from './resources/group-times.ts';
 export { isLoopback } from './runtime/address.ts';

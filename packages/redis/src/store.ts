@@ -5,9 +5,9 @@
  * Any call may throw Refused. An iterator shows the data as it was at its first step, even in a later turn of the event
  * loop (long-read.ts). It may or may not show later changes of its own command.
  */
+import type { Glob } from './arguments/glob.ts';
 import type { RdbElement, RdbValue, ValueType } from './rdb/rdb-format.ts';
 import type { StreamId } from './rdb/stream-elements.ts';
-import type { Glob } from './arguments/glob.ts';
 import type { TrimPauses } from './streams/trim-pauses.ts';
 
 /** Enough for the commands that only read strings, types and deadlines. */
@@ -93,6 +93,8 @@ export interface KeyUsage {
 }
 
 export interface Store extends KeyReader, Limits {
+  /** Only where a database can be a standby: lets the transaction write, and moves the position from `from` on. */
+  advance?(from: string, to: { readonly position: string; readonly timeMs: number }): void;
   /** Absent if the uses of keys are not tracked. */
   readonly cache?: { usageOf(key: Buffer): KeyUsage; noteUse(key: Buffer): void } | undefined;
   readonly write: KeyWriter;

@@ -6,15 +6,19 @@
  * - Once more than half have, writes may be lost. The history up to that moment is still checked in full.
  */
 import { nodeOf } from '@kvd/replication/internal';
+import { isFromRecovery } from '../../../packages/node/src/consistent/group/survey.ts';
 import type { Envelope } from '../../../packages/node/src/consistent/protocol.ts';
+import type { NodeServices } from '../../../packages/node/src/database/database.ts';
 import type { Clients } from '../clients.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { checkSerializable } from '../models/list-append.ts';
 import { examined } from '../observers/examined.ts';
 import { mark } from '../observers/probes.ts';
 import type { StoreTap } from '../observers/store-tap.ts';
+import { Follower } from '../replay/follower.ts';
 import { isOk } from '../workloads/kind.ts';
 import type { Cluster, Machine } from '../world/cluster.ts';
+import { RandomStream } from '../world/random.ts';
 import { EVENT, type Scheduler } from '../world/scheduler.ts';
 import { Leaders } from './message-tap.ts';
 import { describeReplicas, groupOf, groupsOf, unsettled } from './replicas.ts';
@@ -39,6 +43,8 @@ export class SeedChecks {
   readonly #lostDisks = new Set<string>();
   #fewestVoters = Infinity;
   #mayHaveLostData = false;
+  #follower: Follower | undefined;
+  #isFollowed = false;
 
   constructor(world: SeedWorld) {
     this.#world = world;
@@ -109,6 +115,33 @@ export class SeedChecks {
     await this.settle();
     await this.#retry('the last reads', cluster.up.at(-1), (link) => workload.readAll(link));
     workload.check({ mayHaveLostData: this.#mayHaveLostData });
+  }
+
+  /** Switches the change log on, and starts its reader. */
+  async startFollower(seed: number): Promise<Follower> {
+    const { cluster, clients, tap } = this.#world;
+    const switchOn = async (link: Link): Promise<boolean> =>
+      isOk((await link.send([['KVD.DATABASE', 'HISTORY', `${DATABASE}`, 'KEEP', '86400000']]))[0]);
+    await this.#retry('the change log begins', cluster.up[0], switchOn);
+    const open = (place: number): LinkSetup | undefined => {
+      const machine = cluster.up[Math.floor(place * cluster.up.length)];
+      return machine && { socket: clients.open(machine), machine, later: this.#later };
+    };
+    const wait = (delayMs: number) => new Promise<void>((resolve) => this.#later(delayMs + 1, resolve));
+    [this.#follower, this.#isFollowed] = [new Follower(new RandomStream(seed, 0, 0)), true];
+    this.#follower.follow(open, wait, () => !this.#isFollowed).catch((error) => (tap.violation ??= error));
+    return this.#follower;
+  }
+
+  /** Only a recovery may end the log that the reader has followed. */
+  async endFollower(check: (link: Link, services: NodeServices) => Promise<boolean>): Promise<void> {
+    const { cluster } = this.#world;
+    const machine = cluster.up.at(-1);
+    this.#isFollowed = false;
+    await this.#retry('the last changes', machine, (link) => check(link, machine.node.services.inDatabase(DATABASE)));
+    const wasRecovered = groupsOf(machine).some(({ replica }) => isFromRecovery(replica.epoch));
+    if (this.#follower.isGone && !wasRecovered && !this.#mayHaveLostData)
+      throw new InvariantViolation('I56 change log', 'a position is gone, although no shard was recovered');
   }
 
   /** Lets time pass until the work on a new connection has ended. */

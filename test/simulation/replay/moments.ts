@@ -9,12 +9,12 @@ import { Forwarder } from '../../../packages/node/src/consistent/forwarder.ts';
 import { Leader } from '../../../packages/node/src/consistent/leader/leader.ts';
 import { LongReplies, LongReply } from '../../../packages/node/src/consistent/leader/long-replies.ts';
 import { Sessions } from '../../../packages/node/src/consistent/leader/sessions.ts';
+import { TransactionRunner } from '../../../packages/node/src/consistent/leader/transaction-runner.ts';
 import { ReadClient } from '../../../packages/node/src/consistent/reads/read-client.ts';
 import { ReadServer } from '../../../packages/node/src/consistent/reads/read-server.ts';
 import { ShardReader } from '../../../packages/node/src/consistent/reads/shard-reader.ts';
 import { PagedStore } from '../../../packages/node/src/consistent/store/paged-store.ts';
 import { Attempt } from '../../../packages/node/src/consistent/transactions/attempt.ts';
-import { TransactionRunner } from '../../../packages/node/src/consistent/leader/transaction-runner.ts';
 import type { Session } from '../../../packages/node/src/sessions/session.ts';
 import { RandomStream } from '../world/random.ts';
 
@@ -35,6 +35,8 @@ interface Run extends Moment {
 const TIMEOUT_MS = 1_000_000;
 
 export class Moments {
+  /** That of the next run. */
+  nextNumber = 0;
   /** By connection. Each has a timeout of its own, by which its requests are recognized. */
   readonly #answered = new Map<number, Moment[]>();
   /** By the name of the task. */
@@ -51,10 +53,10 @@ export class Moments {
   /** Returns a function that removes the taps. */
   install(): () => void {
     const [ofExecution, termOfSession] = [new WeakMap(), new WeakMap()];
-    let [number, term] = [0, 0];
+    let term = 0;
     let listed: Moment | undefined;
     const begin = (real, _, { nowMs }, execution) => {
-      ofExecution.set(execution, { nowMs, number: number++ });
+      ofExecution.set(execution, { nowMs, number: this.nextNumber++ });
       return real();
     };
     const ofLongReply = new WeakMap();
@@ -68,7 +70,7 @@ export class Moments {
       // KEYS takes effect when it asks the shards for their lists.
       tap(Attempt, 'round', (real, _, steps, failed, done) => {
         if (steps.get(0)?.kind !== 'list') return real();
-        const moment = { nowMs: steps.get(0).nowMs, number: number++ };
+        const moment = { nowMs: steps.get(0).nowMs, number: this.nextNumber++ };
         real(steps, failed, (results) => {
           listed = moment;
           done(results);
@@ -91,7 +93,8 @@ export class Moments {
       // A long read takes effect with its snapshot.
       tap(TransactionRunner, 'run', (real, { nowMs }, task) => {
         const result = real();
-        if (result instanceof LongReply) ofLongReply.set(result, { task, moment: { nowMs, number: number++ } });
+        if (result instanceof LongReply)
+          ofLongReply.set(result, { task, moment: { nowMs, number: this.nextNumber++ } });
         return result;
       }),
       tap(LongReplies, 'nextPiece', function* (real, _, reply) {
@@ -109,7 +112,7 @@ export class Moments {
         });
         return pending;
       }),
-      ...this.#tapOptimisticReads(() => number++),
+      ...this.#tapOptimisticReads(() => this.nextNumber++),
       // Commands such as SPOP must draw the same numbers in the replay.
       tap(PagedStore, 'execute', (real, store, _, args) => {
         const random = new RandomStream(store.nowMs, crc32(args.at(-1)), 0);
@@ -182,7 +185,7 @@ function joined(replies: Iterable<Buffer>): Buffer {
 }
 
 /** `around` gets the real method, the object and the arguments. The real method takes those arguments by default. */
-function tap({ prototype }, name: string, around): () => void {
+export function tap({ prototype }, name: string, around): () => void {
   const method = prototype[name];
   prototype[name] = function (...args) {
     return around((...others) => method.apply(this, others.length > 0 ? others : args), this, ...args);

@@ -4,12 +4,12 @@
  *
  * A request's time must also lie between its sending and its reply, so the order agrees with real time.
  */
-
 import type { NodeServices } from '../../../packages/node/src/database/database.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { examined } from '../observers/examined.ts';
 import { type Reply, textOf } from '../workloads/kind.ts';
 import type { Command } from './commands.ts';
+import type { Follower } from './follower.ts';
 import { type Moment, Moments } from './moments.ts';
 import { SingleStore } from './single-store.ts';
 
@@ -36,7 +36,7 @@ export class SerialReplay {
   }
 
   /** Throws InvariantViolation. */
-  check(services: NodeServices): void {
+  check(services: NodeServices, follower?: Follower): void {
     const store = new SingleStore(services);
     const steps = this.#steps.toSorted((a, b) => a.nowMs - b.nowMs || a.number - b.number);
     for (const [i, step] of steps.entries()) {
@@ -47,6 +47,7 @@ export class SerialReplay {
       const before = steps.slice(Math.max(0, i - SHOWN_STEPS), i).map(describe);
       fail([`${describe(step)}: ${problem}`, 'after:', ...before].join('\n  '));
     }
+    follower?.checkEachPosition(services, steps, store);
   }
 }
 

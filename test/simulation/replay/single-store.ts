@@ -1,4 +1,5 @@
 /** The reference of the serial replay: one store without shards, locks or a log, which runs one request at a time. */
+import { NO_HISTORY } from '../../../packages/node/src/cluster/keyspaces/history-settings.ts';
 import { CommandsAtLeader } from '../../../packages/node/src/consistent/commands/leader-commands.ts';
 import { splitAddress } from '../../../packages/node/src/consistent/pages/addresses.ts';
 import { RecordCache } from '../../../packages/node/src/consistent/pages/record-cache.ts';
@@ -20,18 +21,38 @@ export class SingleStore {
   readonly #commands: CommandsAtLeader;
   readonly #records = new RecordCache(EMPTY_ENGINE, 2 ** 20);
   readonly #changes = new Map<string, number>();
-  #nowMs = 0;
+  readonly #history;
+  readonly #changed = new Set<string>();
+  nowMs = 0;
 
   /** The services supply the settings and the interpreter for scripts. */
-  constructor(services: NodeServices) {
+  constructor(services: NodeServices, role: 'primary' | 'standby' = 'primary') {
+    this.#history = { settings: { ...NO_HISTORY, role } };
     this.#services = services;
     this.#commands = new CommandsAtLeader(() => services);
   }
 
   /** Moves the time on, and removes what has expired. */
   advanceTo(nowMs: number): void {
-    this.#nowMs = nowMs;
+    this.nowMs = nowMs;
     this.#transact(removeAllExpired);
+  }
+
+  /** Unlike `advanceTo`, it leaves expired keys until a command meets them. */
+  setTime(nowMs: number): void {
+    this.nowMs = nowMs;
+  }
+
+  /** Reads the keys as a client would see them at that time. Nothing changes. */
+  inspect<Value>(nowMs: number, read: (store: PagedStore) => Value): Value {
+    return read(new PagedStore(this.#records, { ...UNLIMITED, valueBytesMax: Infinity, nowMs }));
+  }
+
+  /** The keys that have changed since the last call. */
+  takeChanged(): readonly string[] {
+    const keys = [...this.#changed];
+    this.#changed.clear();
+    return keys;
   }
 
   /** Runs the commands as one transaction. */
@@ -51,7 +72,15 @@ export class SingleStore {
 
   #begin(): PagedStore {
     const valueBytesMax = this.#services.config.maxValueBytes;
-    return new PagedStore(this.#records, { ...UNLIMITED, valueBytesMax, nowMs: this.#nowMs });
+    const store = new PagedStore(this.#records, {
+      ...UNLIMITED,
+      valueBytesMax,
+      nowMs: this.nowMs,
+      history: this.#history,
+    });
+    // A standby expires nothing, and takes writes as it does after KVD.ADVANCE.
+    store.role = 'primary';
+    return store;
   }
 
   #transact<Value>(work: (store: PagedStore) => Value): Value {
@@ -59,8 +88,10 @@ export class SingleStore {
     store.keys.changed = new Set();
     const value = work(store);
     const flushed = store.keys.isCleared ? this.#begin().keys.list('k', 0) : [];
-    for (const [, key] of [...flushed, ...Array.from(store.keys.changed, splitAddress)])
+    for (const [, key] of [...flushed, ...Array.from(store.keys.changed, splitAddress)]) {
       this.#changes.set(key, this.changesOf([key]) + 1);
+      this.#changed.add(key);
+    }
     this.#records.add(store.keys.changes);
     return value;
   }

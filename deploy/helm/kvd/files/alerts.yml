@@ -80,6 +80,14 @@ groups:
           summary: "{{ $labels.replica }} lacks {{ $value }} log entries of consistent database {{ $labels.database }}."
           action: "Do not stop another voter. Start that member, or check its disk and its network."
 
+      - alert: KvdStandbyBehind
+        expr: max by (job, database) (kvd_database_standby_lag_seconds{job=~"kvd.*"}) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Standby database {{ $labels.database }} of {{ $labels.job }} is more than a minute behind its source."
+          action: 'Check that "kvctl standby follow" runs, and that it reaches both clusters.'
+
       - alert: KvdDatabaseElections
         expr: max by (job, database) (changes(kvd_database_term{job=~"kvd.*"}[15m])) > 8
         labels: { severity: warning }

@@ -1,5 +1,6 @@
 /** What `kvctl status` and `kvctl cluster` say about consistent databases. */
 import type { DatabaseStatus } from '@kvd/node/internal';
+import { formatDuration } from '../duration.ts';
 import { formatTable } from '../output.ts';
 import { answered, type StatsByMember } from './member-stats.ts';
 import type { Problem } from './problems.ts';
@@ -7,6 +8,7 @@ import { shardNames } from './shards.ts';
 
 /** A voter that lacks more log entries than this would delay commits for seconds. */
 const LAG_MAX = 1000;
+const STANDBY_LAG_MS_MAX = 60_000;
 
 interface OfShard {
   readonly database: number;
@@ -86,7 +88,13 @@ export function databaseProblems(shards: readonly DatabaseStatus[], stats: Stats
     problem: `${error.replace(/^\w+ kvd: /, '')}${inDoubt.length > 1 ? `; likewise ${inDoubt.length - 1} more` : ''}`,
     advice: 'the keys are released once that shard has a majority again',
   }));
-  return [...outages, ...locked, ...behind, ...ofReplicas, ...setAside];
+  const standbys = replicas
+    .filter(({ standbyLagMs = 0 }) => standbyLagMs > STANDBY_LAG_MS_MAX)
+    .map(({ database, standbyLagMs = 0 }) => ({
+      problem: `standby database ${database} is ${formatDuration(1000 * Math.round(standbyLagMs / 1000))} behind its source`,
+      advice: 'check that "kvctl standby follow" runs, and that it reaches both clusters',
+    }));
+  return [...outages, ...locked, ...behind, ...ofReplicas, ...setAside, ...standbys];
 }
 
 /** Names what would have no majority without these members. `views` may have several of each shard. */

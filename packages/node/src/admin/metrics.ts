@@ -240,6 +240,14 @@ function databaseFamilies(statuses: readonly DatabaseStatus[]): readonly MetricF
       (shards) => shards.filter(({ isSettled }) => !isSettled).length,
     ),
     byReplica('shards_led', 'Shards that the replica leads.', led),
+    family(
+      'kvd_database_standby_lag_seconds',
+      'gauge',
+      "How far a standby is behind its source. Only the leader of the standby's first shard reports it.",
+      statuses.flatMap(({ database, standbyLagMs }) =>
+        standbyLagMs === undefined ? [] : { labels: { database: `${database}` }, value: standbyLagMs / 1000 },
+      ),
+    ),
   ];
 }
 

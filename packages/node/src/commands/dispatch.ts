@@ -19,6 +19,7 @@ import { BACKUP_COMMAND } from './cluster/backup.ts';
 import { CLUSTER_COMMAND } from './cluster/cluster.ts';
 import { DATABASE_COMMAND } from './cluster/database.ts';
 import { EXPLAIN_COMMANDS } from './cluster/explain.ts';
+import { HISTORY_COMMANDS } from './cluster/history.ts';
 import { KEYSPACE_COMMAND } from './cluster/keyspace.ts';
 import { KVD_COMMANDS } from './cluster/kvd.ts';
 import { KVD_CLUSTER_COMMAND } from './cluster/kvd-cluster.ts';
@@ -69,6 +70,7 @@ const SPECS = [
   ...KVD_COMMANDS,
   KEYSPACE_COMMAND,
   DATABASE_COMMAND,
+  ...HISTORY_COMMANDS,
   KVD_CLUSTER_COMMAND,
   BACKUP_COMMAND,
   ...SESSION_COMMANDS,

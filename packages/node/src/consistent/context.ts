@@ -1,6 +1,7 @@
 /** What the parts of a consistent database need from their node. */
 import type { Engine, EngineOptions } from '@kvd/lsm';
 import type { Ring } from '@kvd/ring';
+import type { HistorySettings } from '../cluster/keyspaces/history-settings.ts';
 import type { Caches } from '../database/eviction/cache.ts';
 import type { KeyspaceEvents } from '../messaging/keyspace-events.ts';
 import type { Invalidations } from '../messaging/tracking/invalidations.ts';
@@ -54,6 +55,8 @@ export interface NodeFacilities {
   readonly scheduler: Scheduler;
   readonly memory: MemoryAccount;
   readonly caches: Caches;
+  /** By database. The items are replaced when the settings change. */
+  readonly histories: readonly HistorySettings[];
   /** Whether all members know the read request `run-since`. */
   readonly takesRunSince: () => boolean;
   readonly events: () => KeyspaceEvents;

@@ -1,16 +1,17 @@
 /** The messages of a consistent database, and their bytes: docs/reference/protocol.md "Consistent databases". */
+import { ARGUMENT_OVERHEAD_BYTES, type Command, type RespProtocol } from '@kvd/redis';
 import {
   entryBytes,
   fields,
   type LogPosition,
   type MemberId,
-  raftFields,
   type RaftMessage,
+  raftFields,
 } from '@kvd/replication/internal';
-import { ARGUMENT_OVERHEAD_BYTES, type Command, type RespProtocol } from '@kvd/redis';
 import { BUFFER, COMMAND, type List, PackedList } from '../resources/packed-list.ts';
+import { LOG_REQUEST, type LogRequest } from './history/log-messages.ts';
+import { READS_BODIES, type ReadRequest, type ReadsBody } from './reads/messages.ts';
 import { type Grant, STEP, type Step } from './transactions/steps.ts';
-import { READS_BODIES, type ReadsBody, type ReadRequest } from './reads/messages.ts';
 
 const { byte, flag, list, nodeId, number, optional, structure, text, variants, word } = fields;
 
@@ -47,6 +48,7 @@ export type Request =
   | TransactionsRequest
   | { readonly kind: 'step'; readonly step: Step }
   | WaitRequest
+  | LogRequest
   /** Ends the request with the same id. The answer has no result, unless that request has run. */
   | { readonly kind: 'cancel' }
   /** Fetches or drops the rest of a `partial` result. */
@@ -218,6 +220,7 @@ const request = variants<Request, 'kind'>('kind', {
   piece: { name: text, isWanted: flag },
   offer: { bytes: number },
   step: { step: STEP },
+  log: LOG_REQUEST,
 });
 const ofSession = { session: number, term: number };
 const position = { index: number, term: number };
@@ -267,7 +270,10 @@ export const ENVELOPE = structure<Envelope>({
 /** About the memory of a decoded request. It is 0 for the kinds that are always small. */
 export function bytesOfRequest(request: Request, overheadBytes = ARGUMENT_OVERHEAD_BYTES): number {
   if (request.kind === 'watch') return bytesOfAll(request.keys, overheadBytes);
-  if (request.kind === 'step') return request.step.kind === 'prepare' ? (request.step.writes?.length ?? 0) : 0;
+  if (request.kind === 'step') {
+    const step = request.step.kind === 'stamped' ? request.step.step : request.step;
+    return step.kind === 'prepare' ? (step.writes?.length ?? 0) : 0;
+  }
   if (request.kind !== 'read' && request.kind !== 'write') return 0;
   let bytes = 0;
   for (let i = 0; i < request.transactions.length; i++) {

@@ -106,6 +106,8 @@ export interface DatabaseStatus {
   readonly replica: string | null;
   /** Folders on this node with former replicas, which hold acknowledged writes that the database has lost. */
   readonly setAside?: readonly string[];
+  /** Only for a standby, at the leader of its shard 0: for how long it may have lacked changes of its source. */
+  readonly standbyLagMs?: number;
 }
 
 /** What KVD.EXPLAIN shows of a transaction across shards. */

@@ -1,7 +1,9 @@
 /** What a program does with a node that it embeds, apart from starting and stopping it. Each call needs a node that serves. */
 import { Buffer } from 'node:buffer';
 import { errorOf, NO_ARRAY, type RespValue } from '@kvd/redis';
+import { DATABASES } from '@kvd/replication';
 import { layoutOf } from '../cluster/keyspaces/database-layout.ts';
+import { historyOf } from '../cluster/keyspaces/history-settings.ts';
 import { resolve, run } from '../database/command-table.ts';
 import type { NodeServices } from '../database/database.ts';
 import { detachedCall } from '../database/scripts/node-commands.ts';
@@ -64,13 +66,22 @@ export class NodeControls {
       await this.#command(line.split(' '));
   }
 
-  /** Removes the keys, scripts, functions and users of the whole cluster. Rejects with NODE_BAD_STATE if a step is refused. */
+  /**
+   * Removes the keys, logged changes, scripts, functions and users of the whole cluster, and promotes its standbys.
+   * Rejects with NODE_BAD_STATE if a step is refused.
+   */
   async resetCluster(): Promise<void> {
     const users = ((await this.#command(['ACL', 'USERS'])) as readonly Buffer[]).filter(
       (name) => `${name}` !== 'default',
     );
     if (users.length > 0) await this.#command(['ACL', 'DELUSER', ...users]);
+    const histories = Array.from({ length: DATABASES }, (_, each) => historyOf(this.#services.keyspaces(), each));
+    for (const [database, { role }] of histories.entries())
+      if (role !== 'primary') await this.#command(['KVD.DATABASE', 'ROLE', `${database}`, 'PRIMARY']);
     await Promise.all(['FLUSHALL', 'SCRIPT FLUSH', 'FUNCTION FLUSH'].map((line) => this.#command(line.split(' '))));
+    for (const [database, { keepMs }] of histories.entries())
+      for (const ms of keepMs === 0 ? [] : [0, keepMs])
+        await this.#command(['KVD.DATABASE', 'HISTORY', `${database}`, 'KEEP', `${ms}`]);
   }
 
   /**

@@ -34,6 +34,7 @@ import { ClusterState } from '../cluster/cluster-state.ts';
 import { ForcedRing } from '../cluster/consensus/forced-ring.ts';
 import { RingVotes } from '../cluster/consensus/ring-votes.ts';
 import { hasWrittenNothing, type LocalState, saveLocalState } from '../cluster/directory/local-state.ts';
+import { followHistories } from '../cluster/keyspaces/history-settings.ts';
 import { KeyspaceRegistry } from '../cluster/keyspaces/registry.ts';
 import { currentLimit, transferPace } from '../cluster/keyspaces/transfer-limit.ts';
 import { KnownIncarnations } from '../cluster/known-incarnations.ts';
@@ -334,6 +335,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       scheduler,
       memory,
       caches,
+      histories: followHistories(keyspaces),
       takesRunSince: () => versions.lowest >= RUN_SINCE_VERSION,
       events: () => host.services().events,
       invalidations: () => host.services().tracking.invalidations,

@@ -31,7 +31,7 @@ test('every command that writes has its events', () => {
   const silent = all.filter(
     ({ flags, run, operation, name }) => flags.includes('write') && run && !operation && !EVENT_RULES.has(name),
   );
-  expect(silent.map(({ name }) => name)).toEqual(['xack']);
+  expect(silent.map(({ name }) => name)).toEqual(['kvd.advance', 'xack']);
 });
 
 describe.each([

@@ -2,11 +2,13 @@
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable, printable } from '../../output.ts';
+import { formatTime } from '../../past-time.ts';
 import { formatSize } from '../../size.ts';
 import { type CommandContext, type Output, print } from '../context.ts';
+import { archiveChanges, chunksIn, coverageOf, pruneArchive } from '../history/archive.ts';
 import { byCluster } from './clusters.ts';
+import { type CollectOptions, collectBackup } from './collect.ts';
 import { holdersOf, PIN } from './holds.ts';
-import { collectBackup, type CollectOptions } from './collect.ts';
 import { bytesOf, filesOf, holdsAll, type Manifest } from './manifest.ts';
 import { expiredBackups, type Retention } from './retention.ts';
 import type { BackupStore, FileList } from './store.ts';
@@ -28,11 +30,16 @@ export async function take(context: CommandContext, store: BackupStore, options:
   steps[Symbol.dispose]();
   const [summary, { copiedBytes }] = [summaryOf(manifest), writer];
   let pruned: Pruned | undefined;
+  let gaps: readonly string[] = [];
   try {
+    gaps = manifest.checkpoints.some(({ database }) => database !== undefined)
+      ? await archiveChanges(context, store, manifest.timeMs)
+      : [];
     pruned = options.retention && (await removeExpired(writer, options.retention));
   } finally {
-    // The backup counts even if the prune fails.
-    print(context, { ...summary, copiedBytes, ...pruned?.result }, [
+    // The backup counts even if the archive or the prune fails.
+    print(context, { ...summary, copiedBytes, ...pruned?.result, ...(gaps.length > 0 && { gaps }) }, [
+      ...gaps,
       ...manifest.absent.map(({ member, why }) => `without ${member}: ${why}`),
       ...incompleteKeyLines(manifest),
       `backup ${manifest.id} is ${stateOf(manifest)}: about ${manifest.keys} keys, ${formatSize(summary.sizeBytes)}, of which ${formatSize(copiedBytes)} were copied`,
@@ -75,7 +82,23 @@ export async function list(output: Output, store: BackupStore): Promise<number> 
         },
   );
   const head = ['BACKUP', 'KEYS', 'SIZE', 'MEMBERS', 'STATE', ...(clusters.length > 1 ? ['CLUSTER'] : [])];
-  print(output, value, formatTable([head, ...rows]));
+  const times = backups.flatMap((each) => (typeof each !== 'string' && hasFiles(files, each) ? each.timeMs : []));
+  const covered = coverageOf(await chunksIn(store), times);
+  const coveredFrom = (timeMs: number | undefined) => covered.filter(({ fromMs }) => fromMs === timeMs);
+  print(
+    output,
+    value.map((each, i) => {
+      const changes = coveredFrom((backups[i] as Partial<Manifest>).timeMs);
+      return changes.length === 0 ? each : { ...each, changes };
+    }),
+    [
+      ...formatTable([head, ...rows]),
+      ...covered.map(
+        ({ database, fromMs, toMs }) =>
+          `database ${database} can be restored with --at to any time from ${formatTime(fromMs + 1000)} to ${formatTime(toMs)}`,
+      ),
+    ],
+  );
   return EXIT_CODES.ok;
 }
 
@@ -174,6 +197,9 @@ async function removeUnlessHeld(writer: StoreWriter, unwanted: readonly string[]
     (id) => (holdersOf(holds, id).length > 0 ? 'held' : 'removed'),
   );
   const freedBytes = await writer.remove(removed);
+  const oldest = ids.find((id) => !removed.includes(id));
+  const oldestMs = oldest === undefined ? Infinity : ((await writer.store.readableManifest(oldest))?.timeMs ?? 0);
+  if (removed.length > 0) await pruneArchive(writer.store, oldestMs);
   const lines = [
     ...held.map(
       (id) => `kept backup ${id}, which is ${holdersOf(holds, id).join(' and ')}; "kvctl backup unpin" releases it`,

@@ -1,12 +1,14 @@
 /** `kvctl database list | set | copy | recover`: the layouts and size limits of databases. */
-import { addLayoutFlags } from './layout-flags.ts';
 import { Argument, type Flags, typedFlags, withChoices } from '../../command-line.ts';
+import { formatDuration } from '../../duration.ts';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
 import { type CommandContext, type KvctlBuilder, print } from '../context.ts';
 import { SHARDS_HELP, shardNames, shardsFlag, shardsOption } from '../shards.ts';
 import type { Layout } from '../transfer/layouts.ts';
+import { historyArguments, historySummary } from './history.ts';
+import { addLayoutFlags } from './layout-flags.ts';
 import { limitArguments, limitSummary, limitTable, type SizeLimit, sizeLimitIn } from './size-limit.ts';
 
 const DATABASES = 16;
@@ -15,7 +17,8 @@ const ACTIONS = {
   list: { count: 0, usage: 'no number and no layout; database set does' },
   set: {
     count: 1,
-    usage: 'a number from 0 to 15, and --consistent, --always-writable, --single-slot, --max-bytes or --evict',
+    usage:
+      'a number from 0 to 15, and --consistent, --always-writable, --single-slot, --max-bytes, --evict or --keep-changes',
   },
   copy: { count: 2, usage: 'two different numbers from 0 to 15, and no layout; database set gives the target one' },
   recover: { count: 1, usage: 'a number from 0 to 15, and no layout' },
@@ -35,6 +38,9 @@ interface Database extends Partial<SizeLimit> {
   /** These two are only for a database with several shards. */
   readonly shards?: number;
   readonly unavailable?: readonly number[];
+  readonly keepChangesMs?: number;
+  /** Absent unless it is a standby, or is becoming one. */
+  readonly role?: string;
 }
 
 export function addDatabase({ add, run }: KvctlBuilder): void {
@@ -43,6 +49,7 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
     'kvctl database set 1 --consistent      # then use redis://host:7379/1',
     'kvctl database set 1 --consistent --shards 32   # grows to about eight cores',
     'kvctl database set 1 --always-writable',
+    'kvctl database set 1 --keep-changes 24h',
     'kvctl database set 2 --max-bytes 50GiB --evict lru',
     'kvctl database set 2 --max-bytes 0     # no limit',
     'kvctl database copy 0 1                # stop the clients that write to 0 first',
@@ -58,18 +65,24 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
       '--evict <policy>',
       'set: which keys go at the limit: lru, lfu, random, ttl, a policy of Redis such as volatile-lru, or noeviction to refuse writes',
     )
+    .option(
+      '--keep-changes <duration>',
+      'set: keep a log of the changes of a consistent database this long; off ends it',
+    )
+    .option('--changes-max-bytes <size>', 'set: limit one copy of that log to this size (default: 1GiB)')
     .option('--empty', 'recover: if no replica is left, start the database again without any keys');
   command.action((action: keyof typeof ACTIONS, first: string | undefined, second: string | undefined) => {
     const layout = layoutOf(typedFlags(command));
     const shards = shardsFlag(typedFlags(command));
     const limit = limitArguments(typedFlags(command));
+    const history = historyArguments(typedFlags(command));
     const typed = [first, second].filter((each) => each !== undefined);
     const [from, to] = typed.map(Number) as [number, number];
     const areValid = typed.every((each) => /^\d+$/.test(each) && Number(each) < DATABASES) && from !== (to ?? -1);
     if (
       !areValid ||
       typed.length !== ACTIONS[action].count ||
-      (action === 'set') !== (layout !== undefined || limit.length > 0)
+      (action === 'set') !== (layout !== undefined || limit.length + history.length > 0)
     )
       throw new CliError('CLI_BAD_USAGE', `database ${action} takes ${ACTIONS[action].usage}`);
     const mayBeEmpty = typedFlags(command)['empty'] === true;
@@ -87,7 +100,9 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
           ...shardsOption(shards),
         );
       if (limit.length > 0) await context.connection.command('KVD.DATABASE', 'LIMIT', String(from), ...limit);
-      return describe(context, from, limit.length > 0);
+      if (history.length === 0) return describe(context, from, limit.length > 0);
+      const kept = await context.connection.command('KVD.DATABASE', 'HISTORY', String(from), ...history);
+      return describe(context, from, limit.length > 0, [historySummary(kept)]);
     });
   });
 }
@@ -107,6 +122,7 @@ async function list(context: CommandContext): Promise<number> {
     ...formatTable([header, ...rows]),
     'a spread or single-slot database is always writable',
     ...databases.flatMap(outageLines),
+    ...databases.flatMap(historyLines),
     ...limitTable(databases),
   ]);
   return EXIT_CODES.ok;
@@ -145,9 +161,23 @@ function outageLines({ database, unavailable = [] }: Database): readonly string[
     : [`database ${database} does not serve ${shardNames(unavailable)}; see "kvctl status"`];
 }
 
-async function describe(context: CommandContext, number: number, showsLimit: boolean): Promise<number> {
+function historyLines({ database, keepChangesMs, role }: Database): readonly string[] {
+  return [
+    ...(keepChangesMs === undefined
+      ? []
+      : [`database ${database} keeps its changes for ${formatDuration(keepChangesMs)}`]),
+    ...(role === undefined ? [] : [`database ${database} is a standby; see "kvctl -n ${database} standby status"`]),
+  ];
+}
+
+async function describe(
+  context: CommandContext,
+  number: number,
+  showsLimit: boolean,
+  more: readonly string[] = [],
+): Promise<number> {
   const database = (await databasesOf(context))[number] as Database;
-  print(context, database, [summaryOf(database), ...(showsLimit ? [limitSummary(database)] : [])]);
+  print(context, database, [summaryOf(database), ...(showsLimit ? [limitSummary(database)] : []), ...more]);
   return EXIT_CODES.ok;
 }
 
@@ -169,5 +199,7 @@ async function databasesOf({ connection }: CommandContext): Promise<readonly Dat
     ...(term !== undefined && { leader: leader && String(leader), term, lag, problem: problem && String(problem) }),
     ...(shards > 1 && { shards, unavailable }),
     ...sizeLimitIn(rest),
+    ...(rest.keepChangesMs !== undefined && { keepChangesMs: rest.keepChangesMs }),
+    ...(rest.role !== undefined && { role: String(rest.role) }),
   }));
 }

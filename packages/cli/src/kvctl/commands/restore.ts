@@ -5,6 +5,7 @@ import { CliError } from '../../errors.ts';
 import { PAST_TIME_FORM, parsePastTime } from '../../past-time.ts';
 import { addStoreFlags, storeOptionsOf, withStore } from '../backup/store-flags.ts';
 import { describeDatabaseFlag, type KvctlBuilder, targetOf } from '../context.ts';
+import type { Recovery } from '../history/recovery.ts';
 import type { RestoreOptions } from '../restore/request.ts';
 import { type Environment, namedDatabase } from '../target.ts';
 import { isPemFile } from '../tls-files.ts';
@@ -19,6 +20,7 @@ export function addRestore({ program, add, run, environment }: KvctlBuilder): vo
     'kvctl restore /backups/kvd --key user:1 --replace        # roll one key back',
     "kvctl restore /backups/kvd --match 'cart:*' --dry-run    # what differs from the cluster",
     'kvctl restore /backups/kvd --before 14:05 -n 0 --into 9  # look at it in database 9 first',
+    "kvctl restore /backups/kvd --at '10m ago' -n 1 --into 2  # a database with a change log, at any moment",
     'kvctl restore --flushed                                  # undo FLUSHDB or FLUSHALL',
   ]);
   addFlags(command);
@@ -32,6 +34,14 @@ export function addRestore({ program, add, run, environment }: KvctlBuilder): vo
     program.setOptionValueWithSource('key', privateKey, 'cli');
     const flags = typedFlags(command);
     checkSource(location, flags);
+    const recovery = await recoveryOf(flags, environment, location);
+    if (recovery !== undefined) {
+      const [{ recover }, store] = [
+        await import('../history/recovery.ts'),
+        await storeOptionsOf(location as string, flags),
+      ];
+      return run(command, (context) => withStore(store, (opened) => recover(context, opened, recovery)));
+    }
     const options = optionsOf(
       flags,
       environment,
@@ -60,9 +70,16 @@ function addFlags(command: Command): void {
     ]);
   addStoreFlags(command)
     .addOption(
-      new Option('--before <time>', "the latest backup before this time: 14:05, '2027-03-01 14:05', 10m").conflicts(
-        'id',
-      ),
+      new Option(
+        '--before <time>',
+        "the latest backup before this time: 14:05, '2027-03-01 14:05', 10m; or the moment before a position of kvctl changes",
+      ).conflicts('id'),
+    )
+    .addOption(
+      new Option(
+        '--at <time>',
+        'fill an empty database with one that keeps its changes, as it was at this time',
+      ).conflicts(['id', 'before']),
     )
     .addOption(
       new Option('--flushed', 'in place of a backup, read what the nodes have kept with --keep-flushed').conflicts([
@@ -95,12 +112,43 @@ function checkSource(location: string | undefined, { flushed, list }: Flags): vo
     refuse('--flushed reads from the nodes, and takes no location; choose a flush with --id');
 }
 
+/** Undefined unless the flags name a moment between two backups. */
+async function recoveryOf(
+  flags: Flags,
+  environment: Environment,
+  location: string | undefined,
+): Promise<Recovery | undefined> {
+  const { at, before, into } = flags as Readonly<Record<string, string | undefined>>;
+  if (at === undefined && !before?.includes('@')) return undefined;
+  const other = ['flushed', 'key', 'prefix', 'match', 'part', 'replace', 'users', 'dryRun'].find(
+    (name) => flags[name] !== undefined,
+  );
+  if (other !== undefined || location === undefined)
+    refuse(
+      'a restore to a moment fills a whole empty database from a location; it takes only -n, --into and --key-file',
+    );
+  const from = namedDatabase(flags, environment) ?? refuse('name the database to restore with -n');
+  const { readPosition } = await import('@kvd/node/internal');
+  const moment =
+    at === undefined
+      ? (readPosition(before as string) ??
+        refuse(`--before is '${before}': it must be a position as "kvctl changes" prints it`))
+      : (parsePastTime(at, Date.now()) ?? refuse(`--at is '${at}': it must be ${PAST_TIME_FORM}`));
+  if (typeof moment === 'number' && moment > Date.now()) refuse(`--at is '${at}', which is in the future`);
+  return { from, into: databaseOf(into) ?? from, moment };
+}
+
+function databaseOf(into: string | undefined): number | undefined {
+  if (into === undefined) return undefined;
+  return /^(?:\d|1[0-5])$/.test(into)
+    ? Number(into)
+    : refuse(`--into is '${into}': it must be a database from 0 to 15`);
+}
+
 function optionsOf(flags: Flags, environment: Environment, keys: readonly string[]): RestoreOptions {
   const { id, before, into, part } = flags as Readonly<Record<string, string | undefined>>;
   const listOf = (name: string): readonly Buffer[] =>
     ((flags[name] ?? []) as readonly string[]).map((text) => Buffer.from(text));
-  if (into !== undefined && !/^(?:\d|1[0-5])$/.test(into))
-    refuse(`--into is '${into}': it must be a database from 0 to 15`);
   if (part !== undefined && keys.length + listOf('prefix').length + listOf('match').length > 0)
     refuse('--part divides whole databases; leave it out with --key, --prefix and --match');
   const beforeMs =
@@ -121,7 +169,7 @@ function optionsOf(flags: Flags, environment: Environment, keys: readonly string
       patterns: listOf('match'),
       slots: part === undefined ? undefined : slotsOf(part),
     },
-    into: into === undefined ? undefined : Number(into),
+    into: databaseOf(into),
     replaces: flags['replace'] === true,
     withUsers: flags['users'] === true,
     keepsLayout: flags['keepLayout'] === true,

@@ -6,19 +6,23 @@ import { Buffer } from 'node:buffer';
 import { Engine, type FileSystem } from '@kvd/lsm';
 import { SPLICE_OPERATOR } from '@kvd/lsm/internal';
 import { DATABASES, type KeyspaceSettings, KeyspaceTable } from '@kvd/replication';
-import { rulesOf, type User } from '../../database/rights/user.ts';
+import { SLOT_COUNT } from '@kvd/ring';
+import { MERGE_OPERATOR } from '../../always-writable/replica/records/slot-sums.ts';
 import { type DatabaseLayout, layoutOf, shardOfKey, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
 import { LOADING_PREFIX } from '../../cluster/keyspaces/loading-markers.ts';
 import { loadKeyspaces } from '../../cluster/keyspaces/registry.ts';
 import { NO_LIMIT, sizeLimitOf } from '../../cluster/keyspaces/size-limits.ts';
-import { MERGE_OPERATOR } from '../../always-writable/replica/records/slot-sums.ts';
+import { storedState } from '../../consistent/history/change-log.ts';
+import { cutOf } from '../../consistent/history/log-records.ts';
+import type { Cut } from '../../database/change-positions.ts';
+import { rulesOf, type User } from '../../database/rights/user.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { startsWith } from './merged-records.ts';
 import { keysOfShard, type PagedCheckpoint, pagedKey, pagedKeys } from './paged-keys.ts';
 import { NO_SIBLINGS, ReplicatedKeys, type SlotRange, type StoredKey } from './replicated-keys.ts';
 
-export type { StoredElement, StoredKey } from './replicated-keys.ts';
 export { DATA_FORMAT } from '../../cluster/directory/directory-format.ts';
+export type { StoredElement, StoredKey } from './replicated-keys.ts';
 /** The data formats of release 0.3.0, without and with consistent databases. */
 export const DIRECTORY_FORMAT = 4;
 export const CONSISTENT_FORMAT = 5;
@@ -195,13 +199,27 @@ export class BackupReader implements AsyncDisposable {
     }
   }
 
-  /** Reads one key, without a scan. */
-  find(database: number, key: Buffer): StoredKey | undefined {
+  /** Where the change log of the database goes on. Undefined unless it had one, and all shards are of one moment. */
+  cutOf(database: number): Cut | undefined {
+    const shards = this.#consistent.get(database) ?? [];
+    return shards.length === this.shardCount(database) ? cutOf(shards.map(storedState)) : undefined;
+  }
+
+  /** The keys of a consistent database in the order of `slot`, with those whose deadlines have passed. */
+  *storedKeys(database: number, firstSlot: number): Generator<StoredKey & { readonly slot: number }> {
+    const [shards, slots] = [this.shardCount(database), { from: firstSlot, to: SLOT_COUNT - 1 }];
+    for (const shard of (this.#consistent.get(database) ?? []).toSorted((a, b) => a.shard - b.shard))
+      for (const found of keysOfShard({ ...this.#paged(shard), shards }, 0, () => true, slots))
+        yield { database, ...found, laterSiblings: NO_SIBLINGS };
+  }
+
+  /** Reads one key, without a scan. In a consistent database, deadlines up to `nowMs` have passed. */
+  find(database: number, key: Buffer, nowMs: number = this.#timeMs): StoredKey | undefined {
     if (key.length > KEY_BYTES_MAX) return undefined;
     if (!this.#consistent.has(database))
       return [...this.#replicated(database).from(database, key, (each) => each.equals(key))][0];
     const shard = this.#shardOf(database, key);
-    const found = shard && pagedKey(shard, this.#timeMs, key);
+    const found = shard && pagedKey(shard, nowMs, key);
     return found && { database, ...found, laterSiblings: NO_SIBLINGS };
   }
 

@@ -1,10 +1,10 @@
 /** KVD.DATABASE: shows and changes the layouts and size limits of databases (keyspaces/). */
-
 import { failure, fieldMap, integerOf, OK, optionName, Refused, type RespValue } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
 import { SHARDS_MAX } from '@kvd/ring/internal';
 import { type DatabaseLayout, layoutOf, onlySlotOf, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
 import type { FlushOutcome } from '../../cluster/keyspaces/flush.ts';
+import { historyOf } from '../../cluster/keyspaces/history-settings.ts';
 import type { SizeLimit } from '../../cluster/keyspaces/size-limits.ts';
 import { ask } from '../../database/command-table.ts';
 import {
@@ -21,6 +21,7 @@ import { GROUP_MS, whenTrue } from '../../database/poll.ts';
 import { ErrorReply } from '../../resources/error-reply.ts';
 import { flushReply } from '../keys/flush.ts';
 import { container, family, inKind } from '../spec-builders.ts';
+import { history, role } from './history.ts';
 import { cacheStatusOf, changeLimit, limitOf, readLimitField } from './size-limit.ts';
 
 const LAYOUTS: Readonly<Record<string, DatabaseLayout>> = {
@@ -39,6 +40,7 @@ function described(services: NodeServices): RespValue {
   const status = kindOf(services).status;
   const slot = status?.shards === undefined ? onlySlotOf(database, generation) : undefined;
   const { bytes = null, hits = null, misses = null, evictions = null } = cacheStatusOf(services) ?? {};
+  const { keepMs, role: present } = historyOf(services.keyspaces(), database);
   return fieldMap({
     database,
     layout: layoutOf(generation),
@@ -48,6 +50,8 @@ function described(services: NodeServices): RespValue {
     ...(status?.shards && shardedFields(kindOf(services).shards, status.shards)),
     ...{ bytes, ...limitOf(services), hits, misses, evictions },
     ...(services.caches[database]?.refusal() !== undefined && { full: 1 }),
+    ...(keepMs > 0 && { keepChangesMs: keepMs }),
+    ...(present !== 'primary' && { role: present }),
   });
 }
 
@@ -121,9 +125,11 @@ const changes = family({ flags: ['admin'], categories: ['clusteradmin'], group: 
 export const DATABASE_COMMAND: CommandSpec = container(
   'kvd.database',
   [
+    changes('history', -3, (call) => history(inNamedDatabase(call))),
     changes('limit', -5, (call) => limit(inNamedDatabase(call))),
     reads('list', 2, list),
     changes('recover', -3, inKind('consistent', inNamedDatabase)),
+    changes('role', -4, (call) => role(inNamedDatabase(call))),
     changes('set', -4, (call) => set(inNamedDatabase(call))),
     reads('shards', 3, inKind('consistent', inNamedDatabase)),
   ],

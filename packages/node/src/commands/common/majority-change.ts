@@ -1,5 +1,5 @@
 /**
- * Changes users, function libraries, size limits, the throttle or the pace. A change first merges the keyspace tables of a
+ * Changes users, function libraries, or a setting of the cluster. A change first merges the keyspace tables of a
  * majority, and succeeds once a majority holds it. So it builds on every change that succeeded before, and cannot bring
  * back what was deleted.
  */
@@ -9,7 +9,7 @@ import type { SpreadResult } from '../../cluster/keyspaces/spread.ts';
 import type { Call } from '../../database/database.ts';
 
 export interface MajorityChange {
-  readonly subject: 'users' | 'functions' | 'the throttle' | 'the pace' | 'a size limit';
+  readonly subject: 'users' | 'functions' | 'the throttle' | 'the pace' | 'a size limit' | 'the history of a database';
   /** It may throw Refused. */
   readonly make: TableChange;
   /** Called if this node has stored the change, even without a majority. */

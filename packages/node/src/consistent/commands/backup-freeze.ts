@@ -2,7 +2,8 @@
 import { failure, integerOf, OK, Refused, type RespValue } from '@kvd/redis';
 import type { Call } from '../../database/database.ts';
 import { randomId } from '../context.ts';
-import type { Request } from '../protocol.ts';
+import { clockOf, type ShardClock } from '../history/log-messages.ts';
+import type { Request, Result } from '../protocol.ts';
 import { type AttemptId, LEASED, LEASES, type Step, wholeRetryMs } from '../transactions/steps.ts';
 import { databasesOf, hostOf, toLeaders } from './requests.ts';
 
@@ -13,7 +14,13 @@ const ATTEMPTS_MAX = 300;
 
 export function cut(call: Call): void {
   const number = cutNumberOf(call);
-  lockAll(call, 'cut', (id) => toAll(call, { kind: 'cut', id, cut: number }, (error) => call.reply(error ?? OK)));
+  lockAll(call, 'cut', (id, clocks) => {
+    const step: Step = { kind: 'cut', id, cut: number };
+    // All changes so far are up to this stamp, and all later ones come after it. So it is the position of the backup.
+    const stamp = Math.max(...clocks.map((each) => each.stamp));
+    const isStamped = clocks.every(({ version }) => version > 0 && version === clocks[0]?.version);
+    toAll(call, isStamped ? { kind: 'stamped', stamp: stamp + 1, step } : step, (error) => call.reply(error ?? OK));
+  });
 }
 
 /** Throws Refused. */
@@ -39,14 +46,22 @@ export function thaw(call: Call): void {
 }
 
 /** If it fails, the client gets the error. Throws Refused. */
-function lockAll(call: Call, lease: keyof typeof LEASES, done: (id: AttemptId) => void): void {
+function lockAll(
+  call: Call,
+  lease: keyof typeof LEASES,
+  done: (id: AttemptId, clocks: readonly ShardClock[]) => void,
+): void {
   const [{ runtime }, outage] = [call.services, hostOf(call.services).status.problem];
   if (outage !== null) throw new Refused(`CLUSTERDOWN kvd: ${outage}`);
   const oldestReader = { priority: 0, isShared: true, isFirst: true, nowMs: 0, watched: [], bytesMax: 0 };
   const attempt = (attempts: number): void => {
     const id = { shard: LEASES[lease], term: LEASED, serial: randomId(runtime) };
-    toAll(call, { kind: 'lock', id, ...oldestReader, reads: [{ kind: 'count' }] }, (error) => {
-      if (error === undefined) return done(id);
+    toAll(call, { kind: 'lock', id, ...oldestReader, reads: [{ kind: 'count' }] }, (error, results) => {
+      if (error === undefined)
+        return done(
+          id,
+          results.map(({ replies }) => clockOf(replies)),
+        );
       toAll(call, { kind: 'abort', id }, () => {});
       if (error !== BROKEN || attempts === ATTEMPTS_MAX || call.session.isClientGone) call.reply(error);
       else runtime.timers.set(wholeRetryMs(attempts), () => attempt(attempts + 1));
@@ -55,11 +70,13 @@ function lockAll(call: Call, lease: keyof typeof LEASES, done: (id: AttemptId) =
   attempt(1);
 }
 
-function toAll(call: Call, step: Step, done: (error: RespValue | undefined) => void): void {
+function toAll(call: Call, step: Step, done: (error: RespValue | undefined, results: readonly Result[]) => void): void {
   const groups = databasesOf(call.services).host(call.services.database)?.groups ?? [];
-  if (groups.length < 2) return done(failure('ERR kvd: only a database with several shards can be frozen'));
+  if (groups.length < 2) return done(failure('ERR kvd: only a database with several shards can be frozen'), []);
   const requests = new Map<number, Request>(groups.map(({ shard }) => [shard, { kind: 'step', step }]));
   toLeaders(call, requests, (results, error) =>
-    done(error ?? ([...results.values()].every(({ status }) => status === 'ok') ? undefined : BROKEN)),
+    done(error ?? ([...results.values()].every(({ status }) => status === 'ok') ? undefined : BROKEN), [
+      ...results.values(),
+    ]),
   );
 }

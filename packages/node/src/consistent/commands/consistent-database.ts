@@ -21,6 +21,8 @@ import type { Group } from '../group/group.ts';
 import { keysOfSlot, ON_ALL_SHARDS } from './all-shards.ts';
 import { BACKUP_ROUTES } from './backup-shards.ts';
 import { block } from './blocking.ts';
+import { readChanges } from './changes.ts';
+import { reportHistory } from './history-admin.ts';
 import { recover } from './recovery.ts';
 import {
   askShard,
@@ -34,10 +36,13 @@ import {
 } from './requests.ts';
 import { awaitVoters, execAtLeader, transactAtLeader, watchAtLeader } from './transactions.ts';
 
-/** The commands of operators, by their full names. */
+/** The commands that only this kind has, by their full names. */
 const ADMIN_ROUTES: Readonly<Record<string, Handler>> = {
   ...BACKUP_ROUTES,
+  'kvd.changes': readChanges,
+  'kvd.database|history': reportHistory,
   'kvd.database|recover': recover,
+  'kvd.database|role': reportHistory,
   'kvd.database|shards': ({ services, reply }) =>
     reply(JSON.stringify(hostOf(services).groups.map(({ status }) => status))),
 };

@@ -3,6 +3,7 @@ import {
   bytesIn,
   type Command,
   encodeReply,
+  isFailure,
   Refused,
   type RespProtocol,
   type RespValue,
@@ -55,6 +56,10 @@ export interface Execution {
   keyToWatch?: Buffer | undefined;
 }
 
+const READ_ONLY =
+  'READONLY kvd: this database is a standby; write to its source, or end that with "kvctl standby promote"; nothing was done';
+const LOADING =
+  'LOADING kvd: this database is being filled by "kvctl standby follow" or "kvctl restore"; wait for that, or run it again; nothing was done';
 const DISK_FULL =
   'NOREPLICAS kvd: the disks of this consistent database are nearly full; free space or delete keys; nothing was done';
 
@@ -98,6 +103,13 @@ export class CommandsAtLeader {
   publish(messages: List<Command>, id: string, done: () => void): void {
     this.#messageLists.publish(messages, id, done);
   }
+}
+
+/** Throws TooMuch. */
+function checkRole(role: 'loading' | 'standby', { name, flags }: CommandSpec): void {
+  if (name === 'kvd.advance') return;
+  if (role === 'loading') throw new TooMuch(LOADING);
+  if (flags.includes('write')) throw new TooMuch(READ_ONLY);
 }
 
 function tooMuchOutput(bytesMax: number, advice: string): TooMuch {
@@ -145,6 +157,7 @@ class LeaderExecutor extends Executor<PagedStore> {
   protected prepare(spec: CommandSpec, args: Command, wrapper: Wrapper | undefined): Runnable | undefined {
     const { store } = this;
     const execution = this.#execution;
+    if (store.role !== 'primary') checkRole(store.role, spec);
     if (wrapper?.attempt !== undefined) return { run: spec.runAgain as Run };
     store.lookups = undefined;
     if (spec.name === WATCH_AFTER) execution.keyToWatch = args[1];
@@ -202,6 +215,8 @@ class LeaderExecutor extends Executor<PagedStore> {
   }
 
   protected addReply(_: Command, reply: RespValue): void {
+    // A standby that went on without a change would differ from its source.
+    if (this.store.progress !== undefined && isFailure(reply)) throw new TooMuch(reply.text);
     this.store.lookups = undefined;
     this.store.budget.endCommand();
     this.#countOutput(weightOf(reply));

@@ -38,7 +38,7 @@ function optionProblem({ overrides, requestToken, local }: Call): RespValue | un
   return hasQuorum || requestToken !== undefined ? notInConsistent('KVD.WITH, except for TIMEOUT,') : undefined;
 }
 
-function timeoutOf({ services, session, overrides }: Call): number {
+export function timeoutOf({ services, session, overrides }: Call): number {
   return overrides?.timeoutMs ?? session.overrides.timeoutMs ?? (services.config.consistency as Consistency).timeoutMs;
 }
 

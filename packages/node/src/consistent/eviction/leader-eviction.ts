@@ -108,7 +108,7 @@ export class Eviction {
       const record = keys.get(address);
       if (guard?.isLocked(binaryOf(key)) || (cache.needsDeadline && record?.deadlineMs === undefined)) continue;
       freedBytes += sizeOfKey(address, record);
-      keys.run(() => keys.replace(address, undefined));
+      keys.run(() => keys.delete(address, 'evicted'));
       keys.expiries?.push({ flag: 'e', name: 'evicted', key });
       cache.counters.evictions++;
       if (freedBytes >= wantedBytes) break;

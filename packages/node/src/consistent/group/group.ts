@@ -118,6 +118,7 @@ export class Group {
       leader: leader?.node,
       outage: leader?.announcement.isServing ? undefined : this.#outage(),
       setAside: this.replica.setAside,
+      standbyLagMs: this.replica.member?.standbyLagMs,
       replica: this.replica.failure ?? (this.replica.mayHoldData ? this.replica.condition : undefined),
     });
   }

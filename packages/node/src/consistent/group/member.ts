@@ -126,6 +126,13 @@ export class Member {
     return this.#leader?.across?.doubts ?? [];
   }
 
+  /** Undefined unless it leads a standby that follows a source. */
+  get standbyLagMs(): number | undefined {
+    const state = this.#leader?.runner.history.state;
+    if (state === undefined || state.progress.position === '' || state.progress.timeMs === 0) return undefined;
+    return Math.max(0, Math.floor(this.#context.nowMs()) - state.progress.timeMs);
+  }
+
   get outgoingSnapshots(): number {
     return this.#snapshots.count;
   }

@@ -11,10 +11,11 @@ interface Knowledge {
   readonly outage: Outage | undefined;
   readonly replica: string | undefined;
   readonly setAside: readonly string[];
+  readonly standbyLagMs: number | undefined;
 }
 
 export function statusOf(database: number, knowledge: Knowledge): DatabaseStatus {
-  const { shard, announcement, leader, outage, replica, setAside } = knowledge;
+  const { shard, announcement, leader, outage, replica, setAside, standbyLagMs } = knowledge;
   const {
     term = 0,
     index = 0,
@@ -35,6 +36,7 @@ export function statusOf(database: number, knowledge: Knowledge): DatabaseStatus
     ...{ keys, expiring, problem: outage?.problem ?? null, advice: outage?.advice ?? null, replica: replica ?? null },
     ...(shard !== undefined && { shard }),
     ...(setAside.length > 0 && { setAside }),
+    ...(standbyLagMs !== undefined && { standbyLagMs }),
   };
 }
 

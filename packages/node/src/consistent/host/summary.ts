@@ -27,6 +27,7 @@ export function summaryOf(
     isSettled: moving.length === 0,
     replica: (all[unfit[0] ?? -1] ?? all.find(({ replica }) => replica !== null))?.replica ?? null,
     ...(setAside.length > 0 && { setAside }),
+    ...(first.standbyLagMs !== undefined && { standbyLagMs: first.standbyLagMs }),
     shards: {
       ...{ count: all.length, unavailable, degraded, moving, ...own },
       leaders: tally(all.flatMap(({ leader }) => leader ?? [])),

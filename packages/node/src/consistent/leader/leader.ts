@@ -14,6 +14,7 @@
  * the log, until its last part has.
  */
 import { backlogOf, DiskWait } from '@kvd/lsm/internal';
+import type { HistorySettings } from '../../cluster/keyspaces/history-settings.ts';
 import { keysNamed } from '../../database/executor/internal-commands.ts';
 import { FLUSH, LongWork } from '../../database/executor/long-work.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
@@ -22,12 +23,13 @@ import { Fifo } from '../../runtime/fifo.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { type GroupContext, randomId } from '../context.ts';
+import { LogReaders } from '../history/log-readers.ts';
 import type { Sealer } from '../host/group-commit.ts';
 import type { PieceKind } from '../log/log-store.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import { HEADER_ADDRESS, keyAddress } from '../pages/addresses.ts';
 import { bufferOf } from '../pages/binary.ts';
-import type { EffectsPart } from '../pages/effects.ts';
+import type { EffectsPart, RawChange } from '../pages/effects.ts';
 import type { Header } from '../pages/records.ts';
 import {
   type Answer,
@@ -85,6 +87,7 @@ export class Leader {
   /** Set if the database has several shards. */
   readonly across: AcrossShards | undefined;
   readonly #blocked: BlockedClients;
+  readonly #readers: LogReaders;
   readonly #context: GroupContext;
   readonly #consensus: Consensus;
   readonly #sessions: Sessions;
@@ -141,14 +144,15 @@ export class Leader {
       this.#hold(task, results);
       if (confirmed !== undefined) this.#open.confirmed.push(confirmed);
     };
+    const answer = (task: Task, result: Result): void => {
+      task.results = [result];
+      task.outputBytes = task.replyBytes = bytesOfAll(result.replies);
+      this.#finish(task);
+    };
+    this.#readers = new LogReaders({ runner, hold, answer, large: this.#large, partition: consensus });
     if (context.shards > 1)
       this.across = new AcrossShards({
-        ...{ context, runner, hold, large: this.#large, partition: consensus, term: consensus.term },
-        answer: (task, result) => {
-          task.results = [result];
-          task.outputBytes = task.replyBytes = bytesOfAll(result.replies);
-          this.#finish(task);
-        },
+        ...{ context, runner, hold, answer, large: this.#large, partition: consensus, term: consensus.term },
         store: (change) => this.#open.raw.push(change),
         reserve: (task, done) => this.#memory.reserveRun(task, done),
         tryReserve: (task) => this.#memory.tryReserveRun(task),
@@ -171,7 +175,8 @@ export class Leader {
 
   /** Whether it needs no tick until a message arrives, or a key expires. */
   get isIdle(): boolean {
-    if (!this.#large.isIdle || this.#isTickDue) return false;
+    if (!this.#large.isIdle || this.#isTickDue || this.#readers.waiting.length > 0 || this.runner.history.isDirty)
+      return false;
     const waiting = this.#small.length + this.#sealed.length + this.#open.tasks.length + this.#publishing;
     return (
       waiting + this.#pendingBytes === 0 &&
@@ -236,6 +241,7 @@ export class Leader {
     this.#isTickDue = true;
     this.#context.soon();
     this.across?.tick();
+    if (this.#readers.waiting.length > 0) this.#readers.tick();
     const isStuck = this.#sealedAtTick !== undefined && this.#sealedAtTick === this.#sealed.first;
     this.#sealedAtTick = this.#sealed.first;
     const isWaiting =
@@ -253,13 +259,18 @@ export class Leader {
     if (this.#proposal !== undefined) return;
     const { runner } = this;
     const tasksBefore = this.#beginStep();
+    const settings = this.#context.histories[this.#context.database] as HistorySettings;
+    // A long transaction has begun with the earlier settings.
+    if (settings.version > runner.history.state.settings.version && runner.held === undefined)
+      runner.history.takeSettings(settings);
     const cache = this.#context.caches[this.#context.database];
     if (this.#isTickDue || (cache !== undefined && (cache.isBehind() || !cache.local.isCounted))) this.#checkSweep();
     if (this.#small.length > 0 || this.across?.hasWork)
       this.#context.scheduler.times.run('small-requests', this.#runSmall);
     this.#noteExpiries(tasksBefore);
+    if (this.#readers.waiting.length > 0) this.#readers.poll();
     if (this.#proposal !== undefined) return;
-    if (runner.cache.openBytes + this.#open.replyBytes >= LARGE_BATCH_BYTES) this.#seal();
+    if (runner.cache.openBytes + runner.history.openBytes + this.#open.replyBytes >= LARGE_BATCH_BYTES) this.#seal();
     else if (this.#sealed.length === 0) this.#offerBatch();
     if ((this.#small.length > 0 || this.across?.hasWork) && !this.#isFull) this.#context.soon();
   }
@@ -278,7 +289,9 @@ export class Leader {
   }
 
   get #hasOpenChanges(): boolean {
-    return this.runner.cache.openBytes + this.#open.raw.length > 0 || this.#open.commitsAhead;
+    return (
+      this.runner.cache.openBytes + this.#open.raw.length > 0 || this.#open.commitsAhead || this.runner.history.isDirty
+    );
   }
 
   /** Returns the number of tasks in the open batch. */
@@ -314,7 +327,7 @@ export class Leader {
       this.#noteExpiries(batch === this.#open ? tasksBefore : 0);
       this.#memory.setPending(this.#pendingBytes);
       if (this.#proposal !== undefined || this.#isFull) break;
-      if (runner.cache.openBytes + this.#open.replyBytes >= LARGE_BATCH_BYTES) break;
+      if (runner.cache.openBytes + runner.history.openBytes + this.#open.replyBytes >= LARGE_BATCH_BYTES) break;
     } while (this.#large.isReady && !this.#context.scheduler.isSpent);
     this.#hasAdvanced = true;
     this.#context.soon();
@@ -430,7 +443,11 @@ export class Leader {
   /** The engine has the oldest batch with effects. */
   applied(): void {
     if (this.#isFull) this.#context.soon();
-    this.runner.cache.applied();
+    const { cache, history } = this.runner;
+    cache.applied();
+    if (history.unapplied.length === 0) return;
+    history.applied(cache.appliedBatches);
+    if (this.#readers.waiting.length > 0) this.#context.soon();
   }
 
   get #pendingBytes(): number {
@@ -529,6 +546,7 @@ export class Leader {
     if (task.state !== 'queued') return;
     if (request.kind === 'cancel' || request.kind === 'offer') this.#hold(task, []);
     else if (request.kind === 'watch') this.#watch(task, request.keys);
+    else if (request.kind === 'log') this.#readers.run(task, request);
     else if (request.kind === 'step') this.across?.run(task, request.step);
     else if (request.kind === 'piece') this.#pipelines.runPiece(task, request);
     else if (request.kind !== 'wait') {
@@ -596,7 +614,8 @@ export class Leader {
     if (this.#hasOpenChanges || tasks.some(({ hasEffects }) => hasEffects)) {
       const stamp = { nowMs, epoch: this.#consensus.epoch };
       const receipts = this.#sessions.changesFor(tasks, stamp);
-      const effects = cache.seal(batch.raw.length === 0 ? receipts : [...receipts, ...batch.raw]);
+      const raw = batch.raw.length === 0 ? receipts : [...receipts, ...batch.raw];
+      const effects = this.runner.history.isDirty ? this.#sealWithHistory(batch, raw) : cache.seal(raw);
       batch.index = Infinity;
       this.#proposal = { batch, parts: (effects as Iterable<EffectsPart>)[Symbol.iterator]() };
       this.#proposePart();
@@ -607,6 +626,15 @@ export class Leader {
     this.#sealed.push(batch);
     this.#lastSealed = batch;
     this.#open = newBatch();
+  }
+
+  /** The changes count towards the pending memory, as the replies do. */
+  #sealWithHistory(batch: Batch, others: readonly RawChange[]): Iterable<EffectsPart> | undefined {
+    const { cache, history, nowMs } = this.runner;
+    batch.replyBytes += history.openBytes;
+    this.#heldBytes += history.openBytes;
+    const { raw, removed } = history.seal(cache.sealedBatches + 1, nowMs);
+    return cache.seal(others.concat(raw), removed);
   }
 
   #proposePart(): void {
@@ -638,7 +666,7 @@ export class Leader {
     this.#answer(task);
     if (isLarge) task.answeredAtMs = this.#nowMs;
     // A read can run again if its answer is lost.
-    else if (task.kind === 'read' && !task.hasEffects) this.#sessions.close(task);
+    else if ((task.kind === 'read' || task.kind === 'log') && !task.hasEffects) this.#sessions.close(task);
   }
 
   #answer({ session, id, state, results, replyBytes }: Task): void {

@@ -15,6 +15,7 @@ import { ANSWER_BYTES_MAX } from '../../settings/transaction-sizes.ts';
 import { type Execution, noSpace } from '../commands/leader-commands.ts';
 import type { GroupContext } from '../context.ts';
 import { Eviction } from '../eviction/leader-eviction.ts';
+import { ChangeLog } from '../history/change-log.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import { HEADER_ADDRESS, splitAddress } from '../pages/addresses.ts';
 import { binaryOf } from '../pages/binary.ts';
@@ -52,6 +53,7 @@ const SPLICED_CHANGES_PER_SHARD = 24;
 
 export class TransactionRunner {
   readonly cache: RecordCache;
+  readonly history: ChangeLog;
   readonly waiters = new Waiters();
   readonly longReplies: LongReplies;
   readonly eviction: Eviction;
@@ -74,13 +76,20 @@ export class TransactionRunner {
   #startedMs = 0;
   #running: Task | undefined;
 
-  constructor(context: GroupContext, { engine, prefix }: Partition, lastMs: number, { onError, onLarge }: RunnerHooks) {
-    const { config, runtime, keepAlive } = context;
+  constructor(
+    context: GroupContext,
+    partition: Partition & { readonly epoch: number },
+    lastMs: number,
+    { onError, onLarge }: RunnerHooks,
+  ) {
+    const { config, runtime, keepAlive, shards } = context;
+    const { engine, prefix, epoch } = partition;
     const { cacheBytes, transactionBytes } = context.shares();
     this.#context = context;
     this.#onError = onError;
     const splicedChangesMax = context.shards === 1 ? Infinity : SPLICED_CHANGES_PER_SHARD;
     this.cache = new RecordCache(engine, cacheBytes, { prefix, keepAlive, splicedChangesMax });
+    this.history = new ChangeLog(partition, { epoch, shards });
     this.eviction = new Eviction(this.cache, context, (work) => this.#transact(work));
     this.longReplies = new LongReplies(runtime);
     this.#engine = engine;
@@ -94,6 +103,7 @@ export class TransactionRunner {
       sizes: this.sizes,
       prepareCursor: () => prepareCursor(engine),
       guard: undefined,
+      history: this.history.state,
       trimPauses: new TrimPauses(),
       draw: (count) => runtime.random.uint32() % count,
       onLarge: (bytes) => this.#running && onLarge(this.#running, bytes),
@@ -318,6 +328,8 @@ export class TransactionRunner {
 
   /** False if `sweep` would find nothing to do. */
   needsSweep(): boolean {
+    if (this.history.state.segments.length > 0) this.history.trim(this.nowMs);
+    if (this.#isStandby) return false;
     try {
       if (this.eviction.isNeeded(this.#context.caches[this.#context.database]) || this.#dueMs <= this.nowMs)
         return true;
@@ -330,6 +342,7 @@ export class TransactionRunner {
 
   /** Removes some expired keys, and some that exceed the size limit. Returns true if more are due. */
   sweep(): boolean {
+    if (this.#isStandby) return false;
     try {
       if (!prepareCursor(this.#engine)) return true;
       this.#sweep();
@@ -343,6 +356,7 @@ export class TransactionRunner {
 
   /** Removes some expired keys. Returns true if none is left, or they cannot be read. */
   removeExpired(): boolean {
+    if (this.#isStandby) return true;
     try {
       this.#sweep();
       return this.options.sweptUntilMs > this.nowMs;
@@ -352,11 +366,17 @@ export class TransactionRunner {
     }
   }
 
-  /** When the next key or field may expire; 0 if that cannot be read. */
+  /** Its keys expire, and are evicted, only through the changes of its source. */
+  get #isStandby(): boolean {
+    return this.history.state.settings.role !== 'primary';
+  }
+
+  /** When the next key, field or logged change may expire; 0 if that cannot be read. */
   nextDueMs(): number {
+    if (this.#isStandby) return this.history.dueMs;
     try {
       if (this.#dueMs <= this.nowMs + LOOK_AHEAD_MS) this.#findDue(Infinity);
-      return this.#dueMs;
+      return Math.min(this.#dueMs, this.history.dueMs);
     } catch (error) {
       this.#onError(error);
       return 0;
@@ -441,10 +461,16 @@ export class TransactionRunner {
   /** Adds the changes to the open batch, and returns whether there are any. A store that never gets here has no effect. */
   commit(store: PagedStore, task?: Pick<Task, 'name'>, isAhead = false): boolean {
     store.keep();
-    if (store.keys.changes.changes.size === 0) return false;
+    if (store.progress !== undefined) this.history.setProgress(store.progress);
+    if (store.keys.changes.changes.size === 0) return store.progress !== undefined;
+    if (store.log !== undefined && store.log.changes.length > 0) this.history.add(store.log.changes, store.nowMs);
     if (isAhead) this.cache.addAhead(store.keys.changes.changes, store.budget.keptBytes);
     else this.cache.add(store.keys.changes);
-    if (store.keys.earliestDueMs !== undefined) this.#dueMs = Math.min(this.#dueMs, store.keys.earliestDueMs);
+    if (store.keys.earliestDueMs !== undefined) {
+      this.#dueMs = Math.min(this.#dueMs, store.keys.earliestDueMs);
+      // A standby stores deadlines that have passed.
+      this.options.sweptUntilMs = Math.min(this.options.sweptUntilMs, store.keys.earliestDueMs);
+    }
     this.noteExpired(store.keys);
     const limited = this.#context.caches[this.#context.database];
     if (limited !== undefined) this.eviction.committed(limited, store.keys);

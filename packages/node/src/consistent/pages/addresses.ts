@@ -109,3 +109,8 @@ export function splitPageAddress(address: Binary): Record<'object' | 'tree' | 'n
 export function familyIn(generation: number, address: Binary): string | undefined {
   return numberAt(address, 1) === generation ? address[FAMILY_AT] : undefined;
 }
+
+/** The key of an address in the families `k` and `x`. */
+export function keyOfAddress(address: Binary): Binary {
+  return address.slice(REST_AT);
+}

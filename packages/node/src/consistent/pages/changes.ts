@@ -4,10 +4,11 @@
  */
 import type { Engine, Snapshot } from '@kvd/lsm';
 import type { RequestBudget } from '../../resources/request-budget.ts';
+import type { ChangeList } from '../history/change-list.ts';
 import type { Binary } from './binary.ts';
 import type { Effects } from './effects.ts';
 import type { EngineReader, RecordCache } from './record-cache.ts';
-import { copyOf, memoryOf, type PagedRecord, type PageOutline, type PageNeed } from './records.ts';
+import { copyOf, memoryOf, type PagedRecord, type PageNeed, type PageOutline } from './records.ts';
 
 /** What a change takes in the heap beside its address and its record. */
 const CHANGE_BYTES = 160;
@@ -49,6 +50,8 @@ export class Changes implements Effects {
   isCommandOpen = false;
   /** It rises whenever an address gets another record. Until then, a record that was looked up is current. */
   version = 0;
+  /** Set if the database keeps a change log. It is undone together with the records. */
+  log: ChangeList | undefined = undefined;
   #cache: Records;
   /** A command asks for its key's record many times in a row. */
   #lastAddress: Binary = '';
@@ -160,6 +163,7 @@ export class Changes implements Effects {
     this.#undo = undefined;
     this.#prefixesBefore = this.removedPrefixes.length;
     this.budget.endCommand();
+    this.log?.beginCommand();
   }
 
   undoCommand(): void {
@@ -174,6 +178,7 @@ export class Changes implements Effects {
     }
     this.#uncharged = undefined;
     this.removedPrefixes.length = this.#prefixesBefore;
+    this.log?.undoCommand();
     this.beginCommand();
     this.budget.keep(-freed);
   }

@@ -9,7 +9,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { VALUE_BYTES_MAX, type WriteBatch } from '@kvd/lsm';
-import { newBytes, NOTHING } from '@kvd/redis';
+import { NOTHING, newBytes } from '@kvd/redis';
 import { ByteWriter, uint32At, viewOf } from '@kvd/replication/internal';
 import { badState } from '../../errors.ts';
 import { flushTagOfPrefix, generationOfPrefix } from './addresses.ts';
@@ -65,6 +65,10 @@ export function* encodeEffects(
   let [out, records] = [newWriter(), 0];
   out.varint(changes.size + raw.length);
   for (const [address, value = NOTHING] of raw) {
+    if (out.length >= partBytes) {
+      yield { bytes: out.finish(), isLast: false };
+      out = newWriter();
+    }
     writeBinary(out, address);
     out.uint32(value.length);
     if (value.length < STEP_BYTES) out.raw(value);

@@ -5,12 +5,14 @@
 import { isCollectionType, type Rest, type ValueType } from '@kvd/redis';
 import { NodeError } from '../../errors.ts';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
+import type { Cause, ChangeList } from '../history/change-list.ts';
 import {
   addressIn,
   flushTagPrefix,
   generationPrefix,
   HEADER_ADDRESS,
   keyAddress,
+  keyOfAddress,
   pageAddress,
   splitAddress,
 } from './addresses.ts';
@@ -112,6 +114,16 @@ export class KeyTable {
     this.changes.charge();
   }
 
+  /** Removes the key, which must exist. */
+  delete(address: Binary, cause: Cause = 'write'): void {
+    const { log } = this.changes;
+    this.replace(address, undefined);
+    if (log === undefined) return;
+    log.cause = cause;
+    log.add('DEL', address);
+    log.cause = 'write';
+  }
+
   /** Like `replace`, but the caller changes the pages, and only afterwards. */
   overwrite(address: Binary, record: KeyRecord | undefined): void {
     this.#touch(address);
@@ -131,6 +143,7 @@ export class KeyTable {
 
   /** The source must exist, and differ from the target. */
   move(source: Binary, target: Binary): void {
+    this.changes.log?.add('RENAME', source, keyOfAddress(target));
     this.#touch(source);
     this.replace(target, copyOf(this.get(source) as KeyRecord));
     this.changes.set(source, undefined);
@@ -152,6 +165,7 @@ export class KeyTable {
       }
     }
     this.replace(target, record);
+    this.changes.log?.add('COPY', source, keyOfAddress(target), 'REPLACE');
   }
 
   /** Removes all keys. It must be a command of its own. */
@@ -306,6 +320,8 @@ export class KeyTable {
     const added = Number(record !== undefined) - Number(before.existed);
     if (added !== 0) this.#editHeader().keyCount += added;
     if (this.#countedUntil > 0) this.#resize(address, before.bytes);
+    if (this.changes.log !== undefined && record?.deadlineMs !== undefined)
+      logDeadline(this.changes.log, address, record);
     const dueMs = record === undefined ? Infinity : this.dueMs(address, record);
     if (dueMs !== before.dueMs) this.#reindex(splitAddress(address)[1], before.dueMs, dueMs);
   }
@@ -316,6 +332,17 @@ export class KeyTable {
     this.changes.set(addressIn(this.generation, 'x', dueMs, key), INDEX_ENTRY);
     this.earliestDueMs = Math.min(dueMs, this.earliestDueMs ?? Infinity);
   }
+}
+
+/** A command may empty a collection and fill it again, as LMOVE does. A replay of its changes deletes the key in between. */
+function logDeadline(log: ChangeList, address: Binary, { type, deadlineMs }: Readonly<KeyRecord>): void {
+  if (
+    log.countInCommand > 1 &&
+    isCollectionType(type) &&
+    type !== 'stream' &&
+    log.changes.at(-1)?.words[0] !== 'PEXPIREAT'
+  )
+    log.add('PEXPIREAT', address, String(deadlineMs));
 }
 
 export function isEmptied(record: Readonly<KeyRecord> | undefined): boolean {

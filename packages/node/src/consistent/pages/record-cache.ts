@@ -8,15 +8,15 @@
  *
  * A record in this cache is never changed. A transaction works on copies (changes.ts).
  */
-import { FAMILY_AT } from './addresses.ts';
 import type { Engine } from '@kvd/lsm';
 import { SizedCache } from '../../runtime/sized-cache.ts';
+import { FAMILY_AT } from './addresses.ts';
 import { type Binary, binaryOf, bufferOf } from './binary.ts';
 import { type Change, type Effects, type EffectsPart, encodeEffects, pacedBy, type RawChange } from './effects.ts';
+import { isLargeLeaf } from './page.ts';
 import { decodePagedRecord, outlineOfLeaf } from './record-codec.ts';
 import { type KeyRecord, memoryOf, type Page, type PagedRecord, type PageOutline } from './records.ts';
 import { isSpliced } from './splices.ts';
-import { isLargeLeaf } from './page.ts';
 
 export interface EngineReader extends Pick<Engine, 'cursor'> {
   getSync(key: Buffer): Buffer | undefined;
@@ -46,10 +46,10 @@ export class RecordCache {
   openBytes = 0;
   /** The memory of the changes that were logged ahead. It is not part of `pinnedBytes`, so that nobody waits for them. */
   aheadBytes = 0;
+  appliedBatches = 0;
   #ahead: Map<Binary, Change> | undefined;
   /** The batch that commits them, until it is applied. */
   #aheadBatch: Effects['changes'] | undefined;
-  #appliedBatches = 0;
   /** Of a frozen view: what its source has cached, as long as that is still the same. */
   #shared: ((address: Binary) => PagedRecord | null | undefined) | undefined;
   readonly #engine: EngineReader;
@@ -138,9 +138,14 @@ export class RecordCache {
     const copy = new RecordCache(snapshot, FROZEN_CACHE_BYTES, { prefix: this.#prefix });
     for (const [address, change] of this.#pinned) copy.#pinned.set(address, change);
     copy.#ahead = this.#ahead && new Map(this.#ahead);
-    const batches = this.#appliedBatches;
-    copy.#shared = (address) => (this.#appliedBatches === batches ? this.#clean.get(address) : undefined);
+    const batches = this.appliedBatches;
+    copy.#shared = (address) => (this.appliedBatches === batches ? this.#clean.get(address) : undefined);
     return copy;
+  }
+
+  /** With those that are applied. */
+  get sealedBatches(): number {
+    return this.appliedBatches + this.#sealed.length;
   }
 
   get isAheadApplied(): boolean {
@@ -191,8 +196,9 @@ export class RecordCache {
   }
 
   /** Ends the open batch, and returns its effects. Undefined if it has changed nothing; otherwise `applied` must follow. */
-  seal(raw: readonly RawChange[] = []): Iterable<EffectsPart> | undefined {
+  seal(raw: readonly RawChange[] = [], removedPrefixes?: readonly Binary[]): Iterable<EffectsPart> | undefined {
     if (this.#open.size + raw.length === 0) return undefined;
+    if (removedPrefixes !== undefined) this.#removedPrefixes.push(...removedPrefixes);
     const bases = this.#open.size <= this.#splicedChangesMax ? this.#bases : undefined;
     const effects = encodeEffects(
       { changes: this.#open, removedPrefixes: this.#removedPrefixes, bases },
@@ -218,7 +224,7 @@ export class RecordCache {
   applied(): void {
     const batch = this.#sealed.shift();
     if (batch === this.#aheadBatch) this.#aheadBatch = undefined;
-    this.#appliedBatches++;
+    this.appliedBatches++;
     batch?.forEach((change, address) => {
       this.#onRecord();
       this.pinnedBytes -= change.bytes;

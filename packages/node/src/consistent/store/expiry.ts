@@ -1,7 +1,7 @@
 /** Expiry is a change like any other: a command removes what it finds expired, and a sweep removes the rest. */
 import { Refused, TooMuch } from '@kvd/redis';
-import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import type { KeyEvent } from '../../messaging/keyspace-events.ts';
+import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { splitAddress } from '../pages/addresses.ts';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import { isEmptied } from '../pages/key-table.ts';
@@ -47,7 +47,7 @@ export function liveAddress(scope: Scope, key: Buffer): Binary {
     throw new Refused(`ERR kvd: key of ${key.length} bytes exceeds ${KEY_BYTES_MAX} bytes`);
   scope.guard?.admit(key, scope.access);
   const address = scope.keys.addressOf(key);
-  if (scope.keys.dueMs(address) <= scope.nowMs) removeDue(scope, key, address);
+  if (scope.keys.dueMs(address) <= scope.expiredUntilMs) removeDue(scope, key, address);
   if (scope.lookups !== undefined && key !== scope.countedKey) {
     scope.countedKey = key;
     if (scope.keys.get(address) === undefined) scope.lookups.misses++;
@@ -123,7 +123,8 @@ function removeExpired(scope: Scope, address: Binary, most: number): number {
   const { keys, nowMs } = scope;
   const isKeyExpired = (keys.get(address)?.deadlineMs ?? Infinity) <= nowMs;
   const count = isKeyExpired ? 1 : new PagedHash(scope, address, 'hash').removeExpired(most);
-  if (isKeyExpired || isEmptied(keys.get(address))) keys.replace(address, undefined);
+  if (isKeyExpired) keys.delete(address, 'expired');
+  else if (isEmptied(keys.get(address))) keys.replace(address, undefined);
   if (isKeyExpired) keys.expiredKeys++;
   keys.expiries?.push(...eventsOf(bufferOf(splitAddress(address)[1]), isKeyExpired, keys.get(address) === undefined));
   return count;

@@ -9,13 +9,18 @@ const COMPARED_PER_ITEM = 64;
 
 export class PagedList extends PagedCollection implements List {
   push(side: Side, values: readonly Buffer[]): void {
-    for (const value of values) this.elements.insertAt(side === 'left' ? 0 : this.size, this.limits.stored(value));
+    for (const value of values) {
+      const stored = this.limits.stored(value);
+      this.elements.insertAt(side === 'left' ? 0 : this.size, stored);
+      this.limits.log?.addElement(side === 'left' ? 'LPUSH' : 'RPUSH', this.address, stored);
+    }
   }
 
   pop(side: Side, count: number): readonly Buffer[] {
     const first = side === 'left' ? 0 : Math.max(0, this.size - count);
     const taken = this.limits.gather(this.values(first, count, side === 'right'));
     this.elements.removeAt(first, taken.length);
+    if (taken.length > 0) this.limits.log?.add(side === 'left' ? 'LPOP' : 'RPOP', this.address, String(taken.length));
     return taken;
   }
 
@@ -40,11 +45,15 @@ export class PagedList extends PagedCollection implements List {
     if (rank >= this.size) return false;
     this.elements.removeAt(rank, 1);
     this.elements.insertAt(rank, this.limits.stored(value));
+    this.limits.log?.add('LSET', this.address, String(rank), binaryOf(value));
     return true;
   }
 
   trim(first: number, count: number): void {
-    this.removeEnds(first, this.size - first - count);
+    const { size } = this;
+    if (count === 0 && size > 0) this.limits.log?.add('DEL', this.address);
+    else if (count < size) this.limits.log?.add('LTRIM', this.address, String(first), String(first + count - 1));
+    this.removeEnds(first, size - first - count);
   }
 
   /** If the work is deferred, its result replaces the reply. The same holds for `removeEqual`. */
@@ -56,6 +65,13 @@ export class PagedList extends PagedCollection implements List {
     const [rank] = yield* this.#ranksOf(pivot, 1, false);
     if (rank === undefined) return -1;
     this.elements.insertAt(side === 'left' ? rank : rank + 1, this.limits.stored(value));
+    this.limits.log?.add(
+      'LINSERT',
+      this.address,
+      side === 'left' ? 'BEFORE' : 'AFTER',
+      binaryOf(pivot),
+      binaryOf(value),
+    );
     return this.size;
   }
 
@@ -66,6 +82,8 @@ export class PagedList extends PagedCollection implements List {
 
   *#removeEqual(value: Buffer, most: number, reverse: boolean): Rest<number> {
     const ranks = yield* this.#ranksOf(value, most, reverse);
+    if (ranks.length > 0)
+      this.limits.log?.add('LREM', this.address, String(reverse ? -ranks.length : ranks.length), binaryOf(value));
     // The highest rank goes first, so that the others stay valid.
     for (const rank of reverse ? ranks : ranks.toReversed()) {
       yield 1;

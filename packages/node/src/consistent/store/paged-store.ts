@@ -4,12 +4,14 @@ import {
   atOnce,
   BAD_DATA,
   type Collections,
+  dump,
   failure,
   type Glob,
   inStepsIfLong,
   isCollectionType,
   type KeyArguments,
   LongRead,
+  NOTHING,
   type Read,
   type RedisValue,
   Refused,
@@ -25,9 +27,12 @@ import {
   valueTooLarge,
   WRONG_TYPE,
 } from '@kvd/redis';
+import { NO_HISTORY } from '../../cluster/keyspaces/history-settings.ts';
 import type { Runnable } from '../../database/executor/executor.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
-import { bufferOf } from '../pages/binary.ts';
+import type { ChangeList } from '../history/change-list.ts';
+import type { Progress } from '../history/log-records.ts';
+import { binaryOf, bufferOf } from '../pages/binary.ts';
 import { isPagedString, type KeyRecord } from '../pages/records.ts';
 import type { PagedCollection } from './collection.ts';
 import { existenceCheck, isLive, liveAddress } from './expiry.ts';
@@ -89,7 +94,10 @@ export class PagedStore extends Scope implements Store {
   }
 
   flush(): void {
-    this.keys.run(() => this.keys.clear());
+    this.keys.run(() => {
+      this.keys.clear();
+      this.log?.addWords(['FLUSHDB']);
+    });
   }
 
   drawCursor(): number {
@@ -195,6 +203,9 @@ export class PagedStore extends Scope implements Store {
   *#restore(key: Buffer, { type, elements }: RedisValue, deadlineMs: number | undefined): Rest {
     this.delete(key);
     const collection = isCollectionType(type) ? this.collection(key, type) : undefined;
+    // No commands can make an entry pending that the stream lacks, so a stream is logged as its payload.
+    const muted = type === 'stream' ? this.log : undefined;
+    if (muted !== undefined) muted.isMuted = true;
     try {
       for (const element of elements()) {
         if (type === 'json') this.setDocument(key, element.value);
@@ -207,7 +218,26 @@ export class PagedStore extends Scope implements Store {
       throw asRefusal(error);
     }
     if (this.find(key) === undefined) throw new Refused(BAD_DATA);
+    if (muted !== undefined) this.#logPayload(muted, key);
     if (deadlineMs !== undefined) this.write.expire(key, deadlineMs);
+  }
+
+  #logPayload(log: ChangeList, key: Buffer): void {
+    const payload = dump(this, [NOTHING, key]) as RespValue;
+    if (!Buffer.isBuffer(payload)) refuse(payload);
+    log.isMuted = false;
+    log.addWords(['RESTORE', binaryOf(key), '0', binaryOf(payload as Buffer)]);
+  }
+
+  /** Throws TooMuch, so that none of the transaction's changes is applied twice or out of order. */
+  advance(from: string, to: Progress): void {
+    this.typeOf(NOTHING);
+    const { settings = NO_HISTORY, progress } = this.history ?? {};
+    if (settings.role === 'primary') throw new TooMuch('ERR kvd: the database is not a standby; nothing was done');
+    const position = (this.progress ?? progress)?.position;
+    if (from !== position) throw new TooMuch(`MOVEDON kvd: the standby is at position '${position}'; nothing was done`);
+    this.progress = to;
+    this.role = 'primary';
   }
 
   #replyOf(read: LongRead, protocol: RespProtocol): RespValue {

@@ -1,7 +1,10 @@
 /** What the collections of one transaction share: its keys, its time and its limits. */
 import { bytesIn, type Fate, type Limits, type Rest, refuse, TooMuch, valueTooLarge } from '@kvd/redis';
+import { NO_HISTORY, type Role } from '../../cluster/keyspaces/history-settings.ts';
 import { type BudgetLimits, RequestBudget, TAKES_LONG, tooManyChanges } from '../../resources/request-budget.ts';
 import type { RunCounts } from '../../stats/run-counts.ts';
+import { ChangeList } from '../history/change-list.ts';
+import type { LogState, Progress } from '../history/log-records.ts';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import { Changes, type Records } from '../pages/changes.ts';
 import { KeyTable } from '../pages/key-table.ts';
@@ -38,6 +41,8 @@ export interface TransactionOptions extends BudgetLimits, Pick<Limits, 'valueByt
   /** Returns false after a step that has not yet made the next cursor quick. */
   readonly prepareCursor?: () => boolean;
   guard?: Guard | undefined;
+  /** Set once the shard has had settings for its history. */
+  history?: Pick<LogState, 'settings' | 'progress'> | undefined;
 }
 
 export class Scope implements Limits {
@@ -48,6 +53,15 @@ export class Scope implements Limits {
   readonly keys: KeyTable;
   readonly budget: RequestBudget;
   readonly nowMs: number;
+  /** Deadlines up to this time have passed. In a standby it is 0, because the source decides what expires. */
+  readonly expiredUntilMs: number;
+  /** Set if the database keeps a change log. */
+  readonly log: ChangeList | undefined;
+  readonly history: TransactionOptions['history'];
+  /** The role that limits the commands. It becomes `primary` once the transaction has named the changes that it applies. */
+  role: Role;
+  /** How far the standby has come with this transaction. */
+  progress: Progress | undefined = undefined;
   readonly valueBytesMax: number;
   readonly changesMax: number;
   readonly draw: Limits['draw'];
@@ -72,7 +86,11 @@ export class Scope implements Limits {
     this.budget = new RequestBudget(options);
     this.keys = new KeyTable(new Changes(cache, this.budget));
     this.nowMs = options.nowMs;
-    this.sweptUntilMs = options.sweptUntilMs ?? 0;
+    const settings = (this.history = options.history)?.settings ?? NO_HISTORY;
+    this.expiredUntilMs = settings.role === 'primary' ? options.nowMs : 0;
+    this.sweptUntilMs = settings.role === 'primary' ? (options.sweptUntilMs ?? 0) : Infinity;
+    this.role = settings.role;
+    this.log = this.keys.changes.log = settings.logId === 0 ? undefined : new ChangeList(this.budget);
     this.valueBytesMax = options.valueBytesMax;
     this.changesMax = Math.floor(options.memoryBytes / ELEMENT_BYTES);
     this.draw = options.draw;

@@ -1,6 +1,8 @@
 /** A sorted set has two trees: from member to score, and by score and member. A score is 8 bytes that sort as it does. */
 import {
+  atOnce,
   BAD_DATA,
+  formatDouble,
   NOTHING,
   type Range,
   type RdbElement,
@@ -9,13 +11,12 @@ import {
   type Scored,
   type ScoreEdge,
   type SortedSet,
-  atOnce,
 } from '@kvd/redis';
 import { memberAt, orderOfScore } from '../../cluster/keyspaces/score-order.ts';
 import { afterPrefix, type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
+import { lengthOf } from '../pages/records.ts';
 import { type Item, type Tree, UPDATES_PER_ITEM } from '../pages/tree.ts';
 import { PagedMembers, SORTED_AT_ONCE } from './collection.ts';
-import { lengthOf } from '../pages/records.ts';
 
 const SCORE_BYTES = 8;
 
@@ -37,6 +38,7 @@ export class PagedSortedSet extends PagedMembers<number> implements SortedSet {
     if (before === value) return;
     if (before !== undefined) this.#byScore.remove(before + name);
     this.elements.put(name, value);
+    this.limits.log?.addElement('ZADD', this.address, formatDouble(score || 0), name);
     this.#byScore.put([value, name].join(''), '');
   }
 
@@ -54,6 +56,7 @@ export class PagedSortedSet extends PagedMembers<number> implements SortedSet {
       const score = scores.get(name) as Binary;
       if (before === score) return score;
       if (before !== undefined) removed.push(before + name);
+      this.limits.log?.addElement('ZADD', this.address, formatDouble(this.decode(score)), name);
       // A joined string is one object, and a sum is three.
       added.push([score, name].join(''));
       return score;
@@ -72,8 +75,10 @@ export class PagedSortedSet extends PagedMembers<number> implements SortedSet {
   remove(member: Buffer): boolean {
     const name = binaryOf(member);
     const value = this.elements.remove(name);
-    if (value !== undefined) this.#byScore.remove(value + name);
-    return value !== undefined;
+    if (value === undefined) return false;
+    this.#byScore.remove(value + name);
+    this.limits.log?.addElement('ZREM', this.address, name);
+    return true;
   }
 
   rankOf(edge: ScoreEdge): number {
@@ -91,6 +96,7 @@ export class PagedSortedSet extends PagedMembers<number> implements SortedSet {
 
   removeRange(range: Range<ScoreEdge>): number {
     const [first, count] = this.#byScore.ranksOf(namesOf(range));
+    if (count > 0) this.limits.log?.add('ZREMRANGEBYRANK', this.address, String(first), String(first + count - 1));
     if (count > 0 && count === this.size) this.limits.keys.replace(this.address, undefined);
     else if (this.limits.isLong(count)) this.limits.defer(this.#removeRanks(first, count));
     else atOnce(this.#removeRanks(first, count));

@@ -16,19 +16,21 @@ import {
   type Group,
   ID_BYTES,
   ID_MAX,
-  idAt,
   type IdRange,
+  idAt,
   NEVER_ACTIVE,
-  pack,
   type Pending,
   type PendingSummary,
+  pack,
   positionAfter,
   type Range,
-  sliceOf,
   type StreamEntries,
   type StreamId,
+  sliceOf,
+  textOfId,
   Unpacker,
 } from '@kvd/redis';
+import { keyOfAddress } from '../pages/addresses.ts';
 import { afterPrefix, type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import type { Item, Tree } from '../pages/tree.ts';
 import type { PagedCollection } from './collection.ts';
@@ -77,9 +79,25 @@ export class PagedGroup implements Group {
     return { lastId: from.id(), entriesRead: from.integer() };
   }
 
+  create(position: StreamId | '$', entriesRead: bigint): void {
+    const lastId = this.#setPosition(position, entriesRead);
+    this.#log('CREATE', textOfId(lastId), 'MKSTREAM', 'ENTRIESREAD', `${entriesRead}`);
+  }
+
   moveTo(position: StreamId | '$', entriesRead: bigint): void {
+    const lastId = this.#setPosition(position, entriesRead);
+    if (this.stream.limits.log !== undefined) this.#log('SETID', textOfId(lastId), 'ENTRIESREAD', `${entriesRead}`);
+  }
+
+  #setPosition(position: StreamId | '$', entriesRead: bigint): StreamId {
     const lastId = position === '$' ? this.stream.totals.lastId : position;
     this.stream.tree(GROUPS).put(binaryOf(this.name), packed(bytesOfId(lastId), entriesRead));
+    return lastId;
+  }
+
+  #log(subcommand: string, ...rest: readonly Binary[]): void {
+    const { limits, address } = this.stream;
+    limits.log?.addWords(['XGROUP', subcommand, keyOfAddress(address), binaryOf(this.name), ...rest]);
   }
 
   takeNew(count: number): readonly Entry[] {
@@ -97,6 +115,7 @@ export class PagedGroup implements Group {
   remove(): void {
     for (const tree of [this.#consumers, this.#pending]) tree.removeAt(...tree.ranksOf(withPrefix(this.#prefix)));
     this.stream.tree(GROUPS).remove(binaryOf(this.name));
+    this.#log('DESTROY');
   }
 
   *consumers(): ReturnType<Group['consumers']> {
@@ -115,14 +134,17 @@ export class PagedGroup implements Group {
     this.setConsumer(consumer, { seenAtMs: nowMs, activeAtMs });
   }
 
+  /** No command of Redis sets a consumer's times, so the change log lacks them. */
   setConsumer(consumer: Buffer, { seenAtMs, activeAtMs }: ConsumerTimes): void {
-    this.#consumers.put(this.#prefix + binaryOf(consumer), packed(seenAtMs, activeAtMs));
+    const isNew = this.#consumers.put(this.#prefix + binaryOf(consumer), packed(seenAtMs, activeAtMs));
+    if (isNew) this.#log('CREATECONSUMER', binaryOf(consumer));
   }
 
   removeConsumer(consumer: Buffer): number {
     let count = 0;
-    for (const { id } of this.pending(ALL_IDS, consumer)) count += Number(this.acknowledge(id));
-    this.#consumers.remove(this.#prefix + binaryOf(consumer));
+    for (const { id } of this.pending(ALL_IDS, consumer)) count += Number(this.#removePending(id));
+    if (this.#consumers.remove(this.#prefix + binaryOf(consumer)) !== undefined)
+      this.#log('DELCONSUMER', binaryOf(consumer));
     return count;
   }
 
@@ -152,12 +174,25 @@ export class PagedGroup implements Group {
   }
 
   setPending({ id, consumer, deliveredAtMs, deliveries }: Pending): void {
-    this.acknowledge(id);
+    this.#removePending(id);
     this.#pending.put(this.#byId + nameOfId(id), packed(consumer, deliveredAtMs, deliveries));
     this.#pending.put(this.#ownedBy(consumer) + nameOfId(id), '');
+    const { limits, address } = this.stream;
+    limits.log?.add(
+      'XCLAIM',
+      address,
+      ...[binaryOf(this.name), binaryOf(consumer), '0', textOfId(id)],
+      ...['TIME', `${deliveredAtMs}`, 'RETRYCOUNT', `${deliveries}`, 'FORCE', 'JUSTID'],
+    );
   }
 
   acknowledge(id: StreamId): boolean {
+    if (!this.#removePending(id)) return false;
+    this.stream.limits.log?.add('XACK', this.stream.address, binaryOf(this.name), textOfId(id));
+    return true;
+  }
+
+  #removePending(id: StreamId): boolean {
     const value = this.#pending.remove(this.#byId + nameOfId(id));
     if (value !== undefined) this.#pending.remove(this.#ownedBy(unpacked(value).bytes()) + nameOfId(id));
     return value !== undefined;

@@ -15,7 +15,10 @@ import {
   type StreamId,
   type StreamItem,
   type Totals,
+  textOfId,
 } from '@kvd/redis';
+import type { ChangeList } from '../history/change-list.ts';
+import { keyOfAddress } from '../pages/addresses.ts';
 import { binaryOf, bufferOf } from '../pages/binary.ts';
 import { PagedCollection } from './collection.ts';
 import { GROUPS, idAtEnd, nameOfId, namesOfIds, PagedGroup, unpacked } from './stream-group.ts';
@@ -47,7 +50,19 @@ export class PagedStream extends PagedCollection implements Stream {
     return { lastId, added, maxDeletedId };
   }
 
-  setTotals({ lastId, added, maxDeletedId }: Totals): void {
+  setTotals(totals: Totals): void {
+    this.#writeTotals(totals);
+    this.#logTotals();
+  }
+
+  #logTotals(): void {
+    if (this.limits.log === undefined) return;
+    const { lastId, added, maxDeletedId } = this.totals;
+    const options = ['ENTRIESADDED', `${added}`, 'MAXDELETEDID', textOfId(maxDeletedId)];
+    this.limits.log.add('XSETID', this.address, textOfId(lastId), ...options);
+  }
+
+  #writeTotals({ lastId, added, maxDeletedId }: Totals): void {
     latest = { text: `${lastId} ${added} ${maxDeletedId}`, totals: { lastId, added, maxDeletedId } };
     this.limits.keys.edit(this.address, 'stream').value = latest.text;
   }
@@ -68,19 +83,30 @@ export class PagedStream extends PagedCollection implements Stream {
   add(id: StreamId, fields: readonly Buffer[]): void {
     const { added, maxDeletedId } = this.totals;
     this.elements.put(nameOfId(id), this.limits.stored(pack(fields)));
-    this.setTotals({ lastId: id, added: added + 1n, maxDeletedId });
+    this.#writeTotals({ lastId: id, added: added + 1n, maxDeletedId });
+    this.limits.log?.addWords(['XADD', keyOfAddress(this.address), textOfId(id), ...fields.map(binaryOf)]);
   }
 
   delete(ids: readonly StreamId[], isTrim = false): number {
     const { totals } = this;
     const deleted = ids.filter((id) => this.elements.delete(nameOfId(id)));
-    if (deleted.length > 0 && !isTrim)
-      this.setTotals({ ...totals, maxDeletedId: deleted.reduce(greater, totals.maxDeletedId) });
+    if (deleted.length === 0) return 0;
+    if (!isTrim) this.#writeTotals({ ...totals, maxDeletedId: deleted.reduce(greater, totals.maxDeletedId) });
+    if (this.limits.log !== undefined) this.#logDeleted(this.limits.log, deleted, isTrim);
     return deleted.length;
+  }
+
+  /** XDEL raises the highest deleted ID, which a trim does not. */
+  #logDeleted(log: ChangeList, ids: readonly StreamId[], isTrim: boolean): void {
+    if (isTrim && this.elements.rankOf(nameOfId(ids.reduce(greater))) === 0)
+      return log.add('XTRIM', this.address, 'MAXLEN', String(this.size));
+    for (const id of ids) log.addElement('XDEL', this.address, textOfId(id));
+    if (isTrim) this.#logTotals();
   }
 
   trim(most: number, minId: StreamId | undefined, round: (count: number) => number): number {
     const count = round(Math.min(most, minId === undefined ? this.size : this.elements.rankOf(nameOfId(minId))));
+    if (count > 0) this.limits.log?.add('XTRIM', this.address, 'MAXLEN', String(this.size - count));
     this.removeEnds(count, 0);
     return count;
   }
@@ -94,7 +120,7 @@ export class PagedStream extends PagedCollection implements Stream {
   }
 
   createGroup(name: Buffer, position: StreamId | '$', entriesRead: bigint): void {
-    new PagedGroup(this, name).moveTo(position, entriesRead);
+    new PagedGroup(this, name).create(position, entriesRead);
   }
 
   *export(): Generator<RdbElement> {

@@ -1,22 +1,23 @@
 /** Strings, and the deadlines of keys. A large string is paged (paged-string.ts). */
 import {
-  endOfParts,
   type ExpireCondition,
+  endOfParts,
   type KeyWriter,
   NEVER_MS,
-  refuse,
   Refused,
+  refuse,
   type SetOptions,
   STRING_BYTES_MAX,
   type StringPart,
   type StringParts,
   type StringView,
   TOO_LONG,
-  withParts,
-  type WriteResult,
   WRONG_TYPE,
+  type WriteResult,
+  withParts,
 } from '@kvd/redis';
 import { mayExpire } from '@kvd/replication/internal';
+import { type ChangeList, PIECE_BYTES } from '../history/change-list.ts';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import { isPagedString, type KeyRecord, newKey, pageOf } from '../pages/records.ts';
 import { liveAddress } from './expiry.ts';
@@ -66,24 +67,28 @@ export class PagedStrings implements KeyWriter, StringParts {
     if (inline === undefined) this.#writeParts(address, length, parts);
     else if (length > INLINE_BYTES_MAX) this.#writeParts(address, length, [[0, inline], ...parts]);
     else keys.edit(address, this.#type).value = binaryOf(withParts(inline, parts));
+    if (this.#scope.log !== undefined)
+      logParts(this.#scope.log, address, parts, inline?.length ?? Number(before.value));
     return length;
   }
 
   set(key: Buffer, value: Buffer, { condition, deadline, returnsOld }: SetOptions = {}): WriteResult {
-    const { keys, nowMs } = this.#scope;
+    const { keys, expiredUntilMs, log } = this.#scope;
     const old = returnsOld ? this.get(key) : undefined;
     const address = liveAddress(this.#scope, key);
     const before = keys.get(address);
     const applied = condition === undefined || (condition === 'present') === (before !== undefined);
     const deadlineMs = deadline === 'keep' ? before?.deadlineMs : deadline;
-    const isPast = deadlineMs !== undefined && deadlineMs <= nowMs;
+    const isPast = deadlineMs !== undefined && deadlineMs <= expiredUntilMs;
     if (!applied) return { applied, value: old };
-    if (isPast) keys.replace(address, undefined);
+    if (isPast && before !== undefined) keys.delete(address);
+    else if (isPast) keys.replace(address, undefined);
     else if (value.length > INLINE_BYTES_MAX) {
       this.#scope.budget.countAsOverhead(PAGING_BYTES);
       keys.replace(address, newKey(this.#type, '', deadlineMs));
       this.#writeParts(address, value.length, [[0, this.#scope.checked(value)]]);
     } else keys.replace(address, newKey(this.#type, this.#scope.stored(value), deadlineMs));
+    if (log !== undefined && !isPast) this.#logValue(log, address, binaryOf(value), deadlineMs);
     return { applied, value: old };
   }
 
@@ -93,6 +98,7 @@ export class PagedStrings implements KeyWriter, StringParts {
     // No number is long enough to be paged.
     const sum = sumOf(record && (isPagedString(record) ? '' : record.value), delta);
     this.#scope.keys.edit(address, this.#type).value = sum;
+    if (this.#scope.log !== undefined) this.#logValue(this.#scope.log, address, sum, record?.deadlineMs);
     return { applied: true, value: bufferOf(sum) };
   }
 
@@ -106,13 +112,19 @@ export class PagedStrings implements KeyWriter, StringParts {
   }
 
   expire(key: Buffer, atMs: number, condition?: ExpireCondition): WriteResult {
-    const { keys, nowMs } = this.#scope;
+    const { keys, expiredUntilMs, log } = this.#scope;
     const address = liveAddress(this.#scope, key);
     const record = keys.get(address);
     if (record === undefined || !mayExpire(record.deadlineMs, atMs, condition))
       return { applied: false, value: undefined };
-    if (atMs <= nowMs) keys.replace(address, undefined);
-    else keys.edit(address, record.type).deadlineMs = atMs === NEVER_MS ? undefined : atMs;
+    if (atMs <= expiredUntilMs) keys.delete(address);
+    else if (atMs === NEVER_MS) {
+      keys.edit(address, record.type).deadlineMs = undefined;
+      log?.add('PERSIST', address);
+    } else {
+      keys.edit(address, record.type).deadlineMs = atMs;
+      log?.add('PEXPIREAT', address, String(atMs));
+    }
     return { applied: true, value: undefined };
   }
 
@@ -123,6 +135,13 @@ export class PagedStrings implements KeyWriter, StringParts {
 
   getAndDelete(key: Buffer): WriteResult {
     return this.getAndExpire(key, 0);
+  }
+
+  /** A document keeps its deadline. */
+  #logValue(log: ChangeList, address: Binary, value: Binary, deadlineMs: number | undefined): void {
+    if (this.#type === 'json') log.add('JSON.SET', address, '$', value);
+    else if (deadlineMs === undefined) log.add('SET', address, value);
+    else log.add('SET', address, value, 'PXAT', String(deadlineMs));
   }
 
   #recordAt(address: Binary): Readonly<KeyRecord> | undefined {
@@ -146,4 +165,17 @@ export class PagedStrings implements KeyWriter, StringParts {
   #paged(address: Binary, length: number): PagedString {
     return new PagedString(this.#scope.keys.tree(address, this.#type, 0), length);
   }
+}
+
+/** `lengthBefore`: that of the string. SETRANGE without bytes would neither create nor extend it. */
+function logParts(log: ChangeList, address: Binary, parts: readonly StringPart[], lengthBefore: number): void {
+  let length = lengthBefore;
+  for (const [offset, bytes] of parts) {
+    if (bytes.length === 0) continue;
+    for (let at = 0; at < bytes.length; at += PIECE_BYTES)
+      log.add('SETRANGE', address, String(offset + at), binaryOf(bytes.subarray(at, at + PIECE_BYTES)));
+    length = Math.max(length, offset + bytes.length);
+  }
+  if (endOfParts(parts) > length) log.add('SETRANGE', address, String(endOfParts(parts) - 1), '\0');
+  else if (length === 0) log.add('APPEND', address, '');
 }

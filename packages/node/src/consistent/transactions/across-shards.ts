@@ -81,7 +81,12 @@ export class AcrossShards {
   }
 
   run(task: Task, step: Step): void {
-    const { context, participant, decisions, running, hold, answer } = this.#home;
+    const { context, runner, participant, decisions, running, hold, answer } = this.#home;
+    if (step.kind === 'stamped') {
+      if (step.step.kind === 'prepare') runner.history.adopt(step.stamp);
+      else if (participant.locks.holders.has(step.step.id.serial)) runner.history.noteCut(step.stamp);
+      return this.run(task, step.step);
+    }
     if (step.kind === 'lock') {
       const isLocal = task.session.node === context.self;
       return participant.lock({ isLocal, answer: (result) => task.state === 'queued' && answer(task, result) }, step);

@@ -12,6 +12,12 @@ export class Attempt {
   readonly shards = new Set<number>();
   readonly draws: number[] = [];
   readonly time: AttemptTime;
+  /** The version of the history settings that all its shards must have. */
+  historyVersion = 0;
+  /** The highest stamp of the shards that have granted it a lock. */
+  grantedStamp = 0;
+  /** Its own stamp, once that is reserved. */
+  stamp: number | undefined = undefined;
   readonly #steps: Steps;
   /** By shard. */
   readonly #awaited = new Map<number, Pending | undefined>();

@@ -22,6 +22,8 @@ import { some } from '../../resources/packed-list.ts';
 import { MemoryInUse } from '../../resources/request-budget.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { noSpace } from '../commands/leader-commands.ts';
+import type { ChangeList } from '../history/change-list.ts';
+import { clockOf } from '../history/log-messages.ts';
 import type { Task } from '../leader/sessions.ts';
 import { pacedBy } from '../pages/effects.ts';
 import { bytesOfAll, CHANGED, ONE_BY_ONE, type Result, type TransactionsRequest } from '../protocol.ts';
@@ -39,6 +41,11 @@ import { encodeWrites, type Writes, writesByShard } from './writes.ts';
 
 /** A pipeline that needs many pages runs faster where they are. */
 const PIPELINE_RUNS_MAX = 12;
+/**
+ * While the history settings spread, the shards may differ. A transaction that only some of them log would leave a gap,
+ * so it tries again after this time.
+ */
+const SETTINGS_RETRY_MS = 20;
 const ADVICE = 'send it in smaller parts, or give its keys one hash tag; nothing was done';
 
 export interface Coordination extends Shard {
@@ -119,6 +126,7 @@ export class Coordinator {
     });
     const time = new AttemptTime({ nowMs: runner.nowMs, monotonicMs: context.runtime.clock.monotonicMs() });
     const attempt = new Attempt(newId(), overlay, time, steps);
+    attempt.historyVersion = runner.history.state.settings.version;
     running.set(attempt.id.serial, this);
     this.#trace.attempts++;
     return attempt;
@@ -239,6 +247,9 @@ export class Coordinator {
     for (const [shard, { replies, grant }] of results) {
       const { nowMs, waitedMs, hasWatchedChanged, found } = grant ?? fields.decode(GRANT, replies.at(0) as Buffer);
       if (hasWatchedChanged) return this.#giveUp(CHANGED);
+      const { version, stamp } = clockOf(replies);
+      if (version !== attempt.historyVersion) return this.#restart(SETTINGS_RETRY_MS);
+      attempt.grantedStamp = Math.max(attempt.grantedStamp, stamp);
       attempt.time.noteGrant(nowMs);
       if (attempt.overlay.add(shard, found)) hasProgress = true;
       this.#home.context.keepAlive();
@@ -265,10 +276,15 @@ export class Coordinator {
     if (addsData && !runner.hasSpaceFor(budget.keptBytes))
       return this.#failed(refusal(noSpace(this.#home.context.runtime)));
     const steps = new Map<number, Step>();
+    const isLogged = writes.size > 0 && (draft.store.log?.changes.length ?? 0) > 0;
+    const stamp = isLogged
+      ? (this.#attempt.stamp = runner.history.reserve(this.#attempt.grantedStamp, nowMs))
+      : undefined;
     for (const shard of shards) {
+      if (shard === context.shard) continue;
       const own = writes.get(shard);
-      if (shard !== context.shard)
-        steps.set(shard, { kind: 'prepare', id, nowMs, addsData, writes: own && encodeWrites(own) });
+      const step: Step = { kind: 'prepare', id, nowMs, addsData, writes: own && encodeWrites(own) };
+      steps.set(shard, stamp === undefined ? step : { kind: 'stamped', stamp, step });
       context.keepAlive();
     }
     this.#round(steps, () => this.#decide(draft, writes));
@@ -279,13 +295,17 @@ export class Coordinator {
     const [task, { id, shards }] = [this.#task, this.#attempt];
     if (task.state !== 'queued') return this.#abort();
     if (shards.has(context.shard) && !participant.locks.holders.has(id.serial)) return this.#restart();
+    if (runner.history.state.settings.version !== this.#attempt.historyVersion) return this.#restart();
     runner.adoptTime(store.nowMs);
     if (error !== undefined) return this.#failed(runner.aborted(error));
     if (writes.has(context.shard)) participant.apply(id, writes.get(context.shard) as Writes);
     participant.end(id, 'commit');
     store.keep();
     runner.noteExpired(store.keys);
-    task.hasEffects = writes.size > 0 && task.kind === 'write';
+    const { stamp } = this.#attempt;
+    if (stamp !== undefined) runner.history.add((store.log as ChangeList).changes, store.nowMs, stamp);
+    if (store.progress !== undefined) runner.history.setProgress(store.progress);
+    task.hasEffects = (writes.size > 0 || store.progress !== undefined) && task.kind === 'write';
     const results = finished.map(({ execution, replies }) => runner.conclude(task, execution, replies));
     results.push(this.#end());
     const decision = { id, prepared: [...writes.keys()].filter((shard) => shard !== context.shard) };
@@ -312,6 +332,7 @@ export class Coordinator {
     if (absent === undefined) return false;
     const { id, overlay } = this.#attempt;
     this.#attempt.abort();
+    if (this.#attempt.stamp !== undefined) this.#home.runner.history.release(this.#attempt.stamp);
     if (!overlay.needs.certainShards.has(absent)) this.#restart();
     else this.#home.steps.send(absent, { kind: 'abort', id }, (result) => this.#failed(result));
     return true;
@@ -339,12 +360,13 @@ export class Coordinator {
     else this.#giveUp(this.#request.transactions.length > 1 ? refusal(ONE_BY_ONE) : result);
   }
 
-  #restart(): void {
+  #restart(delayMs = 0): void {
     this.#abort();
     if (this.#task.state !== 'queued') return;
     this.#home.context.totals.retries++;
     this.#attempt = this.#newAttempt();
     if (this.#wantsWholeShards) this.#after(wholeRetryMs(this.#trace.attempts), () => this.start());
+    else if (delayMs > 0) this.#after(delayMs, () => this.start());
     else this.start();
   }
 
@@ -355,6 +377,7 @@ export class Coordinator {
 
   #abort(): void {
     this.#attempt.abort();
+    if (this.#attempt.stamp !== undefined) this.#home.runner.history.release(this.#attempt.stamp);
     this.#home.running.delete(this.#attempt.id.serial);
   }
 }

@@ -7,6 +7,7 @@
  * writes are in the log, each later leader locks their keys again, and only the coordinator's shard can end it.
  */
 import { Buffer } from 'node:buffer';
+import { NOTHING } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
 import type { Job } from '../../database/executor/long-work.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
@@ -14,6 +15,7 @@ import { memoryPlan } from '../../resources/memory-plan.ts';
 import { BUFFER } from '../../resources/packed-list.ts';
 import { noSpace } from '../commands/leader-commands.ts';
 import { TICK_MS } from '../context.ts';
+import { SHARD_CLOCK } from '../history/log-messages.ts';
 import { under } from '../leader/receipts.ts';
 import type { Task } from '../leader/sessions.ts';
 import { markerOf } from '../log/cut.ts';
@@ -256,9 +258,13 @@ export class Participant {
         if (part.asker !== asker) return;
       }
       const grant = { nowMs: lockedAtMs, waitedMs, hasWatchedChanged, found: next.value };
-      if (asker?.isLocal) return this.#answer(part, { status: 'ok', replies: [], grant });
+      const { clock: stamp, state } = runner.history;
+      const { version } = state.settings;
+      const clock = version === 0 ? [] : [fields.encode(SHARD_CLOCK, { version, stamp })];
+      if (asker?.isLocal)
+        return this.#answer(part, { status: 'ok', replies: version === 0 ? clock : [NOTHING, ...clock], grant });
       const sizeHint = grant.found.reduce((sum, each) => sum + 8 + memoryOfFound(each), 64);
-      this.#answer(part, { status: 'ok', replies: [fields.encode(GRANT, grant, sizeHint)] });
+      this.#answer(part, { status: 'ok', replies: [fields.encode(GRANT, grant, sizeHint), ...clock] });
     } catch (error) {
       this.#answer(part, runner.aborted(error));
     }

@@ -3,12 +3,12 @@ import { Buffer } from 'node:buffer';
 import { Glob } from '@kvd/redis';
 import { ByteWriter } from '@kvd/replication/internal';
 import type { Job } from '../../database/executor/long-work.ts';
+import { pageAddress, splitPageAddress } from '../pages/addresses.ts';
 import { bufferOf } from '../pages/binary.ts';
 import { FIELDS_BY_DEADLINE } from '../pages/key-table.ts';
 import { isLargeLeaf, PAGE_BYTES } from '../pages/page.ts';
 import { writePagedRecord } from '../pages/record-codec.ts';
-import { pageAddress, splitPageAddress } from '../pages/addresses.ts';
-import { memoryOf, type KeyRecord, newKey, type Page, type PagedRecord } from '../pages/records.ts';
+import { type KeyRecord, memoryOf, newKey, type Page, type PagedRecord } from '../pages/records.ts';
 import { bytesOfAll } from '../protocol.ts';
 import { countExpired, NEVER_MS } from '../store/expiry.ts';
 import type { PagedStore } from '../store/paged-store.ts';
@@ -94,7 +94,8 @@ function readOne(store: PagedStore, read: Read, watched: LockStep['watched']): F
   if (read.kind === 'head') return { kind: 'record', record: headOf(keys.get(keys.addressOf(read.key))) };
   if (read.kind === 'count') return { kind: 'numbers', numbers: [store.keyCount, ...countExpired(store)] };
   if (read.kind === 'watched') {
-    const dueMs = watched.reduce((first, { key }) => Math.min(first, keys.dueMs(keys.addressOf(key))), NEVER_MS);
+    const expiring = store.expiredUntilMs === 0 ? [] : watched;
+    const dueMs = expiring.reduce((first, { key }) => Math.min(first, keys.dueMs(keys.addressOf(key))), NEVER_MS);
     return { kind: 'numbers', numbers: [dueMs] };
   }
   if (read.kind === 'scan') {

@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import { fields } from '@kvd/replication/internal';
 import { BUFFER } from '../../resources/packed-list.ts';
-import { decodePagedRecord, writePagedRecord, isEncodedLeaf } from '../pages/record-codec.ts';
+import { decodePagedRecord, isEncodedLeaf, writePagedRecord } from '../pages/record-codec.ts';
 import type { PagedRecord } from '../pages/records.ts';
 
 const { byte, flag, list, number, optional, structure, text, variants } = fields;
@@ -125,12 +125,20 @@ export interface CutStep {
   readonly cut: number;
 }
 
+/** In a database with a change log. The shard adopts the stamp (history/change-log.ts), and then takes the step. */
+export interface StampedStep {
+  readonly kind: 'stamped';
+  readonly stamp: number;
+  readonly step: PrepareStep | CutStep;
+}
+
 /** A result with the status `changed` means that the attempt has lost its locks. */
 export type Step =
   | LockStep
   | PrepareStep
   | ListStep
   | CutStep
+  | StampedStep
   | { readonly kind: 'commit'; readonly id: AttemptId }
   | { readonly kind: 'abort'; readonly id: AttemptId }
   /** From a participant to the coordinator's shard. The reply is a `Fate`. */
@@ -172,6 +180,9 @@ export const GRANT = structure<Grant>({
   ),
 });
 
+const PREPARE = { id: ATTEMPT_ID, nowMs: number, addsData: flag, writes: optional(BUFFER) };
+const CUT = { id: ATTEMPT_ID, cut: number };
+
 export const STEP = variants<Step, 'kind'>('kind', {
   lock: {
     ...{ id: ATTEMPT_ID, priority: number, isShared: flag, isFirst: flag, nowMs: number },
@@ -190,10 +201,11 @@ export const STEP = variants<Step, 'kind'>('kind', {
     ),
     bytesMax: number,
   },
-  prepare: { id: ATTEMPT_ID, nowMs: number, addsData: flag, writes: optional(BUFFER) },
+  prepare: PREPARE,
   commit: { id: ATTEMPT_ID },
   abort: { id: ATTEMPT_ID },
   inquire: { id: ATTEMPT_ID },
   list: { id: ATTEMPT_ID, nowMs: number, pattern: BUFFER, bytesMax: number },
-  cut: { id: ATTEMPT_ID, cut: number },
+  cut: CUT,
+  stamped: { stamp: number, step: variants<StampedStep['step'], 'kind'>('kind', { prepare: PREPARE, cut: CUT }) },
 });

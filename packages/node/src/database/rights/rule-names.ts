@@ -75,6 +75,7 @@ const COUNTERPARTS: ReadonlyMap<string, string> = new Map([
   ['kvd.load', 'set'],
   ['kvd.del', 'del'],
   ['kvd.hot', 'monitor'],
+  ['kvd.changes', 'dump'],
   ['kvd.stats', 'info'],
   ['kvd.members', 'cluster|nodes'],
   ['kvd.locate', 'cluster|nodes'],
@@ -82,6 +83,7 @@ const COUNTERPARTS: ReadonlyMap<string, string> = new Map([
 ]);
 /** For the administrative subcommands. */
 const ADMIN_COUNTERPARTS: ReadonlyMap<string, string> = new Map([
+  ['kvd.advance', 'replicaof'],
   ['kvd.backup', 'psync'],
   ['kvd.load', 'restore'],
   ['kvd.cluster', 'cluster|setslot'],

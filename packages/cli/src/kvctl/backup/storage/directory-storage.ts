@@ -1,6 +1,6 @@
 /** Backups in a directory. One run at a time adds or removes them: the holder of the directory's lock. */
 import { randomUUID } from 'node:crypto';
-import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { open, rename } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { NodeFileSystem } from '@kvd/node/engine';
@@ -48,6 +48,9 @@ export class DirectoryStorage implements ObjectStorage {
 
   async write(path: string, chunks: Chunks): Promise<void> {
     const temporary = join(this.directory, dirname(path), `.${randomUUID()}.tmp`);
+    // Only a location with archived changes has their folder.
+    if (dirname(path) === 'changes' && mkdirSync(dirname(temporary), { recursive: true }) !== undefined)
+      await this.#sync('.');
     try {
       await using file = await open(temporary, 'wx', 0o600);
       for await (const chunk of chunks) await file.writeFile(chunk);

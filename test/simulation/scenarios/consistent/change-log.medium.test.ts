@@ -1,0 +1,187 @@
+/** The limits, errors and edges of the change log. The serial replay with `--changes` checks its order at random. */
+import { expect, test } from 'vitest';
+import { groupsOf } from '../../consistent/replicas.ts';
+import { textOf } from '../../workloads/kind.ts';
+import { errorLike } from './database-scenario.ts';
+import { range, start } from './sharded-scenario.ts';
+
+const ALONE = { nodes: 1, n: 1, r: 1, w: 1 };
+
+async function withLog(settings, ...options: string[]) {
+  const started = await start(settings);
+  const { say } = started;
+  const history = async (...more: string[]) => {
+    const reply = await say('KVD.DATABASE', 'HISTORY', '1', ...more);
+    return Object.fromEntries(range(reply.length / 2).map((i) => [textOf(reply[2 * i]), reply[2 * i + 1]]));
+  };
+  await history('KEEP', '3600000', ...options);
+  /** The next position, and each entry as lines. */
+  const read = async (position: string, ...more: string[]) => {
+    const [next, entries] = await say('KVD.CHANGES', position, ...more);
+    return [textOf(next), entries.map(([, , , changes]) => changes.map((change) => change.map(textOf).join(' ')))];
+  };
+  return { ...started, history, read };
+}
+
+test('a change is an effect, and an undone command or transaction leaves none', async () => {
+  const { say, read, scenario } = await withLog({ ...ALONE, shards: 2 });
+  await say('SADD', 's', 'a');
+  await say('SPOP', 's');
+  await say('SET', 'k', 'text', 'PX', '50');
+  const deadlineMs = await say('PEXPIRETIME', 'k');
+  await say('EVAL', "redis.pcall('incr', 'k') redis.call('rpush', 'l', 1, 2) return 1", '0');
+  expect(await say('EVAL', "redis.call('set', 'lost', 1) while true do end", '0')).toEqual(errorLike(/steps/));
+  await scenario.wait(500);
+  expect((await read('0'))[1]).toEqual([
+    ['write SADD s a'],
+    ['write SREM s a'],
+    [`write SET k text PXAT ${deadlineMs}`],
+    ['write RPUSH l 1 2'],
+    ['expired DEL k'],
+  ]);
+});
+
+test('a list that LMOVE empties and fills keeps its deadline in the changes', async () => {
+  const { say, read } = await withLog(ALONE);
+  await say('RPUSH', 'l', 'x');
+  await say('PEXPIREAT', 'l', '9000000000000');
+  const [position] = await read('$');
+  await say('LMOVE', 'l', 'l', 'LEFT', 'RIGHT');
+  expect((await read(position))[1][0].at(-1)).toBe('write PEXPIREAT l 9000000000000');
+});
+
+test('a blocked reader gets the next matching change, and its position passes the others', async () => {
+  const { say, read, scenario, cluster } = await withLog({ shards: 4 });
+  const [first] = await read('$');
+  await say('SET', 'other', '1');
+  const [passed, none] = await read(first, 'MATCH', 'user:*');
+  expect([passed === first, none]).toEqual([false, []]);
+  const blocked = scenario.client(cluster.up[1], (link) =>
+    link.send([['KVD.CHANGES', passed, 'BLOCK', '0', 'MATCH', 'user:*']]),
+  );
+  await scenario.wait(3000);
+  await say('MSET', 'other', '2', 'user:1', 'a');
+  const writtenMs = scenario.nowMs;
+  const [[, [[, , isLast, changes]]]] = await scenario.finish(blocked);
+  expect([isLast, changes.map((change) => change.map(textOf))]).toEqual([1, [['write', 'SET', 'user:1', 'a']]]);
+  expect(scenario.nowMs - writtenMs).toBeLessThan(200);
+});
+
+test('a large transaction comes in pieces, of which only the last says that it ends', async () => {
+  const { say } = await withLog(ALONE);
+  await say('RPUSH', 'l', ...range(3000).map((i) => `${i}`.padEnd(200, '.')));
+  const [ends, elements] = [[], []];
+  for (let position = '0', entries = [0]; entries.length > 0; ) {
+    [position, entries] = await say('KVD.CHANGES', textOf(position), 'COUNT', '3');
+    for (const [, , isLast, changes] of entries) {
+      ends.push(isLast);
+      elements.push(...changes.flatMap((change) => change.slice(3).map((each) => Number.parseInt(textOf(each), 10))));
+    }
+  }
+  expect(ends.length).toBeGreaterThan(10);
+  expect([ends.indexOf(1), elements]).toEqual([ends.length - 1, range(3000)]);
+});
+
+test('the log stays within its size under churn, and a trimmed position is refused', async () => {
+  const { say, pipeline, read, history, cluster } = await withLog({ ...ALONE, shards: 2 }, 'MAXBYTES', '1mb');
+  const [first] = await read('$');
+  for (let round = 0; round < 40; round++) {
+    await pipeline(range(20).map((i) => ['SET', `k${i}`, `${round}`.padEnd(5000, '.')]));
+    expect((await history()).bytes).toBeLessThanOrEqual(2 ** 20);
+  }
+  const stored = groupsOf(cluster.up[0]).flatMap(({ replica }) => {
+    const { engine, prefix } = replica.member.log.partition;
+    using cursor = engine.cursor({ gte: Buffer.from(`${prefix}g`, 'latin1'), lt: Buffer.from(`${prefix}h`, 'latin1') });
+    return cursor.nextMany(1e6).map(([, value]) => value.length);
+  });
+  expect(stored.reduce((sum, each) => sum + each) / 2 ** 20).toBeCloseTo(0.9, 0.7);
+  expect(await say('KVD.CHANGES', first)).toEqual(errorLike(/^GONE .* no longer kept/));
+  expect((await read('0', 'COUNT', '1'))[1]).toHaveLength(1);
+});
+
+test('an idle database trims old changes, and then writes nothing; an idle reader keeps its place', async () => {
+  const { say, read, history, scenario, cluster, untilIdle } = await withLog({ shards: 4 }, 'KEEP', '20000');
+  const [first] = await read('$');
+  await say('SET', 'k', 'v');
+  const [last] = await read(first);
+  const written = () =>
+    cluster.up.flatMap(groupsOf).reduce((sum, { replica }) => sum + replica.member.log.lastIndex, 0);
+  await untilIdle();
+  const before = written();
+  await scenario.wait(5000);
+  expect(written()).toBe(before);
+  await scenario.wait(20_000);
+  const trimmed = written();
+  expect(trimmed).toBeGreaterThan(before);
+  await scenario.wait(30_000);
+  expect([written(), (await history()).bytes]).toEqual([trimmed, 0]);
+  expect(await say('KVD.CHANGES', first)).toEqual(errorLike(/^GONE/));
+  expect(await read(last)).toEqual([last, []]);
+});
+
+test('a position is refused once the log has been off, and so are bad arguments', async () => {
+  const { say, read, history } = await withLog(ALONE);
+  const [first] = await read('$');
+  expect(await say('KVD.CHANGES', 'yesterday')).toEqual(errorLike(/the position must be/));
+  expect(await say('KVD.DATABASE', 'HISTORY', '0', 'KEEP', '5000')).toEqual(errorLike(/always writable/));
+  await history('KEEP', '0');
+  expect(await say('KVD.CHANGES', first)).toEqual(errorLike(/keeps no changes/));
+  await say('SET', 'unlogged', '1');
+  await history('KEEP', '5000');
+  expect(await say('KVD.CHANGES', first)).toEqual(errorLike(/^GONE .* not of this change log/));
+});
+
+test('a reader needs the right to read each key that it gets', async () => {
+  const { say, pipeline } = await withLog(ALONE);
+  await say('ACL', 'SETUSER', 'app', 'on', '>p', '~app:*', '+@all');
+  await say('MSET', 'app:1', 'a', 'secret', 'b');
+  const [, all, own] = await pipeline([
+    ['AUTH', 'app', 'p'],
+    ['KVD.CHANGES', '0'],
+    ['KVD.CHANGES', '0', 'MATCH', 'app:*'],
+  ]);
+  expect(all).toEqual(errorLike(/^NOPERM/));
+  expect(own[1][0][3].map((change) => textOf(change[2]))).toEqual(['app:1']);
+});
+
+test.each([1, 4])(
+  'a standby with %d shards applies a transaction once or not at all, and expires nothing',
+  async (shards) => {
+    const { say, pipeline, scenario } = await start({ ...ALONE, shards });
+    const apply = async (from, to, ...commands) =>
+      (await pipeline([['MULTI'], ['KVD.ADVANCE', from, to, '1'], ...commands, ['EXEC']])).at(-1);
+    expect(await apply('', 'a', ['SET', 'k', '1'])).toEqual(errorLike(/not a standby/));
+    await say('KVD.DATABASE', 'ROLE', '1', 'STANDBY');
+    expect(await apply('', 'a', ['SET', 'k', '1', 'PXAT', '5'], ['RPUSH', 'l', 'x'])).toHaveLength(3);
+    expect(await apply('', 'a', ['RPUSH', 'l', 'x'])).toEqual(errorLike(/^MOVEDON .* 'a'/));
+    expect(await apply('a', 'b', ['RPUSH', 'l', 'y'], ['INCR', 'l'])).toEqual(errorLike(/^WRONGTYPE/));
+    expect(await say('EVAL', "return redis.pcall('del', 'l')", '0')).toEqual(errorLike(/^READONLY/));
+    await scenario.wait(1000);
+    expect([await say('DBSIZE'), await say('LLEN', 'l'), textOf(await say('GET', 'k'))]).toEqual([2, 1, '1']);
+    await say('KVD.DATABASE', 'ROLE', '1', 'PRIMARY');
+    expect(await say('DBSIZE')).toBe(1);
+    await say('KVD.DATABASE', 'ROLE', '1', 'STANDBY');
+    expect(await apply('a', 'b', ['RPUSH', 'l', 'y'])).toEqual(errorLike(/^MOVEDON .* ''/));
+  },
+);
+
+test('a database that is loading refuses all clients, and keeps its position when it becomes a standby', async () => {
+  const { say, pipeline } = await start({ ...ALONE, shards: 2 });
+  const role = async (...words) => {
+    const reply = (await say('KVD.DATABASE', 'ROLE', '1', ...words)).map(textOf);
+    return ['role', 'position'].map((name) => reply[reply.indexOf(name) + 1]);
+  };
+  await say('SET', 'k', 'v');
+  expect(await say('KVD.DATABASE', 'ROLE', '1', 'LOADING')).toEqual(errorLike(/has keys/));
+  await say('DEL', 'k');
+  await role('LOADING');
+  await pipeline([['MULTI'], ['KVD.ADVANCE', '', 'a', '1'], ['MSET', 'k', '1', 'l', '2'], ['EXEC']]);
+  for (const command of [['GET', 'k'], ['MGET', 'k', 'l'], ['SCAN', '0'], ['DBSIZE'], ['KEYS', '*'], ['DEL', 'k']])
+    expect(await say(...command), command[0]).toEqual(errorLike(/^LOADING/));
+  expect(await role('STANDBY', 'FROM', 'LOADING')).toEqual(['standby', 'a']);
+  expect(await role('LOADING', 'FROM', 'STANDBY')).toEqual(['loading', 'a']);
+  await role('PRIMARY');
+  // A tool that has missed the promotion must not undo it.
+  expect((await role('STANDBY', 'FROM', 'LOADING'))[0]).toBe('primary');
+  expect(textOf(await say('GET', 'k'))).toBe('1');
+});
