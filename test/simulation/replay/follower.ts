@@ -112,7 +112,7 @@ export class Follower {
       const words = changes[0].slice(1).map((word) => Buffer.from(word).toString('latin1'));
       reference.setTime(timeMs);
       for (const number of this.#runs.get(nameOf(readPosition(position).stamp, words)) ?? [])
-        for (const { commands } of byNumber.get(number) ?? []) reference.run(commands);
+        for (const { commands, run = (store) => store.run(commands) } of byNumber.get(number) ?? []) run(reference);
       apply(mirror, transaction);
       latestMs = Math.max(latestMs, timeMs);
       compare(`at ${position}`, [...reference.takeChanged(), ...mirror.takeChanged()], latestMs, reference, mirror);

@@ -118,8 +118,9 @@ export class ReplayClient {
     };
     for (const [i, moment] of moments.entries()) {
       const got = [i === moments.length - 1 ? reply : null];
-      const check = (store: SingleStore) => difference([command], got, (i === 0 ? first : later)(store));
-      replay.add({ ...moment, commands: [command], check }, interval);
+      const run = i === 0 ? first : later;
+      const check = (store: SingleStore) => difference([command], got, run(store));
+      replay.add({ ...moment, commands: [command], run, check }, interval);
     }
   }
 

@@ -21,6 +21,8 @@ const SHOWN_STEPS = 12;
 /** What the replay does at a request's moment. */
 export interface ReplayStep extends Moment {
   readonly commands: readonly Command[];
+  /** Runs the step, if it is not just its commands. */
+  readonly run?: (store: SingleStore) => readonly Reply[];
   /** Returns what is wrong, if anything. */
   readonly check: (store: SingleStore) => string | undefined;
 }
