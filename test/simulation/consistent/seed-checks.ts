@@ -133,14 +133,15 @@ export class SeedChecks {
     return this.#follower;
   }
 
-  /** Only a recovery may end the log that the reader has followed. */
+  /** Only a recovery may end the log that the reader has followed. Lost disks may have taken the log or its end with them. */
   async endFollower(check: (link: Link, services: NodeServices) => Promise<boolean>): Promise<void> {
     const { cluster } = this.#world;
     const machine = cluster.up.at(-1);
     this.#isFollowed = false;
+    if (this.#mayHaveLostData) return;
     await this.#retry('the last changes', machine, (link) => check(link, machine.node.services.inDatabase(DATABASE)));
     const wasRecovered = groupsOf(machine).some(({ replica }) => isFromRecovery(replica.epoch));
-    if (this.#follower.isGone && !wasRecovered && !this.#mayHaveLostData)
+    if (this.#follower.isGone && !wasRecovered)
       throw new InvariantViolation('I56 change log', 'a position is gone, although no shard was recovered');
   }
 
