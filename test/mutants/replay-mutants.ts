@@ -3,7 +3,7 @@ import type { Mutant } from './mutants.ts';
 
 const TRANSACTIONS = 'packages/node/src/consistent/transactions';
 const HISTORY = 'packages/node/src/consistent/history';
-const CHANGES = { foundBy: ['I56'], flags: ['--replay', '--changes', '--faults', ''], seed: 1 };
+const CHANGES = { foundBy: ['I56'], flags: ['--replay', '--changes', '--faults', ''] };
 const REPLAY = { foundBy: ['I53'], flags: ['--replay', '--faults', ''] };
 
 export const REPLAY_MUTANTS: readonly Mutant[] = [
@@ -60,12 +60,14 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
     bug: 'CHANGES: a reader is moved past the records that a shard has not sent yet',
     edits: [{ file: `${HISTORY}/merge.ts`, find: 'if (hasMore && ', replace: 'if (false && ' }],
     ...CHANGES,
+    seed: 1,
   },
   {
     name: 'changes-repeat',
     bug: 'CHANGES: a reader gets the earlier entries of a record again',
     edits: [{ file: `${HISTORY}/merge.ts`, find: 'comparePositions(position, after) > 0 && ', replace: '' }],
     ...CHANGES,
+    seed: 1,
   },
   {
     name: 'changes-split-transaction',
@@ -75,11 +77,13 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
       { file: `${HISTORY}/change-list.ts`, find: '32 * 1024', replace: '32' },
     ],
     ...CHANGES,
+    seed: 1,
   },
   {
     name: 'changes-early-mark',
     bug: 'CHANGES: a transaction across shards does not hold the mark back until it is decided',
     edits: [{ file: `${HISTORY}/change-log.ts`, find: 'of this.#reserved)', replace: 'of [])' }],
     ...CHANGES,
+    seed: 2,
   },
 ];
