@@ -123,6 +123,13 @@ test('WATCH notices a key that a transaction has created and deleted', async () 
   expect((await pipeline([['WATCH', 'a'], ['EVAL', script, '0'], ...multi('GET b')])).at(-1)).toBeNull();
 });
 
+test('WATCH ignores a SET of a missing key with a deadline in the past, as in one shard', async () => {
+  const { pipeline, key } = await start({ shards: 2, nodes: 1, n: 1, r: 1, w: 1 });
+  const script = "redis.call('set', KEYS[1], 1, 'pxat', 1) redis.call('set', KEYS[2], 1)";
+  const replies = await pipeline([['WATCH', key(0)], ['EVAL', script, '2', key(0), key(1)], ...multi('INCR n')]);
+  expect(replies.at(-1)).toEqual([1]);
+});
+
 test('clients that compete for two accounts all get on', async () => {
   const { scenario, cluster } = await start({ shards: 3 });
   const clients = range(18).map((i) =>

@@ -81,14 +81,16 @@ export class PagedStrings implements KeyWriter, StringParts {
     const deadlineMs = deadline === 'keep' ? before?.deadlineMs : deadline;
     const isPast = deadlineMs !== undefined && deadlineMs <= expiredUntilMs;
     if (!applied) return { applied, value: old };
-    if (isPast && before !== undefined) keys.delete(address);
-    else if (isPast) keys.replace(address, undefined);
-    else if (value.length > INLINE_BYTES_MAX) {
+    if (isPast) {
+      if (before !== undefined) keys.delete(address);
+      return { applied, value: old };
+    }
+    if (value.length > INLINE_BYTES_MAX) {
       this.#scope.budget.countAsOverhead(PAGING_BYTES);
       keys.replace(address, newKey(this.#type, '', deadlineMs));
       this.#writeParts(address, value.length, [[0, this.#scope.checked(value)]]);
     } else keys.replace(address, newKey(this.#type, this.#scope.stored(value), deadlineMs));
-    if (log !== undefined && !isPast) this.#logValue(log, address, binaryOf(value), deadlineMs);
+    if (log !== undefined) this.#logValue(log, address, binaryOf(value), deadlineMs);
     return { applied, value: old };
   }
 
