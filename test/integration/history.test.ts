@@ -282,6 +282,45 @@ test(
   LONG_MS,
 );
 
+test(
+  'a standby refuses MOVE and FLUSHALL before they change another database, and a promotion happens once',
+  async () => {
+    await other.until(1, 'database', 'set', '11', '--consistent');
+    const [standby, beside] = [connect(other.portOf(1), 11), connect(other.portOf(1), 0)];
+    await Promise.all([standby.set('moved', 'v'), beside.set('stays', 'v')]);
+    await beside.call('KVD.DATABASE', 'ROLE', '11', 'STANDBY');
+    await expect(standby.move('moved', 0)).rejects.toThrow('READONLY kvd: database 11 is a standby');
+    await expect(beside.flushall()).rejects.toThrow('READONLY');
+    expect(await beside.mget('moved', 'stays')).toEqual([null, 'v']);
+    expect(await other.until(1, '-n', '11', 'standby', 'promote')).toContain('--keep-changes');
+    expect(await other.until(1, '-n', '11', 'standby', 'promote')).toContain('is not a standby');
+  },
+  LONG_MS,
+);
+
+test(
+  'an unfinished restore does not stop the backups of the other databases',
+  async () => {
+    await withLog(12, 2);
+    const directory = mkdtempSync(join(tmpdir(), 'kvd-history-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const admin = connect(source.portOf(1), 0);
+    await admin.set('backed-up', 'v');
+    await admin.call('KVD.DATABASE', 'ROLE', '12', 'LOADING');
+    const line = 'without database 12, which was being filled';
+    expect(await source.until(1, 'backup', directory)).toContain(line);
+    expect((await source.kvctl(1, 'status')).output).not.toContain('LOADING');
+    expect(await other.until(1, 'restore', directory, '--prefix', 'backed-up')).toContain(line);
+    expect(await connect(other.portOf(1), 0).get('backed-up')).toBe('v');
+    await admin.call('KVD.DATABASE', 'ROLE', '12', 'PRIMARY');
+
+    const refusalOf = async (...words) => (await source.kvctl(1, 'restore', directory, '-n', '12', ...words)).output;
+    expect(await refusalOf('--at', 'now', '--key', 'k')).toContain('fills a whole empty database');
+    expect(await refusalOf('--at', '1767225600123-4@9f3c2a1b')).toContain('give a position with --before');
+  },
+  LONG_MS,
+);
+
 test.each([
   { database: 3, shards: 1 },
   { database: 6, shards: 4 },

@@ -5,11 +5,11 @@ import { formatTable, printable } from '../../output.ts';
 import { formatTime } from '../../past-time.ts';
 import { formatSize } from '../../size.ts';
 import { type CommandContext, type Output, print } from '../context.ts';
-import { archiveChanges, chunksIn, coverageOf, pruneArchive } from '../history/archive.ts';
+import { archiveChanges, type Coverage, chunksIn, coverageOf, pruneArchive } from '../history/archive.ts';
 import { byCluster } from './clusters.ts';
 import { type CollectOptions, collectBackup } from './collect.ts';
 import { holdersOf, PIN } from './holds.ts';
-import { bytesOf, filesOf, holdsAll, type Manifest } from './manifest.ts';
+import { bytesOf, filesOf, holdsAll, loadingDatabaseLines, type Manifest } from './manifest.ts';
 import { expiredBackups, type Retention } from './retention.ts';
 import type { BackupStore, FileList } from './store.ts';
 import { StoreWriter } from './store-writer.ts';
@@ -42,6 +42,7 @@ export async function take(context: CommandContext, store: BackupStore, options:
       ...gaps,
       ...manifest.absent.map(({ member, why }) => `without ${member}: ${why}`),
       ...incompleteKeyLines(manifest),
+      ...loadingDatabaseLines(manifest),
       `backup ${manifest.id} is ${stateOf(manifest)}: about ${manifest.keys} keys, ${formatSize(summary.sizeBytes)}, of which ${formatSize(copiedBytes)} were copied`,
       ...(pruned?.lines ?? []),
     ]);
@@ -91,13 +92,7 @@ export async function list(output: Output, store: BackupStore): Promise<number> 
       const changes = coveredFrom((backups[i] as Partial<Manifest>).timeMs);
       return changes.length === 0 ? each : { ...each, changes };
     }),
-    [
-      ...formatTable([head, ...rows]),
-      ...covered.map(
-        ({ database, fromMs, toMs }) =>
-          `database ${database} can be restored with --at to any time from ${formatTime(fromMs + 1000)} to ${formatTime(toMs)}`,
-      ),
-    ],
+    [...formatTable([head, ...rows]), ...covered.map(coverageLine)],
   );
   return EXIT_CODES.ok;
 }
@@ -212,6 +207,13 @@ async function removeUnlessHeld(writer: StoreWriter, unwanted: readonly string[]
 /** Only `verify` reads their contents. */
 function hasFiles({ sizeProblemOf, isMarkedCorrupt }: FileList, manifest: Manifest): boolean {
   return filesOf(manifest).every((file) => sizeProblemOf(file) === undefined && !isMarkedCorrupt(file));
+}
+
+/** The times are whole seconds within the covered ones. */
+function coverageLine({ database, fromMs, toMs }: Coverage): string {
+  const [from, to] = [formatTime(fromMs + 1000), formatTime(toMs)];
+  const times = from <= to ? `any time from ${from} to ${to}` : `times from ${from} on, after the next backup`;
+  return `database ${database} can be restored with --at to ${times}`;
 }
 
 function incompleteKeyLines({ incompleteKeys = [] }: Manifest): readonly string[] {

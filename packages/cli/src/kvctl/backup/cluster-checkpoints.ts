@@ -35,6 +35,8 @@ export interface Begun extends Omit<StoredCheckpoint, 'files'> {
   readonly keys: number;
   /** The consistent databases. Each of their shards is taken from one voter. */
   readonly consistent?: readonly number[];
+  /** Those of them that are being filled, and cannot be read. */
+  readonly loading?: readonly number[];
   readonly hasCuts?: boolean;
   /** By database. */
   readonly shardCounts?: Readonly<Record<number, number>>;
@@ -62,6 +64,8 @@ export interface BegunCheckpoints {
   readonly ofDatabases: readonly BegunDatabase[];
   /** The number of shards of each consistent database. */
   readonly databases: ReadonlyMap<number, number>;
+  /** The consistent databases that were not wanted. */
+  readonly omitted: readonly number[];
   readonly timeMs: number;
 }
 
@@ -98,25 +102,27 @@ export class ClusterCheckpoints implements Disposable {
     this.connections[Symbol.dispose]();
   }
 
-  /** With `only`, it leaves out the other consistent databases. Throws CliError. */
-  async begin(only?: number): Promise<BegunCheckpoints> {
+  /** `isWanted` chooses the consistent databases. Throws CliError. */
+  async begin(isWanted: (database: number, isLoading: boolean) => boolean): Promise<BegunCheckpoints> {
     const first = await this.onEach(begin);
     const latest = await this.onEach(begin);
     this.checkCoverage(latest);
     this.#hasCuts = latest.every(({ hasCuts }) => hasCuts);
     await this.#checkMembers();
     const databases = new Map(
-      latest.flatMap(({ consistent = [], shardCounts }) =>
-        consistent.filter((each) => each === (only ?? each)).map((each) => [each, shardCounts?.[each] ?? 1]),
-      ),
+      latest.flatMap(({ consistent = [], shardCounts }) => consistent.map((each) => [each, shardCounts?.[each] ?? 1])),
     );
+    const loading = new Set(latest.flatMap((each) => each.loading ?? []));
+    const omitted = [...databases.keys()].filter((each) => !isWanted(each, loading.has(each)));
+    for (const each of omitted) databases.delete(each);
     const ofDatabases: BegunDatabase[] = [];
     for (const [database, count] of databases) ofDatabases.push(...(await this.beginAtOneMoment(database, count)));
     const ofMembers = [
       ...first.filter(({ isInTransit, member }) => isInTransit && !this.absent.has(member)),
       ...latest,
     ];
-    return { ofMembers, latest, ofDatabases, databases, timeMs: Math.min(...first.map(({ timeMs }) => timeMs)) };
+    const timeMs = Math.min(...first.map((each) => each.timeMs));
+    return { ofMembers, latest, ofDatabases, databases, omitted, timeMs };
   }
 
   /** Runs on all members that are not absent, at once. A member that fails is absent from then on. */

@@ -44,7 +44,9 @@ class Collection {
 
   async run(): Promise<Manifest> {
     const { isCompact } = this.#options;
-    const { ofMembers: wanted, latest, ofDatabases, databases, timeMs } = await this.#source.begin();
+    // A database that is being filled has only a part of data that exists elsewhere, so the backup is complete without it.
+    const all = await this.#source.begin((_, isLoading) => !isLoading);
+    const { ofMembers: wanted, latest, ofDatabases, databases, omitted, timeMs } = all;
     if (isCompact) checkMergeable(latest);
     const advance = this.#options.track(workBytes(wanted, ofDatabases, isCompact));
     const copied = await (isCompact ? this.#mergeMembers(wanted, advance) : this.#copyMembers(wanted, advance));
@@ -65,6 +67,7 @@ class Collection {
       isComplete,
       absent,
       ...(incompleteKeys.length > 0 && { incompleteKeys }),
+      ...(omitted.length > 0 && { loadingDatabases: omitted }),
       ...(isCompact && { mergedMembers: present.map(({ member }) => member) }),
       checkpoints,
     });

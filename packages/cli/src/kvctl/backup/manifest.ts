@@ -61,6 +61,8 @@ export interface Manifest {
   readonly isComplete: boolean;
   /** Keys that an import or restore had not finished writing. Absent if there are none. */
   readonly incompleteKeys?: readonly { readonly database: number; readonly key: string }[];
+  /** Databases that it leaves out, because a standby's tool or a restore was filling them. Absent if there are none. */
+  readonly loadingDatabases?: readonly number[];
   readonly absent: readonly { readonly member: string; readonly why: string }[];
   /** Set in a compact backup: the members whose checkpoints were merged into one. */
   readonly mergedMembers?: readonly string[];
@@ -70,6 +72,12 @@ export interface Manifest {
 /** Whether the backup has every acknowledged write, and no half-loaded key. */
 export function holdsAll({ isComplete, incompleteKeys }: Manifest): boolean {
   return isComplete && incompleteKeys === undefined;
+}
+
+export function loadingDatabaseLines({ id, loadingDatabases = [] }: Manifest): readonly string[] {
+  return loadingDatabases.map(
+    (each) => `backup ${id} is without database ${each}, which was being filled by "kvctl standby" or "kvctl restore"`,
+  );
 }
 
 export function objectOf({ object, sha256 }: StoredFile): string {

@@ -34,7 +34,8 @@ export function addRestore({ program, add, run, environment }: KvctlBuilder): vo
     program.setOptionValueWithSource('key', privateKey, 'cli');
     const flags = typedFlags(command);
     checkSource(location, flags);
-    const recovery = await recoveryOf(flags, environment, location);
+    const keys = keyFlags.filter((text) => text !== privateKey);
+    const recovery = await recoveryOf({ ...flags, key: keys[0] }, environment, location);
     if (recovery !== undefined) {
       const [{ recover }, store] = [
         await import('../history/recovery.ts'),
@@ -42,11 +43,7 @@ export function addRestore({ program, add, run, environment }: KvctlBuilder): vo
       ];
       return run(command, (context) => withStore(store, (opened) => recover(context, opened, recovery)));
     }
-    const options = optionsOf(
-      flags,
-      environment,
-      keyFlags.filter((text) => text !== privateKey),
-    );
+    const options = optionsOf(flags, environment, keys);
     const storeOptions = location === undefined ? undefined : await storeOptionsOf(location, flags);
     return run(command, async (connected) => {
       const context = { ...connected, target: targetOf(flags, environment, '15s') };
@@ -120,7 +117,7 @@ async function recoveryOf(
 ): Promise<Recovery | undefined> {
   const { at, before, into } = flags as Readonly<Record<string, string | undefined>>;
   if (at === undefined && !before?.includes('@')) return undefined;
-  const other = ['flushed', 'key', 'prefix', 'match', 'part', 'replace', 'users', 'dryRun'].find(
+  const other = ['flushed', 'id', 'key', 'prefix', 'match', 'part', 'replace', 'users', 'dryRun'].find(
     (name) => flags[name] !== undefined,
   );
   if (other !== undefined || location === undefined)
@@ -129,6 +126,7 @@ async function recoveryOf(
     );
   const from = namedDatabase(flags, environment) ?? refuse('name the database to restore with -n');
   const { readPosition } = await import('@kvd/node/internal');
+  if (at?.includes('@')) refuse('--at takes a time; give a position with --before');
   const moment =
     at === undefined
       ? (readPosition(before as string) ??

@@ -24,8 +24,7 @@ export async function follow(context: CommandContext, from: ConnectionTarget): P
   using standby = await DatabaseHistory.open(context.target);
   using source = await DatabaseHistory.open(from);
   const report = (event: string, line: string): void => print(context, { event, message: line }, [line]);
-  // This fails early if the source keeps no changes.
-  await source.read('$', 'COUNT', '0');
+  await checkHasLog(source, from);
   const copyLibraries = libraryCopier(context, source, standby);
   for (let hasFollowed = false; ; ) {
     try {
@@ -52,6 +51,17 @@ export async function follow(context: CommandContext, from: ConnectionTarget): P
         await sleep(RETRY_MS);
       }
     }
+  }
+}
+
+/** Throws CliError. Two clusters are involved, so the error names the one that has refused. */
+async function checkHasLog(source: DatabaseHistory, { host, port }: ConnectionTarget): Promise<void> {
+  try {
+    await source.read('$', 'COUNT', '0');
+  } catch (cause) {
+    const refusal = refusalIn(cause);
+    if (refusal === undefined) throw cause;
+    throw new CliError('CLI_SOURCE_FAILED', `the source at ${host}:${port} has answered: ${refusal}`, { cause });
   }
 }
 
@@ -154,6 +164,8 @@ function coverageOf({ untilMs }: HistoryStatus): string {
 export async function promote(context: CommandContext): Promise<void> {
   using standby = await DatabaseHistory.open(context.target);
   const before = await standby.status();
+  if (before.role === 'primary')
+    return print(context, before, [`database ${standby.database} is not a standby, and takes writes already`]);
   if (before.role === 'loading' && !isWhole(placeOf(before)))
     throw new CliError(
       'CLI_NOT_AVAILABLE',
@@ -163,13 +175,22 @@ export async function promote(context: CommandContext): Promise<void> {
   print(context, status, [
     `database ${standby.database} takes writes now; ${coverageOf(status)}`,
     'If the source still serves, there are two databases now. Keep clients away from it.',
+    ...adviceOnLog(status),
   ]);
+}
+
+function adviceOnLog({ database, keepMs }: HistoryStatus): readonly string[] {
+  if (keepMs > 0) return [];
+  return [
+    `For a standby or a restore of it, keep its changes with "kvctl database set ${database} --keep-changes 24h".`,
+  ];
 }
 
 /** Stops the source's writes, applies its last changes, and promotes the standby. It may be repeated. Throws CliError. */
 export async function switchOver(context: CommandContext, from: ConnectionTarget): Promise<void> {
   using standby = await DatabaseHistory.open(context.target);
   using source = await DatabaseHistory.open(from);
+  await checkHasLog(source, from);
   // The source stops its writes only once it is certain that the standby follows it. The pause is then short.
   await catchUp(context, source, standby, Date.now());
   await source.setRole('standby');
@@ -179,6 +200,7 @@ export async function switchOver(context: CommandContext, from: ConnectionTarget
   print(context, status, [
     `database ${standby.database} takes writes now, and has every write of its source`,
     `The source refuses writes. Point the clients here.`,
+    ...adviceOnLog(status),
   ]);
 }
 

@@ -2,7 +2,7 @@
 import { CliError } from '../../errors.ts';
 import { formatTime } from '../../past-time.ts';
 import { byCluster } from '../backup/clusters.ts';
-import { bytesOf, filesOf, type Manifest } from '../backup/manifest.ts';
+import { bytesOf, filesOf, loadingDatabaseLines, type Manifest } from '../backup/manifest.ts';
 import type { BackupStore } from '../backup/store.ts';
 import { fileProblems, sizeProblems } from '../backup/verification.ts';
 import { Steps } from '../backup/work.ts';
@@ -46,7 +46,15 @@ export async function restoreBackup(
     };
     return await restore(
       context,
-      { kind: 'backup', id, timeMs, readers: [reader], settings: reader, remarks, onProgress },
+      {
+        kind: 'backup',
+        id,
+        timeMs,
+        readers: [reader],
+        settings: reader,
+        remarks: [...remarks, ...loadingDatabaseLines(manifest)],
+        onProgress,
+      },
       options,
     );
   } finally {

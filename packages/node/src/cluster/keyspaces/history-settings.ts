@@ -12,6 +12,13 @@ export const HISTORY: Feature = { name: 'change logs and standbys', version: 8 }
 export const ROLES = ['primary', 'loading', 'standby'] as const;
 export type Role = (typeof ROLES)[number];
 
+/** The error for a client's request that the role does not allow. */
+export function refusalOfRole(database: number, role: Exclude<Role, 'primary'>): string {
+  return role === 'standby'
+    ? `READONLY kvd: database ${database} is a standby; write to its source, or end that with "kvctl standby promote"; nothing was done`
+    : `LOADING kvd: database ${database} is being filled by "kvctl standby follow" or "kvctl restore"; wait for that, or run it again; nothing was done`;
+}
+
 export interface HistorySettings {
   /** It rises with each change of the settings. 0 if there has been none. */
   readonly version: number;

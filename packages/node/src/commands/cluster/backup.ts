@@ -5,7 +5,7 @@
  *       Makes a checkpoint of this member. JSON: its `number` and `name`, its `files` with `name` and `sizeBytes`, and
  *       `member clusterId version format timeMs keys`. `isInTransit` is true if it may have hints or slots that are
  *       moving away, and `leastCopies` is the smallest W. `consistent` lists the databases that it does not include,
- *       and `shardCounts` has their numbers of shards.
+ *       and `shardCounts` has their numbers of shards. `loading` lists those that a standby's tool or a restore is filling.
  *   `KVD.BACKUP DATABASE n [shard …]`
  *       Makes a checkpoint of this member's replica of a consistent database, once that has every acknowledged write.
  *       JSON: `number name files member version format database`. If the database has several shards, name the wanted
@@ -38,6 +38,7 @@ import type { FileOfCheckpoint } from '../../backup/checkpoints.ts';
 import { awaitsCheckpoint } from '../../backup/flush-notes.ts';
 import { DATA_FORMAT } from '../../cluster/directory/directory-format.ts';
 import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { historyOf } from '../../cluster/keyspaces/history-settings.ts';
 import { mayLackWrites, readHealth } from '../../cluster/replicas/rebuild-progress.ts';
 import { type Call, type CommandSpec, consistentDatabases, type NodeServices } from '../../database/database.ts';
 import { whenTrue } from '../../database/poll.ts';
@@ -67,6 +68,7 @@ async function begin({ services, session }: Call): Promise<RespValue> {
     format: DATA_FORMAT,
     consistent,
     shardCounts: Object.fromEntries(consistent.map((each) => [each, shardsOf(services.inDatabase(each).generation())])),
+    loading: consistent.filter((each) => historyOf(services.keyspaces(), each).role === 'loading'),
     hasCuts: true,
     timeMs: services.nowMs(),
     isInTransit: wasInTransit || isInTransit(services),

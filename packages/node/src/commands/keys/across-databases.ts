@@ -1,7 +1,8 @@
-/** The requests of COPY and MOVE: transactions on one key, in a database of any kind. */
+/** Helpers of commands that span databases. COPY and MOVE send transactions on one key, in a database of any kind. */
 import { Buffer } from 'node:buffer';
 import { type Command, errorOf, NOTHING, Refused, type RespValue } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
+import { historyOf, refusalOfRole } from '../../cluster/keyspaces/history-settings.ts';
 import { type Call, derivedCall, type KeyTransaction, kindOf } from '../../database/database.ts';
 import { bulkStrings, bytesOfReply, isNothing, numberAt } from '../../database/encoded-replies.ts';
 
@@ -11,6 +12,12 @@ export const ABSTTL: Buffer = Buffer.from('absttl');
 export function callIn(call: Call, database: number): Call {
   if (database < 0 || database >= DATABASES) throw new Refused('ERR DB index is out of range');
   return derivedCall(call, { services: call.services.inDatabase(database) });
+}
+
+/** A command of several requests calls it before the first one. Throws Refused for a standby. */
+export function checkTakesWrites({ services }: Call, database: number): void {
+  const { role } = historyOf(services.keyspaces(), database);
+  if (role !== 'primary') throw new Refused(refusalOfRole(database, role));
 }
 
 /** A key as the arguments of RESTORE with ABSTTL. */

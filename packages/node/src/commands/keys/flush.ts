@@ -15,12 +15,14 @@ import {
 } from '../../database/database.ts';
 import { ALL_DATABASES } from '../../database/rights/permissions.ts';
 import { family, inKind } from '../spec-builders.ts';
+import { checkTakesWrites } from './across-databases.ts';
 
 function flushDatabases(call: Call, name: string, databases: readonly number[]): void {
   const { args, services, session } = call;
   checkFlushOptions(args);
   const problem = flushProblem(services, args);
   if (problem !== undefined) return call.reply(problem);
+  for (const database of databases) checkTakesWrites(call, database);
   const keys = keysIn(services, databases);
   services.flush(databases, (outcome) => {
     const detail = outcome.status === 'ok' ? undefined : { detail: outcome.detail };

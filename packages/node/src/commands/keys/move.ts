@@ -14,7 +14,7 @@ import { isCopyWithDatabase } from '../../database/argument-checks.ts';
 import { type Call, type CommandSpec, derivedCall } from '../../database/database.ts';
 import { bulkStrings, bytesOfReply, numberAt } from '../../database/encoded-replies.ts';
 import { checksumOf, KEY_CHECKSUM, MOVE_FROM, MOVE_TO, MOVE_UNDO } from '../../database/executor/internal-commands.ts';
-import { ABSTTL, callIn, contentsIn, readsOf, transact } from './across-databases.ts';
+import { ABSTTL, callIn, checkTakesWrites, contentsIn, readsOf, transact } from './across-databases.ts';
 
 const ATTEMPTS_MAX = 8;
 const KEEPS_CHANGING = failure(
@@ -88,5 +88,8 @@ export const MOVE_COMMAND: CommandSpec = {
   group: 'generic',
   keyFlags: ['RW', 'access', 'update'],
   alone: true,
-  handler: move,
+  handler(call) {
+    checkTakesWrites(call, call.services.database);
+    move(call);
+  },
 };

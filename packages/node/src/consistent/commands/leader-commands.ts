@@ -12,6 +12,7 @@ import {
   TooMuch,
   weightOf,
 } from '@kvd/redis';
+import { refusalOfRole } from '../../cluster/keyspaces/history-settings.ts';
 import { isReadOnly } from '../../database/command-traits.ts';
 import type { CommandSpec, NodeServices } from '../../database/database.ts';
 import type { CacheUse } from '../../database/eviction/cache-use.ts';
@@ -56,10 +57,6 @@ export interface Execution {
   keyToWatch?: Buffer | undefined;
 }
 
-const READ_ONLY =
-  'READONLY kvd: this database is a standby; write to its source, or end that with "kvctl standby promote"; nothing was done';
-const LOADING =
-  'LOADING kvd: this database is being filled by "kvctl standby follow" or "kvctl restore"; wait for that, or run it again; nothing was done';
 const DISK_FULL =
   'NOREPLICAS kvd: the disks of this consistent database are nearly full; free space or delete keys; nothing was done';
 
@@ -106,10 +103,9 @@ export class CommandsAtLeader {
 }
 
 /** Throws TooMuch. */
-function checkRole(role: 'loading' | 'standby', { name, flags }: CommandSpec): void {
+function checkRole(database: number, role: 'loading' | 'standby', { name, flags }: CommandSpec): void {
   if (name === 'kvd.advance') return;
-  if (role === 'loading') throw new TooMuch(LOADING);
-  if (flags.includes('write')) throw new TooMuch(READ_ONLY);
+  if (role === 'loading' || flags.includes('write')) throw new TooMuch(refusalOfRole(database, role));
 }
 
 function tooMuchOutput(bytesMax: number, advice: string): TooMuch {
@@ -157,7 +153,7 @@ class LeaderExecutor extends Executor<PagedStore> {
   protected prepare(spec: CommandSpec, args: Command, wrapper: Wrapper | undefined): Runnable | undefined {
     const { store } = this;
     const execution = this.#execution;
-    if (store.role !== 'primary') checkRole(store.role, spec);
+    if (store.role !== 'primary') checkRole(execution.database, store.role, spec);
     if (wrapper?.attempt !== undefined) return { run: spec.runAgain as Run };
     store.lookups = undefined;
     if (spec.name === WATCH_AFTER) execution.keyToWatch = args[1];

@@ -62,7 +62,7 @@ async function withCheckpoints<Result>(
   const { target, database } = options;
   using connection = await connect(target);
   using source = await ClusterCheckpoints.open({ connection, target }, options);
-  const { ofMembers, ofDatabases, databases, timeMs } = await source.begin(database);
+  const { ofMembers, ofDatabases, databases, timeMs } = await source.begin((each) => each === (database ?? each));
   const isComplete = source.checkDatabases(databases, ofDatabases).length === 0 && source.checkCoverage(ofMembers);
   const other = ofMembers.find(({ name, format }) => name === undefined || format > DATA_FORMAT);
   if (other !== undefined)
