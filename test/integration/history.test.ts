@@ -321,6 +321,36 @@ test(
   LONG_MS,
 );
 
+test(
+  'a restore to a time takes the backups of its own cluster from a shared location, and guesses no other',
+  async () => {
+    await withLog(13, 1);
+    await other.until(1, 'database', 'set', '13', '--consistent', '--keep-changes', '1h');
+    expect(await other.until(1, 'database', 'set', '13', '--consistent', '--shards', '2')).toContain('for 1 h');
+    const directory = mkdtempSync(join(tmpdir(), 'kvd-history-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    await connect(source.portOf(1), 13).set('who', 'source');
+    await connect(other.portOf(1), 13).set('who', 'other');
+    const { id } = JSON.parse(await source.until(1, 'backup', directory, '--json'));
+    const atMs = Date.now();
+    await source.until(1, 'backup', directory);
+    await other.until(1, 'backup', directory);
+    expect(await source.until(1, 'backup', 'list', directory)).toContain('database 13 of cluster 2 can be restored');
+    const restore = async (cluster, ...words) =>
+      (await cluster.kvctl(1, 'restore', directory, '-n', '13', '--into', '14', ...words)).output;
+    await restore(source, '--at', 'now');
+    expect(await connect(source.portOf(1), 14).get('who')).toBe('source');
+
+    const copy = connect(other.portOf(1), 14);
+    expect(await restore(other, '--at', `${atMs}`)).toContain(`--id ${id}`);
+    expect(await restore(other, '--at', 'now', '--id', id)).toMatch(/known only up to .* Nothing was written/);
+    expect(await copy.dbsize()).toBe(0);
+    await restore(other, '--at', `${atMs}`, '--id', id);
+    expect(await copy.get('who')).toBe('source');
+  },
+  LONG_MS,
+);
+
 test.each([
   { database: 3, shards: 1 },
   { database: 6, shards: 4 },

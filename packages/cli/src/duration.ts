@@ -27,7 +27,8 @@ export function parseDuration(text: string, mostMs: number = TIMER_MS_MAX): numb
   return milliseconds <= mostMs ? milliseconds : undefined;
 }
 
-/** The shortest exact spelling: 10000 → `10 s`, 500 → `500 ms`, 1500 → `1.5 s`. */
+/** The shortest exact spelling: 10000 → `10 s`, 500 → `500 ms`, 1500 → `1.5 s`, 7200000 → `2 h`. */
 export function formatDuration(milliseconds: number): string {
+  if (milliseconds > 0 && milliseconds % 3_600_000 === 0) return `${milliseconds / 3_600_000} h`;
   return milliseconds < 1000 ? `${milliseconds} ms` : `${milliseconds / 1000} s`;
 }

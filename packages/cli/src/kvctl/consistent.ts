@@ -92,7 +92,8 @@ export function databaseProblems(shards: readonly DatabaseStatus[], stats: Stats
     .filter(({ standbyLagMs = 0 }) => standbyLagMs > STANDBY_LAG_MS_MAX)
     .map(({ database, standbyLagMs = 0 }) => ({
       problem: `standby database ${database} is ${formatDuration(1000 * Math.round(standbyLagMs / 1000))} behind its source`,
-      advice: 'check that "kvctl standby follow" runs, and that it reaches both clusters',
+      advice:
+        'check that "kvctl standby follow" runs and reaches both clusters, or finish an interrupted "kvctl restore"',
     }));
   return [...outages, ...locked, ...behind, ...ofReplicas, ...setAside, ...standbys];
 }

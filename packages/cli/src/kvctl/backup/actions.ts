@@ -55,10 +55,14 @@ export async function list(output: Output, store: BackupStore): Promise<number> 
   const backups: (Manifest | string)[] = [];
   for (const id of await store.ids()) backups.push((await store.readableManifest(id)) ?? id);
   const [files, holds] = [await store.listFiles(), await store.holds()];
-  const clusters = await byCluster(
-    store,
-    backups.filter((each) => typeof each !== 'string'),
-  );
+  const readable = backups.filter((each) => typeof each !== 'string');
+  const clusters = await byCluster(store, readable);
+  const usable = readable.filter((each) => hasFiles(files, each));
+  const covered = coverageOf(await chunksIn(store), usable);
+  const changesFrom = (manifest: Manifest): object => {
+    const changes = covered.flatMap(({ first, ...times }) => (first === manifest ? times : []));
+    return changes.length === 0 ? {} : { changes };
+  };
   const clusterOf = (manifest: Manifest): number => 1 + clusters.findIndex((each) => each.includes(manifest));
   const rows = backups.map((each) => {
     if (typeof each === 'string') return [each, '-', '-', '-', 'unreadable'];
@@ -80,20 +84,14 @@ export async function list(output: Output, store: BackupStore): Promise<number> 
           hasFiles: hasFiles(files, each),
           cluster: clusterOf(each),
           holds: holdersOf(holds, each.id),
+          ...changesFrom(each),
         },
   );
   const head = ['BACKUP', 'KEYS', 'SIZE', 'MEMBERS', 'STATE', ...(clusters.length > 1 ? ['CLUSTER'] : [])];
-  const times = backups.flatMap((each) => (typeof each !== 'string' && hasFiles(files, each) ? each.timeMs : []));
-  const covered = coverageOf(await chunksIn(store), times);
-  const coveredFrom = (timeMs: number | undefined) => covered.filter(({ fromMs }) => fromMs === timeMs);
-  print(
-    output,
-    value.map((each, i) => {
-      const changes = coveredFrom((backups[i] as Partial<Manifest>).timeMs);
-      return changes.length === 0 ? each : { ...each, changes };
-    }),
-    [...formatTable([head, ...rows]), ...covered.map(coverageLine)],
+  const lines = covered.map((each) =>
+    coverageLine(each, clusters.length > 1 ? ` of cluster ${clusterOf(each.first)}` : ''),
   );
+  print(output, value, [...formatTable([head, ...rows]), ...lines]);
   return EXIT_CODES.ok;
 }
 
@@ -210,10 +208,10 @@ function hasFiles({ sizeProblemOf, isMarkedCorrupt }: FileList, manifest: Manife
 }
 
 /** The times are whole seconds within the covered ones. */
-function coverageLine({ database, fromMs, toMs }: Coverage): string {
-  const [from, to] = [formatTime(fromMs + 1000), formatTime(toMs)];
+function coverageLine({ database, fromMs, toMs }: Coverage, ofCluster: string): string {
+  const [from, to] = [formatTime(fromMs + 999), formatTime(toMs)];
   const times = from <= to ? `any time from ${from} to ${to}` : `times from ${from} on, after the next backup`;
-  return `database ${database} can be restored with --at to ${times}`;
+  return `database ${database}${ofCluster} can be restored with --at to ${times}`;
 }
 
 function incompleteKeyLines({ incompleteKeys = [] }: Manifest): readonly string[] {

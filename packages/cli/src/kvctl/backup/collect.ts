@@ -1,3 +1,4 @@
+import { textOfPosition } from '@kvd/node/internal';
 import { shown } from '../../byte-text.ts';
 import { CliError } from '../../errors.ts';
 import type { Connection } from '../connection.ts';
@@ -60,6 +61,10 @@ class Collection {
     const absent = [...this.#source.absent].map(([member, why]) => ({ member, why })).concat(lacking);
     await using reader = await this.#writer.store.read({ checkpoints, timeMs });
     const incompleteKeys = Array.from(reader.incompleteKeys(), ({ database, key }) => ({ database, key: shown(key) }));
+    const cuts = [...databases.keys()].flatMap((database) => {
+      const cut = reader.cutOf(database);
+      return cut ? { database, position: textOfPosition(cut.position), timeMs: Math.max(timeMs, cut.timeMs) } : [];
+    });
     const manifest = await this.#writer.commit({
       timeMs,
       clusterId,
@@ -68,6 +73,7 @@ class Collection {
       absent,
       ...(incompleteKeys.length > 0 && { incompleteKeys }),
       ...(omitted.length > 0 && { loadingDatabases: omitted }),
+      ...(cuts.length > 0 && { cuts }),
       ...(isCompact && { mergedMembers: present.map(({ member }) => member) }),
       checkpoints,
     });

@@ -50,6 +50,14 @@ export interface StoredCheckpoint {
   readonly files: readonly StoredFile[];
 }
 
+/** The place of a backup in the change log of a database. */
+export interface StoredCut {
+  readonly database: number;
+  readonly position: string;
+  /** The earliest moment that a restore from this backup can have. */
+  readonly timeMs: number;
+}
+
 export interface Manifest {
   readonly id: string;
   /** The cluster's time when the backup began, in milliseconds since 1970. */
@@ -63,6 +71,8 @@ export interface Manifest {
   readonly incompleteKeys?: readonly { readonly database: number; readonly key: string }[];
   /** Databases that it leaves out, because a standby's tool or a restore was filling them. Absent if there are none. */
   readonly loadingDatabases?: readonly number[];
+  /** For each database that keeps its changes. Absent if there is none. */
+  readonly cuts?: readonly StoredCut[];
   readonly absent: readonly { readonly member: string; readonly why: string }[];
   /** Set in a compact backup: the members whose checkpoints were merged into one. */
   readonly mergedMembers?: readonly string[];

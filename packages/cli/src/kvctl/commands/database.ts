@@ -75,14 +75,14 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
     const layout = layoutOf(typedFlags(command));
     const shards = shardsFlag(typedFlags(command));
     const limit = limitArguments(typedFlags(command));
-    const history = historyArguments(typedFlags(command));
+    const typedHistory = historyArguments(typedFlags(command));
     const typed = [first, second].filter((each) => each !== undefined);
     const [from, to] = typed.map(Number) as [number, number];
     const areValid = typed.every((each) => /^\d+$/.test(each) && Number(each) < DATABASES) && from !== (to ?? -1);
     if (
       !areValid ||
       typed.length !== ACTIONS[action].count ||
-      (action === 'set') !== (layout !== undefined || limit.length + history.length > 0)
+      (action === 'set') !== (layout !== undefined || limit.length + typedHistory.length > 0)
     )
       throw new CliError('CLI_BAD_USAGE', `database ${action} takes ${ACTIONS[action].usage}`);
     const mayBeEmpty = typedFlags(command)['empty'] === true;
@@ -91,6 +91,8 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
     return run(command, async (context) => {
       if (action === 'list') return list(context);
       if (action === 'copy') return (await import('../transfer/copy/copy.ts')).runCopy(context, { from, to });
+      // Another number of shards makes a new database, which has to get the settings of the log again.
+      const history = [...(layout === 'consistent' ? await presentHistory(context, from) : []), ...typedHistory];
       if (action !== 'set' || layout !== undefined)
         await context.connection.command(
           'KVD.DATABASE',
@@ -105,6 +107,14 @@ export function addDatabase({ add, run }: KvctlBuilder): void {
       return describe(context, from, limit.length > 0, [historySummary(kept)]);
     });
   });
+}
+
+/** The options of KVD.DATABASE HISTORY that the database has now. Empty if it keeps no changes. */
+async function presentHistory(context: CommandContext, database: number): Promise<readonly string[]> {
+  if ((await databasesOf(context))[database]?.keepChangesMs === undefined) return [];
+  const reply = await context.connection.command('KVD.DATABASE', 'HISTORY', String(database));
+  const { keepMs, maxBytes } = reply as unknown as Readonly<Record<'keepMs' | 'maxBytes', number>>;
+  return ['KEEP', `${keepMs}`, 'MAXBYTES', `${maxBytes}`];
 }
 
 export function layoutOf(flags: Flags): Layout | undefined {

@@ -76,7 +76,7 @@ function addFlags(command: Command): void {
       new Option(
         '--at <time>',
         'fill an empty database with one that keeps its changes, as it was at this time',
-      ).conflicts(['id', 'before']),
+      ).conflicts('before'),
     )
     .addOption(
       new Option('--flushed', 'in place of a backup, read what the nodes have kept with --keep-flushed').conflicts([
@@ -115,14 +115,14 @@ async function recoveryOf(
   environment: Environment,
   location: string | undefined,
 ): Promise<Recovery | undefined> {
-  const { at, before, into } = flags as Readonly<Record<string, string | undefined>>;
+  const { at, before, into, id } = flags as Readonly<Record<string, string | undefined>>;
   if (at === undefined && !before?.includes('@')) return undefined;
-  const other = ['flushed', 'id', 'key', 'prefix', 'match', 'part', 'replace', 'users', 'dryRun'].find(
+  const other = ['flushed', 'key', 'prefix', 'match', 'part', 'replace', 'users', 'dryRun'].find(
     (name) => flags[name] !== undefined,
   );
   if (other !== undefined || location === undefined)
     refuse(
-      'a restore to a moment fills a whole empty database from a location; it takes only -n, --into and --key-file',
+      'a restore to a moment fills a whole empty database from a location; it takes only -n, --into, --id and --key-file',
     );
   const from = namedDatabase(flags, environment) ?? refuse('name the database to restore with -n');
   const { readPosition } = await import('@kvd/node/internal');
@@ -133,7 +133,7 @@ async function recoveryOf(
         refuse(`--before is '${before}': it must be a position as "kvctl changes" prints it`))
       : (parsePastTime(at, Date.now()) ?? refuse(`--at is '${at}': it must be ${PAST_TIME_FORM}`));
   if (typeof moment === 'number' && moment > Date.now()) refuse(`--at is '${at}', which is in the future`);
-  return { from, into: databaseOf(into) ?? from, moment };
+  return { from, into: databaseOf(into) ?? from, moment, id };
 }
 
 function databaseOf(into: string | undefined): number | undefined {

@@ -10,6 +10,7 @@ import { Buffer } from 'node:buffer';
 import { hash } from 'node:crypto';
 import { comparePositions, fields, readPosition, STAMPS_PER_MS } from '@kvd/node/internal';
 import { CliError } from '../../errors.ts';
+import type { Manifest, StoredCut } from '../backup/manifest.ts';
 import type { BackupStore } from '../backup/store.ts';
 import { Steps } from '../backup/work.ts';
 import type { CommandContext } from '../context.ts';
@@ -42,8 +43,12 @@ export interface Chunk {
   readonly toMs: number;
 }
 
+export type Chain = Pick<Chunk, 'database' | 'from' | 'to' | 'toMs'>;
+
 /** Times at which a database can be restored. */
 export interface Coverage {
+  /** The backup with which they begin. */
+  readonly first: Manifest;
   readonly database: number;
   readonly fromMs: number;
   readonly toMs: number;
@@ -150,17 +155,32 @@ async function archiveFrom(
   await write(nowMs - 1);
 }
 
-/** `backupTimes`: when each usable backup began, in ascending order. */
-export function coverageOf(chunks: readonly Chunk[], backupTimes: readonly number[]): readonly Coverage[] {
-  const chains: { database: number; to: string; fromMs: number; toMs: number }[] = [];
-  for (const { database, from, to, fromMs, toMs } of chunks) {
-    const chain = chains.findLast((each) => each.database === database && each.to === from);
-    if (chain === undefined) chains.push({ database, to, fromMs, toMs });
-    else Object.assign(chain, { to, toMs });
+/** Joins the chunks that follow each other without a gap. */
+export function chainsOf(chunks: readonly Chunk[]): readonly Chain[] {
+  const chains: Chain[] = [];
+  for (const chunk of chunks) {
+    const chain = chains.findLast((each) => each.database === chunk.database && each.to === chunk.from);
+    if (chain === undefined) chains.push({ ...chunk });
+    else Object.assign(chain, { to: chunk.to, toMs: chunk.toMs });
   }
-  return chains.flatMap(({ database, fromMs, toMs }) => {
-    const first = backupTimes.find((timeMs) => timeMs >= fromMs && timeMs <= toMs);
-    return first === undefined ? [] : [{ database, fromMs: first, toMs }];
+  return chains;
+}
+
+/** Whether the chain has the changes that follow a backup. */
+export function continues({ database, from, to, toMs }: Chain, cut: StoredCut): boolean {
+  const [first, place, last] = [positionOf(from), positionOf(cut.position), positionOf(to)];
+  const isOfLog = database === cut.database && place.log === last.log;
+  // The cut of several shards is a little after their last change, so only its time may be within the chain.
+  return isOfLog && comparePositions(first, place) <= 0 && (comparePositions(place, last) <= 0 || cut.timeMs <= toMs);
+}
+
+/** Takes the usable backups, oldest first. */
+export function coverageOf(chunks: readonly Chunk[], backups: readonly Manifest[]): readonly Coverage[] {
+  return chainsOf(chunks).flatMap((chain) => {
+    for (const first of backups)
+      for (const cut of first.cuts ?? [])
+        if (continues(chain, cut)) return { first, database: cut.database, fromMs: cut.timeMs, toMs: chain.toMs };
+    return [];
   });
 }
 

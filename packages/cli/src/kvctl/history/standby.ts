@@ -157,7 +157,7 @@ export async function showStandby(context: CommandContext): Promise<void> {
 }
 
 function coverageOf({ untilMs }: HistoryStatus): string {
-  return untilMs === null ? 'it has no data of a source' : `it has its source's data up to ${formatTime(untilMs)}`;
+  return untilMs === null ? 'it follows no source yet' : `it has its source's data up to ${formatTime(untilMs)}`;
 }
 
 /** Throws CliError. */
@@ -194,6 +194,10 @@ export async function switchOver(context: CommandContext, from: ConnectionTarget
   // The source stops its writes only once it is certain that the standby follows it. The pause is then short.
   await catchUp(context, source, standby, Date.now());
   await source.setRole('standby');
+  if (!context.json)
+    context.terminal.err(
+      'the source has stopped its writes. If the switch does not end, run it again, or undo it with "kvctl standby promote" at the source',
+    );
   await catchUp(context, source, standby, Infinity);
   await libraryCopier(context, source, standby)();
   const status = await standby.setRole('primary');
