@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { kvdModule } from '@kvd/client';
+import { changes, kvdModule } from '@kvd/client';
 import { createClient, createCluster } from 'redis';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { rootDirectory } from '../tidy/sources.ts';
@@ -41,8 +41,8 @@ test('the recipes of the README run one after the other', async () => {
   await client.connect();
   try {
     for (const recipe of recipes) {
-      const run = new Function('client', 'assert', 'console', `return (async () => {\n${recipe}\n})();`);
-      await run(client, assert, { log: () => {} }).catch((error: Error) => {
+      const run = new Function('client', 'changes', 'assert', 'console', `return (async () => {\n${recipe}\n})();`);
+      await run(client, changes, assert, { log: () => {} }).catch((error: Error) => {
         throw new Error(`${error.message}\nin the recipe\n${recipe}`, { cause: error });
       });
     }

@@ -31,6 +31,7 @@ export const NOT_RUN: readonly { readonly path: string; readonly command: string
     command: 'kvd autoscale --join 127.0.0.1:7379 --nodes-min 3 --nodes-max 6 --dry-run',
     why: 'it runs until it is stopped; autoscale.test.ts runs it',
   },
+  { path: 'docs/history.md', command: 'kvctl -n 1 changes --follow', why: 'it runs until it is stopped' },
 ];
 
 /**
