@@ -58,10 +58,10 @@ async function count(keys: number, events: readonly string[], run: number): Prom
         before = work[0] as number;
       isDone = true;
     });
-    await site.wait((run * INTERVAL_MS) / SMALL_RUNS);
-    while (!isDone) {
-      const [dueMs, before] = [site.world.nowMs + INTERVAL_MS, work[0] as number];
-      await site.wait(INTERVAL_MS);
+    // Each further run sends its first request earlier, because a small event may end within one interval.
+    for (let delayMs = INTERVAL_MS * (1 - run / SMALL_RUNS); !isDone; delayMs = INTERVAL_MS) {
+      const [dueMs, before] = [site.world.nowMs + delayMs, work[0] as number];
+      await site.wait(delayMs);
       // The request has arrived during the work that made its timer late.
       const from = Math.max(before, (work[0] as number) - (site.world.nowMs - dueMs) * WORK_PER_MS);
       requests.push(bystanders.request().then(() => ({ from, waited: Math.round((work[0] as number) - from) })));
