@@ -48,6 +48,10 @@ beforeAll(async () => {
   await vi.waitFor(() => kvctl('status'), { timeout: 120_000, interval: 1000 });
   await kvctl('put', 'greeting', 'hello');
   await kvctl('backup', file('backup'));
+  // Database 1 becomes a standby that stays current for an hour.
+  const redisCli = ['redis-cli', '-e', '-p', `${port}`, '--tls', '--cacert', file('ca.crt'), '-n', '1'];
+  await succeed([...redisCli, 'KVD.DATABASE', 'ROLE', '1', 'STANDBY']);
+  await succeed([...redisCli, 'KVD.ADVANCE', '', 'a', `${Date.now() + 3_600_000}`]);
 
   const config = {
     global: { scrape_interval: '2s', evaluation_interval: '2s' },
