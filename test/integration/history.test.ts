@@ -98,9 +98,9 @@ async function eventually(check: () => Promise<unknown>): Promise<void> {
 
 const urlOf = (database: number): string => `redis://127.0.0.1:${source.portOf(1)}/${database}`;
 
-/** Makes the database of the other cluster follow that of the source. */
-function startTool(database: number): ChildProcess {
-  const words = ['-p', `${other.portOf(1)}`, '-n', `${database}`, 'standby', 'follow', urlOf(database)];
+/** Makes the database of that cluster follow that of the source. */
+function startTool(database: number, cluster = other): ChildProcess {
+  const words = ['-p', `${cluster.portOf(1)}`, '-n', `${database}`, 'standby', 'follow', urlOf(database)];
   const tool = spawn(process.execPath, [...other.installation.kvctl, ...words], { stdio: ['ignore', 'ignore', 2] });
   onTestFinished(() => void tool.kill('SIGKILL'));
   return tool;
@@ -297,6 +297,14 @@ test(
   },
   LONG_MS,
 );
+
+test('a database does not become a standby of itself', async () => {
+  await withLog(15, 1);
+  const tool = startTool(15, source);
+  const isFollowing = async () => (await historyOf(connect(source.portOf(1), 0), 15)).role !== 'primary';
+  await eventually(async () => expect(tool.exitCode !== null || (await isFollowing())).toBe(true));
+  expect([tool.exitCode, await isFollowing()]).toEqual([2, false]);
+}, 60_000);
 
 test(
   'an unfinished restore does not stop the backups of the other databases',

@@ -78,6 +78,12 @@ export class DatabaseHistory implements Disposable {
     }
   }
 
+  /** The name in its positions. Empty if the database has no log. */
+  async logName(): Promise<string> {
+    const page = await this.read('$', 'COUNT', '0').catch(unlessOfOtherLog);
+    return page === undefined ? '' : positionOf(page.position).log;
+  }
+
   status(): Promise<HistoryStatus> {
     return this.#admin('HISTORY');
   }
@@ -115,4 +121,9 @@ export class DatabaseHistory implements Disposable {
 export function refusalIn(error: unknown): string | undefined {
   if (error instanceof ErrorReply) return error.message;
   return error instanceof CliError ? refusalIn(error.cause) : undefined;
+}
+
+/** Throws the error, unless it says that the cluster has no such log, or that its log does not reach back so far. */
+export function unlessOfOtherLog(error: unknown): undefined {
+  if (!/^(?:GONE|ERR) /.test(refusalIn(error) ?? '')) throw error;
 }

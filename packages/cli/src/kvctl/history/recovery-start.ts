@@ -5,7 +5,7 @@ import { byCluster } from '../backup/clusters.ts';
 import type { Manifest, StoredCut } from '../backup/manifest.ts';
 import type { BackupStore } from '../backup/store.ts';
 import { chainsOf, chunksIn, continues } from './archive.ts';
-import { type DatabaseHistory, positionOf, refusalIn } from './database-history.ts';
+import { type DatabaseHistory, positionOf, unlessOfOtherLog } from './database-history.ts';
 
 /** A time is included, and the transaction at a position is not. */
 export type Moment = number | Position;
@@ -41,7 +41,7 @@ export async function chooseStart(
       listAdvice,
     );
   // A position names its log, but a time fits the backups of every cluster.
-  const ownLog = typeof moment === 'number' && clusters.length > 1 ? await logOf(live) : undefined;
+  const ownLog = typeof moment === 'number' && clusters.length > 1 ? await live.logName() : undefined;
   const start =
     starts.findLast(({ cut }) => ownLog === undefined || positionOf(cut.position).log === ownLog) ??
     refuse(
@@ -63,12 +63,6 @@ function isBefore({ position: text, timeMs }: StoredCut, moment: Moment): boolea
   return position.log === moment.log && comparePositions(position, moment) < 0;
 }
 
-/** Empty if the database has no log. */
-async function logOf(live: DatabaseHistory): Promise<string> {
-  const page = await live.read('$', 'COUNT', '0').catch(unlessOfOtherLog);
-  return page === undefined ? '' : positionOf(page.position).log;
-}
-
 /** The time at which the changes after the cut end, if that is before the moment. */
 async function endBefore(
   moment: Moment,
@@ -80,9 +74,4 @@ async function endBefore(
   const [end, untilMs] = [chain?.to ?? cut.position, Math.max(chain?.toMs ?? 0, cut.timeMs)];
   if (typeof moment === 'number' ? moment <= untilMs : comparePositions(moment, positionOf(end)) <= 0) return undefined;
   return (await live.read(end, 'COUNT', '1').catch(unlessOfOtherLog)) === undefined ? untilMs : undefined;
-}
-
-/** Throws the error, unless it says that the cluster has no such log, or that its log does not reach back so far. */
-export function unlessOfOtherLog(error: unknown): undefined {
-  if (!/^(?:GONE|ERR) /.test(refusalIn(error) ?? '')) throw error;
 }

@@ -9,10 +9,10 @@ import type { BackupStore } from '../backup/store.ts';
 import { Steps } from '../backup/work.ts';
 import { type CommandContext, print } from '../context.ts';
 import { chunksIn, entriesIn } from './archive.ts';
-import { DatabaseHistory, type Entry, type HistoryStatus, positionOf } from './database-history.ts';
+import { DatabaseHistory, type Entry, type HistoryStatus, positionOf, unlessOfOtherLog } from './database-history.ts';
 import { Assembler, Feed, MovedOn, placeOf, type Transaction } from './feed.ts';
 import { beginCopy, copyCut } from './first-copy.ts';
-import { chooseStart, type Moment, type Start, unlessOfOtherLog } from './recovery-start.ts';
+import { chooseStart, type Moment, type Start } from './recovery-start.ts';
 
 export interface Recovery {
   /** The database in the backups, and the one to fill. */

@@ -8,7 +8,7 @@ import type { ConnectionTarget } from '../connection.ts';
 import { type CommandContext, print } from '../context.ts';
 import { withSnapshot } from '../transfer/export/snapshots.ts';
 import { LibraryImport, listLibraries } from '../transfer/libraries.ts';
-import { DatabaseHistory, type HistoryStatus, PAGE_COUNT, refusalIn } from './database-history.ts';
+import { DatabaseHistory, type HistoryStatus, PAGE_COUNT, positionOf, refusalIn } from './database-history.ts';
 import { Assembler, Feed, isWhole, MovedOn, placeOf } from './feed.ts';
 import { beginCopy, copyCut } from './first-copy.ts';
 
@@ -24,7 +24,7 @@ export async function follow(context: CommandContext, from: ConnectionTarget): P
   using standby = await DatabaseHistory.open(context.target);
   using source = await DatabaseHistory.open(from);
   const report = (event: string, line: string): void => print(context, { event, message: line }, [line]);
-  await checkHasLog(source, from);
+  await checkSource(source, from, standby);
   const copyLibraries = libraryCopier(context, source, standby);
   for (let hasFollowed = false; ; ) {
     try {
@@ -54,15 +54,22 @@ export async function follow(context: CommandContext, from: ConnectionTarget): P
   }
 }
 
-/** Throws CliError. Two clusters are involved, so the error names the one that has refused. */
-async function checkHasLog(source: DatabaseHistory, { host, port }: ConnectionTarget): Promise<void> {
-  try {
-    await source.read('$', 'COUNT', '0');
-  } catch (cause) {
+/** Throws CliError unless the source has a log, and is another database. The error says that it is about the source. */
+async function checkSource(
+  source: DatabaseHistory,
+  { host, port }: ConnectionTarget,
+  standby: DatabaseHistory,
+): Promise<void> {
+  const { position } = await source.read('$', 'COUNT', '0').catch((cause: unknown) => {
     const refusal = refusalIn(cause);
     if (refusal === undefined) throw cause;
     throw new CliError('CLI_SOURCE_FAILED', `the source at ${host}:${port} has answered: ${refusal}`, { cause });
-  }
+  });
+  if (positionOf(position).log === (await standby.logName()))
+    throw new CliError(
+      'CLI_BAD_USAGE',
+      `the source and the standby are the same database ${standby.database}; name the standby with --host, --port and -n`,
+    );
 }
 
 function needsCopy(status: HistoryStatus | undefined): boolean {
@@ -190,7 +197,7 @@ function adviceOnLog({ database, keepMs }: HistoryStatus): readonly string[] {
 export async function switchOver(context: CommandContext, from: ConnectionTarget): Promise<void> {
   using standby = await DatabaseHistory.open(context.target);
   using source = await DatabaseHistory.open(from);
-  await checkHasLog(source, from);
+  await checkSource(source, from, standby);
   // The source stops its writes only once it is certain that the standby follows it. The pause is then short.
   await catchUp(context, source, standby, Date.now());
   await source.setRole('standby');
