@@ -17,7 +17,7 @@ export { retained } from './encoding/copy-bytes.ts';
 export { readHead, TRANSIENT } from './reads/lookup.ts';
 export { withFile } from './file-system/io-error.ts';
 export type { Backlog } from './background.ts';
-export { backlogOf, favourSmallWrites, prepareCursor, staggerFlushes } from './sharing.ts';
+export { backlogOf, favourSmallWrites, limitCores, prepareCursor, staggerFlushes } from './sharing.ts';
 export type { Shares, WorkShares } from './task-runner/work-shares.ts';
 export { workSharesOf } from './task-runner/worker-runner.ts';
 export { SPLICE_MARK, SPLICE_OPERATOR } from './encoding/splice.ts';

@@ -16,6 +16,11 @@ export function staggerFlushes(engine: Engine, rank: number): void {
   partsOf(engine).writes.shortMemtables = 4 * (rank % 3);
 }
 
+/** Tells the engine the process's CPU limit in cores, at most 1. */
+export function limitCores(engine: Engine, cores: () => number): void {
+  partsOf(engine).latency.cores = cores;
+}
+
 export function backlogOf(engine: Engine): Backlog {
   return partsOf(engine).background.backlog;
 }

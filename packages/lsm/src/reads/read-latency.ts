@@ -11,12 +11,17 @@ import type { Timers } from '../runtime/timers.ts';
 /** A quicker disk costs less to wait for than a prefetch costs in processor time. */
 const ALLOWANCE_MS = 0.15;
 const COPIED_BYTES_PER_MS = 1024 * 1024;
-/** No read counts for more, because the thread may have been descheduled during it. */
+/** No read counts for more, or for more than twice the allowance, because the thread may have been descheduled during it. */
 const READ_MS_MAX = 1;
 const EXCESS_MS_MAX = 8;
 export const KEYS_PER_TRIAL = 4096;
 
 export class ReadLatency {
+  /**
+   * The process's CPU limit, at most 1. Under a limit, a wait for the disk takes none of it, but a prefetch does. The system
+   * also tends to stop a process that has used up its limit during a read, which must not count as a slow disk.
+   */
+  cores = (): number => 1;
   readonly #timers: Pick<Timers, 'monotonicMs'>;
   #excessMs = 0;
   #keysLeft = 0;
@@ -35,8 +40,10 @@ export class ReadLatency {
 
   noteSyncRead(startedMs: number, bytes: number): void {
     if (this.isSlow) return;
-    const tookMs = Math.min(READ_MS_MAX, Math.max(0, this.nowMs() - startedMs - bytes / COPIED_BYTES_PER_MS));
-    this.#excessMs = Math.max(0, this.#excessMs + tookMs - ALLOWANCE_MS);
+    const allowanceMs = ALLOWANCE_MS / this.cores();
+    const tookMs = Math.max(0, this.nowMs() - startedMs - bytes / COPIED_BYTES_PER_MS);
+    const countedMs = Math.min(tookMs, Math.max(READ_MS_MAX, 2 * allowanceMs));
+    this.#excessMs = Math.max(0, this.#excessMs + countedMs - allowanceMs);
     if (this.#excessMs <= EXCESS_MS_MAX) return;
     this.#excessMs = EXCESS_MS_MAX;
     this.#keysLeft = KEYS_PER_TRIAL;

@@ -177,3 +177,14 @@ test('rare pauses do not make the disk slow, and a slow disk is tried again', ()
   latency.noteSyncRead(-0.5, 4096);
   expect(latency.isSlow).toBe(true);
 });
+
+test('under a CPU limit, reads during which the process was stopped do not make the disk slow', () => {
+  const isSlowAfter = (cores, stoppedOneIn) => {
+    const latency = new ReadLatency({ monotonicMs: () => 0 });
+    latency.cores = () => cores;
+    for (let i = 0; i < 1000; i++) latency.noteSyncRead(i % stoppedOneIn === 0 ? -7 : -0.07, 4096);
+    return latency.isSlow;
+  };
+  expect([isSlowAfter(1, 4), isSlowAfter(0.35, 4), isSlowAfter(0.1, 4)]).toEqual([true, false, false]);
+  expect([isSlowAfter(0.35, 1), isSlowAfter(0.1, 1)]).toEqual([true, true]);
+});
