@@ -128,6 +128,7 @@ export async function startNode(
       await node.dismissClients();
       // Where all members are stopped at once, the others may still need this one for what their clients have begun.
       await new Promise<void>((resolve) => void runtime.timers.set(OTHERS_MS, resolve));
+      await node.handOverSlots();
       await node.dismissOthers();
       await node.stop().finally(close);
       runtime.log('info', 'node-stopped', { id });

@@ -12,9 +12,11 @@ import {
   type Message,
 } from '@kvd/replication';
 import type { AgreedClock } from '../peers/agreed-clock.ts';
+import type { MemberVersions } from '../peers/member-versions.ts';
 import { SlowMembers } from '../peers/slow-members.ts';
 import { isReply, type Transport } from '../peers/transport.ts';
 import type { Scheduler } from '../resources/scheduler.ts';
+import type { Timers } from '../runtime/runtime.ts';
 import type { ForcedRing } from './consensus/forced-ring.ts';
 import { RingAdmin } from './consensus/ring-admin.ts';
 import { type RingChangeParts, RingChanges } from './consensus/ring-changes.ts';
@@ -25,6 +27,7 @@ import type { KnownIncarnations } from './known-incarnations.ts';
 import { isSameAddress, whereabouts } from './member-addresses.ts';
 import { MemberStatus } from './member-status.ts';
 import type { PlacementChanged } from './placement.ts';
+import { PrimaryRamp } from './primary-ramp.ts';
 import { reportsRebuild } from './replicas/rebuild-progress.ts';
 import type { StableTime } from './replicas/stable-time.ts';
 
@@ -39,6 +42,7 @@ export interface ClusterParts extends RingChangeParts {
   readonly stable: StableTime;
   readonly incarnations: KnownIncarnations;
   readonly transport: Transport;
+  readonly versions: MemberVersions;
   /** Takes the next `count` times of this node's hybrid clock, and returns the first. */
   readonly hybridNow: (count?: number) => HybridTime;
   /** Whether the engine takes no more writes. */
@@ -57,6 +61,7 @@ const MESSAGE_KINDS =
 export class Cluster implements Participant {
   readonly driver: Driver;
   readonly status: MemberStatus;
+  readonly primaries: PrimaryRamp;
   readonly membership: Membership;
   readonly keyspaces: KeyspaceSpread;
   readonly changes: RingChanges;
@@ -70,14 +75,14 @@ export class Cluster implements Participant {
     const nextStream = (): number => driver.nextStream(STREAM_BACKGROUND);
     this.#parts = parts;
     this.driver = driver;
+    const timers: Timers = {
+      defer: (event) => runtime.timers.defer(event),
+      clear: (timer) => runtime.timers.clear(timer),
+      set: (delayMs, event) => runtime.timers.set(delayMs, () => run(event)),
+    };
     const slow = new SlowMembers({
-      ...{ self, send, nextStream, clock: runtime.clock, cpu: runtime.cpu, log: runtime.log },
+      ...{ self, send, nextStream, timers, clock: runtime.clock, cpu: runtime.cpu, log: runtime.log },
       limitMinMs: config.slowMemberMs,
-      timers: {
-        defer: (event) => runtime.timers.defer(event),
-        clear: (timer) => runtime.timers.clear(timer),
-        set: (delayMs, event) => runtime.timers.set(delayMs, () => run(event)),
-      },
       // A node without clients of its own learns in this way that requests are late.
       sampled: (tookMs, nowMs) => scheduler.clients.noteSmallAnswer(tookMs, nowMs),
       hasUnread: (member) => transport.hasUnread(member),
@@ -87,6 +92,8 @@ export class Cluster implements Participant {
       },
     });
     this.status = new MemberStatus(parts, () => this.membership, slow);
+    const [{ clock }, { clients }, { versions }] = [runtime, scheduler, parts];
+    this.primaries = new PrimaryRamp({ self, clock, timers, clients, versions, status: this.status });
     const reachable = (node: string): boolean => this.status.reachable(node);
     const shared = { self, now, run, nextStream, reachable, out: { send, wakeAt }, random: runtime.random };
     this.membership = new Membership({ ...shared, ...this.#gossipOptions() });
@@ -266,6 +273,7 @@ export class Cluster implements Participant {
     this.keyspaces.stop();
     this.changes.stop();
     this.ringAdmin.stop();
+    this.primaries.stop();
     this.status.stop();
   }
 }

@@ -3,7 +3,7 @@ import type { Membership } from '@kvd/replication';
 import { reportsRebuild } from './replicas/rebuild-progress.ts';
 import type { KnownIncarnations } from './known-incarnations.ts';
 import type { Placement } from './placement.ts';
-import type { SlowMembers } from '../peers/slow-members.ts';
+import { portionOf, type SlowMembers } from '../peers/slow-members.ts';
 import type { Transport } from '../peers/transport.ts';
 
 export interface MemberStatusDependencies {
@@ -15,7 +15,7 @@ export interface MemberStatusDependencies {
 }
 
 export class MemberStatus {
-  /** Rises whenever an answer of `reachable`, `isSlow` or `isKnownToRebuild` may have changed. */
+  /** Rises whenever an answer of `reachable`, `isPassedOver` or `isKnownToRebuild` may have changed. */
   version = 0;
   readonly slow: SlowMembers;
   readonly #deps: MemberStatusDependencies;
@@ -71,6 +71,11 @@ export class MemberStatus {
 
   isSlow(node: string): boolean {
     return this.slow.isSlow(node);
+  }
+
+  /** Whether other owners substitute for the node in this slot, because it is slow or cedes the slot. */
+  isPassedOver(node: string, slot: number): boolean {
+    return portionOf(slot) < this.slow.portionsOf(node);
   }
 
   get lateMs(): number {

@@ -15,7 +15,7 @@ import type { ConsistentShares } from '../settings/memory-shares.ts';
 import type { CommandsAtLeader } from './commands/leader-commands.ts';
 import type { LedSizes } from './eviction/led-sizes.ts';
 import type { GroupCommit } from './host/group-commit.ts';
-import type { LeaderRamp } from './host/leader-ramp.ts';
+import type { HandOverRamp } from '../resources/hand-over-ramp.ts';
 import type { SharedStep } from './host/shared-step.ts';
 import type { Watches } from './leader/watches.ts';
 import type { ShardRoute } from './pending.ts';
@@ -90,7 +90,7 @@ export interface GroupContext extends DatabaseContext {
   readonly wanted: (leader?: string, ring?: Ring) => readonly string[];
   readonly groupCommit: GroupCommit;
   readonly step: Pick<SharedStep, 'isSpent'>;
-  readonly leaderRamp: LeaderRamp;
+  readonly leaderRamp: HandOverRamp;
   readonly sizes: LedSizes;
   readonly watches: Watches;
   /** Set if the database has several shards. */

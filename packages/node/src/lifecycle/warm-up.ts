@@ -6,9 +6,8 @@
  *                                └► busy: run a workload like that member's ─► catch up ─► take over ─► ready
  *
  * Until it takes over, the node stores its replicas and answers any client, but it asks the others to pass it over as a
- * coordinator and as a leader. Its load then arrives in two steps: first the other members' requests, and its own clients
- * once it has time to spare. Members that have just started themselves do not count, so a whole cluster starts without a
- * warm-up.
+ * coordinator and as a leader. The other members' requests then return in portions, and its own clients come once it has
+ * time to spare. Members that have just started themselves do not count, so a whole cluster starts without a warm-up.
  */
 import { layoutOf, shardsOf } from '../cluster/keyspaces/database-layout.ts';
 import type { NodeServices } from '../database/database.ts';
@@ -132,7 +131,10 @@ export class WarmUp {
     this.#state = state;
     const { parts, cluster } = this.#node.running;
     if (parts !== this.#parts) return;
-    cluster?.driver.run(() => cluster.status.slow.setAvoided(state === 'running'));
+    cluster?.driver.run(() => {
+      if (state === 'taking-over') cluster.primaries.takeOver();
+      cluster.status.slow.setAvoided(state === 'running');
+    });
     reportHealth(this.#node.running);
   }
 

@@ -6,7 +6,10 @@
  * primary that answers a pre-read of its substitute has already stopped coordinating, and starts again only after the
  * substitute has stopped. A node that is slow itself substitutes for no slow one. It passes no report on, because it
  * would withdraw it late.
+ *
+ * A node can also cede some portions of the slots (cluster/primary-ramp.ts). All of this then holds for those slots alone.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { HealthMessage, Message } from '@kvd/replication';
 import { NextStep } from '../runtime/next-step.ts';
 import type { Runtime } from '../runtime/runtime.ts';
@@ -18,24 +21,35 @@ const LATE = 0.5;
 const PATIENCE = 20;
 /** Less than the 2 s after which a pre-read is useless. */
 const LONG_WAIT_MAX_MS = 1800;
+/** On the wire: docs/reference/protocol.md "Ceded portions". A power of two would coincide with the ranges of a new ring. */
+export const PORTIONS = 7;
+const PORTION_BLOCK_SLOTS = 64;
+/** A slow member is passed over in more portions than there are. */
+const SLOW = Infinity;
+
+/** By member, in how many portions it is passed over. */
+type Verdicts = ReadonlyMap<string, number>;
+
+/** A member that cedes `n` portions cedes those below `n`. */
+export function portionOf(slot: number): number {
+  return Math.floor(slot / PORTION_BLOCK_SLOTS) % PORTIONS;
+}
 
 export interface SlowMembersDependencies
   extends Pick<PeerHealthDependencies, 'self' | 'limitMinMs' | 'cpu' | 'clock' | 'timers' | 'hasUnread' | 'sampled'> {
   readonly log: Runtime['log'];
   readonly send: (to: string, message: Message) => void;
   readonly nextStream: () => number;
-  /** Called when `names` has changed, with the members that are new in it. */
+  /** Called when an answer of `portionsOf` has changed, with the members that have become slow. */
   readonly changed: (slowed: readonly string[]) => void;
 }
 
 interface Report {
-  readonly slow: readonly string[];
+  readonly verdicts: Verdicts;
   readonly atMs: number;
 }
 
 export class SlowMembers {
-  /** The slow members, sorted. This node may be one of them. */
-  names: readonly string[] = [];
   /** When a report last differed from its sender's previous one, monotonic ms. */
   changedMs = -Infinity;
   readonly counters = { probes: 0, passedOver: 0 };
@@ -47,10 +61,13 @@ export class SlowMembers {
   readonly #reports = new Map<string, Report>();
   readonly #sinceMs = new Map<string, number>();
   readonly #repeat: NextStep;
+  /** This node may be among them. */
+  #verdicts: Verdicts = new Map();
+  #ceded = 0;
 
   constructor(dependencies: SlowMembersDependencies) {
     this.#deps = dependencies;
-    this.#repeat = new NextStep(dependencies.timers, () => this.#update(this.#health.slow.length > 0, true));
+    this.#repeat = new NextStep(dependencies.timers, () => this.#update(this.#own().size > 0, true));
     this.#health = new PeerHealth({
       ...dependencies,
       probe: (member) => {
@@ -65,7 +82,12 @@ export class SlowMembers {
   }
 
   isSlow(member: string): boolean {
-    return this.names.length > 0 && this.names.includes(member);
+    return this.#verdicts.size > 0 && this.#verdicts.get(member) === SLOW;
+  }
+
+  /** In how many portions of the slots other owners substitute for the member. */
+  portionsOf(member: string): number {
+    return this.#verdicts.get(member) ?? 0;
   }
 
   /** Whether the member is measured, and answers as quickly as the others or has announced long work. */
@@ -103,7 +125,7 @@ export class SlowMembers {
     this.#incarnations.set(peer, incarnation);
     this.#peers.add(peer);
     this.#health.add(peer, hasRestarted);
-    if (this.names.length > 0) this.#report(peer);
+    if (this.#verdicts.size > 0) this.#report(peer);
   }
 
   disconnected(peer: string): void {
@@ -131,16 +153,24 @@ export class SlowMembers {
     this.#health.setAvoided(isAvoided);
   }
 
+  /** Asks all members to pass this node over in so many portions. */
+  cede(portions: number): void {
+    if (portions === this.#ceded) return;
+    this.#ceded = portions;
+    this.#update(true);
+  }
+
   busy(peer: string): void {
     this.#health.busy(peer);
   }
 
-  receive(from: string, { slow }: HealthMessage): void {
+  receive(from: string, { slow, ceded = [] }: HealthMessage): void {
     if (from === this.#deps.self) return;
     const now = this.#deps.clock.monotonicMs();
-    const isNews = !areEqual(slow, this.#reports.get(from)?.slow ?? []);
-    if (slow.length === 0) this.#reports.delete(from);
-    else this.#reports.set(from, { slow, atMs: now });
+    const verdicts = verdictsOf(slow, ceded);
+    const isNews = !isDeepStrictEqual(verdicts, this.#reports.get(from)?.verdicts ?? new Map());
+    if (verdicts.size === 0) this.#reports.delete(from);
+    else this.#reports.set(from, { verdicts, atMs: now });
     if (!isNews) return;
     this.changedMs = now;
     this.#update(false);
@@ -151,29 +181,32 @@ export class SlowMembers {
     this.#repeat.stop();
   }
 
-  /** Works out `names`, and reports to all peers or only to those whose state has changed. */
+  /** Combines all reports, and reports to all peers or only to those whose state has changed. */
   #update(toAll: boolean, isRepeat = false): void {
     const { self, clock, changed, log } = this.#deps;
-    const before = this.names;
+    const before = this.#verdicts;
     const now = clock.monotonicMs();
     // The sender of a report that is not repeated is gone.
     for (const [from, { atMs }] of this.#reports) if (now - atMs > STEADY_MS) this.#reports.delete(from);
-    const names = [...new Set([...this.#reports.values(), this.#health].flatMap(({ slow }) => slow))].sort();
-    this.names = names;
-    const hasRecovered = before.includes(self) && !names.includes(self);
+    const verdicts = this.#own();
+    for (const report of this.#reports.values())
+      for (const [member, portions] of report.verdicts)
+        verdicts.set(member, Math.max(portions, verdicts.get(member) ?? 0));
+    this.#verdicts = verdicts;
+    const hasRecovered = before.get(self) === SLOW && !this.isSlow(self);
     for (const peer of this.#peers) {
-      const isSlow = names.includes(peer);
-      if (toAll || isSlow !== before.includes(peer) || ((isRepeat || hasRecovered) && isSlow)) this.#report(peer);
+      const isDue = (isRepeat || hasRecovered) && verdicts.has(peer);
+      if (toAll || isDue || verdicts.get(peer) !== before.get(peer)) this.#report(peer);
     }
-    if (names.length > 0 && !this.#repeat.isDue) this.#repeat.after(REPEAT_MS);
-    if (areEqual(names, before)) return;
-    const slowed = names.filter((name) => !before.includes(name));
+    if (verdicts.size > 0 && !this.#repeat.isDue) this.#repeat.after(REPEAT_MS);
+    if (isDeepStrictEqual(verdicts, before)) return;
+    const slowed = slowIn(verdicts).filter((member) => before.get(member) !== SLOW);
     this.counters.passedOver += slowed.length;
     for (const member of slowed) {
       this.#sinceMs.set(member, now);
       log('info', 'member-slow', { member });
     }
-    for (const member of before.filter((name) => !names.includes(name))) {
+    for (const member of slowIn(before).filter((member) => !this.isSlow(member))) {
       this.#sinceMs.delete(member);
       log('info', 'member-steady', { member });
     }
@@ -181,16 +214,27 @@ export class SlowMembers {
     changed(slowed);
   }
 
+  #own(): Map<string, number> {
+    return verdictsOf(this.#health.slow, this.#ceded > 0 ? [{ node: this.#deps.self, portions: this.#ceded }] : []);
+  }
+
   /** Returns the message's stream. */
   #report(to: string): number {
     const stream = this.#deps.nextStream();
-    const own = this.#health.slow;
-    const slow = this.isSlow(to) && !this.isSlow(this.#deps.self) && !own.includes(to) ? [...own, to] : own;
-    this.#deps.send(to, { kind: 'health', stream, slow });
+    const verdicts = this.#own();
+    if (this.#verdicts.has(to) && !this.isSlow(this.#deps.self)) verdicts.set(to, this.portionsOf(to));
+    const ceded = [...verdicts].flatMap(([node, portions]) => (portions === SLOW ? [] : { node, portions }));
+    this.#deps.send(to, { kind: 'health', stream, slow: slowIn(verdicts), ...(ceded.length > 0 && { ceded }) });
     return stream;
   }
 }
 
-function areEqual(a: readonly string[], b: readonly string[]): boolean {
-  return a.length === b.length && a.every((name) => b.includes(name));
+function verdictsOf(slow: readonly string[], ceded: NonNullable<HealthMessage['ceded']>): Map<string, number> {
+  const verdicts = new Map(ceded.map(({ node, portions }) => [node, portions]));
+  for (const member of slow) verdicts.set(member, SLOW);
+  return verdicts;
+}
+
+function slowIn(verdicts: Verdicts): readonly string[] {
+  return [...verdicts.keys()].filter((member) => verdicts.get(member) === SLOW).sort();
 }

@@ -1,11 +1,11 @@
 /**
- * Spreads out the handovers of a busy node's shards. Each one stalls its shard for a moment, and leaves the new leader
- * with an empty cache. So they go in portions, and the next one waits until requests are on time again.
+ * Spreads out the handovers of a busy node's shards or slots. Each one stalls their requests for a moment, and leaves the
+ * successor with an empty cache. So they go in portions, and the next one waits until requests are on time again.
  */
-import type { ClientLoad } from '../../resources/client-load.ts';
-import type { Clock } from '../../runtime/runtime.ts';
+import type { ClientLoad } from './client-load.ts';
+import type { Clock } from '../runtime/runtime.ts';
 
-/** A portion is this share of the shards, and at least one. */
+/** A portion is this share of the parts, and at least one. */
 const PORTION = 1 / 16;
 /** The time between two portions: on a node that stops, while requests are on time, and while they are late. */
 const INTERVAL_MS = { stopping: 100, onTime: 1000, late: 8000 };
@@ -14,17 +14,17 @@ const BUSY_BELOW_SPARE = 1 / 2;
 
 type Clients = Pick<ClientLoad, 'isQuiet' | 'spare' | 'transferAllowance'>;
 
-export class LeaderRamp {
+export class HandOverRamp {
   readonly #clock: Clock;
   readonly #clients: Clients;
   readonly #portion: number;
   #portionMs = -Infinity;
   #left = 0;
 
-  constructor(clock: Clock, clients: Clients, shards: number) {
+  constructor(clock: Clock, clients: Clients, parts: number) {
     this.#clock = clock;
     this.#clients = clients;
-    this.#portion = Math.ceil(shards * PORTION);
+    this.#portion = Math.ceil(parts * PORTION);
   }
 
   /** True if the node leads only one shard, and is busy. A handover would then move the load to a colder node, and spread nothing. */
@@ -33,7 +33,7 @@ export class LeaderRamp {
     return !this.#clients.isQuiet(nowMs) && this.#clients.spare(nowMs) < BUSY_BELOW_SPARE && ledShards() === 1;
   }
 
-  /** Returns true if a shard may be handed over now, and counts it. */
+  /** Returns true if a part may be handed over now, and counts it. */
   take(isStopping: boolean): boolean {
     const nowMs = this.#clock.monotonicMs();
     if (this.#clients.isQuiet(nowMs)) return true;

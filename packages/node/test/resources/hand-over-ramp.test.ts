@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { LeaderRamp } from '../../src/consistent/host/leader-ramp.ts';
+import { HandOverRamp } from '../../src/resources/hand-over-ramp.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 
 /** How many of many waiting shards are handed over in ten seconds. */
 function handedOver({ shards = 16, isQuiet = false, allowance = 1, isStopping = false }) {
   const time = new ManualTime();
-  const ramp = new LeaderRamp(time, { isQuiet: () => isQuiet, transferAllowance: () => allowance }, shards);
+  const ramp = new HandOverRamp(time, { isQuiet: () => isQuiet, transferAllowance: () => allowance }, shards);
   let count = 0;
   for (let tick = 0; tick < 100; tick++, time.advance(100))
     for (let shard = 0; shard < 10; shard++) count += Number(ramp.take(isStopping));
@@ -29,6 +29,6 @@ test.each([
   { ledShards: 1, spare: 0.8, isQuiet: false, isFutile: false },
   { ledShards: 1, spare: 0.2, isQuiet: true, isFutile: false },
 ])('a handover is futile only for a busy node that leads one shard: %o', ({ ledShards, spare, isQuiet, isFutile }) => {
-  const ramp = new LeaderRamp(new ManualTime(), { isQuiet: () => isQuiet, spare: () => spare }, 1);
+  const ramp = new HandOverRamp(new ManualTime(), { isQuiet: () => isQuiet, spare: () => spare }, 1);
   expect(ramp.isFutile(() => ledShards)).toBe(isFutile);
 });

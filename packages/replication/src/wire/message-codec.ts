@@ -37,6 +37,7 @@ import {
   type Consistency,
   type FetchMessage,
   type ForwardBatchMessage,
+  type HealthMessage,
   type ForwardedOutcome,
   type ForwardedWrite,
   type MemberDigest,
@@ -153,7 +154,8 @@ const scanned = structure<ScannedRecord>({ address: bytes, hash, live: flag, exp
 
 /** In the order of their types: messages are only ever appended. */
 const MESSAGES: Variants<
-  | Exclude<Message, FetchMessage | ForwardBatchMessage | ScanMessage>
+  | Exclude<Message, FetchMessage | ForwardBatchMessage | HealthMessage | ScanMessage>
+  | Omit<HealthMessage, 'ceded'>
   | Omit<ScanMessage, 'pattern'>
   | Omit<FetchMessage, 'held' | 'takesOutlines'>
   | Omit<ForwardBatchMessage, 'held'>,
@@ -353,7 +355,10 @@ const HELD_TAG = 1;
 const OUTLINES_TAG = 2;
 /** The tag of the extension with the `pattern` of a scan. */
 const PATTERN_TAG = 3;
+/** The tag of the extension with the `ceded` of a health message. */
+const CEDED_TAG = 4;
 const held = list(optional(bytes));
+const ceded = list(structure<{ node: string; portions: number }>({ node: nodeId, portions: number }));
 
 /** The type of the frame that carries this message. */
 export function messageType(message: Message): number {
@@ -368,7 +373,9 @@ export function encodeMessage(message: Message, hybridTime: HybridTime): Buffer 
   const headers = message.kind === 'fetch' || message.kind === 'forward-batch' ? message.held : undefined;
   const takesOutlines = message.kind === 'fetch' && message.takesOutlines === true;
   const pattern = message.kind === 'scan' ? message.pattern : undefined;
-  writer.varint(Number(headers !== undefined) + Number(takesOutlines) + Number(pattern !== undefined));
+  const portions = message.kind === 'health' ? message.ceded : undefined;
+  // Only a fetch can have two extensions.
+  writer.varint(Number((headers ?? pattern ?? portions) !== undefined) + Number(takesOutlines));
   if (headers !== undefined) {
     writer.varint(HELD_TAG);
     writer.sized(encode(held, headers));
@@ -380,6 +387,10 @@ export function encodeMessage(message: Message, hybridTime: HybridTime): Buffer 
   if (pattern !== undefined) {
     writer.varint(PATTERN_TAG);
     writer.sized(pattern);
+  }
+  if (portions !== undefined) {
+    writer.varint(CEDED_TAG);
+    writer.sized(encode(ceded, portions));
   }
   return writer.finish();
 }
@@ -401,6 +412,7 @@ export function decodeMessage(type: number, payload: Uint8Array): { message: Mes
       message = { ...message, held: held.read(extension) };
     else if (tag === OUTLINES_TAG && message.kind === 'fetch') message = { ...message, takesOutlines: true };
     else if (tag === PATTERN_TAG && message.kind === 'scan') message = { ...message, pattern: extension.bytes };
+    else if (tag === CEDED_TAG && message.kind === 'health') message = { ...message, ceded: ceded.read(extension) };
   }
   reader.end();
   return { message, hybridTime };

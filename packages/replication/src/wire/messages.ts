@@ -555,6 +555,8 @@ export interface NotifyReplyMessage extends BaseMessage<'notify-reply'> {}
 export interface HealthMessage extends BaseMessage<'health'> {
   /** It also names the receiver if any other node finds the receiver slow. */
   readonly slow: readonly NodeId[];
+  /** In how many portions of the slots the sender, or the receiver, is passed over without being slow. */
+  readonly ceded?: readonly { readonly node: NodeId; readonly portions: number }[];
 }
 
 /** A message of a consistent database, which @kvd/node encodes. It gets no reply. */

@@ -60,11 +60,11 @@ export class ReplicaRequests {
     const { fence } = this.#deps;
     const now = this.#deps.now();
     const fenced: RefusedItem[] = [];
-    const isSlow = this.#deps.status.isSlow(from);
+    const isPassedOver = this.#deps.status.slow.portionsOf(from) > 0;
     for (let item = 0; item < items.length; item++) {
       const slot = slotOfAddress((items[item] as ReplicaItem).address);
       if (slot > SLOT_MAX) continue;
-      if (isSlow && fence.stops(from, slot, now)) fenced.push({ item, reason: FENCED });
+      if (isPassedOver && fence.stops(from, slot, now)) fenced.push({ item, reason: FENCED });
       fence.wrote(from, slot, now);
     }
     return fenced;
@@ -93,7 +93,7 @@ export class ReplicaRequests {
       isBatch,
       message,
     );
-    const isFenced = status === 'ok' && this.#deps.status.isSlow(from) && this.#isFenced(from, addresses);
+    const isFenced = status === 'ok' && this.#deps.status.slow.portionsOf(from) > 0 && this.#isFenced(from, addresses);
     const reply = {
       kind: 'fetch-reply',
       stream,

@@ -22,7 +22,7 @@ import { isReadsBody } from '../reads/messages.ts';
 import { OptimisticReads } from '../reads/optimistic-reads.ts';
 import { GroupCommit } from './group-commit.ts';
 import { encodeLeaderships, HEARTBEAT_TICKS, Heartbeats } from './heartbeats.ts';
-import { LeaderRamp } from './leader-ramp.ts';
+import { HandOverRamp } from '../../resources/hand-over-ramp.ts';
 import { OpenPipelines } from './open-pipelines.ts';
 import { Outbox } from './outbox.ts';
 import { SharedStep } from './shared-step.ts';
@@ -93,7 +93,7 @@ export class Host {
       totals: this.totals,
       groupCommit: this.#groupCommit,
       step: this.#step,
-      leaderRamp: new LeaderRamp(runtime.clock, context.scheduler.clients, shards),
+      leaderRamp: new HandOverRamp(runtime.clock, context.scheduler.clients, shards),
       forwarderOf: (shard: number) => (this.groups[shard] as Group).forwarder,
       maySendSnapshot: () =>
         shards === 1 || this.#sum(({ replica }) => replica.member?.outgoingSnapshots ?? 0) < MOVES_MAX.outgoing,

@@ -12,11 +12,11 @@ const TAKEN_OVER_MS = 10_000;
 
 export class Fence {
   readonly #placement: Placement;
-  readonly #status: Pick<MemberStatus, 'isSlow'>;
+  readonly #status: Pick<MemberStatus, 'isPassedOver'>;
   /** By slot, when a node other than the primary last coordinated a write; monotonic ms. */
   readonly #takenOverMs = new Float64Array(SLOT_COUNT).fill(-Infinity);
 
-  constructor(placement: Placement, status: Pick<MemberStatus, 'isSlow'>) {
+  constructor(placement: Placement, status: Pick<MemberStatus, 'isPassedOver'>) {
     this.#placement = placement;
     this.#status = status;
   }
@@ -32,6 +32,6 @@ export class Fence {
 
   /** Whether the coordinator may lack acknowledged writes of the slot, unless it has pre-read. */
   stops(coordinator: string, slot: number, now: number): boolean {
-    return this.#status.isSlow(coordinator) && this.wasTakenOver(slot, now);
+    return this.#status.isPassedOver(coordinator, slot) && this.wasTakenOver(slot, now);
   }
 }

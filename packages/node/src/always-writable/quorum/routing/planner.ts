@@ -21,6 +21,7 @@ export interface SlotFacts {
   readonly reachable: (node: string) => boolean;
   /** Whether the node says that its copies lack data. */
   readonly isRebuilding: (node: string) => boolean;
+  /** Whether the node is slow, or cedes the slot. */
   readonly isSlow: (node: string) => boolean;
 }
 
@@ -87,7 +88,7 @@ export function planRoute(facts: SlotFacts): Route {
       reachableFallbacks: fallbacks.filter(reachable).length,
     },
     reads: {
-      row: isOwner ? [self, ...owners.filter((node) => node !== self)] : owners,
+      row: isOwner ? [self, ...able.filter((node) => node !== self)] : able,
       rows,
       fallbacks: fallbacksOf(list, facts),
       isOwner,

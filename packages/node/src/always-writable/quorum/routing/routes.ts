@@ -9,6 +9,7 @@ import type { CurrentSlots } from '../../../cluster/replicas/current-slots.ts';
 import type { Placement } from '../../../cluster/placement.ts';
 import type { ReplicaStates } from '../../../cluster/replicas/replica-states.ts';
 import type { MemberStatus } from '../../../cluster/member-status.ts';
+import { portionOf } from '../../../peers/slow-members.ts';
 import { type Route, type ReadReplicas, type WriteReplicas, planRoute } from './planner.ts';
 import type { Freshness } from '../../requests/stages.ts';
 
@@ -51,7 +52,7 @@ export class Routes {
     const { placement, copies, currentSlots } = this.#deps;
     if (copies.isMissing(slot)) return copies.answer(slot) ? 'incomplete' : 'rebuilding';
     if (!copies.areInSync(slot)) return 'unverified';
-    const isInCharge = placement.isFirst(slot) && !this.#status.isSlow(placement.self);
+    const isInCharge = placement.isFirst(slot) && !this.#status.isPassedOver(placement.self, slot);
     return isInCharge && currentSlots.isCurrent(slot) ? 'current' : 'possibly-stale';
   }
 
@@ -71,12 +72,12 @@ export class Routes {
     const { near: ring } = placement;
     const freshness = this.freshnessOf(slot);
     const suspects = currentSlots.suspects(slot);
-    const name = `${ring.run(slot).from} ${n} ${freshness} ${suspects}`;
+    const name = `${ring.run(slot).from} ${portionOf(slot)} ${n} ${freshness} ${suspects}`;
     const known = this.#planned.get(name);
     if (known !== undefined) return known;
     const reachable = (node: string): boolean => this.#status.reachable(node);
     const isRebuilding = (node: string): boolean => this.#status.isKnownToRebuild(node);
-    const isSlow = (node: string): boolean => this.#status.isSlow(node);
+    const isSlow = (node: string): boolean => this.#status.isPassedOver(node, slot);
     const planned = planRoute({ self, ring, slot, n, freshness, suspects, reachable, isRebuilding, isSlow });
     const route = { ...planned, writes: this.#share(planned.writes), reads: this.#share(planned.reads) };
     this.#planned.set(name, route);
