@@ -57,8 +57,8 @@ export interface NodeFacilities {
   readonly caches: Caches;
   /** By database. The items are replaced when the settings change. */
   readonly histories: readonly HistorySettings[];
-  /** Whether all members know the read request `run-since`. */
-  readonly takesRunSince: () => boolean;
+  /** The version of the peer protocol that all members speak. */
+  readonly clusterVersion: () => number;
   readonly events: () => KeyspaceEvents;
   readonly invalidations: () => Invalidations;
   readonly ring: () => Ring;

@@ -6,6 +6,7 @@ import {
   type LogPosition,
   type MemberId,
   type RaftMessage,
+  type SnapshotRequest,
   raftFields,
 } from '@kvd/replication/internal';
 import { BUFFER, COMMAND, type List, PackedList } from '../resources/packed-list.ts';
@@ -17,6 +18,8 @@ const { byte, flag, list, nodeId, number, optional, structure, text, variants, w
 
 /** The first version of the peer protocol that has the read request `run-since`. */
 export const RUN_SINCE_VERSION = 8;
+/** The first one with `send-snapshot`. */
+export const DELEGATION_VERSION = 8;
 
 export interface Transaction {
   readonly commands: List<Command>;
@@ -156,6 +159,14 @@ export interface SnapshotChunk {
   readonly message: RaftMessage;
 }
 
+/** A busy leader asks a follower to send the snapshot that another member needs. */
+export interface SendSnapshot extends SnapshotRequest {
+  readonly type: 'send-snapshot';
+  readonly transfer: number;
+  /** The leader's log begins after this index, so the snapshot must reach it. */
+  readonly baseIndex: number;
+}
+
 export interface RaftBody {
   readonly type: 'raft';
   /** The sender's log begins after this index. */
@@ -182,6 +193,9 @@ export type Body =
   | { readonly type: 'disk-full' }
   | SnapshotChunk
   | { readonly type: 'chunk-stored'; readonly transfer: number }
+  | SendSnapshot
+  /** The follower's answer to `send-snapshot`, after each chunk and at the end. */
+  | { readonly type: 'snapshot-progress'; readonly transfer: number; readonly isOver: boolean }
   /** From a host to all others: the shards that it leads (host/heartbeats.ts). */
   | { readonly type: 'host-heartbeat'; readonly led: Buffer }
   /** Keeps the leader of a shard from going idle. */
@@ -264,6 +278,8 @@ export const ENVELOPE = structure<Envelope>({
     'host-heartbeat': { led: BUFFER },
     wake: {},
     ...READS_BODIES,
+    'send-snapshot': { transfer: number, from: member, to: member, term: number, baseIndex: number },
+    'snapshot-progress': { transfer: number, isOver: flag },
   }),
 });
 

@@ -47,7 +47,6 @@ import { StableTime } from '../cluster/replicas/stable-time.ts';
 import { CommandsAtLeader } from '../consistent/commands/leader-commands.ts';
 import { TICK_MS } from '../consistent/context.ts';
 import { ConsistentDatabases } from '../consistent/databases.ts';
-import { RUN_SINCE_VERSION } from '../consistent/protocol.ts';
 import type { NodeServices } from '../database/database.ts';
 import { OpenReads } from '../database/executor/open-reads.ts';
 import { interpreterFor } from '../database/scripts/script-run.ts';
@@ -336,7 +335,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       memory,
       caches,
       histories: followHistories(keyspaces),
-      takesRunSince: () => versions.lowest >= RUN_SINCE_VERSION,
+      clusterVersion: () => versions.lowest,
       events: () => host.services().events,
       invalidations: () => host.services().tracking.invalidations,
       ring: () => placement.ring,

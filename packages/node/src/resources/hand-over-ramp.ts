@@ -27,10 +27,14 @@ export class HandOverRamp {
     this.#portion = Math.ceil(parts * PORTION);
   }
 
+  get isBusy(): boolean {
+    const nowMs = this.#clock.monotonicMs();
+    return !this.#clients.isQuiet(nowMs) && this.#clients.spare(nowMs) < BUSY_BELOW_SPARE;
+  }
+
   /** True if the node leads only one shard, and is busy. A handover would then move the load to a colder node, and spread nothing. */
   isFutile(ledShards: () => number): boolean {
-    const nowMs = this.#clock.monotonicMs();
-    return !this.#clients.isQuiet(nowMs) && this.#clients.spare(nowMs) < BUSY_BELOW_SPARE && ledShards() === 1;
+    return this.isBusy && ledShards() === 1;
   }
 
   /** Returns true if a part may be handed over now, and counts it. */

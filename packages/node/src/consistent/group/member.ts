@@ -20,7 +20,7 @@ import { type LogStore, PIECE_BYTES, piecesOf } from '../log/log-store.ts';
 import { OutgoingSnapshots } from '../log/outgoing-snapshots.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import type { SpaceGuard } from '../log/space-guard.ts';
-import type { Body, RaftBody, Report } from '../protocol.ts';
+import type { Body, RaftBody, Report, SendSnapshot } from '../protocol.ts';
 import type { Support } from '../reads/messages.ts';
 import { ShardReader } from '../reads/shard-reader.ts';
 import { RaftClock } from './raft-clock.ts';
@@ -184,6 +184,8 @@ export class Member {
     if (body.type === 'requests' || body.type === 'open') this.#leader?.receive(from, body);
     else if (body.type === 'report') this.steering?.reported(from, body);
     else if (body.type === 'chunk-stored') this.#run(() => this.#snapshots.sendNext(body.transfer));
+    else if (body.type === 'send-snapshot') this.#run(() => this.#sendSnapshotFor(body));
+    else if (body.type === 'snapshot-progress') this.#run(() => this.#snapshots.progressed(body.transfer, body.isOver));
     else if (body.type === 'disk-full') this.#snapshots.abort(from);
     else if (body.type === 'raft' && (!this.#disk.space.isExhausted || isEssential(body))) {
       if (body.message.to === this.id && body.heldIndex > this.log.lastIndex) return this.#dataLost('own');
@@ -232,6 +234,8 @@ export class Member {
 
   /** Offers a complete snapshot. If that returns true, the log uses its partition, and `switched` must follow. */
   install(partition: Partition, message: RaftMessage): boolean {
+    // A transfer for the leader reads the partition that is about to be replaced.
+    this.#snapshots.abort();
     this.log.received = partition;
     this.#run((now) => {
       this.#raft.receive(message, now);
@@ -349,8 +353,9 @@ export class Member {
     for (const request of this.#snapshotRequests.splice(0)) {
       if (!raft.progress.some(({ member }) => member === request.to)) continue;
       const fits = (this.#othersSpareBytes.get(nodeOf(request.to)) ?? 0) > dataBytes;
+      const delegate = this.steering?.delegate;
       if (!fits || !this.#context.maySendSnapshot()) this.#snapshotRequests.push(request);
-      else
+      else if (delegate === undefined || !this.#snapshots.delegate(request, delegate, log.base.index))
         this.#snapshots.start(
           request,
           log.partition,
@@ -358,6 +363,13 @@ export class Member {
           this.#hasAllVotersBut(request.to),
         );
     }
+  }
+
+  #sendSnapshotFor(order: SendSnapshot): void {
+    const [raft, { log }] = [this.#raft, this];
+    const isAble =
+      raft.leader === order.from && log.appliedIndex >= order.baseIndex && !log.isTorn && !this.#isSwitching;
+    this.#snapshots.startFor(order, log.partition, isAble ? raft.snapshotPoint(log.appliedIndex) : undefined);
   }
 
   #hasAllVotersBut(member: MemberId): boolean {

@@ -4,7 +4,7 @@ import { type MemberId, type MembershipChange, nodeOf, type Raft } from '@kvd/re
 import { type GroupContext, TICK_MS } from '../context.ts';
 import type { Leader } from '../leader/leader.ts';
 import type { LogStore } from '../log/log-store.ts';
-import type { Announcement, Report } from '../protocol.ts';
+import { type Announcement, DELEGATION_VERSION, type Report } from '../protocol.ts';
 import { usefulChanges } from './voters.ts';
 
 const ANNOUNCE_MS = 500;
@@ -50,6 +50,16 @@ export class Steering {
       .map(({ member }) => member)
       .filter((member) => raft.membership.voters.includes(member) && this.#conditionOf(member) === 'ok')
       .sort((a, b) => rank(a) - rank(b));
+  }
+
+  /**
+   * The node that should send a snapshot in place of a busy leader. With several shards there is none, because the leaders
+   * are spread over all nodes.
+   */
+  get delegate(): string | undefined {
+    const { shards, leaderRamp, clusterVersion, isSlow } = this.#context;
+    if (shards > 1 || !leaderRamp.isBusy || clusterVersion() < DELEGATION_VERSION) return undefined;
+    return this.successors.map(nodeOf).findLast((node) => !isSlow(node));
   }
 
   /**
@@ -172,7 +182,9 @@ export class Steering {
     const mayStay = condition === 'ok' && this.#wanted.includes(self);
     const best = successors.find((member) => !isSlow(nodeOf(member))) ?? (mayStay ? undefined : successors[0]);
     if (best === undefined) return false;
-    if (mayStay && shards === 1 && leaderRamp.isFutile(ledShards)) this.#steadyMs = new Map();
+    // A new leader would have to start the snapshot again.
+    const isFilling = this.#leadership.raft.progress.some(({ mode }) => mode === 'snapshot');
+    if ((mayStay || isFilling) && shards === 1 && leaderRamp.isFutile(ledShards)) this.#steadyMs = new Map();
     const isDue =
       this.#isBetterLeader(best) &&
       (this.#steadyMs.get(best) ?? 0) >= STEADY_MS &&

@@ -1,15 +1,25 @@
 /**
  * Sends the applied state to members that the log no longer serves. It is read through cursors, which check every
  * block, so corruption does not spread. Each chunk is a table, and waits for the one before. A broken transfer starts again.
+ *
+ * A busy leader delegates the transfer to a follower, whose applied state is as good as its own. If that transfer breaks,
+ * the leader sends the next one itself.
  */
 import type { Buffer } from 'node:buffer';
 import type { Snapshot } from '@kvd/lsm';
 import { TableImageBuilder, tableSizeBytesOf } from '@kvd/lsm/internal';
-import { nodeOf, type RaftMessage, type SnapshotPoint, type SnapshotRequest } from '@kvd/replication/internal';
+import {
+  type MemberId,
+  nodeOf,
+  type RaftMessage,
+  type SnapshotPoint,
+  type SnapshotRequest,
+} from '@kvd/replication/internal';
 import { type PieceSource, recordSource } from '../../peers/file-transfer.ts';
 import type { Backlog } from '../../resources/background.ts';
 import { type GroupContext, randomId, TICK_MS } from '../context.ts';
 import { bufferOf } from '../pages/binary.ts';
+import type { SendSnapshot } from '../protocol.ts';
 import { FIRST_LOCAL_KEY } from './log-store.ts';
 import type { Partition } from './replica-storage.ts';
 
@@ -18,6 +28,13 @@ const CHUNK_BYTES = 2 * 1024 * 1024;
 const CHUNK_RECORDS = { ingested: 4096, written: 256 };
 const RECORDS_AT_ONCE = 32;
 export const SNAPSHOT_SILENCE_MS = 20_000;
+
+/** A transfer that a follower runs for this leader. */
+interface Delegated {
+  readonly request: SnapshotRequest;
+  readonly node: string;
+  silentMs: number;
+}
 
 interface Transfer {
   readonly request: SnapshotRequest;
@@ -48,6 +65,9 @@ export class OutgoingSnapshots {
   readonly #transfers = new Map<number, Transfer>();
   /** The members to which a transfer has begun. */
   readonly #served = new Set<string>();
+  readonly #delegated = new Map<number, Delegated>();
+  /** The members whose transfer was delegated once. */
+  readonly #onceDelegated = new Set<string>();
 
   constructor(context: GroupContext, hooks: SnapshotHooks) {
     this.#context = context;
@@ -55,7 +75,7 @@ export class OutgoingSnapshots {
   }
 
   get count(): number {
-    return this.#transfers.size;
+    return this.#transfers.size + this.#delegated.size;
   }
 
   /** `point` must be the partition's applied state. `isPlanned`: the shard has all its replicas without this one. */
@@ -65,7 +85,40 @@ export class OutgoingSnapshots {
     // A snapshot that is slower than the clients' writes falls behind the log again, and would repeat for ever.
     const backlog = this.#served.has(request.to) ? 'blocking' : firstBacklog;
     this.#served.add(request.to);
-    const id = randomId(this.#context.runtime);
+    this.#begin(randomId(this.#context.runtime), request, partition, { point, backlog });
+  }
+
+  /** Returns false if the leader has to send the snapshot itself. */
+  delegate(request: SnapshotRequest, node: string, baseIndex: number): boolean {
+    if (this.#onceDelegated.has(request.to) || this.#served.has(request.to)) return false;
+    this.#onceDelegated.add(request.to);
+    const transfer = randomId(this.#context.runtime);
+    const isSent = this.#context.send(node, { type: 'send-snapshot', transfer, baseIndex, ...request });
+    if (isSent) this.#delegated.set(transfer, { request, node, silentMs: 0 });
+    return isSent;
+  }
+
+  /** The follower's part. Without a `point`, it refuses. */
+  startFor({ transfer, from, to, term }: SendSnapshot, partition: Partition, point: SnapshotPoint | undefined): void {
+    if (point === undefined) return this.#report(transfer, from, true);
+    this.#begin(transfer, { from, to, term }, partition, { point, backlog: this.#context.backlogOfTransfer(false) });
+  }
+
+  /** The follower has reported on a delegated transfer. */
+  progressed(id: number, isOver: boolean): void {
+    const delegated = this.#delegated.get(id);
+    if (delegated === undefined) return;
+    if (isOver) return this.#endDelegated(id, delegated);
+    delegated.silentMs = 0;
+    this.#served.add(delegated.request.to);
+  }
+
+  #begin(
+    id: number,
+    request: SnapshotRequest,
+    partition: Partition,
+    { point, backlog }: { readonly point: SnapshotPoint; readonly backlog: Backlog },
+  ): void {
     const message: RaftMessage = { ...request, body: { type: 'snapshot', point } };
     const snapshot = partition.engine.snapshot();
     this.#transfers.set(id, { request, message, partition, snapshot, backlog, chunks: 0, isSent: false, silentMs: 0 });
@@ -90,12 +143,19 @@ export class OutgoingSnapshots {
       transfer.silentMs += TICK_MS;
       if (transfer.silentMs > SNAPSHOT_SILENCE_MS) this.#end(id, transfer);
     }
+    for (const [id, delegated] of this.#delegated) {
+      delegated.silentMs += TICK_MS;
+      if (delegated.silentMs > SNAPSHOT_SILENCE_MS) this.#endDelegated(id, delegated);
+    }
   }
 
-  /** Ends the transfers to the node, or all. */
+  /** Ends the transfers to or by the node, or all. */
   abort(node?: string): void {
     for (const [id, transfer] of this.#transfers)
       if (node === undefined || node === nodeOf(transfer.request.to)) this.#end(id, transfer);
+    for (const [id, delegated] of this.#delegated)
+      if (node === undefined || node === nodeOf(delegated.request.to) || node === delegated.node)
+        this.#endDelegated(id, delegated);
   }
 
   #nextTable(transfer: Transfer): PieceSource<Buffer> {
@@ -129,12 +189,23 @@ export class OutgoingSnapshots {
     transfer.silentMs = 0;
     const chunk = { transfer: id, number: transfer.chunks++, table, isLast, message };
     if (!this.#context.send(nodeOf(message.to), { type: 'chunk', ...chunk })) this.#end(id, transfer);
+    else if (nodeOf(message.from) !== this.#context.self) this.#report(id, message.from, false);
+  }
+
+  #report(transfer: number, leader: MemberId, isOver: boolean): void {
+    this.#context.send(nodeOf(leader), { type: 'snapshot-progress', transfer, isOver });
+  }
+
+  #endDelegated(id: number, { request }: Delegated): void {
+    this.#delegated.delete(id);
+    this.#hooks.onEnded(request);
   }
 
   #end(id: number, { snapshot, request, cancelRead }: Transfer): void {
     this.#transfers.delete(id);
     cancelRead?.();
     snapshot.release();
-    this.#hooks.onEnded(request);
+    if (nodeOf(request.from) === this.#context.self) this.#hooks.onEnded(request);
+    else this.#report(id, request.from, true);
   }
 }

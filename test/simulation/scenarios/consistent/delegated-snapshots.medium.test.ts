@@ -1,0 +1,64 @@
+/** A busy leader lets a follower send the snapshot that a new replica needs. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { NODE_CONTEXTS } from '../../../../packages/node/src/lifecycle/node-context.ts';
+import { HandOverRamp } from '../../../../packages/node/src/resources/hand-over-ramp.ts';
+import { groupOf } from '../../consistent/replicas.ts';
+import { DatabaseScenario } from './database-scenario.ts';
+
+/** `chunks` has the sender of each chunk that has arrived. `drops` chooses further messages to lose. */
+async function start({ isBusy = true, drops = (_delivery, _chunks) => false } = {}) {
+  const scenario = await DatabaseScenario.start({ engine: { tableSizeBytes: 16 * 1024 } });
+  await scenario.fill(4000);
+  const busy = vi.spyOn(HandOverRamp.prototype, 'isBusy', 'get').mockReturnValue(isBusy);
+  onTestFinished(() => busy.mockRestore());
+  const chunks = [];
+  scenario.drops = (delivery) => {
+    if (drops(delivery, chunks)) return true;
+    if (delivery.type === 'chunk') chunks.push(delivery.from.id);
+    return false;
+  };
+  const [leader, follower, empty] = scenario.voters;
+  const refill = async (meanwhile = async () => {}) => {
+    await scenario.restart(empty, 'empty');
+    await meanwhile();
+    await scenario.eventually(() => chunks.length > 3 && groupOf(empty).status.replica === 'ok');
+    await scenario.settle();
+    return [...new Set(chunks)];
+  };
+  return { scenario, leader, follower, chunks, refill };
+}
+
+test.each([
+  { isBusy: true, sender: 'follower' },
+  { isBusy: false, sender: 'leader' },
+])('the $sender sends the snapshot (busy leader: $isBusy)', async ({ isBusy, sender }) => {
+  const { scenario, refill, ...machines } = await start({ isBusy });
+  await scenario.withoutErrors([machines.leader], async () => expect(await refill()).toEqual([machines[sender].id]));
+  await scenario.verify();
+});
+
+test('the leader sends it while a member runs the release before', async () => {
+  const { scenario, leader, follower, refill } = await start();
+  NODE_CONTEXTS.get(leader.node).running.parts.versions.note(follower.id, 7);
+  expect(await refill()).toEqual([leader.id]);
+  await scenario.verify();
+});
+
+test('the leader sends it if the follower has not heard the request', async () => {
+  const { scenario, leader, refill } = await start({ drops: ({ type }) => type === 'send-snapshot' });
+  expect(await refill()).toEqual([leader.id]);
+  await scenario.verify();
+});
+
+test.each(['follower', 'leader'])('the new replica is whole after the %s has crashed half way', async (victim) => {
+  let isHeld = true;
+  const drops = ({ type }, chunks) => isHeld && type === 'chunk' && chunks.length >= 2;
+  const { scenario, chunks, refill, ...machines } = await start({ drops });
+  await refill(async () => {
+    await scenario.eventually(() => chunks.length === 2);
+    await scenario.restart(machines[victim]);
+    isHeld = false;
+  });
+  expect(chunks.slice(0, 2)).toEqual([machines.follower.id, machines.follower.id]);
+  await scenario.verify();
+});
