@@ -54,7 +54,7 @@ import { AgreedClock } from '../peers/agreed-clock.ts';
 import { FileTransfer } from '../peers/file-transfer.ts';
 import { MemberVersions } from '../peers/member-versions.ts';
 import { Transport } from '../peers/transport.ts';
-import type { Backlog } from '../resources/background.ts';
+import type { OwnBacklog } from '../resources/background.ts';
 import { MemoryAccount } from '../resources/memory-account.ts';
 import { memoryPlan } from '../resources/memory-plan.ts';
 import { tooManyBytes } from '../resources/request-budget.ts';
@@ -316,7 +316,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   running.transport = makeTransport(node, state, shard, { versions, forced });
   const throttle = new TransferThrottle(() => currentLimit(placement.ring, keyspaces.table) * 2 ** 20);
   const fileTransfer = new FileTransfer({ clock: runtime.clock, background: scheduler.catchUp, throttle });
-  const backlogOfTransfer = (isPlanned: boolean): Backlog =>
+  const backlogOfTransfer = (isPlanned: boolean): OwnBacklog =>
     transferPace(keyspaces.table) === 'fast' ? 'blocking' : isPlanned ? 'planned' : 'repair';
   const tableParts = {
     backlogOfFill: (slots: readonly number[]) =>

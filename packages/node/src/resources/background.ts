@@ -17,9 +17,11 @@ import type { Group, GroupTimes } from './group-times.ts';
  * - `planned`: a membership change or a backup moves data. It takes what clients leave. Its least share lets even a
  *   saturated cluster grow.
  * - `repair`: data has too few replicas until the work ends.
+ * - `delegated`: a follower does it for a busy leader. If requests are late, that is the leader's doing.
  * - `blocking`: writes wait for the work or soon will, or an operator has chosen speed.
  */
-export type Backlog = 'planned' | 'repair' | 'blocking';
+export type Backlog = OwnBacklog | 'delegated';
+export type OwnBacklog = 'planned' | 'repair' | 'blocking';
 
 interface Pace {
   /** The last step of a slice may exceed this. */
@@ -41,9 +43,10 @@ const PACES: Readonly<Record<Backlog | 'usual', Pace>> = {
   usual: { sliceMs: 2, ofSpare: 1 / 4, least: SHARE_MIN, onTime: 0 },
   planned: { sliceMs: 5, ofSpare: 3 / 4, least: 1 / 12, onTime: 1 / 4, transfer: 'planned' },
   repair: { sliceMs: 5, ofSpare: 7 / 8, least: 1 / 6, onTime: 1 / 3, transfer: 'repair' },
+  delegated: { sliceMs: 5, ofSpare: 3 / 4, least: 1 / 3, onTime: 0 },
   blocking: { sliceMs: 5, ofSpare: 7 / 8, least: 3 / 4, onTime: 0 },
 };
-const BY_URGENCY: readonly Backlog[] = ['blocking', 'repair', 'planned'];
+const BY_URGENCY: readonly Backlog[] = ['blocking', 'delegated', 'repair', 'planned'];
 const BACKLOG_LASTS_MS = 1000;
 /** A step counts at least this long, for the work that follows it: a commit, a message, an answer. */
 const STEP_MS_MIN = 0.25;
@@ -63,7 +66,7 @@ export class BackgroundGroup {
   readonly #deps: BackgroundDependencies;
   readonly #rest: NextStep;
   readonly #steps: { readonly run: () => void; readonly queuedMs: number }[] = [];
-  readonly #notedMs: Record<Backlog, number> = { planned: -Infinity, repair: -Infinity, blocking: -Infinity };
+  readonly #notedMs: Partial<Record<Backlog, number>> = {};
   /** True from the time that a slice is planned until it has run. */
   #isPlanned = false;
   #pause: 'none' | 'paused' | 'overdue' = 'none';
@@ -169,7 +172,9 @@ export class BackgroundGroup {
   }
 
   #paceAt(nowMs: number): Pace {
-    return PACES[BY_URGENCY.find((backlog) => nowMs - this.#notedMs[backlog] < BACKLOG_LASTS_MS) ?? 'usual'];
+    return PACES[
+      BY_URGENCY.find((backlog) => nowMs - (this.#notedMs[backlog] ?? -Infinity) < BACKLOG_LASTS_MS) ?? 'usual'
+    ];
   }
 }
 

@@ -54,12 +54,12 @@ export class Steering {
 
   /**
    * The node that should send a snapshot in place of a busy leader. With several shards there is none, because the leaders
-   * are spread over all nodes.
+   * are spread over all nodes. It is the likely successor, because the transfer also fills its page cache.
    */
   get delegate(): string | undefined {
     const { shards, leaderRamp, clusterVersion, isSlow } = this.#context;
     if (shards > 1 || !leaderRamp.isBusy || clusterVersion() < DELEGATION_VERSION) return undefined;
-    return this.successors.map(nodeOf).findLast((node) => !isSlow(node));
+    return this.successors.map(nodeOf).find((node) => !isSlow(node));
   }
 
   /**

@@ -101,7 +101,8 @@ export class OutgoingSnapshots {
   /** The follower's part. Without a `point`, it refuses. */
   startFor({ transfer, from, to, term }: SendSnapshot, partition: Partition, point: SnapshotPoint | undefined): void {
     if (point === undefined) return this.#report(transfer, from, true);
-    this.#begin(transfer, { from, to, term }, partition, { point, backlog: this.#context.backlogOfTransfer(false) });
+    const backlog = this.#context.backlogOfTransfer(false) === 'blocking' ? 'blocking' : 'delegated';
+    this.#begin(transfer, { from, to, term }, partition, { point, backlog });
   }
 
   /** The follower has reported on a delegated transfer. */

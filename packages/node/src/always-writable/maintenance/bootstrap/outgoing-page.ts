@@ -7,7 +7,7 @@ import { tableSizeBytesOf } from '@kvd/lsm/internal';
 import { addressOfStorageKey, FAMILY, slotOfAddress, slotPrefix, storageKey } from '@kvd/replication';
 import type { TablePage, TableRequest } from '@kvd/replication/internal';
 import { type FileTransfer, recordSource } from '../../../peers/file-transfer.ts';
-import type { Backlog } from '../../../resources/background.ts';
+import type { OwnBacklog } from '../../../resources/background.ts';
 import type { JobDependencies } from '../../replica/dependencies.ts';
 import { PageBuilder, type PageDependencies } from './page-builder.ts';
 
@@ -24,7 +24,7 @@ export type OutgoingPageDependencies = PageDependencies &
   JobDependencies<'unreadable' | 'scheduler' | 'clock'> & {
     readonly fileTransfer: FileTransfer;
     /** How urgent it is to fill replicas of these slots. */
-    readonly backlogOfFill: (slots: readonly number[]) => Backlog;
+    readonly backlogOfFill: (slots: readonly number[]) => OwnBacklog;
   };
 
 export class OutgoingPage {
@@ -32,7 +32,7 @@ export class OutgoingPage {
   readonly #request: TableRequest;
   readonly #done: (page: TablePage | undefined) => void;
   readonly #builder: PageBuilder;
-  readonly #backlog: Backlog;
+  readonly #backlog: OwnBacklog;
   /** The prefixes of the records of each slot and database, ascending. */
   readonly #places: readonly Buffer[];
   #at = 0;
