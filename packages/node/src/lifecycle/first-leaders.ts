@@ -2,6 +2,7 @@
  * A node that has just started is not ready until its consistent databases serve. It does not wait while a member is
  * absent, because the nodes of a cluster may be started one by one. So the last node to start waits for the cluster.
  */
+import type { Outage } from '../consistent/group/status.ts';
 import type { NodeContext } from './node-context.ts';
 
 /** A database that stays down must not keep the node's other databases from clients. */
@@ -21,14 +22,14 @@ export class FirstLeaders {
     const { services, transport, consistent } = this.#node.running;
     if (!services || !transport || !consistent || this.#node.runtime.clock.monotonicMs() >= this.#untilMs)
       return undefined;
-    const problems = consistent.numbers.flatMap(
+    const outages = consistent.numbers.flatMap<Omit<Outage, 'advice'>>(
       (database) =>
-        consistent.host(database)?.groups.flatMap(({ status }) => status.problem ?? []) ??
-        `consistent database ${database} is starting`,
+        consistent.host(database)?.groups.flatMap(({ outage }) => outage ?? []) ?? {
+          problem: `consistent database ${database} is starting`,
+        },
     );
-    if (problems.length === 0) this.#untilMs = -Infinity;
+    if (outages.length === 0) this.#untilMs = -Infinity;
     if (services.ring().members.some(({ id }) => !transport.reachable(id) && transport.hasFailed(id))) return undefined;
-    // Waiting does not help a database that needs an operator.
-    return problems.find((problem) => !problem.includes('kvctl '));
+    return outages.find(({ needsOperator }) => !needsOperator)?.problem;
   }
 }

@@ -116,11 +116,16 @@ export class Group {
       shard: this.#namedShard,
       announcement: this.announcement,
       leader: leader?.node,
-      outage: leader?.announcement.isServing ? undefined : this.#outage(),
+      outage: this.outage,
       setAside: this.replica.setAside,
       standbyLagMs: this.replica.member?.standbyLagMs,
       replica: this.replica.failure ?? (this.replica.mayHoldData ? this.replica.condition : undefined),
     });
+  }
+
+  /** Why the shard does not serve. Undefined while it does. */
+  get outage(): Outage | undefined {
+    return this.forwarder.isServing ? undefined : this.#outage();
   }
 
   /** The voters as this node last knew them. If it never did, those that the ring suggests. */

@@ -44,6 +44,8 @@ export interface Outage {
   /** Clients get it in their errors. */
   readonly problem: string;
   readonly advice: string;
+  /** Set if waiting does not help. */
+  readonly needsOperator?: true;
 }
 
 interface Symptoms extends Pick<Survey, 'silent' | 'loss'> {
@@ -69,6 +71,7 @@ export function outageOf(symptoms: Symptoms): Outage {
     return {
       problem: `${self} does not serve ${name}, because ${leftBehindBy} went on without it after "kvctl cluster force"; connect to ${leftBehindBy}, and start ${self} with an empty directory and --join`,
       advice: `stop ${self}, and keep its old directory if you need the writes that only it holds`,
+      needsOperator: true,
     };
   if (fullNodes.length > 0 && loss !== 'all' && loss !== 'most') {
     const { problem } = outageOf({
@@ -92,11 +95,13 @@ export function outageOf(symptoms: Symptoms): Outage {
     return {
       problem: `${name} has no readable replica left${own}; "${recover} --empty" starts it again without any keys`,
       advice: 'if no disk of a voter can be brought back, run that command, and then restore a backup',
+      needsOperator: true,
     };
   if (loss === 'most')
     return {
       problem: `most voters of ${name} have lost their data${own}; "${recover}" continues with the best remaining replica`,
       advice: 'run that command if you accept that the latest writes may be lost, and then raise fencing tokens',
+      needsOperator: true,
     };
   const need = isNew
     ? 'starts once all members are up'
