@@ -63,7 +63,9 @@ export class PrimaryRamp {
     const isStopping = this.#wanted === PORTIONS;
     // A node that is slow or lacks data gets no requests anyway, so all portions would arrive when that ends.
     const mayMove = isStopping || !(status.isSlow(self) || status.isKnownToRebuild(self));
-    if (mayMove && this.#ceded !== this.#wanted && this.#pace.take(isStopping)) this.#ceded += isStopping ? 1 : -1;
+    // If requests are late while this node has time to spare, the others need it sooner.
+    if (mayMove && this.#ceded !== this.#wanted && this.#pace.take(isStopping, this.#pace.isBusy))
+      this.#ceded += isStopping ? 1 : -1;
     status.slow.cede(this.#ceded);
     if (this.#ceded !== this.#wanted) this.#next.after(STEP_MS);
   }

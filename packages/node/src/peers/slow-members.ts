@@ -52,6 +52,8 @@ interface Report {
 export class SlowMembers {
   /** When a report last differed from its sender's previous one, monotonic ms. */
   changedMs = -Infinity;
+  /** True while a member is passed over in only some portions. */
+  isAnyCeding = false;
   readonly counters = { probes: 0, passedOver: 0 };
   readonly #deps: SlowMembersDependencies;
   readonly #health: PeerHealth;
@@ -193,6 +195,7 @@ export class SlowMembers {
       for (const [member, portions] of report.verdicts)
         verdicts.set(member, Math.max(portions, verdicts.get(member) ?? 0));
     this.#verdicts = verdicts;
+    this.isAnyCeding = slowIn(verdicts).length < verdicts.size;
     const hasRecovered = before.get(self) === SLOW && !this.isSlow(self);
     for (const peer of this.#peers) {
       const isDue = (isRepeat || hasRecovered) && verdicts.has(peer);

@@ -41,9 +41,9 @@ interface Pace {
 export const SHARE_MIN = 1 / 8;
 const PACES: Readonly<Record<Backlog | 'usual', Pace>> = {
   usual: { sliceMs: 2, ofSpare: 1 / 4, least: SHARE_MIN, onTime: 0 },
-  planned: { sliceMs: 5, ofSpare: 3 / 4, least: 1 / 12, onTime: 1 / 4, transfer: 'planned' },
-  repair: { sliceMs: 5, ofSpare: 7 / 8, least: 1 / 6, onTime: 1 / 3, transfer: 'repair' },
-  delegated: { sliceMs: 5, ofSpare: 3 / 4, least: 1 / 3, onTime: 0 },
+  planned: { sliceMs: 5, ofSpare: 3 / 4, least: 1 / 6, onTime: 1 / 4, transfer: 'planned' },
+  repair: { sliceMs: 5, ofSpare: 7 / 8, least: 1 / 4, onTime: 1 / 3, transfer: 'repair' },
+  delegated: { sliceMs: 5, ofSpare: 3 / 4, least: 1 / 2, onTime: 0 },
   blocking: { sliceMs: 5, ofSpare: 7 / 8, least: 3 / 4, onTime: 0 },
 };
 const BY_URGENCY: readonly Backlog[] = ['blocking', 'delegated', 'repair', 'planned'];

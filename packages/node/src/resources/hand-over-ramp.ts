@@ -37,13 +37,13 @@ export class HandOverRamp {
     return this.isBusy && ledShards() === 1;
   }
 
-  /** Returns true if a part may be handed over now, and counts it. */
-  take(isStopping: boolean): boolean {
+  /** Returns true if a part may be handed over now, and counts it. `heedsLateness`: late requests slow the ramp down. */
+  take(isStopping: boolean, heedsLateness = true): boolean {
     const nowMs = this.#clock.monotonicMs();
     if (this.#clients.isQuiet(nowMs)) return true;
     const kind = isStopping
       ? 'stopping'
-      : this.#clients.transferAllowance('planned', nowMs) < ON_TIME_FROM
+      : heedsLateness && this.#clients.transferAllowance('planned', nowMs) < ON_TIME_FROM
         ? 'late'
         : 'onTime';
     if (nowMs - this.#portionMs >= INTERVAL_MS[kind]) [this.#portionMs, this.#left] = [nowMs, this.#portion];

@@ -98,8 +98,6 @@ test.each(SEEDS)('no count is lost or given twice while slots move (seed %i)', a
   await scenario.wait(500);
   // The members then hear of each portion at different times.
   scenario.network.slowness.set((seed % 2 === 0 ? other : mover).host, 5);
-  const { clients } = runningOf(mover).parts.scheduler;
-  clients.transferAllowance = () => 1;
   await awayAndBack(mover, entry);
   for (const counts of (await end()).values())
     expect(counts.toSorted((a, b) => a - b)).toEqual(counts.map((_, i) => i + 1));

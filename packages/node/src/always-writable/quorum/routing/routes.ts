@@ -72,7 +72,8 @@ export class Routes {
     const { near: ring } = placement;
     const freshness = this.freshnessOf(slot);
     const suspects = currentSlots.suspects(slot);
-    const name = `${ring.run(slot).from} ${portionOf(slot)} ${n} ${freshness} ${suspects}`;
+    const portion = this.#status.slow.isAnyCeding ? portionOf(slot) : 0;
+    const name = `${ring.run(slot).from} ${portion} ${n} ${freshness} ${suspects}`;
     const known = this.#planned.get(name);
     if (known !== undefined) return known;
     const reachable = (node: string): boolean => this.#status.reachable(node);
