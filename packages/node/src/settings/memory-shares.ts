@@ -144,15 +144,14 @@ export function consistentShares(maxMemoryBytes: number, count: number): Consist
  * times a second under load to keep it smaller than necessary, and collects young objects with threads that mostly wait
  * for each other. It would also take requests that wait for a disk for long-lived, and allocate all later ones in the
  * old heap. And when a failure sends requests down new paths, its four compiler threads would take the cores from them.
- * Even one would take a fifth of a small CPU limit, mostly for code that is seldom run or soon compiled again.
  */
 export function heapFlags(maxMemoryBytes: number, v8Version = '', { hasTls = false } = {}): readonly string[] {
   const heapMebibytes = Math.floor(memoryShares(maxMemoryBytes).heapBytes / MEBIBYTE);
   // V8 would round it up to a power of two.
   const semiSpaceMebibytes = 2 ** Math.floor(Math.log2((maxMemoryBytes / 128 / MEBIBYTE) * SEMI_SPACE));
-  // Other versions of V8 may not know the flags that depend on this.
-  const isKnownV8 = v8Version.startsWith('14.');
-  const tlsMebibytes = isKnownV8 && hasTls ? TLS_REPORTED_MEBIBYTES : 0;
+  // Other versions of V8 may not know the flag for this.
+  const countsExternal = v8Version.startsWith('14.');
+  const tlsMebibytes = countsExternal && hasTls ? TLS_REPORTED_MEBIBYTES : 0;
   return [
     `--max-old-space-size=${Math.floor((heapMebibytes / HEAP) * HEAP_LIMIT) + tlsMebibytes}`,
     `--initial-old-space-size=${Math.floor((heapMebibytes * 3) / 4)}`,
@@ -160,11 +159,10 @@ export function heapFlags(maxMemoryBytes: number, v8Version = '', { hasTls = fal
     // Large buffers start a full collection whenever the old heap is near its current limit. A small budget has less room.
     `--heap-growing-percent=${maxMemoryBytes < 1024 * MEBIBYTE ? 130 : 200}`,
     // Otherwise each 64 MiB of short-lived buffers starts one too.
-    ...(isKnownV8 ? ['--external-memory-accounted-in-global-limit'] : []),
+    ...(countsExternal ? ['--external-memory-accounted-in-global-limit'] : []),
     '--no-parallel-scavenge',
     '--no-allocation-site-pretenuring',
     '--v8-pool-size=1',
-    ...(isKnownV8 ? ['--invocation-count-for-turbofan=60000'] : []),
     // For runtime/real/node-garbage.ts and node-allocator.ts.
     '--expose-gc',
     '--disable-warning=ExperimentalWarning',
