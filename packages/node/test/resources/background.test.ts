@@ -8,7 +8,7 @@ interface Load {
   readonly stepMs: number;
   /** Requests arrive every 10 ms, and take this long. */
   readonly requestMs?: number;
-  readonly backlog?: 'planned' | 'repair' | 'blocking';
+  readonly backlog?: 'planned' | 'repair' | 'delegated' | 'blocking';
   /** The CPU limit. The model does not enforce it. */
   readonly cores?: number;
   readonly forMs?: number;
@@ -76,8 +76,9 @@ test('a planned change takes most of the unused time, and a quarter of a saturat
 });
 
 test.each([
-  ['planned', 1 / 12],
-  ['repair', 1 / 6],
+  ['planned', 1 / 6],
+  ['repair', 1 / 4],
+  ['delegated', 1 / 2],
   ['blocking', 3 / 4],
 ] as const)('while requests are late, %s work keeps the share %f', (backlog, least) => {
   const { share } = shareUnder({ stepMs: 1, requestMs: 2, latencyMs: 12, backlog, forMs: 30_000 });
@@ -87,8 +88,8 @@ test.each([
 
 test('a new queue of requests holds a planned change back further, but not for ever', () => {
   const load = { stepMs: 1, requestMs: 8, latencyMs: 2000, backlog: 'planned' } as const;
-  expect(shareUnder({ ...load, forMs: 20_000 }).share).toBeLessThan(1 / 24);
-  expect(shareUnder({ ...load, forMs: 200_000 }).share).toBeGreaterThan(0.9 / 12);
+  expect(shareUnder({ ...load, forMs: 20_000 }).share).toBeLessThan(1 / 12);
+  expect(shareUnder({ ...load, forMs: 200_000 }).share).toBeGreaterThan(0.9 / 6);
 });
 
 test('under a CPU limit, shares are of that limit, and slices are shorter', () => {
