@@ -247,13 +247,6 @@ export class KvdNode {
     await this.#running.server?.stop();
   }
 
-  /** Passes the requests of other members' clients on to the other owners, in portions. A node without load skips that. */
-  async handOverSlots(): Promise<void> {
-    const { cluster } = this.#running;
-    cluster?.driver.run(() => cluster.primaries.handOver());
-    await waitWhile(this.#context, DISMISS_MS, () => cluster?.primaries.isMoving === true);
-  }
-
   /** Takes no more writes of other members' clients, and answers those that it has. */
   async dismissOthers(): Promise<void> {
     this.#running.quorum?.machines.forwarded.refuseAll();

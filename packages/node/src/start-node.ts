@@ -4,6 +4,7 @@ import { type NodeConfig, resolveConfig } from './settings/config.ts';
 import { isLoopback } from './runtime/address.ts';
 import { KvdNode } from './node.ts';
 import { memoryShares } from './settings/memory-shares.ts';
+import { NODE_CONTEXTS, type NodeContext, waitWhile } from './lifecycle/node-context.ts';
 import { checkPorts } from './lifecycle/port-check.ts';
 import { memoryPlan } from './resources/memory-plan.ts';
 import { NodeGarbage } from './runtime/real/node-garbage.ts';
@@ -51,6 +52,7 @@ export interface StartOptions {
 
 /** How long other members are still served normally after the last client. */
 const OTHERS_MS = 150;
+const HAND_OVER_MS_MAX = 2000;
 const POLL_MS = 20;
 
 /**
@@ -128,12 +130,19 @@ export async function startNode(
       await node.dismissClients();
       // Where all members are stopped at once, the others may still need this one for what their clients have begun.
       await new Promise<void>((resolve) => void runtime.timers.set(OTHERS_MS, resolve));
-      await node.handOverSlots();
+      await handOverSlots(NODE_CONTEXTS.get(node) as NodeContext);
       await node.dismissOthers();
       await node.stop().finally(close);
       runtime.log('info', 'node-stopped', { id });
     },
   };
+}
+
+/** Passes the requests of other members' clients on to the other owners, in portions. A node without load skips that. */
+async function handOverSlots(node: NodeContext): Promise<void> {
+  const { cluster } = node.running;
+  cluster?.driver.run(() => cluster.primaries.handOver());
+  await waitWhile(node, HAND_OVER_MS_MAX, () => cluster?.primaries.isMoving === true);
 }
 
 /** The node already has clients, so it is left to the caller to stop it in order. */

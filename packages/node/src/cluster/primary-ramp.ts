@@ -44,6 +44,7 @@ export class PrimaryRamp {
   }
 
   handOver(): void {
+    this.#next.cancel();
     if (!this.#deps.clients.isQuiet(this.#deps.clock.monotonicMs())) this.#move(this.#ceded, PORTIONS);
   }
 
