@@ -242,28 +242,6 @@ test(
 );
 
 test(
-  'a transaction that is too large for the standby goes in parts, which no client sees',
-  async () => {
-    await withLog(9, 1);
-    await other.until(1, 'database', 'set', '9', '--consistent', '--shards', '4');
-    startTool(9);
-    await untilCurrent(9, 1);
-    const [client, standby] = [connect(source.portOf(1), 9), connect(other.portOf(2), 9)];
-    await client.eval("for i = 1, 130000 do redis.call('set', 'key:' .. i, i) end", 0);
-    const seen = new Set();
-    for (; !seen.has(130_000); await sleep(5))
-      seen.add(await standby.dbsize().catch((error) => error.message.split(' ')[0]));
-    expect([...seen].filter((each) => each !== 0)).toEqual(['LOADING', 130_000]);
-
-    await client.multi().setbit('a', 60_000_000, 1).setrange('b', 1000, 'text').bitop('OR', 'c', 'a', 'b').exec();
-    await client.multi().bitop('NOT', 'd', 'c').append('d', 'end').rename('d', 'e').exec();
-    await untilCurrent(9);
-    for (const key of 'abce') expect((await standby.getBuffer(key)).equals(await client.getBuffer(key))).toBe(true);
-  },
-  LONG_MS,
-);
-
-test(
   'the archive on S3 restores a moment between two backups',
   async () => {
     await withLog(10, 1);
@@ -423,6 +401,29 @@ test.each([
     expect((await other.kvctl(1, 'restore', ...location, '-n', `${database}`, '--at', `${atMs}`)).output).toContain(
       'has keys',
     );
+  },
+  LONG_MS,
+);
+
+// This test is the last, because a backup of its keys and their changes could outlast the deadlines of the test above.
+test(
+  'a transaction that is too large for the standby goes in parts, which no client sees',
+  async () => {
+    await withLog(9, 1);
+    await other.until(1, 'database', 'set', '9', '--consistent', '--shards', '4');
+    startTool(9);
+    await untilCurrent(9, 1);
+    const [client, standby] = [connect(source.portOf(1), 9), connect(other.portOf(2), 9)];
+    await client.eval("for i = 1, 130000 do redis.call('set', 'key:' .. i, i) end", 0);
+    const seen = new Set();
+    for (; !seen.has(130_000); await sleep(5))
+      seen.add(await standby.dbsize().catch((error) => error.message.split(' ')[0]));
+    expect([...seen].filter((each) => each !== 0)).toEqual(['LOADING', 130_000]);
+
+    await client.multi().setbit('a', 60_000_000, 1).setrange('b', 1000, 'text').bitop('OR', 'c', 'a', 'b').exec();
+    await client.multi().bitop('NOT', 'd', 'c').append('d', 'end').rename('d', 'e').exec();
+    await untilCurrent(9);
+    for (const key of 'abce') expect((await standby.getBuffer(key)).equals(await client.getBuffer(key))).toBe(true);
   },
   LONG_MS,
 );
