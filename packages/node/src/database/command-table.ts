@@ -111,6 +111,8 @@ export interface Refusal {
   /** '' when there is no such command. */
   readonly name: string;
   readonly refusal: RespValue;
+  /** True if Redis would not know the command or its subcommand either. */
+  readonly isUnknown?: boolean;
 }
 
 /** A command that can be run, or what to say instead. */
@@ -119,7 +121,7 @@ export type Resolved = FoundSpec | Refusal;
 /** Finds the spec, that of the subcommand if there is one, and checks the number of arguments. */
 export function resolve(args: readonly Buffer[]): Resolved {
   const found = TABLE.lookUp(args[0] as Buffer);
-  if (found === undefined) return refusal('', refusedByDesign(args) ?? unknownCommand(args));
+  if (found === undefined) return notFound('', args, unknownCommand(args));
   if (found.spec.subcommands !== undefined && args.length > 1) return resolveSubcommand(found, args);
   if (!arityFits(found.spec, args.length)) return refusal(found.name, wrongArity(found.name));
   const { variant } = found.spec;
@@ -144,10 +146,13 @@ export function commandChain(args: readonly Buffer[]): readonly (readonly [Found
 function resolveSubcommand(command: FoundSpec, args: readonly Buffer[]): Resolved {
   const word = args[1] as Buffer;
   const found = TABLE.find(`${command.name}|${nameOf(word)}`);
-  if (found === undefined) {
-    return refusal(command.name, refusedByDesign(args) ?? unknownSubcommand(command.name, word));
-  }
+  if (found === undefined) return notFound(command.name, args, unknownSubcommand(command.name, word));
   return arityFits(found.spec, args.length) ? found : refusal(found.name, wrongArity(found.name));
+}
+
+function notFound(name: string, args: readonly Buffer[], unknown: RespValue): Refusal {
+  const byDesign = refusedByDesign(args);
+  return { ...refusal(name, byDesign ?? unknown), isUnknown: byDesign === undefined };
 }
 
 function refusal(name: string, refusal: RespValue): Refusal {

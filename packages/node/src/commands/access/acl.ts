@@ -4,7 +4,6 @@
  */
 import { Buffer } from 'node:buffer';
 import {
-  errorOf,
   failure,
   fieldMap,
   integerOf,
@@ -145,10 +144,9 @@ function categories({ args, reply }: Call): void {
 function dryRun({ services, args, reply }: Call): void {
   const [name, command] = [latin1(args[2]).slice(0, USER_NAME_BYTES_MAX + 1), args.slice(3)];
   if (userOf(services, name) === undefined) return reply(failure(`ERR User '${name}' not found`));
-  const { refusal } = resolve(command);
-  if (errorOf(refusal ?? OK)?.startsWith('ERR unknown'))
-    throw new Refused(`ERR Command '${quoted(args[3])}' not found`);
-  if (refusal !== undefined) return reply(refusal);
+  const resolved = resolve(command);
+  if (resolved.spec === undefined)
+    return reply(resolved.isUnknown ? failure(`ERR Command '${quoted(args[3])}' not found`) : resolved.refusal);
   const denial = permissionsOf(services.keyspaces(), name)?.denialOf(command, services.database);
   reply(denial === undefined ? OK : explainDenial(name, denial));
 }
