@@ -85,6 +85,7 @@ export class Cluster implements Participant {
       limitMinMs: config.slowMemberMs,
       // A node without clients of its own learns in this way that requests are late.
       sampled: (tookMs, nowMs) => scheduler.clients.noteSmallAnswer(tookMs, nowMs),
+      spare: (nowMs) => scheduler.clients.spare(nowMs),
       hasUnread: (member) => transport.hasUnread(member),
       changed: (slowed) => {
         this.status.changed();

@@ -36,6 +36,11 @@ const HALF_LIFE_MS = 2000;
 const PEAK_GROWTH_MAX = 3;
 /** An older reply time says nothing about the present. */
 const RECENT_MS = 2000;
+/**
+ * Under a CPU limit, a node with less spare time than this could not substitute for a member. It then waits longer before
+ * it finds one slow, and goes on doing so for `lastsMs`.
+ */
+const SHORT_OF_TIME = { spare: 1 / 3, factor: 7, lastsMs: 1000 };
 
 export interface PeerHealthDependencies extends Pick<Runtime, 'clock' | 'timers'> {
   readonly self: string;
@@ -43,6 +48,8 @@ export interface PeerHealthDependencies extends Pick<Runtime, 'clock' | 'timers'
   readonly limitMinMs: number;
   /** This node's CPU limit. Its peers probably have the same. */
   readonly cpu?: Runtime['cpu'];
+  /** The recent share of this node's time that requests have left unused. */
+  readonly spare: (nowMs: number) => number;
   /** Sends a probe, and returns its stream. */
   readonly probe: (member: string) => number;
   /** Whether replies of the member have arrived and wait to be read. */
@@ -93,6 +100,7 @@ export class PeerHealth {
   /** 0 once it is reported. */
   #latestTookMs = 0;
   #longWorkMs = -Infinity;
+  #shortOfTimeMs = -Infinity;
   #isAvoided = false;
 
   constructor(dependencies: PeerHealthDependencies) {
@@ -230,6 +238,7 @@ export class PeerHealth {
     this.#dueMs = Infinity;
     if (this.#latestTookMs > 0) this.#deps.sampled(this.#latestTookMs, now);
     this.#latestTookMs = 0;
+    if (this.#deps.spare(now) < SHORT_OF_TIME.spare) this.#shortOfTimeMs = now;
     this.limitMs = Math.max(this.#deps.limitMinMs, SLOW_FACTOR * this.#usualMs(now));
     for (const member of this.#members.values()) {
       if (this.#isAvoided && member.id === this.#deps.self) member.slowAtMs = now;
@@ -297,17 +306,19 @@ export class PeerHealth {
       witnesses.length > 0
         ? witnesses.some(isQuicker)
         : member.slowAtMs !== undefined || tookMs > UNWITNESSED_FACTOR * this.limitMs;
-    if (tookMs > this.limitMs && isProven && tookMs > this.#throttledMs) this.#setSlow(member, now);
+    if (tookMs > this.limitMs && isProven && tookMs > this.#throttledMs(now)) this.#setSlow(member, now);
   }
 
   /**
    * A reply time that a CPU limit explains. Busy members under a limit take turns at being late, and each verdict would
    * give the others more work.
    */
-  get #throttledMs(): number {
+  #throttledMs(now: number): number {
     const { cpu, limitMinMs } = this.#deps;
     const periodMs = cpu?.periodMs();
-    return cpu === undefined || periodMs === undefined ? 0 : (limitMinMs + periodMs) / Math.min(1, cpu.limitCores());
+    if (cpu === undefined || periodMs === undefined) return 0;
+    const factor = now - this.#shortOfTimeMs < SHORT_OF_TIME.lastsMs ? SHORT_OF_TIME.factor : 1;
+    return (factor * (limitMinMs + periodMs)) / Math.min(1, cpu.limitCores());
   }
 
   #setSlow(member: Member, atMs: number | undefined): void {

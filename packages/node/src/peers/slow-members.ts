@@ -35,8 +35,7 @@ export function portionOf(slot: number): number {
   return Math.floor(slot / PORTION_BLOCK_SLOTS) % PORTIONS;
 }
 
-export interface SlowMembersDependencies
-  extends Pick<PeerHealthDependencies, 'self' | 'limitMinMs' | 'cpu' | 'clock' | 'timers' | 'hasUnread' | 'sampled'> {
+export interface SlowMembersDependencies extends Omit<PeerHealthDependencies, 'probe' | 'changed'> {
   readonly log: Runtime['log'];
   readonly send: (to: string, message: Message) => void;
   readonly nextStream: () => number;
