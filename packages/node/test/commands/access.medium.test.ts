@@ -199,6 +199,17 @@ describe('rules from Redis and Valkey', () => {
     expect(admin.ask(`ACL SETUSER app +${line.split(' ')[0]}`, `ACL DRYRUN app ${line}`)).toBe('+OK +OK');
   });
 
+  test('ACL DRYRUN tells an unknown command from one that is refused or has too few arguments', () => {
+    userWith('~* +@all');
+    const dryRun = (line) => admin.ask(`ACL DRYRUN app ${line}`);
+    expect([dryRun('NOSUCH'), dryRun('CONFIG NOSUCH')]).toEqual([
+      "-ERR Command 'NOSUCH' not found",
+      "-ERR Command 'CONFIG' not found",
+    ]);
+    expect(dryRun('SHUTDOWN')).toContain('send SIGTERM');
+    expect(dryRun('GET')).toContain('wrong number of arguments');
+  });
+
   test('a pattern after * is accepted, as in earlier releases', () => {
     expect(userWith('+get ~* ~a &* &a').ask('GET other')).not.toMatch(/^-/);
   });
