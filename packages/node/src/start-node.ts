@@ -7,6 +7,7 @@ import { memoryShares } from './settings/memory-shares.ts';
 import { NODE_CONTEXTS, type NodeContext, waitWhile } from './lifecycle/node-context.ts';
 import { checkPorts } from './lifecycle/port-check.ts';
 import { memoryPlan } from './resources/memory-plan.ts';
+import { NodeCompiler } from './runtime/real/node-compiler.ts';
 import { NodeGarbage } from './runtime/real/node-garbage.ts';
 import { NodeEventLoop } from './runtime/real/node-event-loop.ts';
 import type { HandedConnections } from './runtime/real/node-network.ts';
@@ -76,8 +77,10 @@ export async function startNode(
   // Pauses do not count before the node has started, because no client waits for it yet.
   let isReady = false;
   const garbage = new NodeGarbage(resolved.maxMemoryBytes);
+  const compiler = new NodeCompiler(real);
   const turns = new NodeEventLoop((turn) => {
     garbage.worked(turn.busyMs);
+    compiler.worked(turn.busyMs);
     if (isReady) pauses.turnEnded(turn);
   });
   const runtime: Runtime = {
@@ -94,6 +97,7 @@ export async function startNode(
   let admin: HttpListener | undefined;
   const close = async (): Promise<void> => {
     turns.stop();
+    compiler.resume();
     real.tls?.stop();
     await admin?.close();
     await runtime.tasks.close();

@@ -149,9 +149,9 @@ export function heapFlags(maxMemoryBytes: number, v8Version = '', { hasTls = fal
   const heapMebibytes = Math.floor(memoryShares(maxMemoryBytes).heapBytes / MEBIBYTE);
   // V8 would round it up to a power of two.
   const semiSpaceMebibytes = 2 ** Math.floor(Math.log2((maxMemoryBytes / 128 / MEBIBYTE) * SEMI_SPACE));
-  // Other versions of V8 may not know the flag for this.
-  const countsExternal = v8Version.startsWith('14.');
-  const tlsMebibytes = countsExternal && hasTls ? TLS_REPORTED_MEBIBYTES : 0;
+  // Other versions of V8 may not know some flags, or lack the compiler that stands in for TurboFan.
+  const isVersion14 = v8Version.startsWith('14.');
+  const tlsMebibytes = isVersion14 && hasTls ? TLS_REPORTED_MEBIBYTES : 0;
   return [
     `--max-old-space-size=${Math.floor((heapMebibytes / HEAP) * HEAP_LIMIT) + tlsMebibytes}`,
     `--initial-old-space-size=${Math.floor((heapMebibytes * 3) / 4)}`,
@@ -159,7 +159,9 @@ export function heapFlags(maxMemoryBytes: number, v8Version = '', { hasTls = fal
     // Large buffers start a full collection whenever the old heap is near its current limit. A small budget has less room.
     `--heap-growing-percent=${maxMemoryBytes < 1024 * MEBIBYTE ? 130 : 200}`,
     // Otherwise each 64 MiB of short-lived buffers starts one too.
-    ...(countsExternal ? ['--external-memory-accounted-in-global-limit'] : []),
+    ...(isVersion14 ? ['--external-memory-accounted-in-global-limit'] : []),
+    // For runtime/real/node-compiler.ts.
+    ...(isVersion14 ? ['--force-emit-interrupt-budget-checks'] : []),
     '--no-parallel-scavenge',
     '--no-allocation-site-pretenuring',
     '--v8-pool-size=1',
