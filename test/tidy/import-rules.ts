@@ -46,6 +46,7 @@ export const SEAMS: readonly string[] = [
   'packages/node/src/runtime/real/node-spare-memory.ts',
   'packages/node/src/runtime/real/node-cpu.ts',
   'packages/node/src/runtime/real/node-garbage.ts',
+  'packages/node/src/runtime/real/node-compiler.ts',
   'packages/node/src/runtime/real/real-runtime.ts',
 ];
 
