@@ -27,6 +27,8 @@ const CATCH_UP_MS = 3000;
 /** Logging this much between two measurements is load. Short commands that rewrite large strings can queue for seconds. */
 const HEAVY_BYTES = 4 * 1024 * 1024;
 const MEASURE_MS = 250;
+/** A node with a smaller share of spare time is saturated, and its peers probably are too. */
+const SPARE_MIN = 0.1;
 
 export class QuorumDriver implements Participant {
   readonly parts: DriverParts;
@@ -116,8 +118,15 @@ export class QuorumDriver implements Participant {
     if (isComparing) return driver.now();
     // Among connected members, pauses and changes of coordinator come from load.
     const areAllUp = placement.near.members.every(({ id }) => transport.reachable(id));
-    const loadMs = areAllUp ? Math.max(slow.changedMs, driver.resumedMs, this.#heavyWritesMs) : -Infinity;
+    const loadMs = areAllUp ? Math.max(slow.changedMs, driver.resumedMs, this.#backlogMs()) : -Infinity;
     return Math.max(driver.longWorkMs, slow.longWorkMs(driver.now()), loadMs);
+  }
+
+  /** When requests were last seen to queue up, here or at a replica. */
+  #backlogMs(): number {
+    const now = this.#driver.now();
+    if (this.parts.scheduler.clients.spare(now) < SPARE_MIN) return now;
+    return Math.max(this.#heavyWritesMs, Math.min(now, this.machines.writes.backlogUntil));
   }
 
   get resumedMs(): number {

@@ -49,6 +49,8 @@ import { NO_VALUE, omittedBytesIn } from '../../records/outline.ts';
 
 /** After a pause, owners may seem unreachable for this long only because their connections have to be made again. */
 const RECONNECT_MS = 1000;
+/** A replica that answers a write after this time is working through a backlog. */
+const BACKLOG_MS = 1000;
 /** Stands for all pre-reads in the deadline queue. They share it, so that the caller needs only one timer. */
 const PRE_READS = 0;
 
@@ -78,6 +80,8 @@ export interface WriteBatchesDependencies<Write extends BatchedWrite>
 
 export class WriteBatches<Write extends BatchedWrite> {
   readonly counters: WriteCounters = newWriteCounters();
+  /** A backlog is expected to last as long again as the reply that has shown it took. */
+  backlogUntil: Millis = -Infinity;
   readonly #deps: WriteBatchesDependencies<Write>;
   readonly #out: WriteBatchEffects<Write>;
   readonly #entries: EntryTable<WriteEntry<Write>>;
@@ -229,7 +233,10 @@ export class WriteBatches<Write extends BatchedWrite> {
   receive(from: NodeId, message: ReplicateReplyMessage | FetchReplyMessage, now: Millis): void {
     if (message.kind === 'fetch-reply') return this.#preReads.receive(from, message, now);
     const entry = this.#entries.get(message.stream);
-    if (entry?.phase === 'merged' && from !== this.#deps.self) this.#replicated(entry, from, message, now);
+    if (entry?.phase !== 'merged' || from === this.#deps.self) return;
+    const tookMs = now - entry.startedAt;
+    if (tookMs >= BACKLOG_MS) this.backlogUntil = Math.max(this.backlogUntil, now + tookMs);
+    this.#replicated(entry, from, message, now);
   }
 
   /** This node was paused, and others may have taken over. Puts its merged, unanswered writes in doubt (`doubt`). */
@@ -340,6 +347,7 @@ export class WriteBatches<Write extends BatchedWrite> {
   #resend(entry: WriteEntry<Write>, request: WriteBatchRequest<Write>, now: Millis): void {
     if (request !== entry.request) this.counters.rerouted++;
     reassignRoles(entry, request, this.#deps.self, this.#deps.reach);
+    this.#overrun(entry, now);
     this.#replicate(entry, now);
   }
 
