@@ -2,7 +2,7 @@
  * Owns the time of a node's main thread, for both kinds of database. Work runs in steps, and each step in a group:
  *
  *   consensus              in every turn of the event loop, before the requests
- *   small, large requests  for WORK_MS in each turn; the group that has run less goes first, and in it the cheaper step
+ *   small, large requests  for `workMs` in each turn; the group that has run less goes first, and in it the cheaper step
  *   catch-up, maintenance  in slices, with a share that follows their backlog and the clients' latency (background.ts)
  *
  * Code that works through many items checks after each one whether the turn is spent:
@@ -17,8 +17,8 @@ import { ClientLoad } from './client-load.ts';
 import { FairQueue } from './fair-queue.ts';
 import { GroupTimes, type RequestGroup } from './group-times.ts';
 
-/** The time for requests in a turn. The last item that is started may exceed it. */
-export const WORK_MS = 2;
+/** `workMs` with a whole core. */
+const WORK_MS = 2;
 /** A small request takes several turns on each node, so a turn with long work is shorter. */
 const LONG_WORK_TURN_MS = 0.5;
 /** A cost counts in units of one command on one short value. Up to this many are a small request. */
@@ -59,7 +59,7 @@ export class Scheduler {
   #smallLeadMs = 0;
   #isTurnPlanned = false;
   #isInTurn = false;
-  #turnMs = WORK_MS;
+  #turnMs: number;
   /** Set by the first step of long work in a turn. */
   #longWorkEndMs: number | undefined;
 
@@ -71,6 +71,15 @@ export class Scheduler {
     const shared = { runtime, times: this.times, clients: this.clients };
     this.catchUp = new BackgroundGroup('catch-up', shared);
     this.maintenance = new BackgroundGroup('maintenance', shared);
+    this.#turnMs = this.workMs;
+  }
+
+  /**
+   * The time for requests in a turn. The last item that is started may exceed it. Under a CPU limit, the clock also counts
+   * the time in which the process is stopped. A turn is then longer, so that it fills its batches as it does with a whole core.
+   */
+  get workMs(): number {
+    return WORK_MS / this.clients.cores;
   }
 
   /** True if this turn has used its time, no matter who did the work. */
@@ -107,10 +116,10 @@ export class Scheduler {
     this.later(() => {
       const workedMs = this.#runtime.workedMs?.() ?? 0;
       // If other clients fill every turn, long work still gets its share.
-      this.#longWorkEndMs ??= workedMs + (workedMs < WORK_MS ? LONG_WORK_TURN_MS : WORK_MS);
+      this.#longWorkEndMs ??= workedMs + (workedMs < this.workMs ? LONG_WORK_TURN_MS : this.workMs);
       this.#turnMs = this.#longWorkEndMs;
       run();
-      if (this.#small.length > 0) this.#turnMs = Math.max(this.#turnMs, WORK_MS);
+      if (this.#small.length > 0) this.#turnMs = Math.max(this.#turnMs, this.workMs);
     });
   }
 
@@ -156,18 +165,19 @@ export class Scheduler {
     do this.#runNext();
     while (this.#waiting > 0 && !this.isSpent);
     this.#isInTurn = false;
-    this.#turnMs = WORK_MS;
+    this.#turnMs = this.workMs;
     this.#longWorkEndMs = undefined;
     if (this.#waiting > 0) this.#planTurn();
   };
 
   #runNext(): void {
     const isContended = this.#small.length > 0 && this.#large.length > 0;
-    const isSmall = isContended ? this.#smallLeadMs < WORK_MS : this.#small.length > 0;
+    const { workMs } = this;
+    const isSmall = isContended ? this.#smallLeadMs < workMs : this.#small.length > 0;
     const { run, group, queuedMs } = (isSmall ? this.#small : this.#large).shift() as Step;
     const tookMs = Math.max(STEP_MS_MIN, this.times.run(group, run, queuedMs));
     // The bounds forget a step that was long because the process was paused.
     const leadMs = this.#smallLeadMs + (isSmall ? tookMs : -tookMs);
-    this.#smallLeadMs = isContended ? Math.max(-10 * WORK_MS, Math.min(2 * WORK_MS, leadMs)) : 0;
+    this.#smallLeadMs = isContended ? Math.max(-10 * workMs, Math.min(2 * workMs, leadMs)) : 0;
   }
 }

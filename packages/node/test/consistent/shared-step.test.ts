@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest';
 import { SharedStep } from '../../src/consistent/host/shared-step.ts';
-import { WORK_MS } from '../../src/resources/scheduler.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
+
+const WORK_MS = 2;
 
 function scene() {
   const [clock, ran] = [new ManualTime(), []];
-  const step = new SharedStep({ shards: 3, runtime: { clock }, scheduler: { isSpent: false } });
+  const step = new SharedStep({ shards: 3, runtime: { clock }, scheduler: { isSpent: false, workMs: WORK_MS } });
   const add = (name, work = () => {}) =>
     step.add({
       endTurn() {

@@ -3,7 +3,7 @@ import { Scheduler } from '../../src/resources/scheduler.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 
 /** A thread on which a turn lasts until the next deferred callback. */
-function budgeted() {
+function budgeted(cores = 1) {
   const time = new ManualTime();
   let workedMs = 0;
   const defer = (callback: () => void): void =>
@@ -12,7 +12,8 @@ function budgeted() {
       callback();
     });
   const timers = { set: time.set.bind(time), clear: time.clear.bind(time), defer };
-  const scheduler = new Scheduler({ clock: time, timers, workedMs: () => workedMs });
+  const cpu = { limitCores: () => cores, periodMs: () => 10, usedMs: () => 0 };
+  const scheduler = new Scheduler({ clock: time, timers, workedMs: () => workedMs, cpu });
   return {
     time,
     scheduler,
@@ -36,6 +37,23 @@ test('work that waits is done in order, a few pieces in each turn', () => {
   }
   expect(turns.flat()).toEqual([...'abcde']);
   expect(scheduler.isSpent).toBe(false);
+});
+
+test.each([
+  [8, 2],
+  [1, 2],
+  [0.25, 8],
+])('with %f cores, a turn has %i ms for requests', (cores, turnMs) => {
+  const { time, scheduler, work } = budgeted(cores);
+  const spent = [];
+  const step = () => {
+    work(1);
+    spent.push(scheduler.isSpent);
+  };
+  for (let i = 0; i < 2 * turnMs; i++) scheduler.request(step, 1);
+  time.advance(1);
+  const turn = [...Array(turnMs - 1).fill(false), true];
+  expect(spent).toEqual([...turn, ...turn]);
 });
 
 test('a piece that is too long by itself still gets its turn, and what it leaves behind waits behind the others', () => {

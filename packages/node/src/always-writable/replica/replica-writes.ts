@@ -10,7 +10,6 @@ import { WriteBatch } from '@kvd/lsm';
 import type { Durability, FailureReason } from '@kvd/replication';
 import type { Job } from '../../database/executor/long-work.ts';
 import { TAKES_LONG } from '../../resources/request-budget.ts';
-import { WORK_MS } from '../../resources/scheduler.ts';
 import type { RunningBatch, RunningWrite } from '../requests/stages.ts';
 import type { CommandRunner, LoggedEffect, Ran } from './commands/command-runner.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
@@ -131,7 +130,7 @@ export class ReplicaWrites {
     const { clock, placement, scheduler } = this.#deps;
     const { epoch } = placement.ring;
     const run: Run = { durability, epoch, uncommitted: [], committed: [], open: 1, error: undefined };
-    const untilMs = writes.length > 1 ? clock.monotonicMs() + WORK_MS : Infinity;
+    const untilMs = writes.length > 1 ? clock.monotonicMs() + scheduler.workMs : Infinity;
     let [next, bytes] = [0, 0];
     this.#batch.clear().waitForRoom();
     while (next < writes.length && bytes < BATCH_BYTES_MAX) {

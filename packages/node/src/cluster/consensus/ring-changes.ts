@@ -33,7 +33,7 @@ import type { NodeConfig } from '../../settings/config.ts';
 
 /** The number of slots rebuilt at the same time. More means fewer rings, but more half-done work if a member is lost. */
 const SLOTS_AT_ONCE = 2048;
-/** How often members are asked for their progress during a change. */
+/** How often members are asked for their progress during a change. With less than a core, it is as much less often. */
 const LOOK_EVERY_MS = 100;
 /** Without a change, members are only asked whether they have a new disk, which a ring must name before they vote. */
 const IDLE_LOOK_EVERY_MS = 5000;
@@ -419,10 +419,10 @@ export class RingChanges {
   #ask(now: Millis): void {
     if (now < this.#lookAtMs) return;
     this.#isNews = true;
-    const { ring } = this.#deps.parts.placement;
-    const isMoving = ring.change?.state === 'moving';
-    this.#lookAtMs = now + (isMoving ? LOOK_EVERY_MS : IDLE_LOOK_EVERY_MS);
     const { reachable, parts } = this.#deps;
+    const { ring } = parts.placement;
+    const cores = Math.min(1, parts.runtime.cpu?.limitCores() ?? 1);
+    this.#lookAtMs = now + (ring.change?.state === 'moving' ? LOOK_EVERY_MS / cores : IDLE_LOOK_EVERY_MS);
     for (const { id } of ring.members) if (id !== parts.self && reachable(id)) this.#sendRing(id, undefined);
   }
 

@@ -4,7 +4,7 @@
  * The shards share the turn's time for small requests. What they send to each other is delivered within the step, so a
  * transaction among them takes no further turn until it needs the log.
  */
-import { type Scheduler, WORK_MS } from '../../resources/scheduler.ts';
+import type { Scheduler } from '../../resources/scheduler.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
 
@@ -20,7 +20,7 @@ export interface DueShard {
 interface Parts {
   readonly shards: number;
   readonly runtime: Pick<Runtime, 'clock'>;
-  readonly scheduler: Pick<Scheduler, 'isSpent'>;
+  readonly scheduler: Pick<Scheduler, 'isSpent' | 'workMs'>;
 }
 
 export class SharedStep {
@@ -38,7 +38,7 @@ export class SharedStep {
 
   /** Once it is true, each remaining shard runs only one request. */
   get isSpent(): boolean {
-    return this.#parts.runtime.clock.monotonicMs() - this.#startedMs > WORK_MS;
+    return this.#parts.runtime.clock.monotonicMs() - this.#startedMs > this.#parts.scheduler.workMs;
   }
 
   /** The shard must not be in the queue already. */

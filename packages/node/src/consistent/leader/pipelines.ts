@@ -8,7 +8,6 @@
 import { ColdRead, type DiskWait } from '@kvd/lsm/internal';
 import { type Job, Lane, type LongWork } from '../../database/executor/long-work.ts';
 import { MemoryInUse, TAKES_LONG } from '../../resources/request-budget.ts';
-import { WORK_MS } from '../../resources/scheduler.ts';
 import type { GroupContext } from '../context.ts';
 import type { Request, Result, Transaction, TransactionsRequest } from '../protocol.ts';
 import { StillExpiring } from '../store/expiry.ts';
@@ -102,11 +101,12 @@ export class Pipelines {
   }
 
   #afterTransaction(task: Task, ran: number): 'continue' | 'pause' | 'end' {
-    const { runner, blocked, isBehind } = this.#parts;
+    const { context, runner, blocked, isBehind } = this.#parts;
     runner.waiters.serve(blocked.attempt);
     if (task.state === 'closed' || isBehind()) return 'end';
-    if (!mayPause(task)) return runner.elapsedMs > OVERRUN_TURNS * WORK_MS ? 'end' : 'continue';
-    return ran >= runner.sizes.transactions || runner.elapsedMs > OVERRUN_TURNS * WORK_MS ? 'pause' : 'continue';
+    const isOverdue = runner.elapsedMs > OVERRUN_TURNS * context.scheduler.workMs;
+    if (!mayPause(task)) return isOverdue ? 'end' : 'continue';
+    return ran >= runner.sizes.transactions || isOverdue ? 'pause' : 'continue';
   }
 
   #pause({ task, results }: Pipeline): void {

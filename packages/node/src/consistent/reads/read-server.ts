@@ -1,7 +1,6 @@
 /** Answers optimistic reads for all shards that this node leads. It keeps nothing between the two rounds of a read. */
 import type { Buffer } from 'node:buffer';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
-import { WORK_MS } from '../../resources/scheduler.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import type { DatabaseContext } from '../context.ts';
 import { bytesOfAll } from '../protocol.ts';
@@ -95,7 +94,7 @@ export class ReadServer {
       const outcome = request.kind === 'validate' ? this.#validate(from, request) : this.#run(from, request, clockMs);
       if (outcome === 'cold' && !isLoaded) this.#load(from, request as RunRequest | RunSinceRequest);
       else if (outcome !== true) this.#answer(from, { id: request.id, replies: undefined, unvalidated: undefined });
-      if (this.#unsentBytes > SMALL_REQUEST_BYTES || runtime.clock.monotonicMs() > startMs + WORK_MS) return;
+      if (this.#unsentBytes > SMALL_REQUEST_BYTES || runtime.clock.monotonicMs() > startMs + scheduler.workMs) return;
     }
   };
 

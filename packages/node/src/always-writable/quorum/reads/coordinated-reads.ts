@@ -9,7 +9,6 @@
 import type { OperationResult, RequestHeader, WriteOutcome } from '@kvd/replication';
 import { type PreRead, PreReads, type WriteBatchRequest } from '@kvd/replication/internal';
 import { STREAM_WRITE } from '../../../cluster/driver/stream-ids.ts';
-import { WORK_MS } from '../../../resources/scheduler.ts';
 import type { NotRun } from '../../replica/commands/command-runner.ts';
 import { buildLongReply, detailOfError, reasonOfError } from '../../replica/replica-contract.ts';
 import { failed, PASSED_OVER } from '../../requests/refusals.ts';
@@ -119,8 +118,8 @@ export class CoordinatedReads {
   }
 
   #runSome(reads: readonly Planned[], terms: Terms, hasWaited: boolean): void {
-    const { now, replica } = this.#deps;
-    const untilMs = now() + WORK_MS;
+    const { now, replica, scheduler } = this.#deps;
+    const untilMs = now() + scheduler.workMs;
     for (let i = 0, bytes = 0; i < reads.length; i++) {
       if (i > 0 && (bytes >= BATCH_BYTES_MAX || now() > untilMs)) return this.#runLater(reads.slice(i), terms);
       const read = reads[i] as Planned;
