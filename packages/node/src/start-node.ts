@@ -77,7 +77,9 @@ export async function startNode(
   // Pauses do not count before the node has started, because no client waits for it yet.
   let isReady = false;
   const garbage = new NodeGarbage(resolved.maxMemoryBytes);
-  const compiler = new NodeCompiler(real);
+  const compiler = new NodeCompiler(
+    () => NODE_CONTEXTS.get(node)?.running.parts?.scheduler.clients.needsWholeLimit(real.clock.monotonicMs()) === true,
+  );
   const turns = new NodeEventLoop((turn) => {
     garbage.worked(turn.busyMs);
     compiler.worked(turn.busyMs);
