@@ -71,6 +71,8 @@ export interface WriteBatchesDependencies<Write extends BatchedWrite>
   readonly out: WriteBatchEffects<Write>;
   /** The item with whole records in place of its outlines. Undefined if the local replica no longer has them. */
   readonly withValues?: (item: ReplicaItem) => ReplicaItem | undefined;
+  /** The epoch of the current ring. Without it, a write keeps the epoch with which it began. */
+  readonly ringEpoch?: () => number;
   /** The write's holders by the current ring; undefined if its slot has the same owners as when the batch began. */
   readonly reroute: (
     batch: WriteBatchRequest<Write>,
@@ -412,9 +414,13 @@ export class WriteBatches<Write extends BatchedWrite> {
     this.#out.coordinate(entry.request, hintFor, entry.deadline);
   }
 
+  /**
+   * The entry's holders must be those of the current ring. Its message names that ring, because only writes of one epoch
+   * share a message (write-groups.ts). If epochs alternated in a backlog, each write would take a round trip of its own.
+   */
   #replicate(entry: WriteEntry<Write>, now: Millis): void {
     const { stream } = entry;
-    entry.message = replicateMessage(entry, undefined, now);
+    entry.message = replicateMessage(entry, undefined, now, this.#deps.ringEpoch?.());
     this.#spread(entry, now);
     this.#judge(entry, stream, now);
   }

@@ -80,12 +80,17 @@ export function hintsOfTheBatch(entry: WriteEntry, self: NodeId): readonly NodeI
 }
 
 /** The records on their way to an owner, or to a fallback with the owner that the hint is for. */
-export function replicateMessage(entry: WriteEntry, hintFor: NodeId | undefined, now: Millis): ReplicateMessage {
+export function replicateMessage(
+  entry: WriteEntry,
+  hintFor: NodeId | undefined,
+  now: Millis,
+  ringEpoch = entry.request.header.ringEpoch,
+): ReplicateMessage {
   const { stream, header, consistency } = entry.request;
   return {
     kind: 'replicate',
     stream,
-    header: { ...header, remainingMs: remainingMs(entry.deadline, now) },
+    header: { ...header, ringEpoch, remainingMs: remainingMs(entry.deadline, now) },
     purpose: 'write',
     hintFor,
     durability: remoteDurability(consistency),

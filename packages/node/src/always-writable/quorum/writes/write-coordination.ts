@@ -77,6 +77,7 @@ export class WriteCoordination {
       mayOverrun: deps.mayOverrun,
       headerToCheck: (address) => deps.replica.headerToCheck(address),
       withValues: (item) => deps.replica.store.withValues(item),
+      ringEpoch: () => placement.ring.epoch,
       reroute: ({ header, consistency }, { slot }) => {
         if (!placement.isOutdated(slot, header.ringEpoch)) return undefined;
         const { holders } = deps.routes.of(slot, consistency.n).writes;
