@@ -116,13 +116,14 @@ export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
 /**
  * Whether the message belongs to handoff or anti-entropy. Comparisons that a client waits for use the same kinds of
  * message, but not a background stream.
+ *
+ * Leaves are always compared at once. That is cheap, and until it is done a primary may have to read before each write
+ * (current-slots.ts). Pacing it would therefore take more from the clients than it leaves them.
  */
 export function isBackgroundWork(message: Message): boolean {
   switch (message.kind) {
     case 'replicate':
       return message.purpose === 'handoff' || message.purpose === 'exchange';
-    case 'exchange-leaves':
-    case 'exchange-leaves-reply':
     case 'exchange-keys':
     case 'exchange-keys-reply':
     case 'exchange-table':
