@@ -7,6 +7,7 @@ import { memoryShares } from './settings/memory-shares.ts';
 import { NODE_CONTEXTS, type NodeContext, waitWhile } from './lifecycle/node-context.ts';
 import { checkPorts } from './lifecycle/port-check.ts';
 import { memoryPlan } from './resources/memory-plan.ts';
+import { mustCompilerWait } from './lifecycle/compiler-pause.ts';
 import { NodeCompiler } from './runtime/real/node-compiler.ts';
 import { NodeGarbage } from './runtime/real/node-garbage.ts';
 import { NodeEventLoop } from './runtime/real/node-event-loop.ts';
@@ -77,8 +78,8 @@ export async function startNode(
   // Pauses do not count before the node has started, because no client waits for it yet.
   let isReady = false;
   const garbage = new NodeGarbage(resolved.maxMemoryBytes);
-  const compiler = new NodeCompiler(
-    () => NODE_CONTEXTS.get(node)?.running.parts?.scheduler.clients.needsWholeLimit(real.clock.monotonicMs()) === true,
+  const compiler = new NodeCompiler(() =>
+    mustCompilerWait(NODE_CONTEXTS.get(node)?.running.parts, real.clock.monotonicMs()),
   );
   const turns = new NodeEventLoop((turn) => {
     garbage.worked(turn.busyMs);

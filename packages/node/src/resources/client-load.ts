@@ -92,11 +92,6 @@ export class ClientLoad {
     return this.#added.relief(nowMs);
   }
 
-  /** Whether the process's other threads should leave its CPU limit to the requests. Like relief, this ends by itself. */
-  needsWholeLimit(nowMs: number): boolean {
-    return this.cores < 1 && this.relief(nowMs) < 1;
-  }
-
   #advance(nowMs: number): void {
     const { startMs, idleMs: idleBeforeMs, backgroundMs, answers, answersMs, late } = this.#window;
     const elapsedMs = nowMs - startMs;

@@ -1,11 +1,9 @@
 /**
- * Pauses V8's optimizing compiler, TurboFan, while requests queue up under a CPU limit.
+ * Pauses V8's optimizing compiler, TurboFan, when lifecycle/compiler-pause.ts says so.
  *
  * A membership change or a failure sends requests down new paths, and V8 then compiles much of the node again. TurboFan
  * needs several CPU seconds for that, and its thread draws on the same limit as the requests. Meanwhile the cheaper
  * compiler, Maglev, goes on. V8 asks TurboFan again for a function that stays hot.
- *
- * The pause must end even if the load does not, because a node serves about a fifth less with Maglev's code.
  */
 import { setFlagsFromString } from 'node:v8';
 
