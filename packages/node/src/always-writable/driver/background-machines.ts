@@ -117,13 +117,16 @@ export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
  * Whether the message belongs to handoff or anti-entropy. Comparisons that a client waits for use the same kinds of
  * message, but not a background stream.
  *
- * Leaves are always compared at once. That is cheap, and until it is done a primary may have to read before each write
- * (current-slots.ts). Pacing it would therefore take more from the clients than it leaves them.
+ * While a membership change moves slots, leaves are compared at once, and do not queue behind its transfers. That is cheap,
+ * and until it is done a primary may have to read before each write (current-slots.ts).
  */
-export function isBackgroundWork(message: Message): boolean {
+export function isBackgroundWork(message: Message, areSlotsMoving: boolean): boolean {
   switch (message.kind) {
     case 'replicate':
       return message.purpose === 'handoff' || message.purpose === 'exchange';
+    case 'exchange-leaves':
+    case 'exchange-leaves-reply':
+      return !areSlotsMoving && streamKind(message.stream) === STREAM_BACKGROUND;
     case 'exchange-keys':
     case 'exchange-keys-reply':
     case 'exchange-table':

@@ -92,11 +92,11 @@ export class QuorumDriver implements Participant {
   }
 
   readonly #receive = (from: string, message: Message, sentAt: number, now: number): void => {
-    const { scheduler } = this.parts;
+    const { scheduler, placement } = this.parts;
     this.machines.local.writes.additions.heard(from);
     const handle = (): void => this.#inbox.receive(from, message, sentAt);
     if (message.kind === 'replicate' && message.purpose === 'handoff') scheduler.catchUp.noteBacklog('repair');
-    if (isBackgroundWork(message)) return this.#inBackground(handle);
+    if (isBackgroundWork(message, placement.ring.change?.state === 'moving')) return this.#inBackground(handle);
     if (message.kind === 'replicate') this.#replicatedMs = now;
     if ('header' in message) scheduler.clients.noteRequest(now);
     this.#driver.run(handle);
