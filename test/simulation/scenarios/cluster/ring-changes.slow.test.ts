@@ -1,6 +1,7 @@
 /** A cluster gets other members while it serves: nothing is lost, and whoever leaves has nothing left. */
 import { slotOf } from '@kvd/ring';
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
+import { RingChanges } from '../../../../packages/node/src/cluster/consensus/ring-changes.ts';
 import type { Machine } from '../../world/cluster.ts';
 import { Scenario } from '../scenario.ts';
 import { textOf } from '../../workloads/kind.ts';
@@ -364,4 +365,25 @@ it('one of three goes on alone when the others are gone for good', async () => {
   await settled(3);
   await allRead('b');
   await scenario.heal();
+});
+
+it.each([
+  [8, 10],
+  [1, 10],
+  [0.2, 2],
+])('with %f cores, a member is asked for its progress %i times a second', async (cores, perSecond) => {
+  await boot(3, 1);
+  const [first, newcomer] = [scenario.machine(0), await applicant()];
+  for (const { runtime } of scenario.cluster.machines)
+    runtime.cpu = { limitCores: () => cores, periodMs: () => 10, usedMs: () => 0 };
+  await change(first, 'JOIN', newcomer.id);
+  await change(first, 'COMMIT');
+  // The change cannot end without the newcomer.
+  scenario.cluster.crash(newcomer, 'drop-all', false);
+  await scenario.wait(3000);
+  using receive = vi.spyOn(RingChanges.prototype, 'receive');
+  await scenario.wait(10_000);
+  const questions = receive.mock.calls.filter(([, message]) => message.kind === 'ring');
+  const [members, seconds] = [2, 10];
+  expect(questions.length / members / seconds).toBeCloseTo(perSecond, 0);
 });

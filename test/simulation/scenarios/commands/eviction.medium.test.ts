@@ -1,5 +1,7 @@
 /** Size limits on whole nodes. Keys begin with u: see key-names.ts. */
 import { describe, expect, test } from 'vitest';
+import { NODE_CONTEXTS } from '../../../../packages/node/src/lifecycle/node-context.ts';
+import { PORTIONS } from '../../../../packages/node/src/peers/slow-members.ts';
 import { textOf } from '../../workloads/kind.ts';
 import { names, sets, start } from './cache-scenario.ts';
 
@@ -162,4 +164,21 @@ test('a member that has missed the removal of a limit evicts nothing', async () 
   scenario.network.mendAll();
   await scenario.wait(20_000);
   expect(await count(names('a', 10))).toBe(10);
+});
+
+test('a spread database keeps its limit and what is read while a member cedes more and more of its slots', async () => {
+  const { scenario, machines, say, size, count, limit } = await start(2);
+  const { cluster } = NODE_CONTEXTS.get(machines[2].node).running;
+  const hot = names('hot', 12);
+  await limit(50_000, 'allkeys-lru');
+  await say(...sets(hot));
+  for (let round = 0; round <= 10; round++) {
+    cluster.driver.run(() => cluster.status.slow.cede(Math.round((round * PORTIONS) / 10)));
+    await say(...hot.map((key) => `GET ${key}`));
+    await scenario.wait(300);
+    await say(...sets(names(`cold${round}-`, 10)));
+    await scenario.wait(300);
+  }
+  expect(await size()).toSatisfy((bytes) => bytes > 45_000 && bytes <= 50_000);
+  expect([await count(hot), await count(names('cold0-', 10)), await count(names('cold10-', 10))]).toEqual([12, 0, 10]);
 });

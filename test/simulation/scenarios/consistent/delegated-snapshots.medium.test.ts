@@ -3,6 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { NODE_CONTEXTS } from '../../../../packages/node/src/lifecycle/node-context.ts';
 import { HandOverRamp } from '../../../../packages/node/src/resources/hand-over-ramp.ts';
 import { groupOf } from '../../consistent/replicas.ts';
+import { textOf } from '../../workloads/kind.ts';
 import { DatabaseScenario } from './database-scenario.ts';
 
 /** `chunks` has the sender of each chunk that has arrived. `drops` chooses further messages to lose. */
@@ -25,7 +26,7 @@ async function start({ isBusy = true, drops = (_delivery, _chunks) => false } = 
     await scenario.settle();
     return [...new Set(chunks)];
   };
-  return { scenario, leader, follower, chunks, refill };
+  return { scenario, leader, follower, empty, chunks, refill };
 }
 
 test.each([
@@ -60,5 +61,35 @@ test.each(['follower', 'leader'])('the new replica is whole after the %s has cra
     isHeld = false;
   });
   expect(chunks.slice(0, 2)).toEqual([machines.follower.id, machines.follower.id]);
+  await scenario.verify();
+});
+
+test('the new replica leads with the same change log, size and deadlines', async () => {
+  const { scenario, leader, follower, empty, refill } = await start();
+  const say = (machine, line) => scenario.command(machine, ...line.split(' '));
+  await say(leader, 'KVD.DATABASE HISTORY 1 KEEP 3600000');
+  await say(leader, 'CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru');
+  await say(leader, `SET large ${'v'.repeat(100_000)} PXAT 9000000000000`);
+  await say(leader, 'HSET hash field value');
+  await say(leader, 'HPEXPIREAT hash 9000000000001 FIELDS 1 field');
+  await scenario.fill();
+  expect(await refill()).toEqual([follower.id]);
+
+  const stateAt = async (machine) => ({
+    changes: await say(machine, 'KVD.CHANGES 0 COUNT 1000'),
+    size: Number(/used_memory_dataset:(\d+)/.exec(textOf(await say(machine, 'INFO memory')))[1]),
+    deadlines: [await say(machine, 'PEXPIRETIME large'), await say(machine, 'HPEXPIRETIME hash FIELDS 1 field')],
+  });
+  // The follower misses a write, so only the new replica can win the election.
+  scenario.isolate(follower);
+  await scenario.append(leader, 'last');
+  await scenario.wait(1500);
+  const before = await stateAt(leader);
+  expect([before.changes[1].length > 40, before.size > 100_000]).toEqual([true, true]);
+  scenario.kill(leader);
+  scenario.network.mendAll();
+  await scenario.untilLeads(empty);
+  await scenario.wait(1500);
+  expect(await stateAt(empty)).toEqual({ ...before, deadlines: [9_000_000_000_000, [9_000_000_000_001]] });
   await scenario.verify();
 });
