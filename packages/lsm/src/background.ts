@@ -13,6 +13,7 @@ import { type Job, type JobResult, outputsOf, type WritingJob } from './compacti
 import { type ExpectedCounts, expectedOf } from './compaction/job-check.ts';
 import { JobMaker } from './compaction/job-maker.ts';
 import type { TablePlace } from './compaction/picking/garbage-picker.ts';
+import { IngestionSeries } from './compaction/picking/ingestion-series.ts';
 import {
   type CompactionPlan,
   compactionDebtBytes,
@@ -117,6 +118,7 @@ export class Background {
   readonly #collector: BlobCollector;
   readonly #picker: WorkPicker;
   readonly #manual = new ManualWork();
+  readonly #ingestions: IngestionSeries;
   readonly damaged = new Quarantine();
   readonly #doubted: DoubtedTables;
   readonly counters = {
@@ -147,9 +149,11 @@ export class Background {
     const currentVersion = (): Version => tree.versions.current;
     this.#maker = new JobMaker({ directory, options, random, space, newFileNumber, currentVersion });
     this.#collector = new BlobCollector({ maker: this.#maker, quarantine: this.damaged, rewrites, space });
+    this.#ingestions = new IngestionSeries(dependencies.timers, () => this.#pokeLater());
     this.#picker = new WorkPicker({
       ...{ snapshots, options, open, rewrites, space, quarantine: this.damaged, collector: this.#collector },
       bytesMax: () => this.compactionBytesMax(),
+      ingestions: this.#ingestions,
     });
     this.damaged.recall(tree.versions.current);
     const found = (error: LsmError) => void this.quarantine(error);
@@ -170,12 +174,13 @@ export class Background {
     return { flush, compaction: this.#compactionBacklog, isAwaited };
   }
 
-  /** Does work that somebody asked for, after the flushes that are due. */
+  /** Does work that somebody asked for. */
   ask(task: ManualTask): void {
     if (this.#stopped) {
       task.done(engineClosed());
       return;
     }
+    if (task.isIngestion) this.#ingestions.noteTable();
     this.#manual.add(task);
     this.poke();
   }
@@ -287,6 +292,7 @@ export class Background {
   stop(done: Done): void {
     this.#stopped = true;
     this.#doubted.stop();
+    this.#ingestions.stop();
     this.#forgetRetries('flush', 'compact');
     const { tasks, directory, timers } = this.#dependencies;
     const patience = timers.setTimer(COMPACTION_ENDS_MS, () => tasks.cancel?.(directory));
@@ -384,12 +390,12 @@ export class Background {
     return this.#dependencies.space.roomForCompactionBytes() / Math.max(1, this.#failures.compact.strikes);
   }
 
-  /** Manual work waits for the flushes that are due, because it may concern the tables that they write. */
+  /** Manual work other than an ingestion waits for the flushes that are due, because it may concern their tables. */
   #pick(): TableWork | undefined {
     const { versions, sealed } = this.#dependencies.tree;
     const isCollecting = this.#running.has('collect');
     const mayRun = ({ isIngestion = false }: ManualTask): boolean =>
-      sealed.length === 0 && (isIngestion || !isCollecting);
+      isIngestion || (sealed.length === 0 && !isCollecting);
     return (
       this.#manual.pick(versions.current, mayRun) ?? (isCollecting ? undefined : this.#picker.pick(versions.state))
     );

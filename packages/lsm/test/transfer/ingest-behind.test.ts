@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { partsOf } from '../../src/engine.ts';
 import { ingestBehind, TableImage, TableImageBuilder } from '../../src/internal.ts';
 import { SeededRandom } from '../../src/testing/seeded-random.ts';
 import { DIRECTORY, Machine } from '../machine.ts';
@@ -64,6 +65,51 @@ test.each(['mark', 'sweep'])('an ingestion does not wait for the %s of a garbage
   const kept = keys.map((key) => [key, key.repeat(400)]);
   expect(await contentOf(engine)).toEqual([['a', 'ingested'], ...kept, ['z', 'ingested']]);
   await engine.close();
+});
+
+test('an ingestion does not wait for a flush, whose entries still mask it', async () => {
+  const machine = new Machine();
+  let engine = await machine.open();
+  await engine.put('a', 'own');
+  await engine.delete('b');
+  const held = new Promise((resolve) => {
+    machine.onJob = (_, run) => resolve(run);
+  });
+  const flushed = engine.flush();
+  const run = await held;
+  machine.onJob = undefined;
+
+  let masks = [];
+  expect(await ingest(engine, ['a', 'b', 'c'], { installed: (read) => void (masks = read()) })).toBe(true);
+  expect(masks.map(({ key }) => String(key))).toEqual(['a', 'b']);
+  run();
+  await flushed;
+  machine.crash('drop-all');
+  engine = await machine.open();
+  expect(Object.fromEntries(await contentOf(engine))).toEqual({ a: 'own', c: 'ingested' });
+  await engine.close();
+});
+
+test('overwrites during a series of ingestions leave the last level free, and their space is reclaimed afterwards', async () => {
+  const machine = new Machine();
+  await using engine = await machine.open({ tableSizeBytes: 16_384 });
+  const random = new SeededRandom(1);
+  const value = () => Buffer.from(Array.from({ length: 2000 }, () => random.uint32()));
+  const overwriteAll = async () => {
+    for (let page = 10; page < 30; page++) await engine.put(`${page}`, value());
+    await engine.flush();
+    await engine.settled();
+  };
+  await overwriteAll();
+  for (let page = 10; page < 30; page++) {
+    expect(await ingest(engine, [`${page}a`, `${page}b`])).toBe(true);
+    if (page % 2 === 0) await overwriteAll();
+  }
+  const levelsInUse = () => partsOf(engine).versions.current.levels.filter((tables) => tables.length > 0).length;
+  expect(levelsInUse()).toBeGreaterThan(1);
+  machine.skippedMs += 30_000;
+  for (const ring of machine.idleTimers.splice(0)) ring();
+  await expect.poll(levelsInUse).toBe(1);
 });
 
 test('an image with any changed byte is refused', async () => {

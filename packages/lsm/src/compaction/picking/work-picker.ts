@@ -11,6 +11,7 @@ import type { VersionEdit } from '../../version/version-edit.ts';
 import type { TableMeta, Version } from '../../version/version.ts';
 import { type GarbageContext, HiddenTables, pickRewrite, type TablePlace } from './garbage-picker.ts';
 import type { JobResult, LostRange, MarkJob, SweepJob } from '../job.ts';
+import type { IngestionSeries } from './ingestion-series.ts';
 import { pickOverwrites } from './overwrite-picker.ts';
 import { type CompactionPlan, fitted, pickFitting, type PickerOptions } from './picker.ts';
 import type { Quarantine } from '../quarantine.ts';
@@ -54,6 +55,7 @@ export interface WorkPickerDependencies {
   readonly bytesMax: () => number;
   readonly space: Pick<SpaceWatch, 'freeBytes' | 'isLow' | 'isScarce'>;
   readonly collector: Pick<ManualTask, 'pick'>;
+  readonly ingestions: Pick<IngestionSeries, 'isRunning'>;
 }
 
 export class WorkPicker {
@@ -81,7 +83,7 @@ export class WorkPicker {
 
   pick(state: EngineState): TableWork | undefined {
     const { version } = state;
-    const { snapshots, options, quarantine, rewrites, bytesMax, collector } = this.#dependencies;
+    const { snapshots, options, quarantine, rewrites, bytesMax, collector, ingestions } = this.#dependencies;
     const { freeBytes, isLow, isScarce } = this.#dependencies.space;
     const isAsBefore =
       this.#idleSnapshot === snapshots.oldest && this.#wasLow === isLow && this.#wasScarce === isScarce;
@@ -101,11 +103,11 @@ export class WorkPicker {
     if (tables.length > 0) return { type: 'excise', tables };
     const collection = collector.pick(version);
     if (collection !== undefined && (this.#isCollectorsTurn || isLow)) return collection;
+    const mayReclaim = isLow || isScarce || !ingestions.isRunning;
     const plan =
       pickFitting(state, { ...options, freeBytes }, quarantine, bytesMax()) ??
       rewrites.pick(version, options, quarantine) ??
-      pickRewrite(context) ??
-      this.#pickOverwrites(state);
+      (mayReclaim ? (pickRewrite(context) ?? this.#pickOverwrites(state)) : undefined);
     if (plan !== undefined) return { type: 'compact', plan };
     if (collection !== undefined) return collection;
     this.#wasScarce = isScarce;
@@ -135,7 +137,7 @@ export interface ManualTask {
   /** The next step, the same until it is installed; `undefined` when all is done. */
   pick(version: Version): TableWork | undefined;
   readonly done: Done;
-  /** Its steps are edits that add tables without blob references. A garbage collection need not end before them. */
+  /** Its steps are edits that add tables without blob references. They wait for no flush or garbage collection. */
   readonly isIngestion?: boolean;
 }
 

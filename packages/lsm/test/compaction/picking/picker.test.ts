@@ -168,6 +168,7 @@ describe('with range deletes in hundreds of tables, a pick', () => {
       ...{ snapshots: new SnapshotList(), options: { ...OPTIONS, level1SizeBytes: 1e9 }, open },
       ...{ quarantine: new Quarantine(), rewrites: new Rewrites(), bytesMax: () => Number.POSITIVE_INFINITY },
       collector: { pick: () => undefined },
+      ingestions: { isRunning: false },
     });
     const pick = (version: Version): TableWork | undefined => {
       for (;;) {
