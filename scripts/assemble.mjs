@@ -5,8 +5,7 @@
 //   packages/node_modules/    the kvd packages that they need, and whatever else is included
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isTooOld, NODE_PACKAGE } from '../packages/cli/bin/launch.mjs';
-import { packageDirectories, rootDirectory, say } from './prepare.mjs';
+import { packageDirectories } from './prepare.mjs';
 
 /** @param {string} directory @returns {Record<string, any>} */
 export function manifestOf(directory) {
@@ -38,12 +37,5 @@ export function includeLibraries(target) {
   for (const directory of programDirectories()) {
     const { name, bin } = manifestOf(directory);
     if (bin === undefined) copyPackage(directory, join(modules, name));
-  }
-  // Scripts run on the clone's own Node.js. npm says which one the user has.
-  const version = /\bnode\/v(\S+)/.exec(process.env.npm_config_user_agent ?? '')?.[1] ?? process.versions.node;
-  if (!isTooOld(version)) return;
-  say(`including Node.js in the package, because kvd does not run on this machine's ${version}`);
-  for (const name of ['package.json', 'LICENSE', 'bin/node']) {
-    cpSync(join(rootDirectory, 'node_modules', NODE_PACKAGE, name), join(modules, NODE_PACKAGE, name));
   }
 }

@@ -1,12 +1,13 @@
 // What every script needs first: dependencies installed and packages built, each only when missing or stale.
 //
-// Plain JavaScript for Node 20, without a dependency: it runs in a fresh clone. Freshness is judged by content stamps kept
+// It uses no dependency, because it runs in a fresh clone. Freshness is judged by content stamps kept
 // in node_modules, with file times only as the quick way out, so that a checkout that moves times back is noticed too.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { nodeVersionProblem } from '../packages/cli/bin/launch.mjs';
 
 export const rootDirectory = fileURLToPath(new URL('..', import.meta.url));
 const modulesDirectory = join(rootDirectory, 'node_modules');
@@ -107,6 +108,8 @@ export function readNpm(args) {
 }
 
 export function ensureInstalled() {
+  const problem = nodeVersionProblem(process.versions.node);
+  if (problem !== undefined) fail(problem);
   if (isInstalled()) return;
   say('installing dependencies (npm install); the first time this takes a minute or two');
   // `npm install`, not `npm ci`: it repairs what it finds, and removes nothing that still fits.
@@ -129,7 +132,7 @@ function isBuilt(directory) {
   const sources = readdirSync(join(directory, 'src'), { recursive: true, withFileTypes: true });
   return sources.every((entry) => {
     if (!entry.isFile() || !entry.name.endsWith('.ts') || entry.name.endsWith('.d.ts')) return true;
-    const source = relative(join(directory, 'src'), join(entry.parentPath ?? entry.path, entry.name));
+    const source = relative(join(directory, 'src'), join(entry.parentPath, entry.name));
     return existsSync(join(directory, 'dist', source.replace(/\.ts$/, ending)));
   });
 }
@@ -143,16 +146,8 @@ export function ensureBuilt({ always = false } = {}) {
   writeFileSync(buildStamp, current);
 }
 
-/**
- * The Node that runs kvd: the workspace's own, or, on a platform for which there is none, the one that runs this script when
- * it is new enough to run TypeScript sources.
- */
+/** The clone's own Node.js (scripts/package.json), or the user's on a platform that has none. */
 export function nodeBinary() {
   const own = join(binDirectory, 'node');
-  if (existsSync(own) && spawnSync(own, ['--version']).status === 0) return own;
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  if (major > 22 || (major === 22 && minor >= 18)) return process.execPath;
-  return fail(
-    `no Node for ${process.platform}-${process.arch} is installed with kvd: put Node 22.18 or newer on the path`,
-  );
+  return existsSync(own) && spawnSync(own, ['--version']).status === 0 ? own : process.execPath;
 }

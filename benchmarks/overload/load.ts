@@ -117,7 +117,7 @@ export class Load {
   #received(client: Client, chunk: Buffer): void {
     const nowMs = performance.now();
     let replies = 0;
-    for (let start = 0; start < chunk.length; ) {
+    for (let start = 0; start < chunk.length;) {
       const newline = chunk.indexOf(NEWLINE as number, start);
       const end = newline < 0 ? chunk.length : newline + 1;
       for (let i = start; i < end && client.line.length < 2; i++) client.line.push(chunk[i] as number);

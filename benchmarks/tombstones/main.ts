@@ -80,7 +80,7 @@ function bytesOf(directory: string): number {
 /** Once no directory changes any more. */
 async function settledSizes(data: string): Promise<readonly number[]> {
   const sizes = (): readonly number[] => [1, 2, 3].map((node) => bytesOf(join(data, `node-${node}`)));
-  for (let before = sizes(); ; ) {
+  for (let before = sizes(); ;) {
     await sleep(LOOK_EVERY_MS);
     const after = sizes();
     if (after.join() === before.join()) return after;
@@ -92,7 +92,7 @@ async function scanSeconds(): Promise<{ readonly seconds: number; readonly found
   const client = connect(2);
   const beganMs = performance.now();
   let found = 0;
-  for (let cursor = '0'; ; ) {
+  for (let cursor = '0'; ;) {
     const [next, page] = await client.scan(cursor, 'COUNT', 1000);
     found += page.length;
     cursor = next;

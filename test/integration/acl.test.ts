@@ -1,5 +1,5 @@
 /** kvd's categories and key permissions against those of every installed Redis and Valkey. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { SERVER_PROGRAMS } from './support/migration.ts';
@@ -137,7 +137,10 @@ describe.each(SERVER_PROGRAMS.filter(({ isInstalled }) => isInstalled))('beside 
       .filter((info) => info[9].length === 0)
       .map(([name, arity]) => [...name.split('|'), ...Array(9).fill('1')].slice(0, Math.abs(arity)));
     let allowed = 0;
-    for (const rules of fc.sample(fc.tuple(fc.array(right, { minLength: 8 }), selector), { seed: 1, numRuns: 30 })) {
+    for (const rules of await fc.sample(fc.tuple(fc.array(right, { minLength: 8 }), selector), {
+      seed: 1,
+      numRuns: 30,
+    })) {
       // Not every server has every rule.
       for (const rule of ['reset', ...rules.flat()])
         await theirs.sendCommand(['ACL', 'SETUSER', 'random', rule]).catch(() => {});

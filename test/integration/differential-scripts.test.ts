@@ -2,7 +2,7 @@
  * The same scripts to redis-server and to one node, in RESP2 and RESP3: each reply must be the same bytes. The known
  * differences are in docs/reference/scripts.md.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { RawClient } from './support/raw-resp.ts';
 import { RedisServer, referenceServer } from './support/redis-server.ts';
@@ -102,7 +102,7 @@ describe.runIf(reference.isPresent).each(KINDS)('a %s database, as redis-server'
     ]);
   });
 
-  test('random numbers are converted and packed', () => {
+  test('random numbers are converted and packed', async () => {
     const numbers = fc.oneof(
       fc.double({ noNaN: true, noDefaultInfinity: true }),
       fc.maxSafeInteger(),
@@ -114,21 +114,21 @@ describe.runIf(reference.isPresent).each(KINDS)('a %s database, as redis-server'
        return {n, tostring(n), ${reference.is74 ? "redis.call('echo', n), {double = n}," : ''}
          cjson.encode(n), cmsgpack.pack(n), bit.tobit(n),
          string.format('%d %.3f', n, n), struct.pack('>di6', n, n % 2^60), tostring(cmsgpack.unpack(cmsgpack.pack(n)))}`,
-      fc.sample(numbers, SAMPLES).map(String),
+      (await fc.sample(numbers, SAMPLES)).map(String),
     );
   });
 
-  test('random JSON, whole and cut short, is decoded, packed and encoded', () => {
-    const documents = fc.sample(fc.json({ stringUnit: 'binary' }), SAMPLES);
+  test('random JSON, whole and cut short, is decoded, packed and encoded', async () => {
+    const documents = await fc.sample(fc.json({ stringUnit: 'binary' }), SAMPLES);
     return onEach('local value = cjson.decode(ARGV[1]) return {cjson.encode(value), cmsgpack.pack(value)}', [
       ...documents,
       ...documents.map((text, i) => Buffer.from(text).subarray(0, i % text.length)),
     ]);
   });
 
-  test('random bytes are unpacked, or refused', () =>
+  test('random bytes are unpacked, or refused', async () =>
     onEach(
       'return cmsgpack.pack(0, cmsgpack.unpack(ARGV[1]))',
-      fc.sample(fc.uint8Array({ maxLength: 6 }), SAMPLES).map((bytes) => Buffer.from(bytes)),
+      (await fc.sample(fc.uint8Array({ maxLength: 6 }), SAMPLES)).map((bytes) => Buffer.from(bytes)),
     ));
 });

@@ -74,11 +74,6 @@ describe('the documents', () => {
     }
   });
 
-  test('no example declares with `using`, which Node.js 22.15 cannot parse', () => {
-    const blocks = blocksOfKind('js', 'js recipe').filter(({ text }) => /\busing \w+ =/.test(text));
-    expect(blocks.map(({ name }) => name)).toEqual([]);
-  });
-
   test('what is not run stands in a document', () => {
     for (const { path, command } of NOT_RUN) {
       const lines = blocksOfKind('sh')

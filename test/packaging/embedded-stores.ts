@@ -7,7 +7,7 @@ import { rootDirectory } from '../tidy/sources.ts';
 import type { User } from './user.ts';
 
 /** It is installed into the user's project, so that the lockfile needs none of its platform packages. */
-export const ESBUILD = 'esbuild@0.25.12';
+export const ESBUILD = 'esbuild@0.28.2';
 
 /** Each program writes a table and prints a value from it. The engine warns if it finds no worker module for that. */
 const PROGRAMS = {

@@ -16,7 +16,7 @@ import { examplesOf } from './readme-examples.ts';
 import { User } from './user.ts';
 
 /** The oldest Node.js that the READMEs name, and the npm package that has it. */
-const OLDEST_NODE = '22.15.0';
+const OLDEST_NODE = '26.0.0';
 const NODE_PACKAGE = `node-${process.platform === 'darwin' && process.arch === 'arm64' ? 'bin-' : ''}${process.platform}-${process.arch}`;
 const FLUSH_IN_WORKER = `
 import { Engine } from '@kvd/lsm';

@@ -1,8 +1,8 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { bytesOf, shown } from '../src/byte-text.ts';
 
-test('any bytes survive the round trip through text', () => {
+test('any bytes survive the round trip through text', async () => {
   const text = fc.oneof(
     fc.constantFrom('\\', 'x', '41', '\\x41'),
     fc.nat(0x10ffff).map((point) => String.fromCodePoint(point)),
@@ -11,7 +11,7 @@ test('any bytes survive the round trip through text', () => {
     fc.uint8Array(),
     text.map((each) => Buffer.from(each)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece), (pieces) => {
       const bytes = Buffer.concat(pieces);
       expect(bytesOf(shown(bytes))).toEqual(bytes);

@@ -25,8 +25,8 @@ test('what is no duration, or longer than a timer can wait, is undefined', () =>
   );
 });
 
-test('a formatted duration reads back as itself', () => {
-  fc.assert(
+test('a formatted duration reads back as itself', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 2 ** 31 - 1 }), (milliseconds) => {
       expect(parseDuration(formatDuration(milliseconds).replace(' ', ''))).toBe(milliseconds);
     }),

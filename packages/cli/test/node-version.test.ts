@@ -1,13 +1,18 @@
+import { spawnSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
+import { nodeVersionProblem } from '../bin/launch.mjs';
 import packageJson from '../package.json' with { type: 'json' };
-import { nodeVersionProblem } from '../src/node-version.ts';
 
-test('an old Node.js is told what is needed, a new one nothing', () => {
-  expect(nodeVersionProblem('20.20.0')).toMatch(/needs Node\.js 22\.15 or newer, this is 20\.20\.0/);
-  expect(nodeVersionProblem('22.14.9')).toBeDefined();
-  for (const version of ['22.15.0', '24.0.0', '26.10.0']) expect(nodeVersionProblem(version)).toBeUndefined();
+test.each(['kvd', 'kvctl'])('%s tells an old Node.js which version is needed', (name) => {
+  const pretend = 'data:text/javascript,Object.defineProperty(process.versions,"node",{value:"24.11.0"})';
+  const program = fileURLToPath(new URL(`../bin/${name}.mjs`, import.meta.url));
+  const { status, stderr } = spawnSync(process.execPath, ['--import', pretend, program, '--version']);
+  expect([status, String(stderr)]).toEqual([1, expect.stringContaining('Node.js 26 or newer, and this is 24.11.0')]);
 });
 
-test('what is needed is what the package says', () => {
-  expect(nodeVersionProblem('0.0.0')).toContain(packageJson.engines.node.replace('>=', ''));
+test('the oldest accepted version is the one that the package names', () => {
+  const major = Number(packageJson.engines.node.replace('>=', ''));
+  expect(nodeVersionProblem(`${major - 1}.9.0`)).toBeDefined();
+  expect([`${major}.0.0`, '100.0.0'].map(nodeVersionProblem)).toEqual([undefined, undefined]);
 });

@@ -55,7 +55,7 @@ const AS_BUFFERS = { typeMapping: { 36: Buffer } };
 export async function* changes(client: ChangesClient, options: ChangesOptions = {}): AsyncGenerator<ChangeEntry, void> {
   const { from = '$', match, follow = true, signal, onPosition } = options;
   const rest = [...(follow ? ['BLOCK', `${BLOCK_MS}`] : []), ...(match === undefined ? [] : ['MATCH', match])];
-  for (let position = from; !signal?.aborted; ) {
+  for (let position = from; !signal?.aborted;) {
     const reply = await client.sendCommand(['KVD.CHANGES', position, ...rest], AS_BUFFERS);
     const [next, entries] = reply as [Buffer, [Buffer, number, number, Buffer[][]][]];
     for (const [at, timeMs, isLast, all] of entries)

@@ -37,7 +37,7 @@ export function resp3(value: unknown): string {
 function commandLines(chunk: string): string[] {
   const parts = chunk.split('\r\n');
   const lines: string[] = [];
-  for (let at = 0; parts[at]?.startsWith('*'); ) {
+  for (let at = 0; parts[at]?.startsWith('*');) {
     const count = Number(parts[at]?.slice(1));
     lines.push(Array.from({ length: count }, (_, index) => parts[at + 2 + 2 * index]).join(' '));
     at += 1 + 2 * count;

@@ -51,7 +51,7 @@ export class RangeReader<T> implements Disposable {
     try {
       // This lets a caller abort a read that it has just started.
       if (signal !== undefined) await undefined;
-      for (let bytes = 0; items.length < count && bytes <= bytesMax; ) {
+      for (let bytes = 0; items.length < count && bytes <= bytesMax;) {
         if (slice.isUsedUp()) await slice.next();
         if (signal?.aborted) throw new LevelError('LEVEL_ABORTED', 'the read was aborted', { cause: signal.reason });
         const found = cursor.step();

@@ -18,7 +18,7 @@ const key = (i: number) => Buffer.from(`k${String(i).padStart(5, '0')}`);
 const bytes = (text: string) => Buffer.from(text);
 
 async function fill(engine: Engine, from: number, to: number, text = 'v'): Promise<void> {
-  for (let i = from; i < to; ) {
+  for (let i = from; i < to;) {
     const batch = new WriteBatch();
     for (const end = Math.min(to, i + 100); i < end; i++) batch.put(key(i), bytes(`${text}${i} `.repeat(5)));
     await engine.write(batch, { durability: 'memory' });

@@ -6,7 +6,7 @@
  * compared. A crash, at once or in the middle of a later call, leaves several states possible: the one that is found
  * must be among them, and is the map from then on.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Engine } from '../src/engine.ts';
 import type { EngineOptions } from '../src/options.ts';
@@ -389,7 +389,7 @@ class Run {
 describe('the engine', () => {
   it('equals a sorted map, and a prefix of it after a crash', async () => {
     await fc.assert(
-      fc.asyncProperty(commands, fc.nat(), options, async (list, seed, first) => {
+      fc.property(commands, fc.nat(), options, async (list, seed, first) => {
         await new Run(seed).run(list, first);
       }),
       { numRuns: Number(process.env['KVD_MODEL_RUNS'] ?? sized({ full: 120, short: 40 })) },

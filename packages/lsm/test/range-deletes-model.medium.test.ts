@@ -5,7 +5,7 @@
  * Method: random writes with tiny tables; each snapshot has its copy of the map. After every few commands all of them are
  * compared: by key, forward, backward, and from a seek.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Engine } from '../src/engine.ts';
 import type { Snapshot } from '../src/reads/snapshot.ts';
@@ -146,21 +146,17 @@ class Run {
 
 it('range deletes hide what is older, from every reader who can see them, and nothing else', async () => {
   await fc.assert(
-    fc.asyncProperty(
-      fc.array(command, { maxLength: 60, size: 'max' }),
-      fc.nat(OPTIONS.length - 1),
-      async (list, set) => {
-        const engine = await new Machine().open({ ...OPTIONS[set], mergeOperatorName: 'uint32-add' });
-        const run = new Run(engine);
-        for (const [i, one] of list.entries()) {
-          await run.do(one);
-          if (i % 4 === 3) run.check();
-        }
-        run.check();
-        expect(engine.stats().background.failures).toBe(0);
-        await engine.close();
-      },
-    ),
+    fc.property(fc.array(command, { maxLength: 60, size: 'max' }), fc.nat(OPTIONS.length - 1), async (list, set) => {
+      const engine = await new Machine().open({ ...OPTIONS[set], mergeOperatorName: 'uint32-add' });
+      const run = new Run(engine);
+      for (const [i, one] of list.entries()) {
+        await run.do(one);
+        if (i % 4 === 3) run.check();
+      }
+      run.check();
+      expect(engine.stats().background.failures).toBe(0);
+      await engine.close();
+    }),
     { numRuns: Number(process.env['KVD_MODEL_RUNS'] ?? sized({ full: 60, short: 20 })) },
   );
 });

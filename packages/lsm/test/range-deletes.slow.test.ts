@@ -10,7 +10,7 @@ const key = (i: number) => Buffer.from(`key-${String(i).padStart(6, '0')}`);
 
 async function filled(machine: Machine, count: number, valueBytes = 100): Promise<Engine> {
   const engine = await machine.open(OPTIONS);
-  for (let i = 0; i < count; ) {
+  for (let i = 0; i < count;) {
     const batch = new WriteBatch();
     for (const end = Math.min(count, i + 100); i < end; i++) {
       const value = Buffer.alloc(valueBytes);
@@ -180,7 +180,7 @@ describe('space comes back', () => {
 
   it('after nine of ten entries were deleted one by one', async () => {
     const engine = await filled(new Machine(), 20_000);
-    for (let i = 0; i < 20_000; ) {
+    for (let i = 0; i < 20_000;) {
       const batch = new WriteBatch();
       for (const end = i + 1000; i < end; i++) if (i % 10 !== 0) batch.delete(key(i));
       await engine.write(batch, { durability: 'memory' });

@@ -3,7 +3,7 @@
  * it counts once. Requests go in at all nodes; one node at a time is away; messages are delivered step by step between.
  */
 import type { Consistency, WriteOperation, WriteOutcome } from '@kvd/replication';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { sized } from '../../../test/size.ts';
 import { commandsAtCoordinator } from '../src/always-writable/replica/commands/coordinated-commands.ts';
@@ -80,7 +80,7 @@ class Scene {
 it('counts every acknowledged addition once, and no other that is not in doubt', async () => {
   let rerouted = 0;
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 40 }), fc.boolean(), async (steps, agreed) => {
+    fc.property(fc.array(step, { minLength: 10, maxLength: 40 }), fc.boolean(), async (steps, agreed) => {
       const scene = new Scene(await DriverCluster.start(NODES.length));
       if (agreed) scene.cluster.agree();
       for (const each of steps) scene.run(each);

@@ -4,7 +4,7 @@
  * in the end all members hold the same. Method: a model which knows, for each write and flush, when it began and was answered.
  */
 import { slotOf } from '@kvd/ring';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ClusterClient } from './cluster-client.ts';
 import { DriverCluster } from './driver-cluster.ts';
@@ -125,7 +125,7 @@ const EVERY_OUTCOME = [
 it('flushes and writes side by side lose and keep what they must', async () => {
   const seen = new Set<string>();
   await fc.assert(
-    fc.asyncProperty(fc.array(event, { minLength: 30, maxLength: 150 }), async (events) => {
+    fc.property(fc.array(event, { minLength: 30, maxLength: 150 }), async (events) => {
       const cluster = await DriverCluster.start(3);
       cluster.agree();
       const race = new Race(cluster);

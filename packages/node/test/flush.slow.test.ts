@@ -11,7 +11,7 @@ import {
   slotOfAddress,
   storageKey,
 } from '@kvd/replication';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ClusterClient } from './cluster-client.ts';
 import { DriverCluster } from './driver-cluster.ts';
@@ -351,6 +351,6 @@ describe('two databases', () => {
       }
     };
     const steps = fc.array(fc.record({ node: fc.constantFrom(...NODES), command }), { maxLength: 14 });
-    await fc.assert(fc.asyncProperty(steps, run), { numRuns: 12 });
+    await fc.assert(fc.property(steps, run), { numRuns: 12 });
   });
 });

@@ -1,11 +1,11 @@
 import { slotOf } from '@kvd/ring';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { isStagedKey, stagedKeyOf } from '../src/cluster/keyspaces/staged-keys.ts';
 
-test('a staged key is in the slot of its target, whatever braces that has', () => {
+test('a staged key is in the slot of its target, whatever braces that has', async () => {
   const names = fc.array(fc.constantFrom('{', '}', 'a', '\0', 'b'.repeat(127)), { maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(names, fc.nat(), (parts, bits) => {
       const key = Buffer.from(parts.join(''));
       const staged = stagedKeyOf(key, () => bits);

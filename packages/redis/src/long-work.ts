@@ -15,7 +15,7 @@ export function inSteps(limits: Limits, items: number, work: Rest<RespValue>): R
 
 /** Like `inSteps`, for work of unknown size. It must not defer anything itself. */
 export function inStepsIfLong<Value>(limits: Limits, work: Rest<Value>): Value | null {
-  for (let items = 0; limits.defer === undefined || !limits.isLong?.(items / RESTART_FACTOR); ) {
+  for (let items = 0; limits.defer === undefined || !limits.isLong?.(items / RESTART_FACTOR);) {
     const next = work.next();
     if (next.done) return next.value;
     items += next.value;

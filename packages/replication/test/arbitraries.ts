@@ -1,5 +1,5 @@
 /** What several property tests draw from. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Actor, type Dot, makeActor } from '../src/clocks/dot.ts';
 import { VersionVector } from '../src/clocks/version-vector.ts';
 

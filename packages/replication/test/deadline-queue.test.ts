@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DeadlineQueue, remainingMs } from '../src/deadline-queue.ts';
 
@@ -54,9 +54,9 @@ describe('a deadline queue', () => {
     expect(due).toEqual([1, 2, 3]);
   });
 
-  test('gives every live deadline once, in order, when its time has come', () => {
+  test('gives every live deadline once, in order, when its time has come', async () => {
     const actions = fc.array(fc.tuple(fc.nat(20), fc.nat(100)), { maxLength: 80 });
-    fc.assert(
+    await fc.assert(
       fc.property(actions, (list) => {
         const { wanted, queue, schedule } = fixture();
         for (const [stream, at] of list) schedule(at, stream);

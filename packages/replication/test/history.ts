@@ -6,7 +6,7 @@
  * Beside each replica's record a model keeps plain sets: every dot that the state has seen, and what each write
  * superseded. It knows no version vectors, so that it can say whether they are exact.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Actor, type Dot, makeActor } from '../src/clocks/dot.ts';
 import type { DottedRecord } from '../src/records/record-types.ts';
 import { applyDeadline, applyWrite, mergeRecords, stripExpired } from '../src/records/record.ts';

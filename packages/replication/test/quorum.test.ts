@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ReadTally, WriteTally } from '../src/quorum.ts';
 
@@ -83,10 +83,10 @@ describe('a write tally', () => {
     expect([tally.acknowledged, tally.verdict()]).toEqual([0, 'impossible']);
   });
 
-  test('says the same as sets of nodes do', () => {
+  test('says the same as sets of nodes do', async () => {
     const node = fc.constantFrom('A', 'B', 'C', 'D');
     const events = fc.array(fc.tuple(node, fc.constantFrom('yes', 'lost')), { maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 4 }), events, (w, said) => {
         const tally = writeTally({ w });
         for (const name of ['A', 'B', 'C', 'D']) tally.expect(name, name < 'D' ? 'owner' : 'fallback', true);
@@ -103,7 +103,7 @@ describe('a write tally', () => {
 describe('a write to a slot that moves', () => {
   const rows = ['ABC', 'ABD', 'DEF', 'BCA', 'AB', 'A', 'ADE'].map((row) => [...row]);
 
-  test('meets every reader of the row before and of the row after', () => {
+  test('meets every reader of the row before and of the row after', async () => {
     const some = fc.record({
       row: fc.constantFrom(...rows),
       next: fc.constantFrom(...rows),
@@ -111,7 +111,7 @@ describe('a write to a slot that moves', () => {
       stored: fc.subarray([...'ABCDEF']),
       readers: fc.subarray([...'ABCDEF']),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(some, ({ row, next, w, stored, readers }) => {
         const nodes = [...new Set([...row, ...next])];
         const placesOf = (some: string[]): number => some.reduce((bits, node) => bits | (1 << nodes.indexOf(node)), 0);

@@ -369,7 +369,7 @@ export function changedRuns(before: Ring, after: Ring): readonly ChangedRun[] {
 function* overlaps(before: readonly RingRun[], after: readonly RingRun[]): Generator<ChangedRun> {
   let at = 0;
   for (const run of before) {
-    for (let from = run.from; from <= run.to && at < after.length; ) {
+    for (let from = run.from; from <= run.to && at < after.length;) {
       const other = after[at] as RingRun;
       const to = Math.min(run.to, other.to);
       yield { from, to, before: run, after: other };

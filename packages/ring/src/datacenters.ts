@@ -25,7 +25,7 @@ export function byDatacenter(members: readonly Member[]): ReadonlyMap<string, re
 export function joinRuns(lists: readonly (readonly RingRun[])[]): RingRun[] {
   const joined: RingRun[] = [];
   const at = lists.map(() => 0);
-  for (let from = 0; from < SLOT_COUNT; ) {
+  for (let from = 0; from < SLOT_COUNT;) {
     const runs = lists.map((list, i) => list[at[i] as number] as RingRun);
     const to = Math.min(...runs.map((run) => run.to));
     joined.push({ from, to, ...together(runs) });

@@ -25,7 +25,7 @@ const SLOTS_AT_ONCE = 2048;
 /** Each ring in turn, until the change is over. */
 function follow(first: Ring, progress = DONE, slotsAtOnce = SLOTS_AT_ONCE): Ring[] {
   const rings = [first];
-  for (let ring: Ring | undefined = first; ring?.change !== undefined; ) {
+  for (let ring: Ring | undefined = first; ring?.change !== undefined;) {
     ring = nextStep(ring, progress, slotsAtOnce).next;
     if (ring === undefined || rings.length > 500) throw new Error('the change does not end');
     rings.push(ring);

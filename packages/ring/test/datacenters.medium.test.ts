@@ -29,7 +29,7 @@ function eachSlot(check: (slot: number) => void): void {
 
 /** As the members would, one after the other. */
 function finish(ring: Ring): Ring {
-  for (let now = ring; ; ) {
+  for (let now = ring; ;) {
     const { next } = nextStep(now, DONE, 2048);
     if (next === undefined) return now;
     now = next;
@@ -150,7 +150,7 @@ describe('a data centre is added or removed as a whole', () => {
   /** Each ring from the first one on. */
   function follow(first: Ring, progress = DONE): Ring[] {
     const rings = [first];
-    for (let next = nextStep(first, progress, 2048).next; next !== undefined; ) {
+    for (let next = nextStep(first, progress, 2048).next; next !== undefined;) {
       rings.push(next);
       expect(Ring.decode(next.encode())).toEqual(next);
       next = nextStep(next, progress, 2048).next;

@@ -7,8 +7,8 @@ import { inZones, someMembers } from './members.ts';
 const slots = fc.nat(SLOT_COUNT - 1);
 
 describe('A preference list', () => {
-  it("is the row's first n, and then every other member once", () => {
-    fc.assert(
+  it("is the row's first n, and then every other member once", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 15 }), fc.integer({ min: 1, max: 6 }), slots, (count, n, slot) => {
         const ring = Ring.initial(someMembers(count), { virtualNodesPerNode: 8 });
         const { owners, fallbacks } = preferenceList(ring, slot, n);
@@ -30,8 +30,8 @@ describe('A preference list', () => {
     expect(preferenceList(ring, 9000, 1)).toEqual({ owners: ['n3'], fallbacks: ['n1', 'n5', 'n4', 'n2', 'n6'] });
   });
 
-  it('begins its fallbacks with zones that the row does not have', () => {
-    fc.assert(
+  it('begins its fallbacks with zones that the row does not have', async () => {
+    await fc.assert(
       fc.property(slots, (slot) => {
         const ring = Ring.initial(someMembers(8, inZones(4)), { replicas: 2, virtualNodesPerNode: 16 });
         const { owners, fallbacks } = preferenceList(ring, slot, 2);

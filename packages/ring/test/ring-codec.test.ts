@@ -16,7 +16,7 @@ function forged(bytes: Buffer, change: (copy: Buffer) => Buffer | undefined): Bu
 }
 
 describe('An encoded ring', () => {
-  it('decodes to an equal ring with equal bytes', () => {
+  it('decodes to an equal ring with equal bytes', async () => {
     const rings = fc.record({
       count: fc.integer({ min: 1, max: 12 }),
       replicas: fc.integer({ min: 1, max: 5 }),
@@ -25,7 +25,7 @@ describe('An encoded ring', () => {
       weight: fc.constantFrom(1, 0.5, 3),
       epoch: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(rings, ({ count, replicas, zones, host, weight, epoch }) => {
         const change = (i: number) => ({ host, weight, ...(zones > 0 ? inZones(zones)(i) : {}) });
         const first = Ring.initial(someMembers(count, change), { replicas, virtualNodesPerNode: 16 });
@@ -121,8 +121,8 @@ describe('An encoded ring', () => {
     );
   });
 
-  it('is never anything but a ring or an error', () => {
-    fc.assert(
+  it('is never anything but a ring or an error', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (tail) => {
         const head = Ring.initial(someMembers(2), { virtualNodesPerNode: 1 }).encode().subarray(0, 20);
         const bytes = forged(Buffer.concat([head, tail, Buffer.alloc(4)]), () => undefined);

@@ -29,8 +29,8 @@ function imbalance(ring: Ring, load: Map<string, number>): number {
 }
 
 describe('An initial ring', () => {
-  it('gives each slot distinct owners, as many as replicas or members', () => {
-    fc.assert(
+  it('gives each slot distinct owners, as many as replicas or members', async () => {
+    await fc.assert(
       fc.property(sizes, fc.integer({ min: 1, max: 7 }), (count, replicas) => {
         const ring = Ring.initial(someMembers(count), { replicas });
         let next = 0;
@@ -94,8 +94,8 @@ describe('An initial ring', () => {
     for (const { row } of two.runs()) expect(new Set(row.map((id) => two.member(id)?.host)).size).toBe(2);
   });
 
-  it('uses no zone twice in a row before every zone is used', () => {
-    fc.assert(
+  it('uses no zone twice in a row before every zone is used', async () => {
+    await fc.assert(
       fc.property(sizes, fc.integer({ min: 1, max: 5 }), fc.integer({ min: 1, max: 5 }), (count, zones, replicas) => {
         const ring = Ring.initial(someMembers(count, inZones(zones)), { replicas });
         const present = Math.min(zones, count);
@@ -108,9 +108,9 @@ describe('An initial ring', () => {
     );
   });
 
-  it('spreads copies over zones, then over hosts, wherever there are enough, once a zone is named', () => {
+  it('spreads copies over zones, then over hosts, wherever there are enough, once a zone is named', async () => {
     const members = fc.integer({ min: 1, max: 10 }).chain(membersAnywhere);
-    fc.assert(
+    await fc.assert(
       fc.property(members, fc.integer({ min: 1, max: 5 }), (anywhere, replicas) => {
         fc.pre(anywhere.some(({ zone }) => zone !== undefined));
         expectSpread(Ring.initial(anywhere, { replicas }));
@@ -144,8 +144,8 @@ describe('An initial ring', () => {
     expect(imbalance(ring, loads(ring).replica)).toBeLessThanOrEqual(1.01);
   });
 
-  it('gives slots by weight, to the slot', () => {
-    fc.assert(
+  it('gives slots by weight, to the slot', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1, maxLength: 12 }), (tenths) => {
         const weights = tenths.map((weight) => weight / 10);
         const ring = Ring.initial(someMembers(weights.length, (i) => ({ weight: weights[i] as number })));
@@ -178,12 +178,12 @@ describe('An initial ring', () => {
     }
   });
 
-  it('is the same for the same members in any order, and another for others', () => {
+  it('is the same for the same members in any order, and another for others', async () => {
     const shuffled = fc
       .tuple(sizes, fc.integer({ min: 1, max: 3 }))
       .map(([count, zones]) => someMembers(count, inZones(zones)))
       .chain((members) => fc.tuple(fc.constant(members), fc.shuffledSubarray(members, { minLength: members.length })));
-    fc.assert(
+    await fc.assert(
       fc.property(shuffled, ([members, other]) => {
         expect(Ring.initial(other).encode().equals(Ring.initial(members).encode())).toBe(true);
       }),

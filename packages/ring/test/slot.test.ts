@@ -37,8 +37,8 @@ describe('The slot of a key', () => {
     expect(slot('foo{}{bar}')).not.toBe(slot('bar'));
   });
 
-  it('is a slot for any bytes', () => {
-    fc.assert(
+  it('is a slot for any bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (key) => {
         const found = slotOf(key);
         expect(Number.isInteger(found) && found >= 0 && found < SLOT_COUNT).toBe(true);

@@ -173,7 +173,7 @@ class Run {
     const goal = new Map(replaces ? [...this.#model, ...wanted] : [...wanted, ...this.#model]);
     // The last requests of a killed kvctl may still be running.
     let state = await this.#read();
-    for (let last = {}; code === null && JSON.stringify(state) !== JSON.stringify(last); )
+    for (let last = {}; code === null && JSON.stringify(state) !== JSON.stringify(last);)
       [last, state] = [state, await this.#read()];
     const { found, marked } = state;
     if (code === 0) {

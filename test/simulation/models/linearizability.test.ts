@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { checkRegister, type RegisterCall } from './linearizability.ts';
 
@@ -91,9 +91,9 @@ const calls = fc.array(
   { maxLength: 7 },
 );
 
-test('the search finds what trying all orders finds', () => {
+test('the search finds what trying all orders finds', async () => {
   let explained = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(calls, (history) => {
       const expected = isExplained(history);
       if (expected) explained++;

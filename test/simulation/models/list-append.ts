@@ -124,7 +124,7 @@ function checkAcyclic(graph: Graph): void {
   const unvisitedEdges = new Map<Transaction, Iterator<Transaction>>();
   const finished = new Set<Transaction>();
   for (const root of graph.keys()) {
-    for (const path = [root]; path.length > 0; ) {
+    for (const path = [root]; path.length > 0;) {
       const current = path.at(-1);
       if (!unvisitedEdges.has(current)) unvisitedEdges.set(current, graph.get(current).keys());
       const next = unvisitedEdges.get(current).next().value;

@@ -70,7 +70,7 @@ export class Follower {
       const setup = open(this.#random.below(1000) / 1000);
       if (setup !== undefined)
         await withLink(setup, async (link) => {
-          for (let left = 4; left > 0 && (await this.#read(link, 'BLOCK', '50')) !== undefined; ) left--;
+          for (let left = 4; left > 0 && (await this.#read(link, 'BLOCK', '50')) !== undefined;) left--;
         });
       await wait(this.#random.below(20));
     }
@@ -78,7 +78,7 @@ export class Follower {
 
   /** Returns false if a request has failed. */
   async catchUp(link: Link): Promise<boolean> {
-    for (let hasMoved: boolean | undefined = true; hasMoved && !this.isGone; ) {
+    for (let hasMoved: boolean | undefined = true; hasMoved && !this.isGone;) {
       hasMoved = await this.#read(link);
       if (hasMoved === undefined) return this.isGone;
     }

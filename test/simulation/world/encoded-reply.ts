@@ -25,7 +25,7 @@ function plain(reply: RespValue): RespValue {
 /** The whole replies at the start of the bytes, and the bytes after them. */
 export function repliesIn(bytes: Buffer): { readonly replies: readonly RespValue[]; readonly rest: Buffer } {
   const replies: RespValue[] = [];
-  for (let rest = bytes; ; ) {
+  for (let rest = bytes; ;) {
     const reader = new Reader(rest);
     const reply = reader.next();
     if (reader.rest === undefined) return { replies, rest };

@@ -154,7 +154,7 @@ export class SimulatedSocket implements Socket {
       return;
     }
     this.#network.counters.split++;
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const piece = bytes.subarray(at, at + 1 + this.#network.random.below(PIECE_BYTES_MAX));
       at += piece.length;
       this.#send({ kind: 'data', bytes: piece, isRepeat: false });

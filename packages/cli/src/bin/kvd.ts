@@ -1,17 +1,11 @@
 import { makeExitCertain } from '../certain-exit.ts';
 import { runProgram } from '../command-line.ts';
 import { createKvdProgram } from '../kvd/program.ts';
-import { nodeVersionProblem } from '../node-version.ts';
 import { ignoreBrokenPipes, outputWritten, processTerminal } from '../terminal.ts';
 
 /** A server must stop even if nobody reads its log. */
 const LOG_WAIT_MS = 2000;
 
-const problem = nodeVersionProblem(process.versions.node);
-if (problem !== undefined) {
-  process.stderr.write(`${problem}\n`);
-  process.exit(1);
-}
 makeExitCertain();
 ignoreBrokenPipes();
 const args = process.argv.slice(2);

@@ -29,7 +29,7 @@ export function bulk(text: string): string {
 function commandLines(chunk: string): string[] {
   const parts = chunk.split('\r\n');
   const lines: string[] = [];
-  for (let at = 0; parts[at]?.startsWith('*'); ) {
+  for (let at = 0; parts[at]?.startsWith('*');) {
     const count = Number(parts[at]?.slice(1));
     const words = Array.from({ length: count }, (_, index) => parts[at + 2 + 2 * index]);
     lines.push(words.join(' '));

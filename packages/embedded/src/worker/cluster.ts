@@ -269,7 +269,7 @@ export class Cluster implements Calls {
 
   /** Resolves to false after the timeout. */
   async #waitUntil(timeoutMs: number, holds: () => boolean): Promise<boolean> {
-    for (const untilMs = this.#time.monotonicMs() + timeoutMs; !holds(); ) {
+    for (const untilMs = this.#time.monotonicMs() + timeoutMs; !holds();) {
       if (this.#time.monotonicMs() > untilMs) return false;
       await new Promise<void>((resolve) => void this.#timers.set(POLL_MS, resolve));
     }

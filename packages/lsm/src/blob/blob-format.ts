@@ -97,7 +97,7 @@ export function summaryOffsetOf({ recordBytes, values }: Pick<BlobMeta, 'recordB
 /** The offset of the last entry of an index or a summary whose id is not above this one. */
 export function entryWith(entries: Buffer, relativeId: number): number {
   let low = 0;
-  for (let high = entries.length / INDEX_ENTRY_BYTES - 1; low < high; ) {
+  for (let high = entries.length / INDEX_ENTRY_BYTES - 1; low < high;) {
     const middle = (low + high + 1) >>> 1;
     if (entries.readUInt32LE(middle * INDEX_ENTRY_BYTES) <= relativeId) low = middle;
     else high = middle - 1;
@@ -165,7 +165,7 @@ function tailChecksum(tail: Buffer): number {
 /** The one of these ascending, disjoint ranges that holds the id. */
 export function rangeWith<Range extends IdRange>(ranges: readonly Range[], id: number): Range | undefined {
   let low = 0;
-  for (let high = ranges.length; low < high; ) {
+  for (let high = ranges.length; low < high;) {
     const middle = (low + high) >>> 1;
     if ((ranges[middle] as Range).lastId < id) low = middle + 1;
     else high = middle;

@@ -100,6 +100,6 @@ function encodeNumbers(numbers: readonly number[] | Float64Array): Buffer {
 
 function decodeNumbers(bytes: Buffer): number[] {
   const numbers: number[] = [];
-  for (const cursor = { at: 0 }; cursor.at < bytes.length; ) numbers.push(readVarint(bytes, cursor));
+  for (const cursor = { at: 0 }; cursor.at < bytes.length;) numbers.push(readVarint(bytes, cursor));
   return numbers;
 }

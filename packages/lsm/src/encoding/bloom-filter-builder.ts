@@ -3,7 +3,6 @@
  * extension point supplies the bit numbers of our format (filter.ts).
  */
 import { Buffer } from 'node:buffer';
-// By its default export: Node.js 22.15 finds no named exports in this CommonJS module.
 import bloomFilters from 'bloom-filters';
 import { encodeFilter, firstStepOf, HASHES_MAX } from './bloom-filter.ts';
 

@@ -6,7 +6,7 @@
  * then each call pays for fresh pages.
  */
 import { Buffer } from 'node:buffer';
-import zlib from 'node:zlib';
+import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { loadAddon } from './addons.ts';
 import { readVarint, varintLength, writeVarint } from './encoding.ts';
 import { LsmError } from '../errors.ts';
@@ -30,9 +30,6 @@ const SAMPLE_BLOCKS = 16;
  */
 const SNAPPY_EXPANSION_MAX = 22;
 const SNAPPY_LENGTH_MAX = 0xffffffff;
-const { constants, zstdCompressSync, zstdDecompressSync } = zlib;
-// Not imported by name: an older Node.js would only say that an export is missing.
-if (zstdCompressSync === undefined) throw new LsmError('LSM_OPTIONS', '@kvd/lsm needs Node.js 22.15 or newer');
 /** Quick, and still well ahead of snappy in size. */
 const ZSTD_OPTIONS = { params: { [constants.ZSTD_c_compressionLevel]: 1 } };
 

@@ -9,7 +9,7 @@ export function syncingInPieces(file: File, isWanted: () => boolean): File {
   let unsyncedBytes = 0;
   file.write = (bytes, position) => {
     if (!isWanted()) return write(bytes, position);
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       if (unsyncedBytes === SYNC_PIECE_BYTES) {
         file.syncNow();
         unsyncedBytes = 0;

@@ -144,7 +144,7 @@ export class Memtable {
     const { userKey, sequence } = lookup;
     if (this.#fragments !== undefined) lookup.cover = this.#fragments.coverAt(userKey, userKey.length, sequence);
     const key = this.#table.find(lookup.filterHash, userKey, 0, userKey.length);
-    for (let at = key === 0 ? 0 : entries.newest(key); at !== 0; ) {
+    for (let at = key === 0 ? 0 : entries.newest(key); at !== 0;) {
       const own = entries.sequence(at);
       if (own > sequence) at = entries.newestUpTo(key, sequence);
       else if (lookup.add(entries.kind(at), own, entries.bytes, entries.valueStart(at), entries.valueLength(at)))

@@ -16,7 +16,7 @@ const ends = new Int32Array(BUCKETS);
 /** The keys must be distinct. */
 export function sortKeys(arena: Arena, keys: Int32Array): void {
   if (keys.length <= INSERTION_MAX) return sortByInsertion(arena, keys, 0, keys.length, 0);
-  for (const slices = sortInSlices(arena, keys); slices.next().done !== true; );
+  for (const slices = sortInSlices(arena, keys); slices.next().done !== true;);
 }
 
 /** Like `sortKeys`, but the caller can pause between slices. */
@@ -75,7 +75,7 @@ function sharedLength(arena: Arena, keys: Int32Array, from: number, to: number, 
   for (let i = from + 1; i < to && shared > known; i++) {
     const start = arena.keyStart(keys[i] as number);
     const limit = Math.min(shared, arena.keyLength(keys[i] as number));
-    for (shared = known; shared < limit && bytes[start + shared] === bytes[first + shared]; ) shared++;
+    for (shared = known; shared < limit && bytes[start + shared] === bytes[first + shared];) shared++;
   }
   return shared;
 }

@@ -93,7 +93,7 @@ export class SortedKeys {
     let sharedBelow = 0;
     let sharedAbove = 0;
     let low = 0;
-    for (let high = leaves.length; low < high; ) {
+    for (let high = leaves.length; low < high;) {
       const middle = (low + high) >>> 1;
       const leaf = leaves[middle] as number[];
       const shared = arena.match(
@@ -114,7 +114,7 @@ export class SortedKeys {
     if (low === leaves.length) return this.end;
     const leaf = leaves[low] as number[];
     let index = 0;
-    for (let high = leaf.length - 1; index < high; ) {
+    for (let high = leaf.length - 1; index < high;) {
       const middle = (index + high) >>> 1;
       const shared = arena.match(leaf[middle] as number, source, start, length, Math.min(sharedBelow, sharedAbove));
       if (shared < 0) {

@@ -142,7 +142,7 @@ export class Cursor implements Disposable {
     if (!Number.isSafeInteger(count) || count < 1)
       throw new RangeError(`count must be an integer from 1, found ${count}`);
     const entries: [Buffer, Buffer][] = [];
-    for (let bytes = 0; entries.length < count && (bytes === 0 || bytes < bytesMax) && this.next(); ) {
+    for (let bytes = 0; entries.length < count && (bytes === 0 || bytes < bytesMax) && this.next();) {
       const { key, value } = this;
       entries.push([key, value]);
       bytes += key.length + value.length;

@@ -46,7 +46,7 @@ export class KeyPrefixes {
     if (order !== 0) return order < 0 ? 0 : prefixes.length;
     const sought = prefixAt(key, shared, length);
     let low = 0;
-    for (let high = prefixes.length; low < high; ) {
+    for (let high = prefixes.length; low < high;) {
       const middle = (low + high) >>> 1;
       const prefix = prefixes[middle] as number;
       if (prefix === sought ? compareRestart(this.#block, middle, key) < 0 : prefix < sought) low = middle + 1;

@@ -104,7 +104,7 @@ async function inTurns(id: number, job: Job, work: Generator<number, JobResult>)
 }
 
 function runStretch(job: Job, work: Generator<number, JobResult>): { result?: JobResult; restMs: number } {
-  for (const startMs = performance.now(); ; ) {
+  for (const startMs = performance.now(); ;) {
     const { done, value } = work.next();
     if (done === true) return { result: value, restMs: 0 };
     const workedMs = performance.now() - startMs;

@@ -322,7 +322,7 @@ function piecesByPage(log: readonly LogEntry[]): Map<number, Piece[]> {
   const pages = new Map<number, Piece[]>();
   log.forEach((entry, i) => {
     if (!isPending(entry)) return;
-    for (let from = 0; from < entry.length; ) {
+    for (let from = 0; from < entry.length;) {
       const page = Math.floor((entry.position + from) / PAGE_BYTES);
       const to = Math.min(entry.length, (page + 1) * PAGE_BYTES - entry.position);
       const pieces = pages.get(page);

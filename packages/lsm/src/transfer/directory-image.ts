@@ -31,7 +31,7 @@ export function* directoryImage(
   { mergeOperatorName, tableSizeBytes }: DirectoryImageOptions,
 ): Generator<FileImage> {
   const added: TableChange[] = [];
-  for (let entry = entries.next(); !entry.done; ) {
+  for (let entry = entries.next(); !entry.done;) {
     const fileNumber = added.length + 1;
     const salt = [fileNumber, 0] as const;
     yield imageOf(tableFileName(fileNumber), (file) => {

@@ -23,7 +23,7 @@ export function* logInSlices(
   const bytes = yield* readInSlices(fileSystem, `${directory}/${file}`, durableLength);
   let at = decodeLogHeader(bytes, number, file) === undefined ? 0 : LOG_HEADER_BYTES;
   let entries = 0;
-  for (let checked = at; at < bytes.length; ) {
+  for (let checked = at; at < bytes.length;) {
     if (at === 0 || !isRecordAt(bytes, at, number)) throw damaged(file, at, durableLength);
     const end = at + RECORD_HEADER_BYTES + bytes.readUInt32LE(at + 4);
     const count = bytes.readUInt32LE(at + 32);
@@ -53,7 +53,7 @@ function* readInSlices(fileSystem: FileSystem, path: string, length: number): Ge
   try {
     file = fileSystem.open(path, 'read');
     const bytes = Buffer.allocUnsafeSlow(Math.min(length, file.size()));
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const count = file.read(bytes.subarray(at, at + SLICE_BYTES), at);
       if (count === 0) throw new LsmError('LSM_IO', `${path} cannot be read at ${at}`, { file: path, offset: at });
       at += count;

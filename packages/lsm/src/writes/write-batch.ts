@@ -244,7 +244,7 @@ export function operandBytesMax(batch: WriteBatch): number {
 /** The most memtable space that a logged batch of `count` entries takes. Throws as `BatchReader.next` does. */
 export function memtableBytesMax(payload: Buffer, count: number): number {
   let bytes = payload.length + count * ENTRY_OVERHEAD_BYTES_MAX;
-  for (const reader = new BatchReader().reset(payload); reader.next(); ) {
+  for (const reader = new BatchReader().reset(payload); reader.next();) {
     if (reader.kind === KIND_ADDITION) bytes += operandBytesOf(payload, reader.value.start);
   }
   return bytes;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ClockCache, CacheNode } from '../../src/cache/clock-cache.ts';
 
@@ -19,8 +19,8 @@ const commands = fc.array(
   { maxLength: 80 },
 );
 
-test('evicts the oldest node that was not used since its last chance, as a plain list would', () => {
-  fc.assert(
+test('evicts the oldest node that was not used since its last chance, as a plain list would', async () => {
+  await fc.assert(
     fc.property(commands, fc.integer({ min: 1, max: 30 }), (list, capacity) => {
       const nodes = new Map<number, Item>();
       let model: Item[] = [];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { crc32 } from '../../src/encoding/checksum.ts';
 import { runJob } from '../../src/compaction/compactor.ts';
@@ -32,8 +32,8 @@ const keys = (from: number, to: number, sequence: number) =>
   );
 
 describe('a flush', () => {
-  test('writes one table of what readers can see, whatever its size', () => {
-    fc.assert(
+  test('writes one table of what readers can see, whatever its size', async () => {
+    await fc.assert(
       fc.property(sortedEntries, (entries) => {
         const disk = memoryDisk();
         const job = flushJob(entries);
@@ -69,8 +69,8 @@ describe('a flush', () => {
 });
 
 describe('a compaction', () => {
-  test('of any entries spread over runs is the newest of each key, cut between keys', () => {
-    fc.assert(
+  test('of any entries spread over runs is the newest of each key, cut between keys', async () => {
+    await fc.assert(
       fc.property(
         sortedEntries,
         fc.array(fc.nat(3), { minLength: 120, maxLength: 120 }),

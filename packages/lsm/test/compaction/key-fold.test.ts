@@ -2,7 +2,7 @@
  * Goal: rewriting may forget only what nobody can see. Method: random entries of one key in stripes of snapshots, over a
  * random older base in deeper levels; every reader must see the same before and after, and no less can be kept.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { KeyFold } from '../../src/compaction/key-fold.ts';
 import { foldFragments } from '../../src/compaction/range-fold.ts';
@@ -93,8 +93,8 @@ const versions = fc
 const snapshots = fc.uniqueArray(fc.nat(31), { maxLength: 4 }).map((list) => list.sort((a, b) => a - b));
 
 describe('what stays of a key under range deletes', () => {
-  test('shows every reader what it saw before, with the range deletes that stay', () => {
-    fc.assert(
+  test('shows every reader what it saw before, with the range deletes that stay', async () => {
+    await fc.assert(
       fc.property(
         versions,
         snapshots,
@@ -122,8 +122,8 @@ describe('what stays of a key under range deletes', () => {
 });
 
 describe('what stays of a key', () => {
-  test('shows every reader what it saw before, over any base in deeper levels', () => {
-    fc.assert(
+  test('shows every reader what it saw before, over any base in deeper levels', async () => {
+    await fc.assert(
       fc.property(versions, snapshots, fc.boolean(), (list, taken, bottommost) => {
         const { kept } = fold({ versions: list, snapshots: taken, bottommost });
         const bases = bottommost ? [undefined] : [undefined, 'base'];
@@ -135,8 +135,8 @@ describe('what stays of a key', () => {
     );
   });
 
-  test('accounts for every entry, newest first', () => {
-    fc.assert(
+  test('accounts for every entry, newest first', async () => {
+    await fc.assert(
       fc.property(versions, snapshots, fc.boolean(), (list, taken, bottommost) => {
         const { kept, dropped, folded } = fold({ versions: list, snapshots: taken, bottommost });
         expect(kept.length + dropped + folded).toBe(list.length);
@@ -145,8 +145,8 @@ describe('what stays of a key', () => {
     );
   });
 
-  test('is one entry for each stripe at most, and no delete over nothing at the bottom', () => {
-    fc.assert(
+  test('is one entry for each stripe at most, and no delete over nothing at the bottom', async () => {
+    await fc.assert(
       fc.property(versions, snapshots, fc.boolean(), (list, taken, bottommost) => {
         const { kept, dropped } = fold({ versions: list, snapshots: taken, bottommost });
         const stripes = kept.map(({ sequence }) => taken.filter((snapshot) => snapshot < sequence).length);
@@ -232,14 +232,14 @@ describe('a key fold refuses', () => {
   });
 });
 
-test('sums of uint32-add are the same whatever is folded first', () => {
+test('sums of uint32-add are the same whatever is folded first', async () => {
   const operator = mergeOperator('uint32-add') as MergeOperator;
   const lanes = fc.array(fc.integer({ min: 0, max: 0xffffffff }), { minLength: 2, maxLength: 2 }).map((list) => {
     const bytes = Buffer.alloc(8);
     for (const [i, lane] of list.entries()) bytes.writeUInt32LE(lane, i * 4);
     return bytes;
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(lanes, { minLength: 2, maxLength: 6 }), fc.nat(5), (operands, cut) => {
       const at = 1 + (cut % (operands.length - 1));
       const whole = operator.merge(undefined, operands);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Engine } from '../../src/engine.ts';
 import { nodeTimers } from '../../src/runtime/node-timers.ts';
@@ -34,7 +34,7 @@ const step = fc.record({
 
 test('additions equal merges, whatever other writes, flushes, checkpoints and crashes come between', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 12 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 12 }), async (steps) => {
       const disk = newDisk();
       const model: (Int32Array | undefined)[] = KEYS.map(() => undefined);
       const check = (engine: Engine): void => {

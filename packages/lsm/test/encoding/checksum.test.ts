@@ -1,5 +1,5 @@
 import { crc32 as zlibCrc32 } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { crc32 } from '../../src/encoding/checksum.ts';
 
@@ -9,8 +9,8 @@ const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 2000, size: 'max' }),
 );
 
-test('both implementations give the same function, with and without a seed', () => {
-  fc.assert(
+test('both implementations give the same function, with and without a seed', async () => {
+  await fc.assert(
     fc.property(bytes, fc.integer({ min: 0, max: 0xffffffff }), (input, seed) => {
       expect(crc32(input)).toBe(zlibCrc32(input));
       expect(crc32(input, seed)).toBe(zlibCrc32(input, seed));
@@ -18,8 +18,8 @@ test('both implementations give the same function, with and without a seed', () 
   );
 });
 
-test('a seed continues a checksum', () => {
-  fc.assert(
+test('a seed continues a checksum', async () => {
+  await fc.assert(
     fc.property(bytes, bytes, (a, b) => {
       expect(crc32(b, crc32(a))).toBe(crc32(Buffer.concat([a, b])));
     }),

@@ -1,5 +1,5 @@
 import { compressSync } from 'snappy';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { BlockCompressor, CODEC_SNAPPY, CODEC_ZSTD, compress, uncompress } from '../../src/encoding/compression.ts';
 import { LsmError } from '../../src/errors.ts';
@@ -17,8 +17,8 @@ test('after many blocks that do not shrink only a sample is tried, until one shr
 });
 
 describe('snappy', () => {
-  test('compressible bytes come back', () => {
-    fc.assert(
+  test('compressible bytes come back', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), fc.integer({ min: 8, max: 200 }), (bytes, times) => {
         const input = Buffer.concat(Array.from({ length: times }, () => bytes));
         const stored = compress('snappy', input);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { readUInt64LE, readVarint, varintLength, writeUInt64LE, writeVarint } from '../../src/encoding/encoding.ts';
 
@@ -9,8 +9,8 @@ const integers = fc.oneof(
 );
 
 describe('varints', () => {
-  test('every safe integer reads back, in the length announced', () => {
-    fc.assert(
+  test('every safe integer reads back, in the length announced', async () => {
+    await fc.assert(
       fc.property(integers, fc.nat(5), (value, at) => {
         const bytes = Buffer.alloc(16, 0xff);
         const end = writeVarint(bytes, at, value);
@@ -44,8 +44,8 @@ describe('varints', () => {
 });
 
 describe('64-bit integers', () => {
-  test('they read back, in little-endian order', () => {
-    fc.assert(
+  test('they read back, in little-endian order', async () => {
+    await fc.assert(
       fc.property(integers, (value) => {
         const bytes = Buffer.alloc(8);
         writeUInt64LE(bytes, 0, value);

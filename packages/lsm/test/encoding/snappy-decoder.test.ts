@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compressSync, uncompressSync } from 'snappy';
 import { expect, test } from 'vitest';
 import { decodeSnappy, Scratch } from '../../src/encoding/snappy-decoder.ts';
@@ -33,12 +33,12 @@ const inputs = fc
   )
   .map((parts) => Buffer.concat(parts.flatMap(([bytes, times]) => Array(times).fill(bytes))).subarray(0, CAPACITY));
 
-test('decodes what the addon has encoded', () => {
-  fc.assert(fc.property(inputs, (input) => void expect(decoded(compressSync(input))?.equals(input)).toBe(true)));
+test('decodes what the addon has encoded', async () => {
+  await fc.assert(fc.property(inputs, (input) => void expect(decoded(compressSync(input))?.equals(input)).toBe(true)));
 });
 
-test('accepts changed or truncated bytes only if the addon does, and with the same result', () => {
-  fc.assert(
+test('accepts changed or truncated bytes only if the addon does, and with the same result', async () => {
+  await fc.assert(
     fc.property(inputs, fc.nat(), fc.nat(255), fc.nat(2), (input, place, byte, cut) => {
       const stored = Buffer.from(compressSync(input));
       // The length stays, or the addon would allocate whatever it says.

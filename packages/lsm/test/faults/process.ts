@@ -69,7 +69,7 @@ export class SimulatedProcess {
     let isSettled = false;
     const settle = (): void => void (isSettled = true);
     work.then(settle, settle);
-    for (let idle = 0, waitedMs = 0; ; ) {
+    for (let idle = 0, waitedMs = 0; ;) {
       for (let i = 0; i < MICROTASKS && !isSettled; i++) await undefined;
       if (isSettled) return work;
       if (this.timers.turn()) idle = 0;

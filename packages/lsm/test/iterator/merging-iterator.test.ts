@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { makeInternalKey } from '../../src/encoding/internal-key.ts';
 import type { InternalIterator } from '../../src/iterator/iterator.ts';
@@ -77,8 +77,8 @@ function merged(lists: readonly (readonly Entry[])[]): Entry[] {
 }
 
 describe('the merge of several sources', () => {
-  test('is in order both ways, newer sources first where keys are equal', () => {
-    fc.assert(
+  test('is in order both ways, newer sources first where keys are equal', async () => {
+    await fc.assert(
       fc.property(sources, (lists) => {
         const iterator = new MergingIterator(lists.map((list) => new ArrayIterator(list)));
         expect(readForward(iterator)).toEqual(merged(lists));
@@ -87,7 +87,7 @@ describe('the merge of several sources', () => {
     );
   });
 
-  test('may turn round anywhere', () => {
+  test('may turn round anywhere', async () => {
     const steps = fc.array(
       fc.oneof(
         fc.constantFrom('next', 'prev', 'prev', 'next', 'first', 'last'),
@@ -95,7 +95,7 @@ describe('the merge of several sources', () => {
       ),
       { maxLength: 50 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(sources, steps, (lists, walk) => {
         const expected = merged(lists);
         const iterator = new MergingIterator(lists.map((list) => new ArrayIterator(list)));

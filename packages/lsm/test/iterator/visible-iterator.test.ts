@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { KIND_DELETE, KIND_MERGE, KIND_PUT } from '../../src/encoding/internal-key.ts';
 import { MergingIterator } from '../../src/iterator/merging-iterator.ts';
@@ -29,8 +29,8 @@ function modelOf(list: readonly { key: string; kind: number; value: string }[], 
 }
 
 describe('the visible entries', () => {
-  it('are those of a sorted map at the sequence, in both directions, within bounds, from any seek', () => {
-    fc.assert(
+  it('are those of a sorted map at the sequence, in both directions, within bounds, from any seek', async () => {
+    await fc.assert(
       fc.property(
         entries,
         fc.nat(85),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { filterHash } from '../../src/encoding/bloom-filter.ts';
 import {
@@ -52,8 +52,8 @@ const entries = fc.array(
 );
 
 describe('a memtable', () => {
-  it('walks its entries in internal key order, both ways, as a worker does by the arena alone', () => {
-    fc.assert(
+  it('walks its entries in internal key order, both ways, as a worker does by the arena alone', async () => {
+    await fc.assert(
       fc.property(entries, (list) => {
         const memtable = newMemtable();
         for (const [i, { key, kind, value }] of list.entries()) add(memtable, key, i + 1, kind, Buffer.from(value));
@@ -76,8 +76,8 @@ describe('a memtable', () => {
     );
   });
 
-  it('seeks to the first entry at or behind a key', () => {
-    fc.assert(
+  it('seeks to the first entry at or behind a key', async () => {
+    await fc.assert(
       fc.property(entries, keys, fc.integer({ min: 0, max: 250 }), (list, target, sequence) => {
         const memtable = newMemtable();
         for (const [i, { key, kind, value }] of list.entries()) add(memtable, key, i + 1, kind, Buffer.from(value));

@@ -2,7 +2,7 @@
  * Goal: fragments say of every key what the range deletes say. Method: few keys, many overlapping ranges, and every key
  * asked at every sequence.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { fragmentsOf, type RangeDelete, rangeDeletesOf } from '../../src/range-delete/fragment.ts';
 import { FragmentList, type Span } from '../../src/range-delete/fragment-list.ts';
@@ -27,8 +27,8 @@ function coverOf(list: readonly RangeDelete[], key: Buffer, sequence: number): n
 }
 
 describe('fragments', () => {
-  it('cover at each sequence what the range deletes cover, in any order of writing', () => {
-    fc.assert(
+  it('cover at each sequence what the range deletes cover, in any order of writing', async () => {
+    await fc.assert(
       fc.property(ranges, fc.nat(60), (list, sequence) => {
         const fragments = new FragmentList(fragmentsOf(list));
         for (const key of KEYS.map((name) => Buffer.from(name)))
@@ -38,8 +38,8 @@ describe('fragments', () => {
     );
   });
 
-  it('are sorted, disjoint, and the same when made of their own range deletes', () => {
-    fc.assert(
+  it('are sorted, disjoint, and the same when made of their own range deletes', async () => {
+    await fc.assert(
       fc.property(ranges, (list) => {
         const fragments = fragmentsOf(list);
         for (const [i, { start, end }] of fragments.entries()) {
@@ -51,8 +51,8 @@ describe('fragments', () => {
     );
   });
 
-  it('of a list that grows say the same as those of the whole, to all who read from it', () => {
-    fc.assert(
+  it('of a list that grows say the same as those of the whole, to all who read from it', async () => {
+    await fc.assert(
       fc.property(ranges, fc.uniqueArray(fc.nat(60), { maxLength: 3 }), (list, sequences) => {
         const readers = sequences.sort((a, b) => a - b);
         const grown = new FragmentList();
@@ -81,8 +81,8 @@ describe('fragments', () => {
     expect(list.fragments).toEqual([{ start: key(0), end: key(1000), sequences: [1000] }]);
   });
 
-  it('cover a whole range of keys only when no key of it is left out', () => {
-    fc.assert(
+  it('cover a whole range of keys only when no key of it is left out', async () => {
+    await fc.assert(
       fc.property(ranges, fc.tuple(fc.nat(9), fc.nat(9)), fc.nat(60), (list, [a, b], sequence) => {
         const within = KEYS.slice(Math.min(a, b), Math.max(a, b) + 1).map((name) => Buffer.from(name));
         const fragments = new FragmentList(fragmentsOf(list));
@@ -96,8 +96,8 @@ describe('fragments', () => {
 
 describe('keys as numbers', () => {
   const bytes = fc.array(fc.constantFrom(0, 1, 97, 255), { maxLength: 12 }).map((list) => Buffer.from(list));
-  it('never put a key on the wrong side', () => {
-    fc.assert(
+  it('never put a key on the wrong side', async () => {
+    await fc.assert(
       fc.property(fc.array(bytes, { minLength: 1, maxLength: 30 }), bytes, fc.boolean(), (list, key, prefixed) => {
         const under = prefixed ? Buffer.from('all begin so') : Buffer.alloc(0);
         const keys = list.map((one) => Buffer.concat([under, one])).sort((a, b) => a.compare(b));
@@ -134,12 +134,12 @@ describe('keys as numbers', () => {
 });
 
 describe('the cover of several sources', () => {
-  it('is that of the newest which covers the key, for the whole span that it names', () => {
+  it('is that of the newest which covers the key, for the whole span that it names', async () => {
     const source = (age: number, list: readonly RangeDelete[]) => {
       const fragments = new FragmentList(fragmentsOf(list));
       return { age, spanAt: (k: Buffer, n: number, s: number, span: Span) => fragments.spanAt(k, n, s, span) };
     };
-    fc.assert(
+    await fc.assert(
       fc.property(ranges, fc.nat(25), fc.nat(60), fc.array(fc.nat(9)), (list, split, sequence, walk) => {
         const cover = new SpanCover([source(1, list.slice(split)), source(3, list.slice(0, split))], sequence);
         for (const at of [...walk, ...KEYS.keys()]) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { crc32 } from '../../src/encoding/checksum.ts';
 import {
@@ -32,8 +32,8 @@ function changed(at: number, value: number): Buffer {
 }
 
 describe('the footer', () => {
-  test('reads back', () => {
-    fc.assert(
+  test('reads back', async () => {
+    await fc.assert(
       fc.property(footer, (value) => {
         const bytes = encodeFooter(value);
         expect(bytes.length).toBe(FOOTER_BYTES);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { compareKeys } from '../../src/encoding/key-order.ts';
 import { Block } from '../../src/sstable/block.ts';
@@ -16,8 +16,8 @@ function blockOf(entries: readonly { key: Buffer; value: Buffer }[], restartInte
   return new Block(builder.finish());
 }
 
-test('a seek by the directory ends at the first entry at or after the key', () => {
-  fc.assert(
+test('a seek by the directory ends at the first entry at or after the key', async () => {
+  await fc.assert(
     fc.property(keys, keys, fc.constantFrom(1, 3, 16), (stored, others, restartInterval) => {
       const entriesOf = (list: typeof stored) =>
         list.map(([key, sequence]) => entry(Buffer.from(key), sequence, 'v'.repeat(50)));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { isEndOfRange, KIND_RANGE_DELETE, makeEndOfRange, userKeyOf } from '../../src/encoding/internal-key.ts';
 import { fragmentsOf, type RangeDelete } from '../../src/range-delete/fragment.ts';
@@ -28,8 +28,8 @@ function write(entries: readonly string[], list: readonly RangeDelete[], sequenc
 }
 
 describe('a table with range deletes', () => {
-  test('gives back entries and fragments, within its bounds, if it has nothing else too', () => {
-    fc.assert(
+  test('gives back entries and fragments, within its bounds, if it has nothing else too', async () => {
+    await fc.assert(
       fc.property(names, fc.array(range, { minLength: 1, maxLength: 12 }), (entries, list) => {
         const { disk, summary, sorted } = write(entries, list);
         const table = openTable(disk);

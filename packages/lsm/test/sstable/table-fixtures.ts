@@ -1,5 +1,5 @@
 /** Tables over a memory disk, for the tests of everything that reads or writes them. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { BlockCache } from '../../src/cache/block-cache.ts';
 import { filterHash } from '../../src/encoding/bloom-filter.ts';
 import { KIND_DELETE, KIND_PUT, makeInternalKey } from '../../src/encoding/internal-key.ts';

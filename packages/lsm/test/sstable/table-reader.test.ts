@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { BlockCache } from '../../src/cache/block-cache.ts';
 import {
@@ -42,8 +42,8 @@ const numbered = (count: number) =>
   Array.from({ length: count }, (_, i) => entry(`key-${String(i).padStart(5, '0')}`, i + 1, `value ${i}`));
 
 describe('a table of any entries, block sizes and codecs', () => {
-  test('reads back forward and backward', () => {
-    fc.assert(
+  test('reads back forward and backward', async () => {
+    await fc.assert(
       fc.property(sortedEntries, writerOptions, (entries, options) => {
         const disk = memoryDisk();
         const summary = writeTable(disk, entries, options);
@@ -65,8 +65,8 @@ describe('a table of any entries, block sizes and codecs', () => {
     );
   });
 
-  test('finds of each key what a sequence may see, and nothing of absent keys', () => {
-    fc.assert(
+  test('finds of each key what a sequence may see, and nothing of absent keys', async () => {
+    await fc.assert(
       fc.property(
         sortedEntries,
         writerOptions,
@@ -102,12 +102,12 @@ describe('a table of any entries, block sizes and codecs', () => {
     );
   });
 
-  test('seeks to the first entry at or behind any key, and walks both ways from there', () => {
+  test('seeks to the first entry at or behind any key, and walks both ways from there', async () => {
     const steps = fc.array(
       fc.oneof(fc.constantFrom('next', 'prev', 'first', 'last'), fc.tuple(fc.uint8Array({ maxLength: 6 }), fc.nat(20))),
       { maxLength: 60 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(sortedEntries, writerOptions, steps, (entries, options, walk) => {
         const disk = memoryDisk();
         writeTable(disk, entries, options);

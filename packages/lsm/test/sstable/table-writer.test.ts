@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { KIND_SEEK, sequenceAt, SEQUENCE_MAX } from '../../src/encoding/internal-key.ts';
 import { compareKeys } from '../../src/encoding/key-order.ts';
@@ -38,8 +38,8 @@ describe('a table writer', () => {
 });
 
 describe('the key between two blocks', () => {
-  test('is at or behind the last of one and before the first of the next, and no longer', () => {
-    fc.assert(
+  test('is at or behind the last of one and before the first of the next, and no longer', async () => {
+    await fc.assert(
       fc.property(sortedEntries, (entries) => {
         for (let i = 1; i < entries.length; i++) {
           const [last, next] = [entries[i - 1]!.key, entries[i]!.key];

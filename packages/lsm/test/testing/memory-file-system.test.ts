@@ -230,7 +230,7 @@ describe('A memory disk that loses power', () => {
     for (let seed = 0; seed < 20; seed++) expect(run(seed)).toEqual(run(seed));
   });
 
-  it('after any writes, truncates, syncs and crashes holds the synced bytes where nothing came after', () => {
+  it('after any writes, truncates, syncs and crashes holds the synced bytes where nothing came after', async () => {
     const step = fc.oneof(
       fc.record({
         kind: fc.constant('write' as const),
@@ -240,7 +240,7 @@ describe('A memory disk that loses power', () => {
       fc.record({ kind: fc.constant('truncate' as const), size: fc.nat(9000) }),
       fc.record({ kind: fc.constant('sync' as const) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 25 }), fc.nat(), fc.boolean(), (steps, seed, isRandom) => {
         const files = newDisk();
         let file = durableFile(files);

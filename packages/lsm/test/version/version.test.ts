@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { KIND_PUT, makeInternalKey } from '../../src/encoding/internal-key.ts';
 import { decodeCurrent, encodeCurrent } from '../../src/version/current-file.ts';
@@ -54,9 +54,9 @@ describe('a version', () => {
     expect(Version.empty.level(1)).toEqual([]);
   });
 
-  it('takes a table exactly when it overlaps no other of its level, wherever that lies', () => {
+  it('takes a table exactly when it overlaps no other of its level, wherever that lies', async () => {
     const letter = fc.nat(25).map((n) => String.fromCharCode(97 + n));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(letter, letter), { maxLength: 12 }), (ranges) => {
         let version = Version.empty;
         const taken: [string, string][] = [];
@@ -121,8 +121,8 @@ const edit: fc.Arbitrary<VersionEdit> = fc.record(
 );
 
 describe('a version edit', () => {
-  it('is decoded as it was encoded', () => {
-    fc.assert(
+  it('is decoded as it was encoded', async () => {
+    await fc.assert(
       fc.property(edit, (value) => {
         expect(decodeEdit(encodeEdit(value))).toEqual(value);
       }),

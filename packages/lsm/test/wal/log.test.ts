@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { File } from '../../src/file-system/file-system.ts';
 import {
@@ -54,9 +54,9 @@ const endOf = (count: number) =>
   LOG_HEADER_BYTES + three.slice(0, count).reduce((sum, payload) => sum + RECORD_HEADER_BYTES + payload.length, 0);
 
 describe('a log', () => {
-  it('gives back its header and its records', () => {
+  it('gives back its header and its records', async () => {
     const payload = fc.uint8Array({ maxLength: 400 }).map((bytes) => Buffer.from(bytes));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(payload, { maxLength: 20 }), fc.boolean(), (payloads, sync) => {
         const log = read(writeLog(payloads, () => sync));
         expect(log.header).toEqual(HEADER);

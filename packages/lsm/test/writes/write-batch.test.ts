@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { KIND_DELETE, KIND_MERGE, KIND_PUT } from '../../src/encoding/internal-key.ts';
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../src/arguments.ts';
@@ -22,8 +22,8 @@ function read(payload: Buffer) {
 }
 
 describe('a write batch', () => {
-  it('gives back what was put into it, in order', () => {
-    fc.assert(
+  it('gives back what was put into it, in order', async () => {
+    await fc.assert(
       fc.property(writes, (list) => {
         const batch = new WriteBatch();
         for (const { kind, key, value } of list) {

@@ -184,7 +184,7 @@ export class RespServer implements ConnectionOwner {
     const nowMs = runtime.clock.monotonicMs();
     // The connections that are added meanwhile wait for the next turn.
     let done = 0;
-    for (const count = this.#toFlush.length; done < count; ) {
+    for (const count = this.#toFlush.length; done < count;) {
       const connection = this.#toFlush[done++] as Connection;
       connection.isFlushAwaited = false;
       connection.flush(nowMs);

@@ -9,15 +9,7 @@ import sentinelDocs from './sentinel/docs.json' with { type: 'json' };
 import streamDocs from './stream-docs.json' with { type: 'json' };
 
 export type ArgumentType =
-  | 'key'
-  | 'string'
-  | 'integer'
-  | 'double'
-  | 'unix-time'
-  | 'pattern'
-  | 'pure-token'
-  | 'block'
-  | 'oneof';
+  'key' | 'string' | 'integer' | 'double' | 'unix-time' | 'pattern' | 'pure-token' | 'block' | 'oneof';
 
 export interface ArgumentDoc {
   readonly name: string;

@@ -134,7 +134,7 @@ const PREFIXES_MAX = 2;
 /** The command and those that it runs, each with its arguments. The list ends before one that cannot be run. */
 export function commandChain(args: readonly Buffer[]): readonly (readonly [FoundSpec, readonly Buffer[]])[] {
   const chain: (readonly [FoundSpec, readonly Buffer[]])[] = [];
-  for (let own = args; own.length > 0 && chain.length <= PREFIXES_MAX; ) {
+  for (let own = args; own.length > 0 && chain.length <= PREFIXES_MAX;) {
     const found = resolve(own);
     if (found.spec === undefined) break;
     chain.push([found, own]);

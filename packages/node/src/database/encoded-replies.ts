@@ -27,7 +27,7 @@ export function isNothing(reply: RespValue): boolean {
 /** The bulk strings of a reply in order, at any depth, with doubles as their text. It must have nothing else but arrays. */
 export function bulkStrings(source: Buffer): readonly Buffer[] {
   const items: Buffer[] = [];
-  for (let at = 0; at < source.length; ) {
+  for (let at = 0; at < source.length;) {
     const { value: length, end } = numberAt(source, at);
     if (source[at] === BULK) items.push(source.subarray(end, end + length));
     else if (source[at] === DOUBLE) items.push(source.subarray(at + 1, end - 2));
@@ -39,7 +39,7 @@ export function bulkStrings(source: Buffer): readonly Buffer[] {
 /** The items of an array of integers. */
 export function integers(source: Buffer): readonly number[] {
   const items: number[] = [];
-  for (let at = numberAt(source).end; at < source.length; ) {
+  for (let at = numberAt(source).end; at < source.length;) {
     const { value, end } = numberAt(source, at);
     items.push(value);
     at = end;

@@ -94,7 +94,7 @@ export class NodeControls {
     // A leader removes the expired keys before it counts the others.
     await Promise.allSettled(serving.map((database) => this.#command(['DBSIZE'], database)));
     const { expiry } = this.#running.parts;
-    for (let before = -1; before !== expiry.counters.records; ) {
+    for (let before = -1; before !== expiry.counters.records;) {
       before = expiry.counters.records;
       expiry.hurry();
       await new Promise<void>((done) => this.#node.runtime.timers.defer(done));

@@ -2,16 +2,7 @@
 
 /** Decides how a value may be written on the command line. */
 export type Form =
-  | 'number'
-  | 'size'
-  | 'milliseconds'
-  | 'boolean'
-  | 'yes-no'
-  | 'choice'
-  | 'host'
-  | 'list'
-  | 'path'
-  | 'text';
+  'number' | 'size' | 'milliseconds' | 'boolean' | 'yes-no' | 'choice' | 'host' | 'list' | 'path' | 'text';
 
 export interface Rule<Value = unknown> {
   /** Completes the sentence "it must be …". */

@@ -1,6 +1,6 @@
 /** Requests of a few words that took gigabytes or minutes at their coordinator, and then at the next one. */
 import { connect } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { RawClient } from '../../../../test/integration/support/raw-resp.ts';
 import { startSingleNode } from '../../../../test/integration/support/single-node.ts';
@@ -162,7 +162,7 @@ test('changes of a string give the same replies in a transaction as one by one',
     return replies;
   };
   const command = fc.constantFrom(...edits, ...edits, ...edits, ...edits, ...others);
-  for (const commands of fc.sample(fc.array(command, { minLength: 12 }), { seed: 1, numRuns: 40 })) {
+  for (const commands of await fc.sample(fc.array(command, { minLength: 12 }), { seed: 1, numRuns: 40 })) {
     const expected = `*${commands.length}\r\n${await oneByOne([...commands, ...reads])}`;
     expect((await say(['MULTI'], ...commands, ['EXEC'])) + (await oneByOne(reads))).toBe(expected);
   }

@@ -1,6 +1,6 @@
 import { VALUE_BYTES_MAX, WriteBatch } from '@kvd/lsm';
 import { ByteWriter } from '@kvd/replication/internal';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { EffectsReader, encodeEffects, STEP_BYTES } from '../../src/consistent/pages/effects.ts';
 import { newKey } from '../../src/consistent/pages/records.ts';
@@ -11,7 +11,7 @@ function batchesOf(pieces: Iterable<Uint8Array>): WriteBatch[] {
   return batches;
 }
 
-test('effects read the same wherever their pieces are cut', () => {
+test('effects read the same wherever their pieces are cut', async () => {
   const raw = [
     ['r1', Buffer.from('receipt')],
     ['r0', undefined],
@@ -19,7 +19,7 @@ test('effects read the same wherever their pieces are cut', () => {
   ] as const;
   const [{ bytes }] = encodeEffects({ changes: new Map(), removedPrefixes: ['p1'] }, raw, 0);
   const expected = new WriteBatch().put('r1', 'receipt').delete('r0').put('t', raw[2][1]).deleteRange('p1', 'p2');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(bytes.length)), (cuts) => {
       const ends = [...cuts.sort((a, b) => a - b).filter((cut) => cut < bytes.length), bytes.length];
       const [batch] = batchesOf(ends.map((end, i) => bytes.subarray(ends[i - 1] ?? 0, end)));

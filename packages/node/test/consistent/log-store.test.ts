@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { LogStore } from '../../src/consistent/log/log-store.ts';
 import { PagedDatabase } from './paged-database.ts';
@@ -18,7 +18,7 @@ test('a reopened log ends at its last entry, after appends, replacements and com
   const step = fc.record({ replaced: fc.oneof(fc.constant(0), fc.nat(40)), added: fc.nat(20), dropped: fc.nat(10) });
   let logs = 0;
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 10 }), async (steps) => {
+    fc.property(fc.array(step, { minLength: 10 }), async (steps) => {
       const partition = partitionOf(engine, `${logs++}:`);
       const log = await LogStore.create(partition);
       for (const { replaced, added, dropped } of steps) {

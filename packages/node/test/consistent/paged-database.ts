@@ -100,7 +100,7 @@ export class PagedDatabase {
     if (effects !== undefined) this.#unapplied.push(effects);
     while (this.#unapplied.length > lag) {
       const reader = new EffectsReader(this.#unapplied.shift());
-      for (let isDone = false; !isDone; ) {
+      for (let isDone = false; !isDone;) {
         const batch = new WriteBatch();
         isDone = reader.addTo(batch);
         await this.engine.write(batch, { durability });

@@ -1,5 +1,5 @@
 import { ByteWriter } from '@kvd/replication/internal';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodePagedRecord, writePagedRecord } from '../../src/consistent/pages/record-codec.ts';
 import { newKey, pageOf } from '../../src/consistent/pages/records.ts';
@@ -13,11 +13,11 @@ function pageWith([height, rows]) {
   return height === 0 ? pageOf(0, names, values) : pageOf(height, names, [], children, counts);
 }
 
-test('pages and keys with short and long strings decode as they were', () => {
+test('pages and keys with short and long strings decode as they were', async () => {
   const key = fc
     .record({ value: text, objectId: fc.nat(), roots: fc.array(page, { maxLength: 3 }) })
     .map((fields) => ({ ...newKey('hash'), ...fields }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(page, key), (record) => {
       const out = new ByteWriter(64);
       writePagedRecord(out, record);

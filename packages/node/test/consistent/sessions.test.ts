@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Sessions, Task } from '../../src/consistent/leader/sessions.ts';
 
@@ -35,9 +35,9 @@ function scene() {
   return { stored, stamp, sessions, successor, newTask, seal };
 }
 
-test('the next leader has the latest receipt of every open request, and the stamp of the last batch', () => {
+test('the next leader has the latest receipt of every open request, and the stamp of the last batch', async () => {
   const step = fc.record({ running: fc.subarray([0, 1, 2]), closing: fc.subarray([0, 1, 2]) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 20 }), (steps) => {
       const { stamp, sessions, successor, newTask, seal } = scene();
       const tasks = [0, 1, 2].map(newTask);

@@ -1,6 +1,6 @@
 import { SPLICE_OPERATOR } from '@kvd/lsm/internal';
 import { ByteWriter } from '@kvd/replication/internal';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { mergeOperator } from '../../../lsm/src/merge-operator.ts';
 import { LogStore, piecesOf } from '../../src/consistent/log/log-store.ts';
@@ -32,7 +32,7 @@ async function open() {
   return database;
 }
 
-test('a splice gives the bytes of the changed record', () => {
+test('a splice gives the bytes of the changed record', async () => {
   const text = fc.oneof(fc.constantFrom('', 'a', '\xff'.repeat(130)), fc.string());
   const items = (minLength, maxLength) =>
     fc.array(fc.tuple(text, text, fc.nat(300), fc.maxSafeNat()), { minLength, maxLength });
@@ -52,7 +52,7 @@ test('a splice gives the bytes of the changed record', () => {
     expect(merge(encoded(before), [bufferOf(splice)]).equals(encoded(after))).toBe(true);
   };
   const keys = fc.option(fc.tuple(fields, fields), { freq: 2 });
-  fc.assert(fc.property(items(15, 30), change, fc.nat(2), keys, holds), { seed: 1, numRuns: 400 });
+  await fc.assert(fc.property(items(15, 30), change, fc.nat(2), keys, holds), { seed: 1, numRuns: 400 });
   expect(splices).toBeGreaterThan(300);
 });
 

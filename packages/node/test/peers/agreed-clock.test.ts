@@ -1,5 +1,5 @@
 /** Members on machines whose clocks the test sets. Each second all that are there tell each other their time, over 4 ms and back. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { AgreedClock } from '../../src/peers/agreed-clock.ts';
 
@@ -269,13 +269,13 @@ describe('a member alone', () => {
   });
 });
 
-it('whatever a minority of the clocks does, the time of all that hear each other stays right', () => {
+it('whatever a minority of the clocks does, the time of all that hear each other stays right', async () => {
   const change = fc.record({
     machine: fc.nat(4),
     what: fc.constantFrom('set', 'set', 'restart', 'away', 'back'),
     skewMs: fc.integer({ min: -400 * DAY, max: 400 * DAY }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(3, 5), fc.array(change, { maxLength: 30 }), (size, changes) => {
       const cluster = new Cluster(...Array.from({ length: size }, () => 0));
       cluster.tell();

@@ -54,7 +54,7 @@ export function writesOf(messages: readonly Received[]): Buffer[] {
 /** Cuts a piece of bytes into its frames. */
 export function framesOf(bytes: Buffer): Buffer[] {
   const frames: Buffer[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + 20 + bytes.readUInt32BE(at + 8);
     frames.push(bytes.subarray(at, end));
     at = end;

@@ -38,7 +38,7 @@ function shareUnder({ stepMs, requestMs, backlog, cores, forMs = 60_000, latency
     scheduler.run(step);
   };
   scheduler.run(step);
-  for (let arrivalMs = requestMs === undefined ? Infinity : 0; nowMs < forMs && slice !== undefined; ) {
+  for (let arrivalMs = requestMs === undefined ? Infinity : 0; nowMs < forMs && slice !== undefined;) {
     const waitMs = Math.max(0, Math.min(arrivalMs, slice.atMs) - nowMs);
     nowMs += waitMs;
     idleMs += waitMs;

@@ -1,9 +1,9 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Fifo } from '../../src/runtime/fifo.ts';
 
-test('a queue behaves like an array while it wraps, grows and shrinks', () => {
-  fc.assert(
+test('a queue behaves like an array while it wraps, grows and shrinks', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: -150, max: 150 })), (steps) => {
       const fifo = new Fifo<number>();
       const model: number[] = [];

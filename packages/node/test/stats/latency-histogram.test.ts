@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { LatencyHistogram } from '../../src/stats/histograms.ts';
 
@@ -11,8 +11,8 @@ function observed(times: readonly number[]): LatencyHistogram {
 }
 
 describe('times in buckets', () => {
-  test('a percentile is not below the true one, and at most an eighth above it', () => {
-    fc.assert(
+  test('a percentile is not below the true one, and at most an eighth above it', async () => {
+    await fc.assert(
       fc.property(fc.array(microseconds, { minLength: 1 }), fc.constantFrom(1, 50, 99, 99.9, 100), (times, percent) => {
         const sorted = [...times].sort((a, b) => a - b);
         const exact = sorted[Math.ceil((percent / 100) * times.length) - 1] as number;
@@ -24,8 +24,8 @@ describe('times in buckets', () => {
     );
   });
 
-  test('powers of two count what does not exceed them, and the last of them counts all', () => {
-    fc.assert(
+  test('powers of two count what does not exceed them, and the last of them counts all', async () => {
+    await fc.assert(
       fc.property(fc.array(microseconds, { minLength: 1 }), (times) => {
         const powers = observed(times).powers();
         expect(powers.at(-1)?.[1]).toBe(times.length);

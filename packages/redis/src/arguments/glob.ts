@@ -47,7 +47,7 @@ export class Glob {
     this.#states = new Int32Array(words);
     const accepted = new Uint8Array(BYTE_VALUES);
     let state = 0;
-    for (let at = 0; at < pattern.length; ) {
+    for (let at = 0; at < pattern.length;) {
       const byte = pattern[at++] as number;
       if (byte === STAR) setBit(this.#kept, 0, state);
       else if (byte === ANY || byte === OPEN) {

@@ -97,7 +97,7 @@ function* sampled(collection: Members, count: number, omitsValues: boolean): Gen
         yield undefined;
       }
     }
-    for (let wanted = Math.min(count, left); wanted > 0; ) {
+    for (let wanted = Math.min(count, left); wanted > 0;) {
       const { done, value } = elements.next();
       if (done) return;
       const isDrawn = collection.limits.draw(left--) < wanted;

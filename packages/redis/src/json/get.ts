@@ -82,7 +82,7 @@ function laidOut(text: Buffer, { INDENT = NOTHING, NEWLINE = NOTHING, SPACE = NO
     out.copy(NEWLINE);
     for (let level = 0; level < depth; level++) out.copy(INDENT);
   };
-  for (let at = 0, depth = 0; at < text.length; ) {
+  for (let at = 0, depth = 0; at < text.length;) {
     const byte = text[at];
     const end = byte === QUOTE ? endOfString(text, at) : at + 1;
     if (closes(byte) && !opens(text[at - 1])) beginLine(--depth);

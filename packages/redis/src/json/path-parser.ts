@@ -86,7 +86,7 @@ class PathParser {
   }
 
   #segments(nesting: number): readonly Segment[] {
-    for (const segments: Segment[] = []; ; ) {
+    for (const segments: Segment[] = []; ;) {
       checkNesting(nesting + segments.length);
       const isDeep = this.#takes('..');
       const hasDot = isDeep || this.#takes('.');

@@ -55,7 +55,7 @@ export class TextBuilder {
   copy(source: Buffer, start = 0, end: number = source.length): void {
     const buffer = this.#reserve(end - start);
     if (end - start >= NATIVE_COPY_BYTES) source.copy(buffer, this.length, start, end);
-    else for (let from = start, to = this.length; from < end; ) buffer[to++] = source[from++] as number;
+    else for (let from = start, to = this.length; from < end;) buffer[to++] = source[from++] as number;
     this.length += end - start;
   }
 

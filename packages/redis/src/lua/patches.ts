@@ -1,6 +1,8 @@
 /**
  * Fixes for the stock Lua 5.1.5 that kvd depends on, applied to its WebAssembly code when it is loaded. Redis has made the
  * same fixes in its copy of the C source. `wasm-objdump -d` shows the instructions around each patch.
+ *
+ * The patches fit only the build in wasmoon-lua5.1 1.18.10. An update of that package must find each of them again.
  */
 import { Buffer } from 'node:buffer';
 

@@ -188,7 +188,7 @@ export class ResultEncoder {
     for (stack.pushNil(); stack.next(); stack.pop()) count++;
     if (this.#is3) this.output.add(`${isMap ? '%' : '~'}${count}\r\n`);
     else this.output.add(`*${isMap ? 2 * count : count}\r\n`);
-    for (stack.pushNil(); stack.next(); ) {
+    for (stack.pushNil(); stack.next();) {
       stack.pushCopy(-2);
       this.addValue(depth);
       if (isMap) this.addValue(depth);

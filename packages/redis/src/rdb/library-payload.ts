@@ -22,7 +22,7 @@ export function readLibraryPayload(payload: Buffer, bytesMax: number): readonly 
   const cursor = new RdbCursor(sourceOfBuffer(payload.subarray(0, -FOOTER_BYTES)), bytesMax);
   const codes: Buffer[] = [];
   try {
-    for (let sizeBytes = 0; cursor.bytesLeft > 0; ) {
+    for (let sizeBytes = 0; cursor.bytesLeft > 0;) {
       if (cursor.byte() !== OPCODE.function) throw new Refused('ERR given type is not a function');
       const code = cursor.string();
       if (code.length === 0) throw new Refused(BAD_DATA);

@@ -73,7 +73,7 @@ function scan(
 /** The first member that passes the test, by a binary search over the ranks. */
 function search(set: SortedSet, passes: Test): Scored | undefined {
   let found: Scored | undefined;
-  for (let [low, high] = [0, set.exactSize]; low < high; ) {
+  for (let [low, high] = [0, set.exactSize]; low < high;) {
     const middle = Math.floor((low + high) / 2);
     const [member] = set.byRank(middle, 1);
     if (member !== undefined && !passes(member)) low = middle + 1;

@@ -78,7 +78,7 @@ function fieldOffsetOf(argument: Buffer | undefined, { bits }: FieldType): numbe
 function fieldsOf(args: readonly Buffer[], isReadOnly: boolean): readonly Field[] {
   const fields: Field[] = [];
   let overflow = 'WRAP';
-  for (let i = 2; i < args.length; ) {
+  for (let i = 2; i < args.length;) {
     const name = optionName(args[i]);
     if (name === 'OVERFLOW' && args[i + 1] !== undefined) {
       overflow = optionName(args[i + 1]);

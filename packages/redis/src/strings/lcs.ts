@@ -48,7 +48,7 @@ interface Match {
 /** The matches, from last to first. */
 function matchesOf(a: Buffer, b: Buffer, lengths: CommonLengths): readonly Match[] {
   const matches: Match[] = [];
-  for (let i = a.length, j = b.length; i > 0 && j > 0; ) {
+  for (let i = a.length, j = b.length; i > 0 && j > 0;) {
     let length = 0;
     while (i > 0 && j > 0 && a[i - 1] === b[j - 1]) [i, j, length] = [i - 1, j - 1, length + 1];
     if (length > 0) matches.push({ inA: i, inB: j, length });

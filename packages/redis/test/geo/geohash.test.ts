@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   distanceM,
@@ -26,12 +26,12 @@ test('Palermo and Catania have the geohashes, scores and the distance that Redis
   expect(distanceM(from, to).toFixed(4)).toBe('166274.1516');
 });
 
-test('a score stands for a place within a metre', () => {
-  fc.assert(fc.property(place, (each) => distanceM(each, placeOfScore(scoreOfPlace(each))) < 1));
+test('a score stands for a place within a metre', async () => {
+  await fc.assert(fc.property(place, (each) => distanceM(each, placeOfScore(scoreOfPlace(each))) < 1));
 });
 
-test('all that is near enough is in one of the ranges', () => {
-  fc.assert(
+test('all that is near enough is in one of the ranges', async () => {
+  await fc.assert(
     fc.property(place, place, (middle, other) => {
       const distance = distanceM(middle, other);
       const score = scoreOfPlace(other);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { documentOf } from './documents.ts';
 
@@ -84,8 +84,8 @@ test.each([
   ['ARRINSERT $..[*,0] 0 7', (each, name) => onArrays((array) => [7, ...(name === '0' ? [7] : []), ...array])(each)],
   ['ARRPOP $..[*,0] 0', (each, name) => onArrays((array) => array.slice(name === '0' ? 2 : 1))(each)],
   ['ARRTRIM $..[*,1] 1 9', (each, name) => onArrays((array) => array.slice(name === '1' ? 2 : 1))(each)],
-])('%s changes nested matches as it would in a tree', (command, change) => {
-  fc.assert(
+])('%s changes nested matches as it would in a tree', async (command, change) => {
+  await fc.assert(
     fc.property(value, (root) => {
       const run = documentOf(JSON.stringify({ root }));
       run(...command.split(' '));
@@ -104,8 +104,8 @@ function merged(target, patch) {
   };
 }
 
-test('MERGE follows RFC 7396, and leaves valid text where its matches overlap', () => {
-  fc.assert(
+test('MERGE follows RFC 7396, and leaves valid text where its matches overlap', async () => {
+  await fc.assert(
     fc.property(value, value, (target, patch) => {
       const [run, overlapping] = [documentOf(JSON.stringify(target)), documentOf(JSON.stringify([target]))];
       run('MERGE', '$', JSON.stringify(patch));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { unlessRefused } from '../../src/errors.ts';
 import { Meter } from '../../src/json/limits.ts';
@@ -27,8 +27,8 @@ test.each([
   ['['.repeat(1e5), '127 levels'],
 ])('invalid text %# is refused with its cause', (text, cause) => expect(() => canonical(text)).toThrow(cause));
 
-test('any value keeps its meaning, and canonical text stays as it is', () => {
-  fc.assert(
+test('any value keeps its meaning, and canonical text stays as it is', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue({ stringUnit: 'binary' }), fc.nat(3), (value, indent) => {
       const text = canonical(JSON.stringify(value, null, indent));
       expect(JSON.stringify(JSON.parse(text))).toBe(JSON.stringify(value));
@@ -37,7 +37,7 @@ test('any value keeps its meaning, and canonical text stays as it is', () => {
   );
 });
 
-test('it accepts what JSON.parse does', () => {
+test('it accepts what JSON.parse does', async () => {
   const token = fc.constantFrom(...'[ ] { } , : " \\ "a" "a": {"a": 0 1 - . e1, true nul \t \n'.split(' '));
   const accepts = (text) => {
     try {
@@ -46,7 +46,7 @@ test('it accepts what JSON.parse does', () => {
       return false;
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.string({ unit: token, maxLength: 6 }),
       (text) => accepts(text) === (unlessRefused(() => canonical(text)) !== undefined),
@@ -55,9 +55,9 @@ test('it accepts what JSON.parse does', () => {
   );
 });
 
-test('the shortcut for numbers gives what their conversion does', () => {
+test('the shortcut for numbers gives what their conversion does', async () => {
   const number = fc.stringMatching(/^-?(0|[1-9][019]{0,20})(\.[0019]{1,12})?$/);
-  fc.assert(
+  await fc.assert(
     fc.property(number, (text) => canonical(text) === formatNumber(readNumber(text))),
     { numRuns: 2000 },
   );

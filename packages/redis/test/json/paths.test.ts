@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { documentOf } from './documents.ts';
 
@@ -28,8 +28,8 @@ test.each([
   ['$.items[?(process.exit())]', 'ERR invalid JSON path: at position 11, expected `@`, `$` or a value'],
 ])('%s gives %s', (path, expected) => expect(documentOf(SHOP)('GET', path)).toBe(expected));
 
-test('any name can be written and read in brackets', () => {
-  fc.assert(
+test('any name can be written and read in brackets', async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: fc.constantFrom(...'a"\'\\.[]*\né😀 ') }), (name) => {
       const [run, path] = [documentOf('{}'), `$["${name.replace(/["\\]/g, '\\$&')}"]`];
       expect([run('SET', path, 1), run('GET', path), run('OBJKEYS')]).toEqual(['OK', '[1]', [name]]);
@@ -37,12 +37,12 @@ test('any name can be written and read in brackets', () => {
   );
 });
 
-test('any path gives matches or an error', () => {
+test('any path gives matches or an error', async () => {
   const [run, token] = [
     documentOf(SHOP),
     fc.constantFrom(...". .. [ ] [? ( ) * @ $ items 0 -1 : , \" 'n' == =~ && ! \\".split(' ')),
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: token, maxLength: 8 }), (path) =>
       /^(?:\[.*\]$|ERR invalid JSON path)/.test(run('GET', `$.${path}`)),
     ),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Interpreter } from '../../src/lua/interpreter.ts';
 import { sha1Hex } from '../../src/lua/system.ts';
@@ -13,9 +13,9 @@ function commandsOf(script: string, args: readonly Buffer[] = []): (readonly Buf
   return commands;
 }
 
-test('a command gets the bytes of its strings, and keeps them while others follow', () => {
+test('a command gets the bytes of its strings, and keeps them while others follow', async () => {
   const bytes = fc.uint8Array({ maxLength: 200, size: 'max' }).map((each) => Buffer.from(each));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(bytes, { minLength: 1 }), (args) => {
       const script = "redis.call(unpack(ARGV)) for i = 1, 600 do redis.call('k' .. i) end redis.call(unpack(ARGV))";
       const commands = commandsOf(script, args);

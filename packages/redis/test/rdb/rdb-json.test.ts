@@ -1,5 +1,5 @@
 import { encode } from 'cborg';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { cborOfJson } from '../../src/rdb/cbor.ts';
 import { readDumpPayload } from '../../src/rdb/dump-payload.ts';
@@ -40,16 +40,16 @@ test.each([
   ['d856 48 000000000000f03f', '[1.0]'],
 ])('the CBOR %s is %s', (hex, text) => expect(read(4, fromHex(hex))).toBe(text));
 
-test('the CBOR of any value gives that value', () => {
-  fc.assert(
+test('the CBOR of any value gives that value', async () => {
+  await fc.assert(
     fc.property(fc.json({ maxDepth: 2 }), (text) => {
       expect(JSON.parse(read(4, encode(JSON.parse(text))))).toEqual(JSON.parse(text));
     }),
   );
 });
 
-test('any other bytes give JSON or a format error', () => {
-  fc.assert(
+test('any other bytes give JSON or a format error', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 6 }), fc.constantFrom(3, 4), (bytes, encoding) => {
       try {
         JSON.parse(read(encoding, bytes));
@@ -79,8 +79,8 @@ test.each([
   ['[1.0,-0.0]', 'd856 50 000000000000f03f 0000000000000080'],
 ])('%s is written as the CBOR %s', (text, hex) => expect(cborOfJson(Buffer.from(text))).toEqual(fromHex(hex)));
 
-test('any document comes back from its CBOR with the same text', () => {
-  fc.assert(
+test('any document comes back from its CBOR with the same text', async () => {
+  await fc.assert(
     fc.property(fc.json({ maxDepth: 3, stringUnit: 'grapheme' }), (json) => {
       const text = canonicalJson(Buffer.from(json));
       expect(read(4, cborOfJson(text))).toBe(String(text));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { FormatError } from '../../src/errors.ts';
 import { ARGUMENT_OVERHEAD_BYTES, ARGUMENTS_MAX, BULK_BYTES_MAX, LINE_BYTES_MAX } from '../../src/resp/limits.ts';
@@ -40,8 +40,8 @@ const commands = fc.array(fc.array(fc.uint8Array({ maxLength: 40 }), { minLength
 const places = fc.array(fc.nat(), { maxLength: 20 });
 
 describe('any bytes', () => {
-  test('commands come out as they went in, however they are cut', () => {
-    fc.assert(
+  test('commands come out as they went in, however they are cut', async () => {
+    await fc.assert(
       fc.property(commands, places, (sent, at) => {
         const wanted = sent.map((command) => command.map((word) => Buffer.from(word).toString('latin1')));
         expect(decode(cut(Buffer.concat(sent.map(encode)), at))).toEqual(wanted);
@@ -49,11 +49,11 @@ describe('any bytes', () => {
     );
   });
 
-  test('bytes changed at random give the same events however they are cut, and no other error', () => {
+  test('bytes changed at random give the same events however they are cut, and no other error', async () => {
     const changes = fc.array(fc.tuple(fc.nat(), fc.constantFrom(...'*$\r\n-+09aE"\'\\ \0\x16'.split(''))), {
       maxLength: 6,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(commands, changes, places, (sent, changed, at) => {
         const bytes = Buffer.concat([...sent.map(encode), Buffer.from('SET "a b" \'c\'\r\n')]);
         for (const [place, char] of changed) bytes[place % bytes.length] = char.charCodeAt(0);
@@ -63,10 +63,10 @@ describe('any bytes', () => {
     );
   });
 
-  test('bytes of any kind give the same events however they are cut, and no other error', () => {
+  test('bytes of any kind give the same events however they are cut, and no other error', async () => {
     const telling = [...'*$\r\n-0123456789 "\'\\x'].map((char) => char.charCodeAt(0));
     const bytes = fc.array(fc.oneof(fc.constantFrom(...telling), fc.integer({ min: 0, max: 255 })), { maxLength: 120 });
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, places, (sent, at) => {
         const whole = Buffer.from(sent);
         expect(decode(cut(whole, at))).toEqual(decode([whole]));
@@ -75,11 +75,11 @@ describe('any bytes', () => {
     );
   });
 
-  test('commands hold no more memory than a few times the bytes that came', () => {
+  test('commands hold no more memory than a few times the bytes that came', async () => {
     // Larger than what Node takes out of its pools.
     const value = Buffer.alloc(100_000, 'v');
     const bytes = Buffer.concat(new Array(20).fill(encode([Buffer.from('SET'), Buffer.from('k'), value])));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1000, max: 300_000 }), (pieceBytes) => {
         const decoder = new RespDecoder();
         const memories = new Set<ArrayBufferLike>();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { encodeReply, LongReply, RespWriter } from '../../src/resp/encoder.ts';
 import { bulksOf, failure, mapOf, OK, type RespValue, setOf, verbatim, weightOf } from '../../src/resp/value.ts';
@@ -29,7 +29,7 @@ describe('replies in bytes', () => {
     expect(encodeReply(value, 3).toString('latin1')).toBe(resp3);
   });
 
-  test('many replies in one writer are the replies one after the other, and stay as they were handed out', () => {
+  test('many replies in one writer are the replies one after the other, and stay as they were handed out', async () => {
     const value = fc.oneof(
       fc.integer(),
       fc.string({ unit: fc.constantFrom('a', '\0', '\r', '\n', 'é', '鍵', '🔑'), maxLength: 300 }),
@@ -37,7 +37,7 @@ describe('replies in bytes', () => {
         .tuple(fc.nat(70_000), fc.uint8Array({ minLength: 1 }))
         .map(([length, pattern]) => Buffer.alloc(length, pattern)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(value, fc.boolean()), { maxLength: 30 }), (replies) => {
         const writer = new RespWriter();
         const taken: Buffer[] = [];
@@ -69,7 +69,7 @@ test('a long reply that is written in parts is the same bytes', () => {
     const writer = new RespWriter();
     const reply = new LongReply(value, protocol);
     const parts: Buffer[] = [];
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       isDone = reply.writeOn(writer, () => true);
       parts.push(writer.take());
     }
@@ -98,10 +98,10 @@ test('small encoded replies that are kept hold little memory', () => {
   expect(replies.map(String)).toEqual(replies.map((_, i) => `:${i}\r\n`));
 });
 
-test('strings of one character for each byte are encoded like their buffers, also across chunks', () => {
+test('strings of one character for each byte are encoded like their buffers, also across chunks', async () => {
   const length = fc.constantFrom(0, 1, 9, 10, 32, 33, 1000, 70_000);
   const bytes = fc.tuple(length, fc.nat(255)).map(([count, byte]) => Buffer.alloc(count, byte));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(bytes), fc.constantFrom(2, 3), (items, protocol) => {
       const strings = items.map((item) => item.toString('latin1'));
       expect(encodeReply(bulksOf('set', strings), protocol).equals(encodeReply(setOf(items), protocol))).toBe(true);

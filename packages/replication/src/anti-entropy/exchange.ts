@@ -38,11 +38,7 @@ const REFUSED_RETRY_MS = 10_000;
 const SOURCES_MAX = 3;
 
 export type ExchangeMessage =
-  | ExchangeLeavesMessage
-  | ExchangeKeysMessage
-  | ExchangeRangesMessage
-  | ExchangeTableMessage
-  | ExchangeReply;
+  ExchangeLeavesMessage | ExchangeKeysMessage | ExchangeRangesMessage | ExchangeTableMessage | ExchangeReply;
 
 export class AntiEntropy {
   readonly #context: AntiEntropyContext;

@@ -81,7 +81,7 @@ function walk(
   answer: Answer,
 ): Uint8Array | undefined | 'failed' {
   let covered: Uint8Array | 'failed' = 'failed';
-  for (let i = 0, j = 0; ; ) {
+  for (let i = 0, j = 0; ;) {
     const their = theirs[i];
     const my = mine[j];
     const order = their === undefined ? 1 : my === undefined ? -1 : Buffer.compare(their.address, my.address);

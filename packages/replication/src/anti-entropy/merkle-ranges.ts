@@ -42,7 +42,7 @@ interface Limits {
 
 /** Continues the work until it has read about `records`. Undefined if it is not finished. */
 export function readSome<Result>(reading: Reading<Result>, records: number): Result | undefined {
-  for (let read = 0; read < records; ) {
+  for (let read = 0; read < records;) {
     const { done, value } = reading.next();
     if (done === true) return value;
     read += Math.max(1, value);
@@ -53,7 +53,7 @@ export function readSome<Result>(reading: Reading<Result>, records: number): Res
 /** Cuts up to FAN_OUT ranges off the start of the span. */
 export function* splitSpan(store: ReplicaStore, span: SlotSpan, limits: Limits): Reading<readonly SummedRange[]> {
   const ranges: SummedRange[] = [];
-  for (let { after } = span; ranges.length < FAN_OUT; ) {
+  for (let { after } = span; ranges.length < FAN_OUT;) {
     const range = yield* firstRange(store, { ...span, after }, limits);
     ranges.push(range);
     if (reachesEnd(range, span)) break;

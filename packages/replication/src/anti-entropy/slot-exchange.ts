@@ -23,10 +23,7 @@ import { packRanges, type Reading, readSome, type SummedRange, splitSpan } from 
 import { SlotRepair } from './slot-repair.ts';
 
 export type LaneReply =
-  | ExchangeKeysReplyMessage
-  | ExchangeTableReplyMessage
-  | ExchangeRangesReplyMessage
-  | ReplicateReplyMessage;
+  ExchangeKeysReplyMessage | ExchangeTableReplyMessage | ExchangeRangesReplyMessage | ReplicateReplyMessage;
 
 /** A part of a round that runs independently of the other parts. */
 export interface Lane {

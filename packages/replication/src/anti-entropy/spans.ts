@@ -75,7 +75,7 @@ export function partsIn(shared: SharedSlots, isIn: (span: number) => boolean): r
 /** The shared runs, cut where spans end, ascending. */
 function eachPiece({ runs }: SharedSlots, visit: (span: number, from: number, to: number) => void): void {
   for (const [first, last] of runs) {
-    for (let from = first; from <= last; ) {
+    for (let from = first; from <= last;) {
       const span = from - (from % SPAN_SLOTS);
       const to = Math.min(last, span + SPAN_SLOTS - 1);
       visit(span, from, to);

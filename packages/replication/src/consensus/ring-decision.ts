@@ -53,8 +53,7 @@ export interface RingDecisionDependencies extends BackgroundDependencies, Accept
  *   accepted it, and the next proposal, of any node, must then complete it.
  */
 export type ProposalOutcome =
-  | { readonly status: 'decided' | 'other' | 'busy' }
-  | { readonly status: 'failed'; readonly detail: string };
+  { readonly status: 'decided' | 'other' | 'busy' } | { readonly status: 'failed'; readonly detail: string };
 
 /** A proposal fails after this time. */
 const TIMEOUT_MS = 6000;

@@ -2,7 +2,7 @@
  * Goal: an exchange of real records is the dotted-version-vector merge, and finds by their real hashes just what differs.
  * Method: random histories of writes at two nodes that sometimes exchange; a third store merges all that either ever held.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { AntiEntropy, type ExchangeMessage } from '../../src/anti-entropy/exchange.ts';
 import { encodeAddress } from '../../src/records/address.ts';
@@ -101,8 +101,8 @@ function twoOwners(seed: number) {
   return { world, stores, machines: { a: machineOf('a', 'b'), b: machineOf('b', 'a') } };
 }
 
-test('after an exchange both hold the merge of all that was ever written, byte for byte', () => {
-  fc.assert(
+test('after an exchange both hold the merge of all that was ever written, byte for byte', async () => {
+  await fc.assert(
     fc.property(fc.nat(), fc.array(step, { maxLength: 40 }), (seed, steps) => {
       const { world, stores, machines } = twoOwners(seed);
       const all = newStore();

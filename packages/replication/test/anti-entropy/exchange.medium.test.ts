@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Agreement, Filling } from '../../src/anti-entropy/context.ts';
 import { AntiEntropy, type ExchangeMessage } from '../../src/anti-entropy/exchange.ts';
@@ -115,7 +115,7 @@ describe('an exchange', () => {
       const given = setup({ group: LEFT_SLOTS, crowding, options: { returnedAfterMs: 0 } });
       for (let slot = 0; slot < SLOTS; slot++) given.owner('a').store.put(slot, 'k', 'x');
       given.owner('a').machine.memberReturned('b', 0);
-      for (; given.owner('b').store.records.size < SLOTS; ) given.world.run(given.world.now + 10);
+      for (; given.owner('b').store.records.size < SLOTS;) given.world.run(given.world.now + 10);
       return given.world.now;
     };
     expect(tookMs(0) * 2).toBeLessThan(tookMs(0.9));
@@ -588,8 +588,8 @@ describe('properties', () => {
     return union;
   }
 
-  test('after one exchange over a lossless channel both stores are their union, by a bounded number of messages', () => {
-    fc.assert(
+  test('after one exchange over a lossless channel both stores are their union, by a bounded number of messages', async () => {
+    await fc.assert(
       fc.property(fc.nat(), contents, limits, (seed, written, options) => {
         const given = setup({ seed, options, lanes: 1 + (seed % 4) });
         const union = fill(given, written).show();
@@ -615,8 +615,8 @@ describe('properties', () => {
     );
   });
 
-  test('under loss and repetition, with writes on both sides, rounds converge and nothing is ever lost', () => {
-    fc.assert(
+  test('under loss and repetition, with writes on both sides, rounds converge and nothing is ever lost', async () => {
+    await fc.assert(
       fc.property(fc.nat(), contents, limits, fc.integer({ min: 5, max: 40 }), (seed, written, options, loss) => {
         const given = setup({
           seed,

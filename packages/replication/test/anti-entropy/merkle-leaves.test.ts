@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { compareLeaves, readChunk, runsWithout, type SlotRun } from '../../src/anti-entropy/merkle-leaves.ts';
 import { MemoryReplicaStore } from '../support/memory-replica-store.ts';
@@ -20,13 +20,13 @@ test('a chunk spans several runs, and names only leaves that are not zero', () =
   expect(chunk!.leaves.map(({ slot }) => slot)).toEqual([3, 12]);
 });
 
-test('chunks end at the limit of slots or bytes, go on where they ended, and cover each shared slot once', () => {
-  fc.assert(
+test('chunks end at the limit of slots or bytes, go on where they ended, and cover each shared slot once', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 8 }), fc.integer({ min: 19, max: 100 }), (slots, bytes) => {
       const store = new MemoryReplicaStore();
       for (let slot = 0; slot < 20; slot += 2) store.put(slot, 'k', 'x');
       const seen: number[] = [];
-      for (let from = 0; ; ) {
+      for (let from = 0; ;) {
         const chunk = readChunk(shared, from, store, { slots, bytes });
         if (chunk === undefined) break;
         for (const [first, last] of chunk.runs) for (let slot = first; slot <= last; slot++) seen.push(slot);
@@ -42,7 +42,7 @@ test('slots that lie far apart are asked for in ranges that an owner of all slot
   const store = new MemoryReplicaStore();
   const runs = [0, 3, 4, 9, 20].map((slot): SlotRun => [slot, slot]);
   const ranges: SlotRun[] = [];
-  for (let from = 0; ; ) {
+  for (let from = 0; ;) {
     const chunk = readChunk({ ...shared, runs }, from, store, { ...wide, range: 5 });
     if (chunk === undefined) break;
     ranges.push([chunk.fromSlot, chunk.toSlot]);

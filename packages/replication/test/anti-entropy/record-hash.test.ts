@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { makeActor } from '../../src/clocks/dot.ts';
 import {
@@ -72,8 +72,8 @@ describe('recordHash', () => {
 });
 
 describe('leaves', () => {
-  it('are kept by adding changes, in any order', () => {
-    fc.assert(
+  it('are kept by adding changes, in any order', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(hash, hash)), (changes) => {
         const sum = changes.reduce<Hash128>(
           (leaf, [before, after]) => addHashes(leaf, leafChange(before, after)),
@@ -86,8 +86,8 @@ describe('leaves', () => {
     );
   });
 
-  it('come and go by the record that comes and goes', () => {
-    fc.assert(
+  it('come and go by the record that comes and goes', async () => {
+    await fc.assert(
       fc.property(hash, hash, (leaf, one) => {
         const with_ = addHashes(leaf, leafChange(undefined, one));
         expect(addHashes(with_, leafChange(one, undefined))).toEqual(leaf);
@@ -96,8 +96,8 @@ describe('leaves', () => {
     );
   });
 
-  it('are sixteen bytes, little-endian', () => {
-    fc.assert(
+  it('are sixteen bytes, little-endian', async () => {
+    await fc.assert(
       fc.property(hash, (leaf) => {
         expect(leafOfBytes(leafBytes(leaf))).toEqual(leaf);
       }),

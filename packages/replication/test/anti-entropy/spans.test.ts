@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { SharedSlots, SlotRun } from '../../src/anti-entropy/merkle-leaves.ts';
 import { compareSums, partsIn, readSums, SPAN_SLOTS } from '../../src/anti-entropy/spans.ts';
@@ -31,9 +31,9 @@ test('a sum is that of the shared slots of its span, and of no others', () => {
   expect(readSums(runs, store).sums).toEqual(sums);
 });
 
-test('differing are exactly the spans in which a shared slot differs, empty ones included', () => {
+test('differing are exactly the spans in which a shared slot differs, empty ones included', async () => {
   const slot = fc.constantFrom(0, 5, END, END + 1, 3 * SPAN_SLOTS, 9 * SPAN_SLOTS + 7, 16_383);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(slot, fc.constantFrom('mine', 'theirs', 'both'))), (written) => {
       const runs = shared([0, END + 1], [3 * SPAN_SLOTS, 16_383]);
       const [mine, theirs] = [new MemoryReplicaStore(), new MemoryReplicaStore()];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CounterLease, decodeLease, encodeLease, type LeaseState } from '../../src/clocks/counter-lease.ts';
 
@@ -38,9 +38,9 @@ describe('CounterLease', () => {
     expect(lease.isDue(0)).toBe(true);
   });
 
-  it('never gives a counter out twice, nor a time above the next floor, whatever is lost in crashes', () => {
+  it('never gives a counter out twice, nor a time above the next floor, whatever is lost in crashes', async () => {
     const step = fc.constantFrom('next', 'extend', 'store', 'crash');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         let stored: LeaseState | undefined;
         let pending: LeaseState | undefined;
@@ -82,9 +82,9 @@ describe('CounterLease', () => {
     expect(() => lease.extension(0)).toThrow(RangeError);
   });
 
-  it('decodes what it encoded, and the bytes of docs/reference/formats.md', () => {
+  it('decodes what it encoded, and the bytes of docs/reference/formats.md', async () => {
     const amount = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.record({ counterEnd: amount, hybridEnd: amount }), (state) => {
         expect(decodeLease(encodeLease(state))).toEqual(state);
       }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { HybridClock, hybridTimeOf, wallMsOf } from '../../src/clocks/hybrid-clock.ts';
 
@@ -9,12 +9,12 @@ describe('HybridClock', () => {
     expect(wallMsOf(clock.now(5001))).toBe(5001);
   });
 
-  it('ascends strictly whatever peers do, and the wall clock within a minute', () => {
+  it('ascends strictly whatever peers do, and the wall clock within a minute', async () => {
     const step = fc.record({
       wall: fc.integer({ min: 1_000_000, max: 1_059_999 }),
       remote: fc.option(fc.integer({ min: 0, max: 2 ** 52 })),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step), (steps) => {
         const clock = new HybridClock();
         let last = -1;

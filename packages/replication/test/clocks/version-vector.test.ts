@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { formatDot, makeActor, memberNumberOf, tenureHexOf } from '../../src/clocks/dot.ts';
 import { VersionVector } from '../../src/clocks/version-vector.ts';
@@ -21,8 +21,8 @@ describe('Actor', () => {
 });
 
 describe('VersionVector', () => {
-  it('decodes what it encoded, and one vector has one encoding', () => {
-    fc.assert(
+  it('decodes what it encoded, and one vector has one encoding', async () => {
+    await fc.assert(
       fc.property(vector, vector, (one, other) => {
         expect(VersionVector.decode(one.encode()).equals(one)).toBe(true);
         expect(one.encode().equals(other.encode())).toBe(one.equals(other));
@@ -39,8 +39,8 @@ describe('VersionVector', () => {
     expect([1, 2, 3, 4, 5, 6, 7, 8].filter((counter) => less.covers({ actor, counter }))).toEqual([1, 5, 7]);
   });
 
-  it('meets another in what both have seen', () => {
-    fc.assert(
+  it('meets another in what both have seen', async () => {
+    await fc.assert(
       fc.property(vector, vector, dot, (one, other, each) => {
         const both = one.meet(other);
         expect(both.covers(each)).toBe(one.covers(each) && other.covers(each));
@@ -49,16 +49,16 @@ describe('VersionVector', () => {
     );
   });
 
-  it('is the same whatever the order in which entries came', () => {
-    fc.assert(
+  it('is the same whatever the order in which entries came', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(actor, counter)), (entries) => {
         expect(VersionVector.of(entries).encode()).toEqual(VersionVector.of(entries.toReversed()).encode());
       }),
     );
   });
 
-  it('joins to the least upper bound', () => {
-    fc.assert(
+  it('joins to the least upper bound', async () => {
+    await fc.assert(
       fc.property(vector, vector, vector, (one, other, third) => {
         const joined = one.join(other);
         expect(joined.equals(other.join(one))).toBe(true);
@@ -70,12 +70,12 @@ describe('VersionVector', () => {
     );
   });
 
-  it('includes exactly the vectors of which it covers every write', () => {
+  it('includes exactly the vectors of which it covers every write', async () => {
     const edges = [1, 2, 3, 4, 5, 127, 128, 2 ** 31, 2 ** 32 + 1, Number.MAX_SAFE_INTEGER];
     const dots = ACTORS.flatMap((each) =>
       edges.flatMap((edge) => [edge - 1, edge].map((near) => ({ actor: each, counter: near }))),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(vector, vector, (one, other) => {
         const all = dots.every((each) => each.counter === 0 || !other.covers(each) || one.covers(each));
         expect(one.includes(other)).toBe(all);
@@ -84,8 +84,8 @@ describe('VersionVector', () => {
     );
   });
 
-  it('covers a dot once it has it, and everything of the actor before it', () => {
-    fc.assert(
+  it('covers a dot once it has it, and everything of the actor before it', async () => {
+    await fc.assert(
       fc.property(vector, dot, (one, added) => {
         const after = one.with(added);
         expect(after.covers(added)).toBe(true);

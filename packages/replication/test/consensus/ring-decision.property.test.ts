@@ -4,7 +4,7 @@
  * Method: one to five nodes with seeded chance propose rings of their own, lose messages and links, crash, and lose disks. A ring is a
  * text that names its members with their directories: `a0 b2 c0 #17` has the members a, b and c; b is on its third disk.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type ProposalOutcome, RingDecision } from '../../src/consensus/ring-decision.ts';
 import { decodeMessage, encodeMessage, messageType } from '../../src/wire/message-codec.ts';
@@ -272,7 +272,7 @@ function membersOf(text: string): readonly NodeId[] {
     .map((directory) => directory.slice(0, 1));
 }
 
-test('no epoch gets two rings, and in calm each proposal is decided', () => {
+test('no epoch gets two rings, and in calm each proposal is decided', async () => {
   let alive = 0;
   const schedule = (seed: number): void => {
     const cluster = new Cluster(seededRandom(seed));
@@ -293,6 +293,6 @@ test('no epoch gets two rings, and in calm each proposal is decided', () => {
     }
   };
   const numRuns = sized({ full: 2000, short: 600 });
-  fc.assert(fc.property(fc.noShrink(fc.nat()), schedule), { numRuns });
+  await fc.assert(fc.property(fc.noShrink(fc.nat()), schedule), { numRuns });
   expect(alive).toBeGreaterThan(numRuns / 2);
 });

@@ -2,7 +2,7 @@
  * Histories of a counter at three coordinators, beside a model that keeps each addition by itself and knows neither sums nor
  * marks: an addition counts until a SET or DEL that had seen it, and each request once.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Actor, makeActor } from '../../src/clocks/dot.ts';
 import { hybridTimeOf } from '../../src/clocks/hybrid-clock.ts';
 import type { DottedRecord } from '../../src/records/record-types.ts';

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Actor, makeActor } from '../../src/clocks/dot.ts';
 import { hybridTimeOf } from '../../src/clocks/hybrid-clock.ts';
@@ -39,35 +39,35 @@ const withReplacedRepeats = stepsOf(addStep, twiceStep, mergeStep, readAllStep, 
 const anything = stepsOf(addStep, addStep, repeatStep, mergeStep, mergeStep, setStep, expireStep, expireStep);
 
 /** Every coordinator shows what the model does, before all have heard of all and afterwards. */
-function expectModel(histories: fc.Arbitrary<CounterStep[]>, numRuns: number): void {
+async function expectModel(histories: fc.Arbitrary<CounterStep[]>, numRuns: number): Promise<void> {
   const run = (steps: readonly CounterStep[]): void => {
     const history = new CounterHistory(steps);
     for (const each of history.coordinators) expect(history.shown(each)).toBe(history.expected(each));
     history.settle();
     for (const each of history.coordinators) expect(history.shown(each)).toBe(history.expected(each));
   };
-  fc.assert(fc.property(histories, run), { numRuns: sized({ full: numRuns, short: numRuns / 5 }) });
+  await fc.assert(fc.property(histories, run), { numRuns: sized({ full: numRuns, short: numRuns / 5 }) });
 }
 
 describe('a counter', () => {
-  it('shows the latest base and every addition that no SET or DEL has seen', () => {
-    expectModel(withSets, 2000);
+  it('shows the latest base and every addition that no SET or DEL has seen', async () => {
+    await expectModel(withSets, 2000);
   });
 
-  it('loses to a write with a context exactly what its reader had seen, wherever additions went on', () => {
-    expectModel(withContexts, 2000);
+  it('loses to a write with a context exactly what its reader had seen, wherever additions went on', async () => {
+    await expectModel(withContexts, 2000);
   });
 
-  it('shows the same once what it was made of is on all owners, and told no more', () => {
-    expectModel(withStable, 3000);
+  it('shows the same once what it was made of is on all owners, and told no more', async () => {
+    await expectModel(withStable, 3000);
   });
 
-  it('loses a request that two coordinators have run once to a write with a context that has seen both', () => {
-    expectModel(withReplacedRepeats, 2000);
+  it('loses a request that two coordinators have run once to a write with a context that has seen both', async () => {
+    await expectModel(withReplacedRepeats, 2000);
   });
 
-  it('counts a request once, whatever coordinators have run it', () => {
-    expectModel(withRepeats, 1000);
+  it('counts a request once, whatever coordinators have run it', async () => {
+    await expectModel(withRepeats, 1000);
   });
 
   it.each([
@@ -137,8 +137,8 @@ describe('a counter', () => {
     }
   });
 
-  it('merges by the laws of records, to the byte, and comes back from its bytes', () => {
-    fc.assert(
+  it('merges by the laws of records, to the byte, and comes back from its bytes', async () => {
+    await fc.assert(
       fc.property(anything, fc.nat(), fc.nat(), fc.nat(), (steps, i, j, k) => {
         const { states } = new CounterHistory(steps);
         fc.pre(states.length > 0);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   formatDecimal,
@@ -33,8 +33,8 @@ function read(bytes: Uint8Array): bigint {
 }
 
 describe('a decimal', () => {
-  it('comes back from its text and from its bytes', () => {
-    fc.assert(
+  it('comes back from its text and from its bytes', async () => {
+    await fc.assert(
       fc.property(units, (value) => {
         expect(parseDecimal(formatDecimal(value))).toBe(value);
         expect(read(written(value))).toBe(value);

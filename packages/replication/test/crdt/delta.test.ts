@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ONE } from '../../src/crdt/decimal.ts';
 import {
@@ -33,8 +33,8 @@ const listed = (all: readonly IdGroup[]): string[] => {
 };
 
 describe('a delta', () => {
-  it('comes back from its bytes', () => {
-    fc.assert(
+  it('comes back from its bytes', async () => {
+    await fc.assert(
       fc.property(delta, (each: Delta) => {
         const bytes = encodeDelta(each);
         expect(decodeDelta(bytes)).toEqual(each);

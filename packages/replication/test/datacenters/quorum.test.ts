@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DatacenterTally } from '../../src/datacenters/quorum.ts';
 
@@ -48,14 +48,14 @@ describe('a request that more than one data centre must answer', () => {
     expect(lost.verdict()).toBe('impossible');
   });
 
-  test('any two quorums of `all` have a data centre in common', () => {
+  test('any two quorums of `all` have a data centre in common', async () => {
     const copies = fc.array(fc.integer({ min: 1, max: 5 }), { minLength: 1, maxLength: 6 });
     const isQuorum = (counts: readonly number[], chosen: number): boolean => {
       const tally = new DatacenterTally('all', new Map(counts.map((count, i) => [`dc${i}`, count])));
       counts.forEach((_, i) => void ((chosen & (1 << i)) !== 0 && tally.answer(`dc${i}`)));
       return tally.verdict() === 'met';
     };
-    fc.assert(
+    await fc.assert(
       fc.property(copies, fc.nat(63), fc.nat(63), (counts, a, b) => {
         const all = (1 << counts.length) - 1;
         const areApart = (a & b & all) === 0;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { backoffMs } from '../../src/handoff/hint.ts';
 import { HintedHandoff } from '../../src/handoff/hinted-handoff.ts';
@@ -402,8 +402,8 @@ describe('handoff between nodes', () => {
     script.expectGolden(new URL('handoff.golden.txt', import.meta.url));
   });
 
-  test('under loss, repetition and crashes every hint ends up at its target, and is never in neither place', () => {
-    fc.assert(
+  test('under loss, repetition and crashes every hint ends up at its target, and is never in neither place', async () => {
+    await fc.assert(
       fc.property(
         fc.record({
           seed: fc.nat(),

@@ -2,7 +2,7 @@
  * Laws of the rule `lww`, on histories that replicas can really have: they coordinate writes as their own actors with a hybrid clock
  * of their own, ahead or behind, add to a counter, merge each other's states, and change their minds on what the rule is.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { addToCounter } from '../../src/crdt/counter.ts';
 import { type Actor, makeActor } from '../../src/clocks/dot.ts';
@@ -122,8 +122,8 @@ const DEADLINE_BESIDE_AN_ADDITION: Step[] = [
 ];
 
 /** Any three states of one history. */
-function ofThree(run: (a: DottedRecord, b: DottedRecord, c: DottedRecord) => void): void {
-  fc.assert(
+async function ofThree(run: (a: DottedRecord, b: DottedRecord, c: DottedRecord) => void): Promise<void> {
+  await fc.assert(
     fc.property(history, fc.nat(), fc.nat(), fc.nat(), (steps, i, j, k) => {
       const { states } = play(steps, true);
       if (states.length === 0) return;
@@ -135,8 +135,8 @@ function ofThree(run: (a: DottedRecord, b: DottedRecord, c: DottedRecord) => voi
 }
 
 describe('the rule lww', () => {
-  it('does not depend on order, grouping or repetition', () => {
-    ofThree((a, b, c) => {
+  it('does not depend on order, grouping or repetition', async () => {
+    await ofThree((a, b, c) => {
       expect(recordsEqual(lww(a, b), lww(b, a))).toBe(true);
       const [left, right] = [lww(lww(a, b), c), lww(a, lww(b, c))].map(withoutDeadlinesOfDeltas);
       expect(recordsEqual(left as DottedRecord, right as DottedRecord)).toBe(true);
@@ -144,8 +144,8 @@ describe('the rule lww', () => {
     });
   });
 
-  it('leaves one register, the latest of both sides, and every delta that the plain merge leaves', () => {
-    ofThree((a, b) => {
+  it('leaves one register, the latest of both sides, and every delta that the plain merge leaves', async () => {
+    await ofThree((a, b) => {
       const merged = lww(a, b);
       const plain = mergeRecords(a, b);
       const registers = merged.values.filter((value) => !value.delta);
@@ -156,15 +156,15 @@ describe('the rule lww', () => {
     });
   });
 
-  it('shows what the rule siblings would show, where nothing was added', () => {
-    ofThree((a, b) => {
+  it('shows what the rule siblings would show, where nothing was added', async () => {
+    await ofThree((a, b) => {
       if ([...a.values, ...b.values].some(({ delta, extensions }) => delta || extensions !== undefined)) return;
       expect(winner(lww(a, b))).toEqual(winner(mergeRecords(a, b)));
     });
   });
 
-  it('brings replicas to the same bytes, whatever each thought the rule was meanwhile', () => {
-    fc.assert(
+  it('brings replicas to the same bytes, whatever each thought the rule was meanwhile', async () => {
+    await fc.assert(
       fc.property(history, fc.shuffledSubarray([0, 1, 2], { minLength: 3 }), (steps, order) => {
         const world = play(steps, true);
         const records = world.replicas.map(({ record }) => record).filter((record) => record !== undefined);

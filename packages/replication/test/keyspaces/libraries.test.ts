@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LIBRARIES_BYTES_MAX } from '../../src/keyspaces/libraries.ts';
 import { KeyspaceTable } from '../../src/keyspaces/table.ts';
@@ -15,14 +15,14 @@ const tables = fc
   .array(fc.tuple(fc.constantFrom('withUser', 'withLibraries', 'withClusterSetting'), change), { maxLength: 5 })
   .map((all) => all.reduce(apply, KeyspaceTable.EMPTY));
 
-test('tables with libraries, users and cluster settings merge to the same bytes in any order, and decode to themselves', () => {
+test('tables with libraries, users and cluster settings merge to the same bytes in any order, and decode to themselves', async () => {
   const property = fc.property(tables, tables, tables, (a, b, c) => {
     const merged = a.merge(b).merge(c);
     expect(merged.encode()).toEqual(c.merge(b.merge(a)).encode());
     const { users, libraries, clusterSettings } = KeyspaceTable.decode(merged.withGeneration(1, 1).encode());
     expect([users, libraries, clusterSettings]).toEqual([merged.users, merged.libraries, merged.clusterSettings]);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test('a table that a merge has taken over the limit may shrink, but not grow', () => {

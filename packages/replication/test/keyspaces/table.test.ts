@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/wire/encoding.ts';
 import { ReplicationError } from '../../src/errors.ts';
@@ -66,8 +66,8 @@ function codeOf(run: () => unknown): string | undefined {
 }
 
 describe('the join of tables', () => {
-  it('does not depend on order, grouping or repetition', () => {
-    fc.assert(
+  it('does not depend on order, grouping or repetition', async () => {
+    await fc.assert(
       fc.property(table, table, table, (a, b, c) => {
         expect(a.merge(b).equals(b.merge(a))).toBe(true);
         expect(
@@ -81,8 +81,8 @@ describe('the join of tables', () => {
     );
   });
 
-  it('is the table itself when the other adds nothing', () => {
-    fc.assert(
+  it('is the table itself when the other adds nothing', async () => {
+    await fc.assert(
       fc.property(table, table, (a, b) => {
         const both = a.merge(b);
         expect(both.merge(a)).toBe(both);
@@ -132,8 +132,8 @@ describe('the join of tables', () => {
 });
 
 describe('the bytes of a table', () => {
-  it('are its own alone, and give it back', () => {
-    fc.assert(
+  it('are its own alone, and give it back', async () => {
+    await fc.assert(
       fc.property(table, table, (a, b) => {
         expect(KeyspaceTable.decode(a.encode()).encode()).toEqual(a.encode());
         expect(a.digest() === b.digest()).toBe(a.equals(b));
@@ -149,7 +149,7 @@ describe('the bytes of a table', () => {
     );
   });
 
-  it('are refused when damaged, at whatever byte', () => {
+  it('are refused when damaged, at whatever byte', async () => {
     const whole = set('abc', { n: 3, mode: 'strict' }, set('', { r: 1 }))
       .withGeneration(1, 3)
       .encode();
@@ -157,7 +157,7 @@ describe('the bytes of a table', () => {
       expect(codeOf(() => KeyspaceTable.decode(whole.subarray(0, length)))).toBe('REPLICATION_BAD_KEYSPACES');
     }
     expect(codeOf(() => KeyspaceTable.decode(Buffer.concat([whole, Buffer.of(0)])))).toBe('REPLICATION_BAD_KEYSPACES');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (noise) => {
         expect([undefined, 'REPLICATION_BAD_KEYSPACES']).toContain(codeOf(() => KeyspaceTable.decode(noise)));
       }),
@@ -196,9 +196,9 @@ describe('the keyspace of a key', () => {
     expect(made.hasLww).toBe(true);
   });
 
-  it('is the same as the longest of all that fit, whatever the prefixes', () => {
+  it('is the same as the longest of all that fit, whatever the prefixes', async () => {
     const prefix = fc.string({ unit: fc.constantFrom('a', 'b', '\x00', '\xff'), maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uniqueArray(prefix, { maxLength: 12 }), prefix, (prefixes, key) => {
         const made = prefixes.reduce((over, each) => set(each, {}, over), KeyspaceTable.EMPTY);
         const fit = prefixes.filter((each) => key.startsWith(each)).sort((a, b) => b.length - a.length);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { KeyspaceTable } from '../../src/keyspaces/table.ts';
 import { USER_DEFINITIONS_BYTES_MAX } from '../../src/keyspaces/users.ts';
@@ -13,14 +13,14 @@ const tables = fc
   .array(change, { maxLength: 5 })
   .map((all) => all.reduce((table, line) => table.withUser(line), KeyspaceTable.EMPTY));
 
-test('tables with users merge to the same bytes in any order, and decode to themselves', () => {
+test('tables with users merge to the same bytes in any order, and decode to themselves', async () => {
   const property = fc.property(tables, tables, tables, (a, b, c) => {
     const merged = a.merge(b).merge(c);
     expect(merged.encode()).toEqual(c.merge(b.merge(a)).encode());
     expect(merged.merge(a)).toBe(merged);
     expect(KeyspaceTable.decode(merged.encode()).users).toEqual(merged.users);
   });
-  fc.assert(property, { seed: 1, numRuns: 300 });
+  await fc.assert(property, { seed: 1, numRuns: 300 });
 });
 
 test('other changes keep the users, and a table without users keeps format 1', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Membership, type MembershipDependencies } from '../../src/membership/gossip.ts';
 import type { MemberView } from '../../src/membership/member.ts';
@@ -386,8 +386,8 @@ describe('a cluster', () => {
     expect(members.get('a')!.counters.deaths).toBe(0);
   });
 
-  test("under loss and repetition: the living are not dead in everybody's eyes, the dead are found, all tables agree", () => {
-    fc.assert(
+  test("under loss and repetition: the living are not dead in everybody's eyes, the dead are found, all tables agree", async () => {
+    await fc.assert(
       fc.property(
         fc.record({ seed: fc.nat(), nodes: fc.integer({ min: 3, max: 7 }), loss: fc.integer({ min: 0, max: 30 }) }),
         ({ seed, nodes, loss }) => {

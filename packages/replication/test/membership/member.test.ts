@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { MemberDigest } from '../../src/wire/messages.ts';
 import {
@@ -74,8 +74,8 @@ describe('accounts of a member', () => {
     expect(joinMember(held, digestOf(held), 9, evidence)).toBe(held);
   });
 
-  test('the join is associative, commutative and idempotent', () => {
-    fc.assert(
+  test('the join is associative, commutative and idempotent', async () => {
+    await fc.assert(
       fc.property(account, account, account, (a, b, c) => {
         expect(join(a, b)).toEqual(join(b, a));
         expect(join(join(a, b), c)).toEqual(join(a, join(b, c)));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   addressOfStorageKey,
@@ -42,8 +42,8 @@ describe('addresses', () => {
     expect(has('a\0', 'a\0\xff')).toBe(false);
   });
 
-  it('decode to what was encoded', () => {
-    fc.assert(
+  it('decode to what was encoded', async () => {
+    await fc.assert(
       fc.property(address, (one) => {
         const bytes = encodeAddress(one);
         expect(decodeAddress(bytes)).toEqual(one);
@@ -53,13 +53,13 @@ describe('addresses', () => {
     );
   });
 
-  it('order as their parts do, in every family', () => {
+  it('order as their parts do, in every family', async () => {
     const parts = (one: { slot: number; keyspace: number; generation: number }): number[] => [
       one.slot,
       one.keyspace,
       one.generation,
     ];
-    fc.assert(
+    await fc.assert(
       fc.property(address, address, (one, other) => {
         const byPlace = parts(one)
           .map((part, i) => part - (parts(other)[i] as number))
@@ -74,8 +74,8 @@ describe('addresses', () => {
     );
   });
 
-  it('come back from storage keys, of their own family only', () => {
-    fc.assert(
+  it('come back from storage keys, of their own family only', async () => {
+    await fc.assert(
       fc.property(address, (one) => {
         const bytes = encodeAddress(one);
         const key = storageKey(bytes, FAMILY.records);
@@ -126,8 +126,8 @@ describe('addresses', () => {
 });
 
 describe('hint keys', () => {
-  it('parse to address and target, and begin with their record', () => {
-    fc.assert(
+  it('parse to address and target, and begin with their record', async () => {
+    await fc.assert(
       fc.property(address, target, (one, id) => {
         const bytes = encodeAddress(one);
         const key = hintKey(bytes, id);
@@ -137,8 +137,8 @@ describe('hint keys', () => {
     );
   });
 
-  it('of one record are no prefix of those of another', () => {
-    fc.assert(
+  it('of one record are no prefix of those of another', async () => {
+    await fc.assert(
       fc.property(address, address, target, (one, other, id) => {
         fc.pre(!encodeAddress(one).equals(encodeAddress(other)));
         const prefix = hintPrefix(encodeAddress(one));

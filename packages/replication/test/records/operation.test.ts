@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Actor } from '../../src/clocks/dot.ts';
 import { hybridTimeOf } from '../../src/clocks/hybrid-clock.ts';
@@ -172,8 +172,8 @@ const operation = fc.oneof(
 const step = fc.record({ operation, laterMs: fc.constantFrom(0, 0, 1, 20) });
 
 describe('operations on one key at one node', () => {
-  it('do and answer what Redis does', () => {
-    fc.assert(
+  it('do and answer what Redis does', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
         const key = new Key();
         const model = new Model();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { addPlainHash, recordHash } from '../../src/anti-entropy/record-hash.ts';
 import { type Dot, makeActor, memberNumberOf } from '../../src/clocks/dot.ts';
@@ -68,8 +68,8 @@ function isPlain({ context, values, removed }: DottedRecord): boolean {
   return isBare && values.length === 1 && mayRemove && !context.hasGaps;
 }
 
-test('reading in place gives the hash, time and members that decoding gives', () => {
-  fc.assert(
+test('reading in place gives the hash, time and members that decoding gives', async () => {
+  await fc.assert(
     fc.property(plain, fc.uint8Array({ maxLength: 900, size: 'max' }), fc.nat(), (record, address, seed) => {
       const view = viewOf(record);
       const value = record.values[0] as DottedValue;
@@ -87,10 +87,10 @@ test('reading in place gives the hash, time and members that decoding gives', ()
   );
 });
 
-test('of changed, truncated and extended bytes, it accepts exactly the plain records that the decoder accepts', () => {
+test('of changed, truncated and extended bytes, it accepts exactly the plain records that the decoder accepts', async () => {
   const change = fc.tuple(fc.nat(70), fc.oneof(fc.constantFrom(0, 1, 2, 0x80, 0xff), fc.nat(255)));
   const view = new PlainRecord(clock);
-  fc.assert(
+  await fc.assert(
     fc.property(
       plain,
       fc.array(change, { maxLength: 2 }),
@@ -110,8 +110,8 @@ test('of changed, truncated and extended bytes, it accepts exactly the plain rec
   );
 });
 
-test('a record supersedes another if it is a new write that has seen all of it, and then it is their merge', () => {
-  fc.assert(
+test('a record supersedes another if it is a new write that has seen all of it, and then it is their merge', async () => {
+  await fc.assert(
     fc.property(plain, plain, (incoming, held) => {
       const isNew = !held.context.covers((incoming.values[0] as DottedValue).dot);
       const supersedes = viewOf(incoming).supersedes(viewOf(held));
@@ -123,7 +123,7 @@ test('a record supersedes another if it is a new write that has seen all of it, 
   );
 });
 
-test('overwriting the bytes of a string gives what overwriting the decoded record gives', () => {
+test('overwriting the bytes of a string gives what overwriting the decoded record gives', async () => {
   const string = fc.option(
     plain.filter(({ values }) => values[0].collection === undefined),
     { nil: undefined },
@@ -136,7 +136,7 @@ test('overwriting the bytes of a string gives what overwriting the decoded recor
       return error.code;
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(
       string,
       dot,
@@ -156,8 +156,8 @@ test('overwriting the bytes of a string gives what overwriting the decoded recor
   );
 });
 
-test('a string is plain until its deadline, and never for a reader without a clock', () => {
-  const write = { dot: fc.sample(dot, 1)[0], hybridTime: 1, value: Buffer.from('a'), supersedes: 'held' };
+test('a string is plain until its deadline, and never for a reader without a clock', async () => {
+  const write = { dot: (await fc.sample(dot, 1))[0], hybridTime: 1, value: Buffer.from('a'), supersedes: 'held' };
   const isPlainWith = (view, deadlineMs) => view.read(encodeRecord(applyWrite(undefined, { ...write, deadlineMs })));
   expect([NOW_MS, NOW_MS + 1].map((atMs) => isPlainWith(new PlainRecord(clock), atMs))).toEqual([false, true]);
   expect(isPlainWith(new PlainRecord(), NOW_MS + 1)).toBe(false);

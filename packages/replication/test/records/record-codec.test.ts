@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { makeActor } from '../../src/clocks/dot.ts';
 import { ReplicationError } from '../../src/errors.ts';
@@ -69,8 +69,8 @@ describe('the record codec', () => {
     }
   });
 
-  it('decodes what it encoded; equal records are equal bytes', () => {
-    fc.assert(
+  it('decodes what it encoded; equal records are equal bytes', async () => {
+    await fc.assert(
       fc.property(anyState, anyState, (one, other) => {
         fc.pre(one !== undefined && other !== undefined);
         const bytes = encodeRecord(one as DottedRecord);
@@ -90,8 +90,8 @@ describe('the record codec', () => {
     expect(recordsEqual(decodeRecord(Buffer.from(exampleHex, 'hex')), example())).toBe(true);
   });
 
-  it('has no second encoding: what decodes is what would be encoded', () => {
-    fc.assert(
+  it('has no second encoding: what decodes is what would be encoded', async () => {
+    await fc.assert(
       fc.property(anyState, fc.nat(), fc.nat({ max: 255 }), (one, position, byte) => {
         fc.pre(one !== undefined);
         const bytes = encodeRecord(one as DottedRecord);
@@ -110,8 +110,8 @@ describe('the record codec', () => {
     );
   });
 
-  it('throws nothing but its own error on any bytes', () => {
-    fc.assert(
+  it('throws nothing but its own error on any bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.boolean(), (noise, likely) => {
         const bytes = likely ? Buffer.concat([Buffer.from(exampleHex.slice(0, 60), 'hex'), noise]) : noise;
         try {
@@ -202,7 +202,7 @@ describe('the record codec', () => {
 });
 
 describe('plainValue', () => {
-  it('is the value of a string or a part that has one, and nothing of any other record', () => {
+  it('is the value of a string or a part that has one, and nothing of any other record', async () => {
     const parts = fc.record({
       counter: fc.integer({ min: 1, max: 2 ** 40 }),
       value: fc.uint8Array({ maxLength: 300 }),
@@ -210,7 +210,7 @@ describe('plainValue', () => {
       deadlineMs: fc.option(fc.integer({ min: 1, max: 2 ** 41 }), { nil: undefined }),
       actor: fc.constantFrom(N1, N2),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(parts, fc.option(parts, { nil: undefined }), (one, other) => {
         const recordOf = ({ actor, counter, value, collection, deadlineMs }: typeof one): DottedRecord => {
           const write = {

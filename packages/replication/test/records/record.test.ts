@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { DottedRecord } from '../../src/records/record-types.ts';
 import { crc32 } from '../../src/wire/checksum.ts';
@@ -171,8 +171,8 @@ describe('deadlines', () => {
     expect(effective(written(at(A, 2), 'w', {}, base))).toBeUndefined();
   });
 
-  it('is shown until the time that is told, and has nothing to be stripped before expiry is due', () => {
-    fc.assert(
+  it('is shown until the time that is told, and has nothing to be stripped before expiry is due', async () => {
+    await fc.assert(
       fc.property(steps, fc.integer({ min: 1, max: 1100 }), (history, nowMs) => {
         for (const record of play(history).states) {
           expect(isLive(record, nowMs)).toBe(nowMs < shownUntilMs(record));
@@ -194,8 +194,8 @@ describe('deadlines', () => {
 });
 
 describe('mergeRecords', () => {
-  it('is associative, commutative and idempotent on all that replicas can hold, to the byte', () => {
-    fc.assert(
+  it('is associative, commutative and idempotent on all that replicas can hold, to the byte', async () => {
+    await fc.assert(
       fc.property(steps, fc.nat(), fc.nat(), fc.nat(), (history, i, j, k) => {
         const { states } = play(history);
         fc.pre(states.length > 0);
@@ -212,8 +212,8 @@ describe('mergeRecords', () => {
     );
   });
 
-  it('is exact: the siblings are the writes seen that no other write seen has superseded', () => {
-    fc.assert(
+  it('is exact: the siblings are the writes seen that no other write seen has superseded', async () => {
+    await fc.assert(
       fc.property(steps, (history) => {
         const { replicas, supersededBy } = play(history);
         for (const { record, seen } of replicas) {
@@ -226,8 +226,8 @@ describe('mergeRecords', () => {
     );
   });
 
-  it('gives the left record itself exactly when the right one adds nothing', () => {
-    fc.assert(
+  it('gives the left record itself exactly when the right one adds nothing', async () => {
+    await fc.assert(
       fc.property(steps, fc.nat(), fc.nat(), (history, i, j) => {
         const { states } = play(history);
         fc.pre(states.length > 0);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type Actor, makeActor } from '../../src/clocks/dot.ts';
 import { hybridTimeOf } from '../../src/clocks/hybrid-clock.ts';
@@ -89,13 +89,13 @@ class Writers {
   }
 }
 
-it('writers that always give their own last context have one value each, whoever coordinates', () => {
+it('writers that always give their own last context have one value each, whoever coordinates', async () => {
   const place = fc.nat({ max: 2 });
   const step = fc.oneof(
     { weight: 3, arbitrary: fc.record({ writer: fc.nat({ max: 3 }), at: place }) },
     { weight: 1, arbitrary: fc.record({ from: place, into: place }) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const writers = new Writers();
       for (const each of steps) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Actor } from '../../src/clocks/dot.ts';
 import type { Applied, OperationContext } from '../../src/records/operation-context.ts';
@@ -67,8 +67,8 @@ function resultsOf(applied: Applied): OperationResult {
 }
 
 describe('a sequence of operations', () => {
-  it('answers and leaves what the same operations do one by one, with one dot', () => {
-    fc.assert(
+  it('answers and leaves what the same operations do one by one, with one dot', async () => {
+    await fc.assert(
       fc.property(operations, operations, (before, list) => {
         const [alone, together] = [contexts(ACTORS[0] as Actor), contexts(ACTORS[0] as Actor)];
         let base: DottedRecord | undefined;

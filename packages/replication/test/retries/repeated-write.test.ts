@@ -1,5 +1,5 @@
 /** A write takes effect once: what a second coordinator makes of one that a first may have run. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Actor } from '../../src/clocks/dot.ts';
 import type { Applied } from '../../src/records/operation-context.ts';
@@ -146,9 +146,9 @@ describe('a write that another coordinator may have run', () => {
     expect(isUnclear(nodes.run(1, many, add, 1, since))).toBe(true);
   });
 
-  it('never counts twice, nor undoes what followed, whoever runs it and in whatever order', () => {
+  it('never counts twice, nor undoes what followed, whoever runs it and in whatever order', async () => {
     const step = fc.record({ node: fc.nat(2), again: fc.boolean(), value: fc.constantFrom('a', 'b', 'c') });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), fc.nat(2), (steps, second) => {
         const nodes = new Coordinators();
         const since = nodes.time + 1;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { crc32 } from '../../src/wire/checksum.ts';
 import { ByteReader, ByteWriter, varintLength } from '../../src/wire/encoding.ts';
@@ -7,9 +7,9 @@ const bad = expect.objectContaining({ code: 'REPLICATION_BAD_MESSAGE' });
 const reader = (hex: string): ByteReader => new ByteReader(Buffer.from(hex, 'hex'), 'REPLICATION_BAD_MESSAGE');
 
 describe('varints', () => {
-  it('come back, in as many bytes as was said', () => {
+  it('come back, in as many bytes as was said', async () => {
     const anywhere = fc.integer({ min: 0, max: 53 }).chain((bits) => fc.integer({ min: 0, max: 2 ** bits - 1 }));
-    fc.assert(
+    await fc.assert(
       fc.property(anywhere, (value) => {
         const writer = new ByteWriter(1);
         writer.varint(value);

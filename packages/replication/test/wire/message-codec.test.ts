@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ReplicationError } from '../../src/errors.ts';
 import { decodeMessage, encodeMessage, messageType } from '../../src/wire/message-codec.ts';
@@ -297,8 +297,8 @@ const bad = expect.objectContaining({ code: 'REPLICATION_BAD_MESSAGE' });
 const SAMPLE: Message = { kind: 'exchange-leaves-reply', stream: 300, status: 'ok', differing: [5, 16383] };
 
 describe('the message codec', () => {
-  it.each(KINDS)('gives every field of %s back', (kind) => {
-    fc.assert(
+  it.each(KINDS)('gives every field of %s back', async (kind) => {
+    await fc.assert(
       fc.property(messageOf(kind), count, (one, hybridTime) => {
         const payload = encodeMessage(one, hybridTime);
         expect(decodeMessage(messageType(one), payload)).toEqual({ message: one, hybridTime });
@@ -314,9 +314,9 @@ describe('the message codec', () => {
     ]);
   });
 
-  it('throws nothing but its own error on damaged payloads, and decodes no more than there was', () => {
+  it('throws nothing but its own error on damaged payloads, and decodes no more than there was', async () => {
     const damage = fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 })), { minLength: 1, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(message, damage, (one, flips) => {
         const payload = encodeMessage(one, 1);
         for (const [position, byte] of flips) payload[position % payload.length] = byte;
@@ -326,8 +326,8 @@ describe('the message codec', () => {
     );
   });
 
-  it('throws nothing but its own error on noise of any type', () => {
-    fc.assert(
+  it('throws nothing but its own error on noise of any type', async () => {
+    await fc.assert(
       fc.property(fc.nat({ max: 255 }), fc.uint8Array({ maxLength: 60 }), (type, noise) => {
         expectOwnError(() => decodeMessage(type, noise));
       }),
@@ -335,8 +335,8 @@ describe('the message codec', () => {
     );
   });
 
-  it('refuses every cut and every addition', () => {
-    fc.assert(
+  it('refuses every cut and every addition', async () => {
+    await fc.assert(
       fc.property(message, (one) => {
         const payload = encodeMessage(one, 1);
         const type = messageType(one);

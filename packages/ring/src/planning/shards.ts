@@ -126,7 +126,7 @@ function passLeadership(led: ReadonlyMap<number, number[][]>, from: number, take
     for (const row of led.get(member) ?? [])
       for (const voter of row) if (!reachedBy.has(voter)) reachedBy.set(voter, row);
     if (!takers.includes(member)) continue;
-    for (let taker = member; taker !== from; ) {
+    for (let taker = member; taker !== from;) {
       const row = reachedBy.get(taker) as number[];
       const giver = row[0] as number;
       row[row.indexOf(taker)] = giver;

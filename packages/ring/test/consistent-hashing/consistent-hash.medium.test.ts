@@ -40,8 +40,8 @@ function expectShare(keys: number, chance: number): void {
 }
 
 describe.each(Object.entries(METHODS))('%s', (_, make) => {
-  it('gives a key to distinct members, as many as replicas or members, and always the same', () => {
-    fc.assert(
+  it('gives a key to distinct members, as many as replicas or members, and always the same', async () => {
+    await fc.assert(
       fc.property(counts, replicaCounts, fc.uint8Array(), (count, replicas, key) => {
         const members = someMembers(count);
         const owners = make(members, { replicas }).owners(key);
@@ -75,8 +75,8 @@ describe.each(Object.entries(METHODS))('%s', (_, make) => {
 });
 
 describe('When a member joins n others', () => {
-  it.each(['JumpHash', 'RendezvousHash'])('%s moves 1 / (n + 1) of the keys, all of them to it', (name) => {
-    fc.assert(
+  it.each(['JumpHash', 'RendezvousHash'])('%s moves 1 / (n + 1) of the keys, all of them to it', async (name) => {
+    await fc.assert(
       fc.property(counts, (count) => {
         const hash = (METHODS[name] as Make)(someMembers(count), { replicas: 1 });
         const { keys, takers } = moves(hash, hash.withMembers(someMembers(count + 1)));
@@ -87,8 +87,8 @@ describe('When a member joins n others', () => {
     );
   });
 
-  it.each(['TokenRing', 'RendezvousHash', 'SlotRing'])('%s moves no copy between old members', (name) => {
-    fc.assert(
+  it.each(['TokenRing', 'RendezvousHash', 'SlotRing'])('%s moves no copy between old members', async (name) => {
+    await fc.assert(
       fc.property(counts, replicaCounts, (count, replicas) => {
         const hash = (METHODS[name] as Make)(someMembers(count), { replicas });
         const { takers } = moves(hash, hash.withMembers(someMembers(count + 1)));

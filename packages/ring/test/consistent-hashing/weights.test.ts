@@ -19,9 +19,9 @@ describe('Members with weights', () => {
     });
   });
 
-  it('take keys from others, and lose none, when their weight grows: RendezvousHash', () => {
+  it('take keys from others, and lose none, when their weight grows: RendezvousHash', async () => {
     const weight = fc.double({ min: 0.1, max: 10, noNaN: true });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(weight, { minLength: 2, maxLength: 8 }), fc.uint8Array(), (weights, key) => {
         const before = someMembers(weights.length, (i) => ({ weight: weights[i] as number }));
         const after = before.map((member, i) => (i === 0 ? { ...member, weight: member.weight * 2 } : member));

@@ -102,10 +102,10 @@ describe('The next ring', () => {
     }
   });
 
-  it('gives slots by weight, to the slot, after any changes', () => {
+  it('gives slots by weight, to the slot, after any changes', async () => {
     // With these weights and 8 members or more, nobody's share is above all slots.
     const weights = fc.array(fc.constantFrom(0.5, 1, 1.5, 2), { minLength: 8, maxLength: 14 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(weights, { minLength: 2, maxLength: 4 }), (clusters) => {
         const membersOf = (of: readonly number[]) => someMembers(of.length, (i) => ({ weight: of[i] as number }));
         let ring = Ring.initial(membersOf(clusters[0] as number[]), { replicas: 2 });
@@ -121,12 +121,12 @@ describe('The next ring', () => {
     );
   });
 
-  it('keeps zones and hosts apart through any changes', () => {
+  it('keeps zones and hosts apart through any changes', async () => {
     const clusters = fc.array(fc.uniqueArray(fc.integer({ min: 0, max: 11 }), { minLength: 1 }), {
       minLength: 2,
       maxLength: 6,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(membersAnywhere(12), clusters, fc.integer({ min: 1, max: 5 }), (everybody, steps, replicas) => {
         const pick = (places: readonly number[]) => places.map((place) => everybody[place] as Member);
         let ring = Ring.initial(pick(steps[0] as number[]), { replicas });

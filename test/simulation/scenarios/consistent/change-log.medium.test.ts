@@ -71,7 +71,7 @@ test('a large transaction comes in pieces, of which only the last says that it e
   const { say } = await withLog(ALONE);
   await say('RPUSH', 'l', ...range(3000).map((i) => `${i}`.padEnd(200, '.')));
   const [ends, elements] = [[], []];
-  for (let position = '0', entries = [0]; entries.length > 0; ) {
+  for (let position = '0', entries = [0]; entries.length > 0;) {
     [position, entries] = await say('KVD.CHANGES', textOf(position), 'COUNT', '3');
     for (const [, , isLast, changes] of entries) {
       ends.push(isLast);

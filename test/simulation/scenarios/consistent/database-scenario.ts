@@ -78,7 +78,7 @@ export class DatabaseScenario extends Scenario {
   }
 
   async settle(): Promise<void> {
-    for (const endMs = this.nowMs + LIMIT_MS; this.nowMs < endMs && unsettled(this.cluster); ) await this.wait(100);
+    for (const endMs = this.nowMs + LIMIT_MS; this.nowMs < endMs && unsettled(this.cluster);) await this.wait(100);
     expect(unsettled(this.cluster)).toBeUndefined();
   }
 
@@ -129,7 +129,7 @@ export class DatabaseScenario extends Scenario {
     const forms = FORMS.filter((form) => form !== 'pop');
     const clients = machines.map((machine) =>
       this.client(machine, async (link) => {
-        for (const random = new RandomStream(machine.index, this.nowMs, 0); !isOver; ) {
+        for (const random = new RandomStream(machine.index, this.nowMs, 0); !isOver;) {
           const startMs = this.nowMs;
           const reply = await this.workload.run(link, random.pick(forms), random);
           if (!isOk(reply)) failures.push(reply);

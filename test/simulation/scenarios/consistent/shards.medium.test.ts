@@ -12,7 +12,7 @@ test('commands on the whole database reach every shard', async () => {
     .sort();
   await pipeline(names.map((name) => ['SET', name, 'v']));
   const scanned = [];
-  for (let cursor = ''; cursor !== '0'; ) {
+  for (let cursor = ''; cursor !== '0';) {
     const [next, page] = await say('SCAN', cursor || '0', 'COUNT', '7');
     scanned.push(...page.map(textOf));
     cursor = textOf(next);

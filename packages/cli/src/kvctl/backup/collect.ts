@@ -179,7 +179,7 @@ async function* chunksOf(
   checkpoint: number,
   { name, sizeBytes }: StoredFile,
 ): AsyncGenerator<Buffer> {
-  for (let offset = 0; offset < sizeBytes; ) {
+  for (let offset = 0; offset < sizeBytes;) {
     const chunk = await connection.command('KVD.BACKUP', 'READ', `${checkpoint}`, name, `${offset}`);
     if (!Buffer.isBuffer(chunk) || chunk.length === 0)
       throw new CliError('CLI_BAD_REPLY', `${name} ended after ${offset} of ${sizeBytes} bytes`);

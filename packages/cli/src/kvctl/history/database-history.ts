@@ -70,7 +70,7 @@ export class DatabaseHistory implements Disposable {
 
   /** Until it has all changes that were acknowledged before its last request. */
   async *pagesFrom(first: string, ...options: Command): AsyncGenerator<Page> {
-    for (let position = first; ; ) {
+    for (let position = first; ;) {
       const page = await this.read(position, 'COUNT', `${PAGE_COUNT}`, ...options);
       if (page.position === position) return;
       position = page.position;

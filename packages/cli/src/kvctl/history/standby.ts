@@ -26,7 +26,7 @@ export async function follow(context: CommandContext, from: ConnectionTarget): P
   const report = (event: string, line: string): void => print(context, { event, message: line }, [line]);
   await checkSource(source, from, standby);
   const copyLibraries = libraryCopier(context, source, standby);
-  for (let hasFollowed = false; ; ) {
+  for (let hasFollowed = false; ;) {
     try {
       const status = await standby.statusIfConsistent();
       if (hasFollowed && (status?.role ?? 'primary') === 'primary')
@@ -114,7 +114,7 @@ function needsNewCopy({ database }: DatabaseHistory, problem: string): CliError 
 async function keepCurrent(source: DatabaseHistory, feed: Feed, copyLibraries: () => Promise<void>): Promise<never> {
   const assembler = new Assembler();
   const read = (position: string) => source.read(position, 'COUNT', `${PAGE_COUNT}`, 'BLOCK', `${IDLE_MS}`);
-  for (let page = await read(feed.place.position); ; ) {
+  for (let page = await read(feed.place.position); ;) {
     await copyLibraries();
     if (page.entries.length > 0)
       [page] = await Promise.all([read(page.position), feed.apply(assembler.take(page.entries))]);

@@ -144,7 +144,7 @@ async function* itemPages(ask: Ask, key: Buffer): AsyncGenerator<readonly Stream
       if (!(error instanceof CliError && error.message.startsWith('NOGROUP'))) throw error;
     }
   }
-  for (let from = '-'; ; ) {
+  for (let from = '-'; ;) {
     const entries = ((await ask(['XRANGE', key, from, '+', 'COUNT', `${PAGE_ITEMS}`])) as EntryReply[]).map(entryOf);
     const lastId = entries[PAGE_ITEMS - 1]?.id;
     // Two entries may have the same ID, so the next page begins with the last ID of this one.
@@ -159,7 +159,7 @@ async function* groupPages(ask: Ask, key: Buffer, info: Fields): AsyncGenerator<
   const group = info['name'] as Buffer;
   const consumers = ((await ask(['XINFO', 'CONSUMERS', key, group])) as unknown[]).map(fieldsOf);
   yield [groupOf(info), ...consumers.map(({ name }) => consumerOf(group, name as Buffer))];
-  for (let from = '-'; ; ) {
+  for (let from = '-'; ;) {
     const page = (await ask(['XPENDING', key, group, from, '+', `${PAGE_ITEMS}`])) as PendingReply[];
     yield page.map((one) => pendingOf(group, one, Math.max(0, Date.now() - one[2])));
     if (page.length < PAGE_ITEMS) return;

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { RangeCache } from '../../../src/kvctl/backup/mount/range-cache.ts';
 
@@ -16,9 +16,9 @@ function filesIn(cacheBytes, count) {
   return { fetched, files: Array.from({ length: count }, (_, i) => cache.file(i, BYTES.length)) };
 }
 
-test('reads give the bytes of the file, also if they are larger than the cache or pass the end', () => {
+test('reads give the bytes of the file, also if they are larger than the cache or pass the end', async () => {
   const [file] = filesIn(2 ** 17, 1).files;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(1_100_000), fc.nat(300_000), (at, length) => {
       const target = Buffer.alloc(length);
       return target.subarray(0, file.read(target, at)).equals(BYTES.subarray(at, at + length));

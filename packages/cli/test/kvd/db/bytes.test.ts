@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { escapeBytes, unescapeBytes } from '../../../src/kvd/db/bytes.ts';
 import { formatSize } from '../../../src/size.ts';
 
-it('what is escaped is printable ASCII, and comes back as it was', () => {
-  fc.assert(
+it('what is escaped is printable ASCII, and comes back as it was', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array(), (bytes) => {
       const text = escapeBytes(bytes);
       expect(text).toMatch(/^[ -~]*$/);

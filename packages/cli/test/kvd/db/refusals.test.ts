@@ -171,7 +171,7 @@ function newerManifest(directory: string): void {
 function renameOperator(directory: string, from: string, to: string): void {
   rewriteManifest(directory, (bytes) => {
     let previous = bytes.readUInt32LE(32);
-    for (let at = 36; at < bytes.length; ) {
+    for (let at = 36; at < bytes.length;) {
       const end = at + 28 + bytes.readUInt32LE(at + 4);
       const name = bytes.subarray(at, end).indexOf(from);
       if (name >= 0) bytes.write(to, at + name);

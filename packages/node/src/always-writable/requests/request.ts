@@ -152,8 +152,7 @@ export interface Failover {
 
 /** The outcome of commands that only read. `result` has their replies. */
 export type QueryOutcome =
-  | Pick<Extract<WriteOutcome, { status: 'ok' }>, 'status' | 'context' | 'result'>
-  | WriteFailure;
+  Pick<Extract<WriteOutcome, { status: 'ok' }>, 'status' | 'context' | 'result'> | WriteFailure;
 export type WriteFailure = Exclude<WriteOutcome, { readonly status: 'ok' }>;
 export type Answered = (outcome: QueryOutcome) => void;
 export type Written = (outcome: WriteOutcome) => void;

@@ -81,7 +81,7 @@ export class CurrentSlots {
     if (this.#width !== width) this.#agreedMs = new Float64Array(SLOT_COUNT * this.#width).fill(-Infinity);
     const changed = this.#width === width ? runs : [{ from: 0, to: SLOT_COUNT - 1 }];
     for (const { from, to } of changed) {
-      for (let slot = from; slot <= to; ) {
+      for (let slot = from; slot <= to;) {
         const last = Math.min(to, before.run(slot).to, after.run(slot).to);
         this.#carryOver(slot, last, { holders: before.holders(slot), agreedMs, width });
         slot = last + 1;
@@ -187,7 +187,7 @@ export class CurrentSlots {
 
   /** This node holds all that the peer held of these slots at `sinceMs`, monotonic. */
   agreed(peer: string, fromSlot: number, toSlot: number, sinceMs: number): void {
-    for (let slot = fromSlot; slot <= toSlot; ) {
+    for (let slot = fromSlot; slot <= toSlot;) {
       const { to } = this.#ring.run(slot);
       const position = this.#ring.holders(slot).indexOf(peer);
       const last = Math.min(to, toSlot);

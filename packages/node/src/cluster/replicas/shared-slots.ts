@@ -67,7 +67,7 @@ function addCounterparts(ring: Ring, self: string, shared: Map<string, [number, 
 function formerSlots(ring: Ring, runs: Iterable<readonly [from: number, to: number]>): SharedSlots[] {
   const shared = new Map<string, [number, number][]>();
   for (const [first, last] of runs) {
-    for (let from = first; from <= last; ) {
+    for (let from = first; from <= last;) {
       const { to, row } = ring.run(from);
       for (const owner of row) extend(shared, owner, from, Math.min(to, last));
       from = to + 1;

@@ -65,7 +65,7 @@ export function* finishCommand(store: PagedStore, args: Command, first: RespValu
   const rest = store.rest as Rest<RespValue | undefined>;
   let reply: RespValue | undefined;
   const run: Run = () => {
-    for (let items = 0; items < store.sizes.items && reply === undefined; ) {
+    for (let items = 0; items < store.sizes.items && reply === undefined;) {
       const next = rest.next();
       if (next.done) reply = next.value === undefined ? first : next.value;
       else items += next.value;

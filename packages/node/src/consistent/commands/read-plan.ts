@@ -75,7 +75,7 @@ export class ReadPlan {
   join(replies: readonly Buffer[]): readonly Buffer[] {
     if (this.#joins === undefined) return replies;
     const joined: Buffer[] = [];
-    for (let at = 0; at < replies.length; ) {
+    for (let at = 0; at < replies.length;) {
       const [join, count = 1] = this.#joins.get(at) ?? [];
       joined.push(join?.(replies.slice(at, at + count)) ?? (replies[at] as Buffer));
       at += count;

@@ -191,7 +191,7 @@ export class ChangeLog {
   /** Removes the segments that exceed the limits. The latest one goes only for its age. */
   trim(nowMs: number): void {
     const { segments, settings } = this.state;
-    for (let { bytes } = this; segments.length > 0; ) {
+    for (let { bytes } = this; segments.length > 0;) {
       if (this.dueMs > nowMs && (bytes <= settings.bytesMax / this.#shards || segments.length === 1)) return;
       const segment = segments.shift() as Segment;
       bytes -= segment.bytes;

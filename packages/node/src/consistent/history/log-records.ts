@@ -106,7 +106,7 @@ function writeChanges(out: ByteWriter, changes: readonly LoggedChange[]): void {
 
 /** Throws REPLICATION_BAD_RECORD, as `changesOf` does. */
 export function* entriesOf(record: Buffer): Generator<Entry> {
-  for (const from = new ByteReader(record, 'REPLICATION_BAD_RECORD'); from.remaining > 0; ) {
+  for (const from = new ByteReader(record, 'REPLICATION_BAD_RECORD'); from.remaining > 0;) {
     const [stamp, timeMs, place] = [from.varint(), from.varint(), from.varint()];
     yield { stamp, timeMs, piece: Math.floor(place / 2), isLast: place % 2 === 1, encoded: from.view(from.uint32()) };
   }
@@ -118,7 +118,7 @@ export interface ReadChange {
 }
 
 export function* changesOf({ encoded }: Entry): Generator<ReadChange> {
-  for (const from = new ByteReader(encoded, 'REPLICATION_BAD_RECORD'); from.remaining > 0; ) {
+  for (const from = new ByteReader(encoded, 'REPLICATION_BAD_RECORD'); from.remaining > 0;) {
     const cause = CAUSES[from.varint()] ?? from.fail('unknown cause of a change');
     const words = new Array<Buffer>(from.count(1));
     for (let i = 0; i < words.length; i++) words[i] = from.sized();

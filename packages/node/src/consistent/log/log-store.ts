@@ -292,7 +292,7 @@ export class LogStore implements RaftStorage {
   /** Applies some of the entries up to `target`, and calls `onBatch` after each batch. */
   apply(target: number, onBatch: () => void): void {
     if (this.#awaitsFlush || this.isAtCut) return;
-    for (let bytes = 0; bytes < APPLIED_BYTES_AT_ONCE; ) {
+    for (let bytes = 0; bytes < APPLIED_BYTES_AT_ONCE;) {
       if (this.#reader === undefined) {
         if (this.#scannedIndex >= target) return;
         if (this.#passOpenPiece(this.#openKinds.get(++this.#scannedIndex))) continue;

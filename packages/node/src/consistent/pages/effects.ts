@@ -202,7 +202,7 @@ export class EffectsReader {
   }
 
   #copy(length: number, target: Buffer | undefined): void {
-    for (let copied = 0; copied < length; ) {
+    for (let copied = 0; copied < length;) {
       if (this.#at === this.#piece.length) this.#nextPiece();
       const part = this.#piece.subarray(this.#at, this.#at + length - copied);
       target?.set(part, copied);

@@ -31,7 +31,7 @@ export function isSparse(page: Page): boolean {
 /** The index of the first name that is not below `name`. */
 export function lowerBound({ names }: Pick<Page, 'names'>, name: Binary, from = 0): number {
   let low = from;
-  for (let high = names.length; low < high; ) {
+  for (let high = names.length; low < high;) {
     const middle = (low + high) >>> 1;
     if ((names[middle] as Binary) < name) low = middle + 1;
     else high = middle;

@@ -155,7 +155,7 @@ export class Tree {
   /** The elements with these ranks, leaf by leaf. The tree must not change meanwhile. */
   *runs(first: number, count: number, reverse: boolean): Generator<Run> {
     const total = Math.min(count, this.size - first);
-    for (let done = 0; done < total; ) {
+    for (let done = 0; done < total;) {
       const rank = reverse ? first + total - 1 - done : first + done;
       const ahead = Math.min(done, total - done);
       if (this.lacks(rank)) this.lacksRanks(reverse ? rank + 1 - ahead : rank, ahead);
@@ -227,7 +227,7 @@ export class Tree {
 
   /** Updates the elements with these names, and visits each leaf once. The names must be distinct, and ascend. */
   *update(names: readonly Binary[], update: Update): Rest {
-    for (let from = 0; from < names.length; ) {
+    for (let from = 0; from < names.length;) {
       const next = this.#updateLeaf(names, from, update);
       yield 1 / 2 + (next - from) / UPDATES_PER_ITEM;
       from = next;
@@ -351,7 +351,7 @@ export class Tree {
 
   /** Adds levels until the root fits into the key's record. */
   #grow(edited: Page): void {
-    for (let root = edited; isOverfull(root) || isLargeLeaf(root); ) {
+    for (let root = edited; isOverfull(root) || isLargeLeaf(root);) {
       root = pageOf(root.height + 1, [''], [], [this.pages.add(root)], [root.size]);
       this.#splitChild(root, 0);
       this.pages.set(ROOT, root);

@@ -107,7 +107,7 @@ export class PagedSortedSet extends PagedMembers<number> implements SortedSet {
   *#removeRanks(first: number, count: number): Rest {
     this.#byScore.lacksRanks(first, count);
     let [members, bytes]: [Binary[], number] = [[], 0];
-    for (let left = count; left > 0; ) {
+    for (let left = count; left > 0;) {
       const [run] = this.#byScore.runs(first, left, false);
       const { names } = run as NonNullable<typeof run>;
       for (const name of names) members.push(name.slice(SCORE_BYTES));

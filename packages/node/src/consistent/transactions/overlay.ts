@@ -116,7 +116,7 @@ export class Overlay implements Records {
   /** Only of the pages of one tree. */
   *addresses(from: Binary, until: Binary, own: Effects['changes']): Generator<Binary> {
     const { object, tree } = splitPageAddress(from);
-    for (let start = from; start < until; ) {
+    for (let start = from; start < until;) {
       const numbers = this.#numbersAround(start);
       const stored = numbers.map((number) => pageAddress(0, object, tree, number));
       const end =

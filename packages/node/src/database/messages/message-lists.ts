@@ -36,7 +36,7 @@ export class MessageLists {
     const services = this.#services();
     const list = this.#lists.first as Unpublished;
     const sentTo = new Set<string>();
-    for (let bytes = 0; bytes < SLICE_BYTES; ) {
+    for (let bytes = 0; bytes < SLICE_BYTES;) {
       const next = list.messages.next();
       if (next.done) {
         this.#lists.shift();

@@ -41,7 +41,7 @@ export class ScatteredBytes {
 
   /** Fills the target with the next bytes, and returns it. */
   read(target: Uint8Array): Uint8Array {
-    for (let at = 0; at < target.length; ) {
+    for (let at = 0; at < target.length;) {
       if (this.#piece.length === 0) this.#piece = this.#pieces.next().value as Uint8Array;
       const count = Math.min(this.#piece.length, target.length - at);
       target.set(this.#piece.subarray(0, count), at);

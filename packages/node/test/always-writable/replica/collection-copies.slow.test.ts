@@ -16,7 +16,7 @@ import { commandsAtCoordinator } from '../../../src/always-writable/replica/comm
 import { OpenReads } from '../../../src/database/executor/open-reads.ts';
 import { AT_ONCE } from '../../../src/always-writable/replica/collections/summaries.ts';
 import { addressOf, LocalNode } from './local-node.ts';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 let a: LocalNode;
 let b: LocalNode;
@@ -353,7 +353,7 @@ test('a counter in a hash has in the end what was added and not deleted by anybo
   );
   const steps = fc.array(fc.tuple(fc.constantFrom(0, 1), kinds), { maxLength: 30 });
   await fc.assert(
-    fc.asyncProperty(steps, async (history) => {
+    fc.property(steps, async (history) => {
       await begin();
       const nodes = [a, b];
       const [known, gone] = [nodes.map(() => new Set<string>()), nodes.map(() => new Set<string>())];
@@ -487,7 +487,7 @@ test('both copies count what they show, and show the same in the end, whatever w
     for (const node of [a, b]) node.expire();
     expect(shown(a)).toBe(shown(b));
   };
-  await fc.assert(fc.asyncProperty(histories, history), { numRuns: 25 });
+  await fc.assert(fc.property(histories, history), { numRuns: 25 });
 });
 
 /** Creates the key with one command on each side, `b` later. */

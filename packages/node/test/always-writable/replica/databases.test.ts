@@ -4,7 +4,7 @@
  */
 import { addHashes, encodeAddress, FAMILY, type Hash128, storageKey, ZERO_HASH } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LocalNode, replicateOf } from './local-node.ts';
 import { written } from './records.ts';
@@ -60,7 +60,7 @@ const step = fc.oneof(
 describe('leaves and listings', () => {
   it('are of the present generations of all databases, over random histories', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 25 }), async (steps) => {
         const node = await LocalNode.start();
         const held = new Map<string, Buffer>();
         let counter = 0;

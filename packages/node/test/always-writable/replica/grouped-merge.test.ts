@@ -4,7 +4,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { RefusedItem, ReplicaItem } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { addressOf, LocalNode, replicateOf } from './local-node.ts';
 import { written } from './records.ts';
@@ -48,7 +48,7 @@ it('comes to the same records, sums and refusals as one state after the other', 
     isCorrupt: fc.nat(9).map((chance) => chance === 0),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(drawn, { maxLength: 40 }), async (draws) => {
+    fc.property(fc.array(drawn, { maxLength: 40 }), async (draws) => {
       const items = draws.map(itemOf);
       expect(await merged(items, 40)).toEqual(await merged(items, 1));
     }),

@@ -135,7 +135,7 @@ describe('hints by value', () => {
     const { node, keys } = await fallback(20);
     for (const key of keys) node.replicate(key, written(key), { hintFor: 'n2' });
     const seen: string[] = [];
-    for (let batch = node.hintsFor('n2', { count: 3, bytes: 10_000 }); batch.length > 0; ) {
+    for (let batch = node.hintsFor('n2', { count: 3, bytes: 10_000 }); batch.length > 0;) {
       expect(batch.length).toBeLessThanOrEqual(3);
       seen.push(...(texts(batch) as string[]));
       remove(node, batch);

@@ -373,7 +373,7 @@ export class LocalNode {
   expire(): void {
     const { expiry } = this;
     expiry.start();
-    for (let records = -1; records < expiry.counters.records; ) {
+    for (let records = -1; records < expiry.counters.records;) {
       records = expiry.counters.records;
       this.time.advance(500);
       this.settle();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { WakeTimer } from '../../../src/cluster/driver/wake-timer.ts';
 import { ManualTime } from '../../fakes/manual-time.ts';
@@ -19,8 +19,8 @@ describe('the alarm', () => {
     expect(time.pending).toBe(0);
   });
 
-  it('rings at or soon after any times asked for, with one timer, whoever asks again within a ring', () => {
-    fc.assert(
+  it('rings at or soon after any times asked for, with one timer, whoever asks again within a ring', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(50), fc.nat(50)), { maxLength: 20 }), (asked) => {
         const time = new ManualTime();
         const due = new Set<number>();

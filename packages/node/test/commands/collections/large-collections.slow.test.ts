@@ -14,7 +14,7 @@ import { bareServices } from '../../fakes/bare-services.ts';
 import { commandsAtCoordinator } from '../../../src/always-writable/replica/commands/coordinated-commands.ts';
 import { OpenReads } from '../../../src/database/executor/open-reads.ts';
 import { addressOf, type Coordinated, LocalNode } from '../../always-writable/replica/local-node.ts';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 const ELEMENTS = 140_000;
 let queues = 0;
@@ -237,8 +237,8 @@ const change = fc.record({
   count: fc.integer({ min: 1, max: 400 }),
 });
 
-test('what a transaction finds by its place, behind its own changes, is what is there in plain arrays', () => {
-  fc.assert(
+test('what a transaction finds by its place, behind its own changes, is what is there in plain arrays', async () => {
+  await fc.assert(
     fc.property(fc.array(change, { minLength: 3, maxLength: 20 }), fc.boolean(), (changes, isCounted) => {
       const [list, scores] = [`{l}own${queues}`, `{l}ranks${queues++}`];
       const elements = Array.from({ length: 1500 }, (_, i) => `e${i}`);
@@ -456,8 +456,8 @@ const queueStep = fc.record({
   added: fc.integer({ min: 1, max: 300 }),
   at: fc.double({ min: 0, max: 0.999, noNaN: true }),
 });
-test('queues that rise, and are read and cut in the middle, are as they would be in plain arrays', () => {
-  fc.assert(
+test('queues that rise, and are read and cut in the middle, are as they would be in plain arrays', async () => {
+  await fc.assert(
     fc.property(fc.array(queueStep, { minLength: 6, maxLength: 10 }), (steps) => {
       const [list, set, scores] = ['list', 'set', 'scores'].map((name) => `{l}${name}${queues++}`) as [
         string,

@@ -1,9 +1,9 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { compressed, uncompressed } from '../../../src/peers/frames/compression.ts';
 
-it('gives back what it was given', () => {
-  fc.assert(
+it('gives back what it was given', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 0, maxLength: 2000 }), fc.nat(20), (bytes, times) => {
       const payload = Buffer.concat(Array.from({ length: times + 1 }, () => bytes));
       const small = compressed(payload);

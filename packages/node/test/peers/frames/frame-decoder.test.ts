@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { CHUNK_BYTES, checksum, controlFrame, TYPE_PING, writeWhole } from '../../../src/peers/frames/frame.ts';
 import { areSame, pattern, Receiver, writesOf } from '../frames.ts';
@@ -11,9 +11,9 @@ const shortMessages = fc.array(
   { minLength: 1, maxLength: 8 },
 );
 
-test('messages arrive whole however the bytes are cut', () => {
+test('messages arrive whole however the bytes are cut', async () => {
   const sizes = fc.array(fc.integer({ min: 1, max: 70 }), { minLength: 1, maxLength: 20 });
-  fc.assert(
+  await fc.assert(
     fc.property(shortMessages, sizes, (messages, pieces) => {
       const receiver = new Receiver();
       receiver.pushInPieces(Buffer.concat(writesOf(messages)), pieces);
@@ -22,10 +22,10 @@ test('messages arrive whole however the bytes are cut', () => {
   );
 });
 
-test('long messages arrive whole however the bytes are cut', () => {
+test('long messages arrive whole however the bytes are cut', async () => {
   const lengths = fc.array(fc.integer({ min: 1, max: 3 * CHUNK_BYTES }), { minLength: 1, maxLength: 4 });
   const sizes = fc.array(fc.integer({ min: 1000, max: 200_000 }), { minLength: 1, maxLength: 10 });
-  fc.assert(
+  await fc.assert(
     fc.property(lengths, sizes, (bytes, pieces) => {
       const messages = bytes.map((length, index) => ({ type: index + 1, payload: pattern(length, index) }));
       const receiver = new Receiver();
@@ -36,9 +36,9 @@ test('long messages arrive whole however the bytes are cut', () => {
   );
 });
 
-test('no byte can be wrong and a wrong message come of it', () => {
+test('no byte can be wrong and a wrong message come of it', async () => {
   const change = fc.record({ at: fc.nat(), mask: fc.integer({ min: 1, max: 255 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(shortMessages, change, fc.integer({ min: 1, max: 500 }), (messages, { at, mask }, size) => {
       const bytes = Buffer.concat(writesOf(messages));
       bytes[at % bytes.length] = (bytes[at % bytes.length] as number) ^ mask;

@@ -1,6 +1,6 @@
 import { VALUE_BYTES_MAX } from '@kvd/lsm';
 import { siblingsBytesMax } from '@kvd/replication';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { CHUNK_BYTES, FLAG_MORE, FLAG_PART, MESSAGE_BYTES_MAX, writePart } from '../../../src/peers/frames/frame.ts';
 import { MessageAssembly } from '../../../src/peers/frames/message-assembly.ts';
@@ -17,9 +17,9 @@ const ALL = framesOf(Buffer.concat(writesOf(LONG)));
 /** The frames of each message apart. */
 const apart = (): Buffer[][] => LONG.map(({ type }) => ALL.filter((frame) => frame[6] === type));
 
-test('long messages may interleave in any way', () => {
-  fc.assert(
-    fc.property(fc.infiniteStream(fc.nat({ max: 2 })), (turns) => {
+test('long messages may interleave in any way', async () => {
+  await fc.assert(
+    fc.property(fc.iterator(fc.nat({ max: 2 }), { minLength: Infinity }), (turns) => {
       const waiting = apart();
       const receiver = new Receiver();
       for (const turn of turns) {
@@ -38,13 +38,13 @@ test('a message carries the largest record that the engine stores: what a merge 
   expect(VALUE_BYTES_MAX).toBeGreaterThan(4 * siblingsBytesMax(Number.POSITIVE_INFINITY));
 });
 
-test('a part that is lost, repeated or exchanged never makes a wrong message', () => {
+test('a part that is lost, repeated or exchanged never makes a wrong message', async () => {
   const fault = fc.record({
     kind: fc.constantFrom('lose', 'repeat', 'swap' as const),
     at: fc.nat(),
     other: fc.nat(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fault, ({ kind, at, other }) => {
       const frames = [...ALL];
       const [i, j] = [at % frames.length, other % frames.length];

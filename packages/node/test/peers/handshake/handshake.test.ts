@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { TYPE_HELLO, TYPE_PING, TYPE_REFUSAL } from '../../../src/peers/frames/frame.ts';
 import {
@@ -145,17 +145,17 @@ const hellos: fc.Arbitrary<Hello> = fc.record({
   to: fc.oneof(names, fc.constant('')),
 });
 
-test('a hello is read as it was written', () => {
-  fc.assert(
+test('a hello is read as it was written', async () => {
+  await fc.assert(
     fc.property(hellos, (hello) => {
       expect(decodeHello(encodeHello(hello))).toEqual(hello);
     }),
   );
 });
 
-test('any bytes are a hello or NODE_BAD_HELLO', () => {
+test('any bytes are a hello or NODE_BAD_HELLO', async () => {
   const damage = fc.record({ at: fc.nat(), value: fc.integer({ min: 0, max: 255 }), length: fc.nat() });
-  fc.assert(
+  await fc.assert(
     fc.property(hellos, damage, (hello, { at, value, length }) => {
       const bytes = encodeHello(hello);
       bytes[at % bytes.length] = value;

@@ -107,7 +107,7 @@ export class JsonDecoder {
 
   #string(): string {
     let value = '';
-    for (this.#at++; ; ) {
+    for (this.#at++; ;) {
       value += this.#take(PLAIN_TEXT);
       const stop = this.#text[this.#at];
       if (stop === '"') break;

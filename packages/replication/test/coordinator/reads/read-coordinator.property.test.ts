@@ -3,7 +3,7 @@
  * hold random records; a random schedule decides what reaches the coordinator; then the outcome is compared with the merge
  * of what distinct nodes have said.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { NO_STREAM, ReadCoordinator } from '../../../src/compat/read-coordinator.ts';
 import type { ReadEffects } from '../../../src/effects.ts';
@@ -153,9 +153,9 @@ class World implements ReadEffects {
 const isSame = (one: Uint8Array | undefined, other: Uint8Array | undefined): boolean =>
   one !== undefined && other !== undefined && Buffer.compare(one, other) === 0;
 
-test('under any schedule a read ends once, with the merge of R distinct sound answers, and repairs owners only', () => {
+test('under any schedule a read ends once, with the merge of R distinct sound answers, and repairs owners only', async () => {
   const schedules = fc.array(fc.tuple(fc.nat(5), fc.nat(1000)), { maxLength: 40 });
-  fc.assert(
+  await fc.assert(
     fc.property(setups, schedules, (setup, schedule) => {
       const world = new World(setup);
       for (const [kind, pick] of schedule) world.step(kind, pick);

@@ -3,7 +3,7 @@
  * its promises. Method: a small world in which other nodes really store what they are sent; a random schedule picks what
  * happens next; the world then compares what it knows to be true with what the coordinator said.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { WriteCoordinator } from '../../../src/compat/write-coordinator.ts';
 import type { CoordinateRequest, WriteEffects } from '../../../src/effects.ts';
@@ -215,8 +215,8 @@ function run(setup: Setup, schedule: readonly (readonly [number, number])[]): Wo
 }
 
 describe('under any schedule', () => {
-  test('a write has exactly one outcome, ok only with W real copies, failed only with none', () => {
-    fc.assert(
+  test('a write has exactly one outcome, ok only with W real copies, failed only with none', async () => {
+    await fc.assert(
       fc.property(setups, schedules, (setup, schedule) => {
         const world = run(setup, schedule);
         expect(world.outcomes.length).toBe(1);
@@ -227,8 +227,8 @@ describe('under any schedule', () => {
     );
   });
 
-  test('every owner of a coordinated write ends with it, or with exactly one hint here or one at a fallback', () => {
-    fc.assert(
+  test('every owner of a coordinated write ends with it, or with exactly one hint here or one at a fallback', async () => {
+    await fc.assert(
       fc.property(setups, schedules, (setup, schedule) => {
         const world = run(setup, schedule);
         if (!world.localMerged) return;

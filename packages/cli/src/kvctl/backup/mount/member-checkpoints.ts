@@ -45,7 +45,7 @@ export async function openRangeSource({ target, members }: Cluster): Promise<Ran
   const connections = await MemberConnections.open(target, members);
   return async ([member, checkpoint, file], offset, length) => {
     const chunks: Buffer[] = [];
-    for (let done = 0; done < length; ) {
+    for (let done = 0; done < length;) {
       const chunk = await connections.ask(member, (connection) =>
         connection.command('KVD.BACKUP', 'READ', checkpoint, file, `${offset + done}`, `${length - done}`),
       );

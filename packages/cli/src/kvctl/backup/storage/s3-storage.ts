@@ -129,7 +129,7 @@ export class S3Storage implements ObjectStorage, Bucket {
   async uploads(folder: string): ReturnType<Bucket['uploads']> {
     const { Bucket, Key: Prefix } = this.#at(`${folder}/`);
     const uploads = [];
-    for (let markers = {}; ; ) {
+    for (let markers = {}; ;) {
       const page = await this.#retries.run('list uploads', () =>
         this.#client.listMultipartUploads({ Bucket, Prefix, ...markers }),
       );

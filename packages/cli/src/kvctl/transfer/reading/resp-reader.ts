@@ -38,7 +38,7 @@ export class RespReader {
   async strings(count: number, bytesMax = Infinity): Promise<Buffer[]> {
     const strings: Buffer[] = [];
     // Most are buffered completely, and should not cost a promise each.
-    for (const end = this.consumedBytes + bytesMax; strings.length < count && this.consumedBytes < end; ) {
+    for (const end = this.consumedBytes + bytesMax; strings.length < count && this.consumedBytes < end;) {
       const length = lengthIn(this.#bufferedLine() ?? (await this.line()), '$');
       if (this.#buffer.length < length + 2) await this.#fill(length + 2);
       strings.push(this.#take(length + 2).subarray(0, length));
@@ -65,7 +65,7 @@ export class RespReader {
 
   async #fill(length: number): Promise<void> {
     const parts = this.#buffer.length === 0 ? [] : [this.#buffer];
-    for (let size = this.#buffer.length; size < length; ) {
+    for (let size = this.#buffer.length; size < length;) {
       const { value, done } = await this.#chunks.next();
       if (done) throw new Error('the connection was closed');
       this.#onData();

@@ -43,7 +43,7 @@ async function itemsIfShort(ask: Ask, key: Buffer, type: PlainType): Promise<rea
     return String(cursor) === '0' ? items : undefined;
   }
   // A node limits the bytes of a scan's page, but not those of a range.
-  for (let count = SAMPLE_ITEMS; ; ) {
+  for (let count = SAMPLE_ITEMS; ;) {
     const items = (await ask(['LRANGE', key, '0', `${count - 1}`])) as Buffer[];
     if (items.length < count) return items;
     const sizeBytes = items.reduce((sum, { length }) => sum + length, 1);

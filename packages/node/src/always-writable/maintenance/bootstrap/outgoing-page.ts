@@ -81,7 +81,7 @@ export class OutgoingPage {
     if (first === undefined) return this.#finish(NOTHING);
     const last = builder.lastKey ?? (after.length === 0 ? first : storageKey(after, FAMILY.records));
     using cursor = engine.cursor({ gt: last, lt: slotPrefix((slots.at(-1) as number) + 1), fillCache: false });
-    for (let records = 0, skipped = 0; ; ) {
+    for (let records = 0, skipped = 0; ;) {
       const key = cursor.next() ? cursor.key : undefined;
       if (!this.#advanceTo(key)) return this.#finish(NOTHING);
       const place = this.#places[this.#at] as Buffer;
@@ -104,7 +104,7 @@ export class OutgoingPage {
 
   /** Ends the places before the key, or all. Returns false if the page ends there. */
   #advanceTo(key: Buffer | undefined): boolean {
-    for (let place = this.#places[this.#at] as Buffer; key === undefined || compareToPlace(key, place) > 0; ) {
+    for (let place = this.#places[this.#at] as Buffer; key === undefined || compareToPlace(key, place) > 0;) {
       this.#builder.endPlace(place);
       const next = this.#places[++this.#at];
       if (next === undefined) return false;

@@ -120,7 +120,7 @@ export class PageBuilder {
     // The count of expiring counters depends on this node's expiry index.
     const isLocal = (summary?.mayExpire && summary.mayCount) || summaries.hasPendingWork(address);
     let isWhole = isCounted && !isLocal && elements <= COLLECTION_MAX.elements;
-    for (let bytes = 0; isWhole && records.length <= elements; ) {
+    for (let bytes = 0; isWhole && records.length <= elements;) {
       isWhole = bytes < COLLECTION_MAX.bytes && cursor.next() && prefix.equals(cursor.key.subarray(0, prefix.length));
       if (!isWhole) break;
       records.push([cursor.key, cursor.value]);

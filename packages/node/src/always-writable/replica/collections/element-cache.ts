@@ -110,7 +110,7 @@ export function* unpacked(packed: string, range: Range, recordsAtMs: number | un
 /** See `Collection.strings`. The payloads must be values. */
 export function stringsIn(packed: string, parts: ElementParts): readonly string[] {
   const strings: string[] = [];
-  for (let at = 1; at < packed.length; ) {
+  for (let at = 1; at < packed.length;) {
     const valueAt = at + LENGTHS_BYTES + lengthAt(packed, at);
     if (parts !== 'values') strings.push(packed.slice(at + LENGTHS_BYTES, valueAt));
     at = valueAt + lengthAt(packed, at + 2);

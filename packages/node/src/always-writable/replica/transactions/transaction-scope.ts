@@ -146,7 +146,7 @@ export class TransactionScope implements Limits {
     const rest = this.rest as Rest<unknown>;
     return this.run(() => {
       let next = rest.next();
-      for (let items = 0; !next.done && (items += next.value) < this.sizes.items; ) next = rest.next();
+      for (let items = 0; !next.done && (items += next.value) < this.sizes.items;) next = rest.next();
       if (next.done) this.rest = undefined;
       return next;
     });

@@ -1,6 +1,6 @@
 import { makeActor, VersionVector } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { openContext, sealContext } from '../../../../src/always-writable/commands/keys/context-token.ts';
 import type { NodeServices } from '../../../../src/database/database.ts';
@@ -24,8 +24,8 @@ const seal = (name: string, bytes = VersionVector.EMPTY.encode()) => sealContext
 const open = (name: string, token: string) => openContext(services, Buffer.from(name), Buffer.from(token));
 
 describe('a context token', () => {
-  it('gives the vector back for the key that it was given for', () => {
-    fc.assert(
+  it('gives the vector back for the key that it was given for', async () => {
+    await fc.assert(
       fc.property(key, vector, (name, bytes) => {
         const token = sealContext(services, name, bytes);
         expect(token).toMatch(/^[A-Za-z0-9_-]+$/);

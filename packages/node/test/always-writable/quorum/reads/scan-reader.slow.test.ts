@@ -2,7 +2,7 @@
  * Pages of keys over real nodes and engines, driven by hand: what is there throughout a scan is found, whatever is written and
  * deleted meanwhile, with a node down; and what too few owners can tell of is an error.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { execute } from '../../../execute.ts';
 import type { RespValue } from '../../../../../redis/src/resp/value.ts';
@@ -87,7 +87,7 @@ describe('SCAN', () => {
       members: fc.constantFrom(3, 5),
     });
     await fc.assert(
-      fc.asyncProperty(setting, async ({ count, seed, members }) => {
+      fc.property(setting, async ({ count, seed, members }) => {
         const cluster = await DriverCluster.start(members);
         const [steady, fleeting] = [[...names(25), ...names(8, '{tag}')], names(12, 'fleeting')];
         put(cluster, 'n1', ...steady, ...fleeting);

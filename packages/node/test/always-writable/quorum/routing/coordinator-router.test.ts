@@ -1,6 +1,6 @@
 /** The router is driven by hand; what it does is recorded. */
 import type { Consistency, Sending, WriteOperation, WriteOutcome } from '@kvd/replication';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CoordinatorRouter } from '../../../../src/always-writable/quorum/routing/coordinator-router.ts';
 import { Routed } from '../../../../src/always-writable/requests/request.ts';
@@ -127,7 +127,7 @@ class Scene {
 
   /** Ticks whenever a wake-up that was asked for is due. */
   advance(ms: number): void {
-    for (const end = this.now + ms; ; ) {
+    for (const end = this.now + ms; ;) {
       this.now = Math.min(end, Math.max(this.now, this.#wakeAt));
       if (this.#wakeAt > this.now) return;
       this.#wakeAt = Number.POSITIVE_INFINITY;
@@ -433,8 +433,8 @@ describe('whatever happens', () => {
     fc.record({ kind: fc.constant('advance' as const), ms: fc.nat(1500) }),
   );
 
-  it('there is exactly one outcome, in time, and "failed" only when certainly nothing happened', () => {
-    fc.assert(
+  it('there is exactly one outcome, in time, and "failed" only when certainly nothing happened', async () => {
+    await fc.assert(
       fc.property(fc.array(event, { maxLength: 15 }), fc.subarray(['n1', 'n2', 'n3', 'n4']), (events, down) => {
         const scene = new Scene();
         for (const name of down) scene.down.add(name);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   Summaries,
@@ -28,8 +28,8 @@ const change = fc.record({
   counts: fc.nat(4),
 });
 
-test('every part is found by its place, and its place by its name, whatever comes and goes', () => {
-  fc.assert(
+test('every part is found by its place, and its place by its name, whatever comes and goes', async () => {
+  await fc.assert(
     fc.property(fc.array(change, { maxLength: 15 }), (changes) => {
       const there = new Set<number>();
       const order = new PositionIndex();

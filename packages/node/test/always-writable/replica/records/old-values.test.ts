@@ -1,12 +1,12 @@
 /** Goal: values that may have been deleted since do not leave a restored node, and leaving them out loses nothing. */
 import { applyWrite, type DottedRecord, hybridTimeOf, makeActor, mergeRecords } from '@kvd/replication';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { HintStore } from '../../../../src/always-writable/replica/hint-store.ts';
 import { withoutOldValues } from '../../../../src/always-writable/replica/records/old-values.ts';
 import { addressOf, LocalNode, textOf } from '../local-node.ts';
 
-it('a record without its old values deletes nothing at a replica that has them all', () => {
+it('a record without its old values deletes nothing at a replica that has them all', async () => {
   const write = fc.record({ member: fc.nat(3), isSibling: fc.boolean() });
   const property = fc.property(fc.array(write, { minLength: 1, maxLength: 8 }), fc.nat(9), (writes, time) => {
     let record: DottedRecord | undefined;
@@ -22,7 +22,7 @@ it('a record without its old values deletes nothing at a replica that has them a
     expect(left?.values ?? []).toEqual(expect.arrayContaining(recent));
     expect(left === undefined).toBe(recent.length === 0);
   });
-  fc.assert(property, { seed: 1, numRuns: 300 });
+  await fc.assert(property, { seed: 1, numRuns: 300 });
 });
 
 describe('a restored replica', () => {

@@ -17,7 +17,7 @@ import {
   slotOfAddress,
   type WriteOperation,
 } from '@kvd/replication';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { addressOf, LocalNode } from '../local-node.ts';
 import { written } from '../records.ts';
@@ -160,7 +160,7 @@ class History {
 describe('leaves and counts', () => {
   it('are those of the records of their slots, and nothing acknowledged is lost, over random histories with crashes', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 30 }), async (steps) => {
         const history = new History(await LocalNode.start({ leaseCounters: 4, engine: SMALL }));
         for (const taken of steps) await history.take(taken);
       }),

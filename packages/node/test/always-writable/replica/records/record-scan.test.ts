@@ -22,7 +22,7 @@ async function filled(): Promise<LocalNode> {
 /** The addresses of each page. */
 function pages(dependencies: RecordScanDependencies, range: ScanRange): string[][] {
   const found: string[][] = [];
-  for (let after: Uint8Array = range.after; ; ) {
+  for (let after: Uint8Array = range.after; ;) {
     const { records, covered } = scanRecords(dependencies, { ...range, after }, 0);
     found.push(records.map(({ address }) => Buffer.from(address).toString('latin1')));
     if (covered.length === 0) return found;

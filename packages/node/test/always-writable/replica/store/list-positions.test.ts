@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { positionBetween } from '../../../../src/always-writable/replica/store/list-positions.ts';
 
@@ -7,8 +7,8 @@ const mark = fc
   .map((bytes) => Buffer.from(bytes.with(7, (bytes[7] as number) | 1)));
 const inserts = fc.array(fc.tuple(fc.double({ min: 0, max: 1, noNaN: true }), mark), { maxLength: 200 });
 
-test('whatever is inserted wherever, positions are in the order of the list', () => {
-  fc.assert(
+test('whatever is inserted wherever, positions are in the order of the list', async () => {
+  await fc.assert(
     fc.property(inserts, (all) => {
       const list: Buffer[] = [];
       for (const [place, each] of all) {
@@ -20,8 +20,8 @@ test('whatever is inserted wherever, positions are in the order of the list', ()
   );
 });
 
-test('what two sides put between the same neighbours both stays between them', () => {
-  fc.assert(
+test('what two sides put between the same neighbours both stays between them', async () => {
+  await fc.assert(
     fc.property(inserts, mark, mark, (all, one, other) => {
       fc.pre(!one.equals(other));
       let [left, right] = [positionBetween(undefined, undefined, one), undefined as Buffer | undefined];

@@ -14,7 +14,7 @@ test('what nobody comes back for in five minutes is closed, and there is no time
     defer: () => undefined,
   };
   const wait = (ms: number): void => {
-    for (const endMs = nowMs + ms; due !== undefined && due.atMs <= endMs; ) {
+    for (const endMs = nowMs + ms; due !== undefined && due.atMs <= endMs;) {
       const { atMs, callback } = due;
       [nowMs, due] = [atMs, undefined];
       callback();

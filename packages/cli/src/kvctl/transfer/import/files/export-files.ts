@@ -126,7 +126,7 @@ class ExportedKey implements FileKey {
   }
 
   *#pieces(): Generator<Piece> {
-    for (const cursor = this.start.fork(); cursor.position < this.#end; ) {
+    for (const cursor = this.start.fork(); cursor.position < this.#end;) {
       const piece = this.#format(cursor);
       if (piece !== undefined && 'key' in piece) yield piece;
     }

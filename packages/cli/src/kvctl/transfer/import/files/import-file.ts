@@ -69,7 +69,7 @@ export class ImportFile implements ByteSource {
 
   read(position: number, length: number): Buffer {
     const bytes = Buffer.allocUnsafe(Math.min(Math.max(length, READ_BYTES), this.sizeBytes - position));
-    for (let filled = 0; filled < bytes.length; ) {
+    for (let filled = 0; filled < bytes.length;) {
       const read = () => readSync(this.#descriptor, bytes, filled, bytes.length - filled, position + filled);
       const count = attempt(`${this.name} cannot be read`, read);
       if (count === 0) throw badInput(`${this.name} became shorter while it was read`);

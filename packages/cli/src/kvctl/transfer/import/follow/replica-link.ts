@@ -45,7 +45,7 @@ export class ReplicaLink {
       if (header.startsWith('$EOF:')) await receiveUntilMark(reader, file, Buffer.from(header.slice(5), 'latin1'));
       else if (!/^\$\d+$/.test(header)) throw new ErrorReply(header.slice(1));
       else
-        for (const size = Number(header.slice(1)); file.sizeBytes < size; ) {
+        for (const size = Number(header.slice(1)); file.sizeBytes < size;) {
           file.append(await reader.some(size - file.sizeBytes));
         }
       this.#startAcks();
