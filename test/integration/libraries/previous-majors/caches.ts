@@ -7,18 +7,24 @@ import redisDriver from 'unstorage/drivers/redis';
 import { expect } from 'vitest';
 import type { Example } from '../example.ts';
 
-/** Resolves though Keyv has failed, so that what it emits is looked at. */
-async function setsManyAtOnce(keyv: Keyv): Promise<void> {
+const FRUIT = [
+  { key: 'apple', value: 1 },
+  { key: 'pear', value: 2 },
+];
+
+/** These calls resolve though Keyv has failed, so this throws what Keyv emits. */
+async function writesManyAtOnce(keyv: Keyv, calls: readonly ('mset' | 'mdel')[]): Promise<void> {
   const errors: unknown[] = [];
   keyv.on('error', (error: unknown) => errors.push(error));
   const cache = createCache({ stores: [keyv] });
+  const keys = FRUIT.map(({ key }) => key);
   try {
-    await cache.mset([
-      { key: 'apple', value: 1 },
-      { key: 'pear', value: 2 },
-    ]);
-    if (errors.length > 0) throw errors[0];
-    expect(await cache.mget(['apple', 'pear'])).toEqual([1, 2]);
+    for (const call of calls) {
+      for (const key of keys) await cache.set(key, 0);
+      await (call === 'mset' ? cache.mset(FRUIT) : cache.mdel(keys));
+      if (errors.length > 0) throw errors[0];
+      expect(await cache.mget(keys)).toEqual(call === 'mset' ? [1, 2] : [undefined, undefined]);
+    }
   } finally {
     await cache.disconnect();
   }
@@ -27,7 +33,7 @@ async function setsManyAtOnce(keyv: Keyv): Promise<void> {
 export const olderCaches: readonly Example[] = [
   {
     library: 'cache-manager',
-    does: '`createCache` with `@keyv/redis` 5: `set`, `get`, `ttl`, `wrap`, `mget`, `del`, `mdel`, `clear`',
+    does: '`createCache` with `@keyv/redis` 5: `set`, `get`, `ttl`, `wrap`, `mget`, `del`, `clear`',
     note: 'With `@keyv/redis` 6, `wrap` never caches, even on Redis',
     async run({ port }) {
       const store = new KeyvRedis(`redis://127.0.0.1:${port}`);
@@ -41,8 +47,7 @@ export const olderCaches: readonly Example[] = [
         expect([await cache.wrap('sum', compute), await cache.wrap('sum', compute)]).toEqual([1, 1]);
         expect(await cache.mget(['sum', 'user:1', 'none'])).toEqual([1, { name: 'ada' }, undefined]);
         await cache.del('sum');
-        await cache.mdel(['user:1', 'none']);
-        expect(await cache.mget(['sum', 'user:1'])).toEqual([undefined, undefined]);
+        expect(await cache.get('sum')).toBeUndefined();
         await cache.set('sum', 2);
         await cache.clear();
         expect(await cache.get('sum')).toBeUndefined();
@@ -56,16 +61,24 @@ export const olderCaches: readonly Example[] = [
     does: 'the same: `mset` of several keys',
     failsWith: 'CROSSSLOT',
     worksPerSlot: true,
-    note: '**Nothing is thrown and nothing is stored**; only Keyv emits `error`. Pass `rootNodes`, as in the next row',
-    run: ({ port }) => setsManyAtOnce(new Keyv({ store: new KeyvRedis(`redis://127.0.0.1:${port}`) })),
+    note: '**Nothing is thrown and nothing is stored**; only Keyv emits `error`. Pass `rootNodes`, as below',
+    run: ({ port }) => writesManyAtOnce(new Keyv({ store: new KeyvRedis(`redis://127.0.0.1:${port}`) }), ['mset']),
   },
   {
     library: 'cache-manager',
-    does: '`createCache` with `new KeyvRedis({ rootNodes: [{ url }] })`: `mset`, `mget`',
+    does: 'the same: `mdel` of several keys',
+    failsWith: 'CROSSSLOT',
+    worksPerSlot: true,
+    note: '**Nothing is thrown and nothing is deleted**, likewise',
+    run: ({ port }) => writesManyAtOnce(new Keyv({ store: new KeyvRedis(`redis://127.0.0.1:${port}`) }), ['mdel']),
+  },
+  {
+    library: 'cache-manager',
+    does: '`createCache` with `new KeyvRedis({ rootNodes: [{ url }] })`: `mset`, `mget`, `mdel`',
     note: '',
     run({ port }) {
       const rootNodes = [{ url: `redis://127.0.0.1:${port}` }];
-      return setsManyAtOnce(new Keyv({ store: new KeyvRedis({ rootNodes }) }));
+      return writesManyAtOnce(new Keyv({ store: new KeyvRedis({ rootNodes }) }), ['mset', 'mdel']);
     },
   },
   {

@@ -7,16 +7,13 @@ import { NodeRandom, NodeSecrets } from '../../../src/runtime/real/node-random.t
 test('timers fire in their order, unless they are cleared, and never at once', async () => {
   const timers = new NodeTimers({ count: 0 });
   const fired: string[] = [];
-  await new Promise<void>((resolve) => {
-    timers.set(15, resolve);
-    timers.set(5, () => fired.push('later'));
-    timers.clear(timers.set(1, () => fired.push('cleared')));
-    timers.set(-1, () => fired.push('soon'));
-    timers.defer(() => fired.push('deferred'));
-    expect(fired).toEqual([]);
-  });
-  expect([...fired].sort()).toEqual(['deferred', 'later', 'soon']);
-  expect(fired.at(-1)).toBe('later');
+  timers.set(-1, () => fired.push('soon'));
+  timers.clear(timers.set(1, () => fired.push('cleared')));
+  timers.set(5, () => fired.push('later'));
+  timers.defer(() => fired.push('deferred'));
+  expect(fired).toEqual([]);
+  await expect.poll(() => fired.toSorted()).toEqual(['deferred', 'later', 'soon']);
+  expect(fired.indexOf('soon')).toBeLessThan(fired.indexOf('later'));
 });
 
 test('a delay longer than the platform can count does not fire at once', async () => {
