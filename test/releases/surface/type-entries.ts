@@ -11,7 +11,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type ConstructorDeclaration, type ParameterDeclaration, SyntaxKind } from 'typescript/unstable/ast';
+import { type ConstructorDeclaration, type ParameterDeclaration, SyntaxKind } from 'typescript/ast';
 import {
   API,
   type Checker,
@@ -22,7 +22,7 @@ import {
   type Type,
   TypeFlags,
   type Symbol as TypeSymbol,
-} from 'typescript/unstable/sync';
+} from 'typescript/sync';
 
 interface EntryPoint {
   readonly specifier: string;
@@ -57,7 +57,7 @@ export function typeEntries(checkout: string): string[] {
   writeFileSync(config, JSON.stringify({ extends: join(checkout, 'tsconfig.base.json'), compilerOptions, files }));
   const api = new API({ cwd: folder });
   try {
-    const project = api.updateSnapshot({ openProjects: [config] }).getProject(config) as Project;
+    const project = api.createSnapshot({ openProjects: [config] }).getConfiguredProject(config) as Project;
     const exports = entryPoints.flatMap((entryPoint) => exportsOf(project, entryPoint));
     return new TypeWalk(project, exports).entries();
   } finally {

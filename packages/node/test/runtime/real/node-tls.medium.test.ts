@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Duplex, PassThrough } from 'node:stream';
 import tls from 'node:tls';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { makeAuthority, makeCertificate } from '../../../../cli/src/kvd/certificates.ts';
@@ -216,6 +217,13 @@ describe('certificate files', () => {
   });
 });
 
+/** The bytes of plain text in each record of TLS 1.3. */
+function* recordSizes(wire) {
+  const [headerBytes, addedBytes] = [5, 17];
+  for (let at = 0; at < wire.length; at += headerBytes + wire.readUInt16BE(at + 3))
+    yield wire.readUInt16BE(at + 3) - addedBytes;
+}
+
 test('clients whose buffers may not grow get long output whole, in small records, until another has left', async () => {
   const sent = randomBytes(30 * PIECE_BYTES_LEAST);
   const { port, accepted } = await serve(
@@ -223,18 +231,22 @@ test('clients whose buffers may not grow get long output whole, in small records
     true,
   );
   const connect = async () => {
-    const socket = secure(port);
+    // A TLS socket joins the records that it reads, so they are measured on the wire.
+    const [raw, wire] = [net.connect(port, '127.0.0.1').on('error', () => {}), []];
+    const readable = raw.pipe(new PassThrough()).on('data', (chunk) => wire.push(chunk));
+    const socket = secure(port, undefined, { socket: Duplex.from({ readable, writable: raw }) });
     await answerOf(socket);
-    return [socket, accepted.at(-1)];
+    return [socket, accepted.at(-1), wire];
   };
-  const largestRecord = async ([client, server]) => {
-    const records = [];
-    client.on('data', (record) => records.push(record));
+  const largestRecord = async ([client, server, wire]) => {
+    const received = [];
+    wire.length = 0;
+    client.on('data', (chunk) => received.push(chunk));
     // The second and third write wait in the stream, which joins them.
     for (const part of [sent.subarray(0, 10), sent.subarray(10, 20), sent.subarray(20)]) server.write(part);
-    await expect.poll(() => Buffer.concat(records).equals(sent)).toBe(true);
+    await expect.poll(() => Buffer.concat(received).equals(sent)).toBe(true);
     client.removeAllListeners('data');
-    return Math.max(...records.map(({ length }) => length));
+    return Math.max(...recordSizes(Buffer.concat(wire)));
   };
   const [first, second] = [await connect(), await connect()];
   expect(await largestRecord(first)).toBeGreaterThan(PIECE_BYTES_LEAST);
