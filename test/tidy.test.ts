@@ -204,8 +204,10 @@ describe('sources', () => {
 });
 
 test('the lockfile fits the manifests and knows the packages of every platform', () => {
-  const planted: Lockfile = { packages: { '': { optionalDependencies: { 'a-darwin': '1' } }, 'packages/b': {} } };
-  expect(checkLockfile(planted, { 'packages/b': { dependencies: { c: '1' } } })).toHaveLength(2);
+  const planted: Lockfile = {
+    packages: { '': { optionalDependencies: { 'a-darwin': '1' } }, 'packages/b': {}, 'packages/b/node_modules/d': {} },
+  };
+  expect(checkLockfile(planted, { 'packages/b': { dependencies: { c: '1' } } })).toHaveLength(3);
   const paths = readdirSync(join(rootDirectory, 'packages')).map((name) => `packages/${name}`);
   const manifests = paths.map((path) => [path, JSON.parse(readText(`${path}/package.json`))]);
   expect(checkLockfile(JSON.parse(readText('package-lock.json')), Object.fromEntries(manifests))).toEqual([]);

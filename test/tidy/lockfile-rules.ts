@@ -18,6 +18,10 @@ export function checkLockfile(lockfile: Lockfile, workspaces: Readonly<Record<st
     ...missingPlatforms(lockfile).map(
       (name) => `package-lock.json lacks ${name}: run node scripts/complete-lockfile.mjs`,
     ),
+    // The install from git and several tests take the packages' libraries from the root's node_modules.
+    ...Object.keys(lockfile.packages)
+      .filter((path) => /^packages\/[^/]+\/node_modules\//.test(path))
+      .map((path) => `package-lock.json nests ${path}: move that entry to the root's node_modules`),
   ];
 }
 
