@@ -7,7 +7,7 @@ import { User } from './user.ts';
 /** They are installed into the user's project, so that the lockfile needs no Jest. Jest cannot require connect-redis 11. */
 export const RUNNERS_AND_CLIENTS = [
   ...['vitest@5.1.2', 'jest@30.5.2', 'bullmq@6.9.14', 'ioredis@6.2.0'],
-  ...['redis@6.4.0', 'connect-redis@11.0.0', 'express-session@1.19.0'],
+  ...['redis@6.4.0', 'connect-redis@9.0.0', 'express-session@1.19.0'],
 ];
 
 const TESTS = `
