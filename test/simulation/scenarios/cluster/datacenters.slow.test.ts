@@ -463,6 +463,8 @@ test.for([
     await scenario.heal();
     expect(scenario.nowMs - returnedMs).toBeLessThan(5 * 60_000);
     expect(remote.node?.services.ring().member(here.id)?.weight).toBe(2);
+    // A connection may have been reset in the last moment of the losses.
+    await scenario.wait(1000);
     for (const at of [here, remote]) {
       const held: string[] = [];
       for (const key of keys) held.push(await send(at, 'GET', key));
