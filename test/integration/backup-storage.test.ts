@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { S3Server } from '../../packages/cli/test/kvctl/backup/s3-server.ts';
 import { ElasticCluster } from './support/elastic-cluster.ts';
 import { connectTo, contentsOf, range, scratchDirectory } from './support/migration.ts';
-import { fromSources, Program, run } from './support/program.ts';
+import { fromSources, Program, run, resultOf } from './support/program.ts';
 import { hasSeaweedFs, startSeaweedFs } from './support/seaweedfs.ts';
 import { startSingleNode } from './support/single-node.ts';
 
@@ -18,7 +18,7 @@ let cluster: ElasticCluster;
 async function json(port, ...words) {
   const { code, output } = await run([...fromSources.kvctl, '-p', `${port}`, ...words, '--json']);
   expect(code, output).toBe(0);
-  return JSON.parse(output);
+  return resultOf(output);
 }
 
 function startBackup(node, ...words) {

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runAlone } from '../../packages/cli/test/kvctl/run-kvctl.ts';
 import { DevCluster } from './support/dev-cluster.ts';
 import { ElasticCluster } from './support/elastic-cluster.ts';
-import { fromSources, Program } from './support/program.ts';
+import { fromSources, Program, resultOf } from './support/program.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'kvd-backups-'));
 const backups = join(root, 'backups');
@@ -50,7 +50,7 @@ function untilWell() {
 async function json(code, ...words) {
   const ran = await cluster.kvctl(1, ...words, '--json');
   expect([ran.code, ran.output]).toEqual([code, expect.any(String)]);
-  return JSON.parse(ran.output);
+  return resultOf(ran.output);
 }
 
 async function backUp(directory) {

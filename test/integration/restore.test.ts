@@ -9,6 +9,7 @@ import { blocksOfKind } from './support/documents.ts';
 import { ElasticCluster } from './support/elastic-cluster.ts';
 import { connectTo } from './support/migration.ts';
 import { startSingleNode } from './support/single-node.ts';
+import { resultOf } from './support/program.ts';
 
 const KINDS = [
   ['an always-writable', 0],
@@ -42,7 +43,7 @@ async function kvctl(code, ...args) {
   return printed;
 }
 
-const json = async (...args) => JSON.parse(await kvctl(0, ...args, '--json'));
+const json = async (...args) => resultOf(await kvctl(0, ...args, '--json'));
 
 beforeAll(async () => {
   cluster = await ElasticCluster.start(3, { flags: ['--keep-flushed', '1h', '--consistent-databases', '1'] });

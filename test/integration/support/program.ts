@@ -88,3 +88,8 @@ export async function run(args: readonly string[]): Promise<Ending & { readonly 
   const ending = await program.ended;
   return { ...ending, output: program.lines.join('\n') };
 }
+
+/** Parses the output of `kvctl --json`, without the lines of progress that slow work writes to stderr. */
+export function resultOf(output: string) {
+  return JSON.parse(output.replace(/^\{"done":.*$/gm, ''));
+}

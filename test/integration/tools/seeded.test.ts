@@ -15,6 +15,7 @@ import { S3Server } from '../../../packages/cli/test/kvctl/backup/s3-server.ts';
 import { type RandomStream, SeedRandom } from '../../simulation/world/random.ts';
 import { sized } from '../../size.ts';
 import { range, scratchDirectory } from '../support/migration.ts';
+import { resultOf } from '../support/program.ts';
 import { type Contents, drawValue, readValue } from './model.ts';
 import { type Interruption, LAYOUTS, Site } from './site.ts';
 
@@ -210,7 +211,7 @@ class Run {
   async #must(...words: string[]): Promise<{ readonly id: string }> {
     const { code, output } = await this.#kvctl([...words, '--json']);
     expect(code, output).toBe(0);
-    return JSON.parse(output);
+    return resultOf(output);
   }
 }
 
