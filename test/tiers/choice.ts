@@ -3,7 +3,7 @@ import { inOrder } from './rotation.ts';
 import { SUBJECTS } from './subjects.ts';
 
 /** The shares of all files that a commit runs at least, and at most. The most keeps CI within its time. */
-const SHARE = { least: 1 / 4, most: 1 / 2 };
+const SHARE = { least: 1 / 4, most: 2 / 5 };
 
 /** If too many files cover the changes, a changed test comes first, and then those that cover the most by themselves. */
 export function chooseTests(tests: readonly string[], changed: readonly string[], turn: number): string[] {
