@@ -9,6 +9,8 @@ import type { EngineMutant } from './engine-mutants.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const COPIED = ['package.json', 'packages/lsm/package.json', 'packages/lsm/src', 'packages/lsm/test/faults'];
+/** An abort of Node.js itself does not show whether the campaign would find the bug. */
+const TRIES_MAX = 3;
 
 export interface Verdict {
   readonly caught: boolean;
@@ -24,7 +26,13 @@ export async function runEngineMutant(mutant: EngineMutant): Promise<Verdict> {
     for (const path of COPIED) cpSync(join(ROOT, path), join(directory, path), { recursive: true });
     symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
     for (const edit of mutant.edits) plant(directory, edit);
-    return await run(directory, mutant);
+    for (let tries = 1; ; tries++) {
+      const verdict = await run(directory, mutant);
+      if (tries === TRIES_MAX || !verdict.violation?.includes('ended with SIGTRAP')) return verdict;
+      console.error(
+        `${mutant.name}: Node.js has aborted, so the campaign runs again:\n${verdict.output.replace(/^VIOLATED /gm, '')}`,
+      );
+    }
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }

@@ -27,7 +27,7 @@ async function runWorker(next: PoolOptions['next'], onResult: PoolOptions['onRes
     if (worker === undefined || worker.exitCode !== null || worker.signalCode !== null) worker = start();
     onResult(unit, await explore(worker, unit));
   }
-  worker?.disconnect();
+  if (worker?.connected) worker.disconnect();
 }
 
 function start(): ChildProcess {
