@@ -21,7 +21,7 @@ const CODE_RUN_BY: Readonly<Record<string, string | readonly string[]>> = {
   'packages/replication/README.md': 'packages/replication/test/readme.test.ts',
   'packages/ring/README.md': 'packages/ring/test/readme.test.ts',
 };
-/** tasks.test.ts runs the blocks of `sh task`, restore.test.ts those of `sh flushed`, applications/embedded.test.ts that of `sh embedded`, and test/deploy those of `sh production`; the other kinds hold nothing to run. Code is plain JavaScript, for Node.js 22.15. */
+/** tasks.test.ts runs the blocks of `sh task`, restore.test.ts those of `sh flushed`, applications/embedded.test.ts that of `sh embedded`, and test/deploy those of `sh production`; the other kinds hold nothing to run. Code is plain JavaScript. */
 const KINDS = [
   'console',
   'sh',
