@@ -10,7 +10,7 @@ type Send = (command: string) => Promise<unknown>;
 
 async function expectReply(send: Send, [command, expected]: Read, where: string): Promise<void> {
   const reply = await send(command);
-  if (expected instanceof RegExp) return expect(reply, `${command} at ${where}`).toMatch(expected);
+  if (expected instanceof RegExp) return expect(String(reply), `${command} at ${where}`).toMatch(expected);
   const values = command.includes('KVD.GET') && Array.isArray(reply) ? reply[1] : reply;
   const isAnyOrder = expected instanceof AnyOrder && Array.isArray(values);
   expect(isAnyOrder ? values.toSorted() : values, `${command} at ${where}`).toEqual(
@@ -19,7 +19,7 @@ async function expectReply(send: Send, [command, expected]: Read, where: string)
 }
 
 // The tests of one format are the steps of one upgrade, and depend on their order.
-describe.each([1, 2, 3, 4, 5, 6, 7])('a cluster with data format %i', (dataFormat) => {
+describe.each([1, 2, 3, 4, 5, 6, 7, 8])('a cluster with data format %i', (dataFormat) => {
   const cluster = new OpenedCluster(fileURLToPath(new URL(`fixtures/format-${dataFormat}`, import.meta.url)));
   const { reads, keys } = contentsOf(dataFormat);
   const ids = cluster.fixture.nodes.map(({ id }) => id);

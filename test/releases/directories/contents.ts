@@ -274,9 +274,38 @@ const DOCUMENTS_AND_PATCHES: Contents = {
   keys: [],
 };
 
+/** Sent between the fixture's two backups, so the backup location has them in its archive of changes. */
+export const ARCHIVED_WRITES = ['SELECT 9', 'INCR logged', 'RPUSH logged-list c', 'DEL logged-deleted'];
+
+/** Database 9 has a change log, 10 is a standby, and 11 is a single-slot database with an element in a blob file. */
+const HISTORIES: Contents = {
+  writes: [
+    ...['KVD.DATABASE SET 9 CONSISTENT SHARDS 2', 'KVD.DATABASE HISTORY 9 KEEP 315360000000', 'SELECT 9'],
+    ...['SET logged 1', 'RPUSH logged-list a b', 'SET logged-deleted v'],
+    ...['KVD.DATABASE SET 10 CONSISTENT', 'SELECT 10', 'SET copied v', 'KVD.DATABASE ROLE 10 STANDBY'],
+    ...['KVD.DATABASE SET 11 SINGLE-SLOT', 'SELECT 11', `RPUSH jobs a ${BLOB} c`, 'SELECT 0'],
+  ],
+  laterWrites: ['SELECT 9', 'SET logged-later v', 'SELECT 11', 'LMOVE jobs taken LEFT RIGHT'],
+  reads: [
+    ['SELECT 9', 'OK'],
+    ['MGET logged logged-deleted logged-later', ['2', null, 'v']],
+    ['LRANGE logged-list 0 -1', ['a', 'b', 'c']],
+    ['KVD.CHANGES 0', /SET,logged,1,.*RPUSH,logged-list,a,b,.*DEL,logged-deleted,.*SET,logged-later,v$/],
+    ['SELECT 10', 'OK'],
+    ['MGET copied', ['v']],
+    ['SET refused v', /^-READONLY/],
+    ['SELECT 11', 'OK'],
+    ['LRANGE jobs 0 -1', [BLOB, 'c']],
+    ['LRANGE taken 0 -1', ['a']],
+    ['SELECT 0', 'OK'],
+  ],
+  keys: [],
+};
+
 /**
  * Collections came with data format 2; streams, users and single-slot databases with 4; consistent ones and functions
- * with 5; shards, size limits, blob files and paged strings with 6; documents, head patches and splices with 7.
+ * with 5; shards, size limits, blob files and paged strings with 6; documents, head patches and splices with 7; change
+ * logs and standbys with 8.
  */
 export function contentsOf(dataFormat: number): Contents {
   const parts = [
@@ -286,6 +315,7 @@ export function contentsOf(dataFormat: number): Contents {
     ...(dataFormat >= 5 ? [CONSISTENT] : []),
     ...(dataFormat >= 6 ? [SHARDS_AND_CACHES] : []),
     ...(dataFormat >= 7 ? [DOCUMENTS_AND_PATCHES] : []),
+    ...(dataFormat >= 8 ? [HISTORIES] : []),
   ];
   return {
     writes: parts.flatMap(({ writes }) => writes),

@@ -4,6 +4,7 @@
  *   node test/releases/directories/make-fixture.ts CHECKOUT N
  *
  * Three nodes take the writes and restart, which moves their data into tables. From format 2 on, a fourth node then joins.
+ * From format 8 on, two backups go into the folder `backups`, with archived changes between them.
  * One node stops, and the others take the later writes. At the end one node is killed, so that its log has no clean end.
  */
 import { execFileSync } from 'node:child_process';
@@ -13,7 +14,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { Program, run } from '../../integration/support/program.ts';
 import { RawClient } from '../../integration/support/raw-resp.ts';
-import { AWAY, contentsOf, type FixtureCluster } from './contents.ts';
+import { ARCHIVED_WRITES, AWAY, contentsOf, type FixtureCluster } from './contents.ts';
 
 type FixtureNode = FixtureCluster['nodes'][number];
 
@@ -81,6 +82,11 @@ await send(writes);
 await Promise.all(founders.map(({ id }) => stop(id)));
 await startFounders();
 for (const node of newcomers) await admit(node);
+if (dataFormat >= 8) {
+  await kvctl('backup', join(fixture, 'backups'));
+  await send(ARCHIVED_WRITES);
+  await kvctl('backup', join(fixture, 'backups'));
+}
 const status = JSON.parse(await kvctl('status', '--json')) as { cluster: Record<string, string> };
 await stop(AWAY);
 await send(laterWrites);
@@ -88,7 +94,7 @@ await stop('b', 'SIGKILL');
 await Promise.all([...running.keys()].map((id) => stop(id)));
 
 // These name the process and the host, and hold no data.
-for (const name of globSync(['*/kvd.pid', '*/engine/LOCK'], { cwd: fixture })) rmSync(join(fixture, name));
+for (const name of globSync(['*/kvd.pid', '**/LOCK'], { cwd: fixture })) rmSync(join(fixture, name));
 const cluster: FixtureCluster = {
   release: execFileSync('git', ['-C', checkout, 'rev-parse', '--short=7', 'HEAD'], { encoding: 'utf8' }).trim(),
   dataFormat,

@@ -1,0 +1,36 @@
+/** The backups that an earlier release stored restore with all their data. releases/directories/make-fixture.ts made them. */
+import { cpSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { runAlone } from '../../packages/cli/test/kvctl/run-kvctl.ts';
+import { contentsOf } from '../releases/directories/contents.ts';
+import { rootDirectory } from '../tidy/sources.ts';
+import { connectTo, scratchDirectory } from './support/migration.ts';
+import { startSingleNode } from './support/single-node.ts';
+
+/** After the first backup and the archived changes, and before the second backup. */
+const MOMENT = '2027-01-08T15:42:17.500Z';
+
+test('a backup of data format 8 verifies and restores, and so does a moment of its archive', async () => {
+  const location = join(scratchDirectory(), 'backups');
+  cpSync(join(rootDirectory, 'test/releases/fixtures/format-8/backups'), location, { recursive: true });
+  const node = await startSingleNode();
+  onTestFinished(() => node.stop());
+  const kvctl = (...args) => runAlone({}, '-p', `${node.port}`, ...args);
+  const channel = await connectTo(node.port);
+  onTestFinished(() => channel.close());
+  const read = async (database, command) =>
+    String((await channel.sendAll([['SELECT', `${database}`], command.split(' ')]))[1]);
+
+  expect(await kvctl('backup', 'verify', location)).toMatchObject({ exitCode: 0 });
+  expect(await kvctl('restore', location)).toMatchObject({ exitCode: 0 });
+  const keys = contentsOf(8).keys.filter((key) => !key.startsWith('hinted:'));
+  expect((await read(0, 'KEYS *')).split(',')).toEqual(expect.arrayContaining(keys));
+  expect([await read(5, 'ZRANK zset item-400'), await read(11, 'LLEN jobs')]).toEqual(['400', '3']);
+
+  expect(await kvctl('restore', location, '-n', '9', '--into', '12', '--at', MOMENT)).toMatchObject({ exitCode: 0 });
+  expect([await read(12, 'MGET logged logged-deleted'), await read(12, 'LRANGE logged-list 0 -1')]).toEqual([
+    '2,',
+    'a,b,c',
+  ]);
+});
