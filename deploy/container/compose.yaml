@@ -10,7 +10,7 @@ x-environment: &environment
   KVCTL_PASSWORD: ${PASSWORD}
 
 x-node: &node
-  image: kvd:0.6.0
+  image: kvd:0.7.0
   pull_policy: never
   environment: *environment
   init: true

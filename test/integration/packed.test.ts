@@ -103,7 +103,7 @@ describe('a program that uses the engine', () => {
 });
 
 test('the packed programs run a cluster that keeps a value', async () => {
-  expect(await run([...installation.kvd, '--version'])).toMatchObject({ code: 0, output: '0.6.0' });
+  expect(await run([...installation.kvd, '--version'])).toMatchObject({ code: 0, output: '0.7.0' });
   const cluster = await DevCluster.start(3, [], installation);
   expect(await cluster.kvctl(1, 'put', 'k', 'v')).toMatchObject({ code: 0, output: 'OK' });
   expect(await cluster.kvctl(2, 'get', 'k')).toMatchObject({ code: 0, output: 'v' });

@@ -23,7 +23,10 @@ test('a backup of data format 8 verifies and restores, and so does a moment of i
     String((await channel.sendAll([['SELECT', `${database}`], command.split(' ')]))[1]);
 
   expect(await kvctl('backup', 'verify', location)).toMatchObject({ exitCode: 0 });
-  expect(await kvctl('restore', location)).toMatchObject({ exitCode: 0 });
+  // One node cannot take the keyspace with two replicas. Everything else is restored.
+  const { output } = await kvctl('restore', location);
+  expect(output.filter((line) => line.startsWith('not restored'))).toEqual([expect.stringContaining("'two:'")]);
+  expect(output).toContainEqual(expect.stringContaining(' 0 failed'));
   const keys = contentsOf(8).keys.filter((key) => !key.startsWith('hinted:'));
   expect((await read(0, 'KEYS *')).split(',')).toEqual(expect.arrayContaining(keys));
   expect([await read(5, 'ZRANK zset item-400'), await read(11, 'LLEN jobs')]).toEqual(['400', '3']);

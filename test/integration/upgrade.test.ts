@@ -14,12 +14,8 @@ import { RollingRestart } from './support/rolling-restart.ts';
 import { sized } from '../size.ts';
 import { rootDirectory } from '../tidy/sources.ts';
 
-const RELEASE_BEFORE = '33ce49a2';
-/** 0.4.0 has no JSON documents. */
-const RELEASE_WITHOUT_JSON = 'dc8e7c4a';
-/** An early build of 0.2.0, without scripts, streams and single-slot databases. */
-const EARLY_BUILD = 'dbfe5d2c';
-const hasHistory = spawnSync('git', ['cat-file', '-e', EARLY_BUILD], { cwd: rootDirectory }).status === 0;
+const RELEASE_BEFORE = 'd2bfc313';
+const hasHistory = spawnSync('git', ['cat-file', '-e', RELEASE_BEFORE], { cwd: rootDirectory }).status === 0;
 
 function install(commit) {
   const root = mkdtempSync(join(tmpdir(), 'kvd-earlier-'));
@@ -108,23 +104,6 @@ async function useChangedPaths(cluster, tag) {
   }
 }
 
-/** Node 3 is old, and passes RESTORE on to coordinators and leaders that could store a document. */
-async function expectNoDocuments(cluster) {
-  const payload = buildDumpPayload('json', [{ value: Buffer.from('1') }]);
-  for (const node of [1, 3]) {
-    const channel = await connectTo(cluster.portOf(node));
-    for (let i = 0; i < 24; i++) {
-      await channel.send(['SELECT', `${i % 3}`]);
-      for (const command of [
-        ['JSON.SET', `d${i}`, '$', '1'],
-        ['RESTORE', `d${i}`, '0', payload],
-      ])
-        await expect(channel.send(command)).rejects.toThrow(/older release|module/);
-    }
-    channel.close();
-  }
-}
-
 test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no request fails', async () => {
   const started = await startCluster(RELEASE_BEFORE, ['--consistent-databases', '1']);
   const { cluster } = started;
@@ -145,41 +124,7 @@ test.runIf(hasHistory)('three nodes are upgraded one by one under load, and no r
       );
   });
   await rolling.finish();
-  expect(versions).toEqual(['0.6.0 0.5.0 0.5.0', '0.6.0 0.6.0 0.5.0', '0.6.0 0.6.0 0.6.0']);
+  expect(versions).toEqual(['0.7.0 0.6.0 0.6.0', '0.7.0 0.7.0 0.6.0', '0.7.0 0.7.0 0.7.0']);
   const backup = await cluster.kvctl(1, 'backup', join(cluster.folderOf(1), '..', 'backup'));
   expect(backup).toMatchObject({ code: 0, output: expect.not.stringContaining('without') });
 });
-
-test.runIf(hasHistory && process.env.TEST_SIZE === 'full')(
-  'documents are refused until every member has them',
-  async () => {
-    const { cluster, say } = await startCluster(RELEASE_WITHOUT_JSON, ['--consistent-databases', '1']);
-    await cluster.until(1, 'database', 'set', '2', '--consistent', '--shards', '4');
-    const rolling = await RollingRestart.start(cluster);
-    let upgraded = 0;
-    cluster.installation = fromSources;
-    await rolling.roll(async () => {
-      await cluster.until(3, 'status');
-      if (++upgraded < 3) await expectNoDocuments(cluster);
-    });
-    await rolling.finish();
-    expect(await say(1, 'JSON.SET document $ 1')).toBe('OK');
-  },
-);
-
-test.runIf(hasHistory && process.env.TEST_SIZE === 'full')(
-  'streams are refused until every member has them',
-  async () => {
-    const { cluster, say } = await startCluster(EARLY_BUILD);
-    const rolling = await RollingRestart.start(cluster);
-    const replies = [];
-    cluster.installation = fromSources;
-    await rolling.roll(async () => void replies.push(await say(1, 'XADD s 1-1 a b').then(String, String)));
-    await rolling.finish();
-    expect(replies).toEqual([
-      expect.stringMatching(/2 runs an older .*3 runs an older/),
-      expect.stringMatching(/but \S+3 runs an older/),
-      '1-1',
-    ]);
-  },
-);

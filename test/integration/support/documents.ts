@@ -25,7 +25,7 @@ export const NOT_RUN: readonly { readonly path: string; readonly command: string
   { path: 'docs/operations.md', command: `npm install -g ${GIT_URL}`, why: PACKAGES },
   { path: 'docs/operations.md', command: `npm install ${GIT_URL}`, why: PACKAGES },
   { path: 'docs/operations.md', command: 'npm run pack', why: PACKAGES },
-  { path: 'docs/operations.md', command: 'npm install -g ./packed/kvd-0.6.0.tgz', why: PACKAGES },
+  { path: 'docs/operations.md', command: 'npm install -g ./packed/kvd-0.7.0.tgz', why: PACKAGES },
   {
     path: 'docs/operations.md',
     command: 'kvd autoscale --join 127.0.0.1:7379 --nodes-min 3 --nodes-max 6 --dry-run',

@@ -3,22 +3,18 @@
  * stops. The other owners substitute for it in the portions that it cedes, as they do for a slow member in all of them.
  */
 import { PORTIONS } from '../peers/slow-members.ts';
-import type { MemberVersions } from '../peers/member-versions.ts';
 import type { ClientLoad } from '../resources/client-load.ts';
 import { HandOverRamp } from '../resources/hand-over-ramp.ts';
 import { NextStep } from '../runtime/next-step.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { MemberStatus } from './member-status.ts';
 
-/** A member with an earlier peer protocol would not hear of ceded portions, and so would choose other coordinators. */
-const CEDING_VERSION = 8;
 const STEP_MS = 50;
 
 export interface PrimaryRampDependencies extends Pick<Runtime, 'clock' | 'timers'> {
   readonly self: string;
   readonly status: MemberStatus;
   readonly clients: ClientLoad;
-  readonly versions: Pick<MemberVersions, 'lowest'>;
 }
 
 export class PrimaryRamp {
@@ -53,7 +49,6 @@ export class PrimaryRamp {
   }
 
   #move(from: number, to: number): void {
-    if (this.#deps.versions.lowest < CEDING_VERSION) return;
     [this.#ceded, this.#wanted] = [from, to];
     this.#next.cancel();
     this.#step();

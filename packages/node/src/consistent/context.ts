@@ -57,8 +57,6 @@ export interface NodeFacilities {
   readonly caches: Caches;
   /** By database. The items are replaced when the settings change. */
   readonly histories: readonly HistorySettings[];
-  /** The version of the peer protocol that all members speak. */
-  readonly clusterVersion: () => number;
   readonly events: () => KeyspaceEvents;
   readonly invalidations: () => Invalidations;
   readonly ring: () => Ring;

@@ -16,11 +16,6 @@ import { type Grant, STEP, type Step } from './transactions/steps.ts';
 
 const { byte, flag, list, nodeId, number, optional, structure, text, variants, word } = fields;
 
-/** The first version of the peer protocol that has the read request `run-since`. */
-export const RUN_SINCE_VERSION = 8;
-/** The first one with `send-snapshot`. */
-export const DELEGATION_VERSION = 8;
-
 export interface Transaction {
   readonly commands: List<Command>;
   /** Each version is the answer to a `watch` request. */

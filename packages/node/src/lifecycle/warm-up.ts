@@ -28,14 +28,14 @@ const ESTIMATE_FROM = 0.1;
 /** After taking over, the node waits until this share of its time is unused, for the least and at most the most time. */
 const TAKE_OVER = { spare: 0.3, leastMs: 1500, mostMs: 4000 } as const;
 
-/** The part of a member's report that shows its load and its hints. Releases before 0.6.0 report no commands by name. */
+/** The part of a member's report that shows its load and its hints. */
 interface LoadReport {
   readonly uptimeMs: number;
   readonly hintsPending: Readonly<Record<string, number>>;
   readonly clients: {
     readonly bytesReceived: number;
     readonly latency: Readonly<Record<'reads' | 'writes', readonly number[]>>;
-    readonly commands?: Readonly<Record<string, number>>;
+    readonly commands: Readonly<Record<string, number>>;
   };
 }
 
@@ -192,13 +192,13 @@ function loadBetween(first: LoadReport, second: LoadReport): Load {
   const rise = (countOf: (report: LoadReport) => number): number => Math.max(0, countOf(second) - countOf(first));
   const get = rise((report) => requestsOf(report, [report.clients.latency.reads]));
   const set = rise((report) => requestsOf(report, [report.clients.latency.writes]));
-  const named = Object.keys(second.clients.commands ?? {}).map(
-    (name) => [name, rise(({ clients }) => clients.commands?.[name] ?? 0)] as const,
+  const named = Object.keys(second.clients.commands).map(
+    (name) => [name, rise(({ clients }) => clients.commands[name] ?? 0)] as const,
   );
   const bytes = Math.round(rise(({ clients }) => clients.bytesReceived) / Math.max(1, set));
   return {
     perSecond: (1000 * (get + set)) / Math.max(SAMPLE_MS, second.uptimeMs - first.uptimeMs),
-    commands: named.length > 0 ? Object.fromEntries(named) : { get, set },
+    commands: Object.fromEntries(named),
     valueBytes: Math.min(VALUE_BYTES.most, Math.max(VALUE_BYTES.least, bytes)),
   };
 }

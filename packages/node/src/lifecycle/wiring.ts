@@ -335,7 +335,6 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       memory,
       caches,
       histories: followHistories(keyspaces),
-      clusterVersion: () => versions.lowest,
       events: () => host.services().events,
       invalidations: () => host.services().tracking.invalidations,
       ring: () => placement.ring,

@@ -242,4 +242,4 @@ function bad(name: string, value: string, allowed: string): never {
 export const REDIS_VERSION = '7.4.0';
 
 /** The version of this package. */
-export const KVD_VERSION = '0.6.0';
+export const KVD_VERSION = '0.7.0';

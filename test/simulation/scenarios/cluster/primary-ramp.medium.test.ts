@@ -111,15 +111,6 @@ test('a node without load hands nothing over', async () => {
   expect(await stepsOf(mover, entry)).toEqual([all]);
 });
 
-test('no portion is ceded while a member runs the release before', async () => {
-  const [entry, , mover] = await boot(1);
-  const all = routedTo(mover, entry);
-  const { cluster, parts } = runningOf(mover);
-  parts.versions.note(entry.id, 7);
-  cluster.driver.run(() => cluster.primaries.takeOver());
-  expect(await stepsOf(mover, entry)).toEqual([all]);
-});
-
 test('the portions of a node that is lost count no longer once it is back', async () => {
   const [entry, , mover] = await boot(1);
   const all = routedTo(mover, entry);

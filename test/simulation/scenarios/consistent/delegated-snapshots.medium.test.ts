@@ -1,6 +1,5 @@
 /** A busy leader lets a follower send the snapshot that a new replica needs. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { NODE_CONTEXTS } from '../../../../packages/node/src/lifecycle/node-context.ts';
 import { HandOverRamp } from '../../../../packages/node/src/resources/hand-over-ramp.ts';
 import { groupOf } from '../../consistent/replicas.ts';
 import { textOf } from '../../workloads/kind.ts';
@@ -35,13 +34,6 @@ test.each([
 ])('the $sender sends the snapshot (busy leader: $isBusy)', async ({ isBusy, sender }) => {
   const { scenario, refill, ...machines } = await start({ isBusy });
   await scenario.withoutErrors([machines.leader], async () => expect(await refill()).toEqual([machines[sender].id]));
-  await scenario.verify();
-});
-
-test('the leader sends it while a member runs the release before', async () => {
-  const { scenario, leader, follower, refill } = await start();
-  NODE_CONTEXTS.get(leader.node).running.parts.versions.note(follower.id, 7);
-  expect(await refill()).toEqual([leader.id]);
   await scenario.verify();
 });
 

@@ -12,7 +12,7 @@ import {
   spells,
 } from '@kvd/redis';
 import { isConsistent } from '../../cluster/keyspaces/database-layout.ts';
-import { HISTORY, historyOf, ROLES, type Role, setHistory } from '../../cluster/keyspaces/history-settings.ts';
+import { historyOf, ROLES, type Role, setHistory } from '../../cluster/keyspaces/history-settings.ts';
 import type { TableChange } from '../../cluster/keyspaces/registry.ts';
 import { ask } from '../../database/command-table.ts';
 import { type Call, type CommandSpec, derivedCall, type Handler } from '../../database/database.ts';
@@ -87,9 +87,7 @@ export function role(call: Call): void {
 /** Stores the settings, and replies once all shards follow them. */
 function apply(call: Call, make: TableChange): void {
   const { services, session } = call;
-  const { database, runtime, versions } = services;
-  const refusal = versions.refusalOf(HISTORY);
-  if (refusal !== undefined) return call.reply(failure(refusal));
+  const { database, runtime } = services;
   const reply: Call['reply'] = (value) => (value === OK ? inConsistent(call) : call.reply(value));
   changeAtMajority(derivedCall(call, { reply }), {
     subject: 'the history of a database',

@@ -11,7 +11,7 @@
  *   RING                             the owners of the slots, in the form of CLUSTER SHARDS
  *   FORCE                            go on without members that are gone for good, where they are half or more
  */
-import { failure, isFailure, Refused } from '@kvd/redis';
+import { failure, isFailure } from '@kvd/redis';
 import { KeyspaceTable } from '@kvd/replication';
 import {
   abortChange,
@@ -51,7 +51,6 @@ import {
   type NodeServices,
 } from '../../database/database.ts';
 import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/handshake/protocol-version.ts';
-import type { Feature } from '../../peers/member-versions.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
 import { container, family } from '../spec-builders.ts';
 import { shardsReply } from './cluster.ts';
@@ -59,7 +58,6 @@ import { ringView } from './cluster-view.ts';
 
 const NO_WEIGHT = failure('ERR kvd: a weight is a number above 0, and at most 1000');
 const MIB_PER_SECOND_MAX = 65_535;
-const FAST_PACE: Feature = { name: 'a fast pace of transfers', version: 8 };
 const NO_RATE = failure('ERR kvd: THROTTLE takes a number of MiB a second, from 1 to 65535; 0 lifts the limit');
 const NO_PACE = failure('ERR kvd: PACE takes GENTLE, with which transfers give way to clients, or FAST');
 const NO_ZONE = failure('ERR kvd: a zone is 1 to 63 characters of A-Z a-z 0-9 . _ -');
@@ -151,8 +149,6 @@ function pace(call: Call): void {
   const { services } = call;
   const word = textAt(call, 2).toLowerCase();
   if (word !== 'fast' && word !== 'gentle') return call.reply(NO_PACE);
-  const refusal = word === 'fast' ? services.versions.refusalOf(FAST_PACE) : undefined;
-  if (refusal !== undefined) throw new Refused(refusal);
   changeAtMajority(call, {
     subject: 'the pace',
     make: setTransferPace(word),

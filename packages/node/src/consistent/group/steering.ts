@@ -4,7 +4,7 @@ import { type MemberId, type MembershipChange, nodeOf, type Raft } from '@kvd/re
 import { type GroupContext, TICK_MS } from '../context.ts';
 import type { Leader } from '../leader/leader.ts';
 import type { LogStore } from '../log/log-store.ts';
-import { type Announcement, DELEGATION_VERSION, type Report } from '../protocol.ts';
+import type { Announcement, Report } from '../protocol.ts';
 import { usefulChanges } from './voters.ts';
 
 const ANNOUNCE_MS = 500;
@@ -57,8 +57,8 @@ export class Steering {
    * are spread over all nodes. It is the likely successor, because the transfer also fills its page cache.
    */
   get delegate(): string | undefined {
-    const { shards, leaderRamp, clusterVersion, isSlow } = this.#context;
-    if (shards > 1 || !leaderRamp.isBusy || clusterVersion() < DELEGATION_VERSION) return undefined;
+    const { shards, leaderRamp, isSlow } = this.#context;
+    if (shards > 1 || !leaderRamp.isBusy) return undefined;
     return this.successors.map(nodeOf).find((node) => !isSlow(node));
   }
 

@@ -12,7 +12,6 @@
  */
 import type { RespProtocol } from '@kvd/redis';
 import { type DatabaseContext, randomId } from '../context.ts';
-import { RUN_SINCE_VERSION } from '../protocol.ts';
 import { Confirmations } from './confirmations.ts';
 import { KeyVersions } from './key-versions.ts';
 import { type ReadRequest, type ReadsBody, type ShardRead, shardsOfRequest, type Support } from './messages.ts';
@@ -41,7 +40,7 @@ export class OptimisticReads {
     this.#context = context;
     this.#host = host;
     this.versions = new KeyVersions(first);
-    this.#client = new ReadClient(first, host.leaderOf, () => context.clusterVersion() >= RUN_SINCE_VERSION);
+    this.#client = new ReadClient(first, host.leaderOf);
     this.#confirmations = new Confirmations(first, host.send);
     this.#server = new ReadServer({ ...host, context, versions: this.versions, confirmations: this.#confirmations });
   }

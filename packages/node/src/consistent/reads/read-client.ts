@@ -38,7 +38,6 @@ interface Part {
 
 export class ReadClient {
   readonly #leaderOf: (shard: number) => string | undefined;
-  readonly #takesRunSince: () => boolean;
   /** A version that each node has had. */
   readonly #versions = new Map<string, number>();
   #awaited = new Map<number, Part>();
@@ -47,10 +46,9 @@ export class ReadClient {
   #lastId: number;
 
   /** `firstId` must be random, so that no answer to an earlier process counts. `leaderOf` names only nodes in reach. */
-  constructor(firstId: number, leaderOf: (shard: number) => string | undefined, takesRunSince: () => boolean) {
+  constructor(firstId: number, leaderOf: (shard: number) => string | undefined) {
     this.#lastId = firstId;
     this.#leaderOf = leaderOf;
-    this.#takesRunSince = takesRunSince;
   }
 
   get hasRequests(): boolean {
@@ -83,10 +81,9 @@ export class ReadClient {
       }
     }
     const isWhole = open.parts.length === 1;
-    const maySkipValidation = !isWhole && this.#takesRunSince();
     for (const part of open.parts) {
       const id = ++this.#lastId;
-      const version = (part.since = maySkipValidation ? this.#versions.get(part.node) : undefined);
+      const version = (part.since = isWhole ? undefined : this.#versions.get(part.node));
       if (version === undefined) this.#ask(part, { kind: 'run', id, protocol, isWhole, reads: part.reads });
       else this.#ask(part, { kind: 'run-since', id, protocol, version, reads: part.reads });
     }

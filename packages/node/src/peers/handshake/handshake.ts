@@ -30,8 +30,6 @@ import {
 
 /** A refusal because of the generation may carry evidence. Only nodes that act on it offer this. */
 const CAPABILITY_EVIDENCE = 16;
-/** On the wire: time, compression, notices and scripts. Every peer has them, but 0.5.0 uses only those that are offered. */
-export const CAPABILITIES = 15;
 
 /** What this node says of itself. */
 export interface Identity {
@@ -116,7 +114,7 @@ export class Handshake {
       clusterId: self.clusterId,
       generation: self.generation,
       incarnation: self.incarnation,
-      offered: CAPABILITIES | (wantsEvidence ? CAPABILITY_EVIDENCE : 0),
+      offered: wantsEvidence ? CAPABILITY_EVIDENCE : 0,
       required: 0,
       nonce,
       auth: secret === undefined ? AUTH_NONE : AUTH_SECRET,
@@ -245,9 +243,8 @@ function objectionToProtocol(hello: Hello, self: Identity): Refusal | undefined 
   const { from: id, versionMin, versionMax } = hello;
   const mismatch = versionMismatch(self.id, { id, versionMin, versionMax });
   if (mismatch !== undefined) return refuse('version', mismatch);
-  const lacking = hello.required & ~CAPABILITIES;
-  if (lacking !== 0)
-    return refuse('capability', `${hello.from} asks for capabilities that are unknown here: ${lacking >>> 0}`);
+  if (hello.required !== 0)
+    return refuse('capability', `${hello.from} asks for capabilities that are unknown here: ${hello.required}`);
   return undefined;
 }
 

@@ -11,8 +11,7 @@
  *   8       16     cluster id
  *   24      4      cluster generation
  *   28      8      sender's incarnation, at most 2^53 − 1
- *   36      4      capabilities offered: 1 time, 2 compression, 4 notices, 8 scripts. Those that both offer apply. 16
- *                  asks for the generation in a refusal.
+ *   36      4      capabilities offered: 16 asks for the generation in a refusal.
  *   40      4      capabilities required
  *   44      16     random nonce
  *   60      1      auth: 0 none, 1 shared secret

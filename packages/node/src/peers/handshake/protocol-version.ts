@@ -5,8 +5,8 @@
  * per release. A release speaks its own version and that of the release before, so a cluster upgrades node by node.
  */
 
-export const PROTOCOL_VERSION_MIN = 7;
-export const PROTOCOL_VERSION_MAX = 8;
+export const PROTOCOL_VERSION_MIN = 8;
+export const PROTOCOL_VERSION_MAX = 9;
 
 /** The protocol versions that a node speaks. */
 export interface Speaker {

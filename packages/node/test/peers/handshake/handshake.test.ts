@@ -37,7 +37,7 @@ test('nodes of one cluster accept each other', () => {
   const acceptor = handshake(identity({ id: 'b', incarnation: 9 }));
   expect(acceptor.receive(TYPE_HELLO, dialler.hello('b'))).toEqual({
     status: 'accepted',
-    peer: { id: 'a', incarnation: 5, version: 8 },
+    peer: { id: 'a', incarnation: 5, version: 9 },
   });
   expect(dialler.receive(TYPE_HELLO, acceptor.hello('a'))).toMatchObject({ peer: { id: 'b', incarnation: 9 } });
 });
@@ -85,15 +85,15 @@ describe('refused is', () => {
     return handshake(identity({ id: 'b' })).receive(TYPE_HELLO, encodeHello({ ...hello, ...change }));
   };
   test('a protocol that is too new or too old', () => {
-    expect(altered({ versionMin: 9, versionMax: 10 })).toMatchObject(
-      refused('version', /^b speaks peer protocol 7 to 8 and a speaks peer protocol 9 to 10; upgrade b to /),
+    expect(altered({ versionMin: 10, versionMax: 11 })).toMatchObject(
+      refused('version', /^b speaks peer protocol 8 to 9 and a speaks peer protocol 10 to 11; upgrade b to /),
     );
     expect(altered({ versionMin: 1, versionMax: 1 })).toMatchObject(
-      refused('version', /^a speaks peer protocol 1 and b speaks peer protocol 7 to 8; upgrade a to /),
+      refused('version', /^a speaks peer protocol 1 and b speaks peer protocol 8 to 9; upgrade a to /),
     );
   });
   test('a capability that is unknown here', () => {
-    expect(altered({ required: 0x80000001 })).toMatchObject(refused('capability', /2147483648/));
+    expect(altered({ required: 0x80000001 })).toMatchObject(refused('capability', /2147483649/));
   });
   test('a proof that is unknown here', () => expect(altered({ auth: 2 })).toMatchObject(refused('auth', /method 2/)));
   test('who has a secret where this node has none', () => {
@@ -101,7 +101,7 @@ describe('refused is', () => {
   });
   test('nobody who can also speak this version', () => {
     expect(altered({ versionMin: 1, versionMax: 9, offered: 0xff })).toMatchObject({
-      peer: { version: 8 },
+      peer: { version: 9 },
     });
   });
   test('nobody who can do less', () => {
@@ -117,7 +117,7 @@ test('a refusal by the other end is told', () => {
 test('the refusal of a version 1 node is completed with its name and the way out', () => {
   const sent = encodeRefusal({ code: REFUSAL.version, reason: 'a speaks versions 2 to 2, this node 1 to 1' });
   const reason =
-    'b speaks peer protocol 1 and a speaks peer protocol 7 to 8; upgrade b to the kvd release that a runs: stop all nodes for that, or upgrade node by node through each release in between';
+    'b speaks peer protocol 1 and a speaks peer protocol 8 to 9; upgrade b to the kvd release that a runs: stop all nodes for that, or upgrade node by node through each release in between';
   expect(handshake(identity(), { expected: 'b' }).receive(TYPE_REFUSAL, sent)).toMatchObject({ refusal: { reason } });
 });
 
@@ -186,12 +186,12 @@ test('a hello has the bytes that docs/reference/protocol.md shows', () => {
   expect(hello.toString('hex')).toBe(
     [
       '6b766470',
-      '0007',
       '0008',
+      '0009',
       'c1'.repeat(16),
       '00000001',
       '0000000000000007',
-      '0000000f',
+      '00000000',
       '00000000',
       '09'.repeat(16),
       '00',

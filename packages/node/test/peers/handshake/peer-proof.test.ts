@@ -102,10 +102,10 @@ describe('handshake with a secret', () => {
     const { proof, unproven } = splitProof(answer);
     expect(withProof(unproven, proof)).toEqual(answer);
     expect(proof.toString('hex')).toMatchInlineSnapshot(
-      `"6a7c0895bee224fed675975c7e0299e7590e1b42469d8e74c913097e865d2940"`,
+      `"28f89a3aaa74131e5548b0b022cea88a0d48de55be0e55495eaa77cdff4ce282"`,
     );
     expect(proofOf(dialler.receive(TYPE_HELLO, answer)).toString('hex')).toMatchInlineSnapshot(
-      `"a1b4006ebeb8f23a14e42d8d3b7428f42b7f2090a20f4190572c95bdfed08060"`,
+      `"100fbafced237635822581e59188af354f657a7716024c8c340ab0c0db178c18"`,
     );
   });
 });
