@@ -50,7 +50,11 @@ async function rateOf(count: number, work: () => unknown): Promise<number> {
 }
 
 async function measure(directory: string, bytes: number, blobValueBytesMin: number): Promise<Record<string, number>> {
-  await using engine = await Engine.open(directory, { memoryBytes: 192 * 2 ** 20, blobValueBytesMin });
+  await using engine = await Engine.open(directory, {
+    durability: 'os',
+    memoryBytes: 192 * 2 ** 20,
+    blobValueBytesMin,
+  });
   const keys = Math.ceil(dataBytes / bytes);
   const startOf = (id: number): number => Math.imul(id, 0x9e3779b1) >>> 8;
   const write = async (rounds: number, seed: number): Promise<void> => {

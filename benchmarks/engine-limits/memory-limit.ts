@@ -63,7 +63,7 @@ async function run({ directory, entries, processesFile }: Task): Promise<Record<
     figures[`${name}PeakMiB`] = residentMiB().peak;
     process.stderr.write(`[show] ${name}: ${seconds.toFixed(1)} s, peak ${residentMiB().peak} MiB\n`);
   };
-  const engine = await Engine.open(directory, { memoryBytes: MEMORY_BYTES, codec: 'none' });
+  const engine = await Engine.open(directory, { durability: 'os', memoryBytes: MEMORY_BYTES, codec: 'none' });
   const draw = new Draw();
   const value = draw.bytes(VALUE_BYTES, 1);
   await timed('fill', entries, () =>

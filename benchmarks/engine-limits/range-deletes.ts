@@ -48,7 +48,7 @@ export function showRangeDeletes(): Promise<ShowResult> {
 }
 
 async function filled(path: string): Promise<Engine> {
-  const engine = await Engine.open(path, OPTIONS);
+  const engine = await Engine.open(path, { durability: 'os', ...OPTIONS });
   const value = new Draw().bytes(100, 0.5);
   await inBatches(engine, ENTRIES, (batch, i) => void batch.put(keyOf(i), value));
   await engine.flush();

@@ -47,7 +47,7 @@ export function showSpace(): Promise<ShowResult> {
 
 /** Of all files once there is nothing left to do, the log flushed. */
 async function settledSize(path: string, write: (engine: Engine) => Promise<void>): Promise<number> {
-  const engine = await Engine.open(path);
+  const engine = await Engine.open(path, { durability: 'os' });
   try {
     await write(engine);
     await engine.flush();

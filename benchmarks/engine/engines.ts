@@ -54,10 +54,10 @@ async function kvd(packageName: string): Promise<Open> {
   // A static import would add to the memory of the peers' processes.
   const { Engine, WriteBatch } = (await import(packageName)) as typeof import('@kvd/lsm');
   return async (directory, { durableWriters, blockCacheSizeBytes }) => {
-    const engine = await Engine.open(
-      directory,
-      blockCacheSizeBytes ? { blockCacheSizeBytes, rowCacheSizeBytes: 0 } : {},
-    );
+    const engine = await Engine.open(directory, {
+      durability: 'os',
+      ...(blockCacheSizeBytes ? { blockCacheSizeBytes, rowCacheSizeBytes: 0 } : {}),
+    });
     const writeOptions = durableWriters ? ({ durability: 'sync' } as const) : undefined;
     const batch = new WriteBatch();
     return {

@@ -98,7 +98,8 @@ Method:
   --fill-seconds for them, so that their rates include compaction. Reads and YCSB first warm up,
   untimed, for half of --seconds, with the same limit on operations.
 
-  Every engine has its default settings and returns bytes that the caller may keep. lmdb has noSync
+  Every engine has its default settings and returns bytes that the caller may keep. kvd has
+  durability os, and sync for durable writes. lmdb has noSync
   and uses putSync, except for durable writes. rocksdb-js uses synchronous puts and gets, and syncs
   its log after a durable put. better-sqlite3 has WAL, WITHOUT ROWID and one transaction per put,
   with synchronous=FULL only for durable writes.`;

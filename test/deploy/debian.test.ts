@@ -43,7 +43,7 @@ test('the programs need nothing outside the package', async () => {
   expect(await kvd('--version')).toContain((await succeed(['dpkg-deb', '--field', archive, 'Version'])).trim());
   // These load the certificate libraries, and the engine with its native compression.
   await kvd('certs', join(directory, 'certificates'));
-  await kvd('db', 'bench', join(directory, 'store'), '--entries', '5000');
+  await kvd('db', 'bench', join(directory, 'store'), '--entries', '5000', '--writers', '50');
   expect(readdirSync(join(root, 'node_modules/@napi-rs'))).toContainEqual(expect.stringMatching(/^snappy-linux/));
 });
 

@@ -23,7 +23,7 @@ export interface OpenOptions {
 }
 
 export interface WriteOptions {
-  /** True resolves after the write is synced to disk. Otherwise the engine's `durability` option applies. */
+  /** True resolves after the write is synced to disk. Otherwise it is synced within a second. */
   readonly sync?: boolean | undefined;
 }
 
@@ -40,6 +40,8 @@ const SIZES = [
   { from: 'maxOpenFiles', to: 'openTablesMax', min: 64, max: 50_000 },
 ] as const;
 
+/** As in `level`, a write without `sync` does not wait for the disk. The interval leaves half a second for the sync itself. */
+const SYNC_LATER: EngineOptions = { durability: 'interval', syncIntervalMs: 500 };
 const SYNC: EngineWriteOptions = Object.freeze({ durability: 'sync' });
 
 export function engineOptionsOf(options: OpenOptions): EngineOptions {
@@ -49,7 +51,7 @@ export function engineOptionsOf(options: OpenOptions): EngineOptions {
     return [[to, Math.min(max, Math.max(min, Math.floor(size)))] as const];
   });
   const codec: EngineOptions = options.compression === false ? { codec: 'none' } : {};
-  return { ...Object.fromEntries(sizes), ...codec, ...options.engine };
+  return { ...SYNC_LATER, ...Object.fromEntries(sizes), ...codec, ...options.engine };
 }
 
 export function writeOptionsOf(options: WriteOptions): EngineWriteOptions | undefined {

@@ -46,6 +46,8 @@ describe('opening', () => {
       openTablesMax: 50_000,
       tableSizeBytes: 2048,
       codec: 'none',
+      durability: 'interval',
+      syncIntervalMs: 500,
     });
     const db = await open(1, { ...options, multithreading: true, blockRestartInterval: 8 });
     expect(await db.get('000000', { fillCache: false })).toBe('value of 000000');

@@ -278,6 +278,7 @@ async function build(base: Base, recovered: Recovered): Promise<EngineParts> {
       data: new Set(versions.current.files().map(({ number }) => number)),
       logNumber: logs.currentNumber,
       manifestNumber: versions.manifestNumber,
+      foreign: recovered.foreign,
     });
     await called((done) => remover.whenIdle(done));
     if (recovered.report.tailDoubt)

@@ -22,3 +22,4 @@ export type { Shares, WorkShares } from './task-runner/work-shares.ts';
 export { workSharesOf } from './task-runner/worker-runner.ts';
 export { SPLICE_MARK, SPLICE_OPERATOR } from './encoding/splice.ts';
 export { ValueHead } from './encoding/head-patch.ts';
+export { isEngineFile } from './file-system/file-names.ts';

@@ -141,9 +141,9 @@ export interface EngineOptions {
    */
   readonly leakWarningMs?: number;
   /**
-   * Durability of `put`, `delete`, `merge` and `write` that name none. The default is what LevelDB does: a write
-   * survives a killed process, not a power failure.
-   * @default 'os'
+   * Durability of `put`, `delete`, `merge` and `write` that name none. Writes that wait at the same time share one
+   * sync. A lower durability is faster for a lone writer, and can lose resolved writes.
+   * @default 'sync'
    */
   readonly durability?: Durability;
   /**
@@ -213,7 +213,7 @@ export const DEFAULTS: ResolvedOptions = Object.freeze({
   syncIntervalMs: 1000,
   memoryBytes: 0,
   leakWarningMs: 600_000,
-  durability: 'os',
+  durability: 'sync',
   spaceReserveBytes: 0,
   readOnly: false,
   extensionModules: [],

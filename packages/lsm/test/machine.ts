@@ -44,7 +44,7 @@ export class Machine {
     return this.#process.isDead;
   }
 
-  /** Opens the engine in a new process. */
+  /** Opens the engine in a new process. Writes are not synced unless a test asks for it, so that a crash can lose them. */
   open(options: EngineOptions = {}, directory = DIRECTORY): Promise<Engine> {
     const process = { isDead: false };
     this.#process = process;
@@ -59,7 +59,7 @@ export class Machine {
     this.jobsShortOfOutputs = 0;
     return Engine.open(
       directory,
-      { writeDelayMaxMs: 0, ...options },
+      { writeDelayMaxMs: 0, durability: 'os', ...options },
       { fileSystem, timers, random: this.#random, tasks, log, memoryLimitBytes: MEMORY_BYTES },
     );
   }

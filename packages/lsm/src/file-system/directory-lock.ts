@@ -30,6 +30,11 @@ export function decodeLockHolder(text: string): LockHolder | undefined {
   }
 }
 
+/** A crash can leave a lock file empty, cut off or filled with zeros. Any other content belongs to another program. */
+export function mayBeLockFile(text: string): boolean {
+  return '{"format":'.startsWith(text.replaceAll('\0', '').slice(0, 10));
+}
+
 /** The `EBUSY` error for a second opener, and for a holder that was fenced. */
 export function directoryBusy(directory: string, holder: LockHolder | undefined): FileError {
   const what =

@@ -2,11 +2,15 @@
  * Names of the files in an engine's directory. A number is issued once, ever, for all kinds of file alike, so
  * a name never comes back with another meaning (docs/reference/formats.md "Conventions").
  */
+import { LOCK_FILE_NAME } from './directory-lock.ts';
 
 export const CURRENT_FILE = 'CURRENT';
 export const CURRENT_TEMPORARY_FILE = 'CURRENT.tmp';
 /** Unreferenced tables and blob files found at open are moved here, and removed at the open after. */
 export const TRASH_DIRECTORY = 'trash';
+
+/** The next CURRENT, and the next LOCK of some process. */
+const TEMPORARY = /^(CURRENT|LOCK\.\d+)\.tmp$/;
 
 const NAMES = {
   table: tableFileName,
@@ -44,7 +48,7 @@ export function markerFileName(number: number): string {
 /** What a name stands for. Names that the engine does not make are `unknown`, and are left alone. */
 export function parseFileName(name: string): FileName {
   if (name === CURRENT_FILE) return { type: 'current' };
-  if (name.endsWith('.tmp')) return { type: 'temporary' };
+  if (TEMPORARY.test(name)) return { type: 'temporary' };
   const manifest = /^MANIFEST-(\d{6,16})$/.exec(name);
   if (manifest !== null) return numbered('manifest', manifest[1] as string, name);
   const marker = /^INGESTED-(\d{6,16})$/.exec(name);
@@ -56,6 +60,11 @@ export function parseFileName(name: string): FileName {
     numberedFile[1] as string,
     name,
   );
+}
+
+/** Whether an engine makes files of this name. Code that removes an engine's files must leave all others alone. */
+export function isEngineFile(name: string): boolean {
+  return name === LOCK_FILE_NAME || parseFileName(name).type !== 'unknown';
 }
 
 /** The number in a path or a name. Undefined if it names no file of that type. */

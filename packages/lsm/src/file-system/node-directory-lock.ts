@@ -23,8 +23,9 @@ import {
   encodeLockHolder,
   LOCK_FILE_NAME,
   type LockHolder,
+  mayBeLockFile,
 } from './directory-lock.ts';
-import { errorCode } from './file-error.ts';
+import { errorCode, fileError } from './file-error.ts';
 
 /** How often a holder checks whether it was asked, and whether the file is still its own. */
 const LOOK_MS = 1000;
@@ -221,6 +222,8 @@ function writeLockFile(directory: string, holder: LockHolder): void {
     writeWhole(path, text, 'wx');
   } catch (error) {
     if (errorCode(error) !== 'EEXIST') throw error;
+    if (!mayBeLockFile(fs.readFileSync(path, 'utf8')))
+      throw fileError('EEXIST', 'lock', path, 'another program made this file; choose an empty directory');
     const temporary = `${path}.${process.pid}.tmp`;
     writeWhole(temporary, text, 'w');
     fs.renameSync(temporary, path);

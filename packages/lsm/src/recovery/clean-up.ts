@@ -14,14 +14,22 @@ export interface LiveFiles {
   readonly data: ReadonlySet<number>;
   readonly logNumber: number;
   readonly manifestNumber: number;
+  /** Names that only look like the engine's. */
+  readonly foreign: ReadonlySet<string>;
 }
 
 /** Names that the engine does not make are left alone. */
 export function cleanUp(fileSystem: FileSystem, directory: string, remover: FileRemover, live: LiveFiles): void {
   const trash = `${directory}/${TRASH_DIRECTORY}`;
   fileSystem.mkdir(trash);
-  for (const name of fileSystem.readdir(trash)) remover.remove(`${TRASH_DIRECTORY}/${name}`);
+  for (const name of fileSystem.readdir(trash)) {
+    const file = parseFileName(name);
+    // A file in the trash is older than the log that this open has begun.
+    const isDiscarded = (file.type === 'table' || file.type === 'blob') && file.number < live.logNumber;
+    if (isDiscarded) remover.remove(`${TRASH_DIRECTORY}/${name}`);
+  }
   for (const name of fileSystem.readdir(directory)) {
+    if (live.foreign.has(name)) continue;
     const file = parseFileName(name);
     if (file.type === 'table' || file.type === 'blob') {
       if (!live.data.has(file.number)) fileSystem.rename(`${directory}/${name}`, `${trash}/${name}`);

@@ -21,6 +21,7 @@ import { assertHasIngestions, EMPTY_STATE, type EngineState, stateOf } from '../
 import { readManifest } from '../version/manifest.ts';
 import type { BlobMeta } from '../blob/blob-format.ts';
 import { fileNameOf, type TableMeta } from '../version/version.ts';
+import { foreignFiles } from './foreign-files.ts';
 import { type RecoveryDependencies, Replay } from './replay.ts';
 import { assertNoLogWritten, type LogHistory, readLogs } from '../wal/log-history.ts';
 import type { LogRecord } from '../wal/log-reader.ts';
@@ -55,14 +56,19 @@ export interface Recovered {
   readonly arenas: ArenaPool;
   /** Their batches, which must be durable in the new log before a MANIFEST lists it. */
   readonly carried: readonly LogRecord[];
+  /** The names of other programs' files that look like the engine's. */
+  readonly foreign: ReadonlySet<string>;
   readonly manifestNumber: number;
   readonly report: RecoveryReport;
 }
 
 /** Reads the directory and writes nothing but new tables. Throws when anything durable is damaged. */
 export async function recover(dependencies: RecoveryDependencies): Promise<Recovered> {
-  const names = dependencies.fileSystem.readdir(dependencies.directory);
-  const found = readState(dependencies, names);
+  const { fileSystem, directory } = dependencies;
+  const allNames = fileSystem.readdir(directory);
+  const found = readState(dependencies, allNames);
+  const foreign = foreignFiles(fileSystem, directory, allNames, found.state.nextFileNumber);
+  const names = allNames.filter((name) => !foreign.has(name));
   const nextFileNumber = Math.max(
     found.state.nextFileNumber,
     largestNumber(names) + 1,
@@ -74,8 +80,8 @@ export async function recover(dependencies: RecoveryDependencies): Promise<Recov
     checkSize(dependencies, file);
     if (index % SIZES_PER_TURN === 0) await nextTurn(dependencies.timers);
   }
-  if (state.logs.length === 0) assertNoLogWritten(dependencies.fileSystem, dependencies.directory, names);
-  const history = readLogs(dependencies.fileSystem, dependencies.directory, names, state.logs);
+  if (state.logs.length === 0) assertNoLogWritten(fileSystem, directory, names);
+  const history = readLogs(fileSystem, directory, names, state.logs);
   const replay = new Replay(dependencies, state);
   await replay.run(history);
   const { memtables, arenas, carried } = replay;
@@ -85,6 +91,7 @@ export async function recover(dependencies: RecoveryDependencies): Promise<Recov
     memtables,
     arenas,
     carried,
+    foreign,
     manifestNumber: found.manifestNumber,
     report,
   };

@@ -126,11 +126,11 @@ async function pour(
     entries++;
     bytes += walk.key.length + walk.value.length;
     if (batch.byteLength < BATCH_BYTES) continue;
-    await engine.write(batch);
+    await engine.write(batch, { durability: 'os' });
     batch.clear();
     onProgress?.(entries);
   }
-  await engine.write(batch);
+  await engine.write(batch, { durability: 'os' });
   await engine.flush();
   // Writing this fast leaves many small tables.
   await engine.settled();

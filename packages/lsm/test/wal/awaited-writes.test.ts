@@ -32,3 +32,12 @@ test('empty batches and large values let the event loop turn', async () => {
   expect(await turnsOf(100, () => engine.write(new WriteBatch()))).toBeGreaterThan(90);
   expect(await turnsOf(20, () => engine.put('k', Buffer.alloc(100_000)))).toBeGreaterThan(8);
 });
+
+test('with the default durability, a resolved write survives a power failure', async () => {
+  const machine = new Machine();
+  const engine = await machine.open({ durability: undefined });
+  await engine.put('order', 'paid');
+  machine.crash('drop-all');
+  await using again = await machine.open();
+  expect(again.getSync('order', { encoding: 'utf8' })).toBe('paid');
+});

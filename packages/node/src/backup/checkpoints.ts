@@ -13,10 +13,9 @@ import { SHARDS_MAX } from '@kvd/ring/internal';
 import type { FileTransfer, PieceSource } from '../peers/file-transfer.ts';
 import { sha256 } from '../runtime/node-mac.ts';
 import type { Runtime } from '../runtime/runtime.ts';
-import { type CheckpointFile, checkpointFiles, removeCheckpoint } from './checkpoint-folder.ts';
+import { type CheckpointFile, checkpointFiles, checkpointFolders, removeCheckpoint } from './checkpoint-folder.ts';
 import type { BorrowedFlush, KeptFlushes } from './kept-flushes.ts';
 import { FileChunks, type StoredFile } from './file-chunks.ts';
-import { readableNames } from '../runtime/files.ts';
 
 /** For each engine. A backup holds up to two at a time. */
 const CHECKPOINTS_MAX = 4;
@@ -65,7 +64,7 @@ export class Checkpoints {
     this.#fileSystem = dependencies.runtime.fileSystem;
     this.#directory = `${dataDirectory}/checkpoints`;
     this.#cleaned = Promise.all(
-      readableNames(this.#fileSystem, this.#directory).map((name) =>
+      checkpointFolders(this.#fileSystem, this.#directory).map((name) =>
         removeCheckpoint(dependencies.runtime, `${this.#directory}/${name}`),
       ),
     );

@@ -11,11 +11,10 @@
  * its generation is deleted or its folder is used again, so a note never stands for data that is gone.
  */
 import { type DiskSpace, type Engine, WriteBatch } from '@kvd/lsm';
-import { readableNames } from '../runtime/files.ts';
 import { NextStep } from '../runtime/next-step.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { NodeConfig } from '../settings/config.ts';
-import { type CheckpointFile, checkpointFiles, removeCheckpoint } from './checkpoint-folder.ts';
+import { type CheckpointFile, checkpointFiles, checkpointFolders, removeCheckpoint } from './checkpoint-folder.ts';
 import {
   awaitsCheckpoint,
   deleteNote,
@@ -175,7 +174,7 @@ export class KeptFlushes {
 
   #load(): void {
     const { engine, config, runtime } = this.#deps;
-    const names = readableNames(runtime.fileSystem, this.#directory).filter((name) => /^\d+$/.test(name));
+    const names = checkpointFolders(runtime.fileSystem, this.#directory);
     if (config.keepFlushedMs === 0 && names.length === 0) return;
     for (const folder of names.map(Number)) this.#measure(folder);
     for (const note of loadNotes(engine)) {

@@ -18,7 +18,6 @@
 import { Buffer } from 'node:buffer';
 import {
   type Engine,
-  type FileSystem,
   inspect,
   LsmError,
   NodeFileSystem,
@@ -39,6 +38,7 @@ import { MERGE_OPERATOR } from '../always-writable/replica/records/slot-sums.ts'
 import type { Random } from '../runtime/runtime.ts';
 import { PLACE_BYTES } from '../always-writable/replica/records/known-address.ts';
 import { readableNames } from '../runtime/files.ts';
+import { engineFilesIn } from '../runtime/files.ts';
 
 const PREFIX = 'engine.refused-';
 const UNFINISHED = '.unfinished';
@@ -85,7 +85,7 @@ export async function takeOver(
   const fill = async (): Promise<{ readonly engine: Engine; readonly report: SalvageReport }> => {
     // Remove what an earlier attempt left behind.
     fileSystem.mkdir(place);
-    removeFiles(fileSystem, place);
+    for (const path of engineFilesIn(fileSystem, place)) fileSystem.unlink(path);
     const made = await open();
     const take = taking(made, refuseStopped);
     const options = { fileSystem, random, mergeOperatorName: MERGE_OPERATOR };
@@ -149,12 +149,4 @@ function taking(engine: Engine, refuseStopped: () => void): (key: Buffer, value:
       hints.put(batch, target, address, recordOfHint(value));
     }
   };
-}
-
-function removeFiles(fileSystem: FileSystem, directory: string): void {
-  for (const name of fileSystem.readdir(directory)) {
-    const path = `${directory}/${name}`;
-    if (fileSystem.size(path) === undefined) removeFiles(fileSystem, path);
-    else fileSystem.unlink(path);
-  }
 }

@@ -1,7 +1,7 @@
 /** Small operations on a file system. They throw its errors. */
 import { Buffer } from 'node:buffer';
 import type { FileSystem } from '@kvd/lsm';
-import { withFile } from '@kvd/lsm/internal';
+import { isEngineFile, withFile } from '@kvd/lsm/internal';
 
 /** Replaces the file atomically and durably. */
 export function replaceFile(
@@ -36,4 +36,13 @@ export function readableNames(fileSystem: FileSystem, directory: string): readon
   } catch {
     return [];
   }
+}
+
+/** The paths of the files that an engine has made in the directory and in its trash. None if the directory does not exist. */
+export function engineFilesIn(fileSystem: FileSystem, directory: string): readonly string[] {
+  const pathsIn = (folder: string): readonly string[] =>
+    namesIn(fileSystem, folder)
+      .filter(isEngineFile)
+      .map((name) => `${folder}/${name}`);
+  return [...pathsIn(directory), ...pathsIn(`${directory}/trash`)];
 }

@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { Engine, NodeRandom } from '@kvd/lsm';
 import { TransferThrottle } from '@kvd/replication/internal';
 import { expect, onTestFinished, test } from 'vitest';
@@ -13,7 +13,7 @@ import { ManualTime } from '../fakes/manual-time.ts';
 const MIB = 2 ** 20;
 
 /** A checkpoint with one table of 2.5 MiB. `beforeStep` runs before each step of the scheduler. */
-async function begin(beforeStep = () => {}) {
+async function begin(beforeStep = () => {}, prepare = (_directory) => {}) {
   const directory = mkdtempSync(join(tmpdir(), 'kvd-checkpoints-'));
   const engine = await Engine.open(join(directory, 'engine'));
   onTestFinished(async () => {
@@ -36,12 +36,21 @@ async function begin(beforeStep = () => {}) {
     log: () => {},
     random: new NodeRandom(),
   };
+  prepare(directory);
   const checkpoints = new Checkpoints({ engine, fileTransfer, runtime }, directory);
   const owner = {};
   const { number, files, name: checkpoint } = await checkpoints.begin(owner);
   const { name } = files.find((each) => each.name.endsWith('.blob'));
   const bytes = readFileSync(join(directory, 'checkpoints', `${number}`, name));
-  return { checkpoints, owner, file: { checkpoint: number, name }, named: { checkpoint, name }, bytes, counts };
+  return {
+    checkpoints,
+    owner,
+    file: { checkpoint: number, name },
+    named: { checkpoint, name },
+    directory,
+    bytes,
+    counts,
+  };
 }
 
 test('a backup reads and hashes one MiB in each step of the scheduler', async () => {
@@ -67,4 +76,15 @@ test('another connection reads a range by the name of a checkpoint, until that o
 test('a checksum fails if its checkpoint ends meanwhile', async () => {
   const { checkpoints, owner, file } = await begin(() => checkpoints.end(owner));
   await expect(checkpoints.sum(owner, file)).rejects.toThrow(/no such checkpoint/);
+});
+
+test("a start removes the checkpoints that were left behind, and no other program's files", async () => {
+  const names = ['7/000004.sst', '7/model.bin', 'run-1/000004.sst'];
+  const { directory } = await begin(undefined, (data) => {
+    for (const name of names) {
+      mkdirSync(dirname(join(data, 'checkpoints', name)), { recursive: true });
+      writeFileSync(join(data, 'checkpoints', name), name);
+    }
+  });
+  expect(names.filter((name) => existsSync(join(directory, 'checkpoints', name)))).toEqual(names.slice(1));
 });

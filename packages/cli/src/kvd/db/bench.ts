@@ -37,7 +37,7 @@ export async function runBench(context: DatabaseContext): Promise<number> {
     entries: numberFlag(flags, 'entries', 100_000, 1e9),
     valueBytes: numberFlag(flags, 'value-bytes', 100, VALUE_BYTES_MAX),
     writers: numberFlag(flags, 'writers', 1, 10_000),
-    durability: (flags['durability'] ?? 'os') as Durability,
+    durability: (flags['durability'] ?? 'sync') as Durability,
   };
   assertVacant(directory, 'bench');
   const { results, sizeBytes } = await guarded(directory, () => measureAll(directory, options, isWatched));

@@ -106,18 +106,16 @@ function addChanging(add: Add, run: Runner): void {
   const bench = add('bench', 'fill a new directory and read it, and report throughput and latencies', {
     notes:
       'DIR must be missing or empty, and stays when it is done. Percentiles are of single operations, in milliseconds.',
-    examples: [
-      'kvd db bench /tmp/bench',
-      'kvd db bench /mnt/disk/bench --entries 1000000 --durability sync --writers 50',
-    ],
+    examples: ['kvd db bench /tmp/bench', 'kvd db bench /mnt/disk/bench --entries 1000000 --writers 50'],
   })
     .option('--entries <number>', 'how many (default: 100000)')
     .option('--value-bytes <number>', 'size of a value (default: 100)')
     .option('--writers <number>', 'concurrent writes (default: 1)')
     .addOption(
-      withChoices(new Option('--durability <degree>', 'how durable a write is when it is acknowledged (default: os)'), [
-        ...['memory', 'os', 'interval', 'sync'],
-      ]),
+      withChoices(
+        new Option('--durability <degree>', 'how durable a write is when it is acknowledged (default: sync)'),
+        [...['memory', 'os', 'interval', 'sync']],
+      ),
     );
   run(bench, async () => (await import('./bench.ts')).runBench);
 }

@@ -10,8 +10,8 @@
 import { Buffer } from 'node:buffer';
 import { crc32 } from 'node:zlib';
 import type { FileSystem } from '@kvd/lsm';
-import { withFile } from '@kvd/lsm/internal';
-import { namesIn, replaceFile } from '../../runtime/files.ts';
+import { isEngineFile, withFile } from '@kvd/lsm/internal';
+import { engineFilesIn, namesIn, replaceFile } from '../../runtime/files.ts';
 
 export const FOLDERS = ['a', 'b'] as const;
 export type Folder = (typeof FOLDERS)[number];
@@ -117,7 +117,7 @@ export class DatabaseDirectory {
 
   /** Removes the engine in the folder, which must be closed. */
   async empty(folder: Folder): Promise<void> {
-    const files = [...this.#filesIn(folder), ...this.#filesIn(`${folder}/trash`)];
+    const files = engineFilesIn(this.#fileSystem, `${this.path}/${folder}`);
     for (const path of files)
       await new Promise<void>((resolve, reject) =>
         this.#fileSystem.unlinkAsync(path, (error) => (error === undefined ? resolve() : reject(error))),
@@ -128,7 +128,7 @@ export class DatabaseDirectory {
   #filesIn(folder: string): readonly string[] {
     const directory = `${this.path}/${folder}`;
     return namesIn(this.#fileSystem, directory)
-      .map((name) => `${directory}/${name}`)
-      .filter((path) => this.#fileSystem.size(path) !== undefined);
+      .filter(isEngineFile)
+      .map((name) => `${directory}/${name}`);
   }
 }
