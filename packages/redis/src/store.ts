@@ -93,8 +93,10 @@ export interface KeyUsage {
 }
 
 export interface Store extends KeyReader, Limits {
-  /** Only where a database can be a standby: lets the transaction write, and moves the position from `from` on. */
-  advance?(from: string, to: { readonly position: string; readonly timeMs: number }): void;
+  /** Only where a database can be a standby: lets the transaction write, and moves the position of the key's shard. */
+  advance?(from: string, to: { readonly position: string; readonly timeMs: number }, key: Buffer): void;
+  /** True after `advance`. */
+  readonly appliesChanges?: boolean;
   /** Absent if the uses of keys are not tracked. */
   readonly cache?: { usageOf(key: Buffer): KeyUsage; noteUse(key: Buffer): void } | undefined;
   readonly write: KeyWriter;

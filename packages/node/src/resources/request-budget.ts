@@ -97,6 +97,7 @@ export class RequestBudget {
   #commandBytes = 0;
   /** The work since `keepAlive` was last called. */
   #quietBytes = 0;
+  #isPooled = false;
 
   constructor(limits: BudgetLimits) {
     this.#limits = limits;
@@ -158,6 +159,11 @@ export class RequestBudget {
     );
   }
 
+  /** Lets the data take what the overhead leaves unused. The limit on their sum stays the same. */
+  poolMemory(): void {
+    this.#isPooled = true;
+  }
+
   /** Ends all limits: the rest of the reply is made in pieces, between which others are served. */
   lift(): void {
     this.#limits = UNLIMITED;
@@ -172,7 +178,7 @@ export class RequestBudget {
     const { memoryBytes, onLarge } = this.#limits;
     const dataBytes = this.keptBytes - this.#keptAsOverhead + this.#commandBytes + moreBytes;
     const bytes = dataBytes + this.#overheadBytes;
-    if (dataBytes <= memoryBytes && this.#overheadBytes <= memoryBytes)
+    if (this.#isPooled ? bytes <= 2 * memoryBytes : dataBytes <= memoryBytes && this.#overheadBytes <= memoryBytes)
       return bytes > SMALL_REQUEST_BYTES ? onLarge?.(bytes) : undefined;
     const most = `${Math.floor(memoryBytes / MEBIBYTE)} MB`;
     throw tooMuch(

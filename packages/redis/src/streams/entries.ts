@@ -80,7 +80,7 @@ export const xsetid: Run = (store, args) => {
   const lastId = idOf(args[2]);
   const smaller = (than: string): Refused => new Refused(`ERR The ID specified in XSETID is smaller than the ${than}`);
   let added: bigint | undefined;
-  let deletedId = 0n;
+  let deletedId: bigint | undefined;
   for (let i = 3; i < args.length; i += 2) {
     const option = i + 1 < args.length ? optionName(args[i]) : '';
     if (option === 'ENTRIESADDED') {
@@ -100,7 +100,9 @@ export const xsetid: Run = (store, args) => {
   if (top !== undefined && lastId < top.id) throw smaller('target stream top item');
   if (added !== undefined && added < stream.length)
     throw new Refused('ERR The entries_added specified in XSETID is smaller than the target stream length');
-  stream.setTotals({ lastId, added: added ?? totals.added, maxDeletedId: deletedId || totals.maxDeletedId });
+  // Redis takes 0-0 for "no change". In the change logs of 0.6.0, it undoes the effect of an XDEL that stands for a trim.
+  if (deletedId === 0n && !store.appliesChanges) deletedId = undefined;
+  stream.setTotals({ lastId, added: added ?? totals.added, maxDeletedId: deletedId ?? totals.maxDeletedId });
   return OK;
 };
 

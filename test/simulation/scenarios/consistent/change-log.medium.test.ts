@@ -50,6 +50,64 @@ test('a list that LMOVE empties and fills keeps its deadline in the changes', as
   expect((await read(position))[1][0].at(-1)).toBe('write PEXPIREAT l 9000000000000');
 });
 
+test('an edit of a document is logged with its deadline', async () => {
+  const { say, read } = await withLog(ALONE);
+  await say('JSON.SET', 'j', '$', '[]');
+  await say('PEXPIREAT', 'j', '9000000000000');
+  const [position] = await read('$');
+  await say('JSON.ARRAPPEND', 'j', '$', '1');
+  expect((await read(position))[1]).toEqual([['write JSON.SET j $ [1]', 'write PEXPIREAT j 9000000000000']]);
+});
+
+test('a trim that passes a pending entry is logged as a trim, which leaves the highest deleted ID', async () => {
+  const { pipeline, say, read } = await withLog(ALONE);
+  const entries = [1, 2, 3].map((i) => `XADD s ${i}-1 f v`);
+  const lines = [...entries, 'XGROUP CREATE s g 0', 'XREADGROUP GROUP g c STREAMS s >', 'XACK s g 2-1'];
+  await pipeline(lines.map((line) => line.split(' ')));
+  const [position] = await read('$');
+  await say('XTRIM', 's', 'MAXLEN', '0', 'ACKED');
+  expect((await read(position))[1]).toEqual([['write XTRIM s MAXLEN 2 ACKED']]);
+});
+
+test('a standby resets the highest deleted ID as a log of 0.6.0 says, and a client cannot', async () => {
+  const { pipeline, say } = await start(ALONE);
+  const trim = (id) => [
+    ['XDEL', 's', id],
+    ['XSETID', 's', '3-1', 'MAXDELETEDID', '0-0'],
+  ];
+  const deletedId = async () => textOf(await say('XINFO', 'STREAM', 's')).match(/max-deleted-entry-id\W+(\d+-\d+)/)[1];
+  await pipeline([...[1, 2, 3].map((i) => ['XADD', 's', `${i}-1`, 'f', 'v']), ...trim('2-1')]);
+  expect(await deletedId()).toBe('2-1');
+  await say('KVD.DATABASE', 'ROLE', '1', 'STANDBY');
+  await pipeline([['MULTI'], ['KVD.ADVANCE', '', 'a', '1'], ...trim('3-1'), ['EXEC']]);
+  expect(await deletedId()).toBe('0-0');
+});
+
+test('writes stay in the order of their acknowledgements when a leader hands over', async () => {
+  const { say, read, key, cluster, scenario } = await withLog({ shards: 4 });
+  const keys = range(60).map((i) => key(i % 4, `k${i}`));
+  for (const [i, each] of keys.entries()) {
+    if (i === 10) cluster.up[1].databases.handOver();
+    await say('SET', each, '');
+    await scenario.wait(10);
+  }
+  expect(groupsOf(cluster.up[0]).map(({ status }) => status.leader)).not.toContain(cluster.up[1].id);
+  expect((await read('0'))[1].flat()).toEqual(keys.map((each) => `write SET ${each} `));
+});
+
+test('blocked clients get UNBLOCKED when their database becomes a standby', async () => {
+  const { say, key, cluster, scenario } = await start({ shards: 4 });
+  const commands = [
+    ['BLPOP', key(1), '0'],
+    ['BLPOP', key(2), key(3), '0'],
+    ['XREAD', 'BLOCK', '0', 'STREAMS', 's', '$'],
+  ];
+  const blocked = commands.map((command, i) => scenario.client(cluster.up[i], (link) => link.send([command])));
+  await scenario.wait(500);
+  await say('KVD.DATABASE', 'ROLE', '1', 'STANDBY');
+  expect((await scenario.finish(Promise.all(blocked))).flat()).toEqual(Array(3).fill(errorLike(/^UNBLOCKED/)));
+});
+
 test('a blocked reader gets the next matching change, and its position passes the others', async () => {
   const { say, read, scenario, cluster } = await withLog({ shards: 4 });
   const [first] = await read('$');

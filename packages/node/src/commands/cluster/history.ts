@@ -9,6 +9,7 @@ import {
   Refused,
   type Run,
   readDecimal,
+  SYNTAX,
   spells,
 } from '@kvd/redis';
 import { isConsistent } from '../../cluster/keyspaces/database-layout.ts';
@@ -100,11 +101,13 @@ function apply(call: Call, make: TableChange): void {
   });
 }
 
+/** `KVD.ADVANCE from to ms [key]`. */
 const advance: Run = (store, args) => {
+  if (args.length > 5) throw new Refused(SYNTAX);
   const timeMs = readDecimal(args[3] as Buffer);
   if (!Number.isSafeInteger(timeMs) || timeMs < 0) throw new Refused('ERR kvd: the time must be in milliseconds');
   if (store.advance === undefined) throw new Refused('ERR kvd: the database is not a standby');
-  store.advance(String(args[1]), { position: String(args[2]), timeMs });
+  store.advance(String(args[1]), { position: String(args[2]), timeMs }, args[4] ?? NOTHING);
   return OK;
 };
 
@@ -124,13 +127,13 @@ export const HISTORY_COMMANDS: readonly CommandSpec[] = [
   },
   {
     name: 'kvd.advance',
-    arity: 4,
+    arity: -4,
     flags: ['write', 'admin', 'noscript'],
     categories: ['clusteradmin'],
     group: 'kvd',
     alone: true,
     // The empty key is in shard 0, which keeps the position. Its lock puts the transactions of two tools in order.
-    findKeys: () => [NOTHING],
+    findKeys: (args) => [args[4] ?? NOTHING],
     run: advance,
   },
 ];

@@ -7,7 +7,8 @@
  * - The shard's `mark` promises that the engine has every change with a stamp up to it. A reader merges what lies below
  *   the marks of all shards.
  * - The stored `ceiling` is above every stamp that was issued or adopted. The next leader starts there, so it keeps the
- *   promises of this one whatever its clock says.
+ *   promises of this one whatever its clock says. It waits until its clock has reached the ceiling, or its changes would
+ *   come after the later ones of other shards.
  */
 import { ByteWriter, fields } from '@kvd/replication/internal';
 import { type HistorySettings, NO_HISTORY } from '../../cluster/keyspaces/history-settings.ts';
@@ -28,8 +29,10 @@ import {
   writeEntry,
 } from './log-records.ts';
 
-/** The ceiling is raised this far at a time, so that few marks need a log entry. */
-const CEILING_STAMPS = 1000 * STAMPS_PER_MS;
+/** The ceiling is raised this far at a time, so that few marks need a log entry. A new leader may have to wait as long. */
+const CEILING_STAMPS = 250 * STAMPS_PER_MS;
+/** A new leader waits no longer, because a ceiling that is further ahead comes from a wrong clock. */
+const CEILING_WAIT_MS_MAX = 1000;
 /** A segment takes this part of the limits on size and age. */
 const SEGMENTS = 16;
 /** What a record takes in the engine beside its value. */
@@ -93,6 +96,12 @@ export class ChangeLog {
     this.state.progress = NO_PROGRESS;
     this.#dropAll();
     this.state.last = this.state.trimmedUntil = this.#nextStamp(0);
+  }
+
+  /** How long a new leader has to wait until its stamps follow its clock. A single shard is in order without that. */
+  waitForClockMs(nowMs: number): number {
+    if (this.#shards === 1 || this.state.settings.logId === 0) return 0;
+    return Math.max(0, Math.min(CEILING_WAIT_MS_MAX, Math.ceil(this.clock / STAMPS_PER_MS - nowMs)));
   }
 
   /** The engine has every change up to this stamp, and no later one gets a stamp up to it. */

@@ -27,7 +27,7 @@ export interface Segment {
   bytes: number;
 }
 
-/** How far a standby has come. Only shard 0 has it. */
+/** How far a standby has come. Shard 0 has the position, and the others count the commands that they have applied alone. */
 export interface Progress {
   /** A position in the source's log. Empty before the first copy is complete. */
   readonly position: string;

@@ -9,9 +9,14 @@ import type { Result, WaitRequest } from '../protocol.ts';
 import { ELSEWHERE } from '../store/scope.ts';
 import type { AcrossShards } from '../transactions/across-shards.ts';
 import { Locked } from '../transactions/locks.ts';
+import { refusal } from '../transactions/shard.ts';
 import type { Task } from './sessions.ts';
 import type { TransactionRunner } from './transaction-runner.ts';
 import type { AttemptOutcome } from './waiters.ts';
+
+const UNBLOCKED = refusal(
+  'UNBLOCKED kvd: the database has become a standby, and takes no writes; connect to the database that does',
+);
 
 interface Parts {
   readonly runner: TransactionRunner;
@@ -33,6 +38,11 @@ export class BlockedClients {
     for (const { key, command } of request.attempts)
       if (task.state === 'waiting' && command.length > 0) this.#serves(task, command, binaryOf(key));
     return task.state === 'waiting';
+  }
+
+  /** Call it when the database stops taking writes. Its blocked clients would otherwise wait for ever. */
+  unblockAll(): void {
+    for (const task of this.#parts.runner.waiters.all) this.#parts.hold(task, [UNBLOCKED]);
   }
 
   readonly attempt = (task: Task, command: Command, key: Binary): AttemptOutcome => {

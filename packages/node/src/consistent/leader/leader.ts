@@ -95,6 +95,8 @@ export class Leader {
   readonly #large = new LongWork(() => this.#context.soon());
   readonly #pipelines: Pipelines;
   readonly #flushWait: NextStep;
+  /** No request runs while a new leader waits for its clock (change-log.ts). */
+  #clockWait: NextStep | undefined;
   readonly #sealed = new Fifo<Batch>();
   readonly #pendingBytesMax: number;
   readonly #memory: LeaderMemory;
@@ -139,6 +141,7 @@ export class Leader {
     this.hasServed = stamp.epoch === epoch;
     this.runner = new TransactionRunner(context, consensus, stamp.nowMs, { onError, onLarge });
     const { runner } = this;
+    this.#waitForClock(runner.history.waitForClockMs(context.nowMs()));
     const hold = (task: Task, results: readonly Result[], confirmed?: () => void): void => {
       for (const result of results) this.#counted(task, result);
       this.#hold(task, results);
@@ -169,6 +172,15 @@ export class Leader {
     });
   }
 
+  #waitForClock(waitMs: number): void {
+    if (waitMs === 0) return;
+    this.#clockWait = new NextStep(this.#context.runtime.timers, () => {
+      this.#clockWait = undefined;
+      this.#context.soon();
+    });
+    this.#clockWait.after(waitMs);
+  }
+
   get isProposing(): boolean {
     return this.#proposal !== undefined || this.#isLoggingAhead;
   }
@@ -189,6 +201,7 @@ export class Leader {
   stop(): void {
     this.#large.stop();
     this.#flushWait.stop();
+    this.#clockWait?.stop();
     this.runner.longReplies.open.stop();
     this.runner.eviction.stop();
     this.#memory.stop();
@@ -262,7 +275,7 @@ export class Leader {
     const settings = this.#context.histories[this.#context.database] as HistorySettings;
     // A long transaction has begun with the earlier settings.
     if (settings.version > runner.history.state.settings.version && runner.held === undefined)
-      runner.history.takeSettings(settings);
+      this.#takeSettings(settings);
     const cache = this.#context.caches[this.#context.database];
     if (this.#isTickDue || (cache !== undefined && (cache.isBehind() || !cache.local.isCounted))) this.#checkSweep();
     if (this.#small.length > 0 || this.across?.hasWork)
@@ -273,6 +286,12 @@ export class Leader {
     if (runner.cache.openBytes + runner.history.openBytes + this.#open.replyBytes >= LARGE_BATCH_BYTES) this.#seal();
     else if (this.#sealed.length === 0) this.#offerBatch();
     if ((this.#small.length > 0 || this.across?.hasWork) && !this.#isFull) this.#context.soon();
+  }
+
+  #takeSettings(settings: HistorySettings): void {
+    const { history } = this.runner;
+    if (history.state.settings.role === 'primary' && settings.role !== 'primary') this.#blocked.unblockAll();
+    history.takeSettings(settings);
   }
 
   readonly #sealer: Sealer = {
@@ -455,7 +474,7 @@ export class Leader {
   }
 
   get #isFull(): boolean {
-    return this.runner.cache.pinnedBytes + this.#heldBytes > this.#pendingBytesMax;
+    return this.#clockWait !== undefined || this.runner.cache.pinnedBytes + this.#heldBytes > this.#pendingBytesMax;
   }
 
   get #nowMs(): number {

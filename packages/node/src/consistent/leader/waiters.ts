@@ -36,6 +36,10 @@ export class Waiters {
     return this.#byKey.size === 0;
   }
 
+  get all(): ReadonlySet<Task> {
+    return new Set(this.#byKey.values().flatMap((waiting) => waiting.keys()));
+  }
+
   get hasWoken(): boolean {
     return this.#ready.size > 0;
   }

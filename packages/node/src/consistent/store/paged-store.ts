@@ -230,14 +230,20 @@ export class PagedStore extends Scope implements Store {
   }
 
   /** Throws TooMuch, so that none of the transaction's changes is applied twice or out of order. */
-  advance(from: string, to: Progress): void {
-    this.typeOf(NOTHING);
+  advance(from: string, to: Progress, key: Buffer): void {
+    this.typeOf(key);
     const { settings = NO_HISTORY, progress } = this.history ?? {};
     if (settings.role === 'primary') throw new TooMuch('ERR kvd: the database is not a standby; nothing was done');
     const position = (this.progress ?? progress)?.position;
     if (from !== position) throw new TooMuch(`MOVEDON kvd: the standby is at position '${position}'; nothing was done`);
     this.progress = to;
     this.role = 'primary';
+    // The source may have needed fewer pages for the same command.
+    if (settings.role === 'loading') this.budget.poolMemory();
+  }
+
+  get appliesChanges(): boolean {
+    return this.progress !== undefined;
   }
 
   #replyOf(read: LongRead, protocol: RespProtocol): RespValue {

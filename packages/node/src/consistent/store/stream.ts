@@ -96,10 +96,13 @@ export class PagedStream extends PagedCollection implements Stream {
     return deleted.length;
   }
 
-  /** XDEL raises the highest deleted ID, which a trim does not. */
+  /** XDEL raises the highest deleted ID, which a trim does not. Only a trim with ACKED passes over entries. */
   #logDeleted(log: ChangeList, ids: readonly StreamId[], isTrim: boolean): void {
     if (isTrim && this.elements.rankOf(nameOfId(ids.reduce(greater))) === 0)
       return log.add('XTRIM', this.address, 'MAXLEN', String(this.size));
+    // In Redis, XSETID cannot set that ID back to 0-0.
+    if (isTrim && this.totals.maxDeletedId === 0n)
+      return log.add('XTRIM', this.address, 'MAXLEN', String(this.size), 'ACKED');
     for (const id of ids) log.addElement('XDEL', this.address, textOfId(id));
     if (isTrim) this.#logTotals();
   }

@@ -139,10 +139,12 @@ export class PagedStrings implements KeyWriter, StringParts {
     return this.getAndExpire(key, 0);
   }
 
-  /** A document keeps its deadline. */
+  /** JSON.SET has no option for a deadline. */
   #logValue(log: ChangeList, address: Binary, value: Binary, deadlineMs: number | undefined): void {
-    if (this.#type === 'json') log.add('JSON.SET', address, '$', value);
-    else if (deadlineMs === undefined) log.add('SET', address, value);
+    if (this.#type === 'json') {
+      log.add('JSON.SET', address, '$', value);
+      if (deadlineMs !== undefined) log.add('PEXPIREAT', address, String(deadlineMs));
+    } else if (deadlineMs === undefined) log.add('SET', address, value);
     else log.add('SET', address, value, 'PXAT', String(deadlineMs));
   }
 
