@@ -16,6 +16,8 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** Whole milliseconds; undefined if the text is not a duration or exceeds `mostMs` (by default the longest timer). */
 export function parseDuration(text: string, mostMs: number = TIMER_MS_MAX): number | undefined {
+  // Many tools take a capital M for months.
+  if (/\d ?M(?![A-Za-z])/.test(text)) return undefined;
   const written = text.trim().toLowerCase();
   const terms = /\d$/.test(written) && !/[a-z]/.test(written) ? `${written}s` : written;
   if (terms === '' || terms.replace(TERM, '') !== '') return undefined;

@@ -1,5 +1,6 @@
 /** A moment in the past, as people type it. Without a zone, it is in the machine's time zone. */
 import { parseDuration } from './duration.ts';
+import { CliError } from './errors.ts';
 
 /** What is allowed, for messages. */
 export const PAST_TIME_FORM =
@@ -12,20 +13,31 @@ const TIME = new RegExp(`^${DAY.source}[t ]?${CLOCK.source} ?${ZONE.source}$`);
 
 type Fields = Readonly<Record<string, string | undefined>>;
 
-/** Milliseconds since 1970; undefined if the text is no time. A time of day alone means the last time that it was. */
+/**
+ * Milliseconds since 1970; undefined if the text is no time. A time of day alone means the last time that it was. Throws
+ * CLI_BAD_USAGE for a local time that a change of the clocks has repeated or skipped.
+ */
 export function parsePastTime(text: string, nowMs: number): number | undefined {
-  const written = text.trim().toLowerCase().replace(/\s+/g, ' ');
+  const spaced = text.trim().replace(/\s+/g, ' ');
+  const written = spaced.toLowerCase();
   if (written === 'now') return nowMs;
   if (/^(?:\d{10}|\d{13})$/.test(written)) return Number(written.padEnd(13, '0'));
-  const duration = written.replace(/ ago$/, '');
+  const duration = spaced.replace(/ ago$/i, '');
   // A plain number could be an hour, a year or seconds.
-  const agoMs = /[a-z]$/.test(duration) ? parseDuration(duration, nowMs) : undefined;
+  const agoMs = /[a-z]$/i.test(duration) ? parseDuration(duration, nowMs) : undefined;
   if (agoMs !== undefined) return nowMs - agoMs;
   const fields = TIME.exec(written)?.groups;
   if (fields === undefined || !isValid(fields)) return undefined;
   const { date, word } = fields;
-  const atMs = timeOf(fields, nowMs, word === 'yesterday' ? 1 : 0);
-  return (date ?? word) === undefined && atMs > nowMs ? timeOf(fields, nowMs, 1) : atMs;
+  const zone = zoneOf(fields);
+  const today = Temporal.Instant.fromEpochMilliseconds(nowMs).toZonedDateTimeISO(zone).toPlainDate();
+  const yesterday = today.subtract({ days: 1 });
+  const day = date === undefined ? (word === 'yesterday' ? yesterday : today) : Temporal.PlainDate.from(date);
+  // A day without a time means its beginning, which need not be midnight.
+  if (fields['hour'] === undefined) return day.toZonedDateTime(zone).epochMilliseconds;
+  const time = timeOfDay(fields);
+  const isAhead = day.toPlainDateTime(time).toZonedDateTime(zone).epochMilliseconds > nowMs;
+  return instantOf(((date ?? word) === undefined && isAhead ? yesterday : day).toPlainDateTime(time), zone);
 }
 
 /** In UTC, to the second. */
@@ -39,15 +51,31 @@ function isValid({ date, word, hour, minute = '0', second = '0', half }: Fields)
   return Number(hour) <= (half === undefined ? 23 : 12) && Number(minute) < 60 && Number(second) < 60;
 }
 
-function timeOf(fields: Fields, nowMs: number, daysBack: number): number {
-  const { date, hour = '0', minute = '0', second = '0', half, zone, sign, zoneHours = '0', zoneMinutes = '0' } = fields;
-  const given = (sign === '-' ? -1 : 1) * (60 * Number(zoneHours) + Number(zoneMinutes));
-  const offsetMs = 60_000 * (zone === undefined ? -new Date(nowMs).getTimezoneOffset() : given);
-  const day = new Date(date ?? nowMs + offsetMs);
+function zoneOf({ zone, sign = '+', zoneHours = '00', zoneMinutes = '00' }: Fields): string {
+  return zone === undefined ? localZone() : `${sign}${zoneHours}:${zoneMinutes}`;
+}
+
+/** Temporal does not know a TZ such as `UTC+3`, whose offset Date does. */
+function localZone(): string {
+  const [zone, minutes] = [Temporal.Now.timeZoneId(), -new Date().getTimezoneOffset()];
+  if (zone !== 'Etc/Unknown' && Temporal.Now.zonedDateTimeISO(zone).offsetNanoseconds === 60e9 * minutes) return zone;
+  const offset = new Temporal.PlainTime().add({ minutes: Math.abs(minutes) }).toString({ smallestUnit: 'minute' });
+  return `${minutes < 0 ? '-' : '+'}${offset}`;
+}
+
+function timeOfDay({ hour, minute = '0', second = '0', half }: Fields): Temporal.PlainTime {
   const hours = half === undefined ? Number(hour) : (Number(hour) % 12) + (half === 'pm' ? 12 : 0);
-  const parts = [day.getUTCFullYear(), day.getUTCMonth(), day.getUTCDate() - daysBack, hours, Number(minute)] as const;
-  return (
-    (zone === undefined ? new Date(...parts).getTime() : Date.UTC(...parts) - offsetMs) +
-    Math.round(1000 * Number(second))
-  );
+  const milliseconds = Math.min(59_999, Math.round(1000 * Number(second)));
+  return new Temporal.PlainTime(hours, Number(minute)).add({ milliseconds });
+}
+
+function instantOf(local: Temporal.PlainDateTime, zone: string): number {
+  const first = local.toZonedDateTime(zone, { disambiguation: 'earlier' });
+  const second = local.toZonedDateTime(zone, { disambiguation: 'later' });
+  if (first.equals(second)) return first.epochMilliseconds;
+  const problem = first.toPlainDateTime().equals(local)
+    ? `occurs twice in ${zone}, because the clocks go back`
+    : `does not exist in ${zone}, because the clocks go forward`;
+  const choices = [first, second].map((each) => each.toString({ timeZoneName: 'never' }));
+  throw new CliError('CLI_BAD_USAGE', `${local} ${problem}; write ${choices.join(' or ')}`);
 }

@@ -15,6 +15,10 @@ test('units may be spelled out, in any letter case, and combined', () => {
   expect(parseAll(['1h30', '10 30s', 'm'])).toEqual([undefined, undefined, undefined]);
 });
 
+test('a capital M alone is no unit, because it may mean months', () => {
+  expect(parseAll(['1M', '1 M', '1h30M', '5MS'])).toEqual([undefined, undefined, undefined, 5]);
+});
+
 test('a duration that no timer waits for may be longer', () => {
   expect(parseDuration('400d', Number.MAX_SAFE_INTEGER)).toBe(400 * 86_400_000);
 });

@@ -24,9 +24,26 @@ it.each([
   expect(parsePastTime(text, NOW_MS)).toBe(Date.parse(expected));
 });
 
-it.each(['', '14', '2027', 'utc', '24:00', '13pm', '2027-02-30', '2027-13-01', '03/01/2027'])(
+it.each(['', '14', '2027', 'utc', '24:00', '13pm', '2027-02-30', '2027-13-01', '03/01/2027', '1M ago'])(
   "'%s' is no time",
   (text) => {
     expect(parsePastTime(text, NOW_MS)).toBeUndefined();
   },
 );
+
+it('a local time that a change of the clocks repeats or skips is refused, and its offset settles it', () => {
+  const nowMs = Date.parse('2026-10-25T05:00Z');
+  expect(() => parsePastTime('02:30', nowMs)).toThrow(
+    /occurs twice in Europe\/Berlin.*2026-10-25T02:30:00\+02:00 or 2026-10-25T02:30:00\+01:00/,
+  );
+  expect(parsePastTime('2026-10-25T02:30:00+01:00', nowMs)).toBe(Date.parse('2026-10-25T01:30Z'));
+  expect(() => parsePastTime('yesterday 2:30', NOW_MS)).toThrow('does not exist in Europe/Berlin');
+});
+
+it.each([
+  ['UTC+3', '2027-03-01T17:05Z'],
+  ['', '2027-03-01T14:05Z'],
+])("TZ='%s', which names no region, is a fixed offset", (zone, expected) => {
+  vi.stubEnv('TZ', zone);
+  expect(parsePastTime('2027-03-01 14:05', NOW_MS)).toBe(Date.parse(expected));
+});
