@@ -28,7 +28,7 @@ export function addCommonFlags(command: Command): Command {
     .option('-h, --host <host>', 'node to talk to, also as host:port (KVCTL_HOST; default: 127.0.0.1)')
     .option('-p, --port <port>', 'its port for Redis clients (KVCTL_PORT; default: 7379)')
     .option('-n, --database <number>', 'database of the keys (KVCTL_DATABASE; default: 0)')
-    .option('-a, --password <password>', 'password to log in with (prefer KVCTL_PASSWORD, which ps does not show)')
+    .option('-a, --password <password>', 'password to log in with (prefer KVCTL_PASSWORD, which ps never shows)')
     .option('--user <name>', 'user to log in as (KVCTL_USER; default: default)')
     .option(
       '-u, --url <url>',
@@ -90,6 +90,11 @@ export function numberFlag(flags: Flags, name: string, fallback: number, most: n
 export function print({ json, terminal }: Output, value: unknown, lines: readonly string[]): void {
   if (json) terminal.out(JSON.stringify(value));
   else for (const line of lines) terminal.out(line);
+}
+
+/** Prints a problem that does not end the command. */
+export function warn({ json, terminal }: Output, warning: string): void {
+  terminal.err(json ? JSON.stringify({ warning }) : `warning: ${warning}`);
 }
 
 /** What a command's file is given to add itself. */

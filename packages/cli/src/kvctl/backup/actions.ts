@@ -5,7 +5,8 @@ import { formatTable, printable } from '../../output.ts';
 import { formatTime } from '../../past-time.ts';
 import { formatSize } from '../../size.ts';
 import { type CommandContext, type Output, print } from '../context.ts';
-import { archiveChanges, type Coverage, chunksIn, coverageOf, pruneArchive } from '../history/archive.ts';
+import { type Chunk, type Coverage, chunksIn, coverageOf, gapsOf, pathOf, pruneArchive } from '../history/archive.ts';
+import { archiveChanges } from '../history/archiver.ts';
 import { byCluster } from './clusters.ts';
 import { type CollectOptions, collectBackup } from './collect.ts';
 import { holdersOf, PIN } from './holds.ts';
@@ -13,7 +14,7 @@ import { bytesOf, filesOf, holdsAll, loadingDatabaseLines, type Manifest } from 
 import { expiredBackups, type Retention } from './retention.ts';
 import type { BackupStore, FileList } from './store.ts';
 import { StoreWriter } from './store-writer.ts';
-import { checkpointProblems, fileProblems } from './verification.ts';
+import { archiveProblems, checkpointProblems, fileProblems } from './verification.ts';
 import { Steps } from './work.ts';
 
 export interface TakeOptions extends Omit<CollectOptions, 'track'> {
@@ -47,7 +48,7 @@ export async function take(context: CommandContext, store: BackupStore, options:
       ...(pruned?.lines ?? []),
     ]);
   }
-  return holdsAll(manifest) ? EXIT_CODES.ok : EXIT_CODES.failed;
+  return holdsAll(manifest) && gaps.length === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
 }
 
 export async function list(output: Output, store: BackupStore): Promise<number> {
@@ -58,7 +59,8 @@ export async function list(output: Output, store: BackupStore): Promise<number> 
   const readable = backups.filter((each) => typeof each !== 'string');
   const clusters = await byCluster(store, readable);
   const usable = readable.filter((each) => hasFiles(files, each));
-  const covered = coverageOf(await chunksIn(store), usable);
+  const chunks = await chunksIn(store);
+  const covered = coverageOf(chunks, usable);
   const changesFrom = (manifest: Manifest): object => {
     const changes = covered.flatMap(({ first, ...times }) => (first === manifest ? times : []));
     return changes.length === 0 ? {} : { changes };
@@ -91,12 +93,16 @@ export async function list(output: Output, store: BackupStore): Promise<number> 
   const lines = covered.map((each) =>
     coverageLine(each, clusters.length > 1 ? ` of cluster ${clusterOf(each.first)}` : ''),
   );
-  print(output, value, [...formatTable([head, ...rows]), ...lines]);
+  const damaged = chunks.flatMap((each) => (each.problem === undefined ? [] : `${pathOf(each)} ${each.problem}`));
+  print(output, value, [...formatTable([head, ...rows]), ...lines, ...gapLines(chunks, readable), ...damaged]);
   return EXIT_CODES.ok;
 }
 
+/** It also checks the archived changes: those that follow the backup of `id`, or else all. */
 export async function verify(output: Output, store: BackupStore, id: string | undefined): Promise<number> {
   const manifest = await store.manifest(id);
+  // They are listed first, so that a backup that runs meanwhile does not look like a gap.
+  const backups = (await store.manifests()).filter((each) => each.id >= (id ?? ''));
   using steps = new Steps(output.terminal);
   const problems = [...(await fileProblems(store, manifest, steps.begin(bytesOf(filesOf(manifest)), 'MiB of files')))];
   if (problems.length === 0) {
@@ -104,16 +110,25 @@ export async function verify(output: Output, store: BackupStore, id: string | un
     for (const checkpoint of manifest.checkpoints)
       problems.push(...(await checkpointProblems(store, checkpoint, advance)));
   }
+  const ofArchive = await archiveProblems(store, id === undefined ? undefined : manifest, steps);
   steps[Symbol.dispose]();
+  const gaps = gapLines(await chunksIn(store), backups);
+  const archiveVerdict =
+    ofArchive.length > 0
+      ? ', but archived changes are corrupt; take a backup now, which stores them again if the change log still has them'
+      : ', but the archive has gaps';
   const verdict =
-    problems.length === 0 ? `intact and ${stateOf(manifest)}` : 'corrupt; choose another with --id, or take a new one';
-  print(output, { ...summaryOf(manifest), isIntact: problems.length === 0, problems }, [
-    ...problems,
-    ...incompleteKeyLines(manifest),
-    `backup ${manifest.id} is ${verdict}`,
-  ]);
+    problems.length === 0
+      ? `intact and ${stateOf(manifest)}${ofArchive.length + gaps.length > 0 ? archiveVerdict : ''}`
+      : 'corrupt; choose another with --id, or take a new one';
+  problems.push(...ofArchive);
+  print(
+    output,
+    { ...summaryOf(manifest), isIntact: problems.length === 0, problems, ...(gaps.length > 0 && { gaps }) },
+    [...problems, ...gaps, ...incompleteKeyLines(manifest), `backup ${manifest.id} is ${verdict}`],
+  );
   if (problems.length > 0) return EXIT_CODES.damaged;
-  return holdsAll(manifest) ? EXIT_CODES.ok : EXIT_CODES.failed;
+  return holdsAll(manifest) && gaps.length === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
 }
 
 /** Removes what the retention does not keep, or the backups that are named. */
@@ -190,9 +205,7 @@ async function removeUnlessHeld(writer: StoreWriter, unwanted: readonly string[]
     (id) => (holdersOf(holds, id).length > 0 ? 'held' : 'removed'),
   );
   const freedBytes = await writer.remove(removed);
-  const oldest = ids.find((id) => !removed.includes(id));
-  const oldestMs = oldest === undefined ? Infinity : ((await writer.store.readableManifest(oldest))?.timeMs ?? 0);
-  if (removed.length > 0) await pruneArchive(writer.store, oldestMs);
+  if (removed.length > 0) await pruneArchive(writer.store);
   const lines = [
     ...held.map(
       (id) => `kept backup ${id}, which is ${holdersOf(holds, id).join(' and ')}; "kvctl backup unpin" releases it`,
@@ -205,6 +218,13 @@ async function removeUnlessHeld(writer: StoreWriter, unwanted: readonly string[]
 /** Only `verify` reads their contents. */
 function hasFiles({ sizeProblemOf, isMarkedCorrupt }: FileList, manifest: Manifest): boolean {
   return filesOf(manifest).every((file) => sizeProblemOf(file) === undefined && !isMarkedCorrupt(file));
+}
+
+function gapLines(chunks: readonly Chunk[], backups: readonly Manifest[]): readonly string[] {
+  return gapsOf(chunks, backups).map(
+    ({ database, after, before }) =>
+      `the archive lacks changes of database ${database} between the backups ${after.id} and ${before.id}`,
+  );
 }
 
 /** The times are whole seconds within the covered ones. */

@@ -22,6 +22,8 @@ const CIPHER = 'aes-256-gcm';
 const CHUNK_BYTES = 16 * 1024;
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
+/** What sealing adds to a chunk or a manifest. */
+export const SEAL_BYTES: number = NONCE_BYTES + TAG_BYTES;
 const SEALED_CHUNK_BYTES = NONCE_BYTES + CHUNK_BYTES + TAG_BYTES;
 const CHUNKS_PER_WRITE = 64;
 
@@ -72,7 +74,7 @@ export class Encryption {
 }
 
 export function sealedSize(sizeBytes: number): number {
-  return sizeBytes + Math.ceil(sizeBytes / CHUNK_BYTES) * (NONCE_BYTES + TAG_BYTES);
+  return sizeBytes + Math.ceil(sizeBytes / CHUNK_BYTES) * SEAL_BYTES;
 }
 
 /** The whole chunks that hold the range. It may reach past the end of the file. */

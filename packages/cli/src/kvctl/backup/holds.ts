@@ -8,7 +8,7 @@
  * it has removed manifests. So either the writer fails, or the prune keeps the files and the copy stands in for the
  * manifest. The names sort after `ID.json`, so a list that no longer has the manifest has its holds.
  */
-import type { StoredObject } from './storage/object-storage.ts';
+import { BACKUP_ID, type StoredObject } from './storage/object-storage.ts';
 
 export const PIN = 'pin';
 
@@ -20,8 +20,8 @@ export interface Hold extends StoredObject {
 
 export function holdsAmong(objects: readonly StoredObject[]): readonly Hold[] {
   return objects.flatMap((object) => {
-    const [, id, reason] = /^([^.].*)\.(pin|restore-[\w-]+)$/.exec(object.name) ?? [];
-    return id === undefined || reason === undefined ? [] : { ...object, id, reason };
+    const [, id = '', reason] = /^(\w+)\.(pin|restore-[\w-]+)$/.exec(object.name) ?? [];
+    return !BACKUP_ID.test(id) || reason === undefined ? [] : { ...object, id, reason };
   });
 }
 

@@ -17,6 +17,7 @@ import { hash as hashOf } from 'node:crypto';
 import { DATA_FORMAT, type StoredShard } from '@kvd/node/backup';
 import { CliError } from '../../errors.ts';
 import type { Encryption } from './encryption.ts';
+import { OBJECT_NAME } from './storage/object-storage.ts';
 
 /** Written whenever it suffices, so that earlier releases can read the backup. */
 const PLAIN_FORMAT = 1;
@@ -26,7 +27,6 @@ const EXTENDED_FORMAT = 2;
 const MANIFEST_FORMAT = 3;
 const SHA_256 = /^[0-9a-f]{64}$/;
 const FILE_NAME = /^\w[\w.-]*$/;
-export const OBJECT_NAME = /^[0-9a-f]{64}(?:\.[0-9a-f]{16})?$/;
 
 export interface StoredFile {
   readonly name: string;

@@ -1,4 +1,6 @@
 /** Decides which backups a prune removes. */
+import type { Manifest } from './manifest.ts';
+
 const DAY_MS = 86_400_000;
 
 /** The number of the period that a time is in, in UTC. Weeks begin on Monday; 1970 began on a Thursday. */
@@ -21,7 +23,7 @@ export interface Retention {
 /** Both lists are oldest first. `usable` are the backups that are complete and have their files. */
 export function expiredBackups(
   ids: readonly string[],
-  usable: readonly { readonly id: string; readonly timeMs: number }[],
+  usable: readonly Pick<Manifest, 'id' | 'timeMs' | 'loadingDatabases'>[],
   { latest, periods }: Retention,
 ): readonly string[] {
   const kept = new Set(
@@ -30,6 +32,9 @@ export function expiredBackups(
       return [...lastOfEach.values()].reverse().slice(0, count);
     }),
   );
+  // A standby is left out while it applies a large transaction, and the last backup that has it must outlast that.
+  for (const database of usable.at(-1)?.loadingDatabases ?? [])
+    kept.add(usable.findLast(({ loadingDatabases }) => !loadingDatabases?.includes(database))?.id ?? '');
   const oldestOfLatest = usable.at(-latest)?.id ?? '';
   return ids.filter((id) => id < oldestOfLatest && !kept.has(id));
 }

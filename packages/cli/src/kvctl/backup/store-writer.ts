@@ -6,8 +6,8 @@
  */
 import { createHash } from 'node:crypto';
 import { CliError } from '../../errors.ts';
-import { bytesOf, encodeManifest, filesOf, type Manifest, OBJECT_NAME, objectOf, type StoredFile } from './manifest.ts';
-import type { Chunks, StoredObject, WriteGuard } from './storage/object-storage.ts';
+import { bytesOf, encodeManifest, filesOf, type Manifest, objectOf, type StoredFile } from './manifest.ts';
+import { type Chunks, OBJECT_NAME, type StoredObject, type WriteGuard } from './storage/object-storage.ts';
 import { type BackupStore, CORRUPT } from './store.ts';
 
 /** The latest backup alone may be a compact one, or lack a member. */
@@ -86,22 +86,24 @@ export class StoreWriter implements AsyncDisposable {
     const { store } = this;
     const listed = await store.storage.list('files');
     const files = listed.filter(({ name }) => OBJECT_NAME.test(name));
-    // Files that no manifest has ever named may be those of a backup that is running.
-    const released = (await this.#guard.hasOtherRuns())
-      ? await objectsOf(ids, (id) => store.readableManifest(id))
-      : undefined;
+    const released = await objectsOf(ids, (id) => store.readableManifest(id));
+    // Files that no manifest names may be those of a backup that is running. In a bucket, kvd gives each a suffix.
+    const hasOtherRuns = await this.#guard.hasOtherRuns();
+    const isLeftOver = (name: string): boolean => !hasOtherRuns && (this.#guard.suffix === '' || name.includes('.'));
     const known = await store.ids();
     const needed = await this.#neededBy(known.filter((id) => !ids.includes(id)));
     await store.storage.remove(
       'backups',
       ids.map((id) => `${id}.json`),
     );
-    const unneeded = files.map(({ name }) => name).filter((name) => !needed.has(name) && (released?.has(name) ?? true));
+    const unneeded = files
+      .map(({ name }) => name)
+      .filter((name) => !needed.has(name) && (released.has(name) || isLeftOver(name)));
     const removed = new Set(await this.#guard.sweep(unneeded, async () => this.#neededBy(await store.ids())));
     const left = new Set(files.flatMap(({ name }) => (removed.has(name) ? [] : name + CORRUPT)));
     await store.storage.remove(
       'files',
-      listed.map(({ name }) => name).filter((name) => name.endsWith(CORRUPT) && !left.has(name)),
+      listed.map(({ name }) => name).filter((name) => isMark(name) && !left.has(name)),
     );
     return bytesOf(files.filter(({ name }) => removed.has(name)));
   }
@@ -143,7 +145,7 @@ export class StoreWriter implements AsyncDisposable {
       for (const object of await objectsOf([id], () => store.readableManifest(id))) checkedMs.set(object, storedMs);
     }
     const listed = await this.#guard.usableFiles();
-    this.#marks = new Set(listed.map(({ name }) => name).filter((name) => name.endsWith(CORRUPT)));
+    this.#marks = new Set(listed.map(({ name }) => name).filter(isMark));
     const usable = listed.filter(({ name, isArchived }) => OBJECT_NAME.test(name) && !isArchived);
     const isUnchanged = ({ name, modifiedMs }: StoredObject): boolean =>
       modifiedMs <= (checkedMs.get(name) ?? -1) && !this.#marks.has(name + CORRUPT);
@@ -155,6 +157,10 @@ export class StoreWriter implements AsyncDisposable {
   #neededBy(ids: readonly string[]): Promise<ReadonlySet<string>> {
     return objectsOf(ids, (id) => this.store.listedManifest(id));
   }
+}
+
+function isMark(name: string): boolean {
+  return name.endsWith(CORRUPT) && OBJECT_NAME.test(name.slice(0, -CORRUPT.length));
 }
 
 async function objectsOf(

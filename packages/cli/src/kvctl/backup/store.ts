@@ -19,7 +19,7 @@ import { CheckpointFiles, type MountedFile } from './mount/checkpoint-files.ts';
 import { RangeCache } from './mount/range-cache.ts';
 import { type RangeSource, RangeThread } from './mount/range-thread.ts';
 import { DirectoryStorage } from './storage/directory-storage.ts';
-import { type ByteRange, type ObjectStorage, StorageError } from './storage/object-storage.ts';
+import { BACKUP_ID, type ByteRange, type ObjectStorage, StorageError } from './storage/object-storage.ts';
 import { parseS3Location } from './storage/s3-location.ts';
 
 export const CORRUPT = '.corrupt';
@@ -161,11 +161,15 @@ export class BackupStore implements AsyncDisposable {
   }
 
   /** Tells later backups and prunes what a check has found. Returns false if the location cannot be written. */
-  async mark(file: StoredFile, found: 'corrupt' | 'intact'): Promise<boolean> {
-    const [name, bytes] = [objectOf(file) + CORRUPT, Buffer.from('\n')];
+  mark(file: StoredFile, found: 'corrupt' | 'intact'): Promise<boolean> {
+    return this.markAt('files', objectOf(file), found);
+  }
+
+  async markAt(folder: string, object: string, found: 'corrupt' | 'intact'): Promise<boolean> {
+    const [name, bytes] = [object + CORRUPT, Buffer.from('\n')];
     try {
-      if (found === 'intact') await this.storage.remove('files', [name]);
-      else await this.storage.write(`files/${name}`, [bytes], bytes.length);
+      if (found === 'intact') await this.storage.remove(folder, [name]);
+      else await this.storage.write(`${folder}/${name}`, [bytes], bytes.length);
       return true;
     } catch {
       return false;
@@ -210,7 +214,7 @@ export class BackupStore implements AsyncDisposable {
 
   async #ids(): Promise<readonly string[]> {
     const objects = await this.storage.list('backups');
-    const ids = objects.flatMap(({ name }) => /^([^.].*)\.json$/.exec(name)?.[1] ?? []);
+    const ids = objects.flatMap(({ name }) => /^(\w+)\.json$/.exec(name)?.[1] ?? []).filter((id) => BACKUP_ID.test(id));
     return [...new Set([...ids, ...holdsAmong(objects).map(({ id }) => id)])].sort();
   }
 

@@ -1,10 +1,12 @@
-/** Checks stored backups: their files against the checksums, and their checkpoints as the engine would read them. */
+/** Checks stored backups: their files against the checksums, their checkpoints as the engine would read them, and the archived changes. */
 import { basename } from 'node:path';
 import { Readable } from 'node:stream';
 import { verifyDirectory } from '@kvd/node/engine';
-import { filesOf, type Manifest, objectOf, type StoredCheckpoint, type StoredFile } from './manifest.ts';
+import { type Chunk, chunksIn, entriesIn, follows, pathOf } from '../history/archive.ts';
+import { bytesOf, filesOf, type Manifest, objectOf, type StoredCheckpoint, type StoredFile } from './manifest.ts';
 import { StorageError } from './storage/object-storage.ts';
 import type { BackupStore } from './store.ts';
+import type { Steps } from './work.ts';
 
 /** Told of the bytes that were just read. */
 export type Advance = (bytes: number) => void;
@@ -40,6 +42,22 @@ export async function fileProblems(
     return linesOf(file, problem);
   };
   return Readable.from(filesOf(manifest)).flatMap(check, { concurrency: FILES_AT_ONCE }).toArray();
+}
+
+/** One line for each damaged chunk of changes, which it marks. With a backup, it reads only the chunks that follow that. */
+export async function archiveProblems(
+  store: BackupStore,
+  backup: Manifest | undefined,
+  steps: Steps,
+): Promise<readonly string[]> {
+  const chunks = (await chunksIn(store)).filter((chunk) => backup === undefined || follows(chunk, backup));
+  const advance = steps.begin(bytesOf(chunks), 'MiB of changes');
+  const check = async (chunk: Chunk): Promise<readonly string[]> => {
+    const isIntact = (await entriesIn(store, chunk)) !== undefined;
+    advance(chunk.sizeBytes);
+    return isIntact ? [] : [`${pathOf(chunk)} ${chunk.problem ?? 'is missing or corrupt'}`];
+  };
+  return Readable.from(chunks).flatMap(check, { concurrency: FILES_AT_ONCE }).toArray();
 }
 
 function linesOf(file: StoredFile, problem: string | undefined): readonly string[] {

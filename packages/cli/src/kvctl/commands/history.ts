@@ -36,7 +36,7 @@ async function printChanges(context: CommandContext, flags: Flags): Promise<void
   const { DatabaseHistory, PAGE_COUNT } = await import('../history/database-history.ts');
   const follows = flags['follow'] === true;
   const match = flags['match'] === undefined ? [] : ['MATCH', String(flags['match'])];
-  using source = await DatabaseHistory.open(context.target);
+  using source = await DatabaseHistory.open(context.target, context, 'the cluster');
   let { position } = await source.read(
     String(flags['from'] ?? (follows ? '$' : '0')).replace(/^now$/, '$'),
     'COUNT',
@@ -75,7 +75,7 @@ function quoted(word: Buffer): string {
   return /^[^\s"]+$/.test(text) ? text : `"${text.replaceAll('"', '\\"')}"`;
 }
 
-function addStandby({ add, run }: KvctlBuilder): void {
+function addStandby({ add, run, environment }: KvctlBuilder): void {
   const command = add('standby', "keep a database equal to another cluster's; show or promote it", [
     'kvctl -h standby-1 -n 1 standby follow redis://source-1:7379/1   # keeps running',
     'kvctl -h standby-1 -n 1 standby status',
@@ -83,7 +83,10 @@ function addStandby({ add, run }: KvctlBuilder): void {
     'kvctl -h standby-1 -n 1 standby promote                          # the source is lost',
   ])
     .addArgument(withChoices(new Argument('<action>', 'what to do'), [...ACTIONS_WITH_SOURCE, 'status', 'promote']))
-    .argument('[source]', 'follow and switch: the URL of a node of the source, with its database');
+    .argument(
+      '[source]',
+      'follow and switch: the URL of a node of the source, with its database; REDISCLI_AUTH may hold the password',
+    );
   command.action(async (action: string, url: string | undefined) => {
     if (ACTIONS_WITH_SOURCE.includes(action) !== (url !== undefined))
       throw new CliError(
@@ -93,7 +96,9 @@ function addStandby({ add, run }: KvctlBuilder): void {
     const { follow, promote, showStandby, switchOver } = await import('../history/standby.ts');
     return run(command, (context) => {
       if (url === undefined) return action === 'status' ? showStandby(context) : promote(context);
-      return (action === 'follow' ? follow : switchOver)(context, sourceOf(url, typedFlags(command), context.target));
+      const source = sourceOf(url, typedFlags(command), context.target);
+      const password = source.password ?? environment['REDISCLI_AUTH'];
+      return (action === 'follow' ? follow : switchOver)(context, { ...source, password });
     });
   });
 }

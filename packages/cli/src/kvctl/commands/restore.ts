@@ -5,6 +5,7 @@ import { CliError } from '../../errors.ts';
 import { PAST_TIME_FORM, parsePastTime } from '../../past-time.ts';
 import { addStoreFlags, storeOptionsOf, withStore } from '../backup/store-flags.ts';
 import { describeDatabaseFlag, type KvctlBuilder, targetOf } from '../context.ts';
+import type { Moment } from '../history/moment.ts';
 import type { Recovery } from '../history/recovery.ts';
 import type { RestoreOptions } from '../restore/request.ts';
 import { type Environment, namedDatabase } from '../target.ts';
@@ -127,13 +128,18 @@ async function recoveryOf(
   const from = namedDatabase(flags, environment) ?? refuse('name the database to restore with -n');
   const { readPosition } = await import('@kvd/node/internal');
   if (at?.includes('@')) refuse('--at takes a time; give a position with --before');
-  const moment =
+  const typed = at ?? (before as string);
+  const momentOf = (nowMs: number): Moment =>
     at === undefined
-      ? (readPosition(before as string) ??
-        refuse(`--before is '${before}': it must be a position as "kvctl changes" prints it`))
-      : (parsePastTime(at, Date.now()) ?? refuse(`--at is '${at}': it must be ${PAST_TIME_FORM}`));
-  if (typeof moment === 'number' && moment > Date.now()) refuse(`--at is '${at}', which is in the future`);
-  return { from, into: databaseOf(into) ?? from, moment, id };
+      ? (readPosition(typed) ?? refuse(`--before is '${before}': it must be a position as "kvctl changes" prints it`))
+      : (parsePastTime(at, nowMs) ?? refuse(`--at is '${at}': it must be ${PAST_TIME_FORM}`));
+  // A mistake in the text needs no cluster to be refused.
+  momentOf(Date.now());
+  const momentAt = (nowMs: number): Moment => {
+    const moment = momentOf(nowMs);
+    return typeof moment === 'number' && moment > nowMs ? refuse(`--at is '${at}', which is in the future`) : moment;
+  };
+  return { from, into: databaseOf(into) ?? from, typed, momentAt, id };
 }
 
 function databaseOf(into: string | undefined): number | undefined {

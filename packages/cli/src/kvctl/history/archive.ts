@@ -1,26 +1,23 @@
 /**
  * The changes that are kept beside the backups. On disk: docs/reference/formats.md "Backups".
  *
- *   changes/DATABASE.LOG.FROM.TO.FROM-MS.TO-MS   the entries after the position FROM, up to TO
+ *   changes/DATABASE.LOG.FROM.TO.FROM-MS.TO-MS.BYTES   the entries after the position FROM, up to TO
+ *   changes/NAME.corrupt                               says that a check has found that chunk corrupt
  *
- * The chunks of one log form chains, in which each begins where the one before ends. A new chain begins if the cluster
- * has trimmed changes before they were archived.
+ * The chunks of one log form chains, in which each begins no later than the one before ends. A new chain begins if the
+ * cluster has trimmed changes before they were archived, and after a chunk that is known to be damaged.
  */
 import { Buffer } from 'node:buffer';
 import { hash } from 'node:crypto';
-import { comparePositions, fields, readPosition, STAMPS_PER_MS } from '@kvd/node/internal';
-import { CliError } from '../../errors.ts';
+import { comparePositions, fields, readPosition } from '@kvd/node/internal';
+import { SEAL_BYTES } from '../backup/encryption.ts';
 import type { Manifest, StoredCut } from '../backup/manifest.ts';
-import type { BackupStore } from '../backup/store.ts';
-import { Steps } from '../backup/work.ts';
-import type { CommandContext } from '../context.ts';
-import { ClusterClient } from '../transfer/cluster-client.ts';
-import { liveDatabases } from '../transfer/layouts.ts';
-import { DatabaseHistory, type Entry, positionOf, refusalIn } from './database-history.ts';
+import { CHANGES_FOLDER, CHUNK_NAME } from '../backup/storage/object-storage.ts';
+import { type BackupStore, CORRUPT } from '../backup/store.ts';
+import { type Entry, positionOf } from './database-history.ts';
 
-const FOLDER = 'changes';
-const NAME = /^(\d+)\.([0-9a-f]{8})\.([\d-]+)\.([\d-]+)\.(\d+)\.(\d+)$/;
-const CHUNK_BYTES = 8 * 1024 * 1024;
+/** On disk: a chunk that reaches this size by `bytesIn` ends with its last entry, and not at a time. */
+export const CHUNK_BYTES: number = 8 * 1024 * 1024;
 /** On disk: the first byte of a chunk, before its checksum. */
 const CHUNK_FORMAT = 1;
 const HEAD_BYTES = 33;
@@ -33,8 +30,7 @@ const ENTRIES = fields.list(
   }),
 );
 
-export interface Chunk {
-  readonly name: string;
+export interface Span {
   readonly database: number;
   readonly from: string;
   readonly to: string;
@@ -43,7 +39,12 @@ export interface Chunk {
   readonly toMs: number;
 }
 
-export type Chain = Pick<Chunk, 'database' | 'from' | 'to' | 'toMs'>;
+export interface Chunk extends Span {
+  readonly name: string;
+  readonly sizeBytes: number;
+  /** What a list of the files shows to be wrong with it. */
+  readonly problem: string | undefined;
+}
 
 /** Times at which a database can be restored. */
 export interface Coverage {
@@ -56,122 +57,90 @@ export interface Coverage {
 
 /** Oldest first. */
 export async function chunksIn(store: BackupStore): Promise<readonly Chunk[]> {
-  const chunks = (await store.storage.list(FOLDER)).flatMap(({ name }): Chunk[] => {
-    const [, database, log, from, to, fromMs, toMs] = NAME.exec(name) ?? [];
-    const places = { from: `${from}@${log}`, to: `${to}@${log}` };
-    if (readPosition(places.from) === undefined || readPosition(places.to) === undefined) return [];
-    return [{ name, database: Number(database), ...places, fromMs: Number(fromMs), toMs: Number(toMs) }];
+  const objects = await store.storage.list(CHANGES_FOLDER);
+  const names = new Set(objects.map(({ name }) => name));
+  const chunks = objects.flatMap(({ name, sizeBytes }): Chunk[] => {
+    // The names of 0.6.0 have no size.
+    const [, database, log, from, to, fromMs, toMs, bytes = sizeBytes] = CHUNK_NAME.exec(name) ?? [];
+    const span = { database: Number(database), from: `${from}@${log}`, to: `${to}@${log}` };
+    if (readPosition(span.from) === undefined || readPosition(span.to) === undefined) return [];
+    const marked = names.has(name + CORRUPT) ? 'is corrupt' : undefined;
+    const problem = sizeBytes === Number(bytes) ? marked : `has ${sizeBytes} bytes instead of ${bytes}`;
+    return [{ ...span, fromMs: Number(fromMs), toMs: Number(toMs), name, sizeBytes, problem }];
   });
   return chunks.sort((a, b) => a.toMs - b.toMs || comparePositions(positionOf(a.to), positionOf(b.to)));
 }
 
-/** Throws CliError if it is missing or corrupt. */
-export async function entriesIn(store: BackupStore, { name }: Chunk): Promise<readonly Entry[]> {
-  const stored = await store.storage.read(`${FOLDER}/${name}`);
-  const bytes = stored && (store.encryption ? store.encryption.openManifest(`${FOLDER}/${name}`, stored) : stored);
-  if (bytes?.subarray(0, HEAD_BYTES).equals(headOf(bytes.subarray(HEAD_BYTES))))
-    return fields.decode(ENTRIES, bytes.subarray(HEAD_BYTES));
-  throw new CliError('CLI_BACKUP_DAMAGED', `${FOLDER}/${name} is missing or corrupt; choose an earlier time`);
+export function pathOf({ name }: Pick<Chunk, 'name'>): string {
+  return `${CHANGES_FOLDER}/${name}`;
+}
+
+/** Undefined if the chunk is missing, corrupt, or a copy of another one. It tells later runs what it has found. */
+export async function entriesIn(store: BackupStore, chunk: Chunk): Promise<readonly Entry[] | undefined> {
+  const stored = await store.storage.read(pathOf(chunk));
+  if (stored === undefined) return undefined;
+  const bytes = store.encryption ? store.encryption.openManifest(pathOf(chunk), stored) : stored;
+  const body = bytes?.subarray(HEAD_BYTES);
+  const entries =
+    body && bytes?.subarray(0, HEAD_BYTES).equals(headOf(body)) ? fields.decode(ENTRIES, body) : undefined;
+  const hasSize = stored.length === Number(CHUNK_NAME.exec(chunk.name)?.[7] ?? stored.length);
+  const isWithin = ({ position }: Entry): boolean => isAfter(position, chunk.from) && isUpTo(position, chunk.to);
+  const isIntact = hasSize && entries?.every(isWithin) === true;
+  if (isIntact !== (chunk.problem === undefined))
+    await store.markAt(CHANGES_FOLDER, chunk.name, isIntact ? 'intact' : 'corrupt');
+  return isIntact ? entries : undefined;
+}
+
+/** Returns the chunk's name. */
+export async function writeChunk(store: BackupStore, span: Span, entries: readonly Entry[]): Promise<string> {
+  const { database, from, to, fromMs, toMs } = span;
+  const body = fields.encode(ENTRIES, entries, bytesIn(entries) + 1024);
+  const plain = Buffer.concat([headOf(body), body]);
+  const sizeBytes = store.encryption === undefined ? plain.length : plain.length + SEAL_BYTES;
+  const name = [database, positionOf(from).log, from.split('@')[0], to.split('@')[0], fromMs, toMs, sizeBytes].join(
+    '.',
+  );
+  const stored = store.encryption?.sealManifest(pathOf({ name }), plain) ?? plain;
+  await store.storage.write(pathOf({ name }), [stored], stored.length);
+  return name;
+}
+
+export function bytesIn(entries: readonly Entry[]): number {
+  let bytes = 0;
+  for (const { changes } of entries) for (const change of changes) for (const word of change) bytes += word.length + 2;
+  return bytes;
 }
 
 function headOf(body: Buffer): Buffer {
   return Buffer.concat([Buffer.of(CHUNK_FORMAT), hash('sha256', body, 'buffer')]);
 }
 
-/**
- * Archives the new changes of every database that keeps them. Call it after a backup, which began at `backupMs`.
- * Returns a line for each gap. Throws CliError.
- */
-export async function archiveChanges(
-  { target, terminal }: CommandContext,
-  store: BackupStore,
-  backupMs: number,
-): Promise<string[]> {
-  const client = await ClusterClient.open(target);
-  const warnings: string[] = [];
-  using steps = new Steps(terminal);
-  try {
-    for (const [database, { keepChangesMs }] of ((await liveDatabases(client)) ?? []).entries()) {
-      if (keepChangesMs === undefined) continue;
-      const source = new DatabaseHistory(client, database);
-      const oldest = (await source.read('0', 'COUNT', '0')).position;
-      const last = (await chunksIn(store)).findLast(
-        (each) => each.database === database && positionOf(each.to).log === positionOf(oldest).log,
-      );
-      try {
-        await archiveFrom(source, store, last === undefined ? { to: oldest, toMs: backupMs } : last, steps);
-      } catch (error) {
-        if (last === undefined || !refusalIn(error)?.startsWith('GONE')) throw error;
-        warnings.push(
-          `database ${database} has trimmed changes before they were archived; back up more often, or raise --keep-changes or --changes-max-bytes`,
-        );
-        await archiveFrom(
-          source,
-          store,
-          { to: (await source.read('0', 'COUNT', '0')).position, toMs: backupMs },
-          steps,
-        );
-      }
-    }
-  } finally {
-    client.close();
-  }
-  return warnings;
+/** False if the positions are of different logs, as `isUpTo` is. */
+export function isAfter(position: string, other: string): boolean {
+  const [a, b] = [positionOf(position), positionOf(other)];
+  return a.log === b.log && comparePositions(a, b) > 0;
 }
 
-/** It ends with the changes that there were when it began, so a busy database does not keep it for ever. */
-async function archiveFrom(
-  source: DatabaseHistory,
-  store: BackupStore,
-  last: Pick<Chunk, 'to' | 'toMs'>,
-  steps: Steps,
-): Promise<void> {
-  const [seconds, micros] = (await source.client.command(0, ['TIME'])) as [Buffer, Buffer];
-  const nowMs = 1000 * Number(seconds) + Math.floor(Number(micros) / 1000);
-  const end = positionOf((await source.read('$', 'COUNT', '0')).position);
-  let [{ to: from, toMs: fromMs }, position, entries, bytes] = [last, last.to, [] as Entry[], 0];
-  const write = async (timeMs: number): Promise<void> => {
-    const toMs = Math.max(fromMs, timeMs);
-    const [{ log }, body] = [positionOf(from), fields.encode(ENTRIES, entries, bytes + 1024)];
-    const path = `${FOLDER}/${[source.database, log, from.split('@')[0], position.split('@')[0], fromMs, toMs].join('.')}`;
-    const plain = Buffer.concat([headOf(body), body]);
-    const stored = store.encryption?.sealManifest(path, plain) ?? plain;
-    await store.storage.write(path, [stored], stored.length);
-    [from, fromMs, entries, bytes] = [position, toMs, [], 0];
-  };
-  const msAt = (text: string): number => positionOf(text).stamp / STAMPS_PER_MS;
-  const beginMs = msAt(position) || ((await source.status()).oldestMs ?? nowMs);
-  const advance = steps.begin(Math.max(0, nowMs - beginMs), 'seconds of changes', 1000);
-  for await (const page of source.pagesFrom(position)) {
-    advance(msAt(page.position) - Math.max(beginMs, msAt(position)));
-    position = page.position;
-    for (const entry of page.entries) {
-      entries.push(entry);
-      for (const change of entry.changes) for (const word of change) bytes += word.length + 2;
-    }
-    if (comparePositions(positionOf(position), end) >= 0) break;
-    if (bytes >= CHUNK_BYTES) await write((entries.at(-1) as Entry).timeMs - 1);
-  }
-  await write(nowMs - 1);
+export function isUpTo(position: string, other: string): boolean {
+  const [a, b] = [positionOf(position), positionOf(other)];
+  return a.log === b.log && comparePositions(a, b) <= 0;
 }
 
-/** Joins the chunks that follow each other without a gap. */
-export function chainsOf(chunks: readonly Chunk[]): readonly Chain[] {
-  const chains: Chain[] = [];
-  for (const chunk of chunks) {
-    const chain = chains.findLast((each) => each.database === chunk.database && each.to === chunk.from);
-    if (chain === undefined) chains.push({ ...chunk });
-    else Object.assign(chain, { to: chunk.to, toMs: chunk.toMs });
+/** Joins the chunks that follow each other without a gap. Those of two runs at the same time may overlap. */
+function chainsOf(chunks: readonly Chunk[]): readonly Span[] {
+  const chains: Span[] = [];
+  for (const { database, from, to, fromMs, toMs } of chunks.filter(({ problem }) => problem === undefined)) {
+    const chain = chains.findLast((each) => each.database === database && isUpTo(from, each.to));
+    if (chain === undefined) chains.push({ database, from, to, fromMs, toMs });
+    else Object.assign(chain, { to: isAfter(to, chain.to) ? to : chain.to, toMs });
   }
   return chains;
 }
 
 /** Whether the chain has the changes that follow a backup. */
-export function continues({ database, from, to, toMs }: Chain, cut: StoredCut): boolean {
-  const [first, place, last] = [positionOf(from), positionOf(cut.position), positionOf(to)];
-  const isOfLog = database === cut.database && place.log === last.log;
+function continues({ database, from, to, toMs }: Span, cut: StoredCut): boolean {
   // The cut of several shards is a little after their last change, so only its time may be within the chain.
-  return isOfLog && comparePositions(first, place) <= 0 && (comparePositions(place, last) <= 0 || cut.timeMs <= toMs);
+  return database === cut.database && isUpTo(from, cut.position) && (isUpTo(cut.position, to) || cut.timeMs <= toMs);
 }
 
 /** Takes the usable backups, oldest first. */
@@ -184,8 +153,37 @@ export function coverageOf(chunks: readonly Chunk[], backups: readonly Manifest[
   });
 }
 
-/** Removes the chunks that end before the oldest backup. */
-export async function pruneArchive(store: BackupStore, oldestMs: number): Promise<void> {
-  const names = (await chunksIn(store)).flatMap(({ name, toMs }) => (toMs < oldestMs - 1 ? name : []));
-  if (names.length > 0) await store.storage.remove(FOLDER, names);
+/** The pairs of neighbouring backups between which a database cannot be restored to every time. Takes them oldest first. */
+export function gapsOf(
+  chunks: readonly Chunk[],
+  backups: readonly Manifest[],
+): readonly Readonly<{ database: number; after: Manifest; before: Manifest }>[] {
+  const chains = chainsOf(chunks);
+  const cuts = backups.flatMap((manifest) => (manifest.cuts ?? []).map((cut) => ({ manifest, cut })));
+  const byLog = Map.groupBy(cuts, ({ cut }) => `${cut.database} ${positionOf(cut.position).log}`);
+  return [...byLog.values()].flatMap((own) =>
+    own.flatMap(({ manifest, cut }, i) => {
+      const next = own[i + 1];
+      if (next === undefined || chains.some((chain) => continues(chain, cut) && continues(chain, next.cut))) return [];
+      return { database: cut.database, after: manifest, before: next.manifest };
+    }),
+  );
+}
+
+/** Whether a restore from the backup may read the chunk. */
+export function follows({ database, to }: Chunk, { cuts = [] }: Manifest): boolean {
+  return cuts.some((cut) => cut.database === database && isAfter(to, cut.position));
+}
+
+/** Removes the chunks that end before every backup. Call it after backups were removed, so that it sees late holds. */
+export async function pruneArchive(store: BackupStore): Promise<void> {
+  const [chunks, ids] = [await chunksIn(store), await store.ids()];
+  if (chunks.length === 0) return;
+  const backups = await store.manifests();
+  // An unreadable backup may need any chunk that is younger.
+  if (ids.length > 0 && backups[0]?.id !== ids[0]) return;
+  const oldestMs = backups.reduce((least, { timeMs }) => Math.min(least, timeMs), Infinity);
+  const old = chunks.filter((chunk) => chunk.toMs < oldestMs - 1 && !backups.some((each) => follows(chunk, each)));
+  const names = old.flatMap(({ name, problem }) => (problem === undefined ? name : [name + CORRUPT, name]));
+  if (names.length > 0) await store.storage.remove(CHANGES_FOLDER, names);
 }

@@ -3,6 +3,7 @@ import type { Buffer } from 'node:buffer';
 import { type Position, readPosition } from '@kvd/node/internal';
 import { CliError } from '../../errors.ts';
 import type { ConnectionTarget } from '../connection.ts';
+import { type Output, warn } from '../context.ts';
 import type { Command } from '../transfer/channel.ts';
 import { ClusterClient } from '../transfer/cluster-client.ts';
 import { liveDatabases } from '../transfer/layouts.ts';
@@ -49,8 +50,11 @@ export class DatabaseHistory implements Disposable {
     this.database = database;
   }
 
-  static async open(target: ConnectionTarget, database: number = target.database ?? 0): Promise<DatabaseHistory> {
-    return new DatabaseHistory(await ClusterClient.open(target), database);
+  /** While the cluster does not serve, it warns that it waits for `whom`, such as "the source". */
+  static async open(target: ConnectionTarget, output: Output, whom: string): Promise<DatabaseHistory> {
+    const client = await ClusterClient.open(target);
+    client.onWaiting = ({ message }) => warn(output, `waiting for ${whom}: ${message}`);
+    return new DatabaseHistory(client, target.database ?? 0);
   }
 
   /** The options are those of KVD.CHANGES. */
@@ -78,10 +82,20 @@ export class DatabaseHistory implements Disposable {
     }
   }
 
+  /** The position after all changes that have been acknowledged. */
+  async end(): Promise<Position> {
+    return positionOf((await this.read('$', 'COUNT', '0')).position);
+  }
+
+  /** The cluster's time, which is that of its changes. */
+  async nowMs(): Promise<number> {
+    const [seconds, micros] = (await this.client.command(0, ['TIME'])) as [Buffer, Buffer];
+    return 1000 * Number(seconds) + Math.floor(Number(micros) / 1000);
+  }
+
   /** The name in its positions. Empty if the database has no log. */
   async logName(): Promise<string> {
-    const page = await this.read('$', 'COUNT', '0').catch(unlessOfOtherLog);
-    return page === undefined ? '' : positionOf(page.position).log;
+    return (await this.end().catch(unlessOfOtherLog))?.log ?? '';
   }
 
   status(): Promise<HistoryStatus> {

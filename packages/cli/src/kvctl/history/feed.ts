@@ -4,8 +4,15 @@
  *
  * A transaction of the standby holds whole transactions of the source. One that is too large for that goes in parts,
  * while the standby has the role `loading`, in which no client sees it.
+ *
+ * The place is in shard 0, and a transaction across shards has lower limits than one within a shard. So a command that is
+ * still too large runs in the shard of its key alone. That shard counts such commands:
+ *
+ *   read its count ─► store the count in the place ─► run the command if the count is unchanged ─► move the place
  */
 import { randomUUID } from 'node:crypto';
+import { keysOfChange } from '@kvd/node/internal';
+import { CliError } from '../../errors.ts';
 import type { Command } from '../transfer/channel.ts';
 import { type DatabaseHistory, type Entry, type HistoryStatus, refusalIn } from './database-history.ts';
 
@@ -24,7 +31,7 @@ export interface Transaction {
   readonly bytes: number;
 }
 
-/** What a standby has. On disk, as text: the position, alone or followed by `+COMMANDS` or `/SLOT/TOKEN`. */
+/** What a standby has. On disk, as text: `POSITION[+COMMANDS|/SLOT/TOKEN][?COUNT][<MS]`. */
 export interface Place {
   /** Empty if it has nothing. */
   readonly position: string;
@@ -32,11 +39,21 @@ export interface Place {
   readonly commands?: number;
   /** Its first copy is complete only below this slot. */
   readonly slot?: number;
+  /** Its next command has run if the count of that command's shard is above this one. */
+  readonly shardCount?: number;
+  /** It lacks the transactions before the position that are later than this time. */
+  readonly skipsAfterMs?: number;
 }
 
 export function placeOf({ position: text }: Pick<HistoryStatus, 'position'>): Place {
-  const [, position = '', kind, number] = /^([^+/]*)(?:([+/])(\d+))?/.exec(text ?? '') ?? [];
-  return { position, ...(kind !== undefined && { [kind === '+' ? 'commands' : 'slot']: Number(number) }) };
+  const [, position = '', kind, number] = /^([^+/<]*)(?:([+/])(\d+))?/.exec(text ?? '') ?? [];
+  const [, count, ms] = /(?:\?(\d+))?(?:<(\d+))?$/.exec(text ?? '') ?? [];
+  return {
+    position,
+    ...(kind !== undefined && { [kind === '+' ? 'commands' : 'slot']: Number(number) }),
+    ...(count !== undefined && { shardCount: Number(count) }),
+    ...(ms !== undefined && { skipsAfterMs: Number(ms) }),
+  };
 }
 
 export function isWhole({ position, commands, slot }: Place): boolean {
@@ -44,9 +61,10 @@ export function isWhole({ position, commands, slot }: Place): boolean {
 }
 
 /** The text of each step differs from all others, so a step with an unknown outcome can be recognised. */
-function textOf({ position, commands, slot }: Place): string {
-  if (slot !== undefined) return `${position}/${slot}/${randomUUID()}`;
-  return commands === undefined ? position : `${position}+${commands}`;
+function textOf({ position, commands, slot, shardCount, skipsAfterMs }: Place): string {
+  const part = (sign: string, value: number | undefined): string => (value === undefined ? '' : `${sign}${value}`);
+  const within = slot === undefined ? part('+', commands) : `/${slot}/${randomUUID()}`;
+  return position + within + part('?', shardCount) + part('<', skipsAfterMs);
 }
 
 export function bytesOf(command: Command): number {
@@ -80,6 +98,13 @@ export class Assembler {
   }
 }
 
+/** The places before and after some commands, and the time that the standby has reached afterwards. */
+interface Step {
+  readonly from: Place;
+  readonly to: Place;
+  readonly timeMs: number;
+}
+
 /** Its methods reject with MovedOn or CliError. */
 export class Feed {
   readonly standby: DatabaseHistory;
@@ -87,6 +112,8 @@ export class Feed {
   timeMs: number;
   /** The transactions of the source that it has applied. */
   count = 0;
+  /** Set it before the first transaction that follows a skipped one. */
+  skipsAfterMs: number | undefined;
   readonly #serves: boolean;
   #role: HistoryStatus['role'];
   #stored: string;
@@ -115,10 +142,12 @@ export class Feed {
   }
 
   /** Applies commands of the first copy, which is complete below `slot` afterwards. */
-  async copy(commands: readonly Command[], place: Required<Omit<Place, 'commands'>>): Promise<void> {
-    const before = this.place.slot === undefined ? place : this.place;
+  async copy(commands: readonly Command[], place: Required<Pick<Place, 'position' | 'slot'>>): Promise<void> {
+    const before = this.place.slot === undefined ? place : { position: this.place.position, slot: this.place.slot };
     this.timeMs = 0;
-    await inHalves(commands, (part, end) => this.#advance(end === commands.length ? place : before, 0, part));
+    await inHalves(commands, (part, end) =>
+      this.#applyPart(part, { from: before, to: end === commands.length ? place : before, timeMs: 0 }),
+    );
   }
 
   async #applyJoined(transactions: readonly Transaction[]): Promise<void> {
@@ -138,35 +167,79 @@ export class Feed {
 
   async #applyInParts({ position, timeMs, commands }: Transaction): Promise<void> {
     await this.#changeRole('standby', 'loading');
-    for (const group of groupsOf(commands.slice(this.place.commands), bytesOf))
-      await inHalves(group, (part) => {
-        const done = (this.place.commands ?? 0) + part.length;
-        if (done === commands.length) return this.#advance({ position }, timeMs, part);
-        return this.#advance({ position: this.place.position, commands: done }, 0, part);
-      });
+    const stepFor = (count: number): Step => {
+      const from = { position: this.place.position, commands: this.place.commands ?? 0 };
+      const done = from.commands + count;
+      return done === commands.length
+        ? { from, to: { position }, timeMs }
+        : { from, to: { ...from, commands: done }, timeMs: 0 };
+    };
+    const { commands: begun = 0, shardCount } = this.place;
+    const rest = commands.slice(begun);
+    if (shardCount !== undefined) await this.#applyAlone(rest.shift() as Command, shardCount, stepFor(1));
+    for (const group of groupsOf(rest, bytesOf))
+      await inHalves(group, (part) => this.#applyPart(part, stepFor(part.length)));
     this.count++;
   }
 
-  async #advance(place: Place, givenMs: number, commands: readonly Command[]): Promise<void> {
-    const { client, database } = this.standby;
-    const [text, timeMs] = [textOf(place), Math.max(givenMs, this.timeMs)];
-    const advance = ['KVD.ADVANCE', this.#stored, text, `${timeMs}`];
+  async #applyPart(commands: readonly Command[], step: Step): Promise<void> {
     try {
-      await client.read(database, (channel) => channel.transaction([advance, ...commands]));
+      await this.#advance(step.to, step.timeMs, commands);
     } catch (error) {
-      const refusal = refusalIn(error);
-      if (!refusal?.startsWith('MOVEDON')) throw error;
-      // An attempt with an unknown outcome has taken effect.
-      if (!refusal.includes(`'${text}'`)) throw new MovedOn();
+      if (commands.length !== 1 || !isTooLarge(error)) throw error;
+      const command = commands[0] as Command;
+      // No shard is at this position, so the refusal tells the count. Shard 0 has the place instead.
+      const found = await this.#transact(['?', '?', '0', keyOf(command)], []).catch(() => undefined);
+      if (found === undefined || found === this.#stored || !/^\d*$/.test(found)) throw error;
+      await this.#advance({ ...step.from, shardCount: Number(found) }, 0, []);
+      await this.#applyAlone(command, Number(found), step);
     }
+  }
+
+  async #applyAlone(command: Command, count: number, { to, timeMs }: Step): Promise<void> {
+    const found = await this.#transact([`${count || ''}`, `${count + 1}`, '0', keyOf(command)], [command]);
+    if (found !== undefined && Number(found) <= count)
+      throw new CliError(
+        'CLI_NOT_AVAILABLE',
+        `a shard of database ${this.standby.database} was recovered during a large command, so the database needs a new copy; send KVD.DATABASE ROLE ${this.standby.database} PRIMARY, empty it with FLUSHDB, and run this again`,
+      );
+    await this.#advance(to, timeMs, []);
+  }
+
+  async #advance(given: Place, givenMs: number, commands: readonly Command[]): Promise<void> {
+    const { skipsAfterMs } = this;
+    const place = skipsAfterMs === undefined ? given : { ...given, skipsAfterMs };
+    const [text, timeMs] = [textOf(place), Math.max(givenMs, this.timeMs)];
+    const found = await this.#transact([this.#stored, text, `${timeMs}`], commands);
+    // If it has found the new place, an attempt with an unknown outcome has taken effect.
+    if (found !== undefined && found !== text) throw new MovedOn();
     [this.place, this.timeMs, this.#stored] = [place, timeMs, text];
     // This step has also ruled out any late part of an earlier tool, so only now is it safe to let clients in.
     if (this.#serves && isWhole(place)) await this.#changeRole('loading', 'standby');
   }
 
+  /** Runs the commands after KVD.ADVANCE with those arguments. If nothing was done, it returns the stored position. */
+  async #transact(advance: Command, commands: readonly Command[]): Promise<string | undefined> {
+    const { client, database } = this.standby;
+    try {
+      await client.read(database, (channel) => channel.transaction([['KVD.ADVANCE', ...advance], ...commands]));
+      return undefined;
+    } catch (error) {
+      const found = /^MOVEDON .*?'(.*)'/.exec(refusalIn(error) ?? '')?.[1];
+      if (found === undefined) throw error;
+      return found;
+    }
+  }
+
   async #changeRole(from: HistoryStatus['role'], to: HistoryStatus['role']): Promise<void> {
     if (this.#role === from) this.#role = (await this.standby.setRole(to, from)).role;
   }
+}
+
+function keyOf(command: Command): Buffer | string {
+  return (
+    keysOfChange(command.slice(0, 3).map((word) => (typeof word === 'string' ? Buffer.from(word) : word)))[0] ?? ''
+  );
 }
 
 function isTooLarge(error: unknown): boolean {

@@ -17,13 +17,14 @@ import {
   stringCommands,
   textOfPosition,
 } from '@kvd/node/internal';
+import { CliError } from '../../errors.ts';
 import { Steps } from '../backup/work.ts';
 import type { Output } from '../context.ts';
 import { shardsOption } from '../shards.ts';
 import type { Command } from '../transfer/channel.ts';
 import { PART_BYTES } from '../transfer/writing/large-strings.ts';
-import { type DatabaseHistory, type HistoryStatus, positionOf, refusalIn } from './database-history.ts';
-import { bytesOf, type Feed, JOINED_BYTES } from './feed.ts';
+import { type DatabaseHistory, positionOf, refusalIn } from './database-history.ts';
+import { bytesOf, Feed, JOINED_BYTES } from './feed.ts';
 
 /** It remembers this many keys that it has copied again. Beyond that, a key may be copied several times. */
 const REMEMBERED_KEYS_MAX = 1_000_000;
@@ -39,12 +40,35 @@ export interface Copy {
 }
 
 /** Gives an empty database the role `loading`, and that many shards unless it is consistent already. Rejects with CliError. */
-export async function beginCopy(target: DatabaseHistory, shards: number): Promise<HistoryStatus> {
+export async function beginCopy(
+  target: DatabaseHistory,
+  { shards, serves }: { readonly shards: number; readonly serves: boolean },
+): Promise<Feed> {
   const [{ client, database }, status] = [target, await target.statusIfConsistent()];
-  if (status?.role === 'loading') return status;
+  if (status?.role === 'loading') return new Feed(target, status, { serves });
   if (status === undefined)
     await client.command(0, ['KVD.DATABASE', 'SET', `${database}`, 'CONSISTENT', ...shardsOption(shards)]);
-  return target.setRole('loading');
+  const loading = await target.setRole('loading');
+  // A client may have written after the node counted the keys, and before the role took effect.
+  if (loading.position === null && (await keysOfUnfed(target)) > 0) {
+    await target.setRole('primary', 'loading');
+    throw new CliError(
+      'CLI_NOT_AVAILABLE',
+      `a client has just written to database ${database}, and only an empty one can take a copy. Nothing was written; stop its clients, or choose another database`,
+    );
+  }
+  return new Feed(target, loading, { serves });
+}
+
+/** The keys of a database that is `loading`. 0 if another tool has begun to fill it. */
+async function keysOfUnfed({ client, database }: DatabaseHistory): Promise<number> {
+  try {
+    const commands = [['KVD.ADVANCE', '', '', '0'], ['DBSIZE']];
+    return Number((await client.read(database, (channel) => channel.transaction(commands)))[1]);
+  } catch (error) {
+    if (refusalIn(error)?.startsWith('MOVEDON')) return 0;
+    throw error;
+  }
 }
 
 /** The feed's standby must have the role `loading`. Rejects with MovedOn or CliError. */
@@ -130,7 +154,7 @@ class Batches {
 }
 
 /** They replace the key. Deadlines that have passed stay, because a later change may renew them. */
-function* commandsOf(key: Buffer, stored: StoredKey | undefined): Generator<Command> {
+export function* commandsOf(key: Buffer, stored: StoredKey | undefined): Generator<Command> {
   if (stored?.type !== 'string') yield ['DEL', key];
   if (stored === undefined) return;
   const { type, expiresAtMs } = stored;

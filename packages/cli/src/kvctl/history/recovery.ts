@@ -1,90 +1,114 @@
 /**
- * `kvctl restore --at` and `--before POSITION`. The target becomes a standby that is fed up to the moment, first from the
- * archive and then from the cluster's own log, and is promoted.
+ * `kvctl restore --at` and `--before POSITION`. The target becomes a standby that is fed up to the moment, and is promoted.
+ *
+ *   choose the backup ─► hold and check it ─► check that the changes reach the moment ─► copy ─► apply ─► promote
  */
-import { type Cut, comparePositions, STAMPS_PER_MS } from '@kvd/node/internal';
+import { type Cut, STAMPS_PER_MS } from '@kvd/node/internal';
 import { CliError } from '../../errors.ts';
 import { formatTime } from '../../past-time.ts';
 import type { BackupStore } from '../backup/store.ts';
 import { Steps } from '../backup/work.ts';
 import { type CommandContext, print } from '../context.ts';
-import { chunksIn, entriesIn } from './archive.ts';
-import { DatabaseHistory, type Entry, type HistoryStatus, positionOf, unlessOfOtherLog } from './database-history.ts';
-import { Assembler, Feed, MovedOn, placeOf, type Transaction } from './feed.ts';
+import { checkBackup, withHold } from '../restore/held-backup.ts';
+import { RestoreHold } from '../restore/restore-hold.ts';
+import { isUpTo } from './archive.ts';
+import { DatabaseHistory, type HistoryStatus } from './database-history.ts';
+import { Assembler, Feed, MovedOn, placeOf } from './feed.ts';
 import { beginCopy, copyCut } from './first-copy.ts';
-import { chooseStart, type Moment, type Start } from './recovery-start.ts';
+import { isPast, type Moment } from './moment.ts';
+import { RecoveryChanges } from './recovery-changes.ts';
+import { chooseStart, type Start } from './recovery-start.ts';
+import { adviceOnLog } from './standby.ts';
 
 export interface Recovery {
   /** The database in the backups, and the one to fill. */
   readonly from: number;
   readonly into: number;
-  readonly moment: Moment;
+  /** The moment as it was typed. A time such as `10m ago` means another one in each run. */
+  readonly typed: string;
+  /** Takes the cluster's time. Throws CliError. */
+  readonly momentAt: (nowMs: number) => Moment;
   /** The backup to start from. By default it is the latest one before the moment. */
   readonly id: string | undefined;
 }
 
-/** `untilMs`: no earlier change follows. */
-type Changes = AsyncGenerator<{ readonly entries: readonly Entry[]; readonly untilMs: number }>;
-
 /** Throws CliError. */
 export async function recover(context: CommandContext, store: BackupStore, recovery: Recovery): Promise<void> {
-  try {
-    await fillAndPromote(context, store, recovery);
-  } catch (cause) {
-    if (!(cause instanceof MovedOn)) throw cause;
-    const problem = `another kvctl has written to database ${recovery.into}; stop that one, and run this again`;
-    throw new CliError('CLI_COMMAND_FAILED', problem, { cause });
+  const { from, into, typed, id } = recovery;
+  using target = await DatabaseHistory.open({ ...context.target, database: into }, context, 'the cluster');
+  const [live, status] = [new DatabaseHistory(target.client, from), await target.statusIfConsistent()];
+  await checkTarget(target, status);
+  const selection = { database: from, keys: [], prefixes: [], patterns: [] };
+  const hold = await RestoreHold.open(context.connection, store, {
+    id,
+    before: typed,
+    selection,
+    into,
+    isToMoment: true,
+  });
+  const begunMs = status?.role === 'loading' ? hold.unfinishedTimeMs() : undefined;
+  const moment = begunMs ?? recovery.momentAt(await live.nowMs());
+  if (typeof moment === 'number' && !context.json)
+    context.terminal.out(
+      `${begunMs === undefined ? 'restoring' : 'continuing the restore'} as of ${exactTime(moment)}`,
+    );
+  const start = await chooseStart(store, live, { moment, id });
+  const changes = new RecoveryChanges(store, live);
+  const held = { id: start.manifest.id, timeMs: typeof moment === 'number' ? moment : undefined };
+  await withHold(context, hold, held, async () => {
+    const begun = status !== undefined && (await mayGoOn(status, start, moment, changes)) ? status : undefined;
+    if (begun === undefined) {
+      // The copy of the database is whole even if members were absent.
+      await checkBackup(context, store, start.manifest, { selection, allowsIncomplete: true });
+      for await (const _ of changes.upTo(moment, start.cut.position, 'Nothing was written'));
+    }
+    try {
+      const feed = begun
+        ? new Feed(target, begun, { serves: false })
+        : await copyBackup(context, store, target, start, hold);
+      hold.state = 'begun';
+      await applyChanges(context, feed, changes, moment);
+      await promote(context, feed);
+      hold.state = 'finished';
+    } catch (cause) {
+      if (!(cause instanceof MovedOn)) throw cause;
+      const problem = `another kvctl has written to database ${into}; stop that one, and run this again`;
+      throw new CliError('CLI_COMMAND_FAILED', problem, { cause });
+    }
+  });
+}
+
+async function applyChanges(
+  { terminal, json }: CommandContext,
+  feed: Feed,
+  changes: RecoveryChanges,
+  moment: Moment,
+): Promise<void> {
+  using steps = new Steps(terminal, json ? 'json' : 'text');
+  const endMs = typeof moment === 'number' ? moment : Math.floor(moment.stamp / STAMPS_PER_MS);
+  const advance = steps.begin(Math.max(0, endMs - feed.timeMs), 'seconds of changes', 1000);
+  const outcome = `Database ${feed.standby.database} is unfinished`;
+  feed.skipsAfterMs = feed.place.skipsAfterMs;
+  for await (const { transactions, hasSkipped } of changes.upTo(moment, feed.place.position, outcome)) {
+    const beforeMs = feed.timeMs;
+    if (hasSkipped && typeof moment === 'number') feed.skipsAfterMs = moment;
+    await feed.apply(transactions);
+    advance(feed.timeMs - beforeMs);
   }
 }
 
-async function fillAndPromote(context: CommandContext, store: BackupStore, recovery: Recovery): Promise<void> {
-  const { from, into, moment } = recovery;
-  if (typeof moment === 'number' && !context.json) context.terminal.out(`restoring as of ${exactTime(moment)}`);
-  using target = await DatabaseHistory.open(context.target, into);
-  const [live, status] = [new DatabaseHistory(target.client, from), await target.statusIfConsistent()];
-  await checkTarget(target, status);
-  const start = await chooseStart(store, live, recovery);
-  const changes = (position: string): Changes => changesAfter(position, store, live);
-  const feed =
-    status !== undefined && (await mayGoOn(status, start, moment, changes))
-      ? new Feed(target, status, { serves: false })
-      : await copyBackup(context, store, target, start);
-  using steps = new Steps(context.terminal, context.json ? 'json' : 'text');
-  const endMs = typeof moment === 'number' ? moment : Math.floor(moment.stamp / STAMPS_PER_MS);
-  const advance = steps.begin(Math.max(0, endMs - feed.timeMs), 'seconds of changes', 1000);
-  const assembler = new Assembler();
-  let knownUntilMs = feed.timeMs;
-  let hasReached = false;
-  for await (const { entries, untilMs } of changes(feed.place.position)) {
-    const [transactions, beforeMs] = [assembler.take(entries), feed.timeMs];
-    const end = transactions.findIndex((each) => isPast(each, moment));
-    await feed.apply(end < 0 ? transactions : transactions.slice(0, end));
-    advance(feed.timeMs - beforeMs);
-    knownUntilMs = Math.max(knownUntilMs, untilMs, feed.timeMs);
-    hasReached = end >= 0 || (typeof moment === 'number' && untilMs >= moment);
-    if (hasReached) break;
-  }
-  steps[Symbol.dispose]();
-  if (!hasReached)
-    throw new CliError(
-      'CLI_NOT_AVAILABLE',
-      `the changes of database ${from} are known only up to ${exactTime(knownUntilMs)}. Database ${into} has them; run it again with --at and that time to finish`,
-    );
-  await target.setRole('primary');
-  const keys = await target.client.keyCount([into]);
-  print(
-    context,
-    { database: into, keys, transactions: feed.count, position: feed.place.position, timeMs: feed.timeMs },
-    [`database ${into} has ${keys} ${keys === 1 ? 'key' : 'keys'}; its last change is of ${exactTime(feed.timeMs)}`],
-  );
+async function promote(context: CommandContext, { standby, count, place, timeMs }: Feed): Promise<void> {
+  const { client, database } = standby;
+  const status = await standby.setRole('primary');
+  const keys = await client.keyCount([database]);
+  print(context, { database, keys, transactions: count, position: place.position, timeMs }, [
+    ...adviceOnLog(status),
+    `database ${database} has ${keys} ${keys === 1 ? 'key' : 'keys'}; its last change is of ${exactTime(timeMs)}`,
+  ]);
 }
 
 function exactTime(timeMs: number): string {
   return new Date(timeMs).toISOString();
-}
-
-function isPast({ position, timeMs }: Pick<Transaction, 'position' | 'timeMs'>, moment: Moment): boolean {
-  return typeof moment === 'number' ? timeMs > moment : comparePositions(positionOf(position), moment) >= 0;
 }
 
 /** Throws CliError unless the database is empty, or has an unfinished copy. */
@@ -97,22 +121,22 @@ async function checkTarget({ client, database }: DatabaseHistory, status: Histor
     );
 }
 
-/** Whether an interrupted run has left a whole copy of the same log, and has not gone past the moment. */
+/** Whether an interrupted run has left a whole copy of the same log, and nothing that is wrong for this moment. */
 async function mayGoOn(
   status: HistoryStatus,
   { cut }: Start,
   moment: Moment,
-  changes: (position: string) => Changes,
+  changes: RecoveryChanges,
 ): Promise<boolean> {
-  const { position, commands, slot } = placeOf(status);
-  if (position === '' || slot !== undefined || positionOf(position).log !== positionOf(cut.position).log) return false;
+  const { position, commands, slot, skipsAfterMs } = placeOf(status);
   // Before the cut, the archive may have a gap.
-  if (comparePositions(positionOf(position), positionOf(cut.position)) < 0) return false;
+  if (position === '' || slot !== undefined || !isUpTo(cut.position, position)) return false;
+  if (skipsAfterMs !== undefined) return skipsAfterMs === moment;
   if (isPast({ position, timeMs: status.untilMs ?? 0 }, moment)) return false;
   if (commands === undefined) return true;
   // The transaction that it has begun may be after the moment.
   const assembler = new Assembler();
-  for await (const { entries } of changes(position))
+  for await (const { entries } of changes.after(position))
     for (const next of assembler.take(entries)) return !isPast(next, moment);
   return false;
 }
@@ -122,30 +146,12 @@ async function copyBackup(
   store: BackupStore,
   target: DatabaseHistory,
   { manifest, cut: { database: from } }: Start,
+  hold: RestoreHold,
 ): Promise<Feed> {
   if (!context.json) context.terminal.out(`starting from backup ${manifest.id} of ${formatTime(manifest.timeMs)}`);
   await using reader = await store.read(manifest);
-  const feed = new Feed(target, await beginCopy(target, reader.shardCount(from)), { serves: false });
+  const feed = await beginCopy(target, { shards: reader.shardCount(from), serves: false });
+  hold.state = 'begun';
   await copyCut(context, feed, { reader, from, log: undefined, cut: reader.cutOf(from) as Cut, keys: manifest.keys });
   return feed;
-}
-
-/** The entries after the position, as far as they are known without a gap. */
-async function* changesAfter(first: string, store: BackupStore, live: DatabaseHistory): Changes {
-  let position = first;
-  const isAfter = (text: string): boolean => comparePositions(positionOf(text), positionOf(position)) > 0;
-  for (const chunk of await chunksIn(store)) {
-    if (chunk.database !== live.database || positionOf(chunk.to).log !== positionOf(first).log) continue;
-    if (isAfter(chunk.from)) continue;
-    const entries = isAfter(chunk.to) ? (await entriesIn(store, chunk)).filter((each) => isAfter(each.position)) : [];
-    if (isAfter(chunk.to)) position = chunk.to;
-    yield { entries, untilMs: chunk.toMs };
-  }
-  try {
-    const askedMs = Date.now();
-    for await (const { entries } of live.pagesFrom(position)) yield { entries, untilMs: 0 };
-    yield { entries: [], untilMs: askedMs };
-  } catch (error) {
-    unlessOfOtherLog(error);
-  }
 }

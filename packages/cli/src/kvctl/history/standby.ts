@@ -5,10 +5,10 @@ import { CliError } from '../../errors.ts';
 import { formatTime } from '../../past-time.ts';
 import { Steps } from '../backup/work.ts';
 import type { ConnectionTarget } from '../connection.ts';
-import { type CommandContext, print } from '../context.ts';
+import { type CommandContext, print, warn } from '../context.ts';
 import { withSnapshot } from '../transfer/export/snapshots.ts';
 import { LibraryImport, listLibraries } from '../transfer/libraries.ts';
-import { DatabaseHistory, type HistoryStatus, PAGE_COUNT, positionOf, refusalIn } from './database-history.ts';
+import { DatabaseHistory, type HistoryStatus, PAGE_COUNT, refusalIn } from './database-history.ts';
 import { Assembler, Feed, isWhole, MovedOn, placeOf } from './feed.ts';
 import { beginCopy, copyCut } from './first-copy.ts';
 
@@ -18,11 +18,13 @@ const LIBRARIES_EVERY_MS = 5000;
 const RETRY_MS = 1000;
 /** Waiting does not cure these refusals. */
 const FINAL = /^(?:ERR|NOPERM|NOAUTH|WRONGPASS|WRONGTYPE|OOM|EXECABORT|NOGROUP|BUSYGROUP|BUSYKEY) /;
+/** These limits apply only after a node has failed, or while memory is short. */
+const PASSING_LIMIT = /has just failed|too little free memory/;
 
 /** Runs until the standby is promoted, or the process is stopped. Throws CliError. */
 export async function follow(context: CommandContext, from: ConnectionTarget): Promise<void> {
-  using standby = await DatabaseHistory.open(context.target);
-  using source = await DatabaseHistory.open(from);
+  using standby = await DatabaseHistory.open(context.target, context, 'the standby');
+  using source = await DatabaseHistory.open(from, context, 'the source');
   const report = (event: string, line: string): void => print(context, { event, message: line }, [line]);
   await checkSource(source, from, standby);
   const copyLibraries = libraryCopier(context, source, standby);
@@ -45,9 +47,10 @@ export async function follow(context: CommandContext, from: ConnectionTarget): P
       if (refusal.includes('is not a standby')) hasFollowed = true;
       else if (refusal.startsWith('GONE'))
         throw needsNewCopy(standby, "cannot go on from its position in this source's log");
-      else if (!(error instanceof CliError) || error.code === 'CLI_NOT_AVAILABLE' || FINAL.test(refusal)) throw error;
+      else if (!(error instanceof CliError) || error.code === 'CLI_NOT_AVAILABLE') throw error;
+      else if (FINAL.test(refusal) && !PASSING_LIMIT.test(refusal)) throw error;
       else {
-        context.terminal.err(context.json ? JSON.stringify({ warning: error.message }) : `warning: ${error.message}`);
+        warn(context, error.message);
         await sleep(RETRY_MS);
       }
     }
@@ -60,12 +63,12 @@ async function checkSource(
   { host, port }: ConnectionTarget,
   standby: DatabaseHistory,
 ): Promise<void> {
-  const { position } = await source.read('$', 'COUNT', '0').catch((cause: unknown) => {
+  const { log } = await source.end().catch((cause: unknown) => {
     const refusal = refusalIn(cause);
     if (refusal === undefined) throw cause;
     throw new CliError('CLI_SOURCE_FAILED', `the source at ${host}:${port} has answered: ${refusal}`, { cause });
   });
-  if (positionOf(position).log === (await standby.logName()))
+  if (log === (await standby.logName()))
     throw new CliError(
       'CLI_BAD_USAGE',
       `the source and the standby are the same database ${standby.database}; name the standby with --host, --port and -n`,
@@ -74,7 +77,9 @@ async function checkSource(
 
 function needsCopy(status: HistoryStatus | undefined): boolean {
   if (status?.role !== 'loading') return status?.role !== 'standby';
-  return status.position === null || placeOf(status).slot !== undefined;
+  // An unfinished restore to a time may have left transactions out.
+  const { slot, skipsAfterMs } = placeOf(status);
+  return status.position === null || slot !== undefined || skipsAfterMs !== undefined;
 }
 
 async function copySource(context: CommandContext, standby: DatabaseHistory, source: DatabaseHistory): Promise<Feed> {
@@ -85,7 +90,7 @@ async function copySource(context: CommandContext, standby: DatabaseHistory, sou
     const cut = reader.cutOf(database);
     if (cut === undefined)
       throw new CliError('CLI_COMMAND_FAILED', "the source's change log has changed during the copy");
-    const feed = new Feed(standby, await beginCopy(standby, reader.shardCount(database)), { serves: true });
+    const feed = await beginCopy(standby, { shards: reader.shardCount(database), serves: true });
     await copyCut(context, feed, { reader, from: database, log: source, cut, keys });
     return feed;
   });
@@ -150,7 +155,7 @@ function libraryCopier(
 }
 
 export async function showStandby(context: CommandContext): Promise<void> {
-  using standby = await DatabaseHistory.open(context.target);
+  using standby = await DatabaseHistory.open(context.target, context, 'the standby');
   const status = await standby.status();
   const lagMs = status.role === 'standby' && status.untilMs !== null ? Math.max(0, Date.now() - status.untilMs) : null;
   const state = {
@@ -169,7 +174,7 @@ function coverageOf({ untilMs }: HistoryStatus): string {
 
 /** Throws CliError. */
 export async function promote(context: CommandContext): Promise<void> {
-  using standby = await DatabaseHistory.open(context.target);
+  using standby = await DatabaseHistory.open(context.target, context, 'the standby');
   const before = await standby.status();
   if (before.role === 'primary')
     return print(context, before, [`database ${standby.database} is not a standby, and takes writes already`]);
@@ -186,7 +191,7 @@ export async function promote(context: CommandContext): Promise<void> {
   ]);
 }
 
-function adviceOnLog({ database, keepMs }: HistoryStatus): readonly string[] {
+export function adviceOnLog({ database, keepMs }: HistoryStatus): readonly string[] {
   if (keepMs > 0) return [];
   return [
     `For a standby or a restore of it, keep its changes with "kvctl database set ${database} --keep-changes 24h".`,
@@ -195,8 +200,8 @@ function adviceOnLog({ database, keepMs }: HistoryStatus): readonly string[] {
 
 /** Stops the source's writes, applies its last changes, and promotes the standby. It may be repeated. Throws CliError. */
 export async function switchOver(context: CommandContext, from: ConnectionTarget): Promise<void> {
-  using standby = await DatabaseHistory.open(context.target);
-  using source = await DatabaseHistory.open(from);
+  using standby = await DatabaseHistory.open(context.target, context, 'the standby');
+  using source = await DatabaseHistory.open(from, context, 'the source');
   await checkSource(source, from, standby);
   // The source stops its writes only once it is certain that the standby follows it. The pause is then short.
   await catchUp(context, source, standby, Date.now());

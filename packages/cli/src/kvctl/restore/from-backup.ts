@@ -2,12 +2,11 @@
 import { CliError } from '../../errors.ts';
 import { formatTime } from '../../past-time.ts';
 import { byCluster } from '../backup/clusters.ts';
-import { bytesOf, filesOf, loadingDatabaseLines, type Manifest } from '../backup/manifest.ts';
+import { loadingDatabaseLines, type Manifest } from '../backup/manifest.ts';
 import type { BackupStore } from '../backup/store.ts';
-import { fileProblems, sizeProblems } from '../backup/verification.ts';
-import { Steps } from '../backup/work.ts';
 import type { CommandContext } from '../context.ts';
-import { isWhole, needsScan, type RestoreOptions } from './request.ts';
+import { checkBackup, withHold } from './held-backup.ts';
+import type { RestoreOptions } from './request.ts';
 import { RestoreHold } from './restore-hold.ts';
 import { restore } from './restore.ts';
 
@@ -16,30 +15,19 @@ export async function restoreBackup(
   store: BackupStore,
   options: RestoreOptions,
 ): Promise<number> {
-  const warn = (warning: string): void =>
-    context.terminal.err(context.json ? JSON.stringify({ warning }) : `warning: ${warning}`);
   const hold = await RestoreHold.open(context.connection, store, options);
   const { manifest, remarks, larger } = await choose(store, options, hold.unfinished());
   const { id, timeMs } = manifest;
-  const whyNotHeld = options.isDryRun ? undefined : await hold.take(id);
-  if (whyNotHeld !== undefined) {
+  const onNotHeld = (): void => {
     // An earlier run has left no hold either, so this may be a backup of the half-restored cluster.
     if (larger !== undefined)
       throw new CliError(
         'CLI_BAD_USAGE',
         `the latest backup is ${id}, but ${larger.id} of another cluster has more keys. Nothing was written; choose one with --id`,
       );
-    warn(
-      `backup ${id} cannot be protected from prunes (${whyNotHeld}); pause them, and repeat an interrupted run with --id ${id}`,
-    );
-  }
-  try {
-    const problem = await problemOf(context, store, manifest, options);
-    if (problem !== undefined)
-      throw new CliError(
-        'CLI_BACKUP_DAMAGED',
-        `backup ${id} ${problem}. Nothing was written; choose another backup with --id`,
-      );
+  };
+  const work = async (): Promise<number> => {
+    await checkBackup(context, store, manifest, options);
     await using reader = await store.read(manifest);
     const onProgress = (state: RestoreHold['state']): void => {
       hold.state = state;
@@ -57,13 +45,8 @@ export async function restoreBackup(
       },
       options,
     );
-  } finally {
-    await hold
-      .end()
-      .catch(({ message }: Error) =>
-        warn(`backup ${id} still counts as being restored (${message}); release it with "kvctl backup unpin"`),
-      );
-  }
+  };
+  return options.isDryRun ? work() : withHold(context, hold, { id, onNotHeld }, work);
 }
 
 interface Choice {
@@ -108,21 +91,4 @@ async function latestBefore(store: BackupStore, beforeMs: number): Promise<Manif
     'CLI_BAD_USAGE',
     `no backup is from before ${formatTime(beforeMs)}${oldest}; "kvctl backup list ${store.options.location}" lists them`,
   );
-}
-
-async function problemOf(
-  { terminal, json }: CommandContext,
-  store: BackupStore,
-  manifest: Manifest,
-  options: RestoreOptions,
-): Promise<string | undefined> {
-  if (!manifest.isComplete && !options.allowsIncomplete)
-    return `lacks ${manifest.absent.map(({ member }) => member).join(', ')}, so keys may be missing; --allow-incomplete restores it anyway`;
-  using steps = new Steps(terminal, json ? 'json' : 'text');
-  // Some keys are not worth reading everything. The engine checks each block that it reads.
-  const [first, ...more] =
-    !needsScan(options.selection) || options.selection.slots !== undefined || (store.isRemote && !isWhole(options))
-      ? await sizeProblems(store, manifest)
-      : await fileProblems(store, manifest, steps.begin(bytesOf(filesOf(manifest)), 'MiB checked'));
-  return first && `is corrupted: ${first}${more.length === 0 ? '' : `, and ${more.length} more files are corrupted`}`;
 }

@@ -20,6 +20,7 @@ export interface Loading {
   readonly replaces: boolean;
   /** The ids of partly loaded keys. They get their marker back, so that later tools report them too. */
   readonly incomplete: ReadonlySet<string>;
+  readonly onWaiting?: ClusterClient['onWaiting'];
 }
 
 export async function loadKeys(
@@ -34,6 +35,7 @@ export async function loadKeys(
     target,
     loading.replaces ? { existing: 'replace' } : { existing: 'keep', onOutcome },
   );
+  loader.client.onWaiting = loading.onWaiting;
   try {
     return await (loading.replaces
       ? loadReplacing(keys, loader, loading)

@@ -48,7 +48,7 @@ export function needsScan({ keys, prefixes, patterns }: KeySelection): boolean {
   return keys.length === 0 || prefixes.length + patterns.length > 0;
 }
 
-export function isWhole({ selection }: RestoreOptions): boolean {
+export function isWhole({ selection }: Pick<RestoreOptions, 'selection'>): boolean {
   return selectsAllKeys(selection) && selection.database === undefined;
 }
 

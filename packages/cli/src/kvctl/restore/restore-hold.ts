@@ -3,6 +3,7 @@
  * run which backup to continue: the latest one may by then be a backup of the half-restored cluster.
  *
  *   restore-REQUEST-PART-BEFORE   digests of the target cluster with the selection, of --part, and of --before
+ *   restore-REQUEST-MS-AT         for a restore to a time: that time, and the digest of --at
  */
 import { hash } from 'node:crypto';
 import { CliError } from '../../errors.ts';
@@ -16,24 +17,29 @@ import type { KeySelection, RestoreOptions } from './request.ts';
 const CONTINUED_WITHIN_MS = 86_400_000;
 const EVERYTHING: KeySelection = { database: undefined, keys: [], prefixes: [], patterns: [] };
 
+interface HoldOptions extends Pick<RestoreOptions, 'id' | 'before' | 'selection' | 'into'> {
+  /** Set for a restore to a moment, which `before` then names. */
+  readonly isToMoment?: true;
+}
+
 export class RestoreHold {
   state: 'checking' | 'begun' | 'finished' = 'checking';
   readonly #store: BackupStore;
-  readonly #options: RestoreOptions;
+  readonly #options: HoldOptions;
   readonly #cluster: string;
   /** The holds from before this run, oldest first. */
   readonly #earlier: readonly Hold[];
   /** The name of this run's hold, once it is written. */
   #name: string | undefined;
 
-  private constructor(store: BackupStore, options: RestoreOptions, cluster: string, earlier: readonly Hold[]) {
+  private constructor(store: BackupStore, options: HoldOptions, cluster: string, earlier: readonly Hold[]) {
     this.#store = store;
     this.#options = options;
     this.#cluster = cluster;
     this.#earlier = earlier.toSorted((a, b) => a.modifiedMs - b.modifiedMs);
   }
 
-  static async open(connection: Connection, store: BackupStore, options: RestoreOptions): Promise<RestoreHold> {
+  static async open(connection: Connection, store: BackupStore, options: HoldOptions): Promise<RestoreHold> {
     const info = await connection.command('INFO', 'kvd').catch((error: unknown) => {
       if (!isForbidden(error)) throw error;
     });
@@ -56,10 +62,19 @@ export class RestoreHold {
     );
   }
 
-  /** Returns why the location cannot be written, if so. Throws CliError if the backup is gone. */
-  async take(id: string): Promise<string | undefined> {
+  /** The time of an unfinished restore whose `--at` was typed the same. */
+  unfinishedTimeMs(): number | undefined {
     const { selection, into, before } = this.#options;
-    const reason = [this.#request(selection, into), this.#digest(selection.slots), this.#digest(before)].join('-');
+    const form = new RegExp(`^${this.#request(selection, into)}-(\\d{13})-${this.#digest(before)}$`);
+    const found = this.#earlier.flatMap(({ reason }) => form.exec(reason)?.[1] ?? []).at(-1);
+    return found === undefined ? undefined : Number(found);
+  }
+
+  /** Returns why the location cannot be written, if so. Throws CliError if the backup is gone. */
+  async take(id: string, timeMs?: number): Promise<string | undefined> {
+    const { selection, into, before } = this.#options;
+    const part = timeMs ?? this.#digest(selection.slots);
+    const reason = [this.#request(selection, into), part, this.#digest(before)].join('-');
     try {
       await this.#store.hold(id, reason);
       this.#name = `${id}.${reason}`;
@@ -82,7 +97,8 @@ export class RestoreHold {
 
   #request({ database, keys, prefixes, patterns }: KeySelection, into: number | undefined): string {
     const rules = [keys, prefixes, patterns].map((names) => names.toSorted(Buffer.compare));
-    return `restore-${this.#digest([this.#cluster, database, into, rules])}`;
+    const kind = this.#options.isToMoment ? ['moment'] : [];
+    return `restore-${this.#digest([this.#cluster, database, into, rules, ...kind])}`;
   }
 
   /** In an encrypted location, a digest must not confirm a guess at a key's name. */

@@ -7,7 +7,7 @@
 import type { StoredKey } from '@kvd/node/backup';
 import { SLOT_COUNT } from '@kvd/node/internal';
 import { Steps } from '../backup/work.ts';
-import type { CommandContext } from '../context.ts';
+import { type CommandContext, warn } from '../context.ts';
 import { ClusterClient } from '../transfer/cluster-client.ts';
 import { idOf } from '../transfer/key-data.ts';
 import { ExistingKeys } from './existing-keys.ts';
@@ -26,6 +26,7 @@ export async function restore(
 ): Promise<number> {
   const { selection, into, replaces } = options;
   const client = await ClusterClient.open(context.target);
+  client.onWaiting = ({ message }) => warn(context, `waiting for the cluster: ${message}`);
   try {
     using steps = new Steps(context.terminal, context.json ? 'json' : 'text');
     const layouts = await planLayouts(client, source, options);
@@ -43,6 +44,7 @@ export async function restore(
       existing,
       replaces,
       incomplete: incompleteIds(source, options),
+      onWaiting: client.onWaiting,
     });
     await settings.afterKeys(client);
     if (loaded.failed + loaded.uncertain.length === 0) source.onProgress?.('finished');

@@ -10,7 +10,11 @@ export const DATABASES = 16;
 export const ALL_DATABASES: readonly number[] = Array.from({ length: DATABASES }, (_, database) => database);
 
 const HAD_NO_EFFECT = /^(?:TRYAGAIN|NOREPLICAS|CLUSTERDOWN|LOADING)(?:_NORESEND)?\b/;
+/** A node that is cut off from the majority gives these errors, while the others may serve. */
+const NO_MAJORITY = /^(?:NOREPLICAS|CLUSTERDOWN)/;
 const RETRY_FOR_MS = 60_000;
+/** A failover takes less time, so it passes without a warning. */
+const QUIET_MS = 5000;
 /** A large key may take longer than RETRY_FOR_MS for one attempt. */
 const ATTEMPTS_MIN = 5;
 const BACKOFF_MS_MAX = 1000;
@@ -38,7 +42,13 @@ function isTransient(error: unknown): boolean {
   return isUncertain(error) || (error instanceof ErrorReply && HAD_NO_EFFECT.test(error.message));
 }
 
+function isFaultOfNode(error: unknown): boolean {
+  return isUncertain(error) || (error instanceof ErrorReply && NO_MAJORITY.test(error.message));
+}
+
 export class ClusterClient {
+  /** Gets the latest error of work that has waited for some seconds and is tried again, at most once a minute. */
+  onWaiting: ((error: CliError) => void) | undefined;
   readonly #channels = new ChannelPool();
   /** The given node, and then the other members. */
   #nodes: readonly ConnectionTarget[];
@@ -46,6 +56,7 @@ export class ClusterClient {
   /** The last work in each lane of `alone`. */
   readonly #lanes: Promise<unknown>[] = [];
   #nextLane = 0;
+  #warnedAtMs = 0;
 
   private constructor(target: ConnectionTarget) {
     this.#nodes = [target];
@@ -83,15 +94,21 @@ export class ClusterClient {
    */
   async run<Result>(database: number, work: (channel: Channel) => Promise<Result>): Promise<Result> {
     let giveUpAtMs: number | undefined;
+    const beganMs = Date.now();
     for (let attempt = 1; ; attempt++) {
+      const index = this.#current;
       try {
         return await work(await this.#channel(database));
       } catch (error) {
         if (!isTransient(error)) throw error;
         giveUpAtMs ??= Date.now() + RETRY_FOR_MS;
-        if (this.#channels.isClosed || (Date.now() > giveUpAtMs && attempt >= ATTEMPTS_MIN)) {
-          throw error instanceof CliError ? error : explain(error, this.node);
+        const failure = error instanceof CliError ? error : explain(error, this.#nodes[index] as ConnectionTarget);
+        if (this.#channels.isClosed || (Date.now() > giveUpAtMs && attempt >= ATTEMPTS_MIN)) throw failure;
+        if (Date.now() > Math.max(beganMs + QUIET_MS, this.#warnedAtMs + RETRY_FOR_MS)) {
+          this.#warnedAtMs = Date.now();
+          this.onWaiting?.(failure);
         }
+        if (isFaultOfNode(error)) this.#leave(index);
         await sleep(Math.min(10 * 2 ** attempt, BACKOFF_MS_MAX));
       }
     }
@@ -138,17 +155,22 @@ export class ClusterClient {
   }
 
   #channel(database: number, name = `${database}`): Promise<Channel> {
-    return this.#channels.get(name, async () => {
-      const index = this.#current;
+    const index = this.#current;
+    return this.#channels.get(`${index} ${name}`, async () => {
       try {
         const channel = await Channel.open({ ...(this.#nodes[index] as ConnectionTarget), database });
         allowReordering(channel);
         return channel;
       } catch (error) {
-        this.#current = (index + 1) % this.#nodes.length;
+        this.#leave(index);
         throw error;
       }
     });
+  }
+
+  /** New work goes to the next node. Work that is under way keeps its channel. */
+  #leave(index: number): void {
+    if (this.#current === index) this.#current = (index + 1) % this.#nodes.length;
   }
 }
 

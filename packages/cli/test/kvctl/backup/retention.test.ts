@@ -24,3 +24,12 @@ test.each([
   const expired = expiredBackups(IDS, USABLE, { latest, periods: Object.entries(periods) });
   expect(IDS.flatMap((id, i) => (expired.includes(id) ? [] : i))).toEqual(kept);
 });
+
+test('the last backup that has a database stays while the later ones leave it out', () => {
+  const backups = [undefined, undefined, [1], [1]].map((loadingDatabases, i) => ({
+    id: `${i}`,
+    timeMs: i,
+    loadingDatabases,
+  }));
+  expect(expiredBackups(['0', '1', '2', '3'], backups, { latest: 1, periods: [] })).toEqual(['0', '2']);
+});

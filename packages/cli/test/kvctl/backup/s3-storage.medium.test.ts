@@ -94,12 +94,13 @@ test('create recognizes its own object after a lost reply, and replaces no other
 test('the uploads of a run are aborted once it has stopped its heartbeat', async () => {
   await using killed = await storage.guard();
   for (const digit of '123') s3.uploads.set(`a b+ü/files/${digit.repeat(64)}${killed.suffix}`, []);
-  s3.uploads.set('a b+ü/files/of-another-program', []);
+  s3.uploads.set('a b+ü/changes/1.9f3c2a1b.1-0.2-0.1.2.9000000', []);
+  for (const folder of ['files', 'changes']) s3.uploads.set(`a b+ü/${folder}/of-another-program`, []);
   await using _soon = await storage.guard();
-  expect(s3.uploads.size).toBe(4);
+  expect(s3.uploads.size).toBe(6);
   s3.nowMs += 180_000;
   await using _later = await storage.guard();
-  expect(s3.uploads.size).toBe(1);
+  expect(s3.uploads.size).toBe(2);
 });
 
 test.each([

@@ -1,5 +1,8 @@
 import { hash, randomBytes } from 'node:crypto';
-import { beforeEach, describe, expect, test } from 'vitest';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { RestoreHold } from '../../../src/kvctl/restore/restore-hold.ts';
 import { filesOf } from '../../../src/kvctl/backup/manifest.ts';
 import { BackupStore } from '../../../src/kvctl/backup/store.ts';
@@ -119,6 +122,46 @@ describe('a corrupt object', () => {
   });
 });
 
+describe('the files of other programs', () => {
+  const [HEX, RUN] = ['a'.repeat(64), 'b'.repeat(16)];
+  const OTHERS = ['backups/0-notes.json', 'backups/notes.json', 'backups/0.pin', 'files/disk.corrupt', 'changes/notes'];
+
+  async function pruneBeside(paths) {
+    const old = await backUp('a');
+    for (const path of paths) await store.storage.write(path, [Buffer.from('mine')], 4);
+    s3.nowMs += 30 * 86_400_000;
+    const latest = await backUp('b');
+    const { output } = await runAlone({}, 'backup', 'prune', store.options.location, '--keep', '1', '--json');
+    expect([JSON.parse(output).removed, await store.ids()]).toEqual([[old.id], [latest.id]]);
+    for (const path of paths) expect(String(await store.storage.read(path)), path).toBe('mine');
+  }
+
+  async function inDirectory() {
+    const location = mkdtempSync(join(tmpdir(), 'kvd-store-'));
+    onTestFinished(() => rmSync(location, { recursive: true }));
+    store = await BackupStore.open({ location });
+    return location;
+  }
+
+  test('stay in a bucket', () =>
+    pruneBeside([...OTHERS, `files/${HEX}`, `runs/${RUN}`, `claims/${RUN}`, `removals/${RUN}`]));
+
+  test('stay in a directory', async () => {
+    await inDirectory();
+    await pruneBeside(OTHERS);
+  });
+
+  test.each([[['files']], [['files', 'backups', 'src']]])(
+    'keep the first backup out of a directory with %s',
+    async (folders) => {
+      const location = await inDirectory();
+      for (const folder of folders) mkdirSync(join(location, folder));
+      writeFileSync(join(location, 'files', HEX), 'mine');
+      await expect(backUp('a')).rejects.toThrow('contains files other than backups');
+    },
+  );
+});
+
 test('an archived object is not reused', async () => {
   objectOf(await backUp('a')).StorageClass = 'DEEP_ARCHIVE';
   expect(objectOf(await backUp('a')).StorageClass).toBeUndefined();
@@ -226,8 +269,8 @@ describe('with a key', () => {
 
   test('a manifest is refused under another id', async () => {
     store = await open(randomBytes(32));
-    s3.objects.set('backups/2.json', s3.objects.get(`backups/${(await backUp('a')).id}.json`));
-    await expect(store.manifest('2')).rejects.toThrow('is corrupt');
+    s3.objects.set('backups/20270101T000000Z.json', s3.objects.get(`backups/${(await backUp('a')).id}.json`));
+    await expect(store.manifest('20270101T000000Z')).rejects.toThrow('is corrupt');
   });
 
   test.each([

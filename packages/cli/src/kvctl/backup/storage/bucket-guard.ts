@@ -14,7 +14,14 @@
  */
 import { randomBytes } from 'node:crypto';
 import { CliError } from '../../../errors.ts';
-import type { ObjectStorage, StoredObject, WriteGuard } from './object-storage.ts';
+import {
+  CHANGES_FOLDER,
+  CHUNK_NAME,
+  OBJECT_NAME,
+  type ObjectStorage,
+  type StoredObject,
+  type WriteGuard,
+} from './object-storage.ts';
 
 const HEARTBEAT_INTERVAL_MS = 15_000;
 const RUN_EXPIRY_MS = 120_000;
@@ -113,18 +120,27 @@ export class BucketGuard implements WriteGuard {
   async #cleanUp(): Promise<void> {
     // Uploads are listed first, so that their runs are in the next list. A backup works without the right to list them.
     const uploads = await this.#bucket.uploads('files').catch(() => []);
+    const ofChanges = await this.#bucket.uploads(CHANGES_FOLDER).catch(() => []);
     const runs = await this.#list('runs');
     const nowMs = runs.find(({ name }) => name === this.#run)?.modifiedMs ?? 0;
     const olderThan = (ageMs: number, objects: readonly StoredObject[]): readonly string[] =>
       objects.filter(({ modifiedMs }) => nowMs - modifiedMs > ageMs).map(({ name }) => name);
     const expired = olderThan(RUN_EXPIRY_MS, runs);
     await this.#bucket.remove('runs', expired);
-    await this.#bucket.remove('claims', olderThan(CLAIM_EXPIRY_MS, await this.#list('claims')));
+    const oldClaims = olderThan(CLAIM_EXPIRY_MS, await this.#list('claims'));
+    if (oldClaims.length > 0)
+      await this.#bucket.remove(
+        'claims',
+        [...(await this.#read('claims')).keys()].filter((run) => oldClaims.includes(run)),
+      );
     for (const upload of uploads) {
       const run = /^[0-9a-f]{64}\.(\w+)$/.exec(upload.name)?.[1] ?? '';
       const isAlive = runs.some(({ name }) => name === run) && !expired.includes(run);
       if (RUN.test(run) && !isAlive) await upload.abort();
     }
+    // The name of a chunk does not say which run writes it.
+    if (runs.every(({ name }) => name === this.#run || expired.includes(name)))
+      for (const upload of ofChanges) if (CHUNK_NAME.test(upload.name)) await upload.abort();
   }
 
   #announce(folder: Notices | 'runs', names: readonly string[]): Promise<void> {
@@ -137,16 +153,19 @@ export class BucketGuard implements WriteGuard {
     return this.#bucket.remove(folder, [this.#run]).catch(() => {});
   }
 
+  /** The object of a run is one line feed. */
   async #list(folder: Notices | 'runs'): Promise<readonly StoredObject[]> {
-    return (await this.#bucket.list(folder)).filter(({ name }) => RUN.test(name));
+    const objects = await this.#bucket.list(folder);
+    return objects.filter(({ name, sizeBytes }) => RUN.test(name) && (folder !== 'runs' || sizeBytes === 1));
   }
 
-  /** The files that each run has named. */
+  /** The files that each run has named. An object with other content is not kvd's. */
   async #read(folder: Notices): Promise<ReadonlyMap<string, readonly string[]>> {
     const notices = new Map<string, readonly string[]>();
     for (const { name } of await this.#list(folder)) {
-      const bytes = await this.#bucket.read(`${folder}/${name}`);
-      if (bytes !== undefined) notices.set(name, bytes.toString().split('\n'));
+      const lines = (await this.#bucket.read(`${folder}/${name}`))?.toString().split('\n');
+      if (lines?.pop() === '' && lines.length > 0 && lines.every((line) => OBJECT_NAME.test(line)))
+        notices.set(name, lines);
     }
     return notices;
   }

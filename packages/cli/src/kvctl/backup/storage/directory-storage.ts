@@ -5,7 +5,16 @@ import { open, rename } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { NodeFileSystem } from '@kvd/node/engine';
 import { CliError } from '../../../errors.ts';
-import type { ByteRange, Chunks, ObjectStorage, StoredObject, WriteGuard } from './object-storage.ts';
+import {
+  BACKUP_ID,
+  type ByteRange,
+  CHANGES_FOLDER,
+  type Chunks,
+  OBJECT_NAME,
+  type ObjectStorage,
+  type StoredObject,
+  type WriteGuard,
+} from './object-storage.ts';
 
 const TEMPORARY = /^\.[0-9a-f-]{36}\.tmp$/;
 const FOLDERS = ['backups', 'files'];
@@ -49,7 +58,10 @@ export class DirectoryStorage implements ObjectStorage {
   async write(path: string, chunks: Chunks): Promise<void> {
     const temporary = join(this.directory, dirname(path), `.${randomUUID()}.tmp`);
     // Only a location with archived changes has their folder.
-    if (dirname(path) === 'changes' && mkdirSync(dirname(temporary), { recursive: true }) !== undefined)
+    if (
+      dirname(path) === CHANGES_FOLDER &&
+      mkdirSync(dirname(temporary), { recursive: true, mode: 0o700 }) !== undefined
+    )
       await this.#sync('.');
     try {
       await using file = await open(temporary, 'wx', 0o600);
@@ -80,8 +92,7 @@ export class DirectoryStorage implements ObjectStorage {
   /** Creates the directory if it is missing. */
   async guard(): Promise<WriteGuard> {
     const { directory } = this;
-    const present = this.#names('.');
-    if (!present.includes('files') && present.some((name) => name !== 'lost+found' && name !== 'backups'))
+    if (!this.#isOwn())
       throw new CliError(
         'CLI_BAD_USAGE',
         `${directory} contains files other than backups; name a new or empty directory`,
@@ -93,7 +104,7 @@ export class DirectoryStorage implements ObjectStorage {
       throw new CliError('CLI_BACKUP_FAILED', `another kvctl is writing to ${directory}: ${cause.message}`, { cause });
     });
     try {
-      for (const folder of FOLDERS)
+      for (const folder of [...FOLDERS, CHANGES_FOLDER].filter((each) => this.#names(each).length > 0))
         await this.remove(
           folder,
           this.#names(folder).filter((name) => TEMPORARY.test(name)),
@@ -119,6 +130,19 @@ export class DirectoryStorage implements ObjectStorage {
   }
 
   [Symbol.dispose](): void {}
+
+  /** Whether it has a backup, or else nothing but what an unfinished backup or a prune leaves. */
+  #isOwn(): boolean {
+    const lasting = (folder: string): readonly string[] => this.#names(folder).filter((name) => !TEMPORARY.test(name));
+    const [present, manifests] = [this.#names('.'), lasting('backups')];
+    if (manifests.some((name) => BACKUP_ID.test(name.split('.')[0] as string))) return true;
+    return (
+      present.every((name) => [...FOLDERS, CHANGES_FOLDER, 'lost+found'].includes(name) || name.startsWith('LOCK')) &&
+      (present.includes('backups') || !present.includes('files')) &&
+      manifests.length === 0 &&
+      lasting('files').every((name) => OBJECT_NAME.test(name.replace(/\.corrupt$/, '')))
+    );
+  }
 
   #names(folder: string): readonly string[] {
     const path = join(this.directory, folder);

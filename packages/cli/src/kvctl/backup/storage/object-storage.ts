@@ -1,4 +1,11 @@
 /** What backups need of the place where they are kept. A path is `folder/name`, below the location. */
+
+/** On disk. The names of kvd's own objects have these forms, and nothing with another name is removed. */
+export const BACKUP_ID = /^\d{8}T\d{6}Za*$/;
+export const OBJECT_NAME = /^[0-9a-f]{64}(?:\.[0-9a-f]{16})?$/;
+export const CHANGES_FOLDER = 'changes';
+export const CHUNK_NAME = /^(\d+)\.([0-9a-f]{8})\.([\d-]+)\.([\d-]+)\.(\d+)\.(\d+)(?:\.(\d+))?$/;
+
 export interface StoredObject {
   readonly name: string;
   readonly sizeBytes: number;
