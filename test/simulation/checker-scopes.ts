@@ -50,7 +50,8 @@
  *   I54            The cached elements of a small collection equal those in its stored records.
  *   I55            While nodes fail one at a time, the only client of some keys in an always-writable database gets the
  *                  replies of a single store, until it gets an error (`--replay --always-writable`).
- *   I56            The change log has every committed change once, in a serial order (`--changes`).
+ *   I56            The change log has every committed change once, in a serial order. A standby and a restore that are
+ *                  made from it equal their source (`--changes`).
  *   P              Durable data survives every restart.
  */
 import { areHarmless } from './final/appends.ts';
@@ -169,6 +170,8 @@ export const CHECKERS = {
   'I51 keys that must stay': ({ evicts }) => evicts === true,
   'I52 sizes': ({ evicts }) => evicts === true,
   'I56 positions': ({ keepsChanges, replay }) => keepsChanges === true && replay === true,
+  'I56 restores': ({ keepsChanges, replay }) => keepsChanges === true && replay === true,
+  'I56 handovers': ({ keepsChanges, replay, faults }) => keepsChanges === true && replay === true && faults.length > 0,
   'I56 end states': never,
   'I53 replies': isReplay,
   'I53 watches': isReplay,

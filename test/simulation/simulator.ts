@@ -229,7 +229,10 @@ class Simulation {
     const uninstallFollower = follower?.install(replay.moments);
     try {
       await checks.withConnection('the scripts are loaded', (setup) => withLink(setup, (link) => link.send(SETUP)));
+      // A handover makes EXEC fail, which only faults excuse.
+      if (follower) follower.movesLeaders = cluster.settings.faults.length > 0;
       await this.#chaos();
+      if (follower) follower.movesLeaders = false;
       await this.#healAll();
       await checks.settle();
       await checks.withConnection('the last read', (setup) =>

@@ -38,7 +38,9 @@ export const SIMULATIONS: readonly SeedRange[] = [
   // Shards give the replies of a single store, for every command.
   { script: 'sim', flags: ['--replay'], seeds: 100 },
   { script: 'sim', flags: ['--replay', '--shards', '2'], seeds: 20 },
-  // So does an always-writable database to a key's only client, while its nodes fail one at a time.
+  // A standby and a restore that are made from their change log equal them.
+  { script: 'sim', flags: ['--replay', '--changes'], seeds: 20 },
+  // An always-writable database gives those replies to a key's only client, while its nodes fail one at a time.
   { script: 'sim', flags: ['--replay', '--always-writable'], seeds: 300 },
   // Workers compete for jobs and values while nodes pause.
   {

@@ -86,6 +86,24 @@ export const FAMILIES = {
 };
 export type Family = keyof typeof FAMILIES;
 
+/** Makes a stream with small IDs, in which a group has read all entries and acknowledged most of them. */
+const FILL_STREAM = `redis.call('DEL', KEYS[1]) redis.call('XGROUP', 'CREATE', KEYS[1], 'g', 0, 'MKSTREAM')
+for i = 1, ARGV[1] do redis.call('XADD', KEYS[1], i .. '-1', 'f', string.rep('v', 40)) end
+redis.call('XREADGROUP', 'GROUP', 'g', 'm0', 'STREAMS', KEYS[1], '>')
+for i = 1, ARGV[1] do if i % 50 ~= 1 then redis.call('XACK', KEYS[1], 'g', i .. '-1') end end`;
+
+/** With a change log: commands that make keys of many pages, and change large parts of them with few arguments. */
+const ON_LARGE_KEYS: Partial<Record<Family, string[]>> = {
+  string: lines('SETRANGE <key> 300000 <n>; BITOP NOT <key> <key>; COPY <key> <key> REPLACE'),
+  hash: lines('HSET <key> <many>; COPY <key> <key> REPLACE; HPEXPIRE <key> <ms> FIELDS 3000 <many>'),
+  list: lines('RPUSH <key> <many>; LTRIM <key> <n> -700; LPOP|RPOP <key> 700; LREM <key> 0 <n>; RENAME <key> <key>'),
+  set: lines('SADD <key> <many>; SPOP <key> 700; SUNIONSTORE|SDIFFSTORE <key> <key> <key>'),
+  zset: lines('ZADD <key> <many>; ZREMRANGEBYSCORE <key> 1 <n>; ZREMRANGEBYRANK <key> <n> -300; ZPOPMAX <key> 700'),
+  stream:
+    lines(`EVAL <fill-stream> 1 <key> 6|6|400; XTRIM <key> MAXLEN <n> ACKED|ACKED|DELREF; XTRIM <key> MINID <id> ACKED
+    XAUTOCLAIM <key> g <name> 0 0; XREADGROUP GROUP g m0 STREAMS <key> 0; XGROUP SETID <key> g <id> ENTRIESREAD <n>`),
+};
+
 /** Runs the commands in ARGV, each after its length. The order of KEYS differs between stores, so it is sorted. */
 export const RUN_ALL = `local replies, at = { redis.call('time') }, 1
 while ARGV[at] do
@@ -182,6 +200,8 @@ const PLACEHOLDERS: Record<string, (draw: CommandDraw) => unknown> = {
   '<path>': ({ random }) => random.pick(['$', '$.*', '$..n', '.list', '$.list[?@>1]']),
   '<document>': ({ random }) => `{"n":2,"list":[1,2,3],"on":true,"text":"${'x'.repeat(random.pick([1, 1, 70_000]))}"}`,
   '<payload>': () => PAYLOAD,
+  '<fill-stream>': () => FILL_STREAM,
+  '<many>': () => Array.from({ length: 1500 }, (_, i) => [i % 6, `${i}`.padEnd(40, '.')]).flat(),
   // The long list takes several pages.
   '<pairs>': ({ random }) => Array.from({ length: random.pick([4, 4, 4, 1200]) }, (_, i) => i),
 };
@@ -190,6 +210,7 @@ export class CommandDraw {
   readonly random: RandomStream;
   family: Family;
   readonly nowMs: () => number;
+  hasLargeKeys = false;
 
   constructor(random: RandomStream, family: Family, nowMs: () => number) {
     this.random = random;
@@ -210,6 +231,9 @@ export class CommandDraw {
 
   plain(): Command {
     const [{ random }, { plain }] = [this, FAMILIES[this.family]];
+    const large = this.hasLargeKeys ? ON_LARGE_KEYS[this.family] : undefined;
+    if (large !== undefined && random.chance(this.family === 'stream' ? 0.3 : 0.06))
+      return this.fill(random.pick(large));
     if (random.chance(0.003)) return ['FLUSHDB'];
     if (random.chance(0.01)) return LINKS;
     if (random.chance(0.2)) return this.creating();

@@ -1,8 +1,8 @@
 /**
  * I56: the change log has every committed change once, in a serial order. A reader follows it through changing nodes, and
- * applies it to a store of its own, the mirror.
+ * applies it to a store of its own, the mirror, as a standby does.
  */
-import { itemOfElement } from '@kvd/redis';
+import { Raft } from '@kvd/replication/internal';
 import { CommandsAtLeader } from '../../../packages/node/src/consistent/commands/leader-commands.ts';
 import { ChangeLog } from '../../../packages/node/src/consistent/history/change-log.ts';
 import { readPosition } from '../../../packages/node/src/database/change-positions.ts';
@@ -15,7 +15,8 @@ import { isOk, type Reply, textOf } from '../workloads/kind.ts';
 import type { RandomStream } from '../world/random.ts';
 import type { Command } from './commands.ts';
 import { type Moments, tap } from './moments.ts';
-import { difference, type ReplayStep } from './serial-replay.ts';
+import { checkEqual, contentOf } from './readable.ts';
+import { difference, type ReplayStep, SKEW_MS } from './serial-replay.ts';
 import { SingleStore } from './single-store.ts';
 
 const INVARIANT = 'I56 change log';
@@ -23,25 +24,29 @@ const INVARIANT = 'I56 change log';
 const READ_VALUES = `local keys = redis.call('KEYS', '*') table.sort(keys)
 for i, key in ipairs(keys) do keys[i] = { key, redis.call('DUMP', key) } end
 return keys`;
+/** For each tick of a leader. */
+const HANDOVER_CHANCE = 0.02;
 
-interface Transaction {
+export interface Transaction {
   readonly position: string;
   readonly timeMs: number;
-  readonly changes: Buffer[][];
+  readonly commands: readonly Command[];
 }
 
 export class Follower {
   /** Set once a recovery has ended the log that it followed. */
   isGone = false;
-  readonly #random: RandomStream;
-  readonly #transactions: Transaction[] = [];
+  /** While it is set, leaders hand over at random. Unlike an election, that takes almost no time. */
+  movesLeaders = false;
+  readonly random: RandomStream;
+  readonly transactions: Transaction[] = [];
   /** For each logged transaction, the numbers of the runs in it (moments.ts). */
   readonly #runs = new Map<string, readonly number[]>();
   #position = '0';
   #pieces: Buffer[][] = [];
 
   constructor(random: RandomStream) {
-    this.#random = random;
+    this.random = random;
   }
 
   /** Install it after the moments. Returns a function that removes the taps. */
@@ -54,6 +59,13 @@ export class Follower {
     const removals = [
       tap(CommandsAtLeader, 'run', begin),
       tap(CommandsAtLeader, 'runInSteps', begin),
+      tap(Raft, 'tick', (real, raft, now) => {
+        real();
+        if (!this.movesLeaders || !raft.isReady || !this.random.chance(HANDOVER_CHANCE)) return;
+        const successor = this.random.pick(raft.membership.voters);
+        if (successor !== raft.leader && raft.transferLeadership(successor, now) === undefined)
+          examined('I56 handovers');
+      }),
       tap(ChangeLog, 'add', (real, log, changes, _, reserved) => {
         real();
         this.#runs.set(nameOf(reserved ?? log.clock, changes[0].words), runsOf.get(changes) ?? []);
@@ -67,12 +79,12 @@ export class Follower {
   /** Reads through a new node every few requests, until `isOver`. `open` gives a link's setup, if its node is up. */
   async follow(open, wait: (ms: number) => Promise<void>, isOver: () => boolean): Promise<void> {
     while (!isOver() && !this.isGone) {
-      const setup = open(this.#random.below(1000) / 1000);
+      const setup = open(this.random.below(1000) / 1000);
       if (setup !== undefined)
         await withLink(setup, async (link) => {
           for (let left = 4; left > 0 && (await this.#read(link, 'BLOCK', '50')) !== undefined;) left--;
         });
-      await wait(this.#random.below(20));
+      await wait(this.random.below(20));
     }
   }
 
@@ -88,15 +100,13 @@ export class Follower {
   /** Whether the position has moved. Undefined after an error. */
   async #read(link: Link, ...options: Command): Promise<boolean | undefined> {
     const before = this.#position;
-    const [reply] = await link.send([
-      ['KVD.CHANGES', before, 'COUNT', `${this.#random.pick([1, 5, 100])}`, ...options],
-    ]);
+    const [reply] = await link.send([['KVD.CHANGES', before, 'COUNT', `${this.random.pick([1, 5, 100])}`, ...options]]);
     if (!isOk(reply)) return void (this.isGone ||= textOf(reply).includes('GONE kvd'));
     if (before !== this.#position) return true;
     for (const [position, timeMs, isLast, changes] of reply[1]) {
-      this.#pieces.push(...changes);
+      this.#pieces.push(...changes.map((change) => change.slice(1)));
       if (isLast === 1)
-        this.#transactions.push({ position: textOf(position), timeMs, changes: this.#pieces.splice(0) });
+        this.transactions.push({ position: textOf(position), timeMs, commands: this.#pieces.splice(0) });
     }
     this.#position = textOf(reply[0]);
     return this.#position !== before;
@@ -106,13 +116,17 @@ export class Follower {
   checkEachPosition(services: NodeServices, steps: readonly ReplayStep[], ended: SingleStore): void {
     const [reference, mirror] = [new SingleStore(services), new SingleStore(services, 'standby')];
     const byNumber = Map.groupBy(steps, ({ number }) => number);
-    let latestMs = 0;
-    for (const transaction of this.#transactions) {
-      const { position, timeMs, changes } = transaction;
-      const words = changes[0].slice(1).map((word) => Buffer.from(word).toString('latin1'));
+    let [latestMs, lastSentMs] = [0, 0];
+    for (const transaction of this.transactions) {
+      const { position, timeMs } = transaction;
+      const words = transaction.commands[0].map((word) => Buffer.from(word).toString('latin1'));
       reference.setTime(timeMs);
-      for (const number of this.#runs.get(nameOf(readPosition(position).stamp, words)) ?? [])
-        for (const { commands, run = (store) => store.run(commands) } of byNumber.get(number) ?? []) run(reference);
+      const numbers = this.#runs.get(nameOf(readPosition(position).stamp, words)) ?? [];
+      const own = numbers.flatMap((number) => byNumber.get(number) ?? []);
+      for (const { commands, run = (store) => store.run(commands) } of own) run(reference);
+      if (own.some(({ answeredMs }) => answeredMs + SKEW_MS < lastSentMs))
+        throw new InvariantViolation(INVARIANT, `${position} follows a write that was sent after it was acknowledged`);
+      lastSentMs = Math.max(lastSentMs, ...own.map(({ sentMs }) => sentMs));
       apply(mirror, transaction);
       latestMs = Math.max(latestMs, timeMs);
       compare(`at ${position}`, [...reference.takeChanged(), ...mirror.takeChanged()], latestMs, reference, mirror);
@@ -126,11 +140,11 @@ export class Follower {
     if (!(await this.catchUp(link))) return false;
     if (this.isGone) return true;
     const commands = [['EVAL', READ_VALUES, '0']];
-    const [count, stored] = [this.#transactions.length, await link.send(commands)];
+    const [count, stored] = [this.transactions.length, await link.send(commands)];
     // A request from the time of the faults may still take effect.
-    if (!isOk(stored[0]) || !(await this.catchUp(link)) || this.#transactions.length > count) return false;
+    if (!isOk(stored[0]) || !(await this.catchUp(link)) || this.transactions.length > count) return false;
     const mirror = new SingleStore(services, 'standby');
-    for (const transaction of this.#transactions) apply(mirror, transaction);
+    for (const transaction of this.transactions) apply(mirror, transaction);
     const problem = difference(commands, stored, mirror.run(commands));
     if (problem !== undefined) throw new InvariantViolation(INVARIANT, problem);
     examined('I56 end states');
@@ -142,14 +156,15 @@ function nameOf(stamp: number, words: readonly string[]): string {
   return `${stamp} ${words.slice(0, 2)}`;
 }
 
-function apply(mirror: SingleStore, { position, timeMs, changes }: Transaction): void {
+/** Throws InvariantViolation if a command fails. */
+export function apply(mirror: SingleStore, { position, timeMs, commands }: Transaction): void {
   mirror.setTime(timeMs);
-  const replies: readonly Reply[] = mirror.run(changes.map((change) => change.slice(1)));
+  const replies: readonly Reply[] = mirror.run(commands);
   const failed = replies.findIndex((reply) => !isOk(reply));
   if (failed < 0) return;
   throw new InvariantViolation(
     INVARIANT,
-    `at ${position}, ${textOf(changes[failed]).slice(0, 200)} fails: ${textOf(replies[failed])}`,
+    `at ${position}, ${textOf(commands[failed]).slice(0, 200)} fails: ${textOf(replies[failed])}`,
   );
 }
 
@@ -161,29 +176,6 @@ function compare(
   reference: SingleStore,
   mirror: SingleStore,
 ): void {
-  for (const key of new Set(keys)) {
-    const [want, have] = [reference, mirror].map((each) => each.inspect(nowMs, (store) => contentOf(store, key)));
-    if (want === have) continue;
-    let at = 0;
-    while (have[at] === want[at]) at++;
-    const around = (text: string): string => JSON.stringify(text.slice(Math.max(0, at - 100), at + 100));
-    throw new InvariantViolation(
-      INVARIANT,
-      `${when}, ${key} is ${around(have)} in the mirror, and ${around(want)} in one store`,
-    );
-  }
-}
-
-/** The log lacks the times of a stream's consumers. */
-function contentOf(store, name: string): string {
-  const key = Buffer.from(name, 'latin1');
-  const { type, deadlineMs } = store.find(key) ?? {};
-  if (type === undefined) return 'absent';
-  const value = type === 'json' ? store.documentOf(key) : type === 'string' ? store.stringOf(key) : undefined;
-  const elements = value === undefined ? [...store.collection(key, type).export()] : [{ value }];
-  const lines = elements.map((element) => {
-    const { seenAtMs: _, activeAtMs: __, ...rest } = type === 'stream' ? itemOfElement(element) : element;
-    return Object.values(rest).map((each) => (Buffer.isBuffer(each) ? each.toString('latin1') : String(each)));
-  });
-  return [type, deadlineMs, ...lines].join('\n');
+  for (const key of new Set(keys))
+    checkEqual(`${when}, ${key} in the mirror`, contentOf(mirror, key, nowMs), contentOf(reference, key, nowMs));
 }

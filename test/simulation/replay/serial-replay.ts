@@ -11,15 +11,18 @@ import { type Reply, textOf } from '../workloads/kind.ts';
 import type { Command } from './commands.ts';
 import type { Follower } from './follower.ts';
 import { type Moment, Moments } from './moments.ts';
+import { checkRestore, timesToRestore } from './restores.ts';
 import { SingleStore } from './single-store.ts';
 
 const INVARIANT = 'I53 serial replay';
 /** How much the nodes' clocks may differ. */
-const SKEW_MS = 2;
+export const SKEW_MS = 2;
 const SHOWN_STEPS = 12;
 
 /** What the replay does at a request's moment. */
 export interface ReplayStep extends Moment {
+  readonly sentMs?: number;
+  readonly answeredMs?: number;
   readonly commands: readonly Command[];
   /** Runs the step, if it is not just its commands. */
   readonly run?: (store: SingleStore) => readonly Reply[];
@@ -32,7 +35,7 @@ export class SerialReplay {
   readonly #steps: ReplayStep[] = [];
 
   add(step: ReplayStep, { sentMs, answeredMs }: Record<'sentMs' | 'answeredMs', number>): void {
-    this.#steps.push(step);
+    this.#steps.push({ ...step, sentMs, answeredMs });
     if (step.nowMs < sentMs - SKEW_MS || step.nowMs > answeredMs + SKEW_MS)
       fail(`${describe(step)} was sent at ${sentMs} and answered at ${answeredMs}`);
   }
@@ -41,7 +44,12 @@ export class SerialReplay {
   check(services: NodeServices, follower?: Follower): void {
     const store = new SingleStore(services);
     const steps = this.#steps.toSorted((a, b) => a.nowMs - b.nowMs || a.number - b.number);
+    const times = follower === undefined ? [] : timesToRestore(follower.transactions, follower.random);
+    const restoreBefore = (nowMs: number): void => {
+      while (times[0] < nowMs) checkRestore({ ...follower, services }, times.shift(), store);
+    };
     for (const [i, step] of steps.entries()) {
+      restoreBefore(step.nowMs);
       store.advanceTo(step.nowMs);
       const problem = step.check(store);
       examined('I53 replies');
@@ -49,6 +57,7 @@ export class SerialReplay {
       const before = steps.slice(Math.max(0, i - SHOWN_STEPS), i).map(describe);
       fail([`${describe(step)}: ${problem}`, 'after:', ...before].join('\n  '));
     }
+    restoreBefore(Infinity);
     follower?.checkEachPosition(services, steps, store);
   }
 }

@@ -48,6 +48,11 @@ export class SingleStore {
     return read(new PagedStore(this.#records, { ...UNLIMITED, valueBytesMax: Infinity, nowMs }));
   }
 
+  /** It includes expired keys that are still stored. */
+  keyNames(): string[] {
+    return Array.from(this.#begin().keys.list('k', 0), ([, key]) => key);
+  }
+
   /** The keys that have changed since the last call. */
   takeChanged(): readonly string[] {
     const keys = [...this.#changed];

@@ -23,6 +23,7 @@ export function withReplayClient<T>(setup: ReplayLink, use: (client: ReplayClien
   const families = Object.keys(FAMILIES) as Family[];
   const family = families[Math.floor(cluster.nowMs / FAMILY_MS) % families.length];
   const draw = new CommandDraw(new RandomStream(chance, 0, 0), family, () => Math.floor(BEGINNING_MS + cluster.nowMs));
+  draw.hasLargeKeys = cluster.settings.keepsChanges === true;
   const [moments, hasFaults] = [replay.moments.follow(socket.session), cluster.settings.faults.length > 0];
   return withLink(setup, (link) => use(new ReplayClient({ replay, link, moments, draw, hasFaults })));
 }
