@@ -1,6 +1,7 @@
 /** `kvctl export --format rdb`: real servers load the files, and have the same keys. */
-import { execFileSync } from 'node:child_process';
-import { lstatSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { chmodSync, lstatSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { DevCluster, PATIENT } from './support/dev-cluster.ts';
@@ -13,7 +14,7 @@ import {
   scratchDirectory,
   startRedis,
 } from './support/migration.ts';
-import { Program } from './support/program.ts';
+import { fromSources, Program } from './support/program.ts';
 import { redisServerVersion, referenceServer } from './support/redis-server.ts';
 
 const PROGRAMS = [...new Set([...SERVER_PROGRAMS.map(({ program }) => program), referenceServer().program])].filter(
@@ -102,6 +103,21 @@ test('an export follows a link, and keeps the permissions of the old file', asyn
   await succeeds('export', '-o', link);
   expect([lstatSync(link).isSymbolicLink(), statSync(file).mode & 0o777]).toEqual([true, 0o600]);
   expect(readFileSync(file, 'latin1')).toMatch(/^REDIS/);
+});
+
+test('other users cannot read an export, in a new file, an old one or a redirection', async () => {
+  const [fresh, redirected] = [join(directory, 'new.resp'), join(directory, 'redirected.resp')];
+  for (const path of [file, redirected]) {
+    writeFileSync(path, '');
+    chmodSync(path, 0o644);
+  }
+  await succeeds('export', '-o', file);
+  await succeeds('export', '-o', fresh);
+  await using output = await open(redirected, 'w');
+  spawnSync(process.execPath, [...fromSources.kvctl, '-p', `${cluster.port}`, 'export'], {
+    stdio: ['ignore', output.fd],
+  });
+  expect([file, fresh, redirected].map((path) => statSync(path).mode & 0o777)).toEqual([0o600, 0o600, 0o600]);
 });
 
 test('SIGTERM removes the partial file', async () => {

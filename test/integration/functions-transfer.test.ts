@@ -37,7 +37,10 @@ test('an import copies and compares the libraries of a file and of a server', as
   await load(redis.channel, 'lib', 2);
   expect([await exitCodeOf('import', join(redis.directory, 'dump.rdb'), '--verify'), await call()]).toEqual([0, 1]);
   expect(await exitCodeOf('import', '--from', redis.url, '--verify-only')).toBe(1);
-  expect([await exitCodeOf('import', '--from', redis.url, '--verify'), await call()]).toEqual([0, 2]);
+  expect([await exitCodeOf('import', '--from', redis.url), await call()]).toEqual([1, 1]);
+  const replacing = ['--from', redis.url, '--verify', '--existing', 'replace'];
+  expect([await exitCodeOf('import', ...replacing), await call()]).toEqual([0, 2]);
+  expect(await exitCodeOf('import', '--from', redis.url)).toBe(0);
 });
 
 test('--follow passes on a function that moves to another library', async () => {

@@ -107,6 +107,7 @@ for (const { program, isInstalled } of SERVER_PROGRAMS) {
           far: 'kvd has only the databases 0 to 15',
         });
         expect(Object.keys(await contentsOf(cluster.port))).toEqual(['0:plain']);
+        await kvd.send(['DEL', 'plain']);
       }
     });
   });
@@ -263,6 +264,9 @@ test('NDJSON keeps any bytes, and splits a large collection over consecutive lin
     .split('\n')
     .map((line) => JSON.parse(line));
   expect(lines).toHaveLength(4);
+  expect([lines[0].first, lines[3].last]).toEqual([true, true]);
+  delete lines[0].first;
+  delete lines[3].last;
   expect(lines).toContainEqual({
     database: 0,
     keyBase64: '/wA=',

@@ -22,7 +22,7 @@ export const SEAMS: readonly string[] = [
   'packages/lsm/src/file-system/node-directory-lock.ts',
   'packages/lsm/src/file-system/node-file-system.ts',
   'packages/lsm/src/file-system/node-file.ts',
-  'packages/lsm/src/runtime/node-memory.ts',
+  'packages/lsm/src/runtime/node-cgroups.ts',
   'packages/lsm/src/runtime/node-random.ts',
   'packages/lsm/src/runtime/node-thread-priority.ts',
   'packages/lsm/src/runtime/node-heap-flags.ts',
@@ -173,7 +173,7 @@ function impureGlobals({ path, code }: SourceFile): string[] {
 
 /** The command line starts nodes and reads settings; data is the engine's. */
 const CLI_FILE_READERS = [
-  ...['input-files.ts', 'version.ts', 'kvd/dev.ts', 'kvd/growth.ts', 'kvd/pid-file.ts'],
+  ...['input-files.ts', 'terminal.ts', 'version.ts', 'kvd/dev.ts', 'kvd/growth.ts', 'kvd/pid-file.ts'],
   'console/assets.ts',
   'kvd/certs.ts',
   'kvctl/backup/key-file.ts',

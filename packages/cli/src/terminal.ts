@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { fchmodSync, fstatSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { EXIT_CODES } from './exit-codes.ts';
@@ -11,6 +12,8 @@ export interface Terminal {
   outBytes?(bytes: Uint8Array): void;
   /** Writes raw bytes without a newline. */
   outRaw?(bytes: Uint8Array): void;
+  /** If standard output is an empty file that all users can read, as after a shell's `>`, restricts it to its owner. */
+  keepOutputPrivate?(): void;
   /** All of standard input, to its end. */
   input?(): Promise<Buffer>;
   /** Calls back at the first Ctrl-C instead of ending; answers a function that puts things back. */
@@ -29,6 +32,7 @@ export const processTerminal: Terminal = {
   out: (line) => void process.stdout.write(`${line}\n`),
   outBytes: (bytes) => void process.stdout.write(Buffer.concat([bytes, Buffer.from('\n')])),
   outRaw: (bytes) => void process.stdout.write(bytes),
+  keepOutputPrivate,
   input: () => buffer(process.stdin),
   onInterrupt: (callback) => {
     process.once('SIGINT', callback);
@@ -44,6 +48,16 @@ export const processTerminal: Terminal = {
     return process.stdout.destroyed || process.stdout.writableEnded;
   },
 };
+
+function keepOutputPrivate(): void {
+  const stats = fstatSync(process.stdout.fd);
+  if (!stats.isFile() || stats.size > 0 || (stats.mode & 0o004) === 0) return;
+  try {
+    fchmodSync(process.stdout.fd, 0o600);
+  } catch {
+    // The file belongs to another user, or its file system has no permissions.
+  }
+}
 
 function waitForOutput(): Promise<void> {
   const { stdout } = process;

@@ -30,13 +30,17 @@ export function addImport({ add, terminal, environment }: KvctlBuilder): void {
     .option('--from-key <file>', 'its private key')
     .option('--follow', "apply the source's writes until Ctrl-C; needs an empty cluster")
     .addOption(
-      withChoices(new Option('--existing <action>', 'for keys that kvd already has (default: replace)'), [
-        'replace',
-        'keep',
-      ]).conflicts('follow'),
+      withChoices(
+        new Option(
+          '--existing <action>',
+          'for keys that kvd already has (default: keep them, and exit with 1 if one differs)',
+        ),
+        ['replace', 'keep'],
+      ).conflicts('follow'),
     );
   addLayoutFlags(command, 'make each imported database')
     .option('--shards <count>', SHARDS_HELP)
+    .option('--allow-incomplete', 'import an export even if its start or end is missing')
     .option('--dry-run', 'check the source and the types of its keys, and write nothing')
     .option('--verify', 'compare both sides afterwards (default with --follow)')
     .option('--no-verify', 'do not compare them')
@@ -55,7 +59,8 @@ export function addImport({ add, terminal, environment }: KvctlBuilder): void {
       target,
       from: sourceOf(files, flags, environment),
       mode: follows ? 'follow' : flags['verifyOnly'] === true ? 'verify-only' : 'copy',
-      existing: flags['existing'] === 'keep' ? 'keep' : 'replace',
+      existing: (flags['existing'] as 'replace' | 'keep' | undefined) ?? 'compare',
+      allowsIncomplete: flags['allowIncomplete'] === true,
       layout: layoutOf(flags),
       shards: shardsFlag(flags),
       isDryRun: flags['dryRun'] === true,

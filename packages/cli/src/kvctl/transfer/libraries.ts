@@ -3,7 +3,9 @@ import type { RdbLibrary } from '@kvd/node/rdb';
 import { ErrorReply } from '../wire.ts';
 import type { Command } from './channel.ts';
 import type { ClusterClient } from './cluster-client.ts';
-import type { LoaderOptions } from './writing/loader.ts';
+
+/** What an import does with a key or library that the cluster has. `compare` keeps it, and reports it if it differs. */
+export type ExistingAction = 'compare' | 'keep' | 'replace';
 
 export const LIST_LIBRARIES: Command = ['FUNCTION', 'LIST', 'WITHCODE'];
 
@@ -46,12 +48,12 @@ export async function listLibraries(client: ClusterClient): Promise<readonly Rdb
 /** The methods resolve with the problems. */
 export class LibraryImport {
   readonly #client: ClusterClient;
-  readonly #replaces: boolean;
+  readonly #existing: ExistingAction;
   readonly #copied = new Map<string, RdbLibrary>();
 
-  constructor(client: ClusterClient, { existing }: LoaderOptions) {
+  constructor(client: ClusterClient, { existing }: { readonly existing: ExistingAction }) {
     this.#client = client;
-    this.#replaces = existing === 'replace';
+    this.#existing = existing;
   }
 
   get count(): number {
@@ -67,10 +69,17 @@ export class LibraryImport {
       else problems.push(`the old function library ${name} was not deleted: ${reply.message}`);
     }
     for (const { name, code } of libraries.filter((each) => !this.#copied.has(each.name))) {
-      const reply = await ask(this.#client, ['FUNCTION', 'LOAD', ...(this.#replaces ? ['REPLACE'] : []), code]);
+      const option = this.#existing === 'replace' ? ['REPLACE'] : [];
+      const reply = await ask(this.#client, ['FUNCTION', 'LOAD', ...option, code]);
       if (!(reply instanceof ErrorReply)) this.#copied.set(name, { name, code });
       else if (reply.message !== `ERR Library '${name}' already exists`)
         problems.push(`the function library ${name} was not imported: ${reply.message}`);
+      else if (this.#existing === 'keep') continue;
+      else if ((await this.compare([{ name, code }])).length === 0) this.#copied.set(name, { name, code });
+      else
+        problems.push(
+          `kvd has the function library ${name} with other code, and it was kept; to import it, run FUNCTION DELETE ${name} first`,
+        );
     }
     return problems;
   }

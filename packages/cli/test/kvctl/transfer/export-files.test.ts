@@ -12,11 +12,17 @@ const resp = (text: string): string =>
 const json = (...lines: object[]): string =>
   lines.map((line) => JSON.stringify({ database: 0, key: 'k', type: 'string', ...line })).join('\n');
 
-async function read(text: string): Promise<string[]> {
+const START = String(encodeCommand(['ECHO', 'start of kvctl export']));
+const END = String(encodeCommand(['ECHO', 'end of kvctl export']));
+
+async function read(text: string, allowsIncomplete = false): Promise<string[]> {
   const file = ImportFile.temporary('file');
   onTestFinished(() => file.close());
   file.append(Buffer.from(text));
-  const { keys, keyCount } = await checkExport(file, exportFormatOf(file), new AbortController().signal);
+  const { keys, keyCount } = await checkExport(file, exportFormatOf(file), {
+    signal: new AbortController().signal,
+    allowsIncomplete,
+  });
   expect([...keys()]).toHaveLength(keyCount);
   return [...keys()].map(
     ({ database, key, value }) => `${database} ${key} ${[...value.elements()].map((each) => each.value)}`,
@@ -31,6 +37,25 @@ test('the parts of a large string are joined', async () => {
 test('the last copy of a key counts, and a collection without elements does not', async () => {
   const commands = 'DEL k; RPUSH k a; DEL gone; DEL k; RPUSH k b; RPUSH k c; SELECT 2; SET k d';
   expect(await read(resp(commands))).toEqual(['0 k b,c', '2 k d']);
+});
+
+test('exports in one file each begin in database 0', async () => {
+  expect(await read(START + resp('SELECT 2; SET a 1') + END + START + resp('SET b 2') + END)).toEqual([
+    '2 a 1',
+    '0 b 2',
+  ]);
+});
+
+test.each([
+  START + resp('SET k v'),
+  resp('SET k v') + END,
+  START + START + resp('SET k v') + END,
+  json({ value: 'v', first: true }),
+  json({ value: 'v', last: true }),
+  json({ value: 'u', first: true }, { value: 'v', first: true, last: true }),
+])('truncated export %# is refused, unless that is allowed', async (text) => {
+  await expect(read(text)).rejects.toThrow('is a truncated export');
+  expect(await read(text, true)).toEqual(['0 k v']);
 });
 
 test.each([

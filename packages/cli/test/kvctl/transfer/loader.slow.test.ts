@@ -5,6 +5,7 @@ import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { fromSources, run } from '../../../../../test/integration/support/program.ts';
 import { startSingleNode } from '../../../../../test/integration/support/single-node.ts';
 import { Channel } from '../../../src/kvctl/transfer/channel.ts';
 import type { KeyData } from '../../../src/kvctl/transfer/key-data.ts';
@@ -71,6 +72,8 @@ async function loadHalf(data: KeyData) {
 }
 
 const kvctl = (...words: string[]) => runAlone({}, '-p', `${node.port}`, ...words);
+/** An export blocks its thread while it reads a snapshot, and the node runs on this one. */
+const exported = (...words: string[]) => run([...fromSources.kvctl, '-p', `${node.port}`, 'export', ...words]);
 
 it.each(['hash', 'set', 'zset'] as const)('a half-written %s is finished', async (type) => {
   const all = [...list(1600).elements()].map(({ value }, i) => ({
@@ -108,10 +111,15 @@ it.each(['spread', 'single-slot'])('every tool names a half-written key of a %s 
   const directory = mkdtempSync(join(tmpdir(), 'kvd-half-written-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   await loadHalf(list(1600));
-  expect(await kvctl('export')).toMatchObject({
-    exitCode: 1,
-    errors: [expect.stringContaining('key list of database 0 is incomplete'), 'exported 1 keys'],
-  });
+  // The second user gets no snapshot.
+  await channel.send('ACL SETUSER reader on >secret ~* +@read +@connection'.split(' '));
+  for (const login of [[], ['--user', 'reader', '--password', 'secret']])
+    expect(await exported('--output', join(directory, 'keys'), ...login)).toMatchObject({
+      code: 1,
+      output: expect.stringMatching(/key list of database 0 is incomplete.*exported 1 keys/s),
+    });
+  await channel.send(['ACL', 'DELUSER', 'reader']);
+  rmSync(join(directory, 'keys'));
   // Nothing is left behind by a killed run if nothing temporary is made.
   vi.stubEnv('TMPDIR', join(directory, 'missing'));
   onTestFinished(() => vi.unstubAllEnvs());
@@ -141,13 +149,8 @@ it('no tool names a half-written key that has been deleted', async () => {
     ['DEL', 'list'],
     ['SET', 'other', '1'],
   ]);
-  for (const words of [
-    ['status'],
-    ['export'],
-    ['backup', directory],
-    ['restore', directory],
-    ['database', 'copy', '0', '1'],
-  ])
+  expect(await exported()).toMatchObject({ code: 0 });
+  for (const words of [['status'], ['backup', directory], ['restore', directory], ['database', 'copy', '0', '1']])
     expect(await kvctl(...words), `${words}`).toMatchObject({ exitCode: 0 });
 });
 
@@ -175,7 +178,7 @@ it('a key that release 0.2.0 left half written is finished', async () => {
     ['RPUSH', 'list', 'item-0'],
     ['SET', `kvd:loading:${hash('sha256', 'list')}`, 'list'],
   ]);
-  expect((await kvctl('export')).exitCode).toBe(1);
+  expect((await exported()).code).toBe(1);
   expect(await load([list(600)], 'keep')).toMatchObject({ written: 1 });
   expect(await channel.send(['DBSIZE'])).toBe(1);
 });
@@ -189,13 +192,13 @@ it('a selection that matches nothing is a failure, and a backup without its file
   const codes = [];
   for (const flags of selections) codes.push((await kvctl('restore', directory, ...flags.split(' '))).exitCode);
   expect(codes).toEqual([0, 1, 1, 1, 1]);
-  expect((await kvctl('export', 'user:')).exitCode).toBe(1);
+  expect((await exported('user:')).code).toBe(1);
   rmSync(join(directory, 'files'), { recursive: true });
   expect(String((await kvctl('backup', 'list', directory)).output)).toContain('damaged');
 });
 
 it('a password is accepted by a cluster that has none', async () => {
-  expect((await kvctl('--password', 'unused', 'export')).exitCode).toBe(0);
+  expect((await exported('--password', 'unused')).code).toBe(0);
 });
 
 it('two runs at once do not both append to a list', async () => {

@@ -1,4 +1,7 @@
-/** `kvctl database copy FROM TO`: copies every key into an empty database, whatever the layouts of the two. */
+/**
+ * `kvctl database copy FROM TO`: copies every key into an empty database, whatever the layouts of the two. A scan is
+ * no snapshot, so it compares both databases at the end, and fails if a client has written to either meanwhile.
+ */
 import { commandsToAdd } from '@kvd/node/internal';
 import { shown } from '../../../byte-text.ts';
 import { CliError } from '../../../errors.ts';
@@ -6,6 +9,7 @@ import { EXIT_CODES } from '../../../exit-codes.ts';
 import { type CommandContext, print } from '../../context.ts';
 import { ClusterClient } from '../cluster-client.ts';
 import { readKey, scanCluster } from '../reading/cluster-reader.ts';
+import { differenceOfCopy } from '../import/verify.ts';
 import { Job } from '../job.ts';
 import { batchesOf, type Element, type KeyData, type KeyName } from '../key-data.ts';
 import { setInParts, trySet } from '../writing/large-strings.ts';
@@ -35,8 +39,8 @@ export async function runCopy(context: CommandContext, { from, to }: Record<'fro
       const advice = 'choose another database, or empty this one with FLUSHDB';
       throw new CliError('CLI_NOT_AVAILABLE', `database ${to} has ${present} keys; ${advice}. Nothing was copied`);
     }
-    const load = { client, job, existing: 'replace', keyCount: await client.keyCount([from]) } as const;
-    const { written, failures, uncertain } = await loadUnsorted(load, async (visit) => {
+    const load = { client, job, existing: 'keep', keyCount: await client.keyCount([from]) } as const;
+    const { written, kept, failures, uncertain } = await loadUnsorted(load, async (visit) => {
       for await (const page of scanCluster(client, [from]))
         for (const names of batchesOf(page, KEYS_AT_ONCE)) await Promise.all(names.map((name) => copy(name, visit)));
     });
@@ -50,7 +54,14 @@ export async function runCopy(context: CommandContext, { from, to }: Record<'fro
     const [problem] = [...failures, ...uncertain.map((name) => ({ ...name, reason: MAY_BE_DOUBLED }))];
     if (problem !== undefined)
       throw new CliError('CLI_COMMAND_FAILED', `key ${shown(problem.key)}: ${problem.reason}; ${consequence}`);
-    copied += written;
+    // After a lost reply, the retry finds its own write and keeps it.
+    copied += written + kept;
+    const difference = await firstDifference(client, { from, to }, job);
+    if (difference !== undefined)
+      throw new CliError(
+        'CLI_COMMAND_FAILED',
+        `the copy is not equal: ${difference}. Stop the clients that write to databases ${from} and ${to}, empty database ${to} with FLUSHDB, and copy again`,
+      );
   } finally {
     job.end();
     client.close();
@@ -59,6 +70,28 @@ export async function runCopy(context: CommandContext, { from, to }: Record<'fro
     `copied ${copied} keys from database ${from} to database ${to}`,
   ]);
   return incomplete === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
+}
+
+async function firstDifference(
+  client: ClusterClient,
+  { from, to }: Record<'from' | 'to', number>,
+  job: Job,
+): Promise<string | undefined> {
+  const differenceOf = async ({ database, key }: KeyName): Promise<string | undefined> => {
+    // The scan of the source has compared the keys that both databases have.
+    if (isMarker(key) || (database === to && (await client.command(from, ['EXISTS', key])))) return undefined;
+    const difference = await differenceOfCopy(client, { database: from, key }, to);
+    return difference && `key ${shown(key)} ${difference}`;
+  };
+  job.begin(await client.keyCount([from, to]), 'keys compared');
+  for await (const page of scanCluster(client, [from, to])) {
+    for (const names of batchesOf(page, KEYS_AT_ONCE)) {
+      const difference = (await Promise.all(names.map(differenceOf))).find((each) => each !== undefined);
+      if (difference !== undefined) return difference;
+      job.advance(names.length);
+    }
+  }
+  return undefined;
 }
 
 /** Undefined if the key is gone, is a stream, or has more than one page. */
@@ -71,8 +104,9 @@ async function readSmallKey(client: ClusterClient, name: KeyName): Promise<KeyDa
   return elements && { ...stored, elements: () => elements };
 }
 
-/** Returns false if the key is gone. Each attempt replaces the key, so a retry appends nothing twice. */
-function copyKey(client: ClusterClient, name: KeyName, to: number, job: Job): Promise<boolean> {
+/** Returns false if the key is gone, or the target has it. Each attempt replaces the key, so a retry appends nothing twice. */
+async function copyKey(client: ClusterClient, name: KeyName, to: number, job: Job): Promise<boolean> {
+  if (await client.command(to, ['EXISTS', name.key])) return false;
   return client.read(to, async (channel) => {
     const stored = await readKey(client, name);
     if (stored?.type !== 'string') await channel.send(['DEL', name.key]);

@@ -14,7 +14,6 @@ import { CliError } from '../../../errors.ts';
 import { EXIT_CODES } from '../../../exit-codes.ts';
 import { printable } from '../../../output.ts';
 import type { Terminal } from '../../../terminal.ts';
-import { encodeCommand } from '../channel.ts';
 import { ALL_DATABASES, ClusterClient } from '../cluster-client.ts';
 import { Job } from '../job.ts';
 import { batchesOf, idOf, type KeyData, type KeyName } from '../key-data.ts';
@@ -22,8 +21,8 @@ import { listLibraries } from '../libraries.ts';
 import { readKey, type StoredKey, scanCluster } from '../reading/cluster-reader.ts';
 import { findMarker, incompleteKeyLine, isMarker } from '../writing/loading-marker.ts';
 import { writeExport } from './output.ts';
-import { incompleteKeysOf, keysOf, type Snapshot, type SnapshotOptions, withSnapshot } from './snapshots.ts';
-import { encodeJson, respEncoder } from './text-formats.ts';
+import { keysOf, type Snapshot, type SnapshotOptions, withSnapshot } from './snapshots.ts';
+import { asJsonLines, asResp } from './text-formats.ts';
 
 export interface ExportOptions extends SnapshotOptions {
   readonly format: 'resp' | 'ndjson' | RdbTarget;
@@ -37,10 +36,18 @@ const READ_AHEAD_KEYS = 64;
 
 export async function runExport(options: ExportOptions, terminal: Terminal): Promise<number> {
   const run = new Export(options, terminal);
-  if (options.backup !== undefined || typeof options.format === 'object')
-    return withSnapshot(options, (snapshot) => run.fromSnapshot(snapshot));
-  const client = await ClusterClient.open(options.target);
-  return run.fromScan(client).finally(() => client.close());
+  let hasSnapshot = false;
+  try {
+    return await withSnapshot(options, (snapshot) => {
+      hasSnapshot = true;
+      return run.fromSnapshot(snapshot);
+    });
+  } catch (error) {
+    const canScan = options.backup === undefined && typeof options.format === 'string';
+    if (hasSnapshot || !canScan || !(error instanceof CliError)) throw error;
+    const client = await ClusterClient.open(options.target);
+    return run.fromScan(client, error.message).finally(() => client.close());
+  }
 }
 
 class Export {
@@ -59,8 +66,11 @@ class Export {
     this.#isWhole = options.database === undefined && (options.pattern ?? '*') === '*';
   }
 
-  /** Reads the cluster with ordinary commands, which need no administrative rights. */
-  async fromScan(client: ClusterClient): Promise<number> {
+  /** Reads the cluster with ordinary commands, which need no administrative rights and only one reachable node. */
+  async fromScan(client: ClusterClient, whyNoSnapshot: string): Promise<number> {
+    this.#warn(
+      `the keys are read one by one, so stop clients that rename keys or move elements between them. A snapshot is not available: ${whyNoSnapshot}`,
+    );
     const { database } = this.#options;
     const databases = database === undefined ? ALL_DATABASES : [database];
     const libraries = this.#isWhole ? await listLibraries(client) : [];
@@ -71,10 +81,12 @@ class Export {
   async fromSnapshot(snapshot: Snapshot): Promise<number> {
     const { format } = this.#options;
     const libraries = this.#isWhole ? snapshot.reader.libraries() : [];
-    for (const name of incompleteKeysOf(snapshot, this.#options)) this.#notePartial(name);
     if (!snapshot.isComplete) this.#warn('members are absent, so keys may be missing');
     const exitCode = await this.#write(snapshot.keys, (job) => {
-      const keys = this.#counted(keysOf(snapshot, this.#options), job);
+      const keys = this.#counted(
+        keysOf(snapshot, this.#options, (name) => this.#notePartial(name)),
+        job,
+      );
       return typeof format === 'object'
         ? asRdb(this.#withDoublesChecked(keys, format), libraries, format)
         : this.#asText(inPages(keys), libraries);
@@ -160,10 +172,9 @@ class Export {
   async *#asText(keys: AsyncIterable<StoredKey>, libraries: readonly RdbLibrary[] | string): AsyncGenerator<Buffer> {
     const isResp = this.#options.format === 'resp';
     if (typeof libraries === 'string') this.#warn(`function libraries are left out: ${libraries}`);
-    else if (isResp) for (const { code } of libraries) yield encodeCommand(['FUNCTION', 'LOAD', 'REPLACE', code]);
-    else if (libraries.length > 0) this.#warn('function libraries are left out: only --format resp and rdb have them');
-    const encode = isResp ? respEncoder() : encodeJson;
-    for await (const key of keys) yield* encode(key);
+    else if (!isResp && libraries.length > 0)
+      this.#warn('function libraries are left out: only --format resp and rdb have them');
+    yield* isResp ? asResp(keys, typeof libraries === 'string' ? [] : libraries) : asJsonLines(keys);
   }
 
   #notePartial(name: KeyName): void {
@@ -191,7 +202,12 @@ async function* inPages(keys: AsyncIterable<KeyData>): AsyncGenerator<StoredKey>
     yield {
       ...data,
       async *pages() {
-        yield* chunksOf(data.elements());
+        let count = 0;
+        for (const page of chunksOf(data.elements())) {
+          // Ctrl-C and the pings that keep the checkpoints need turns, and writes to standard output may be synchronous.
+          if (count++ > 0) await nextTurn();
+          yield page;
+        }
       },
     };
 }

@@ -1,8 +1,18 @@
-/** Where an export goes: standard output, or a file that gets its name only once it is complete. */
+/**
+ * Where an export goes: standard output, or a file that gets its name only once it is complete. Other users of the machine
+ * can read neither.
+ */
+import { randomUUID } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { open, realpath, rename, rm, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { CliError } from '../../../errors.ts';
 import type { Terminal } from '../../../terminal.ts';
+
+const OWNER_ONLY = 0o600;
+const OTHERS = 0o007;
+/** The first Ctrl-C ends the chunks with an error. */
+const ENDING_SIGNALS = ['SIGTERM', 'SIGHUP'] as const;
 
 /** Returns false if the reader of standard output has gone. Throws CliError, and what the chunks do. */
 export async function writeExport(
@@ -11,6 +21,7 @@ export async function writeExport(
   terminal: Terminal,
 ): Promise<boolean> {
   if (path !== undefined) return writeFile(chunks, path).then(() => true);
+  terminal.keepOutputPrivate?.();
   for await (const chunk of chunks) {
     terminal.outRaw?.(chunk);
     await terminal.drained?.();
@@ -19,7 +30,7 @@ export async function writeExport(
   return true;
 }
 
-/** It replaces the target of a link, and keeps the permissions of the file that it replaces. */
+/** It replaces the target of a link, and keeps the permissions of the old file unless they admit all users. */
 async function writeFile(chunks: AsyncIterable<Buffer>, path: string): Promise<void> {
   const fail = (cause: Error): never => {
     throw new CliError('CLI_COMMAND_FAILED', `${path} cannot be written: ${cause.message}`, { cause });
@@ -31,19 +42,23 @@ async function writeFile(chunks: AsyncIterable<Buffer>, path: string): Promise<v
       'CLI_BAD_USAGE',
       `${path} is not a regular file; name one, or leave out --output for standard output`,
     );
-  const partial = `${target}.${process.pid}.partial`;
-  await using file = await open(partial, 'w', old?.mode).catch(fail);
-  const terminate = (): void => {
+  const partial = `${target}.${randomUUID().slice(0, 8)}.partial`;
+  const mode = old === undefined || old.mode & OTHERS ? OWNER_ONLY : old.mode;
+  await using file = await open(partial, 'wx', mode).catch(fail);
+  const terminate = (signal: NodeJS.Signals): void => {
     rmSync(partial, { force: true });
-    process.kill(process.pid, 'SIGTERM');
+    process.kill(process.pid, signal);
   };
-  process.once('SIGTERM', terminate);
+  for (const signal of ENDING_SIGNALS) process.once(signal, terminate);
   try {
     for await (const chunk of chunks) await file.writeFile(chunk).catch(fail);
     await file.sync().catch(fail);
     await rename(partial, target).catch(fail);
   } finally {
-    process.off('SIGTERM', terminate);
+    for (const signal of ENDING_SIGNALS) process.off(signal, terminate);
     await rm(partial, { force: true });
   }
+  // The new name must survive a power cut. Windows and some network file systems cannot sync a directory.
+  await using directory = await open(dirname(target), 'r').catch(() => undefined);
+  await directory?.sync().catch(() => {});
 }

@@ -75,28 +75,25 @@ async function withCheckpoints<Result>(
   return await work({ reader, timeMs, isComplete, keys: ofMembers[0]?.keys ?? 0 });
 }
 
-function matcherOf({ pattern }: SnapshotOptions): (key: Buffer) => boolean {
+/** The selected keys, each with the value that GET returns. `onIncomplete` gets those that a load had not finished writing. */
+export async function* keysOf(
+  { reader, timeMs }: Snapshot,
+  { database, pattern }: SnapshotOptions,
+  onIncomplete: (name: KeyName) => void,
+): AsyncGenerator<KeyData> {
   const glob = pattern === undefined ? undefined : new Glob(Buffer.from(pattern));
-  return (key) => glob?.matches(key) !== false && !isStagedKey(key) && !isMarker(key);
-}
-
-/** The selected keys, each with the value that GET returns. */
-export async function* keysOf({ reader, timeMs }: Snapshot, options: SnapshotOptions): AsyncGenerator<KeyData> {
-  const selection = { prefixes: [], database: options.database, filter: matcherOf(options) };
+  const matches = (key: Buffer): boolean => glob?.matches(key) !== false && !isStagedKey(key);
+  const selection = { prefixes: [], database, filter: (key: Buffer) => isMarker(key) || matches(key) };
+  const marked: KeyName[] = [];
   for (let from = 0; from < SLOT_COUNT; from += SLOTS_PER_TURN) {
     for (const stored of reader.keys({ ...selection, slots: { from, to: from + SLOTS_PER_TURN - 1 } })) {
       const data = withoutSiblings(stored);
-      if ((data.expiresAtMs ?? Infinity) > timeMs) yield data;
+      if (isMarker(data.key))
+        for (const { value } of data.elements()) marked.push({ database: data.database, key: Buffer.from(value) });
+      else if ((data.expiresAtMs ?? Infinity) > timeMs) yield data;
     }
     // The reader is synchronous, and the pings that keep the checkpoints need turns.
     await nextTurn();
   }
-}
-
-/** The selected keys that an import or restore had not finished writing. */
-export function incompleteKeysOf({ reader }: Snapshot, options: SnapshotOptions): readonly KeyName[] {
-  const matches = matcherOf(options);
-  return [...reader.incompleteKeys()].filter(
-    ({ database, key }) => database === (options.database ?? database) && matches(key),
-  );
+  for (const name of marked) if (matches(name.key) && reader.find(name.database, name.key)) onIncomplete(name);
 }

@@ -1,7 +1,12 @@
-/** Keys as Redis commands, or as lines of JSON. */
+/**
+ * Keys as Redis commands, or as lines of JSON. Both formats mark their start and their end, so that an import can tell a
+ * complete export from a truncated one.
+ */
 import { commandsToAdd, textOfScore, stringCommands } from '@kvd/node/internal';
+import type { RdbLibrary } from '@kvd/node/rdb';
 import { jsonBytesAs } from '../../../output.ts';
 import { encodeCommand } from '../channel.ts';
+import { RESP_MARKS } from '../import/files/pieces.ts';
 import type { StoredKey } from '../reading/cluster-reader.ts';
 import type { Element } from '../key-data.ts';
 import { VALUE_BYTES_MAX } from '../writing/large-strings.ts';
@@ -10,10 +15,36 @@ import { jsonOfStream } from '../streams.ts';
 /** The default of `max-value-bytes`. */
 const STRING_PART_BYTES = 8 * 1024 * 1024;
 
+/** The marks are ECHO commands, which change nothing in a server. An export without data has none. */
+export async function* asResp(
+  keys: AsyncIterable<StoredKey>,
+  libraries: readonly RdbLibrary[],
+): AsyncGenerator<Buffer> {
+  let isStarted = false;
+  for await (const chunk of commandsOf(keys, libraries)) {
+    if (!isStarted) yield encodeCommand(['ECHO', RESP_MARKS.start]);
+    isStarted = true;
+    yield chunk;
+  }
+  if (isStarted) yield encodeCommand(['ECHO', RESP_MARKS.end]);
+}
+
+/** The marks are fields of the first and the last line, so that every line is a key. */
+export async function* asJsonLines(keys: AsyncIterable<StoredKey>): AsyncGenerator<Buffer> {
+  let held: object | undefined;
+  for await (const key of keys)
+    for await (const line of linesOf(key)) {
+      if (held !== undefined) yield Buffer.from(`${JSON.stringify(held)}\n`);
+      held = held === undefined ? { ...line, first: true } : line;
+    }
+  if (held !== undefined) yield Buffer.from(`${JSON.stringify({ ...held, last: true })}\n`);
+}
+
 /** The commands replace each key, so loading them twice does no harm. */
-export function respEncoder(): (stored: StoredKey) => AsyncGenerator<Buffer> {
+async function* commandsOf(keys: AsyncIterable<StoredKey>, libraries: readonly RdbLibrary[]): AsyncGenerator<Buffer> {
+  for (const { code } of libraries) yield encodeCommand(['FUNCTION', 'LOAD', 'REPLACE', code]);
   let selected = 0;
-  return async function* ({ database, key, type, expiresAtMs, pages }) {
+  for await (const { database, key, type, expiresAtMs, pages } of keys) {
     if (database !== selected) yield encodeCommand(['SELECT', String(database)]);
     selected = database;
     if (type !== 'string') yield encodeCommand(['DEL', key]);
@@ -26,18 +57,16 @@ export function respEncoder(): (stored: StoredKey) => AsyncGenerator<Buffer> {
           yield encodeCommand(command);
     }
     if (expiresAtMs !== undefined) yield encodeCommand(['PEXPIREAT', key, String(expiresAtMs)]);
-  };
+  }
 }
 
 /** A large collection takes consecutive lines, so that no reader needs it in memory. */
-export async function* encodeJson({ database, key, type, expiresAtMs, pages }: StoredKey): AsyncGenerator<Buffer> {
+async function* linesOf({ database, key, type, expiresAtMs, pages }: StoredKey): AsyncGenerator<object> {
   let isContinued = false;
   for await (const page of type === 'string' ? withinLines(pages()) : pages()) {
     const head = { database, ...jsonBytesAs('key', key), type, expiresAtMs, ...(isContinued && { continued: true }) };
     const elements = page.map((element) => jsonOfElement(type, element));
-    yield Buffer.from(
-      `${JSON.stringify({ ...head, ...(type === 'string' || type === 'json' ? elements[0] : { elements }) })}\n`,
-    );
+    yield { ...head, ...(type === 'string' || type === 'json' ? elements[0] : { elements }) };
     isContinued = true;
   }
 }

@@ -9,22 +9,25 @@ import { cutOver } from './follow/cut-over.ts';
 import { Follower } from './follow/follower.ts';
 import { type ImportReport, printReport } from './import-report.ts';
 import { Job } from '../job.ts';
-import type { KeyName } from '../key-data.ts';
+import type { KeyData, KeyName } from '../key-data.ts';
 import { type Layout, Layouts } from '../layouts.ts';
-import { LibraryImport } from '../libraries.ts';
-import type { LoaderOptions, LoadReport } from '../writing/loader.ts';
+import { type ExistingAction, LibraryImport } from '../libraries.ts';
+import type { LoadReport } from '../writing/loader.ts';
 import { loadUnsorted } from '../writing/unsorted-load.ts';
 import { FileSource } from './files/file-source.ts';
 import { RedisSource } from './redis/redis-source.ts';
 import { brokenLinkOf, expectHeartbeat, writeMarkOf } from './redis/source-watch.ts';
 import type { Source } from '../source.ts';
-import { type Verification, verify } from './verify.ts';
+import { differenceOf, type Verification, verify } from './verify.ts';
 
-export interface ImportOptions extends LoaderOptions {
+export interface ImportOptions {
   readonly target: ConnectionTarget;
   /** A server, or the paths of RDB files and exports. */
   readonly from: ConnectionTarget | readonly string[];
   readonly mode: 'copy' | 'follow' | 'verify-only';
+  readonly existing: ExistingAction;
+  /** Accepts an export whose start or end is missing. */
+  readonly allowsIncomplete: boolean;
   /** For each database that gets keys. Undefined: they keep theirs. */
   readonly layout: Layout | undefined;
   readonly shards?: number | undefined;
@@ -35,15 +38,20 @@ export interface ImportOptions extends LoaderOptions {
 
 const STATUS_INTERVAL_MS = 2000;
 const WRITTEN = 'the source was written or restarted during the import, and kvd may lack writes; use --follow';
+const DIFFERENT =
+  'kvd has keys with other contents than the source has, and they were kept; --existing replace overwrites them, and --existing keep accepts them';
 
 export async function runImport(options: ImportOptions, terminal: Terminal): Promise<number> {
-  const { from, target, mode } = options;
+  const { from, target, mode, allowsIncomplete } = options;
   const job = new Job(terminal, mode === 'verify-only' ? 'the comparison is incomplete' : 'the import is incomplete');
   let source: Source | undefined;
   let client: ClusterClient | undefined;
   let report: ImportReport;
   try {
-    source = 'host' in from ? await RedisSource.open(from) : await FileSource.open(from, job.signal);
+    source =
+      'host' in from
+        ? await RedisSource.open(from)
+        : await FileSource.open(from, { signal: job.signal, allowsIncomplete });
     client = await ClusterClient.open(target);
     report = await new Import(options, { client, job, terminal }).run(source);
   } finally {
@@ -77,6 +85,8 @@ class Import {
   async run(source: Source): Promise<ImportReport> {
     const { mode, isDryRun } = this.#options;
     if (source instanceof RedisSource) await this.#checkServer(source);
+    for (const name of source instanceof FileSource ? source.unmarked : [])
+      this.#warn(`${name} has no end mark, like the exports of kvd 0.6 and earlier, so a truncation would not show`);
     if (mode === 'verify-only') {
       return this.#whileUnchanged(source, async () => ({
         verification: await this.#verify(source),
@@ -133,15 +143,21 @@ class Import {
 
   async #copy(source: Source): Promise<ImportReport> {
     const problems = [...extrasOf(source), ...(await this.#copyLibraries(source))];
-    const load = await this.#load(source);
+    const load = await this.#load(source, { existing: this.#options.existing });
     let { uncertain } = load;
-    // Under 'keep', an uncertain key may be one that existed before.
-    if (this.#options.existing === 'replace' && uncertain.length > 0 && (await this.#isHealthy())) {
-      const again = await this.#load(source, { only: uncertain });
+    if (uncertain.length > 0 && (await this.#isHealthy()) && (await this.#mayReplace(source, uncertain))) {
+      const again = await this.#load(source, { existing: 'replace', only: uncertain });
       uncertain = [...again.uncertain, ...again.failures];
     }
+    if (load.different) problems.push(DIFFERENT);
     const verification = this.#options.shouldVerify ? await this.#verify(source) : undefined;
     return { load: { ...load, uncertain }, libraries: this.#libraries.count, verification, problems };
+  }
+
+  /** An uncertain key may be one that existed before. Replacing it loses nothing if it equals the source's. */
+  async #mayReplace(source: Source, uncertain: readonly KeyName[]): Promise<boolean> {
+    const { existing } = this.#options;
+    return existing === 'compare' ? (await this.#verify(source, uncertain)).different === 0 : existing === 'replace';
   }
 
   /** Resolves with the problems. */
@@ -158,7 +174,7 @@ class Import {
       const snapshot = await follower.start();
       this.#tell({ phase: 'loading' }, `loading ${(snapshot ?? source).keyCount} keys`);
       const load = await (snapshot
-        ? this.#load(snapshot, { check: () => follower.check() })
+        ? this.#load(snapshot, { existing: 'replace', check: () => follower.check() })
         : this.#copyAll(follower, source));
       snapshot?.close();
       follower.loaded(load);
@@ -207,10 +223,12 @@ class Import {
 
   async #load(
     source: Source,
-    { only, check }: { only?: readonly KeyName[]; check?: () => void } = {},
+    { existing, only, check }: { existing: ExistingAction; only?: readonly KeyName[]; check?: () => void },
   ): Promise<LoadReport> {
     const keyCount = only?.length ?? source.keyCount;
-    return loadUnsorted({ ...this.#deps, existing: this.#options.existing, keyCount, check }, (visit) =>
+    const compareKept = (data: KeyData) => differenceOf(data, this.#deps.client, source.expiryErrorMs);
+    const action = existing === 'compare' ? ({ existing: 'keep', compareKept } as const) : { existing };
+    return loadUnsorted({ ...this.#deps, ...action, keyCount, check }, (visit) =>
       source.forEach(async (found) => {
         await this.#layouts.apply(found.database);
         await visit(found);

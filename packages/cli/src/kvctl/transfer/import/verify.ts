@@ -65,7 +65,12 @@ export async function verify(
   return otherDatabases.length === 0 ? result : { ...result, otherDatabases };
 }
 
-async function differenceOf(found: SourceKey, client: ClusterClient, errorMs: number): Promise<string | undefined> {
+/** How the cluster's key differs from the source's. Undefined if they are equal. */
+export async function differenceOf(
+  found: SourceKey,
+  client: ClusterClient,
+  errorMs: number,
+): Promise<string | undefined> {
   if ('reason' in found) return found.reason;
   if (found.database >= DATABASES) return 'missing in kvd';
   for (let marginMs = EXPIRES_SOON_MS; ; marginMs *= 4) {
@@ -82,6 +87,19 @@ async function differenceOf(found: SourceKey, client: ClusterClient, errorMs: nu
       if (isTooLarge) return error.message;
       throw error;
     }
+  }
+}
+
+/** Compares a key in two databases of the cluster. Undefined if it is equal in both, or in neither. */
+export async function differenceOfCopy(client: ClusterClient, name: KeyName, to: number): Promise<string | undefined> {
+  for (let marginMs = EXPIRES_SOON_MS; ; marginMs *= 4) {
+    const horizonMs = Date.now() + marginMs;
+    const [source, copy] = await Promise.all(
+      [name, { ...name, database: to }].map((each) => storedPrint(client, each, horizonMs)),
+    );
+    if (describe(source, copy, 0) === undefined) return undefined;
+    if (Date.now() < horizonMs)
+      return source && copy ? 'differs' : `is only in database ${source ? name.database : to}`;
   }
 }
 

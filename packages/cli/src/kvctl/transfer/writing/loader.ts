@@ -12,6 +12,8 @@ import { TaskWindow } from '../task-window.ts';
 export interface LoaderOptions {
   /** What happens to a key that the cluster already has. */
   readonly existing: 'replace' | 'keep';
+  /** Returns how a key that was kept differs from the one offered. Such a key counts as failed. */
+  readonly compareKept?: (data: KeyData) => Promise<string | undefined>;
   /** Set unless the keys come in the order of slot, database and name. Most are then written only by `finish`. */
   readonly needsSorting?: boolean;
   /** Called for each key that is done. What it throws ends the load. */
@@ -27,6 +29,8 @@ export interface LoadReport {
   readonly kept: number;
   readonly expired: number;
   readonly failed: number;
+  /** How many of those were kept, and differ by `compareKept`. */
+  readonly different?: number;
   /** The first PROBLEMS_NAMED_MAX of the keys that failed. */
   readonly failures: readonly KeyProblem[];
   /**
@@ -56,6 +60,7 @@ export class Loader implements Disposable {
   readonly #uncertain = new Map<string, KeyName>();
   /** The writes in flight. A key that is added twice must not be written by two at once. */
   readonly #writing = new Map<string, Promise<void>>();
+  #different = 0;
   #marked: Promise<(name: KeyName) => boolean> | undefined;
 
   constructor(client: ClusterClient, options: LoaderOptions) {
@@ -125,6 +130,7 @@ export class Loader implements Disposable {
     await this.#window.drain();
     return {
       ...this.#counts,
+      ...(this.#different > 0 && { different: this.#different }),
       bulk: this.#bulk,
       failures: [...this.#failures],
       uncertain: [...this.#uncertain.values()],
@@ -152,6 +158,11 @@ export class Loader implements Disposable {
     const wasMarked = await this.#wasMarked(data);
     const outcome = await writeKey(this.client, data, { existing, after, wasMarked, onUncertain });
     if (typeof outcome !== 'string') return this.fail({ database, key, reason: outcome.reason });
+    const difference = outcome === 'kept' ? await this.#options.compareKept?.(data) : undefined;
+    if (difference !== undefined) {
+      this.#different++;
+      return this.fail({ database, key, reason: `exists, and was kept: ${difference}` });
+    }
     if (outcome === 'written' && data.rounding !== undefined && this.#rounded.length < PROBLEMS_NAMED_MAX)
       this.#rounded.push({ database, key: Buffer.from(key), reason: data.rounding });
     if (mayBeLoaded && outcome === 'written') onUncertain();

@@ -4,7 +4,7 @@ import type { Job } from '../job.ts';
 import { Loader, type LoaderOptions, type LoadReport } from './loader.ts';
 import type { Visit } from '../source.ts';
 
-export interface UnsortedLoad extends Pick<LoaderOptions, 'existing'> {
+export interface UnsortedLoad extends Pick<LoaderOptions, 'existing' | 'compareKept'> {
   readonly client: ClusterClient;
   readonly job: Job;
   readonly keyCount: number;
@@ -13,7 +13,7 @@ export interface UnsortedLoad extends Pick<LoaderOptions, 'existing'> {
 }
 
 export async function loadUnsorted(
-  { client, job, keyCount, existing, check }: UnsortedLoad,
+  { client, job, keyCount, check, ...action }: UnsortedLoad,
   readKeys: (visit: Visit) => Promise<void>,
 ): Promise<LoadReport> {
   let [waiting, isReading] = [0, true];
@@ -22,7 +22,7 @@ export async function loadUnsorted(
     check?.();
     job.advance(isReading ? 0 : 1);
   };
-  using loader = new Loader(client, { existing, needsSorting: true, onProgress });
+  using loader = new Loader(client, { ...action, needsSorting: true, onProgress });
   job.begin(keyCount, 'keys read');
   await readKeys(async (found) => {
     waiting++;

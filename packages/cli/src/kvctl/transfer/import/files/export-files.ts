@@ -4,7 +4,15 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { RdbLibrary, ValueType } from '@kvd/node/rdb';
-import { badInput, type CheckedFile, ENTRIES_PER_TURN, type FileKey, hashOf, type ImportFile } from './import-file.ts';
+import {
+  badInput,
+  type CheckedFile,
+  type CheckOptions,
+  ENTRIES_PER_TURN,
+  type FileKey,
+  hashOf,
+  type ImportFile,
+} from './import-file.ts';
 import { type Element, idOf, STRING_BYTES_MAX } from '../../key-data.ts';
 import { isCounters } from '../../streams.ts';
 import { readJsonPiece } from './json-pieces.ts';
@@ -22,18 +30,30 @@ export function exportFormatOf(file: ImportFile): ExportFormat | undefined {
 }
 
 /** Throws CliError CLI_BAD_INPUT. */
-export async function checkExport(file: ImportFile, format: ExportFormat, signal: AbortSignal): Promise<CheckedFile> {
+export async function checkExport(
+  file: ImportFile,
+  format: ExportFormat,
+  { signal, allowsIncomplete }: CheckOptions,
+): Promise<CheckedFile> {
   const libraries: RdbLibrary[] = [];
   const hashes: number[] = [];
-  const visitAll = async (visit: (entry: ExportedKey | RdbLibrary) => void): Promise<void> => {
+  const visitAll = async (visit: (entry: ExportedKey | RdbLibrary) => void): Promise<ExportCursor> => {
+    const cursor = new ExportCursor(file);
     let count = 0;
-    for (const entry of entriesOf(file, format)) {
+    for (const entry of entriesOf(file, format, cursor)) {
       visit(entry);
       if (++count % ENTRIES_PER_TURN === 0) await nextTurn();
       signal.throwIfAborted();
     }
+    return cursor;
   };
-  await visitAll((entry) => ('code' in entry ? libraries.push(entry) : hashes.push(hashOf(entry))));
+  const { mark, isTruncated } = await visitAll((entry) =>
+    'code' in entry ? libraries.push(entry) : hashes.push(hashOf(entry)),
+  );
+  if ((mark === 'start' || isTruncated) && !allowsIncomplete)
+    throw badInput(
+      `${file.name} is a truncated export: its ${mark === 'start' ? 'end' : 'start or end'} is missing, and nothing was imported. Export it again, or import what it has with --allow-incomplete`,
+    );
   // A scan may return a key twice. Keys are loaded side by side, so only the last copy may be offered.
   const repeated = new Set(
     Float64Array.from(hashes)
@@ -51,11 +71,14 @@ export async function checkExport(file: ImportFile, format: ExportFormat, signal
   function* keys(): Generator<FileKey> {
     for (const entry of entriesOf(file, format)) if ('key' in entry && !replaced.has(entry.start.position)) yield entry;
   }
-  return { file, keyCount: hashes.length - replaced.size, libraries, extras: [], keys };
+  return { file, keyCount: hashes.length - replaced.size, libraries, extras: [], isUnmarked: mark === undefined, keys };
 }
 
-function* entriesOf(file: ImportFile, format: ExportFormat): Generator<ExportedKey | RdbLibrary> {
-  const cursor = new ExportCursor(file);
+function* entriesOf(
+  file: ImportFile,
+  format: ExportFormat,
+  cursor: ExportCursor = new ExportCursor(file),
+): Generator<ExportedKey | RdbLibrary> {
   let start = cursor;
   let open: ExportedKey | undefined;
   try {
@@ -75,7 +98,8 @@ function* entriesOf(file: ImportFile, format: ExportFormat): Generator<ExportedK
       open.add(piece, cursor.position);
     }
     if (open?.isComplete) yield open;
-    else if (open?.value.type === 'stream') throw new SyntaxError('the end of a stream is missing');
+    else if (open?.value.type === 'stream' && cursor.mark === undefined)
+      throw new SyntaxError('the end of a stream is missing');
   } catch (cause) {
     if (!(cause instanceof SyntaxError)) throw cause;
     throw badInput(

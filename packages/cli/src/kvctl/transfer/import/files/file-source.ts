@@ -1,7 +1,15 @@
 /** RDB files and exports as the source of an import. All are checked completely before the first key is offered. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { checkExport, exportFormatOf } from './export-files.ts';
-import { badInput, type CheckedFile, ENTRIES_PER_TURN, type FileKey, hashOf, ImportFile } from './import-file.ts';
+import {
+  badInput,
+  type CheckedFile,
+  type CheckOptions,
+  ENTRIES_PER_TURN,
+  type FileKey,
+  hashOf,
+  ImportFile,
+} from './import-file.ts';
 import { heldBytesOf, idOf, type KeyName } from '../../key-data.ts';
 import { distinctLibraries } from '../../libraries.ts';
 import { checkRdbFile } from './rdb-files.ts';
@@ -26,7 +34,7 @@ export class FileSource implements Source {
   }
 
   /** Throws CliError CLI_BAD_INPUT. */
-  static async open(paths: readonly string[], signal: AbortSignal): Promise<FileSource> {
+  static async open(paths: readonly string[], options: CheckOptions): Promise<FileSource> {
     const files: ImportFile[] = [];
     const checked: CheckedFile[] = [];
     try {
@@ -35,13 +43,20 @@ export class FileSource implements Source {
         if (file.sizeBytes === 0)
           throw badInput(`${file.name} is empty: the export found no keys, or the command that wrote it has failed`);
         const format = exportFormatOf(file);
-        checked.push(await (format === undefined ? checkRdbFile(file, signal) : checkExport(file, format, signal)));
+        checked.push(
+          await (format === undefined ? checkRdbFile(file, options.signal) : checkExport(file, format, options)),
+        );
       }
       return new FileSource(checked);
     } catch (error) {
       for (const file of files) file.close();
       throw error;
     }
+  }
+
+  /** The names of the exports that cannot show whether they are complete. */
+  get unmarked(): readonly string[] {
+    return this.#files.filter(({ isUnmarked }) => isUnmarked).map(({ file }) => file.name);
   }
 
   get isCluster(): boolean {

@@ -18,6 +18,12 @@ export interface FileKey extends KeyName {
   readonly value: RdbValue;
 }
 
+export interface CheckOptions {
+  readonly signal: AbortSignal;
+  /** Accepts an export whose start or end is missing. */
+  readonly allowsIncomplete: boolean;
+}
+
 /** A file that has been read once, and is valid. */
 export interface CheckedFile {
   readonly file: ImportFile;
@@ -25,6 +31,8 @@ export interface CheckedFile {
   readonly libraries: readonly RdbLibrary[];
   /** Other data that belongs to no key, in words. */
   readonly extras: readonly string[];
+  /** Set for an export without the marks that would show a truncation. */
+  readonly isUnmarked?: boolean;
   /** Reads the file again. */
   keys(): Iterable<FileKey>;
 }

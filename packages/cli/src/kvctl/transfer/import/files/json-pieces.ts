@@ -32,6 +32,8 @@ export function readJsonPiece(cursor: ExportCursor): Piece | undefined {
   const text = line.toString().trim();
   if (text === '') return undefined;
   const json: Json = Object(JSON.parse(text));
+  if (json['first'] === true) cursor.noteMark('start');
+  if (json['last'] === true) cursor.noteMark('end');
   const type = (Object.keys(ELEMENTS) as ValueType[]).find((each) => each === json['type']) ?? invalid('"type"');
   return {
     database: naturalOf(json['database'], '"database"'),

@@ -15,6 +15,9 @@ export interface Piece extends KeyName {
   readonly expiresAtMs?: number | undefined;
 }
 
+/** The arguments of the ECHO commands that begin and end an export in RESP. They are stored in users' files. */
+export const RESP_MARKS = { start: 'start of kvctl export', end: 'end of kvctl export' } as const;
+
 /** Reads what is next at the cursor. Undefined if that has no data. */
 export type ExportFormat = (cursor: ExportCursor) => Piece | RdbLibrary | undefined;
 
@@ -24,6 +27,10 @@ export class ExportCursor {
   position = 0;
   /** The database of the last SELECT. */
   database = 0;
+  /** The last mark that was read. Exports of kvd 0.6 and earlier have none. */
+  mark: keyof typeof RESP_MARKS | undefined;
+  /** Set once a mark has shown that the start or the end of an export is missing. */
+  isTruncated = false;
   readonly #source: ByteSource;
   /** The bytes from `position` on that have been read. */
   #ahead = EMPTY;
@@ -41,6 +48,13 @@ export class ExportCursor {
     const copy = new ExportCursor(this.#source);
     [copy.position, copy.database, copy.#ahead] = [this.position, this.database, this.#ahead];
     return copy;
+  }
+
+  /** A file may hold several exports, one after the other. Each begins in database 0. */
+  noteMark(mark: keyof typeof RESP_MARKS): void {
+    if ((mark === 'start') === (this.mark === 'start')) this.isTruncated = true;
+    this.mark = mark;
+    this.database = 0;
   }
 
   /** Returns fewer bytes at the end of the file. */

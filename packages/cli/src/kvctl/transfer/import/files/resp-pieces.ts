@@ -11,6 +11,7 @@ import {
   invalid,
   naturalOf,
   type Piece,
+  RESP_MARKS,
   scoreOf,
   streamIdOf,
 } from './pieces.ts';
@@ -22,6 +23,7 @@ type Contents = Omit<Piece, 'database' | 'key'>;
 const HEADER_BYTES_MAX = 32;
 /** The commands of an export, with the least and the most arguments. */
 const ARITIES: ReadonlyMap<string, readonly [number, number]> = new Map([
+  ['ECHO', [1, 1]],
   ['SELECT', [1, 1]],
   ['FUNCTION', [3, 3]],
   ['DEL', [1, 1]],
@@ -44,6 +46,10 @@ const ARITIES: ReadonlyMap<string, readonly [number, number]> = new Map([
 export function readRespPiece(cursor: ExportCursor): Piece | RdbLibrary | undefined {
   const [name, args] = readCommand(cursor);
   if (name === 'FUNCTION' && String(args[0]) === 'LOAD') return libraryOfCode(args[2] as Buffer);
+  if (name === 'ECHO') {
+    cursor.noteMark((['start', 'end'] as const).find((mark) => RESP_MARKS[mark] === String(args[0])) ?? foreign(name));
+    return undefined;
+  }
   if (name === 'SELECT') {
     cursor.database = naturalOf(args[0], 'a database');
     return undefined;
