@@ -5,7 +5,7 @@
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
-import { findGroups } from '../../packages/node/src/runtime/real/node-cpu.ts';
+import { Cgroups } from '../../packages/lsm/src/runtime/node-cgroups.ts';
 
 /** A process that has used its quota waits for the next period. The usual 100 ms would dominate every p99. */
 const PERIOD_US = 10_000;
@@ -56,7 +56,7 @@ export class CpuShares {
   }
 
   static #belowOwnGroup(cores: number): CpuShares {
-    const own = findGroups(readFileSync('/proc/self/cgroup', 'utf8'), readFileSync('/proc/self/mountinfo', 'utf8'));
+    const own = new Cgroups('cpu').current();
     if (own === undefined) throw new Error('no cgroup hierarchy with the CPU controller is mounted');
     const shares = new CpuShares(cores, own.version, own.directories.at(-1) as string);
     try {

@@ -32,7 +32,7 @@ import { withAsyncCalls } from './compat/older-file-system.ts';
 import type { EngineStatus, FailureListener } from './health.ts';
 import { errorCode } from './file-system/file-error.ts';
 import { typed } from './file-system/io-error.ts';
-import { memoryLimitBytes } from './runtime/node-memory.ts';
+import { memoryLimitBytes } from './runtime/node-cgroups.ts';
 import { NodeRandom } from './runtime/node-random.ts';
 import { nodeTimers } from './runtime/node-timers.ts';
 import {

@@ -6,10 +6,10 @@ import { nodeSettings } from '../../src/settings/settings.ts';
 const [MIB, GIB] = [2 ** 20, 2 ** 30];
 
 test.each([
-  ['no limit', 1, 0, 4 * GIB],
-  ['no limit, for 8 processes', 8, 0, 2 * GIB],
-  ['no limit, for 64 processes', 64, 0, 512 * MIB],
-  ['no limit, for more processes than fit', 256, 0, 384 * MIB],
+  ['no limit', 1, 64 * GIB, 4 * GIB],
+  ['no limit, for 8 processes', 8, 64 * GIB, 2 * GIB],
+  ['no limit, for 64 processes', 64, 64 * GIB, 512 * MIB],
+  ['no limit, for more processes than fit', 256, 64 * GIB, 384 * MIB],
   ["the machine's memory or more", 8, 2 ** 64, 2 * GIB],
   ['1000 MiB', 1, 1000 * MIB, 800 * MIB],
   ['1000 MiB for two processes', 2, 1000 * MIB, 400 * MIB],
