@@ -16,7 +16,7 @@ const EVERYTHING = {
   serviceMonitor: { enabled: true, labels: { release: 'prometheus' } },
   prometheusRule: { enabled: true, labels: { release: 'prometheus' } },
   backup: { enabled: true, existingClaim: 'backups', user: 'backup', existingSecret: 'backup', keep: 2 },
-  antiAffinity: 'required',
+  antiAffinity: 'preferred',
   nodeSelector: { disk: 'ssd' },
   tolerations: [{ key: 'storage', operator: 'Exists' }],
   topologySpreadConstraints: [
@@ -61,7 +61,17 @@ test('the defaults pass helm lint and a server-side dry run', async () => {
   expect((await dryRun()).map(({ kind }) => kind)).toContain('PodDisruptionBudget');
 });
 
-test('so do all options together, and the alert rules select only this release', async () => {
+test.each([[[]], [['--set-json', 'affinity={"nodeAffinity":{}}']]])(
+  'no two pods share a machine, with %j',
+  async (flags) => {
+    const { affinity } = (await dryRun(...flags)).find(({ kind }) => kind === 'StatefulSet').spec.template.spec;
+    expect(affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution).toMatchObject([
+      { topologyKey: 'kubernetes.io/hostname' },
+    ]);
+  },
+);
+
+test('all options together pass too, and the alert rules select only this release', async () => {
   await plane.succeed('helm', 'lint', '--strict', CHART, '-f', valuesFile);
   const objects = Object.fromEntries(
     (await dryRun('-f', valuesFile)).map((object) => [object.kind, object.spec ?? {}]),

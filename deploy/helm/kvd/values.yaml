@@ -97,8 +97,9 @@ prometheusRule:
   enabled: false
   labels: {}
 
-# required: never two pods on one machine. preferred: only if there is no other place. Ignored if affinity is set.
-antiAffinity: preferred
+# required: never two pods on one machine, so a pod stays Pending until it has a machine of its own. preferred: for a trial
+# on fewer machines, where one machine's loss can take all replicas. A podAntiAffinity in affinity replaces this rule.
+antiAffinity: required
 affinity: {}
 nodeSelector: {}
 tolerations: []

@@ -193,7 +193,8 @@ export class KvdNode {
     return {
       stats: () => services.stats(),
       clients: server.clients,
-      heavyClients: (count) => heavyClients(server.clients.sessions(), this.#runtime.clock.monotonicMs(), count),
+      heaviestCost: () =>
+        heavyClients(server.clients.sessions(), this.#runtime.clock.monotonicMs(), 1)[0]?.costPerSecond ?? 0,
       tls: this.#runtime.tls,
       lastBackupMs: () => services.checkpoints.lastBackupMs,
       memoryMaxBytes: this.config.maxMemoryBytes,

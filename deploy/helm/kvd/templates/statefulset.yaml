@@ -81,9 +81,10 @@ spec:
           secret: { secretName: {{ . }}, defaultMode: 288 } # 0440
         {{- end }}
       affinity:
-        {{- if .Values.affinity }}
-        {{- toYaml .Values.affinity | nindent 8 }}
-        {{- else }}
+        {{- with .Values.affinity }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- if not (hasKey (.Values.affinity | default dict) "podAntiAffinity") }}
         {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "kvd.selector" . | fromYaml)) }}
         podAntiAffinity:
           {{- if eq .Values.antiAffinity "required" }}

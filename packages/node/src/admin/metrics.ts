@@ -2,6 +2,8 @@
  * The Prometheus metrics of a node. Values are read at each scrape, so a request only updates the counters that it
  * updates anyway. This is the only file that imports prom-client. Its default metrics (process, event loop, garbage
  * collection) have their own timers, so this file belongs to the real entry.
+ *
+ * Metrics need no login, so no label may name a client, a user or a key.
  */
 import { collectDefaultMetrics, type Metric, Registry } from 'prom-client';
 import { takesWrites } from '../cluster/replicas/rebuild-progress.ts';
@@ -10,7 +12,6 @@ import type { DatabaseStatus, NodeStats } from '../database/node-stats.ts';
 import type { GroupTotals } from '../resources/group-times.ts';
 import type { Cpu, TlsStatus } from '../runtime/runtime.ts';
 import type { ClientRegistry } from '../sessions/client-registry.ts';
-import type { HeavyClient } from '../sessions/heavy-clients.ts';
 import type { Session } from '../sessions/session.ts';
 import { KVD_VERSION } from '../settings/config.ts';
 import { TIME_BOUNDS_SECONDS, TimeHistogram } from '../stats/histograms.ts';
@@ -31,7 +32,8 @@ export interface MetricSources {
   /** The keys of which this node holds a replica. */
   keys?(): number;
   lastBackupMs?(): number;
-  heavyClients?(count: number): readonly HeavyClient[];
+  /** Per second, of the heaviest connection. */
+  heaviestCost?(): number;
   /** The counters are this node's own. */
   caches?(): readonly CacheStatus[];
 }
@@ -49,8 +51,6 @@ export interface MetricFamily {
   readonly type: 'counter' | 'gauge' | 'histogram';
   readonly values: readonly Sample[];
 }
-
-const HEAVY_CLIENTS = 5;
 
 /** Engine statistics that only grow (counters). The others are gauges. */
 const ENGINE_COUNTERS = /^(?:log|background(?!LastThreadId)[A-Z]|delayedAnswers$)/;
@@ -98,7 +98,18 @@ function pauseFamily(turns: TimeHistogram): MetricFamily {
 
 /** All of kvd's own metrics, without those of the process. */
 export function metricFamilies(sources: MetricSources): readonly MetricFamily[] {
-  const { stats, clients, peers, clockAheadMs, tls, cpu, memoryMaxBytes = 0, keys, lastBackupMs } = sources;
+  const {
+    stats,
+    clients,
+    peers,
+    clockAheadMs,
+    tls,
+    cpu,
+    memoryMaxBytes = 0,
+    keys,
+    lastBackupMs,
+    heaviestCost,
+  } = sources;
   const node = stats();
   const zeros = Object.fromEntries(peers().map(({ id }) => [id, 0]));
   const hints = Object.entries({ ...zeros, ...node.hintsPending });
@@ -144,7 +155,7 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
     ...transactionFamilies(node.consistent ?? []),
     ...cacheFamilies(sources.caches?.() ?? []),
     ...groupFamilies(node.groups ?? []),
-    heavyFamily(sources.heavyClients?.(HEAVY_CLIENTS) ?? []),
+    gauge('kvd_heavy_client_cost', 'The recent cost per second of the heaviest connection.', heaviestCost?.() ?? 0),
     ...clientFamilies(clients),
     ...(tls === undefined ? [] : tlsFamilies(tls)),
   ];
@@ -163,21 +174,6 @@ function groupFamilies(groups: readonly GroupTotals[]): readonly MetricFamily[] 
     each('steps', 'Steps of the group that were queued.', ({ steps }) => steps),
     each('wait_seconds', 'The sum of the waits of those steps.', ({ waitedMs }) => waitedMs / 1000),
   ];
-}
-
-/** The label has no port, because each new connection would begin a new series. */
-function heavyFamily(clients: readonly HeavyClient[]): MetricFamily {
-  const byHost = Map.groupBy(clients, ({ address }) => address.replace(/:\d+$/, ''));
-  const samples = Array.from(byHost, ([host, own]) => ({
-    labels: { host },
-    value: own.reduce((sum, each) => sum + each.costPerSecond, 0),
-  }));
-  return family(
-    'kvd_heavy_client_cost',
-    'gauge',
-    'The recent cost per second of the heaviest connections, by their host.',
-    samples,
-  );
 }
 
 function transactionFamilies(databases: readonly DatabaseStatus[]): readonly MetricFamily[] {

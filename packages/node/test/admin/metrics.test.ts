@@ -11,7 +11,7 @@ function metrics(): { text: () => Promise<string>; clients: ClientRegistry } {
     { id: 'n2', reachable: true },
     { id: 'n"3', reachable: false },
   ];
-  const sources = { stats: () => services.stats(), clients, peers, clockAheadMs: () => -1500 };
+  const sources = { stats: () => services.stats(), clients, peers, clockAheadMs: () => -1500, heaviestCost: () => 7 };
   return { clients, text: () => new Metrics(() => sources).text() };
 }
 
@@ -29,6 +29,7 @@ test('counters, gauges and labels are told, and the process besides', async () =
       'kvd_peer_reachable{peer="n\\"3"} 0',
       'kvd_client_auth_failures_total 2',
       'kvd_clock_ahead_seconds -1.5',
+      'kvd_heavy_client_cost 7',
     ]),
   );
   expect(told.some((line) => line.startsWith('process_resident_memory_bytes '))).toBe(true);
