@@ -1,6 +1,6 @@
 // Runs beside a starting node, and exits once the node is a member of a settled cluster. Until then it admits the pods
 // that ask to join.
-import { readdirSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { commit, viewCluster } from './cluster.mjs';
@@ -17,7 +17,9 @@ let isRecorded = process.env.KVD_CLUSTER_STATE === 'existing';
 /** A drained node renames its directory. The others have its data, and a rejoining node needs the space. */
 function removeDrainedData() {
   const data = process.env.KVD_DATA;
-  for (const name of readdirSync(dirname(data)).filter((each) => each.startsWith(`${basename(data)}.left`))) {
+  const setAside = new RegExp(`^${RegExp.escape(basename(data))}\\.left(?:-\\d+)?$`);
+  for (const name of readdirSync(dirname(data))) {
+    if (!setAside.test(name) || !existsSync(join(dirname(data), name, 'engine/CURRENT'))) continue;
     log(`removing ${name}, which is from before this pod left the cluster`);
     rmSync(join(dirname(data), name), { recursive: true });
   }

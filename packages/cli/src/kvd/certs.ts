@@ -1,4 +1,5 @@
 /** `kvd certs`: an authority, and a certificate for each host. An authority that is in the directory is used again. */
+import { randomUUID, X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
@@ -75,12 +76,15 @@ async function writeCertificates(
   try {
     mkdirSync(directory, { recursive: true });
     const base = join(directory, 'ca');
-    if (!existsSync(`${base}.crt`)) save(base, await makeAuthority(new Date(Date.now() + DAYS_MAX * DAY_MS)));
+    const pathOf = ([name = '']: readonly string[]): string =>
+      join(directory, name.replace('*', 'any').replaceAll(':', '_'));
+    for (const given of hosts) refuseForeign(pathOf(given), base);
+    if (!isTaken(base)) save(base, await makeAuthority(new Date(Date.now() + DAYS_MAX * DAY_MS)));
     const authority = { certificate: readFileSync(`${base}.crt`, 'utf8'), key: readFileSync(`${base}.key`, 'utf8') };
     const written: Written[] = [];
     for (const given of hosts) {
       const names = [...new Set([...given, ...LOOPBACK])];
-      const path = join(directory, (given[0] as string).replace('*', 'any').replaceAll(':', '_'));
+      const path = pathOf(given);
       save(path, await makeCertificate(authority, { names, expiresAt }));
       written.push({ certificate: `${path}.crt`, key: `${path}.key`, names });
     }
@@ -95,13 +99,28 @@ async function writeCertificates(
   }
 }
 
+function isTaken(path: string): boolean {
+  return existsSync(`${path}.crt`) || existsSync(`${path}.key`);
+}
+
+/** Only a certificate of the directory's authority is renewed. The key of any other could not be made again. */
+function refuseForeign(path: string, authority: string): void {
+  if (!isTaken(path)) return;
+  const [certificate, issuer] = [path, authority].map((each) =>
+    existsSync(`${each}.crt`) ? new X509Certificate(readFileSync(`${each}.crt`)) : undefined,
+  );
+  if (issuer === undefined || certificate?.verify(issuer.publicKey) !== true)
+    throw new Error(`${path}.${certificate ? 'crt' : 'key'} is not from the authority in that directory, so it stays`);
+}
+
 /** Replaces each file in one step, because a running node may read it at any time. */
 function save(path: string, { certificate, key }: Identity): void {
   for (const [file, text, mode] of [
     [`${path}.key`, key, 0o600],
     [`${path}.crt`, certificate, 0o644],
   ] as const) {
-    writeFileSync(`${file}.tmp`, text, { mode });
-    renameSync(`${file}.tmp`, file);
+    const temporary = `${file}.${randomUUID()}.tmp`;
+    writeFileSync(temporary, text, { mode, flag: 'wx' });
+    renameSync(temporary, file);
   }
 }

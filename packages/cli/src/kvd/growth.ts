@@ -3,15 +3,22 @@
  * directory records the current nodes and the initial number, so the initial nodes get the same member list at each
  * start.
  */
-import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, renameSync, rmdirSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { CliError } from '../errors.ts';
 import type { ClusterState } from '../kvctl/commands/cluster/cluster-state.ts';
 import { type Connection, type ConnectionTarget, connect } from '../kvctl/connection.ts';
 import type { NodeSettings } from '../settings/settings.ts';
 import type { Terminal } from '../terminal.ts';
 
 const FILE = 'cluster.json';
+/** Marks a directory that `putAside` has moved, and may therefore empty. */
+const LEFT_MARKER = 'kvd-left';
+/** The folders of a node and of its cores. Replicas that it has set aside for the operator have other names. */
+const NODE_FOLDER =
+  /^(?:core-\d+\/)?(?:(?:engine|flushed(?:\/\d+)?|checkpoints(?:\/[^/]+)?|consistent(?:\/\d+(?:\/[ab])?)?)\/(?:trash\/)?)?$/;
+const NODE_FILE = /^(?:FORMAT|GROUP|CURRENT|LOCK|kvd\.pid|MANIFEST-\d+|\d{6,}\.(?:sst|log|blob))$/;
 const LOOK_EVERY_MS = 500;
 
 export interface KnownNodes {
@@ -21,14 +28,15 @@ export interface KnownNodes {
   readonly members: readonly number[];
 }
 
-/** The nodes of the cluster in this directory; undefined if there is no cluster yet. */
+/** The nodes of the cluster in this directory; undefined if there is no cluster yet. Throws CliError if the file is not kvd's. */
 export function knownNodes(data: string): KnownNodes | undefined {
-  try {
-    const known = JSON.parse(readFileSync(join(data, FILE), 'utf8')) as KnownNodes;
-    if (Array.isArray(known.members)) return known;
-  } catch {
-    // The data is from a version that did not write this file, so all existing nodes are initial members.
-  }
+  const path = join(data, FILE);
+  const text = existsSync(path) ? readFileSync(path, 'utf8') : '';
+  if (/^\{"madeWith":\d+,"members":\[[\d,]*\]\}$/.test(text.replaceAll(/\s/g, '')))
+    return JSON.parse(text) as KnownNodes;
+  if (text.replaceAll('\0', '') !== '')
+    throw new CliError('CLI_BAD_CONFIG', `${path} was not written by kvd, which needs that name; give another --data`);
+  // Early versions wrote no file, and a crash may leave it empty. All existing nodes then count as initial members.
   const members: number[] = [];
   while (existsSync(join(data, `node-${members.length + 1}`))) members.push(members.length + 1);
   return members.length === 0 ? undefined : { madeWith: members.length, members };
@@ -47,13 +55,40 @@ export function forgetNode(data: string, number: number): void {
 
 /**
  * Moves aside the directory of a node that has left. The others have its data, and a node of this name can join only
- * with an empty directory. An earlier directory that was moved aside is replaced; otherwise a cluster that scales
- * itself would fill the disk.
+ * with an empty directory. The node's files in directories that were moved aside earlier are removed; otherwise a cluster
+ * that scales itself would fill the disk.
  */
 export function putAside(directory: string): void {
   if (!existsSync(directory)) return;
-  rmSync(`${directory}.left`, { recursive: true, force: true });
-  renameSync(directory, `${directory}.left`);
+  for (let number = 1, isPresent = true; isPresent; number++) {
+    const earlier = asideName(directory, number);
+    isPresent = existsSync(earlier);
+    if (!existsSync(join(earlier, LEFT_MARKER))) continue;
+    unlinkSync(join(earlier, LEFT_MARKER));
+    removeNodeFiles(earlier);
+  }
+  writeFileSync(join(moveAside(directory), LEFT_MARKER), '');
+}
+
+function removeNodeFiles(directory: string, folder = ''): void {
+  if (!NODE_FOLDER.test(folder)) return;
+  for (const entry of readdirSync(join(directory, folder), { withFileTypes: true })) {
+    if (entry.isDirectory()) removeNodeFiles(directory, `${folder}${entry.name}/`);
+    else if (NODE_FILE.test(entry.name)) unlinkSync(join(directory, folder, entry.name));
+  }
+  if (readdirSync(join(directory, folder)).length === 0) rmdirSync(join(directory, folder));
+}
+
+function asideName(directory: string, number: number): string {
+  return number === 1 ? `${directory}.left` : `${directory}.left-${number}`;
+}
+
+/** Returns the new path. It never replaces a directory, which may be the user's last copy of some data. */
+function moveAside(directory: string): string {
+  let number = 1;
+  while (existsSync(asideName(directory, number))) number++;
+  renameSync(directory, asideName(directory, number));
+  return asideName(directory, number);
 }
 
 /** `data`: for a node with several cores, this directory contains those of the other cores. */
@@ -74,12 +109,8 @@ export function putAsideOrTell(
     terminal.err(`${id} can join again: start it with --join HOST:PORT in place of --initial-members`);
     return false;
   }
-  const path = resolve(data);
-  let aside = `${path}.left`;
-  // Never replace a directory: it may be the user's last copy of some data.
-  for (let i = 2; existsSync(aside); i++) aside = `${path}.left-${i}`;
   try {
-    renameSync(path, aside);
+    const aside = moveAside(resolve(data));
     const again =
       next === 'asks'
         ? `${id} had left the cluster, and asks to join again`
