@@ -1,5 +1,6 @@
 /** What is wrong with a cluster and what to do about it, in sentences: pure, from the answers of one node. */
-import { transferClause } from './member-stats.ts';
+import { type MemberStats, transferClause } from './member-stats.ts';
+import { formatSize } from '../size.ts';
 import { formatAddress } from '../address.ts';
 import type { MemberStatus, RemoteDatacenter } from './replies.ts';
 
@@ -233,6 +234,27 @@ function lossProblem(id: string, isChanging: boolean): Problem {
   }
   const advice = `start a new node with --join, then "kvctl cluster replace ${id} NODE" and "kvctl cluster commit"`;
   return { problem: `${what} no other node has taken its place`, advice };
+}
+
+/** A node refuses a write that would reach into its reserve, so large writes fail while its health is still OK. */
+const LARGE_WRITES_IN_RESERVES = 0.5;
+
+/** A consistent database keeps two reserves free; see node `consistent/log/disk-space.ts`. */
+export function spaceProblems(
+  { id, health }: MemberStatus,
+  stats: Pick<MemberStats, 'diskFreeBytes' | 'engine' | 'consistent'> | undefined,
+): readonly Problem[] {
+  if (stats?.diskFreeBytes === undefined || health === 'READ_ONLY') return [];
+  const reserves = stats.consistent?.some(({ replica }) => replica !== null) ? 2 : 1;
+  const neededBytes = Math.ceil((reserves + LARGE_WRITES_IN_RESERVES) * (stats.engine['spaceReserveBytes'] ?? 0));
+  if (stats.diskFreeBytes >= neededBytes) return [];
+  const problem = `the disk of ${id} is nearly full, so it refuses writes or soon will: ${formatSize(stats.diskFreeBytes)} are free`;
+  return [
+    {
+      problem,
+      advice: `delete keys or other files, or enlarge the disk, until more than ${formatSize(neededBytes)} are free`,
+    },
+  ];
 }
 
 function roomAdvice(isServed: boolean): string {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type ClusterView, findProblems } from '../../src/kvctl/problems.ts';
+import { type ClusterView, findProblems, spaceProblems } from '../../src/kvctl/problems.ts';
 import type { MemberStatus } from '../../src/kvctl/replies.ts';
 
 const well: MemberStatus = {
@@ -32,6 +32,17 @@ test('a member without room on its disk is told of with what to do', () => {
     'the disk of node-1 is full, or nearly',
     expect.stringMatching(/^free some space/),
   ]);
+});
+
+test.each([
+  [160, null, 0],
+  [110, null, 1],
+  [210, 'ok', 1],
+  [260, 'ok', 0],
+])('%i MB beside a reserve of 100 MB, with the consistent replica %s, give %i problems', (freeMb, replica, count) => {
+  const stats = { diskFreeBytes: freeMb * 1e6, engine: { spaceReserveBytes: 100e6 }, consistent: [{ replica }] };
+  const expected = { problem: expect.stringContaining('the disk of node-1 is nearly full') };
+  expect(spaceProblems(well, stats)).toMatchObject(Array(count).fill(expected));
 });
 
 test('a member that gossip calls alive and no connection reaches is a problem', () => {

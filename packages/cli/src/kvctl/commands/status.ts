@@ -12,7 +12,14 @@ import {
   totalTransfer,
   transferClause,
 } from '../member-stats.ts';
-import { certificateWarnings, type ClusterView, findProblems, type Problem, slowWarnings } from '../problems.ts';
+import {
+  certificateWarnings,
+  type ClusterView,
+  findProblems,
+  type Problem,
+  slowWarnings,
+  spaceProblems,
+} from '../problems.ts';
 import { datacentersOf, hintsOf, type MemberStatus, parseInfo, parseJson, textOf } from '../replies.ts';
 import { byShard } from '../shards.ts';
 import { type ClusterState, clusterStateOf, type MemberOfRing, movingShardsLine } from './cluster/cluster-state.ts';
@@ -73,6 +80,7 @@ export async function diagnose(connection: Connection, statsOf: StatsSource) {
   const shards = (await byShard(connection, consistent).catch(unlessRefused)) ?? consistent;
   const found = [
     ...findProblems(view),
+    ...members.flatMap((member) => spaceProblems(member, answered(statsByMember, member.id))),
     ...databaseProblems(shards, statsByMember),
     ...(await incompleteKeyProblems(connection)),
   ];
