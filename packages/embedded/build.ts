@@ -2,7 +2,7 @@
  * Bundles kvd's own packages into dist, so that one tarball is enough and a thread starts quickly. Third-party libraries
  * stay dependencies.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, type Plugin } from 'rolldown';
@@ -13,13 +13,41 @@ const libraries = Object.keys(JSON.parse(readFileSync(join(here, 'package.json')
 
 /** Only a flush needs this library, and loading it takes a tenth of the start. */
 const LAZY = 'bloom-filters';
-const lazyLibrary: Plugin = {
-  name: 'lazy-library',
-  resolveId: (id) => (id === LAZY ? `\0${LAZY}` : undefined),
+const LUA = { library: 'wasmoon-lua5.1', file: 'wasmoon-lua5.1/dist/liblua5.1.wasm' };
+/** The sources import these in the usual way. */
+const IMPORTED = ['cborg', 'crc-32'];
+/** A bundler that follows the thread fails on its native libraries. It also reports that it cannot find this name. */
+const ADVICE = 'kvd cannot be bundled, so leave it external, as with serverExternalPackages in Next.js';
+const LOADER = './libraries.cjs';
+
+/**
+ * The sources load some libraries late, with `createRequire`. Tools that trace the files of a deployment, as Next.js does,
+ * cannot follow that. So the bundles get their `createRequire` from a module that names each library literally.
+ */
+function loaderSource(): string {
+  const cases = libraries
+    .filter((name) => name !== LUA.library && !IMPORTED.includes(name))
+    .map((name) => `  if (name === '${name}') return require('${name}');\n`);
+  return `function load(name) {
+${cases.join('')}  throw new Error(name + ' is not a dependency of @kvd/embedded');
+}
+load.resolve = (name) => (name === '${LUA.file}' ? require.resolve('${LUA.file}') : load(name));
+exports.neverCalled = () => require('${ADVICE}');
+exports.createRequire = () => load;
+`;
+}
+
+const lateLibraries: Plugin = {
+  name: 'late-libraries',
+  resolveId(id, importer) {
+    if (id === LAZY) return `\0${LAZY}`;
+    const isOfSource = id === 'node:module' && importer?.startsWith('\0') === false;
+    return isOfSource || id === LOADER ? { id: LOADER, external: true } : undefined;
+  },
   load: (id) =>
     id === `\0${LAZY}`
-      ? `import { createRequire } from 'node:module';
-         export default new Proxy({}, { get: (_, name) => createRequire(import.meta.url)('${LAZY}')[name] });`
+      ? `import { createRequire } from '${LOADER}';
+         export default new Proxy({}, { get: (_, name) => createRequire()('${LAZY}')[name] });`
       : undefined,
 };
 
@@ -29,20 +57,28 @@ async function bundle(input: string, name: string): Promise<void> {
   // Functions keep their names, for stack traces.
   const minify = !name.startsWith('index') && { compress: false, mangle: { keepNames: true }, codegen: true };
   const { output } = await build({
-    ...{ input, platform: 'node', write: false, plugins: [lazyLibrary] },
+    ...{ input, platform: 'node', write: false, plugins: [lateLibraries], makeAbsoluteExternalsRelative: false },
     external: libraries.filter((library) => library !== LAZY),
     treeshake: { moduleSideEffects: 'no-external' },
     output: { format, minify, codeSplitting: false, comments: false },
   });
   const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
-  writeFileSync(join(dist, name), output[0].code.replaceAll(/[\u0080-\uffff]/g, escaped));
+  // Tracing tools cannot follow what stands for `import.meta.url` in CommonJS.
+  const code = output[0].code.replace(
+    /new URL\(("[^"]+"), require\("url"\)\.pathToFileURL\(__filename\)\.href\)/,
+    'require("node:path").join(__dirname, $1)',
+  );
+  writeFileSync(join(dist, name), code.replaceAll(/[\u0080-\uffff]/g, escaped));
 }
 
+// Tracing tools take the whole folder of a file that opens computed paths, and fail on the declarations in dist.
+mkdirSync(join(dist, 'thread'), { recursive: true });
+writeFileSync(join(dist, 'thread', LOADER), loaderSource());
 await Promise.all([
   bundle(join(here, 'src/index.ts'), 'index.js'),
   bundle(join(here, 'src/index.ts'), 'index.cjs'),
-  bundle(join(here, 'src/worker/main.ts'), 'kvd-worker.js'),
-  bundle(fileURLToPath(import.meta.resolve('@kvd/lsm/lsm-worker')), 'lsm-worker.js'),
+  bundle(join(here, 'src/worker/main.ts'), 'thread/kvd-worker.js'),
+  bundle(fileURLToPath(import.meta.resolve('@kvd/lsm/lsm-worker')), 'thread/lsm-worker.js'),
 ]);
 for (const name of ['index', 'api', 'errors']) {
   const types = readFileSync(join(dist, `${name}.d.ts`), 'utf8');

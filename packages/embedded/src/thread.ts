@@ -5,6 +5,10 @@ import type { Calls, Plan, Request, WorkerMessage } from './messages.ts';
 
 /** The space for short-lived objects. With more, a busy node is a little faster, and every instance is larger. */
 const YOUNG_MB = 6;
+const BUNDLED =
+  "the files of kvd's thread are missing, probably because the package was bundled; leave it external, as with esbuild's --external:@kvd/embedded or serverExternalPackages in Next.js";
+/** The flags with which Yarn's Plug'n'Play finds packages, and reads them from its zip files. */
+const YARN_HOOKS = /(?:-r|--require|--import|--(?:experimental-)?loader)[= ](?:"[^"]*\.pnp\.[^"]*"|\S*\.pnp\.\S*)/g;
 
 export class Thread {
   readonly #failed = Promise.withResolvers<Error>();
@@ -16,12 +20,9 @@ export class Thread {
   /** Why no call can run any more. */
   #end: EmbeddedError | undefined;
 
+  /** Throws EMBEDDED_BUNDLED. */
   constructor(plan: Plan, log: ((line: string) => void) | undefined) {
-    // The host's flags and variables could preload modules into the thread. Its output is never read.
-    this.#worker = new Worker(new URL('./kvd-worker.js', import.meta.url), {
-      ...{ name: 'kvd', workerData: plan, execArgv: [], env: {}, stdout: true, stderr: true },
-      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB },
-    });
+    this.#worker = startWorker(plan);
     this.#worker.on('message', (message: WorkerMessage) => {
       if (message.kind === 'log') log?.(message.line);
       else if (message.kind === 'failed') this.#fail(message.message);
@@ -62,7 +63,10 @@ export class Thread {
 
   #fail(why: string, cause?: Error): void {
     if (this.#end !== undefined) return;
-    const error = new EmbeddedError('EMBEDDED_FAILED', `kvd has stopped, because ${why}; open it again`, { cause });
+    // A bundler leaves out the thread's file, or the files that it imports.
+    const error = /MODULE_NOT_FOUND$/.test(`${(cause as NodeJS.ErrnoException | undefined)?.code}`)
+      ? new EmbeddedError('EMBEDDED_BUNDLED', `${BUNDLED} (${cause?.message})`, { cause })
+      : new EmbeddedError('EMBEDDED_FAILED', `kvd has stopped, because ${why}; open it again`, { cause });
     this.#end = error;
     // The port and the directory are free once the thread has ended.
     void this.#worker.terminate().then(() => {
@@ -70,4 +74,22 @@ export class Thread {
       this.#failed.resolve(error);
     });
   }
+}
+
+function startWorker(plan: Plan): Worker {
+  // A CommonJS bundle has no `import.meta`.
+  if (!URL.canParse(import.meta.url)) throw new EmbeddedError('EMBEDDED_BUNDLED', BUNDLED);
+  const hooks = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ').match(YARN_HOOKS) ?? [];
+  // The host's other flags and variables could preload modules into the thread. Its output is never read.
+  return new Worker(new URL('./thread/kvd-worker.js', import.meta.url), {
+    ...{
+      name: 'kvd',
+      workerData: plan,
+      execArgv: [],
+      env: { NODE_OPTIONS: hooks.join(' ') },
+      stdout: true,
+      stderr: true,
+    },
+    resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB },
+  });
 }

@@ -1,4 +1,6 @@
 import { execFile } from 'node:child_process';
+import { readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { open } from '@kvd/embedded';
 import { expect, test } from 'vitest';
@@ -47,6 +49,32 @@ test('three nodes keep their data in a directory, and open it at other ports', a
   await expect(open({ directory })).rejects.toMatchObject(errorLike('EMBEDDED_BAD_DIRECTORY', /nodes: 3/));
   const { connect } = await opened({ directory, nodes: 3 });
   expect(await (await connect(2)).get('a')).toBe('1');
+});
+
+test('three nodes open after a kill that has left the last one without data', async () => {
+  const directory = temporaryFolder();
+  await (await open({ directory, nodes: 3 })).close();
+  for (const name of readdirSync(join(directory, 'node-3')))
+    rmSync(join(directory, 'node-3', name), { recursive: true });
+  const { connect } = await opened({ directory, nodes: 3 });
+  expect(await (await connect(2)).set('a', '1')).toBe('OK');
+});
+
+test('every call works while all timers of the host are fake', async () => {
+  const { stdout } = await runProgram(`
+    import { writeSync } from 'node:fs';
+    import { mock } from 'node:test';
+    import { open } from '@kvd/embedded';
+    mock.timers.enable();
+    process.nextTick = globalThis.queueMicrotask = () => {};
+    const kvd = await open();
+    await kvd.advance(1000);
+    await kvd.reset();
+    await kvd.restart();
+    await kvd.close();
+    writeSync(1, 'closed');
+  `);
+  expect(stdout).toBe('closed');
 });
 
 test('every acknowledged write survives kill -9 of the host', async () => {

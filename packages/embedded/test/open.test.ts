@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { readdirSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { open } from '@kvd/embedded';
 import { Redis } from 'ioredis';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { errorLike, opened, temporaryFolder } from './support.ts';
 
 test('it behaves as one Redis, behind a random password', async () => {
@@ -107,6 +107,39 @@ test('if the thread ends, the host gets an error and can open the directory agai
   expect(await kvd.failed).toMatchObject(errorLike('EMBEDDED_FAILED', /open it again/));
   await expect(kvd.reset()).rejects.toMatchObject({ code: 'EMBEDDED_FAILED' });
   expect(await (await opened({ directory })).redis.get('a')).toBe('1');
+});
+
+test('reset and a new start leave other files in the directory', async () => {
+  const directory = temporaryFolder();
+  mkdirSync(join(directory, 'trash'));
+  const paths = ['upload.tmp', '000001.log', 'trash/photo.jpg'].map((name) => join(directory, name));
+  for (const path of paths) writeFileSync(path, 'mine');
+  const { kvd, redis } = await opened({ directory });
+  await redis.set('a', '1');
+  await kvd.reset();
+  await kvd.restart();
+  expect(paths.filter(existsSync)).toEqual(paths);
+});
+
+test.each([[['index.js']], [['index.js', 'thread/kvd-worker.js']]])(
+  'a bundle of %o says to leave the package external',
+  async (files) => {
+    const folder = temporaryFolder();
+    writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
+    for (const file of files) cpSync(new URL(`../dist/${file}`, import.meta.url), join(folder, file));
+    const bundled = await import(`${pathToFileURL(join(folder, 'index.js'))}`);
+    await expect(bundled.open()).rejects.toMatchObject(errorLike('EMBEDDED_BUNDLED', /leave it external/));
+  },
+);
+
+test("the thread gets Yarn's hooks, and no other preloaded module", async () => {
+  const folder = temporaryFolder();
+  const preloads = ['with space.pnp.cjs', 'tracer.cjs'].map((name) => join(folder, name));
+  for (const path of preloads) writeFileSync(path, "require('node:fs').writeFileSync(__filename + '.ran', '')");
+  vi.stubEnv('NODE_OPTIONS', preloads.map((path) => `--require "${path}"`).join(' '));
+  onTestFinished(() => vi.unstubAllEnvs());
+  await opened();
+  expect(preloads.map((path) => existsSync(`${path}.ran`))).toEqual([true, false]);
 });
 
 test('the log goes to the given function', async () => {

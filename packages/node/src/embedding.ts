@@ -24,3 +24,4 @@ export type {
 } from './runtime/runtime.ts';
 export { type NodeConfig, resolveConfig } from './settings/config.ts';
 export { NODE_SETTINGS } from './settings/declarations.ts';
+export { isDiskFull } from './lifecycle/open-directory.ts';

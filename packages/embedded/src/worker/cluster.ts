@@ -19,7 +19,7 @@ import { EmbeddedError } from '../errors.ts';
 import { type Calls, DATABASES, type Opened, type Plan, type WorkerMessage } from '../messages.ts';
 import { ClientTime } from './client-time.ts';
 import { ClientPort, PeerLinks, peerPortsFor } from './networks.ts';
-import { configOf, startError } from './node-config.ts';
+import { configOf, diskFullError, startError } from './node-config.ts';
 import { idOf, storageOf } from './storage.ts';
 
 const PASSWORD_BYTES = 18;
@@ -27,6 +27,8 @@ const POLL_MS = 2;
 const WAIT_MS_MAX = 30_000;
 /** How long `reset` waits for space. A disk may be full of other files. */
 const FREEING_MS_MAX = 5000;
+/** On a full disk, the nodes serve after an election or not at all. */
+const FULL_DISK_MS_MAX = 5000;
 /** Clients that never pause must not keep `advance` from returning. */
 const SETTLE_ROUNDS_MAX = 20;
 /** A hybrid time has 53 bits, of which its milliseconds take 42. They last until the year 2109. */
@@ -256,15 +258,23 @@ export class Cluster implements Calls {
     const majority = this.#up.filter(({ index }) => 2 * this.#linkedTo(index).length > this.#machines.length);
     const isPresent = ({ id, port }: NodeControls['members'][number]): boolean =>
       this.#machines.some(({ config }) => config.id === id && config.port === port);
-    await this.#until('the databases do not serve', () =>
-      majority.every(({ running: { controls } }) => controls.areShardsComplete && controls.members.every(isPresent)),
-    );
+    const areComplete = (): boolean => majority.every(({ running }) => running.controls.areShardsComplete);
+    const isServing = (): boolean =>
+      areComplete() && majority.every(({ running }) => running.controls.members.every(isPresent));
+    if (await this.#waitUntil(FULL_DISK_MS_MAX, isServing)) return;
+    const full = majority.find(({ running }) => running.controls.isNearlyFull);
+    if (full === undefined) return this.#until('the databases do not serve', isServing);
+    // The ring keeps the old addresses until there is space. Only clients of a cluster ask for them.
+    if (!areComplete()) throw diskFullError(full.config.dataDirectory, full.runtime.fileSystem.whyFull);
   }
 
   /** Rejects with EMBEDDED_UNAVAILABLE. */
   async #until(problem: string, holds: () => boolean): Promise<void> {
     if (await this.#waitUntil(WAIT_MS_MAX, holds)) return;
-    throw new EmbeddedError('EMBEDDED_UNAVAILABLE', `${problem} after ${WAIT_MS_MAX / 1000} s; try restart or reset`);
+    throw new EmbeddedError(
+      'EMBEDDED_UNAVAILABLE',
+      `${problem} after ${WAIT_MS_MAX / 1000} s; the option log shows why`,
+    );
   }
 
   /** Resolves to false after the timeout. */

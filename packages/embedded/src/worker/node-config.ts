@@ -1,5 +1,5 @@
 /** The settings of each node, and what its errors mean to a program that has called `open`. */
-import { NODE_SETTINGS, type NodeConfig, NodeError, resolveConfig } from '@kvd/node/internal/embedding';
+import { isDiskFull, NODE_SETTINGS, type NodeConfig, NodeError, resolveConfig } from '@kvd/node/internal/embedding';
 import { EmbeddedError } from '../errors.ts';
 import { DATABASES, HOST, type Opened, type Plan } from '../messages.ts';
 import { peerPortsFor } from './networks.ts';
@@ -13,6 +13,8 @@ const SETTINGS = [
 ].sort();
 /** Rounds of gossip cost little within a thread, and the nodes notice changes sooner. */
 const GOSSIP_MS = 100;
+/** Only a name in the first ring, until the node has advertised its port. */
+const FIRST_LISTED_PORT = 7379;
 
 /** Throws EMBEDDED_BAD_OPTION. */
 export function configOf(plan: Plan, { ports, password }: Opened, node: number, path: string): Required<NodeConfig> {
@@ -21,12 +23,17 @@ export function configOf(plan: Plan, { ports, password }: Opened, node: number, 
     throw new EmbeddedError('EMBEDDED_BAD_OPTION', `settings cannot have '${unknown}'; use ${SETTINGS.join(', ')}`);
   const peerPorts = peerPortsFor(ports);
   const addresses = ports.map((port, i) => `${HOST}:${port}@${peerPorts[i]}`);
+  // The first member list gives the cluster its id. A node that was killed before it had data must get the same id later.
+  const hasFixedList = plan.directory !== undefined && ports.length > 1;
+  const initial = hasFixedList
+    ? peerPorts.map((peerPort, i) => `${HOST}:${FIRST_LISTED_PORT + i}@${peerPort}`)
+    : addresses;
   const databases = Array.from({ length: DATABASES }, (_, database) => database);
   try {
     return resolveConfig({
       ...{ id: idOf(node), dataDirectory: path, requirepass: password, clientMode: 'standalone' },
       ...{ host: HOST, port: ports[node] as number, peerPort: peerPorts[node] as number, adminPort: 0 },
-      initialMembers: addresses.map((address, i) => `${idOf(i)}=${address}`).join(),
+      initialMembers: initial.map((address, i) => `${idOf(i)}=${address}`).join(),
       // A directory may have been served at another port before.
       advertise: addresses[node] as string,
       consistentDatabases: databases.filter((each) => !plan.alwaysWritable?.includes(each)).join(),
@@ -45,9 +52,16 @@ function optionOfFlag(_: string, flag: string): string {
   return `settings.${SETTINGS.find((field) => NODE_SETTINGS[field]?.name === flag) ?? camelCase}`;
 }
 
+/** `whyFull` is that of a file system in memory. */
+export function diskFullError(path: string, whyFull?: string): EmbeddedError {
+  const text = whyFull ?? `the disk of ${path} is full; free some space on it, and try again. The data is intact`;
+  return new EmbeddedError('EMBEDDED_DISK_FULL', text);
+}
+
 /** Explains why a node has not started on its directory. */
 export function startError(error: Error & { readonly code?: unknown }, path: string): EmbeddedError {
   if (error instanceof EmbeddedError) return error;
+  if (isDiskFull(error)) return diskFullError(path);
   if (error.code === 'LSM_LOCKED') {
     const text = `${path} is open in another process or instance; close that one, connect to its URL, or give another directory (${error.message})`;
     return new EmbeddedError('EMBEDDED_DIRECTORY_IN_USE', text);

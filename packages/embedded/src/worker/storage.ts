@@ -19,8 +19,11 @@ export function storageOf(plan: Plan, node: number, { timers, clock }: Pick<Runt
   if (directory !== undefined) {
     const fileSystem = new NodeFileSystem();
     refuseOtherCount(fileSystem, directory, nodes);
+    if (nodes > 1) makeFolder(fileSystem, `${directory}/${idOf(node)}`);
     const path = nodes === 1 ? directory : `${directory}/${idOf(node)}`;
-    return { path, fileSystem, tasks: new WorkerRunner(), openFilesMax: fileSystem.openFilesMax() };
+    // Tools that trace the files of a deployment find the worker only by a literal URL.
+    const tasks = new WorkerRunner({ workerUrl: new URL('./lsm-worker.js', import.meta.url) });
+    return { path, fileSystem, tasks, openFilesMax: fileSystem.openFilesMax() };
   }
   // A sync completes within the turn that has asked for it, which saves each write a turn of the event loop.
   const fileSystem = new LimitedMemory(maxDataBytes, queueMicrotask);
@@ -46,6 +49,15 @@ class LimitedMemory extends MemoryFileSystem {
   }
 }
 
+/** All nodes get their folders before the first of them starts, so the folders show how many there are. */
+function makeFolder(fileSystem: NodeFileSystem, path: string): void {
+  try {
+    fileSystem.mkdir(path);
+  } catch {
+    // The node meets the same error when it starts, and reports it.
+  }
+}
+
 /** With another count, the nodes would start empty beside the data. */
 function refuseOtherCount(fileSystem: NodeFileSystem, directory: string, nodes: number): void {
   const hasNode = (path: string): boolean => {
@@ -56,8 +68,17 @@ function refuseOtherCount(fileSystem: NodeFileSystem, directory: string, nodes: 
       return false;
     }
   };
+  const hasFolder = (node: number): boolean => {
+    try {
+      return fileSystem.readdir(directory).includes(idOf(node));
+    } catch {
+      return false;
+    }
+  };
   let folders = 0;
-  while (hasNode(`${directory}/${idOf(folders)}`)) folders++;
+  for (let node = 0; hasFolder(node); node++) if (hasNode(`${directory}/${idOf(node)}`)) folders = node + 1;
+  // A kill during the first start may have left the last nodes with empty folders.
+  if (nodes > 1 && folders <= nodes && hasFolder(nodes - 1) && !hasNode(directory)) return;
   const [stored, isFolder] = hasNode(directory) ? [1, false] : [folders, folders === 1];
   if (stored === 0 || (stored === nodes && !isFolder)) return;
   const advice = isFolder ? `open ${directory}/${idOf(0)}` : `open it with nodes: ${stored}`;
