@@ -27,7 +27,7 @@ const USERS = [
   { lines: ['acl setuser backup'], may: 'kvd.backup', isConfined: true, needs: 'kvd.backup|begin' },
   { lines: ['`~* +@read'], ...SOURCE },
   { lines: ['the user needs "~*'], ...SOURCE },
-  { lines: [CONSOLE, '| Cluster | `+'], may: 'info kvd.stats', isConfined: true, needs: 'info' },
+  { lines: [CONSOLE, '| Cluster | `+'], may: 'info kvd.stats', isConfined: true, needs: 'info kvd.database|shards' },
   { lines: [CONSOLE, '| Activity | `+'], may: 'kvd.hot slowlog|get', isConfined: true, needs: 'kvd.hot' },
   { lines: [CONSOLE, '| Keys | `~'], may: 'kvd.put', isConfined: true, needs: 'scan get' },
   {

@@ -52,9 +52,15 @@ export function ActivityPage() {
       )}
       <Card title="Slow log">
         <Loaded query={slow}>
-          {({ entries, missing }) => (
+          {({ entries, hasOlder, missing }) => (
             <>
               {notices(missing)}
+              {hasOlder && (
+                <p class="muted">
+                  These are the newest {entries.length} entries. <code>SLOWLOG GET -1</code> lists all entries of a
+                  member.
+                </p>
+              )}
               <Table
                 columns={['Time', 'Member', 'Duration', 'Command', 'Client']}
                 empty="No command has exceeded slowlog-log-slower-than."

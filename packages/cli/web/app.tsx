@@ -1,6 +1,6 @@
 /** The frame of the console: login and navigation. */
 import { render } from 'preact';
-import { useMemo } from 'preact/hooks';
+import { useEffect, useMemo } from 'preact/hooks';
 import { ActivityPage } from './activity.tsx';
 import { call, LOGIN_CHANGED, type Reply, setToken, useAction, useQuery } from './api.ts';
 import { ClusterPage } from './cluster/page.tsx';
@@ -15,8 +15,16 @@ const PAGES = [
   { id: 'activity', title: 'Activity', View: ActivityPage },
 ];
 
+const RETRY_MS = 1000;
+
 function App({ reason }: { reason: Error | undefined }) {
   const session = useQuery('session');
+  // A node that has restarted ends the login before it can say whether it needs a new one.
+  useEffect(() => {
+    if (session.error === undefined || [401, 403].includes(session.error.status)) return undefined;
+    const timer = setTimeout(session.reload, RETRY_MS);
+    return () => clearTimeout(timer);
+  }, [session.error]);
   return session.error?.status === 401 ? (
     <Login reason={reason} />
   ) : (

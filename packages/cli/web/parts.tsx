@@ -99,10 +99,11 @@ export function Table({
 /** Cursors only lead forward, so those of earlier pages are kept. The buttons keep the focus at the first and last page. */
 export function usePages() {
   const [cursors, setCursors] = useState<readonly string[]>([]);
+  const back = (): void => setCursors(cursors.slice(0, -1));
   const pager = (next: string | undefined) =>
     (cursors.length > 0 || next !== undefined) && (
       <div class="bar">
-        <button type="button" aria-disabled={cursors.length === 0} onClick={() => setCursors(cursors.slice(0, -1))}>
+        <button type="button" aria-disabled={cursors.length === 0} onClick={back}>
           Previous
         </button>
         <span class="muted">Page {cursors.length + 1}</span>
@@ -115,7 +116,7 @@ export function usePages() {
         </button>
       </div>
     );
-  return { cursor: cursors.at(-1) ?? '0', pager };
+  return { cursor: cursors.at(-1) ?? '0', pager, back };
 }
 
 /** A submit handler that passes on the form's fields, with that of the pressed button. */

@@ -125,18 +125,25 @@ test.each(['APPEND', 'RPUSH', 'SADD', 'HSET #', 'ZADD #', 'XADD * field'])(
   },
 );
 
-test('resolving keeps the whole value, its expiry, and a write that the user has not seen', async () => {
+test('resolving keeps the whole value, the chosen expiry, and a write that the user has not seen', async () => {
   const [key, long] = ['cart', 'x'.repeat(10_000)];
   await client.kvd.put(key, long, { ex: 1000 });
   await client.kvd.put(key, 'short');
   const { context, values } = await ask('siblings', { key });
   const digest = (start: string) => values.find(({ text }: { text: string }) => text.startsWith(start)).digest;
   await client.kvd.put(key, 'unseen');
-  await ask('resolve', { key, context, keep: digest('x') });
+  const choice = { key, context, keep: digest('x') };
+  for (const expiresMs of [undefined, '1']) expect((await post('resolve', { ...choice, expiresMs })).status).toBe(409);
+  await ask('resolve', { ...choice, expiresMs: `${Date.now() + 1_000_000}` });
   expect((await client.kvd.get(key)).values.map(String).sort()).toEqual(['unseen', long]);
   expect(await client.command('TTL', key)).toBeGreaterThan(0);
   expect((await post('resolve', { key, context, keep: digest('short') })).status).toBe(409);
-  await ask('resolve', { key, context: (await ask('siblings', { key })).context, value: 'merged\\x00' });
+  await ask('resolve', {
+    key,
+    context: (await ask('siblings', { key })).context,
+    value: 'merged\\x00',
+    expiresMs: '0',
+  });
   expect((await client.kvd.get(key)).values.map(String)).toEqual(['merged\0']);
 });
 

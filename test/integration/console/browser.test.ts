@@ -4,6 +4,7 @@ import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Connection, connect } from '../../../packages/cli/src/kvctl/connection.ts';
 import { DevCluster, PATIENT } from '../support/dev-cluster.ts';
+import { fromSources, Program } from '../support/program.ts';
 
 const PASSWORD = 'console-test';
 const MARKUP = '<img src=x onerror=alert(1)>';
@@ -103,11 +104,13 @@ test('two siblings are resolved with the keyboard', async () => {
 
 test('markup in a key and its value stays text', async () => {
   await client.command('CONFIG', 'SET', 'slowlog-log-slower-than', '0');
+  await Promise.all(Array.from({ length: 60 }, () => send('GET older')));
   await client.command('SET', MARKUP, Buffer.from(`${MARKUP}\xff`, 'latin1'));
   await client.command('CONFIG', 'SET', 'slowlog-log-slower-than', '10000000');
   await Promise.all(Array.from({ length: 100 }, () => client.command('GET', MARKUP)));
   await press('link', 'Activity');
   await see('Slow log', MARKUP);
+  await see('Slow log', 'the newest 50 entries');
   await screenshot('activity');
   await press('link', MARKUP);
   await see('Value', `${MARKUP}\\xff`);
@@ -125,6 +128,81 @@ test('a list in a consistent database is shown in pages', async () => {
   await press('button', 'Next');
   await see('Value', 'job 59');
   await see('Replicas', 'leader');
+});
+
+test('Edit refuses a list element that has moved', async () => {
+  await page.getByLabel('Database').selectOption('0');
+  await send('RPUSH queue a b c');
+  await openKey('queue');
+  await see('Value', '3 items');
+  await send('LPOP queue');
+  await press('button', 'Edit 1');
+  await page.getByRole('dialog').getByText('has changed').waitFor();
+  expect(await page.getByRole('button', { name: 'Replace value' }).isDisabled()).toBe(true);
+  await press('button', 'Cancel');
+  await page.locator('dialog').waitFor({ state: 'detached' });
+});
+
+test("each sibling's deadline is shown, and the user chooses one", async () => {
+  await client.kvd.put('token', 'short-lived', { w: 3, ex: 500 });
+  await client.kvd.put('token', 'lasting', { w: 3 });
+  await openKey('token');
+  await page.getByRole('radio', { name: /lasting No expiry/ }).waitFor();
+  await page.getByRole('radio', { name: /short-lived Expires/ }).press('Space');
+  await screenshot('deadlines');
+  await page.getByLabel('Expiry of the result').selectOption('No expiry');
+  await press('button', 'Resolve');
+  await page.getByText('The siblings were resolved').waitFor();
+  expect([String(await send('GET token')), await send('TTL token')]).toEqual(['short-lived', -1]);
+});
+
+test('a string that is shortened from its second page shows its new value', async () => {
+  await client.command('SET', 'article', 'x'.repeat(40_000));
+  await openKey('article');
+  await press('button', 'Next');
+  await see('Value', 'Page 2');
+  await press('button', 'Edit');
+  await page.getByLabel('New value').fill('in brief');
+  await press('button', 'Replace value');
+  await page.getByText('The value was replaced').waitFor();
+  await see('Value', 'in brief');
+});
+
+test('a long value leaves the name of its field on one line', async () => {
+  await client.command('HSET', 'product', 'description', 'lorem ipsum '.repeat(60), 'id', '7');
+  await openKey('product');
+  const heightOf = async (name: string) => (await card('Value').getByText(name, { exact: true }).boundingBox())?.height;
+  expect(await heightOf('description')).toBe(await heightOf('id'));
+  await screenshot('long-field');
+});
+
+test('a standby shows its role and lag, and offers no change', async () => {
+  for (const database of [3, 4]) await send(`KVD.DATABASE SET ${database} CONSISTENT`);
+  for (const line of ['KVD.DATABASE HISTORY 3 KEEP 3600000', 'SELECT 3', 'HSET copied a 1', 'SELECT 0'])
+    await send(line);
+  const source = `redis://:${PASSWORD}@127.0.0.1:${cluster.port}/3`;
+  const login = ['-p', `${cluster.port}`, '-a', PASSWORD];
+  const follower = new Program([...fromSources.kvctl, ...login, '-n', '4', 'standby', 'follow', source]);
+  onTestFinished(() => void follower.child.kill('SIGKILL'));
+  await press('link', 'Cluster');
+  await card('Databases')
+    .getByRole('row', { name: /db3 consistent primary with change log/ })
+    .waitFor();
+  await card('Databases')
+    .getByRole('row', { name: /db4 consistent standby, [\d.]+ s behind/ })
+    .waitFor();
+  await screenshot('standby');
+  for (const node of [1, 2])
+    expect((await cluster.kvctl(node, '-a', PASSWORD, 'database', 'list')).output).toMatch(
+      /^3 .* primary with change log\n4 .* standby, [\d.]+ s behind$/m,
+    );
+  await press('link', 'db4');
+  await openKey('copied');
+  await see('Value', 'standby, read-only');
+  expect(await card('Value').getByRole('button').count()).toBe(0);
+  follower.child.kill('SIGKILL');
+  await follower.ended;
+  await send('KVD.DATABASE ROLE 4 PRIMARY');
 });
 
 test('a key among 300 000 is found, edited, expired and deleted', async () => {
@@ -279,6 +357,20 @@ test('a user is refused a key without the right, and is logged out when deleted'
   await screenshot('refused');
   await client.command('ACL', 'DELUSER', 'shop');
   await press('button', 'Refresh');
+  await page.getByLabel('Password').waitFor();
+});
+
+test('after a restart of its node, a tab shows the login form', async () => {
+  await logIn('', PASSWORD);
+  await page.getByRole('button', { name: 'Log out' }).waitFor();
+  // A node that has restarted knows no token, and serves no command at first.
+  await page.route('**/api/session', (route) => route.fulfill({ status: 503, body: 'the node is starting' }), {
+    times: 2,
+  });
+  await page.route('**/api/pulse', (route) => route.fulfill({ status: 401, body: 'the login has ended' }), {
+    times: 1,
+  });
+  await page.getByText('the node is starting').waitFor();
   await page.getByLabel('Password').waitFor();
 });
 

@@ -22,7 +22,7 @@ export async function hot(call: Call) {
 
 export async function slow(call: Call) {
   const answers = await askMembers(call, await membersOf(call.connection), (connection) =>
-    connection.command('SLOWLOG', 'GET', `${SLOW_ENTRIES_MAX}`),
+    connection.command('SLOWLOG', 'GET', `${SLOW_ENTRIES_MAX + 1}`),
   );
   const entries = answers.flatMap(({ member, result = [] }) =>
     (result as readonly SlowEntry[]).map(([, seconds, us, args, client]) => ({
@@ -33,7 +33,11 @@ export async function slow(call: Call) {
       client: String(client),
     })),
   );
-  return { entries: entries.sort((a, b) => b.timeMs - a.timeMs).slice(0, SLOW_ENTRIES_MAX), missing: missing(answers) };
+  return {
+    entries: entries.sort((a, b) => b.timeMs - a.timeMs).slice(0, SLOW_ENTRIES_MAX),
+    hasOlder: entries.length > SLOW_ENTRIES_MAX,
+    missing: missing(answers),
+  };
 }
 
 function missing(answers: readonly MemberAnswer<unknown>[]): readonly string[] {

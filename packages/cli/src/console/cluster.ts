@@ -8,6 +8,7 @@ import type { Connection } from '../kvctl/connection.ts';
 import { asResult, membersOf } from '../kvctl/member-connections.ts';
 import { answered, type MemberStats, type StatsByMember } from '../kvctl/member-stats.ts';
 import { type MemberStatus, parseInfo, parseJson, textOf } from '../kvctl/replies.ts';
+import { roleOf, standbyLagOf } from '../kvctl/roles.ts';
 import { shardStatuses } from '../kvctl/shards.ts';
 import type { Call } from './call.ts';
 
@@ -98,8 +99,10 @@ export async function databases({ connection }: Call) {
   const keyspace = parseInfo(textOf(await connection.command('INFO', 'keyspace')));
   const known = (value: unknown): number | undefined =>
     value === null || value === undefined ? undefined : Number(value);
-  return (list as readonly Readonly<Record<string, unknown>>[]).map(
+  const described = (list as readonly Readonly<Record<string, unknown>>[]).map(
     ({
+      role,
+      keepChangesMs,
       database,
       layout,
       shards,
@@ -117,6 +120,8 @@ export async function databases({ connection }: Call) {
     }) => ({
       database: Number(database),
       layout: String(layout),
+      isStandby: role !== undefined,
+      role: roleOf({ role: role?.toString(), keepChangesMs: known(keepChangesMs) }),
       shards: known(shards) ?? 1,
       unavailable: Array.isArray(unavailable) ? unavailable.length : 0,
       owners: Array.isArray(owners) ? owners.map(String) : [],
@@ -131,6 +136,12 @@ export async function databases({ connection }: Call) {
       misses: known(misses),
       evictions: known(evictions),
     }),
+  );
+  return Promise.all(
+    described.map(async (each) => ({
+      ...each,
+      standbyLagMs: each.isStandby ? await standbyLagOf(connection, each) : undefined,
+    })),
   );
 }
 

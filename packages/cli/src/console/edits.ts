@@ -106,9 +106,13 @@ const EDITORS: Readonly<Record<string, Editor>> = {
   },
 };
 
-/** The whole value for the editor, because a page may show only its start. */
+/**
+ * The whole value for the editor, because a page may show only its start. With a `digest`, it must be the value that the
+ * page has shown: after a pop, an index names another element of a list.
+ */
 export async function editable(call: Call): Promise<{ readonly text: string; readonly digest: string }> {
   const { bytes } = await current(call);
+  if (![digestOf(bytes), ''].includes(call.input.text('digest', ''))) throw changed();
   requireEditableSize(bytes.length);
   return { text: shown(bytes, '\n\t'), digest: digestOf(bytes) };
 }
@@ -163,11 +167,7 @@ async function ifUnchanged(
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
     await connection.command('WATCH', input.bytes('key'));
     const { editor, target, bytes } = await current(call);
-    if (digestOf(bytes) !== input.text('digest'))
-      throw new HttpError(
-        409,
-        'the value has changed since it was loaded, so nothing was written; refresh the key and try again',
-      );
+    if (digestOf(bytes) !== input.text('digest')) throw changed();
     for (const command of [['MULTI'], ...(await plan(editor, target))]) await connection.command(...command);
     const replies = (await connection.command('EXEC')) as readonly unknown[] | null;
     const failure = replies?.find((reply) => reply instanceof Error);
@@ -182,6 +182,13 @@ function requireEditableSize(bytes: number): void {
   throw new HttpError(
     413,
     `the value has ${formatSize(bytes)}, and the console edits at most ${formatSize(EDIT_BYTES_MAX)}; change it with a client`,
+  );
+}
+
+function changed(): HttpError {
+  return new HttpError(
+    409,
+    'the value has changed since it was loaded, so nothing was written; refresh the key and try again',
   );
 }
 

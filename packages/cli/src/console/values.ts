@@ -31,6 +31,8 @@ export interface Row {
 export interface Page {
   readonly rows: readonly Row[];
   readonly next: string | undefined;
+  /** The value has become too short for the cursor. */
+  readonly isPastEnd?: boolean;
 }
 
 export interface KeyFacts {
@@ -45,6 +47,11 @@ interface TypeReader {
   readonly sizeCommand: string;
   readonly columns: readonly string[];
   page(call: Call, key: Buffer, size: number): Promise<Page>;
+}
+
+interface Value extends KeyFacts, Page, Pick<TypeReader, 'columns'> {
+  /** The database refuses the writes of clients. */
+  readonly isStandby?: boolean;
 }
 
 const READERS: Readonly<Record<string, TypeReader>> = {
@@ -78,12 +85,19 @@ async function factsOf(connection: Connection, key: Buffer): Promise<KeyFacts> {
   return { type, size: Number(size), ttlMs: Number(ttlMs) };
 }
 
-export async function value(call: Call): Promise<KeyFacts & Page & Pick<TypeReader, 'columns'>> {
+export async function value(call: Call): Promise<Value> {
   const key = call.input.bytes('key');
   const facts = await factsOf(call.connection, key);
   const reader = READERS[facts.type];
   if (reader === undefined) return { ...facts, columns: [], rows: [], next: undefined };
-  return { ...facts, columns: reader.columns, ...(await reader.page(call, key, facts.size)) };
+  const page = await reader.page(call, key, facts.size);
+  return { ...facts, columns: reader.columns, ...page, isStandby: await isStandby(call) };
+}
+
+/** False for a user who may not list the databases. The node refuses that user's edits itself. */
+async function isStandby({ connection, input }: Call): Promise<boolean> {
+  const listed: unknown = await connection.command('KVD.DATABASE', 'LIST').catch(asResult);
+  return Array.isArray(listed) && listed[input.integer('database')]?.role !== undefined;
 }
 
 /** The consumer groups of a stream. */
@@ -102,7 +116,12 @@ export async function groups({ connection, input }: Call) {
 function range({ input }: Call, { length, size }: { readonly length: number; readonly size: number }) {
   const from = input.integer('cursor');
   const end = from + length;
-  return { from, bounds: [`${from}`, `${end - 1}`], next: end < size ? `${end}` : undefined };
+  return {
+    from,
+    bounds: [`${from}`, `${end - 1}`],
+    next: end < size ? `${end}` : undefined,
+    isPastEnd: from > 0 && from >= size,
+  };
 }
 
 function rowOf(cells: readonly Buffer[], { name, value }: { readonly name: Buffer; readonly value: Buffer }): Row {
@@ -116,7 +135,7 @@ function rowOf(cells: readonly Buffer[], { name, value }: { readonly name: Buffe
 }
 
 async function stringPage(call: Call, key: Buffer, size: number): Promise<Page> {
-  const { from, bounds, next } = range(call, { length: PAGE_BYTES, size });
+  const { from, bounds, ...place } = range(call, { length: PAGE_BYTES, size });
   const isWhole = from === 0 && size <= JSON_BYTES_MAX;
   const bytes = (await call.connection.command(
     'GETRANGE',
@@ -124,34 +143,34 @@ async function stringPage(call: Call, key: Buffer, size: number): Promise<Page> 
     ...(isWhole ? ['0', `${JSON_BYTES_MAX}`] : bounds),
   )) as Buffer;
   const cells = [shown(bytes.subarray(0, PAGE_BYTES), '\n\t')];
-  return { rows: [{ cells, json: isWhole ? indentedJson(bytes) : undefined }], next };
+  return { rows: [{ cells, json: isWhole ? indentedJson(bytes) : undefined }], ...place };
 }
 
 async function documentPage(call: Call, key: Buffer, size: number): Promise<Page> {
-  const { from, next } = range(call, { length: PAGE_BYTES, size });
+  const { from, next, isPastEnd } = range(call, { length: PAGE_BYTES, size });
   const text = ((await call.connection.command('JSON.GET', key)) ?? Buffer.alloc(0)) as Buffer;
   const json = from === 0 && text.length <= JSON_BYTES_MAX ? indentedJson(text) : undefined;
-  return { rows: [{ cells: [shown(text.subarray(from, from + PAGE_BYTES))], json }], next };
+  return { rows: [{ cells: [shown(text.subarray(from, from + PAGE_BYTES))], json }], next, isPastEnd };
 }
 
 async function listPage(call: Call, key: Buffer, size: number): Promise<Page> {
-  const { from, bounds, next } = range(call, { length: PAGE_ROWS, size });
+  const { from, bounds, ...place } = range(call, { length: PAGE_ROWS, size });
   const elements = (await call.connection.command('LRANGE', key, ...bounds)) as readonly Buffer[];
   const rows = elements.map((value, i) => {
     const name = Buffer.from(`${from + i}`);
     return rowOf([name, value], { name, value });
   });
-  return { rows, next };
+  return { rows, ...place };
 }
 
 async function sortedSetPage(call: Call, key: Buffer, size: number): Promise<Page> {
-  const { bounds, next } = range(call, { length: PAGE_ROWS, size });
+  const { bounds, next, isPastEnd } = range(call, { length: PAGE_ROWS, size });
   const members = (await call.connection.command('ZRANGE', key, ...bounds, 'WITHSCORES')) as [Buffer, number][];
   const rows = members.map(([name, score]) => {
     const value = Buffer.from(`${score}`);
     return rowOf([value, name], { name, value });
   });
-  return { rows, next };
+  return { rows, next, isPastEnd };
 }
 
 async function scan({ connection, input }: Call, command: 'HSCAN' | 'SSCAN', key: Buffer) {

@@ -59,15 +59,21 @@ export async function siblings({ connection, input }: Call) {
 
 /**
  * Replaces the siblings that the user has seen, by the one with the digest `keep` or else by `value`. A write that
- * came in between survives as a sibling.
+ * came in between survives as a sibling. `expiresMs` is the deadline that the user has chosen, or 0 for none. It may be left
+ * out if all siblings have the same.
  */
 export async function resolve({ connection, input }: Call) {
   const [key, keep] = [input.bytes('key'), input.text('keep', '')];
-  const kept = (await versionsOf(connection, key)).values.find(({ digest }) => digest === keep);
+  const { values } = await versionsOf(connection, key);
+  const kept = values.find(({ digest }) => digest === keep);
   if (keep !== '' && kept === undefined)
     throw new HttpError(409, 'that sibling has been replaced or has expired; refresh the key');
-  const expiresMs =
-    kept?.write === undefined ? Number(await connection.command('PEXPIRETIME', key)) : (kept.write.expiresMs ?? -1);
+  const isChosen = input.text('expiresMs', '') !== '';
+  if (!isChosen && new Set(values.map(({ write }) => write?.expiresMs)).size > 1)
+    throw new HttpError(409, 'the siblings have different deadlines; refresh the key, and choose one');
+  const expiresMs = isChosen ? input.integer('expiresMs') : Number(await connection.command('PEXPIRETIME', key));
+  if (isChosen && expiresMs > 0 && expiresMs <= Date.now())
+    throw new HttpError(409, 'that deadline has passed, so nothing was written; choose another');
   const lifetime = expiresMs > 0 && { px: Math.max(1, expiresMs - Date.now()) };
   await connection.kvd.put(key, kept?.bytes ?? input.bytes('value'), { context: input.text('context'), ...lifetime });
   return {};

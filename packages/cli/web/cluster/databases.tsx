@@ -1,6 +1,6 @@
 /** The layout of each database, and how it does as a cache. */
 import type { Query, Reply } from '../api.ts';
-import { count, size } from '../format.ts';
+import { count, duration, size } from '../format.ts';
 import { Badge, Card, Loaded, Table } from '../parts.tsx';
 import { keysLink } from '../route.ts';
 
@@ -20,6 +20,7 @@ export function Databases({ query }: { query: Query<Reply<'databases'>> }) {
                 columns={[
                   'Database',
                   'Layout',
+                  'Role',
                   'Keys',
                   'Size',
                   'Limit',
@@ -28,12 +29,13 @@ export function Databases({ query }: { query: Query<Reply<'databases'>> }) {
                   'Evictions',
                   'Leader',
                   'Term',
-                  'Lag',
+                  'Voter lag',
                   'Replicas',
                 ]}
                 rows={listed.map((each) => [
                   <a href={keysLink({ database: `${each.database}` })}>db{each.database}</a>,
                   each.shards > 1 ? `${each.layout}, ${each.shards} shards` : each.layout,
+                  roleOf(each),
                   count(each.keys),
                   size(each.bytes),
                   each.maxBytes > 0 ? size(each.maxBytes) : 'none',
@@ -55,6 +57,11 @@ export function Databases({ query }: { query: Query<Reply<'databases'>> }) {
       </Loaded>
     </Card>
   );
+}
+
+function roleOf({ role = '–', isStandby, standbyLagMs }: Database) {
+  if (!isStandby) return role;
+  return `${role}, ${standbyLagMs === undefined ? 'lag unknown' : `${duration(standbyLagMs)} behind`}`;
 }
 
 function leaderOf({ layout, leader, shards, unavailable }: Database) {

@@ -64,7 +64,9 @@ export function ChangeDialog(props: Props) {
 
 function Editor(props: Props) {
   const { address, facts, row } = props;
-  const query = useQuery('editable', { ...address, type: facts.type, element: row?.element });
+  // Only its value tells whether an index still names the element that the user has chosen.
+  const digest = facts.type === 'list' ? row?.digest : undefined;
+  const query = useQuery('editable', { ...address, type: facts.type, element: row?.element, digest });
   const field = useRef<HTMLTextAreaElement>(null);
   useLayoutEffect(() => field.current?.focus(), [query.data]);
   const isScore = facts.type === 'zset';

@@ -81,7 +81,7 @@ function Replicas({ group, copies = [] }: Reply<'replicas'>) {
         columns={['Owner', 'Version vector', 'Copy']}
         rows={copies.map(({ member, result, error }) => [
           member,
-          result ? <span class="data">{result.vector}</span> : <Badge tone="bad">no answer</Badge>,
+          result ? <span class="data name">{result.vector}</span> : <Badge tone="bad">no answer</Badge>,
           result?.values.length ? (
             result.values.map((text) => <pre class="data copy">{text}</pre>)
           ) : (

@@ -5,11 +5,15 @@ import { dateTime } from '../format.ts';
 import { Badge, Card, Failure, submitted } from '../parts.tsx';
 import type { KeyAddress } from '../route.ts';
 
+/** A deadline of 0 stands for none. */
+const expiryOf = (deadlineMs: number): string => (deadlineMs === 0 ? 'No expiry' : `Expires ${dateTime(deadlineMs)}`);
+
 export function Siblings({ address, resolved }: { address: KeyAddress; resolved: () => void }) {
   const { data, error, reload } = useQuery('siblings', address);
   const resolve = useAction('resolve', resolved);
   const [isMerging, setMerging] = useState(false);
   if (data === undefined || data.values.length < 2) return <Failure error={error} retry={reload} />;
+  const deadlines = [...new Set(data.values.flatMap(({ write }) => (write ? (write.expiresMs ?? 0) : [])))];
   return (
     <Card title="Siblings" aside={<Badge tone="warn">{data.values.length} concurrent values</Badge>}>
       <form
@@ -24,6 +28,7 @@ export function Siblings({ address, resolved }: { address: KeyAddress; resolved:
                 value
               </span>
               <span class="data">{text}</span>
+              {write && <span class="muted">{expiryOf(write.expiresMs ?? 0)}</span>}
               {write && (
                 <span class="muted">
                   {write.node ?? 'A former member'}, {dateTime(write.timeMs)}, dot {write.dot}
@@ -38,6 +43,18 @@ export function Siblings({ address, resolved }: { address: KeyAddress; resolved:
           </span>
         </label>
         {isMerging && <textarea name="value" class="data" aria-label="Merged value" rows={4} required />}
+        {deadlines.length === 1 && <input type="hidden" name="expiresMs" value={deadlines[0]} />}
+        {deadlines.length > 1 && (
+          <label>
+            Expiry of the result
+            <select name="expiresMs" required>
+              <option value="">Choose one, because the siblings differ</option>
+              {deadlines.map((deadlineMs) => (
+                <option value={deadlineMs}>{expiryOf(deadlineMs)}</option>
+              ))}
+            </select>
+          </label>
+        )}
         <Failure error={resolve.error} />
         <div class="bar">
           <span class="muted">Your choice replaces all values shown here.</span>

@@ -1,5 +1,5 @@
 /** A key's value, with the buttons that change it. */
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import type { Row } from '../../src/console/values.ts';
 import { type Reply, useQuery } from '../api.ts';
 import { hasOneValue, count, duration, keySize } from '../format.ts';
@@ -14,8 +14,11 @@ interface Props {
   changed(message: string): void;
 }
 
-export function Value({ address, pages: { cursor, pager }, changed }: Props) {
+export function Value({ address, pages: { cursor, pager, back }, changed }: Props) {
   const query = useQuery('value', { ...address, cursor });
+  useLayoutEffect(() => {
+    if (query.data?.isPastEnd) back();
+  }, [query.data]);
   const [isFormatted, setFormatted] = useState(true);
   const [change, ask] = useState<Change | undefined>(undefined);
   const facts = query.data?.type === 'none' ? undefined : query.data;
@@ -28,17 +31,23 @@ export function Value({ address, pages: { cursor, pager }, changed }: Props) {
           Format JSON
         </button>
       )}
-      {isOneValue && (
-        <button type="button" onClick={() => ask({ action: 'edit' })}>
-          Edit
-        </button>
+      {facts.isStandby ? (
+        <Badge tone="warn">standby, read-only</Badge>
+      ) : (
+        <>
+          {isOneValue && (
+            <button type="button" onClick={() => ask({ action: 'edit' })}>
+              Edit
+            </button>
+          )}
+          <button type="button" onClick={() => ask({ action: 'expire' })}>
+            Expire
+          </button>
+          <button type="button" onClick={() => ask({ action: 'deleteKey' })}>
+            Delete
+          </button>
+        </>
       )}
-      <button type="button" onClick={() => ask({ action: 'expire' })}>
-        Expire
-      </button>
-      <button type="button" onClick={() => ask({ action: 'deleteKey' })}>
-        Delete
-      </button>
     </div>
   );
   return (
@@ -79,7 +88,7 @@ function Contents({
   isFormatted: boolean;
   ask(change: Change): void;
 }) {
-  const { type, columns, rows } = page;
+  const { type, columns, rows, isStandby } = page;
   const textsOf = ({ cells, json }: Row) => (isFormatted && json !== undefined ? cells.with(-1, json) : cells);
   if (hasOneValue(type)) return <pre class="data">{rows.flatMap(textsOf)[0] || <em>empty string</em>}</pre>;
   const hasDeadlines = rows.some(({ ttlMs = -1 }) => ttlMs >= 0);
@@ -94,9 +103,9 @@ function Contents({
       columns={[...columns, ...(hasDeadlines ? ['Expires in'] : []), '']}
       empty="This page has no elements."
       rows={rows.map((row) => [
-        ...textsOf(row).map((text) => <span class="data">{text}</span>),
+        ...textsOf(row).map((text, i) => <span class={i < columns.length - 1 ? 'data name' : 'data'}>{text}</span>),
         ...(hasDeadlines ? [deadline(row)] : []),
-        row.element !== undefined && (
+        row.element !== undefined && !isStandby && (
           <div class="actions">
             {type !== 'stream' && button('Edit', 'edit', row)}
             {button('Delete', 'deleteElement', row)}
@@ -118,7 +127,7 @@ function Groups({ address }: { address: KeyAddress }) {
             columns={['Group', 'Consumers', 'Pending', 'Lag', 'Last delivered']}
             empty="This stream has no consumer groups."
             rows={listed.map(({ name, consumers, pending, lag, lastDeliveredId }) => [
-              <span class="data">{name}</span>,
+              <span class="data name">{name}</span>,
               count(consumers),
               count(pending),
               count(lag),

@@ -5,6 +5,7 @@ import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable } from '../../output.ts';
 import { type CommandContext, type KvctlBuilder, print } from '../context.ts';
+import { roleOf, standbyLagOf } from '../roles.ts';
 import { SHARDS_HELP, shardNames, shardsFlag, shardsOption } from '../shards.ts';
 import type { Layout } from '../transfer/layouts.ts';
 import { historyArguments, historySummary } from './history.ts';
@@ -41,6 +42,8 @@ interface Database extends Partial<SizeLimit> {
   readonly keepChangesMs?: number;
   /** Absent unless it is a standby, or is becoming one. */
   readonly role?: string;
+  /** How far a standby is behind its source, if that is known. Only `list` asks for it. */
+  readonly standbyLagMs?: number | undefined;
 }
 
 export function addDatabase({ add, run }: KvctlBuilder): void {
@@ -124,10 +127,14 @@ export function layoutOf(flags: Flags): Layout | undefined {
 }
 
 async function list(context: CommandContext): Promise<number> {
-  const databases = await databasesOf(context);
-  const rows = databases.map(rowOf);
+  const databases = await Promise.all(
+    (await databasesOf(context)).map(async (each) =>
+      each.role === undefined ? each : { ...each, standbyLagMs: await standbyLagOf(context.connection, each) },
+    ),
+  );
+  const rows = databases.map((each) => [...rowOf(each), ...roleCell(each)]);
   const columns = Math.max(...rows.map(({ length }) => length));
-  const header = ['DATABASE', 'LAYOUT', 'SLOT', 'OWNERS', 'LEADER', 'TERM', 'LAG'].slice(0, columns);
+  const header = ['DATABASE', 'LAYOUT', 'SLOT', 'OWNERS', 'LEADER', 'TERM', 'LAG', 'ROLE'].slice(0, columns);
   print(context, databases, [
     ...formatTable([header, ...rows]),
     'a spread or single-slot database is always writable',
@@ -163,6 +170,13 @@ function rowOf({
     ...[String(database), layout, String(slot ?? 'all'), slot === null ? 'all' : owners.join(' ')],
     ...(term === undefined ? [] : [leader ?? 'none', String(term), String(lag ?? '?')]),
   ];
+}
+
+function roleCell(database: Database): readonly string[] {
+  const [role, { standbyLagMs }] = [roleOf(database), database];
+  if (role === undefined) return [];
+  if (database.role === undefined) return [role];
+  return [`${role}, ${standbyLagMs === undefined ? 'lag unknown' : `${(standbyLagMs / 1000).toFixed(1)} s behind`}`];
 }
 
 function outageLines({ database, unavailable = [] }: Database): readonly string[] {
