@@ -125,8 +125,9 @@ test('what kvctl export wrote imports equal, in both formats', async () => {
     await say('FLUSHALL; FUNCTION FLUSH');
     expect(await importJson(file, '--verify')).toMatchObject({ code: 0, written: Object.keys(expected).length });
     expect(await contentsOf(cluster.port)).toEqual(expected);
-    expect(await kvd.send(['FUNCTION', 'LIST'])).toHaveLength(format === 'resp' ? 1 : 0);
+    expect(await kvd.send(['FUNCTION', 'LIST'])).toHaveLength(1);
   }
+  await say('FUNCTION FLUSH');
 });
 
 test('a corrupted or truncated file is refused before anything is written', async () => {

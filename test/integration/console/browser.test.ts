@@ -203,6 +203,7 @@ test('a standby shows its role and lag, and offers no change', async () => {
   follower.child.kill('SIGKILL');
   await follower.ended;
   await send('KVD.DATABASE ROLE 4 PRIMARY');
+  await search('');
 });
 
 test('a key among 300 000 is found, edited, expired and deleted', async () => {

@@ -172,9 +172,13 @@ class Export {
   async *#asText(keys: AsyncIterable<StoredKey>, libraries: readonly RdbLibrary[] | string): AsyncGenerator<Buffer> {
     const isResp = this.#options.format === 'resp';
     if (typeof libraries === 'string') this.#warn(`function libraries are left out: ${libraries}`);
-    else if (!isResp && libraries.length > 0)
-      this.#warn('function libraries are left out: only --format resp and rdb have them');
-    yield* isResp ? asResp(keys, typeof libraries === 'string' ? [] : libraries) : asJsonLines(keys);
+    const listed = typeof libraries === 'string' ? [] : libraries;
+    yield* (isResp ? asResp : asJsonLines)(keys, listed);
+    if (!isResp && this.#exported === 0 && listed.length > 0)
+      throw new CliError(
+        'CLI_COMMAND_FAILED',
+        'NDJSON cannot hold function libraries without a key; use --format resp',
+      );
   }
 
   #notePartial(name: KeyName): void {

@@ -29,13 +29,18 @@ export async function* asResp(
   if (isStarted) yield encodeCommand(['ECHO', RESP_MARKS.end]);
 }
 
-/** The marks are fields of the first and the last line, so that every line is a key. */
-export async function* asJsonLines(keys: AsyncIterable<StoredKey>): AsyncGenerator<Buffer> {
+/** The marks and the libraries are fields of the first and the last line, so that every line is a key. */
+export async function* asJsonLines(
+  keys: AsyncIterable<StoredKey>,
+  libraries: readonly RdbLibrary[],
+): AsyncGenerator<Buffer> {
+  const codes = libraries.map(({ code }) => jsonBytesAs('code', code));
+  const start = { first: true, ...(codes.length > 0 && { libraries: codes }) };
   let held: object | undefined;
   for await (const key of keys)
     for await (const line of linesOf(key)) {
       if (held !== undefined) yield Buffer.from(`${JSON.stringify(held)}\n`);
-      held = held === undefined ? { ...line, first: true } : line;
+      held = held === undefined ? { ...line, ...start } : line;
     }
   if (held !== undefined) yield Buffer.from(`${JSON.stringify({ ...held, last: true })}\n`);
 }

@@ -90,6 +90,7 @@ function* entriesOf(
         yield piece;
         continue;
       }
+      yield* piece.libraries ?? [];
       if (piece.isFirst) {
         if (open?.isComplete) yield open;
         open = new ExportedKey(piece, start, format);

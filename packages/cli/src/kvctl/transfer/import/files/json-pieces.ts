@@ -1,5 +1,6 @@
 /** Reads the lines of `kvctl export --format ndjson` (docs/migrating.md "Exporting"). */
 import { constants, isUtf8 } from 'node:buffer';
+import { libraryOfCode } from '@kvd/node/internal';
 import { elementOfItem, type StreamItem, UNKNOWN_COUNT, type ValueType } from '@kvd/node/rdb';
 import type { Element } from '../../key-data.ts';
 import {
@@ -42,6 +43,9 @@ export function readJsonPiece(cursor: ExportCursor): Piece | undefined {
     type,
     elements: (type === 'string' || type === 'json' ? [json] : listIn(json, 'elements')).map(ELEMENTS[type]),
     ...expiryIn(json),
+    ...('libraries' in json && {
+      libraries: listIn(json, 'libraries').map((each) => libraryOfCode(bytesIn(each, 'code'))),
+    }),
   };
 }
 

@@ -13,6 +13,8 @@ export interface Piece extends KeyName {
   /** The place of a string's part. Absent: it follows the previous part. */
   readonly offset?: number;
   readonly expiresAtMs?: number | undefined;
+  /** The first line of JSON has the function libraries of the export. */
+  readonly libraries?: readonly RdbLibrary[];
 }
 
 /** The arguments of the ECHO commands that begin and end an export in RESP. They are stored in users' files. */
