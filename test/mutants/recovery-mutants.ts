@@ -37,11 +37,11 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'two-new-disks-say-absent',
-    bug: 'B32: empty nodes found a new cluster although they were told that it exists',
+    bug: 'B32: empty nodes found a new cluster although a member has not answered',
     edits: [
       {
         file: 'packages/node/src/cluster/cluster-state.ts',
-        find: 'if (!hasData) return;',
+        find: 'if (!hasData && !this.#haveAllAnswered) return;',
         replace: '',
       },
     ],

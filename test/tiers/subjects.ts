@@ -25,7 +25,10 @@ export const SUBJECTS: readonly (readonly [sources: RegExp, tests: RegExp])[] = 
   ],
   [/always-writable\/replica\//, /collection|large-values|long-names|counters|commands\/queues|regressions/],
   [/always-writable\/maintenance\//, /deletes|deleted-collections|bootstrap|copies|bulk-load|throttle|flush/],
-  [/node\/src\/cluster\//, /ring-changes|elastic|one-becomes-three|moved-member|old-directories|cluster-state/],
+  [
+    /node\/src\/cluster\//,
+    /ring-changes|elastic|one-becomes-three|moved-member|old-directories|cluster-state|copied-directories|weaker-member/,
+  ],
   [/node\/src\/peers\//, /fault-proxy|slow-member|busy-machines|upgrade|tls/],
   [/cluster\/keyspaces\//, /flush|commands\/move|staged-renames/],
   [/\/eviction\//, /uneven-caches|cache-commands/],

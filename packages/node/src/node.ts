@@ -14,7 +14,6 @@ import { QuorumDriver } from './always-writable/driver/quorum-driver.ts';
 import { RespServer } from './clients/server.ts';
 import { Applicants } from './cluster/applicants.ts';
 import { Cluster } from './cluster/cluster.ts';
-import { AWAITING_CLUSTER } from './cluster/cluster-state.ts';
 import { checkFormat } from './cluster/directory/directory-format.ts';
 import {
   type FirstStart,
@@ -53,7 +52,7 @@ import {
   staggerAmongMembers,
 } from './lifecycle/open-directory.ts';
 import { buildServices } from './lifecycle/services.ts';
-import { awaitCallers, hearOthers, learnRing } from './lifecycle/startup-waits.ts';
+import { awaitCallers, awaitProtection, hearOthers, learnRing } from './lifecycle/startup-waits.ts';
 import { WarmUp } from './lifecycle/warm-up.ts';
 import { buildParts, forgetCopies, type Host } from './lifecycle/wiring.ts';
 import { Messaging } from './messaging/node-messaging.ts';
@@ -149,12 +148,10 @@ export class KvdNode {
 
   /**
    * Why another node must not be stopped now: copies here lack data that others hold. `undefined` if no copy does.
-   * Owners that were never heard of are not waited for; otherwise the nodes of a new cluster could not be started one
-   * by one.
    */
   get filling(): string | undefined {
     const copies = this.#running.copies;
-    if (this.#running.clusterState?.isWaiting) return AWAITING_CLUSTER;
+    if (this.#running.clusterState?.isWaiting) return this.#running.clusterState.obstacle;
     if (copies === undefined || copies.answer(0, SLOT_MAX)) return undefined;
     const seconds = readHealth(this.#running.rebuildWatch?.health() ?? '').filling?.secondsLeft;
     const pace = this.#running.parts?.scheduler.catchUp.isGivingWay ? ', giving way to clients' : '';
@@ -358,6 +355,8 @@ export class KvdNode {
     this.#running.rebuildWatch?.wake();
     await promisify((done: (error?: Error) => void) => parts.transport.start(done))();
     cluster.driver.tick();
+    cluster.closedDatabases.start();
+    cluster.protection.publish();
     // A copy cannot count as whole before its records are counted.
     parts.counting.wake();
     if (parts.votes.mayHaveForgottenOthers(parts.placement.ring)) {
@@ -366,7 +365,9 @@ export class KvdNode {
       // knew it.
       if (parts.placement.ring.members.length > 1) forgetCopies(this.#running, parts.copies);
     }
-    if (parts.copies.progress.missing > 0) await hearOthers(this.#context, parts, cluster);
+    if (parts.copies.progress.missing > 0 || parts.clusterState.isWaiting)
+      await hearOthers(this.#context, parts, cluster);
+    await awaitProtection(this.#context, cluster);
     while (!parts.clock.isKnown && this.#phase === 'starting') await pause(this.#context, CLOCK_POLL_MS);
     throwIfStopped(this.#context);
     if (this.#outgrownBy !== undefined) return this.#beginAgain(first, engine);
@@ -381,6 +382,7 @@ export class KvdNode {
     this.#running.corruptionRepair?.start();
     const server = new RespServer(services, this.#files.clients, this.#liveSettings);
     this.#running.server = server;
+    parts.keyspaces.onChange(() => server.closeUnprotected());
     this.#runtime.sharedSettings?.take((settings) => takeSettings(services, server.clients, settings));
     await server.start();
     throwIfStopped(this.#context);

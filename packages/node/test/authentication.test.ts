@@ -42,7 +42,7 @@ class Client {
 }
 
 async function start(config: { requirepass?: string; unsafeNoAuth?: boolean }): Promise<void> {
-  services = new MemoryServices({ config });
+  services = new MemoryServices({ config: { ...config, initialMembers: 'n1=127.0.0.1:7379' } });
   network = new MemoryNetwork(services.time);
   Object.assign(services.runtime, { network: network.host('127.0.0.1') });
   server = new RespServer(services);

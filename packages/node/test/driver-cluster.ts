@@ -140,6 +140,7 @@ export class DriverNode {
       incarnations: new KnownIncarnations(local.engine),
       onAllHeard: () => local.dots.vouched(),
       caches: [],
+      closers: [],
       transferMeter: new TransferMeter(runtime.clock),
       memory: new MemoryAccount(2 ** 26, runtime.timers),
       transport: transport as unknown as NodeParts['transport'],
@@ -148,7 +149,11 @@ export class DriverNode {
       hints: local.hints,
       failed: () => this.isFailed,
       onOutdated: () => {},
-      clusterState: new ClusterState({ engine: local.engine, setting: 'new', log: () => {}, unheard: () => [] }),
+      clusterState: new ClusterState({
+        engine: local.engine,
+        setting: 'new',
+        origin: { isCopy: () => false, claim: () => {} },
+      }),
       onNewerSelf: (known: number) => void this.newerSelf.push(known),
     } satisfies NodeParts;
     this.parts = parts;

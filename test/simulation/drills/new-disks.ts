@@ -1,5 +1,5 @@
 /**
- * All replicas but one are lost, and the new disks start with `--cluster-state existing` while every other node is down.
+ * All replicas but one are lost, and the new disks start while every other node is down.
  * A request may fail, but must not take a key for absent (I36).
  */
 import type { Machine } from '../world/cluster.ts';
@@ -29,7 +29,6 @@ export const newDisks: Drill = async (world) => {
   for (const machine of emptied) {
     acknowledgements.diskLost(machine.index);
     cluster.replaceDisk(machine);
-    machine.clusterState = 'existing';
     cluster.start(machine);
   }
   await world.until('the nodes with new disks start', () => emptied.every(({ isUp }) => isUp));

@@ -4,6 +4,7 @@
  */
 import { databaseOfAddress, decodeAddress, encodeAddress, generationOfAddress } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
+import { onlySlotOf } from '../../../packages/node/src/cluster/keyspaces/database-layout.ts';
 
 export function keyName(database: number, key: Uint8Array): string {
   const text = Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1');
@@ -32,7 +33,13 @@ export function keyOfName(name: string): NamedKey {
 export function addressOfName(name: string, generation: number): Buffer {
   const { database, key } = keyOfName(name);
   const bytes = Buffer.from(key, 'latin1');
-  return encodeAddress({ slot: slotOf(bytes), keyspace: database, generation, key: bytes, subkey: Buffer.alloc(0) });
+  return encodeAddress({
+    slot: onlySlotOf(database, generation) ?? slotOf(bytes),
+    keyspace: database,
+    generation,
+    key: bytes,
+    subkey: Buffer.alloc(0),
+  });
 }
 
 /** Whether it is one of those keys: `n` for counters, and so on. */

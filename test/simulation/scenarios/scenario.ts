@@ -124,7 +124,17 @@ export class Scenario {
 
   /** Sends a command, and does not wait for its reply. */
   begin(machine: Machine, ...words: string[]): void {
-    this.#clients.command(machine, words, () => {});
+    this.call(machine, words, () => {});
+  }
+
+  /** Sends a command on a new connection, beside any others. */
+  call(machine: Machine, words: readonly string[], done: (reply: Reply) => void): void {
+    this.#clients.command(machine, words, done);
+  }
+
+  /** Opens a connection, and returns a function that sends a command on it without running the simulation. */
+  connection(machine: Machine): (words: readonly string[], done: (reply: Reply) => void) => void {
+    return this.#clients.connect(machine);
   }
 
   /** Flips bits in one of the machine's tables. */

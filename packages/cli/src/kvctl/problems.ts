@@ -276,7 +276,7 @@ function foundingProblems(members: readonly MemberStatus[]): Problem[] {
   const absent = members.filter(({ reachable, isLost }) => reachable === false && !isLost).map(({ id }) => id);
   if (absent.length === 0 || !members.some(({ filling }) => filling !== undefined)) return [];
   const problem = `no member that answers has data; this may be an old cluster whose data is on ${absent.join(', ')}`;
-  const advice = `start ${absent.join(', ')}. Unless the cluster is new, start empty nodes with --cluster-state existing: without it they report old keys as absent`;
+  const advice = `start ${absent.join(', ')}. A node with an empty or copied directory serves only once a member with data, or every member, has answered`;
   return [{ problem, advice }];
 }
 

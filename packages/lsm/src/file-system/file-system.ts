@@ -63,6 +63,8 @@ export interface FileSystem {
   syncDirectoryAsync(path: string, done: Done): void;
   /** `undefined`, or the call missing, where it cannot be told. */
   space?(directory: string): DiskSpace | undefined;
+  /** A text that tells the file from its copies, and survives renames and reboots. Missing if the files are not on a disk. */
+  identity?(path: string): string;
   /** For the error of a write that finds no space, if the files are not on a disk: the cause and the way out. */
   readonly whyFull?: string;
   /** Files and connections that the process may have open at once (`ulimit -n`); `undefined`, or missing, if unknown. */

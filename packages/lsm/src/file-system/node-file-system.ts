@@ -86,6 +86,12 @@ export class NodeFileSystem implements FileSystem {
     }
   }
 
+  /** A copy may get the inode of a file that was deleted, but not its time of birth. */
+  identity(path: string): string {
+    const { ino, birthtimeNs } = fs.statSync(path, { bigint: true });
+    return `${ino} ${birthtimeNs}`;
+  }
+
   space(directory: string): DiskSpace | undefined {
     try {
       return diskSpaceOf(fs.statfsSync(directory));

@@ -48,7 +48,7 @@ const OUT_OF_MEMORY = encodeReply(
 /** The first two sentences are those of Redis, which clients match on. The advice is kvd's own. */
 const DENIED = encodeReply(
   failure(
-    'DENIED Redis is running in protected mode because protected mode is enabled and no password is set for the default user. In this mode connections are only accepted from the loopback interface. If you want to connect from external computers to kvd you may adopt one of the following solutions: 1) Set a password: start the node with --requirepass-file, or send CONFIG SET requirepass from the loopback interface, which holds until the node ends. 2) Where everybody who can reach the node is trusted, start it with --unsafe-no-auth.',
+    'DENIED Redis is running in protected mode because protected mode is enabled and no password is set for the default user. In this mode connections are only accepted from the loopback interface. If you want to connect from external computers to kvd you may adopt one of the following solutions: 1) Set a password: start the node with --requirepass-file. A single node also takes CONFIG SET requirepass from the loopback interface, which holds until it ends. 2) Where everybody who can reach the node is trusted, start it with --unsafe-no-auth.',
   ),
   2,
 );
@@ -58,6 +58,7 @@ export class RespServer implements ConnectionOwner {
   readonly writer = new RespWriter();
   readonly clients: ClientRegistry<Session>;
   readonly #connections = new Set<Connection>();
+  readonly #inPlainText = new WeakSet<Connection>();
   /** The check for clients that read or send nothing. It is not due while there are no connections. */
   readonly #look: NextStep;
   /** Unauthenticated connections, each with the timer that ends it. */
@@ -154,6 +155,15 @@ export class RespServer implements ConnectionOwner {
   ringChanged({ before, after }: RingChanged): void {
     const notice = beginsToLeave(this.services, before, after) ? leaveNotice(this.services) : undefined;
     if (notice !== undefined) for (const connection of this.#connections) connection.notify(notice);
+    this.closeUnprotected();
+  }
+
+  /** Closes the connections that have less protection than another member requires. */
+  closeUnprotected(): void {
+    const { protection } = this.services;
+    if (protection.refusalOf(true) === undefined) return;
+    for (const connection of [...this.#connections])
+      if (protection.refusalOf(this.#inPlainText.has(connection)) !== undefined) connection.destroy();
   }
 
   /** Each connection that has output is flushed once per turn. */
@@ -206,6 +216,12 @@ export class RespServer implements ConnectionOwner {
       return this.#turnAway(socket, OUT_OF_MEMORY);
     }
     if (access.isDenied(socket.remoteAddress)) return this.#turnAway(socket, DENIED);
+    const isPlainText = socket.isPlainText === true;
+    const refusal = this.services.protection.refusalOf(isPlainText);
+    if (refusal !== undefined) {
+      this.clients.warnings.warn(runtime, 'client-unprotected', '', { client: socket.remoteAddress, why: refusal });
+      return this.#turnAway(socket, encodeReply(failure(refusal), 2));
+    }
     if (access.needsPassword && this.#unauthenticated.size >= UNAUTHENTICATED_MAX) this.#endOldestUnauthenticated();
     const memberNumber = this.services.ring().member(this.services.config.id)?.number ?? 1;
     const number = sentinel === undefined ? (socket.number ?? this.clients.nextId()) : --this.#sentinelNumber;
@@ -220,6 +236,7 @@ export class RespServer implements ConnectionOwner {
     this.clients.add(session);
     const connection = new Connection(this, socket, session);
     this.#connections.add(connection);
+    if (isPlainText) this.#inPlainText.add(connection);
     this.#connectionsPeak = Math.max(this.#connectionsPeak, this.#connections.size);
     if (!this.#look.isDue) this.#look.after(STALL_LOOK_MS);
     if (!session.authenticated) this.#addUnauthenticated(connection);

@@ -1,10 +1,14 @@
 /**
- * Tells a new cluster from an old one whose disks were replaced. Empty nodes cannot know the difference, so the operator
- * says it with `--cluster-state`.
+ * Keeps a node from serving while its directory may lack what the cluster has. Such a node could grant a lock that is
+ * held, or acknowledge writes to a database that has been flushed since, which it would drop later.
  *
- * A directory that is created with `existing` waits until a member that has data is heard. Meanwhile the node refuses
- * requests, and its empty replicas do not become in sync. The wait outlasts restarts. With `new`, the node serves and
- * only warns.
+ *   directory                               the node waits for a member that has data, or until
+ *   new                                     all other members have answered: then the cluster is new
+ *   new, with `--cluster-state existing`    nothing else
+ *   a copy (directory/origin.ts)            all other members have answered: then the whole cluster was restored
+ *
+ * A member has answered once this node has its keyspace table. Meanwhile the node refuses requests, and its empty
+ * replicas do not become in sync. The wait outlasts restarts.
  *
  *   node-local area   `awaits-cluster` → nothing
  */
@@ -12,10 +16,11 @@ import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
 import { FAMILY, localKey, type Millis } from '@kvd/replication';
 import type { Runtime } from '../runtime/runtime.ts';
+import type { Origin } from './directory/origin.ts';
 
 const KEY = localKey(FAMILY.nodeState, Buffer.from('awaits-cluster'));
 /** The nodes of a new cluster usually start within this time of each other. */
-const WARN_AFTER_MS = 5000;
+const WARN_AFTER_MS = 3000;
 
 /** Records the wait in the batch that creates the directory. */
 export function awaitCluster(batch: WriteBatch): void {
@@ -25,59 +30,72 @@ export function awaitCluster(batch: WriteBatch): void {
 export interface ClusterStateDependencies {
   readonly engine: Engine;
   readonly setting: 'new' | 'existing';
+  readonly origin: Pick<Origin, 'isCopy' | 'claim' | 'path'>;
   readonly log: Runtime['log'];
-  /** The members that nobody has ever heard of, while replicas here are not in sync. */
-  readonly unheard: () => readonly string[];
+  /** The other members, without those that are gone for good. */
+  readonly others: () => readonly string[];
+  /** Called when a wait has ended, unless it ends at the start. */
+  readonly onFound: () => void;
 }
 
 export class ClusterState {
   readonly #deps: ClusterStateDependencies;
-  #isWaiting: boolean;
-  #hasHeardData = false;
-  /** When the first member without data was heard. Infinity after the warning. */
-  #foundedMs: Millis | undefined;
+  /** Why the node waits. Undefined if it does not. */
+  #directory: 'new' | 'copy' | undefined;
+  readonly #answered = new Set<string>();
+  #warnAtMs: Millis | undefined;
 
   constructor(dependencies: ClusterStateDependencies) {
-    const { engine, setting, log } = dependencies;
+    const { engine, origin } = dependencies;
     this.#deps = dependencies;
-    this.#isWaiting = engine.getSync(KEY) !== undefined;
-    if (this.#isWaiting && setting === 'new') this.#endWait();
-    if (this.#isWaiting) log('warn', 'waiting-for-cluster', { why: AWAITING_CLUSTER });
+    this.#directory = engine.getSync(KEY) !== undefined ? 'new' : origin.isCopy() ? 'copy' : undefined;
+    if (!this.isWaiting || this.#haveAllAnswered) this.#endWait();
   }
 
   get isWaiting(): boolean {
-    return this.#isWaiting;
+    return this.#directory !== undefined;
   }
 
-  /** Called with each gossip message. `hasData`: the replicas of its sender are in sync. */
-  heard(from: string, hasData: boolean, now: Millis): void {
-    this.#hasHeardData ||= hasData;
-    if (!this.#isWaiting) return this.#warnIfDue(now);
-    if (!hasData) return;
-    this.#deps.log('warn', 'cluster-found', { member: from });
+  /** Why the node serves nothing yet, and the way out. Undefined if it serves. */
+  get obstacle(): string | undefined {
+    if (this.#directory === undefined) return undefined;
+    const unheard = this.#unheard.join(', ');
+    if (this.#directory === 'copy')
+      return `this node's directory is a copy, which may be outdated, so it waits for ${unheard}; start them. If they are gone for good, delete ${this.#deps.origin.path} and restart this node`;
+    if (this.#deps.setting === 'new')
+      return `this node has an empty directory and waits for ${unheard}; start them. A new cluster serves once all its initial members have answered`;
+    return `this node has an empty directory and --cluster-state existing, and has not heard from a member that has data; start ${unheard || 'such a member'}, or start without that setting to found a new cluster`;
+  }
+
+  /** Called when this node has the member's keyspace table. `hasData`: the member's replicas are in sync. */
+  heard(from: string, hasData: boolean): void {
+    if (!this.isWaiting) return;
+    this.#answered.add(from);
+    if (!hasData && !this.#haveAllAnswered) return;
+    if (hasData || this.#warnAtMs === Infinity) this.#deps.log('warn', 'cluster-found', { member: from });
     this.#endWait();
+    this.#deps.onFound();
   }
 
-  #warnIfDue(now: Millis): void {
-    if (this.#hasHeardData || now < (this.#foundedMs ??= now) + WARN_AFTER_MS) return;
-    this.#foundedMs = Infinity;
-    const unheard = this.#deps.unheard();
-    if (unheard.length === 0) return;
-    this.#deps.log('warn', 'cluster-may-be-old', {
-      unheard,
-      why: 'no running member has data, so they serve as a new cluster; the keys of an old one read as absent',
-      todo: 'start the other members; if the cluster is not new, start empty nodes with --cluster-state existing',
-    });
+  tick(now: Millis): void {
+    if (!this.isWaiting || now < (this.#warnAtMs ??= now + WARN_AFTER_MS)) return;
+    this.#warnAtMs = Infinity;
+    this.#deps.log('warn', 'waiting-for-cluster', { why: this.obstacle });
   }
 
-  /** If the deletion is lost, the next start waits once more. */
+  get #unheard(): readonly string[] {
+    return this.#deps.others().filter((id) => !this.#answered.has(id));
+  }
+
+  get #haveAllAnswered(): boolean {
+    return this.#unheard.length === 0 && (this.#directory === 'copy' || this.#deps.setting === 'new');
+  }
+
+  /** If a write is lost, the next start waits once more. */
   #endWait(): void {
-    this.#isWaiting = false;
-    this.#deps.engine.commit(new WriteBatch().useReserve().delete(KEY), 'sync', () => {});
+    const { engine, origin } = this.#deps;
+    if (this.#directory === 'new') engine.commit(new WriteBatch().useReserve().delete(KEY), 'sync', () => {});
+    this.#directory = undefined;
+    origin.claim();
   }
 }
-
-/** Why a node with an empty directory serves nothing yet. */
-export const AWAITING_CLUSTER =
-  'this node has an empty directory and --cluster-state existing, and has not heard from a member that has data; ' +
-  'start such a member, or start without that setting to found a new cluster';

@@ -4,6 +4,7 @@
  */
 import type { Engine } from '@kvd/lsm';
 import {
+  type Consistency,
   type GossipMessage,
   type GossipReplyMessage,
   type HybridTime,
@@ -17,17 +18,22 @@ import { SlowMembers } from '../peers/slow-members.ts';
 import { isReply, type Transport } from '../peers/transport.ts';
 import type { Scheduler } from '../resources/scheduler.ts';
 import type { Timers } from '../runtime/runtime.ts';
+import type { Access } from '../settings/access.ts';
 import type { ForcedRing } from './consensus/forced-ring.ts';
 import { RingAdmin } from './consensus/ring-admin.ts';
 import { type RingChangeParts, RingChanges } from './consensus/ring-changes.ts';
 import { Driver, type Participant } from './driver/driver.ts';
 import { STREAM_BACKGROUND } from './driver/stream-ids.ts';
-import { KeyspaceSpread } from './keyspaces/spread.ts';
+import { ClosedDatabases } from './keyspaces/closed-databases.ts';
+import { OrderedChanges } from './keyspaces/ordered-changes.ts';
+import type { TableChange } from './keyspaces/registry.ts';
+import { KeyspaceSpread, type SpreadDone } from './keyspaces/spread.ts';
 import type { KnownIncarnations } from './known-incarnations.ts';
 import { isSameAddress, whereabouts } from './member-addresses.ts';
 import { MemberStatus } from './member-status.ts';
 import type { PlacementChanged } from './placement.ts';
 import { PrimaryRamp } from './primary-ramp.ts';
+import { Protection } from './protection.ts';
 import { reportsRebuild } from './replicas/rebuild-progress.ts';
 import type { StableTime } from './replicas/stable-time.ts';
 
@@ -36,6 +42,7 @@ export interface ClusterParts extends RingChangeParts {
   /** See MemberDigest. */
   readonly life: number;
   readonly engine: Engine;
+  readonly access: Access;
   readonly scheduler: Scheduler;
   readonly clock: AgreedClock;
   readonly forced: ForcedRing;
@@ -64,6 +71,9 @@ export class Cluster implements Participant {
   readonly primaries: PrimaryRamp;
   readonly membership: Membership;
   readonly keyspaces: KeyspaceSpread;
+  readonly orderedChanges: OrderedChanges;
+  readonly closedDatabases: ClosedDatabases;
+  readonly protection: Protection;
   readonly changes: RingChanges;
   readonly ringAdmin: RingAdmin;
   readonly #parts: ClusterParts;
@@ -102,8 +112,27 @@ export class Cluster implements Participant {
       ...shared,
       registry: parts.keyspaces,
       hasLostData: () => parts.copies.hasLostData,
+      onCaughtUp: (from) => {
+        if (this.status.healthOf(from) !== '') parts.clusterState.heard(from, !this.status.isKnownToRebuild(from));
+      },
       others: () => placement.ring.members.map(({ id }) => id).filter((id) => id !== self),
     });
+    const { timeoutMs } = config.consistency as Consistency;
+    const table = {
+      registry: parts.keyspaces,
+      change: (change: TableChange, done: SpreadDone) => this.keyspaces.change(change, timeoutMs, done),
+    };
+    // A turn takes up to three rounds, and each may wait for a silent member until its timeout.
+    this.orderedChanges = new OrderedChanges({
+      ...table,
+      reachable,
+      clock,
+      timers,
+      patienceMs: 3 * timeoutMs,
+      obstacle: () => parts.clusterState.obstacle,
+    });
+    this.closedDatabases = new ClosedDatabases(table);
+    this.protection = new Protection({ ...table, config, access: parts.access, ring: () => placement.ring });
     const addressOf = (id: string): MemberView | undefined => {
       const member = this.membership.member(id);
       return member?.heartbeat === 0 ? undefined : member;
@@ -194,7 +223,7 @@ export class Cluster implements Participant {
   }
 
   #gossiped(from: string, message: GossipMessage | GossipReplyMessage, now: number): void {
-    const { stable, clusterState } = this.#parts;
+    const { stable } = this.#parts;
     const isOutdated = stable.isOutdatedBy(message);
     // First, so that the reply shows that this node knows the sender's stable time.
     if (!isOutdated) stable.heard(from, message);
@@ -202,7 +231,6 @@ export class Cluster implements Participant {
     this.status.heard(from);
     this.changes.heard(from, message.ringEpoch, now);
     this.keyspaces.heard(from, message);
-    clusterState.heard(from, !this.status.mayBeRebuilding(from), now);
     // A node with a new directory is behind only until it has heard this one.
     if (message.kind === 'gossip' && stable.isOutdated(from)) this.membership.reachable(from);
     if (!isOutdated) return;
@@ -268,9 +296,11 @@ export class Cluster implements Participant {
     this.membership.tick(now);
     this.keyspaces.tick(now);
     this.changes.tick(now);
+    this.#parts.clusterState.tick(now);
   }
 
   stop(): void {
+    this.orderedChanges.stop();
     this.keyspaces.stop();
     this.changes.stop();
     this.ringAdmin.stop();

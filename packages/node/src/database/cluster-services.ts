@@ -11,9 +11,12 @@ import type { Applicants } from '../cluster/applicants.ts';
 import type { ForcedPlan } from '../cluster/consensus/forced-ring.ts';
 import type { ConsistencyOverrides } from '../cluster/keyspaces/consistency.ts';
 import type { DatabaseLayout } from '../cluster/keyspaces/database-layout.ts';
+import type { ClosedDatabases, Closers } from '../cluster/keyspaces/closed-databases.ts';
+import type { ChangeOutcome } from '../cluster/keyspaces/ordered-changes.ts';
+import type { Protection } from '../cluster/protection.ts';
 import type { FlushOutcome } from '../cluster/keyspaces/flush.ts';
 import type { TableChange } from '../cluster/keyspaces/registry.ts';
-import type { KeyspaceSpread, SpreadDone } from '../cluster/keyspaces/spread.ts';
+import type { KeyspaceSpread } from '../cluster/keyspaces/spread.ts';
 import type { Messaging } from '../messaging/node-messaging.ts';
 import type { MemberVersions } from '../peers/member-versions.ts';
 import type { MemoryAccount } from '../resources/memory-account.ts';
@@ -99,8 +102,11 @@ export interface ClusterServices extends Pick<Messaging, Messages> {
   keyspaceOf(key?: Uint8Array): Keyspace;
   keyspaces(): KeyspaceTable;
   readonly keyspaceSync: Pick<KeyspaceSpread, 'catchUp' | 'hasHeardMajority' | 'isCaughtUpWith'>;
-  /** Changes what is set for keyspaces, here and at all members that can be reached. */
-  changeKeyspaces(change: TableChange, done: SpreadDone): void;
+  /** Changes the keyspace table at a majority of the members, after all changes that have succeeded before. */
+  changeKeyspaces(change: TableChange, done: (outcome: ChangeOutcome) => void): void;
+  readonly closedDatabases: Pick<ClosedDatabases, 'close' | 'open'>;
+  readonly closers: Closers;
+  readonly protection: Pick<Protection, 'publish' | 'refusalOf'>;
   /** The database's generation as this node knows it. It rises with each flush, and includes the layout. */
   generation(): number;
   /** Databases in which this node keeps, or has kept, anything. Ascending. */

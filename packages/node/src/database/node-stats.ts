@@ -26,6 +26,8 @@ export interface NodeStats {
   /** Requests, repairs, hints, exchanges: flat counters, for INFO and the metrics. */
   readonly counters: Readonly<Record<string, number>>;
   readonly hintsPending: Readonly<Record<string, number>>;
+  /** The long writes to always-writable databases that run or wait here. */
+  readonly longWrites: number;
   /** What this node has fetched in the bootstrap that is under way. */
   readonly transfer?: TransferProgress | undefined;
   /** True if clients have lately held this node's part of a planned transfer back. */

@@ -95,7 +95,7 @@ export class FirstStarts {
       Buffer.from(shards > 1 ? `shards ${shards}` : ''),
     ]);
     const clusterId = leafBytes(murmur3(encoded, encoded.length, 0));
-    const awaitsCluster = this.#config.clusterState === 'existing';
+    const awaitsCluster = this.#config.clusterState === 'existing' || ring.members.length > 1;
     return { identity: { nodeId: this.#config.id, clusterId, generation: 1 }, ring, awaitsCluster, keyspaces };
   }
 

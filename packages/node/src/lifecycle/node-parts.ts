@@ -9,7 +9,7 @@ import type { MessagingParts } from '../messaging/node-messaging.ts';
 import type { FileTransfer } from '../peers/file-transfer.ts';
 import type { MemberVersions } from '../peers/member-versions.ts';
 
-type OfServices = Pick<ClusterServices, 'access' | 'applicants' | 'lua' | 'memory'>;
+type OfServices = Pick<ClusterServices, 'access' | 'applicants' | 'closers' | 'lua' | 'memory'>;
 
 export interface NodeParts extends DriverParts, Pick<MessagingParts, 'holds' | 'leaders'>, OfServices {
   readonly fileTransfer: FileTransfer;

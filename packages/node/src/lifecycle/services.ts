@@ -46,6 +46,9 @@ export function buildServices(
     commandStats: new CommandStats(),
     checkpoints: new Checkpoints(parts, config.dataDirectory),
     keyspaceSync: cluster.keyspaces,
+    closedDatabases: cluster.closedDatabases,
+    closers: parts.closers,
+    protection: cluster.protection,
     cacheStatuses: () => nodeCaches.statuses(),
     nowMs: () => parts.replica.nowMs(),
     livesFromMs: () => clock.livesFromMs(),
@@ -69,9 +72,8 @@ export function buildServices(
     },
     keyspaces: () => keyspaces.table,
     changeKeyspaces: (change, done) =>
-      cluster.keyspaces.change(
+      cluster.orderedChanges.change(
         (table, stamp) => checkedTable(change(table, stamp), table, { configured, ...limits() }),
-        configured.timeoutMs,
         done,
       ),
     databases: () => [...new Set([...parts.databases.list, ...parts.consistent.numbers])].sort((a, b) => a - b),

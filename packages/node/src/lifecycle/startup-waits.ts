@@ -25,14 +25,15 @@ export async function awaitCallers(node: NodeContext, { placement, votes }: Node
  */
 export async function hearOthers(
   node: NodeContext,
-  { placement, self, transport, copies }: NodeParts,
-  { membership }: Cluster,
+  { placement, self, transport, copies, clusterState }: NodeParts,
+  { membership, keyspaces }: Cluster,
 ): Promise<void> {
   const others = placement.ring.members.map(({ id }) => id).filter((id) => id !== self);
   const isHeard = (id: string): boolean => (membership.member(id)?.heartbeat ?? 0) > 0 && transport.reachable(id);
   const isOver = (): boolean => {
     if (node.isOutgrown() || !node.isStarting()) return true;
     if (!others.every((id) => isHeard(id) || transport.hasFailed(id))) return false;
+    if (clusterState.isWaiting && others.some((id) => isHeard(id) && !keyspaces.isCaughtUpWith(id))) return false;
     const { share } = copies.progress;
     return (share > 0 && share < 1) || !others.some((id) => isHeard(id) && copies.waitsFor(id));
   };
@@ -45,4 +46,9 @@ export async function hearOthers(
  */
 export async function learnRing(node: NodeContext): Promise<void> {
   await waitWhile(node, RING_MS_MAX, () => node.isStarting() && node.running.cluster?.changes.isBehind === true);
+}
+
+/** If the whole cluster is restarted with less protection, the other members say so within moments. */
+export async function awaitProtection(node: NodeContext, { protection }: Cluster): Promise<void> {
+  await waitWhile(node, HEAR_MS_MAX, () => node.isStarting() && protection.refusalOf(false) !== undefined);
 }

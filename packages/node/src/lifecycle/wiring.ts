@@ -34,6 +34,8 @@ import { ClusterState } from '../cluster/cluster-state.ts';
 import { ForcedRing } from '../cluster/consensus/forced-ring.ts';
 import { RingVotes } from '../cluster/consensus/ring-votes.ts';
 import { hasWrittenNothing, type LocalState, saveLocalState } from '../cluster/directory/local-state.ts';
+import { Origin } from '../cluster/directory/origin.ts';
+import { followClosers } from '../cluster/keyspaces/closed-databases.ts';
 import { followHistories } from '../cluster/keyspaces/history-settings.ts';
 import { KeyspaceRegistry } from '../cluster/keyspaces/registry.ts';
 import { currentLimit, transferPace } from '../cluster/keyspaces/transfer-limit.ts';
@@ -193,11 +195,11 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     ...{ engine, clock, placement, copies, graceMs: config.deleteGraceMs, isNew: host.beganEmpty },
     onOldDirectory: () => forgetCopies(running, copies),
   }));
-  const unheard = (): string[] =>
-    placement.ring.members.flatMap(({ id }) => (id === self || incarnations.of(id) > 0 ? [] : id));
+  const others = (): string[] => placement.ring.members.flatMap(({ id, isLost }) => (id === self || isLost ? [] : id));
   const clusterState = new ClusterState({
-    ...{ engine, setting: config.clusterState, log: runtime.log },
-    unheard: () => (copies.isAnyMissing() ? unheard() : []),
+    ...{ engine, others, setting: config.clusterState, log: runtime.log },
+    origin: new Origin(runtime, config.dataDirectory),
+    onFound: () => void reportHealth(running),
   });
   running.clusterState = clusterState;
   const received = () => running.quorum?.machines.repair.antiEntropy.counters.recordsReceived ?? 0;
@@ -230,8 +232,10 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     scheduler.keepAlive();
     scheduler.times.noteLongWork();
   });
+  const closers = followClosers(keyspaces, placement);
   const replica = new Replica({
     ...shard,
+    closers,
     caches,
     isUncounted,
     isRebuildingCounts: () => counting.isRebuilding,
@@ -301,9 +305,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   replica.longWrites.replay();
   placement.onPrepare((change, batch) => copies.prepare(change.near, batch));
   placement.onPrepare((change, batch) => dots.prepare(change.runs, self, batch));
-  const versions = new MemberVersions(engine, () =>
-    placement.ring.members.flatMap(({ id, isLost }) => (id === self || isLost ? [] : id)),
-  );
+  const versions = new MemberVersions(engine, others);
   placement.onChange((change) => {
     versions.refresh();
     copies.ringChanged(change.near);
@@ -387,6 +389,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     }),
     copies,
     clusterState,
+    closers,
     currentSlots: new CurrentSlots(placement.near, self),
     stable,
     keyspaces,

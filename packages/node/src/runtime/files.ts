@@ -3,16 +3,16 @@ import { Buffer } from 'node:buffer';
 import type { FileSystem } from '@kvd/lsm';
 import { isEngineFile, withFile } from '@kvd/lsm/internal';
 
-/** Replaces the file atomically and durably. */
+/** Replaces the file atomically and durably. A function gets the path of the new file, and returns its text. */
 export function replaceFile(
   fileSystem: FileSystem,
   { directory, name }: { readonly directory: string; readonly name: string },
-  text: string,
+  text: string | ((path: string) => string),
 ): void {
   const temporary = `${directory}/${name}.tmp`;
   if (fileSystem.size(temporary) !== undefined) fileSystem.unlink(temporary);
   withFile(fileSystem.open(temporary, 'create'), (file) => {
-    file.write(Buffer.from(text), 0);
+    file.write(Buffer.from(typeof text === 'string' ? text : text(temporary)), 0);
     file.syncNow();
   });
   fileSystem.rename(temporary, `${directory}/${name}`);

@@ -81,6 +81,8 @@ export interface Socket {
   readonly remoteAddress: string;
   /** Set if several processes share a port: a number that is unique among their connections. */
   readonly number?: number | undefined;
+  /** True if the bytes cross a network without TLS. */
+  readonly isPlainText?: boolean;
   /** Bytes written and not yet handed to the system. */
   readonly bufferedBytes: number;
   /** Sets or replaces the handlers. An accepted socket delivers nothing before it; called within `accept`. */

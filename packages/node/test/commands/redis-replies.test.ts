@@ -22,7 +22,7 @@ const recorded: {
 
 /** One connection, whose commands are done one after the other. */
 function connection(protocol: RespProtocol): (line: string) => string {
-  const services = new MemoryServices();
+  const services = new MemoryServices({ config: { initialMembers: 'n1=127.0.0.1:7379' } });
   const session = new Session();
   session.protocol = protocol;
   return (line) => {

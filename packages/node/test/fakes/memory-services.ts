@@ -48,7 +48,6 @@ import {
 } from '../../src/cluster/keyspaces/consistency.ts';
 import type { FlushOutcome } from '../../src/cluster/keyspaces/flush.ts';
 import type { TableChange } from '../../src/cluster/keyspaces/registry.ts';
-import type { SpreadDone } from '../../src/cluster/keyspaces/spread.ts';
 import { ConsistentDatabase } from '../../src/consistent/commands/consistent-database.ts';
 import type {} from '../../src/database/cluster-services.ts';
 import type { Copies, NodeServices } from '../../src/database/database.ts';
@@ -318,22 +317,27 @@ export class MemoryServices implements NodeServices {
     return (this.#all[0] as MemoryServices).#keyspaces;
   }
 
-  changeKeyspaces(change: TableChange, done: SpreadDone): void {
+  changeKeyspaces(change: TableChange, done): void {
     const first = this.#all[0] as MemoryServices;
     const before = first.#keyspaces;
     const members = this.#ring.members.map(({ id }) => id);
     const holders = members.filter((id) => this.reachable(id));
     const missing = members.filter((id) => !this.reachable(id));
+    if (missing.length >= holders.length)
+      return done({ status: 'failed', detail: `${missing.join(', ')} did not answer` });
     const owners = members.length;
     const rest = { configured: this.config.consistency as Consistency, owners, members: owners };
     try {
       const stamp = { hybridTime: ++first.#counter, actor: 'n1' };
       first.#keyspaces = checkedTable(change(before, stamp), before, rest);
     } catch (error) {
-      return done(error as Error, { table: before, holders: [], missing: members });
+      return done({ status: 'refused', error });
     }
-    done(undefined, { table: first.#keyspaces, holders, missing });
+    done({ status: 'ok', result: { table: first.#keyspaces, holders, missing } });
   }
+
+  readonly closers = [];
+  readonly protection = { publish: () => {}, refusalOf: () => undefined };
 
   read(key: Uint8Array, consistency: Consistency, done: (outcome: ReadOutcome) => void): void {
     const name = Buffer.from(key).toString('latin1');

@@ -21,15 +21,16 @@ interface Changed {
   result?: SpreadResult;
 }
 
-/** Sets, or unsets, by a node; what its client is told. */
+/** Sets or unsets a prefix in a node's table, and spreads it without taking a turn. */
 function change(cluster: DriverCluster, id: string, prefix: string, settings: KeyspaceSettings | undefined): Changed {
   const told: Changed = {};
   const bytes = Buffer.from(prefix);
-  cluster.node(id).entry.changeKeyspaces(
+  cluster.node(id).cluster.keyspaces.change(
     (table, stamp) =>
       settings === undefined
         ? table.withUnset({ prefix: bytes, ...stamp })
         : table.withSettings({ prefix: bytes, settings, ...stamp }),
+    2000,
     (error, result) => {
       told.error = error;
       told.result = result;
@@ -154,10 +155,14 @@ describe('what is set for a prefix', () => {
       ['', { n: 2 }],
       ['d:', { timeoutMs: 31_000 }],
     ] as const) {
-      const told = change(cluster, 'n1', prefix, settings);
+      const outcomes = [];
+      cluster.node('n1').entry.changeKeyspaces(
+        (table, stamp) => table.withSettings({ prefix: Buffer.from(prefix), settings, ...stamp }),
+        (outcome) => outcomes.push(outcome),
+      );
       cluster.settle();
-      expect(told.error).toMatchObject({ code: 'NODE_BAD_KEYSPACE' });
-      expect(cluster.node('n1').local.keyspaces.table).toBe(before);
+      expect(outcomes).toMatchObject([{ status: 'refused', error: { code: 'NODE_BAD_KEYSPACE' } }]);
+      expect(cluster.node('n1').local.keyspaces.table.entries).toEqual(before.entries);
     }
   });
 

@@ -120,13 +120,14 @@ test('the checkers excuse a write whose only disk is lost while its reply is on 
   const { scenario, cluster, owners } = await start({ n: 1, r: 1, w: 1 });
   const [owner] = owners;
   const entry = cluster.machines.find((machine) => machine !== owner);
-  scenario.network.slowness.set(entry.host, 300);
   scenario.begin(entry, 'SET', 'k{k}', 'v');
   await scenario.until(() => owner.node.services.readLocal(Buffer.from('k{k}')) !== undefined);
-  await scenario.wait(10);
+  entry.process.pause();
+  await scenario.wait(100);
   cluster.crash(owner, 'drop-all', true);
   scenario.expectCorruption(owner);
   cluster.replaceDisk(owner);
+  entry.process.resume();
   await scenario.wait(1000);
   expect(cluster.probes.get('disk-lost-before-reply')).toBe(1);
 });

@@ -13,7 +13,11 @@ test('a node that has warmed up coordinates its slots again before it asks for c
   const [first, third] = [scenario.machine(0), scenario.machine(2)];
   // Simulated clients do not count in a node's report, so this one claims 1000 reads a second.
   first.node.services.reports.own = () => {
-    const clients = { bytesReceived: 0, latency: { reads: [scenario.nowMs], writes: [] } };
+    const clients = {
+      bytesReceived: 0,
+      latency: { reads: [scenario.nowMs], writes: [] },
+      commands: { get: scenario.nowMs },
+    };
     return JSON.stringify({ uptimeMs: scenario.nowMs, hintsPending: {}, clients });
   };
   const workload = Promise.withResolvers();

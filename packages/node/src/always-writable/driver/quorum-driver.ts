@@ -12,7 +12,7 @@ import type { Driver, Participant } from '../../cluster/driver/driver.ts';
 import type { PlacementChanged } from '../../cluster/placement.ts';
 import type { Messaging } from '../../messaging/node-messaging.ts';
 import { TIMEOUT_MS_MAX } from '../../settings/config.ts';
-import { IN_FLIGHT_MAX, NEW_AND_ALONE, NO_CLUSTER, OVERLOADED, type Refusal, STOPPING } from '../requests/refusals.ts';
+import { failed, IN_FLIGHT_MAX, NEW_AND_ALONE, OVERLOADED, type Refusal, STOPPING } from '../requests/refusals.ts';
 import type { RequestEffects } from '../requests/stages.ts';
 import { isBackgroundWork } from './background-machines.ts';
 import type { DriverParts } from './driver-parts.ts';
@@ -71,7 +71,8 @@ export class QuorumDriver implements Participant {
 
   readonly #refusal = (): Refusal | undefined => {
     if (!this.#takesRequests) return STOPPING;
-    if (this.parts.clusterState.isWaiting) return NO_CLUSTER;
+    const { obstacle } = this.parts.clusterState;
+    if (obstacle !== undefined) return failed('unreachable', obstacle);
     return this.machines.inFlight >= IN_FLIGHT_MAX ? OVERLOADED : undefined;
   };
 

@@ -1,5 +1,6 @@
 /** What the local replica is built from. */
 import type { CommandsOperation, HybridTime, SequenceResult } from '@kvd/replication';
+import type { Closers } from '../../cluster/keyspaces/closed-databases.ts';
 import type { Caches } from '../../database/eviction/cache.ts';
 import type { BackgroundGroup } from '../../resources/background.ts';
 import type { Timers } from '../../runtime/runtime.ts';
@@ -48,6 +49,7 @@ export interface ReplicaDependencies extends ReplicaParts {
   /** Throws TooMuch if one request may not write values of this size. */
   readonly checkWritten: (bytes: number) => void;
   readonly caches: Caches;
+  readonly closers: Closers;
   readonly memory: CoordinatorMemory;
   readonly timers: Timers;
   readonly longWriteSizes: LongWriteSizes;

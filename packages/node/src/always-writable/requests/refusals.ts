@@ -2,7 +2,6 @@
 import { errorOf, TOO_LONG } from '@kvd/redis';
 import type { ForwardBatchMessage, ForwardBatchReplyMessage, WriteOutcome } from '@kvd/replication';
 import { WHY_OVERTAKEN, WHY_UNCHECKED } from '@kvd/replication/internal';
-import { AWAITING_CLUSTER } from '../../cluster/cluster-state.ts';
 import { BODY_NEEDED } from '../../database/scripts/shipping.ts';
 import { MEMORY_IN_USE } from '../../resources/request-budget.ts';
 
@@ -73,7 +72,6 @@ export const NEW_AND_ALONE = failed(
   'this node has a new or corrupt directory and has not heard from another member yet, so it cannot know ' +
     'which keys there are; try again when another member is up',
 );
-export const NO_CLUSTER = failed('unreachable', AWAITING_CLUSTER);
 export const STOPPING = failed('stopping', 'the node is stopping');
 
 /** The reply that refuses every write of the batch. */

@@ -2,7 +2,7 @@
 import type { ForceMessage, Membership, Reachability } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
 import type { Runtime } from '../../runtime/runtime.ts';
-import { AWAITING_CLUSTER, type ClusterState } from '../cluster-state.ts';
+import type { ClusterState } from '../cluster-state.ts';
 import type { Effects } from '../driver/effects.ts';
 import { STREAM_BACKGROUND } from '../driver/stream-ids.ts';
 import type { ForcedPlan, ForcedRing } from './forced-ring.ts';
@@ -37,7 +37,7 @@ export class RingAdmin {
   /** See RingChanges. */
   change(make: (ring: Ring) => Ring, done: (error?: Error) => void): void {
     if (this.#isStopped) return done(new Error(STOPPING));
-    if (this.#deps.clusterState.isWaiting) return done(new Error(AWAITING_CLUSTER));
+    if (this.#deps.clusterState.isWaiting) return done(new Error(this.#deps.clusterState.obstacle));
     this.#deps.run(() => this.#deps.changes.change(make, this.#deps.now(), done));
   }
 
@@ -47,7 +47,7 @@ export class RingAdmin {
    */
   force(isMeant: boolean, done: (plan: ForcedPlan | Error) => void): void {
     if (this.#isStopped) return done(new Error(STOPPING));
-    if (this.#deps.clusterState.isWaiting) return done(new Error(AWAITING_CLUSTER));
+    if (this.#deps.clusterState.isWaiting) return done(new Error(this.#deps.clusterState.obstacle));
     this.#deps.run(() => this.#deps.changes.askAnew(this.#deps.now()));
     this.#deps.runtime.timers.set(VOTERS_REPLY_MS, () => {
       let plan: ForcedPlan | Error;

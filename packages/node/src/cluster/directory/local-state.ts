@@ -69,7 +69,7 @@
  *   `recount`
  *       a 2048-byte bitmap of slots whose sums must be recomputed, least significant bit first
  *   `awaits-cluster`
- *       empty; the directory was created with `--cluster-state existing`, and no member with data has been heard
+ *       empty; the directory is new, and the node waits for the other members (cluster-state.ts)
  *   `stable`
  *       three hybrid times u64 LE: the latest reported or heard as stable; the time up to which deletes may be
  *       forgotten; and, optionally, the time before which an old copy may hold deleted data (0: none)
@@ -138,7 +138,7 @@ export interface FirstStart {
   readonly directory?: number;
   /** The cluster's keyspace table, if a member has sent it. */
   readonly keyspaces?: KeyspaceTable | undefined;
-  /** The cluster exists already, and no member has been heard: see cluster-state.ts. */
+  /** The cluster may exist already, and no member has been heard: see cluster-state.ts. */
   readonly awaitsCluster?: boolean;
 }
 

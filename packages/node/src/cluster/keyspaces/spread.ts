@@ -31,6 +31,8 @@ export interface KeyspaceSpreadDependencies {
   readonly others: () => readonly string[];
   /** Whether this node's directory is new, an old copy or corrupt, so that its table may be out of date. */
   readonly hasLostData: () => boolean;
+  /** Called whenever this node is found to have all of a member's table. */
+  readonly onCaughtUp: (member: string) => void;
   readonly nextStream: () => number;
   readonly now: () => Millis;
   /** Runs an engine callback as a separate event. */
@@ -179,6 +181,7 @@ export class KeyspaceSpread {
     this.#isConfirmed = true;
     this.#heardFrom.add(from);
     this.#caughtUpWith.add(from);
+    this.#deps.onCaughtUp(from);
   }
 
   #push(table: KeyspaceTable, members: readonly string[], untilMs: Millis, done: SpreadDone | undefined): Push {

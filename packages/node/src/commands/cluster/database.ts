@@ -3,10 +3,8 @@ import { failure, fieldMap, integerOf, OK, optionName, Refused, type RespValue }
 import { DATABASES } from '@kvd/replication';
 import { SHARDS_MAX } from '@kvd/ring/internal';
 import { type DatabaseLayout, layoutOf, onlySlotOf, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
-import type { FlushOutcome } from '../../cluster/keyspaces/flush.ts';
 import { historyOf } from '../../cluster/keyspaces/history-settings.ts';
 import type { SizeLimit } from '../../cluster/keyspaces/size-limits.ts';
-import { ask } from '../../database/command-table.ts';
 import {
   type Call,
   type CommandSpec,
@@ -15,13 +13,10 @@ import {
   type NodeServices,
   type Shard,
 } from '../../database/database.ts';
-import { numberAt } from '../../database/encoded-replies.ts';
 import { largestLag, type ShardsSummary, statusFields } from '../../database/node-stats.ts';
-import { GROUP_MS, whenTrue } from '../../database/poll.ts';
-import { ErrorReply } from '../../resources/error-reply.ts';
-import { flushReply } from '../keys/flush.ts';
 import { container, family, inKind } from '../spec-builders.ts';
 import { history, role } from './history.ts';
+import { changeLayout } from './layout-change.ts';
 import { cacheStatusOf, changeLimit, limitOf, readLimitField } from './size-limit.ts';
 
 const LAYOUTS: Readonly<Record<string, DatabaseLayout>> = {
@@ -68,26 +63,14 @@ export function inNamedDatabase(call: Call): Call {
 }
 
 function set(call: Call): void {
-  const { services, args, session, reply } = call;
-  const [{ database }, layout] = [services, LAYOUTS[optionName(args[3])]];
+  const { services, args, reply } = call;
+  const layout = LAYOUTS[optionName(args[3])];
   if (layout === undefined) return reply(NO_LAYOUT);
   const shards = shardsIn(args, layout);
   // Without SHARDS, a consistent database keeps those that it has.
   const hasShards = shards === undefined || shards === shardsOf(services.generation());
   if (layoutOf(services.generation()) === layout && hasShards) return reply(OK);
-  const changed = (outcome: FlushOutcome): void => {
-    const fields = { client: session.described, database, layout, outcome: outcome.status };
-    services.runtime.log('warn', 'database-layout', fields);
-    const isReady = (): boolean => outcome.status !== 'ok' || kindOf(services).status?.isSettled !== false;
-    whenTrue(call, GROUP_MS, isReady, () => reply(flushReply(call, outcome)));
-  };
-  const uncounted = (error: RespValue): void =>
-    reply(error instanceof ErrorReply ? error.after('nothing was changed', 'CLUSTERDOWN') : error);
-  ask(derivedCall(call, { reply: uncounted }), ['DBSIZE'], (count) => {
-    const keys = numberAt(count).value;
-    if (keys > 0) reply(notEmpty(database, keys));
-    else services.flush([database], changed, layout, shards);
-  });
+  changeLayout(call, layout, shards);
 }
 
 /** Throws Refused. */
@@ -110,13 +93,6 @@ function limit(call: Call): void {
     Object.assign(change, readLimitField(option === 'POLICY' ? 'policy' : 'maxBytes', value, `ERR kvd: ${option}: `));
   }
   changeLimit(call, change);
-}
-
-function notEmpty(database: number, keys: number): RespValue {
-  const count = keys === 1 ? '1 key' : `${keys} keys`;
-  return failure(
-    `ERR kvd: database ${database} has ${count}, and only an empty database can change its layout; choose another database, or empty this one with FLUSHDB`,
-  );
 }
 
 const reads = family({ flags: ['loading', 'stale', 'fast'], group: 'kvd', outermost: true });

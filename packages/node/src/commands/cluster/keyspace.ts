@@ -14,8 +14,9 @@ import { consistencyIn, inheritedBy } from '../../cluster/keyspaces/consistency.
 import type { TableChange } from '../../cluster/keyspaces/registry.ts';
 import type { SpreadResult } from '../../cluster/keyspaces/spread.ts';
 import type { Call, CommandSpec, NodeServices } from '../../database/database.ts';
-import { givenTwice, internalError, SYNTAX_ERROR } from '../../database/reply-errors.ts';
+import { givenTwice, SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import { readOptions } from '../common/consistency-options.ts';
+import { changeAtMajority } from '../common/majority-change.ts';
 import { consistencyFields, NO_SUCH_PRESET, presetOverrides } from '../connection/session.ts';
 import { container, family } from '../spec-builders.ts';
 
@@ -109,31 +110,20 @@ function unset(call: Call): void {
 
 function change(call: Call, prefix: Buffer, make: TableChange): void {
   const { services, session, args } = call;
-  services.changeKeyspaces(make, (error, result) => {
-    if (error !== undefined) return call.reply(refusalOf(error));
+  const onStored = (): void => {
     const words = args
       .slice(1)
       .map((word) => word.toString('utf8', 0, WORD_BYTES_LOGGED))
       .join(' ');
     services.runtime.log('warn', 'keyspace-changed', { client: session.described, command: `KVD.KEYSPACE ${words}` });
-    call.reply(changed(result, prefix));
-  });
+  };
+  changeAtMajority(call, { subject: 'a keyspace', make, onStored, succeeded: (result) => changed(result, prefix) });
 }
 
 /** The new version of the prefix, and the members that have it. The others will get it later. */
 function changed({ table, holders, missing }: SpreadResult, prefix: Buffer): RespValue {
   const line = table.entries.find((entry) => prefix.equals(entry.prefix));
   return fieldMap({ version: line?.version ?? 0, members: holders.length + missing.length, holders, missing });
-}
-
-function refusalOf(error: Error): RespValue {
-  const code = 'code' in error && typeof error.code === 'string' ? error.code : '';
-  if (code === 'REPLICATION_KEYSPACE_LIMIT' || code === 'NODE_BAD_KEYSPACE')
-    return failure(`ERR kvd: ${error.message}`);
-  // The log may hold the change all the same. The next start would find it there, and spread it.
-  if (code === 'LSM_DURABILITY_LOST')
-    return failure(`UNCERTAIN kvd: the change could not be stored here: ${error.message}; it may still take effect`);
-  return internalError(Object.assign(error, { code }));
 }
 
 function readTarget(args: readonly Buffer[]): Target {

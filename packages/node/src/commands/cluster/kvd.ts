@@ -23,7 +23,6 @@ import { TIME_BOUNDS_SECONDS } from '../../stats/histograms.ts';
 import { readOptions } from '../common/consistency-options.ts';
 import { ONE_COUNT } from '../connection/session.ts';
 import { commandDocs } from '../docs.ts';
-import { keysHere } from '../server/info.ts';
 import { family, helpEntry } from '../spec-builders.ts';
 import { votersOf } from './cluster-view.ts';
 import { machineReport } from './machine-report.ts';
@@ -192,11 +191,15 @@ function statsOf(services: NodeServices, registry: ClientRegistry): object {
   const counts = { connectionsReceived, connectionsRefused, commandsProcessed, errorReplies, bytesReceived, bytesSent };
   const commands = Object.fromEntries(registry.commandStats.counts().map(({ name, calls }) => [name, calls]));
   const clients = { connected: size, ...counts, latency, commands };
+  const keysByDatabase = Object.fromEntries(
+    services.databases().map((database) => [database, kindOf(services.inDatabase(database)).keysHeld().keys]),
+  );
   const own = {
     version: KVD_VERSION,
     certificateExpiresAtMs: services.runtime.tls?.expiresAtMs,
     certificates: services.runtime.tls?.certificates,
-    keys: keysHere(services),
+    keys: Object.values(keysByDatabase).reduce((sum, keys) => sum + keys, 0),
+    keysByDatabase,
   };
   return { ...services.stats(), ...own, ...machineReport(services), clients };
 }

@@ -1,53 +1,42 @@
 /**
- * Changes users, function libraries, or a setting of the cluster. A change first merges the keyspace tables of a
- * majority, and succeeds once a majority holds it. So it builds on every change that succeeded before, and cannot bring
- * back what was deleted.
+ * Changes users, function libraries, or a setting of the cluster, and replies. Such changes have one order, so each builds
+ * on every change that succeeded before it, and cannot bring back what was deleted.
  */
 import { failure, Refused, type RespValue } from '@kvd/redis';
 import type { TableChange } from '../../cluster/keyspaces/registry.ts';
 import type { SpreadResult } from '../../cluster/keyspaces/spread.ts';
 import type { Call } from '../../database/database.ts';
+import { internalError } from '../../database/reply-errors.ts';
 
 export interface MajorityChange {
-  readonly subject: 'users' | 'functions' | 'the throttle' | 'the pace' | 'a size limit' | 'the history of a database';
+  /** Completes "changing …". */
+  readonly subject: string;
   /** It may throw Refused. */
   readonly make: TableChange;
-  /** Called if this node has stored the change, even without a majority. */
+  /** Called if the change has taken effect, or still may. */
   readonly onStored: () => void;
-  readonly succeeded: () => RespValue;
+  readonly succeeded: (result: SpreadResult) => RespValue;
 }
-
-const isMajority = ({ holders, missing }: SpreadResult): boolean => holders.length > missing.length;
 
 export function changeAtMajority(
   { services, reply }: Call,
   { subject, make, onStored, succeeded }: MajorityChange,
 ): void {
-  const apply = (): void =>
-    services.changeKeyspaces(make, (error, result) => {
-      if (error instanceof Refused) return reply(failure(error.message));
-      if (error !== undefined) return reply(notStored(error));
-      onStored();
-      if (isMajority(result)) return reply(succeeded());
-      reply(
-        failure(`UNCERTAIN kvd: ${result.missing.join(', ')} did not confirm the change; it may still take effect`),
-      );
-    });
-  services.changeKeyspaces(
-    (table) => table,
-    (error, result) => {
-      if (error === undefined && isMajority(result)) return apply();
-      const why = error?.message ?? `${result.missing.join(', ')} did not answer`;
-      reply(
-        failure(
-          `CLUSTERDOWN kvd: changing ${subject} needs a majority of the members, and ${why}; nothing was changed`,
-        ),
-      );
-    },
-  );
+  services.changeKeyspaces(make, (outcome) => {
+    if (outcome.status === 'refused') return reply(refusalOf(outcome.error));
+    if (outcome.status === 'failed') {
+      const need = `changing ${subject} needs a majority of the members`;
+      return reply(failure(`CLUSTERDOWN kvd: ${need}, and ${outcome.detail}; nothing was changed`));
+    }
+    onStored();
+    if (outcome.status === 'ok') reply(succeeded(outcome.result));
+    else reply(failure(`UNCERTAIN kvd: ${outcome.detail}; it may still take effect`));
+  });
 }
 
-function notStored(error: Error & { readonly code?: string }): RespValue {
-  if (error.code === 'REPLICATION_KEYSPACE_LIMIT') return failure(`ERR kvd: ${error.message}`);
-  return failure(`UNCERTAIN kvd: the change could not be stored here: ${error.message}; it may still take effect`);
+function refusalOf(error: Error & { readonly code?: string }): RespValue {
+  if (error instanceof Refused) return failure(error.message);
+  const { code = '' } = error;
+  const isBadSetting = code === 'REPLICATION_KEYSPACE_LIMIT' || code === 'NODE_BAD_KEYSPACE';
+  return isBadSetting ? failure(`ERR kvd: ${error.message}`) : internalError(Object.assign(error, { code }));
 }

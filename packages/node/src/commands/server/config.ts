@@ -23,6 +23,7 @@ import {
 } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
 import type { SizeLimit } from '../../cluster/keyspaces/size-limits.ts';
+import { otherMachines } from '../../cluster/protection.ts';
 import { type Call, type CommandSpec, derivedCall, type NodeServices } from '../../database/database.ts';
 import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import type { ClientRegistry } from '../../sessions/client-registry.ts';
@@ -47,6 +48,9 @@ const NAME_CHARACTERS_SHOWN = 128;
 const NOT_AN_INTEGER = "argument couldn't be parsed into an integer";
 const NOT_A_SIZE = 'argument must be a memory value';
 const PASSWORD_TOO_LONG = failure(`ERR kvd: requirepass has at most ${PASSWORD_CHARACTERS_MAX} bytes`);
+const PASSWORD_OF_ONE_NODE = failure(
+  'ERR kvd: CONFIG SET requirepass would change one node, and every node serves all keys; restart all nodes with --requirepass-file. Nothing was changed',
+);
 
 const TOO_MANY_NAMES = failure('ERR kvd: more names than there are settings; CONFIG GET * lists all settings');
 
@@ -214,11 +218,14 @@ function thresholdChange({ clients }: Place, name: string, threshold: EncodingTh
   return () => void clients.encodingThresholds.set(threshold.name, number);
 }
 
-/** The password applies to new connections; '' removes it. */
+/** The password applies to new connections; '' removes it. It ends with the process, so it cannot protect a cluster. */
 function passwordChange({ services, client }: Place, password: Buffer): Change {
   if (password.length > PASSWORD_CHARACTERS_MAX) refuse(PASSWORD_TOO_LONG);
+  const isAlone = otherMachines(services.ring(), services.config.id).length === 0;
+  if (!isAlone && password.toString('utf8') !== services.access.password) refuse(PASSWORD_OF_ONE_NODE);
   return () => {
     services.access.setPassword(password.toString('utf8'));
+    services.protection.publish();
     const fields = { client, isSet: services.access.needsPassword };
     services.runtime.log('warn', 'password-changed', fields);
   };

@@ -12,6 +12,7 @@ import {
   TooMuch,
   weightOf,
 } from '@kvd/redis';
+import { whyClosed } from '../../cluster/keyspaces/closed-databases.ts';
 import { refusalOfRole } from '../../cluster/keyspaces/history-settings.ts';
 import { isReadOnly } from '../../database/command-traits.ts';
 import type { CommandSpec, NodeServices } from '../../database/database.ts';
@@ -154,6 +155,9 @@ class LeaderExecutor extends Executor<PagedStore> {
     const { store } = this;
     const execution = this.#execution;
     if (store.role !== 'primary') checkRole(execution.database, store.role, spec);
+    const closer = this.services.closers[execution.database];
+    if (closer !== undefined && spec.flags.includes('write'))
+      throw new TooMuch(`TRYAGAIN kvd: ${whyClosed(closer)}; nothing was done`);
     if (wrapper?.attempt !== undefined) return { run: spec.runAgain as Run };
     store.lookups = undefined;
     if (spec.name === WATCH_AFTER) execution.keyToWatch = args[1];

@@ -42,6 +42,7 @@ export function withReader(accepted: net.Socket & Stream, onread: net.OnReadOpts
 export class NodeSocket implements Socket {
   readonly remoteAddress: string;
   readonly number: number | undefined;
+  readonly isPlainText: boolean;
   readonly #stream: Stream;
   readonly #arrivals: Arrivals;
   #handlers: SocketHandlers = NO_HANDLERS;
@@ -61,6 +62,7 @@ export class NodeSocket implements Socket {
   ) {
     const stream = open({ buffer: READ_BUFFER, callback: this.#read });
     this.number = number;
+    this.isPlainText = stream instanceof net.Socket && !(stream instanceof tls.TLSSocket);
     this.#stream = stream;
     this.#arrivals = arrivals;
     this.remoteAddress = remoteAddress ?? addressText(stream.remoteAddress ?? '?', stream.remotePort ?? '?');

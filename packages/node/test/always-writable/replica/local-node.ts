@@ -293,6 +293,7 @@ export class LocalNode {
     const parts = { ...known, background, placement, dots, hints, keeper, sums, seed: SEED, stable };
     this.rules = new RecordRules(this.keyspaces);
     this.replica = new Replica({
+      closers: [],
       ...parts,
       scheduler,
       copies,

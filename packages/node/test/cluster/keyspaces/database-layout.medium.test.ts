@@ -35,6 +35,9 @@ describe('generations', () => {
 describe('KVD.DATABASE', () => {
   async function inDatabaseOne() {
     const cluster = await DriverCluster.start(5);
+    // These nodes have no client port, which would serve their reports.
+    const report = JSON.stringify({ keysByDatabase: {}, hintsPending: {}, longWrites: 0 });
+    for (const { entry } of cluster.nodes.values()) entry.reports.own = () => report;
     const clients = ['n1', 'n2'].map((node) => new Client(cluster, node));
     for (const client of clients) client.run('SELECT', '1');
     return { cluster, one: clients[0], other: clients[1] };
@@ -69,7 +72,7 @@ describe('KVD.DATABASE', () => {
   it('needs all members', async () => {
     const { cluster, one } = await inDatabaseOne();
     cluster.cut('n5');
-    expect(one.run('KVD.DATABASE', 'SET', '1', 'single-slot')).toMatch(/CLUSTERDOWN.*n5 does not answer/);
+    expect(one.run('KVD.DATABASE', 'SET', '1', 'single-slot')).toMatch(/CLUSTERDOWN.*n5 did not answer/);
     expect(slotOf(one, 'a')).toBe(15495);
   });
 

@@ -1,5 +1,3 @@
-import { LsmError } from '@kvd/lsm';
-import { KeyspaceTable } from '@kvd/replication';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { execute } from '../../execute.ts';
 import { encodeReply } from '../../../../redis/src/resp/encoder.ts';
@@ -164,12 +162,6 @@ describe('KVD.KEYSPACE', () => {
   test('a default that no longer fits what a prefix says is refused, and the message names the prefix', () => {
     run('KVD.KEYSPACE SET PREFIX a: W 3');
     expect(run('KVD.KEYSPACE SET DEFAULT N 2')).toBe("ERR kvd: W=3 is more than N=2 (prefix 'a:')");
-  });
-
-  test('a change whose sync has failed is UNCERTAIN (it was told as refused, though the log may hold it)', () => {
-    const error = new LsmError('LSM_DURABILITY_LOST', 'the log could not be synced');
-    services.changeKeyspaces = (_, done) => done(error, { table: KeyspaceTable.EMPTY, holders: [], missing: [] });
-    expect(run('KVD.KEYSPACE SET PREFIX a: W 3')).toMatch(/^UNCERTAIN .* may still take effect$/);
   });
 
   test('answers with maps in RESP3 and flat lists in RESP2', () => {

@@ -4,6 +4,7 @@ import { WriteBatch } from '@kvd/lsm';
 import { ColdRead, DiskWait, expectBytes, TRANSIENT } from '@kvd/lsm/internal';
 import { Refused } from '@kvd/redis';
 import {
+  databaseOfAddress,
   buildsOnHeld,
   type CommandsOperation,
   decodeBundle,
@@ -24,6 +25,7 @@ import {
   type WriteOperation,
 } from '@kvd/replication';
 import { WHY_OVERTAKEN } from '@kvd/replication/internal';
+import { whyClosed } from '../../../cluster/keyspaces/closed-databases.ts';
 import { MOVE_FROM } from '../../../database/executor/internal-commands.ts';
 import type { Job } from '../../../database/executor/long-work.ts';
 import {
@@ -301,6 +303,9 @@ export class CommandRunner {
       this.#store.counters.otherGeneration++;
       return FLUSHED;
     }
+    const closer = this.#deps.closers[databaseOfAddress(write.address)];
+    if (closer !== undefined && !(write.operation.type === 'commands' && write.operation.isReadOnly))
+      return refusal('outdated', `${whyClosed(closer)}; try again`);
     // Lost data would look deleted, and the delete would spread to the nodes that still have it.
     if (copies.isMissing(slot) && write.freshness !== 'incomplete' && write.freshness !== 'rebuilding')
       return CORRUPTED;

@@ -63,6 +63,11 @@ export class LongWrites {
     this.#replayLater = new NextStep(dependencies.timers, () => this.replay());
   }
 
+  /** The long writes that run or wait. */
+  get count(): number {
+    return this.#held.size;
+  }
+
   holds(slot: number): boolean {
     return this.#held.has(slot);
   }

@@ -1,0 +1,118 @@
+/**
+ * Changes the layout of a database. That is a flush, so the database must be empty, and stay empty until all members
+ * have the new layout.
+ *
+ *   DBSIZE is 0 ─► all members refuse writes ─► still empty, at every member ─► flush ─► writes are taken again
+ */
+import { failure, type RespValue } from '@kvd/redis';
+import { type DatabaseLayout, isConsistent } from '../../cluster/keyspaces/database-layout.ts';
+import type { FlushOutcome } from '../../cluster/keyspaces/flush.ts';
+import { ask } from '../../database/command-table.ts';
+import { type Call, derivedCall, kindOf, type NodeServices } from '../../database/database.ts';
+import { numberAt } from '../../database/encoded-replies.ts';
+import { GROUP_MS, whenTrue } from '../../database/poll.ts';
+import type { Feature } from '../../peers/member-versions.ts';
+import { ErrorReply } from '../../resources/error-reply.ts';
+import { flushReply } from '../keys/flush.ts';
+
+const CLOSING: Feature = { name: 'a change of the layout beside writers', version: 9 };
+/** How long the members get to finish and deliver the writes that they took before the database was closed. */
+const SETTLE = { limitMs: 5000, pollMs: 100 } as const;
+
+/** The part of a member's report that shows what it holds. */
+interface Holdings {
+  /** By database, for those that the member has ever used. */
+  readonly keysByDatabase: Readonly<Record<number, number>>;
+  readonly hintsPending: Readonly<Record<string, number>>;
+  readonly longWrites: number;
+}
+
+export function changeLayout(call: Call, layout: DatabaseLayout, shards: number | undefined): void {
+  const { services, session } = call;
+  const { database, closedDatabases } = services;
+  const open = (then: () => void): void => closedDatabases.open(database, then);
+  const closed = derivedCall(call, { reply: (refusal) => open(() => call.reply(refusal)) });
+  const changed = (outcome: FlushOutcome): void => {
+    const fields = { client: session.described, database, layout, outcome: outcome.status };
+    services.runtime.log('warn', 'database-layout', fields);
+    const isReady = (): boolean => outcome.status !== 'ok' || kindOf(services).status?.isSettled !== false;
+    open(() => whenTrue(call, GROUP_MS, isReady, () => call.reply(flushReply(call, outcome))));
+  };
+  const flush = (): void => services.flush([database], changed, layout, shards);
+  ifNoKeys(call, () =>
+    closedDatabases.close(database, (error, { missing }) => {
+      if (error !== undefined || missing.length > 0) return closed.reply(notAllMembers(missing, error));
+      const refusal = services.versions.refusalOf(CLOSING);
+      if (refusal !== undefined) return closed.reply(failure(refusal));
+      if (isConsistent(services)) ifNoKeys(closed, flush);
+      else ifNoReplicaHasKeys(closed, services.runtime.clock.monotonicMs() + SETTLE.limitMs, flush);
+    }),
+  );
+}
+
+/** Calls `then` if DBSIZE is 0, and otherwise replies with an error. */
+function ifNoKeys(call: Call, then: () => void): void {
+  const uncounted = (error: RespValue): void =>
+    call.reply(error instanceof ErrorReply ? error.after('nothing was changed', 'CLUSTERDOWN') : error);
+  ask(derivedCall(call, { reply: uncounted }), ['DBSIZE'], (count) => {
+    const keys = numberAt(count).value;
+    if (keys > 0) call.reply(notEmpty(call.services.database, keys));
+    else then();
+  });
+}
+
+/**
+ * DBSIZE asks one owner of each slot, and an acknowledged write may still be on its way to that one. So all members are
+ * asked, twice: a hint that is delivered during the first round shows at its owner in the second.
+ */
+function ifNoReplicaHasKeys(call: Call, untilMs: number, then: () => void): void {
+  const { services } = call;
+  const { clock, timers } = services.runtime;
+  const again = (holders: readonly string[]): void =>
+    ifNoKeys(call, () => {
+      if (clock.monotonicMs() >= untilMs) call.reply(notSettled(services.database, holders));
+      else timers.set(SETTLE.pollMs, () => ifNoReplicaHasKeys(call, untilMs, then));
+    });
+  findHolders(services, (first) => {
+    if (first.length > 0) again(first);
+    else findHolders(services, (second) => (second.length > 0 ? again(second) : then()));
+  });
+}
+
+/** Finds the members that may hold a key of the database. One that does not answer counts as such. */
+function findHolders(services: NodeServices, done: (holders: readonly string[]) => void): void {
+  const members = services.ring().members.map(({ id }) => id);
+  const holders: string[] = [];
+  let awaited = members.length;
+  const take = (member: string, report: string | undefined): void => {
+    if (report === undefined || mayHoldKeys(JSON.parse(report), services.database)) holders.push(member);
+    if (--awaited === 0) done(holders);
+  };
+  for (const member of members) {
+    if (member === services.config.id) take(member, services.reports.own?.());
+    else services.reports.fetch(member, (report) => take(member, report));
+  }
+}
+
+function mayHoldKeys({ keysByDatabase, hintsPending, longWrites }: Holdings, database: number): boolean {
+  const keys = keysByDatabase[database];
+  return longWrites > 0 || (keys !== undefined && (keys > 0 || Object.keys(hintsPending).length > 0));
+}
+
+function notAllMembers(missing: readonly string[], error: Error | undefined): RespValue {
+  const why = error?.message ?? `${missing.join(', ')} did not answer`;
+  return failure(`CLUSTERDOWN kvd: a change of the layout needs all members, and ${why}; nothing was changed`);
+}
+
+function notEmpty(database: number, keys: number): RespValue {
+  const count = keys === 1 ? '1 key' : `${keys} keys`;
+  return failure(
+    `ERR kvd: database ${database} has ${count}, and only an empty database can change its layout; choose another database, or empty this one with FLUSHDB`,
+  );
+}
+
+function notSettled(database: number, holders: readonly string[]): RespValue {
+  return failure(
+    `TRYAGAIN kvd: ${holders.join(', ')} may still hold keys of database ${database}; wait until "kvctl status" says that all is well, or empty it with FLUSHDB; nothing was changed`,
+  );
+}
