@@ -72,7 +72,8 @@ export class QuorumDriver implements Participant {
   readonly #refusal = (): Refusal | undefined => {
     if (!this.#takesRequests) return STOPPING;
     const { obstacle } = this.parts.clusterState;
-    if (obstacle !== undefined) return failed('unreachable', obstacle);
+    // Once all members are connected, their answers are a matter of moments, so the request is tried again.
+    if (obstacle !== undefined) return failed(this.#areAllUp ? 'outdated' : 'unreachable', obstacle);
     return this.machines.inFlight >= IN_FLIGHT_MAX ? OVERLOADED : undefined;
   };
 
@@ -114,13 +115,17 @@ export class QuorumDriver implements Participant {
 
   /** See `Pauses`. */
   busyMs(timeoutMs: number, isComparing = false): number {
-    const [{ config, placement, transport }, { slow }, driver] = [this.parts, this.machines.status, this.#driver];
+    const [{ config }, { slow }, driver] = [this.parts, this.machines.status, this.#driver];
     if (2 * timeoutMs < (config.consistency.timeoutMs ?? 0)) return -Infinity;
     if (isComparing) return driver.now();
     // Among connected members, pauses and changes of coordinator come from load.
-    const areAllUp = placement.near.members.every(({ id }) => transport.reachable(id));
-    const loadMs = areAllUp ? Math.max(slow.changedMs, driver.resumedMs, this.#backlogMs()) : -Infinity;
+    const loadMs = this.#areAllUp ? Math.max(slow.changedMs, driver.resumedMs, this.#backlogMs()) : -Infinity;
     return Math.max(driver.longWorkMs, slow.longWorkMs(driver.now()), loadMs);
+  }
+
+  get #areAllUp(): boolean {
+    const { placement, transport } = this.parts;
+    return placement.near.members.every(({ id }) => transport.reachable(id));
   }
 
   /** When requests were last seen to queue up, here or at a replica. */
