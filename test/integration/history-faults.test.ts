@@ -1,7 +1,7 @@
 /** A standby in another cluster and restores to a moment, beside large keys, failed nodes, prunes and a damaged archive. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -88,6 +88,17 @@ test('a restore that cannot reach its moment writes nothing, and the next backup
   expect((await source.kvctl(1, 'backup', 'verify', location)).code).toBe(0);
   expect((await restore()).code).toBe(0);
   expect(await connect(other, 1).mget('a', 'b')).toEqual(['right', 'right']);
+});
+
+test('an archive of 0.6.0 is intact, and restores a moment between its backups', async () => {
+  const location = newLocation();
+  cpSync(join(import.meta.dirname, '../releases/fixtures/format-8/backups'), location, { recursive: true });
+  expect((await other.kvctl(1, 'backup', 'verify', location)).code).toBe(0);
+  const [, second] = JSON.parse(await other.until(1, 'backup', 'list', location, '--json'));
+  const restored = await other.kvctl(1, 'restore', location, '-n', '9', '--at', `${second.cuts[0].timeMs - 1}`);
+  expect(restored.code, restored.output).toBe(0);
+  const client = connect(other, 9);
+  expect([await client.mget('logged', 'logged-deleted'), await client.llen('logged-list')]).toEqual([['2', null], 3]);
 });
 
 test('a backup that finds trimmed changes fails', async () => {

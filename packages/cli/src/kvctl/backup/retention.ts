@@ -23,7 +23,7 @@ export interface Retention {
 /** Both lists are oldest first. `usable` are the backups that are complete and have their files. */
 export function expiredBackups(
   ids: readonly string[],
-  usable: readonly Pick<Manifest, 'id' | 'timeMs' | 'loadingDatabases'>[],
+  usable: readonly Pick<Manifest, 'id' | 'timeMs' | 'loadingDatabases' | 'checkpoints'>[],
   { latest, periods }: Retention,
 ): readonly string[] {
   const kept = new Set(
@@ -34,7 +34,7 @@ export function expiredBackups(
   );
   // A standby is left out while it applies a large transaction, and the last backup that has it must outlast that.
   for (const database of usable.at(-1)?.loadingDatabases ?? [])
-    kept.add(usable.findLast(({ loadingDatabases }) => !loadingDatabases?.includes(database))?.id ?? '');
+    kept.add(usable.findLast(({ checkpoints }) => checkpoints.some((each) => each.database === database))?.id ?? '');
   const oldestOfLatest = usable.at(-latest)?.id ?? '';
   return ids.filter((id) => id < oldestOfLatest && !kept.has(id));
 }

@@ -30,6 +30,7 @@ test('the last backup that has a database stays while the later ones leave it ou
     id: `${i}`,
     timeMs: i,
     loadingDatabases,
+    checkpoints: loadingDatabases ? [] : [{ database: 1 }],
   }));
   expect(expiredBackups(['0', '1', '2', '3'], backups, { latest: 1, periods: [] })).toEqual(['0', '2']);
 });
