@@ -152,8 +152,9 @@ export class Follower {
   }
 }
 
+/** Several shards may use a stamp, so the name has the key too. That is the third word of XGROUP. */
 function nameOf(stamp: number, words: readonly string[]): string {
-  return `${stamp} ${words.slice(0, 2)}`;
+  return `${stamp} ${words.slice(0, words[0] === 'XGROUP' ? 3 : 2)}`;
 }
 
 /** Throws InvariantViolation if a command fails. */

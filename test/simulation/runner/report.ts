@@ -20,7 +20,7 @@ export function seedText(report: SimulationReport, commit: string): string {
     `probes      ${listed(report.probes)}`,
     `simulated   ${(simulatedMs / 1000).toFixed(1)} s, ${report.events} events`,
     `trace hash  ${report.traceHash}`,
-    `replay      npm run sim -- --seed ${report.seed}${settings.consistent ? ` --${settings.replay ? 'replay' : 'consistent'}` : ''}${settings.shards ? ` --shards ${settings.shards}` : ''}`,
+    `replay      npm run sim -- --seed ${report.seed}${settings.consistent ? ` --${settings.replay ? 'replay' : 'consistent'}` : ''}${settings.keepsChanges ? ' --changes' : ''}${settings.shards ? ` --shards ${settings.shards}` : ''}`,
   ].join('\n');
 }
 
