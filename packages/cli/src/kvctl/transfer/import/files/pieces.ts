@@ -52,11 +52,11 @@ export class ExportCursor {
     return copy;
   }
 
-  /** A file may hold several exports, one after the other. Each begins in database 0. */
+  /** A file may hold several exports, one after the other. A SELECT does not carry over to the next. */
   noteMark(mark: keyof typeof RESP_MARKS): void {
     if ((mark === 'start') === (this.mark === 'start')) this.isTruncated = true;
     this.mark = mark;
-    this.database = 0;
+    if (mark === 'end') this.database = 0;
   }
 
   /** Returns fewer bytes at the end of the file. */
