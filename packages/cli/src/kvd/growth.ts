@@ -18,7 +18,7 @@ const LEFT_MARKER = 'kvd-left';
 /** The folders of a node and of its cores. Replicas that it has set aside for the operator have other names. */
 const NODE_FOLDER =
   /^(?:core-\d+\/)?(?:(?:engine|flushed(?:\/\d+)?|checkpoints(?:\/[^/]+)?|consistent(?:\/\d+(?:\/[ab])?)?)\/(?:trash\/)?)?$/;
-const NODE_FILE = /^(?:FORMAT|GROUP|CURRENT|LOCK|kvd\.pid|MANIFEST-\d+|\d{6,}\.(?:sst|log|blob))$/;
+const NODE_FILE = /^(?:FORMAT|ORIGIN|GROUP|CURRENT|LOCK|kvd\.pid|(?:MANIFEST|INGESTED)-\d+|\d{6,}\.(?:sst|log|blob))$/;
 const LOOK_EVERY_MS = 500;
 
 export interface KnownNodes {

@@ -42,6 +42,8 @@ export class Origin {
     if (fileSystem.identity === undefined) return;
     try {
       replaceFile(fileSystem, { directory: this.#directory, name: ORIGIN_FILE }, fileSystem.identity.bind(fileSystem));
+      // Where a rename changes the identity, every start would find a copy.
+      if (this.isCopy()) fileSystem.unlink(this.path);
     } catch (error) {
       log('info', 'origin-not-stored', { path: this.path, error: (error as Error).message });
     }
