@@ -67,7 +67,7 @@ export const REPLAY_MUTANTS: readonly Mutant[] = [
     bug: 'CHANGES: a reader gets the earlier entries of a record again',
     edits: [{ file: `${HISTORY}/merge.ts`, find: 'comparePositions(position, after) > 0 && ', replace: '' }],
     ...CHANGES,
-    seed: 1,
+    seed: 2,
   },
   {
     name: 'changes-split-transaction',

@@ -69,6 +69,17 @@ test('a trim that passes a pending entry is logged as a trim, which leaves the h
   expect((await read(position))[1]).toEqual([['write XTRIM s MAXLEN 2 ACKED']]);
 });
 
+test('the counts of a stream stop at the most that a command can set', async () => {
+  const { pipeline, read } = await withLog(ALONE);
+  const send = (...lines) => pipeline(lines.map((line) => line.split(' ')));
+  const most = `${2n ** 63n - 1n}`;
+  await send('XADD s 1-1 f v', `XSETID s 1-1 ENTRIESADDED ${most}`, `XGROUP CREATE s g 1-1 ENTRIESREAD ${most}`);
+  await send('XADD s 2-1 f v', `XCLAIM s g c 0 1-1 FORCE RETRYCOUNT ${most}`);
+  const [position] = await read('$');
+  await send('XREADGROUP GROUP g c STREAMS s >', 'XCLAIM s g c 0 1-1', 'XSETID s 3-1');
+  expect((await read(position))[1].join().match(/\d{19}/g)).toEqual([most, most, most]);
+});
+
 test('a standby resets the highest deleted ID as a log of 0.6.0 says, and a client cannot', async () => {
   const { pipeline, say } = await start(ALONE);
   const trim = (id) => [

@@ -44,6 +44,11 @@ export const unpacked = (value: Binary): Unpacker => new Unpacker(bufferOf(value
 export const nameOfId = (id: StreamId): Binary => binaryOf(bytesOfId(id));
 export const idAtEnd = (name: Binary): StreamId => idAt(bufferOf(name.slice(-ID_BYTES)));
 
+const COUNT_MAX = 2n ** 63n - 1n;
+
+/** A count stops at the most that a command can set, so that a standby can apply it. */
+export const saturated = (count: bigint): bigint => (count > COUNT_MAX ? COUNT_MAX : count);
+
 export function namesOfIds({ first, last }: IdRange, prefix: Binary = ''): Range<Binary> {
   return first > last ? { until: '' } : { from: prefix + nameOfId(first), until: `${prefix}${nameOfId(last)}\0` };
 }
@@ -108,7 +113,7 @@ export class PagedGroup implements Group {
     );
     if (taken.length === 0) return taken;
     const { lastId, entriesRead } = positionAfter(before, taken, extentOf(stream));
-    this.moveTo(lastId, entriesRead);
+    this.moveTo(lastId, saturated(entriesRead));
     return taken;
   }
 
@@ -173,7 +178,8 @@ export class PagedGroup implements Group {
     return value === undefined ? undefined : pendingOf(id, value);
   }
 
-  setPending({ id, consumer, deliveredAtMs, deliveries }: Pending): void {
+  setPending({ id, consumer, deliveredAtMs, deliveries: count }: Pending): void {
+    const deliveries = saturated(count);
     this.#removePending(id);
     this.#pending.put(this.#byId + nameOfId(id), packed(consumer, deliveredAtMs, deliveries));
     this.#pending.put(this.#ownedBy(consumer) + nameOfId(id), '');

@@ -21,7 +21,7 @@ import type { ChangeList } from '../history/change-list.ts';
 import { keyOfAddress } from '../pages/addresses.ts';
 import { binaryOf, bufferOf } from '../pages/binary.ts';
 import { PagedCollection } from './collection.ts';
-import { GROUPS, idAtEnd, nameOfId, namesOfIds, PagedGroup, unpacked } from './stream-group.ts';
+import { GROUPS, idAtEnd, nameOfId, namesOfIds, PagedGroup, saturated, unpacked } from './stream-group.ts';
 
 /** The totals that were last written. Most commands on a busy stream find them here, and parse no numbers. */
 let latest: { readonly text: string; readonly totals: Totals } | undefined;
@@ -83,7 +83,7 @@ export class PagedStream extends PagedCollection implements Stream {
   add(id: StreamId, fields: readonly Buffer[]): void {
     const { added, maxDeletedId } = this.totals;
     this.elements.put(nameOfId(id), this.limits.stored(pack(fields)));
-    this.#writeTotals({ lastId: id, added: added + 1n, maxDeletedId });
+    this.#writeTotals({ lastId: id, added: saturated(added + 1n), maxDeletedId });
     this.limits.log?.addWords(['XADD', keyOfAddress(this.address), textOfId(id), ...fields.map(binaryOf)]);
   }
 
