@@ -10,7 +10,7 @@ async function shardProblems(port: number) {
   return JSON.parse(shards).flatMap(({ problem }) => problem ?? []);
 }
 
-test('nodes that start one by one are ready at once, and the last one only when the shards serve', async () => {
+test('nodes that start one by one say whom they wait for, and the last one is ready when the shards serve', async () => {
   const port = await freeBasePort(3);
   const initialMembers = range(3)
     .map((i) => `n${i}=127.0.0.1:${port + i}`)
@@ -21,15 +21,13 @@ test('nodes that start one by one are ready at once, and the last one only when 
     onTestFinished(() => node.stop());
   };
   const readyz = async (i: number) => (await fetch(`http://127.0.0.1:${port + i + 20_000}/readyz`)).text();
-  const answers = new Set<string>();
   for (const i of [0, 1]) {
-    const starting = start(i);
-    await expect.poll(async () => answers.add(await readyz(i)) && (await readyz(i))).toBe('ready\n');
-    await starting;
+    await start(i);
+    await expect.poll(() => readyz(i)).toContain(i === 0 ? 'waits for n1, n2;' : 'waits for n2;');
   }
-  expect([...answers].join()).not.toContain('consistent');
   const signals = [start(2), expect.poll(() => readyz(2), { interval: 5 }).toBe('ready\n')];
   expect(await Promise.all(signals.map((ready) => ready.then(() => shardProblems(port + 2))))).toEqual([[], []]);
+  await expect.poll(() => readyz(0)).toBe('ready\n');
 });
 
 test('"kvd ready" is not printed before the shards of a node with several cores serve', async () => {

@@ -49,7 +49,7 @@ test('every checker examines something', async () => {
   // This replay also counts the replies after an outage, so it keeps its faults.
   addReport(totals, await simulate({ seed: 1, schedule: drawSchedule(1, { replay: true, alwaysWritable: true }) }));
   // Leaders hand over only in a replay with faults.
-  const withHandovers = { replay: true, keepsChanges: true, operations: 60, faults: ['duplication'] };
+  const withHandovers = { replay: true, keepsChanges: true, operations: 200, faults: ['duplication'] };
   addReport(totals, await simulate({ seed: 1, schedule: drawSchedule(1, withHandovers) }));
   expect(
     Object.keys(totals.examined)

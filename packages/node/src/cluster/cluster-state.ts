@@ -63,7 +63,7 @@ export class ClusterState {
     if (this.#directory === 'copy')
       return `this node's directory is a copy, which may be outdated, so it waits for ${unheard}; start them. If they are gone for good, delete ${this.#deps.origin.path} and restart this node`;
     if (this.#deps.setting === 'new')
-      return `this node has an empty directory and waits for ${unheard}; start them. A new cluster serves once all its initial members have answered`;
+      return `this node has an empty directory and waits for ${unheard}; start them. It serves once a member with data has answered, or in a new cluster all of them`;
     return `this node has an empty directory and --cluster-state existing, and has not heard from a member that has data; start ${unheard || 'such a member'}, or start without that setting to found a new cluster`;
   }
 

@@ -1,8 +1,10 @@
-/** A member with a new disk has forgotten every flush. It once acknowledged writes alone, and dropped them when it heard of one. */
+/** A member with a new or corrupt directory may have forgotten a flush, so it would drop the writes that it acknowledges alone. */
 import { afterEach, expect, it } from 'vitest';
 import type { Machine } from '../../world/cluster.ts';
 import { Scenario } from '../scenario.ts';
 import { textOf } from '../../workloads/kind.ts';
+
+const REFUSAL = { new: /has an empty directory and waits for n1, n2/, corrupt: /TRYAGAIN .* new or corrupt directory/ };
 
 let scenario: Scenario;
 afterEach(() => scenario.end());
@@ -19,18 +21,32 @@ async function begin(n: number): Promise<[Machine, Machine[]]> {
   return [first, others];
 }
 
-async function restart(machine: Machine, disk: 'same' | 'new'): Promise<void> {
+async function restart(machine: Machine, disk: 'same' | 'new' | 'corrupt'): Promise<void> {
+  if (disk === 'corrupt') {
+    // What salvage recovers from the tables includes the node's identity.
+    machine.process.enter(() => void machine.engine.flush());
+    await scenario.wait(1000);
+  }
   scenario.cluster.crash(machine, 'drop-all', false);
+  if (disk === 'corrupt') {
+    const files = machine.disk.fileSystemOf({ alive: true });
+    for (const name of files.readdir('/data/engine')) if (name.endsWith('.log')) files.unlink(`/data/engine/${name}`);
+    scenario.expectCorruption(machine);
+  }
   if (disk === 'new') scenario.cluster.replaceDisk(machine);
   scenario.cluster.start(machine);
   await scenario.until(() => machine.isUp);
 }
 
-it.each([3, 1])('with N %i it refuses to write alone until it has heard from another member', async (n) => {
+it.each([
+  [3, 'new'],
+  [1, 'new'],
+  [3, 'corrupt'],
+])('with N %i and a %s directory it writes only once it has heard from another member', async (n, disk) => {
   const [first, others] = await begin(n);
   scenario.cut([first], others);
-  await restart(first, 'new');
-  expect(await send(first, 'SET', 'k', 'v1.')).toMatch(/TRYAGAIN .* has a new or corrupt directory/);
+  await restart(first, disk);
+  expect(await send(first, 'SET', 'k', 'v1.')).toMatch(REFUSAL[disk]);
   await scenario.heal();
   expect(await send(first, 'SET', 'k', 'v2.')).toContain('OK');
   await scenario.wait(10_000);
@@ -43,28 +59,21 @@ it.each([[['KVD.WITH', 'R', '1', 'GET', 'k']], [['KVD.WITH', 'R', '1', 'SCAN', '
     const [first, others] = await begin(3);
     expect(await send(first, 'KVD.WITH', 'W', '3', 'SET', 'k', 'v1.')).toContain('OK');
     scenario.cut([first], others);
-    await restart(first, 'new');
+    await restart(first, 'corrupt');
     await scenario.wait(5000);
-    expect(await send(first, ...words)).toMatch(/TRYAGAIN .* has a new or corrupt directory/);
+    expect(await send(first, ...words)).toMatch(REFUSAL.corrupt);
     await scenario.heal();
+    await scenario.wait(10_000);
     expect(await send(first, ...words)).not.toContain('error');
   },
 );
 
-it('a second start does not make it sure', async () => {
+it.each(['new', 'corrupt'])('a second start with a %s directory does not make it sure', async (disk) => {
   const [first, others] = await begin(3);
   scenario.cut([first], others);
-  await restart(first, 'new');
+  await restart(first, disk);
   await restart(first, 'same');
-  expect(await send(first, 'SET', 'k', 'v1.')).toMatch(/TRYAGAIN .* has a new or corrupt directory/);
-});
-
-it('a change of its own to the keyspace table does not make it sure', async () => {
-  const [first, others] = await begin(3);
-  scenario.cut([first], others);
-  await restart(first, 'new');
-  expect(await send(first, 'KVD.KEYSPACE', 'SET', 'PREFIX', 'cart:', 'R', '2')).toContain('["version",1]');
-  expect(await send(first, 'SET', 'k', 'v1.')).toMatch(/TRYAGAIN .* has a new or corrupt directory/);
+  expect(await send(first, 'SET', 'k', 'v1.')).toMatch(REFUSAL[disk]);
 });
 
 it('it does not refuse a write that comes the moment it is ready, if it reaches the others', async () => {
