@@ -26,6 +26,7 @@ test('copies wait for a member with data, or for all members, or for the operato
   };
   await cluster.until(1, 'put', 'order', 'old');
   await cluster.until(1, 'status');
+  expect(await say('ACL', 'SETUSER', 'app', 'on', '>leaked')).toBe('OK');
   await stop(1, 2, 3);
   for (const node of [1, 2, 3]) cpSync(cluster.folderOf(node), join(copies, `${node}`), { recursive: true });
 
@@ -39,6 +40,7 @@ test('copies wait for a member with data, or for all members, or for the operato
   putBack(1, 2);
   await start(1, 2);
   await expect.poll(() => say('SET', 'order', 'lost')).toMatch(/directory is a copy.* waits for node-3;/);
+  expect(await say('AUTH', 'app', 'leaked')).toMatch(/only the user default can log in/);
   await start(3);
   await expect.poll(() => say('GET', 'order').catch(String)).toBe('null');
   await stop(1, 2, 3);

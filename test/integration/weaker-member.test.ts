@@ -34,6 +34,9 @@ test('a password on one member closes the others, until they have one too or non
   expect(await read(cluster, 2)).toMatch(/node-1 requires a password and node-2 does not/);
   await expect.poll(() => read(cluster, 1, '--password', 'sesame')).toContain('secret');
 
+  const status = async () => (await cluster.kvctl(1, '--password', 'sesame', 'status')).output;
+  await expect.poll(status).toContain('node-2 serves no clients');
+
   await cluster.kill(1, 'SIGTERM');
   await restart(cluster, 2);
   expect(await read(cluster, 2)).toMatch(/node-1 requires a password/);

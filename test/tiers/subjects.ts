@@ -31,7 +31,7 @@ export const SUBJECTS: readonly (readonly [sources: RegExp, tests: RegExp])[] = 
   ],
   [/node\/src\/peers\//, /fault-proxy|slow-member|busy-machines|upgrade|tls/],
   [/cluster\/keyspaces\//, /flush|commands\/move|staged-renames/],
-  [/\/eviction\//, /uneven-caches|cache-commands/],
+  [/\/eviction\//, /uneven-caches|cache-commands|import-into-cache/],
   [/node\/src\/resources\/|long-work/, /bystanders|busy-node|greedy-requests|large-requests|why-slow/],
   [/node\/src\/(clients|sessions)\/|redis\/src\/resp\//, /clients|crowds|libraries|direct-ports|subscribers/],
   [/node\/src\/(admin|stats)\/|commands\/server\//, /redis-tools|readiness|why-slow|[-/]info/],

@@ -22,4 +22,5 @@ export {
   type DescribedValue,
   describeEntry,
 } from './backup/readers/entry-description.ts';
+export { isEngineFile } from '@kvd/lsm/internal';
 export { salvageNode } from './lifecycle/salvage.ts';

@@ -159,6 +159,11 @@ export class KvdNode {
     return `being rebuilt, ${Math.floor(copies.progress.share * 100)} %${pace}${time}; do not stop another node`;
   }
 
+  /** Why the node turns all clients away. `undefined` unless another member requires more of them. */
+  get unprotected(): string | undefined {
+    return this.#running.cluster?.protection.refusalOf(false);
+  }
+
   /** Why a node that has just started cannot serve a consistent database yet. `undefined` once waiting does not help. */
   get awaitedDatabase(): string | undefined {
     return this.#phase === 'ready' ? this.#firstLeaders?.awaited() : undefined;
@@ -383,6 +388,7 @@ export class KvdNode {
     const server = new RespServer(services, this.#files.clients, this.#liveSettings);
     this.#running.server = server;
     parts.keyspaces.onChange(() => server.closeUnprotected());
+    cluster.protection.onChange(() => void reportHealth(this.#running));
     this.#runtime.sharedSettings?.take((settings) => takeSettings(services, server.clients, settings));
     await server.start();
     throwIfStopped(this.#context);

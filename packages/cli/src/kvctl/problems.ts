@@ -212,6 +212,10 @@ function memberProblems(member: MemberStatus, { isServed, isAnyWhole, isChanging
       { problem: `${id} recently had corrupt data, which was repaired from the other replicas`, advice },
     ];
   }
+  if (health === 'UNPROTECTED') {
+    const problem = `${id} serves no clients, because another member requires a password, TLS or client certificates, and it does not`;
+    return [...problems, { problem, advice: 'start all members with the same settings for these' }];
+  }
   if (health === 'UNKNOWN') {
     // A member that is already reported as away need not also be reported as silent.
     if (problems.length > 0) return problems;

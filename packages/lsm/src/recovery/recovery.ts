@@ -116,7 +116,9 @@ interface FoundState {
 
 function readState({ fileSystem, directory, options }: RecoveryDependencies, names: readonly string[]): FoundState {
   if (!names.includes(CURRENT_FILE)) {
-    assertNeverUsed(names);
+    const foreign = foreignFiles(fileSystem, directory, names, EMPTY_STATE.nextFileNumber);
+    // Only a log shows by its content that it is another program's. A table may be all that is left of a large engine.
+    assertNeverUsed(names.filter((name) => !(foreign.has(name) && parseFileName(name).type === 'log')));
     if (options.readOnly)
       throw new LsmError('LSM_OPTIONS', `${directory} holds no engine, and readOnly does not create one`);
     return {

@@ -28,7 +28,14 @@ async function use(path: string): Promise<void> {
 
 test("an open leaves other programs' files alone, also those that are named like its own", async () => {
   const path = directory();
-  const early = ['upload.tmp', 'draft.docx.tmp', 'trash/photo.jpg', 'trash/album/1.jpg', 'trash/20260101.sst'];
+  const early = [
+    'upload.tmp',
+    'draft.docx.tmp',
+    'trash/photo.jpg',
+    'trash/album/1.jpg',
+    'trash/20260101.sst',
+    '20261231.log',
+  ];
   const later = ['20270108.log', '270108.blob', '19991231.sst', 'MANIFEST-20270108'];
   plant(path, early);
   await use(path);

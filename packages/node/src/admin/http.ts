@@ -16,6 +16,8 @@ export interface NodeState {
   readonly failure: Error | undefined;
   /** Why a started node is not ready: its copies are being rebuilt. `undefined` if they are not. */
   readonly filling: string | undefined;
+  /** Why it turns all clients away, if it does. */
+  readonly unprotected?: string | undefined;
   /** Why a node that has just started cannot serve a consistent database yet. */
   readonly awaitedDatabase: string | undefined;
   /** Why a node that serves should get no clients yet. */
@@ -45,7 +47,7 @@ function failed({ failure }: NodeState): HttpAnswer | undefined {
 
 function readiness(node: NodeState): HttpAnswer {
   if (node.phase !== 'ready') return text(503, node.phase);
-  const obstacle = node.filling ?? node.awaitedDatabase ?? node.warmingUp;
+  const obstacle = node.filling ?? node.unprotected ?? node.awaitedDatabase ?? node.warmingUp;
   return obstacle === undefined ? text(200, 'ready') : text(503, obstacle);
 }
 

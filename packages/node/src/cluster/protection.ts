@@ -40,6 +40,19 @@ export class Protection {
     this.#line.correct();
   }
 
+  /** Calls the listener at once if this node turns all clients away, and whenever a new table begins or ends that. */
+  onChange(listener: () => void): void {
+    let before: string | undefined;
+    const check = (): void => {
+      const refusal = this.refusalOf(false);
+      if (refusal === before) return;
+      before = refusal;
+      listener();
+    };
+    this.#deps.registry.onChange(check);
+    check();
+  }
+
   /** The error for a client that this node may not serve. `isPlainText`: the client has connected without TLS. */
   refusalOf(isPlainText: boolean): string | undefined {
     const { id, tlsCertFile } = this.#deps.config;

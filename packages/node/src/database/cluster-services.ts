@@ -106,6 +106,8 @@ export interface ClusterServices extends Pick<Messaging, Messages> {
   changeKeyspaces(change: TableChange, done: (outcome: ChangeOutcome) => void): void;
   readonly closedDatabases: Pick<ClosedDatabases, 'close' | 'open'>;
   readonly closers: Closers;
+  /** Why this node's data and users cannot be trusted yet, if they cannot. */
+  obstacle(): string | undefined;
   readonly protection: Pick<Protection, 'publish' | 'refusalOf'>;
   /** The database's generation as this node knows it. It rises with each flush, and includes the layout. */
   generation(): number;

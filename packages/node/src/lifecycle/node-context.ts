@@ -5,7 +5,7 @@ import type { CorruptionRepair } from '../always-writable/maintenance/scrub/corr
 import type { RespServer } from '../clients/server.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
-import { NOT_REBUILT, type RebuildWatch, warmUpHealth } from '../cluster/replicas/rebuild-progress.ts';
+import { NOT_REBUILT, type RebuildWatch, UNPROTECTED, warmUpHealth } from '../cluster/replicas/rebuild-progress.ts';
 import type { ReplicaStates } from '../cluster/replicas/replica-states.ts';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
 import type { NodeServices } from '../database/database.ts';
@@ -88,7 +88,8 @@ export function reportHealth(running: Running): string {
   const warming = warmUpHealth(warmUp?.secondsLeft);
   // A warm-up usually outlasts the comparison after a crash, and both make it unsafe to stop another node.
   const ofData = (ofCopies === 'COMPARING' ? warming : undefined) ?? ofCopies ?? corruptionRepair?.health() ?? warming;
-  const health = failure === undefined ? healthOf(engine?.stats(), ofData) : 'FAILED';
+  const ofClients = cluster.protection.refusalOf(false) === undefined ? undefined : UNPROTECTED;
+  const health = failure === undefined ? healthOf(engine?.stats(), ofData ?? ofClients) : 'FAILED';
   cluster.membership.setHealth(health);
   return health;
 }

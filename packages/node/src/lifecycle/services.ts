@@ -48,6 +48,7 @@ export function buildServices(
     keyspaceSync: cluster.keyspaces,
     closedDatabases: cluster.closedDatabases,
     closers: parts.closers,
+    obstacle: () => parts.clusterState.obstacle,
     protection: cluster.protection,
     cacheStatuses: () => nodeCaches.statuses(),
     nowMs: () => parts.replica.nowMs(),

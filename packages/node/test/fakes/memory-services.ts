@@ -337,6 +337,7 @@ export class MemoryServices implements NodeServices {
   }
 
   readonly closers = [];
+  readonly obstacle = () => undefined;
   readonly protection = { publish: () => {}, refusalOf: () => undefined };
 
   read(key: Uint8Array, consistency: Consistency, done: (outcome: ReadOutcome) => void): void {

@@ -2,7 +2,15 @@
  * `kvd db repair DIR`: reports damage. With `--salvage` it copies all intact data to a new directory and reports what
  * was lost.
  */
-import { type Loss, NodeFileSystem, salvage, salvageNode, type SalvageReport, verifyDirectory } from '@kvd/node/engine';
+import {
+  isEngineFile,
+  type Loss,
+  NodeFileSystem,
+  salvage,
+  salvageNode,
+  type SalvageReport,
+  verifyDirectory,
+} from '@kvd/node/engine';
 import { pathToFileURL } from 'node:url';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
@@ -64,7 +72,10 @@ async function salvageEngine(context: DatabaseContext, path: string, into: strin
   const target = into ?? `${path}.salvaged`;
   const aside = `${path}.damaged`;
   assertVacant(target, into === undefined ? '--in-place' : '--into');
-  if (into === undefined) assertVacant(aside, '--in-place');
+  if (into === undefined) {
+    assertVacant(aside, '--in-place');
+    assertOnlyEngineFiles(path);
+  }
   const mergeOperatorName =
     flags['mergeOperator'] === undefined ? {} : { mergeOperatorName: String(flags['mergeOperator']) };
   const engine = { extensionModules: extensions.map((file) => pathToFileURL(file).href), ...mergeOperatorName };
@@ -74,6 +85,16 @@ async function salvageEngine(context: DatabaseContext, path: string, into: strin
     return saved;
   });
   return tellSaved(context, { path, report, into, aside });
+}
+
+/** A salvage in place moves the whole directory to where corrupt files are, which users delete. */
+function assertOnlyEngineFiles(path: string): void {
+  const [other] = new NodeFileSystem().readdir(path).filter((name) => name !== 'trash' && !isEngineFile(name));
+  if (other !== undefined)
+    throw new CliError(
+      'CLI_BAD_USAGE',
+      `${path} also has other files, such as ${other}, which --in-place would move away; use --into DIRECTORY. Nothing was changed`,
+    );
 }
 
 interface Saved {

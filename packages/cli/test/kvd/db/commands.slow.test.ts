@@ -1,4 +1,4 @@
-import { mkdirSync, renameSync } from 'node:fs';
+import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Engine } from '@kvd/node/engine';
 import { describe, expect, it } from 'vitest';
@@ -190,6 +190,17 @@ describe('repair', () => {
       expect(errors).toContain(`${path}.damaged`);
       expect(contentsOf(`${path}.damaged`)).toEqual(before);
       expect((await runDb('verify', path)).exitCode).toBe(0);
+    }));
+
+  it("does not move another program's files away", () =>
+    inTemporary(async (directory) => {
+      const path = join(directory, 'store');
+      await makeDatabase(path, 100);
+      writeFileSync(join(path, 'photo.jpg'), 'photo');
+      const before = contentsOf(path);
+      const { exitCode, errors } = await runDb('repair', path, '--salvage', '--in-place');
+      expect([exitCode, errors]).toEqual([2, expect.stringContaining('photo.jpg')]);
+      expect(contentsOf(path)).toEqual(before);
     }));
 
   it('saves everything when the MANIFEST is lost, and says what that means', () =>

@@ -108,6 +108,9 @@ export class RebuildWatch {
 /** The health of a node that has found corrupt data a moment ago, and had them rebuilt from the others. */
 export const MENDED = 'MENDED';
 
+/** The health of a node that serves no clients, because another member requires more of them. */
+export const UNPROTECTED = 'UNPROTECTED';
+
 export function warmUpHealth(secondsLeft: number | undefined): string | undefined {
   return secondsLeft === undefined ? undefined : `WARMING ${secondsLeft}s`;
 }

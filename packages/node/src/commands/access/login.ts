@@ -28,6 +28,9 @@ export function logIn({ services, session, args }: Call, nameBytes: Buffer, pass
     clients.warnings.warn(runtime, 'client-logins-limited', host, { client: address });
     refuse(TOO_MANY_FAILURES);
   }
+  // A copied directory may have users and passwords that were revoked since.
+  const obstacle = name === DEFAULT_USER ? undefined : services.obstacle();
+  if (obstacle !== undefined) refuse(failure(`CLUSTERDOWN kvd: only the user default can log in, because ${obstacle}`));
   // The same work is done for every name, so that the time taken does not tell which users there are.
   const hash = passwordHash(password);
   const isDefaultPassword = services.access.isRight(password);

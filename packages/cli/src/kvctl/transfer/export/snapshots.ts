@@ -46,6 +46,12 @@ export function withSnapshot<Result>(
         'CLI_BACKUP_DAMAGED',
         `backup ${id} lacks ${absent.map(({ member }) => member).join(', ')}, so keys may be missing; --allow-incomplete exports it anyway`,
       );
+    const lacking = manifest.loadingDatabases?.find((each) => each === (options.database ?? each));
+    if (lacking !== undefined && !allowsIncomplete)
+      throw new CliError(
+        'CLI_BACKUP_DAMAGED',
+        `backup ${id} lacks database ${lacking}, which was being filled; choose another with --id, or export the rest with --allow-incomplete`,
+      );
     // The engine checks each block that it reads.
     const [problem] = await sizeProblems(store, manifest);
     if (problem !== undefined)

@@ -5,6 +5,7 @@ import { decodeKey, type EncodedKey } from './bulk/encoded-keys.ts';
 import type { Command } from '../channel.ts';
 import { ClusterClient } from '../cluster-client.ts';
 import { heldBytesOf, idOf, PROBLEMS_NAMED_MAX, type KeyData, type KeyName, type KeyProblem } from '../key-data.ts';
+import { EvictionWatch } from './eviction-watch.ts';
 import { writeKey } from './key-writer.ts';
 import { markedKeys, unlessForbidden } from './loading-marker.ts';
 import { TaskWindow } from '../task-window.ts';
@@ -53,6 +54,7 @@ export class Loader implements Disposable {
   readonly #options: LoaderOptions;
   readonly #window = new TaskWindow();
   readonly #bulkPath: BulkPath;
+  readonly #evictions: EvictionWatch;
   readonly #bulk: { keys: number; obstacle: string | undefined } = { keys: 0, obstacle: undefined };
   readonly #counts = { written: 0, kept: 0, expired: 0, failed: 0 };
   readonly #failures: KeyProblem[] = [];
@@ -66,6 +68,7 @@ export class Loader implements Disposable {
   constructor(client: ClusterClient, options: LoaderOptions) {
     this.client = client;
     this.#options = options;
+    this.#evictions = new EvictionWatch(client);
     const listener = {
       loaded: ({ database, key }: KeyName): void => {
         this.#bulk.keys++;
@@ -90,12 +93,14 @@ export class Loader implements Disposable {
    * called until `finish` resolves. Throws CliError if the cluster stays unavailable.
    */
   async add(data: KeyData, after: readonly Command[] = []): Promise<void> {
+    await this.#evictions.begin();
     if (after.length === 0 && (await this.#addInBulk(data))) return;
     await this.#window.add(() => this.#writeInTurn(data, { after }), heldBytesOf(data));
   }
 
   /** Like `add`, but resolves once `data` is no longer needed. For callers that limit the concurrency themselves. */
   async write(data: KeyData): Promise<void> {
+    await this.#evictions.begin();
     if (!(await this.#addInBulk(data))) await this.#writeInTurn(data, {});
   }
 
@@ -119,15 +124,20 @@ export class Loader implements Disposable {
   }
 
   /** Counts a key that the caller cannot offer. */
-  fail({ database, key, reason }: KeyProblem): void {
-    if (this.#counts.failed++ < PROBLEMS_NAMED_MAX) this.#failures.push({ database, key: Buffer.from(key), reason });
+  fail(problem: KeyProblem): void {
+    this.#noteFailure(problem);
     this.#options.onProgress?.();
+  }
+
+  #noteFailure({ database, key, reason }: KeyProblem): void {
+    if (this.#counts.failed++ < PROBLEMS_NAMED_MAX) this.#failures.push({ database, key: Buffer.from(key), reason });
   }
 
   /** Waits for all writes. Throws CliError if the cluster stays unavailable. */
   async finish(): Promise<LoadReport> {
     await this.#bulkPath.finish();
     await this.#window.drain();
+    for (const problem of await this.#evictions.problems()) this.#noteFailure(problem);
     return {
       ...this.#counts,
       ...(this.#different > 0 && { different: this.#different }),
@@ -171,6 +181,7 @@ export class Loader implements Disposable {
 
   #count(name: KeyName, outcome: 'written' | 'replaced' | 'kept' | 'expired'): void {
     this.#counts[outcome === 'replaced' ? 'written' : outcome]++;
+    if (outcome === 'written' || outcome === 'replaced') this.#evictions.noteWritten(name);
     this.#options.onOutcome?.(name, outcome);
     this.#options.onProgress?.();
   }
