@@ -267,7 +267,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'packages/node/src/lifecycle/node-context.ts',
-        find: 'healthOf(engine?.stats(), ofData)',
+        find: 'healthOf(engine?.stats(), ofData ?? ofClients)',
         replace: 'healthOf(engine?.stats(), undefined)',
       },
     ],

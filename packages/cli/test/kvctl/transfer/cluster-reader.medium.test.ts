@@ -20,7 +20,8 @@ const proxy = createServer((socket) => {
   });
 });
 await new Promise((resolve) => proxy.listen(0, '127.0.0.1', resolve));
-const client = await ClusterClient.open({ host: '127.0.0.1', port: proxy.address().port, timeoutMs: 30_000 });
+const throughProxy = () => ClusterClient.open({ host: '127.0.0.1', port: proxy.address().port, timeoutMs: 30_000 });
+let client = await throughProxy();
 const say = (line, ...more) => client.command(0, [...line.split(' '), ...more]);
 
 beforeEach(() => say('FLUSHALL'));
@@ -61,6 +62,9 @@ it('a reply that breaks off is continued only if the items before the break are 
   cutAfterBytes = 1_500_000;
   expect(numbersOf(await readWhile('PING'))).toEqual(numbers);
   expect(cutAfterBytes).toBe(Infinity);
+  // After the cut, the client has moved on to the node's own address.
+  client.close();
+  client = await throughProxy();
   cutAfterBytes = 1_500_000;
   await expect(readWhile('LPOP k')).rejects.toThrow('the list has changed since');
 });
