@@ -1,4 +1,5 @@
 /** A cluster gets other members while it serves: nothing is lost, and whoever leaves has nothing left. */
+import { FAMILY, localKey } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
 import { afterEach, expect, it, vi } from 'vitest';
 import { RingChanges } from '../../../../packages/node/src/cluster/consensus/ring-changes.ts';
@@ -323,11 +324,21 @@ it('fewer members than copies are refused, two changes at once, and the loss of 
   expect(scenario.machine(0).node?.services.ring().members).toHaveLength(3);
 });
 
-it('two of three go on without one that was never started (they could neither agree on that nor be forced)', async () => {
+it('two of three that an earlier release has founded go on without one that was never started', async () => {
   scenario = new Scenario(1, { nodes: 3, spares: 1, n: 3, r: 2, w: 2, mode: 'sloppy' });
   const [first, second, third] = scenario.cluster.machines as [Machine, Machine, Machine];
   for (const machine of [first, second]) scenario.cluster.start(machine);
   await scenario.until(() => scenario.cluster.up.length === 2);
+  // The directories of earlier releases do not wait for all initial members.
+  for (const machine of [first, second]) {
+    machine.process.enter(() => void machine.engine.delete(localKey(FAMILY.nodeState, Buffer.from('awaits-cluster'))));
+    await scenario.wait(500);
+    scenario.cluster.stop(machine);
+    await scenario.until(() => machine.state === 'down');
+    scenario.cluster.start(machine);
+    await scenario.until(() => machine.isUp);
+  }
+  await scenario.wait(2000);
   await write('a');
   await scenario.wait(20_000);
   expect(textOf(await scenario.send(second, 'KVD.CLUSTER', 'LOST', third.id))).toContain('2 of 3 members must agree');
