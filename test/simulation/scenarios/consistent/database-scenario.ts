@@ -32,16 +32,16 @@ export class DatabaseScenario extends Scenario {
   /** Chooses the messages that are lost. */
   drops: (delivery: Delivery) => boolean = () => false;
 
-  static async start(settings: Partial<Settings> = {}): Promise<DatabaseScenario> {
-    const scenario = new DatabaseScenario(settings);
+  static async start(settings: Partial<Settings> = {}, seed = 1): Promise<DatabaseScenario> {
+    const scenario = new DatabaseScenario(settings, seed);
     await scenario.boot();
     await scenario.settle();
     return scenario;
   }
 
   /** It ends with the test. */
-  constructor(settings: Partial<Settings> = {}) {
-    super(1, { ...SETTINGS, peerSecret: false, deleteGraceMs: undefined, consistent: true, ...settings });
+  constructor(settings: Partial<Settings> = {}, seed = 1) {
+    super(seed, { ...SETTINGS, peerSecret: false, deleteGraceMs: undefined, consistent: true, ...settings });
     this.workload.shards = settings.shards ?? 1;
     const leaders = new Leaders();
     const uninstall = installMessageTap((sender, envelope, receiver) => {
