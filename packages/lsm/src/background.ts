@@ -28,6 +28,7 @@ import { engineClosed, LsmError } from './errors.ts';
 import type { EngineEvent } from './event-hub.ts';
 import { messageOf } from './file-system/file-error.ts';
 import type { FileRemover } from './file-system/file-remover.ts';
+import { removeOutput } from './recovery/clean-up.ts';
 import type { Done } from './file-system/file-system.ts';
 import { isNoSpace } from './file-system/io-error.ts';
 import type { Health } from './health.ts';
@@ -548,7 +549,7 @@ export class Background {
 
   #giveUp(job: Job, problem: unknown): void {
     for (const [number, name] of outputsOf(job))
-      this.#dependencies.remover.remove(name, () => this.#dependencies.evict(number));
+      removeOutput(this.#dependencies, name, () => this.#dependencies.evict(number));
     this.#running.delete(workOf(job));
     if (this.#stopped) return this.#answerWaiting();
     this.counters.failures++;

@@ -277,6 +277,7 @@ async function build(base: Base, recovered: Recovered): Promise<EngineParts> {
     cleanUp(dependencies.fileSystem, directory, remover, {
       data: new Set(versions.current.files().map(({ number }) => number)),
       logNumber: logs.currentNumber,
+      formerLogNumbers: recovered.logNumbers,
       manifestNumber: versions.manifestNumber,
       foreign: recovered.foreign,
     });

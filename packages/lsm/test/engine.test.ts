@@ -453,7 +453,7 @@ describe('opening', () => {
   it('puts orphan tables into the trash, and never uses their numbers again', async () => {
     const machine = new Machine();
     await (await filled(machine)).close();
-    writeFile(machine.disk, '/db/000900.sst', bytes('orphan'));
+    writeFile(machine.disk, '/db/000900.sst', bytes('orphan kvdtable'));
     const engine = await machine.open();
     expect(machine.disk.readdir('/db/trash')).toEqual(['000900.sst']);
     await engine.flush();

@@ -22,7 +22,7 @@ export const INDEX_PAGE_BYTES: number = 128 * INDEX_ENTRY_BYTES;
 /** The index holds ids as u32, counted from the file's first. */
 export const ID_SPAN_MAX: number = 2 ** 32 - 1;
 const BLOB_FORMAT = 1;
-const MAGIC = Buffer.from('kvdblobs', 'latin1');
+export const BLOB_MAGIC: Buffer = Buffer.from('kvdblobs', 'latin1');
 const CHECKSUM_AT = 32;
 
 /** Both ends are included. */
@@ -129,7 +129,7 @@ export function encodeTail(
   footer.writeUInt32LE(Number(isRewritten), 24);
   footer.writeUInt32LE(BLOB_FORMAT, 28);
   footer.writeUInt32LE(tailChecksum(tail.subarray(indexBytes)), CHECKSUM_AT);
-  footer.set(MAGIC, CHECKSUM_AT + 4);
+  footer.set(BLOB_MAGIC, CHECKSUM_AT + 4);
   return tail;
 }
 
@@ -149,7 +149,7 @@ export function decodeBlobFooter(tail: Buffer): Omit<BlobMeta, 'number' | 'sizeB
 /** Checks the summary and the footer. Throws LSM_CORRUPTION, LSM_INCOMPATIBLE_FORMAT. */
 export function checkTail(tail: Buffer, expected: number, file: string): void {
   const footer = tail.subarray(-BLOB_FOOTER_BYTES);
-  if (!footer.subarray(CHECKSUM_AT + 4).equals(MAGIC)) throw corruptFile(file, 'footer', 'has no blob magic');
+  if (!footer.subarray(CHECKSUM_AT + 4).equals(BLOB_MAGIC)) throw corruptFile(file, 'footer', 'has no blob magic');
   for (const found of [tailChecksum(tail), footer.readUInt32LE(CHECKSUM_AT)])
     if (found !== expected)
       throw corruptFile(file, 'footer', `has a footer with checksum ${found}, expected ${expected}`);

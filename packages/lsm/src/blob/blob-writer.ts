@@ -3,6 +3,7 @@ import { Buffer } from 'node:buffer';
 import { blobFileName } from '../file-system/file-names.ts';
 import type { File, FileSystem } from '../file-system/file-system.ts';
 import { ioError } from '../file-system/io-error.ts';
+import { createUnfinished, nameFinished } from '../file-system/unfinished-files.ts';
 import { type BlobMeta, decodeBlobFooter, encodeTail, RECORD_TRAILER_BYTES } from './blob-format.ts';
 
 const BUFFER_BYTES = 256 * 1024;
@@ -62,6 +63,7 @@ export class BlobWriter {
     this.#flush();
     this.#use((file) => file.syncNow());
     this.#use((file) => file.close());
+    this.#guard(() => nameFinished(this.#fileSystem, this.#directory, this.#name));
     this.files.push({ number: this.#number, sizeBytes: this.#written, ...decodeBlobFooter(tail) });
     [this.#file, this.#ids, this.#offsets, this.#written] = [undefined, [], [], 0];
   }
@@ -77,6 +79,10 @@ export class BlobWriter {
 
   get #number(): number {
     return this.#outputs.fileNumbers[this.files.length] as number;
+  }
+
+  get #name(): string {
+    return blobFileName(this.#number);
   }
 
   /** Leaves space for a trailer in the buffer. */
@@ -98,12 +104,17 @@ export class BlobWriter {
   }
 
   #use(call: (file: File) => void): void {
-    const path = `${this.#directory}/${blobFileName(this.#number)}`;
-    try {
-      this.#file ??= this.#fileSystem.open(path, 'create');
+    this.#guard(() => {
+      this.#file ??= createUnfinished(this.#fileSystem, this.#directory, this.#name);
       call(this.#file);
+    });
+  }
+
+  #guard(work: () => void): void {
+    try {
+      work();
     } catch (error) {
-      throw ioError(error, 'write', path);
+      throw ioError(error, 'write', `${this.#directory}/${this.#name}`);
     }
   }
 }

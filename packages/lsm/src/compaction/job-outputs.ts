@@ -7,7 +7,8 @@ import type { BlobMeta } from '../blob/blob-format.ts';
 import { ValueSeparator } from '../blob/value-separator.ts';
 import { LsmError } from '../errors.ts';
 import { KIND_MERGE, kindAt } from '../encoding/internal-key.ts';
-import { tableFileName } from '../file-system/file-names.ts';
+import { tableFileName, unfinishedName } from '../file-system/file-names.ts';
+import { createUnfinished, nameFinished } from '../file-system/unfinished-files.ts';
 import type { File, FileSystem } from '../file-system/file-system.ts';
 import { ioError } from '../file-system/io-error.ts';
 import { compareUserKeys, type Fragment } from '../range-delete/fragment.ts';
@@ -28,7 +29,6 @@ export class JobOutputs {
   readonly tables: TableOutput[] = [];
   readonly #job: WritingJob;
   readonly #fileSystem: FileSystem;
-  readonly #created: string[] = [];
   #current: OpenOutput | undefined;
   /** Sorted and disjoint; those before `#nextFragment` are in tables, or are `#last`. */
   #fragments: readonly Fragment[] = [];
@@ -142,7 +142,9 @@ export class JobOutputs {
   abandon(): void {
     this.#separator?.writer.abandon();
     quietly(() => this.#current?.file.close());
-    for (const path of this.#created) quietly(() => this.#fileSystem.unlink(path));
+    const names = this.tables.map(({ fileNumber }) => tableFileName(fileNumber));
+    if (this.#current !== undefined) names.push(unfinishedName(tableFileName(this.#current.number)));
+    for (const name of names) quietly(() => this.#fileSystem.unlink(`${this.#job.directory}/${name}`));
   }
 
   #writer(): TableWriter {
@@ -158,10 +160,10 @@ export class JobOutputs {
         `job ${this.#job.id} needs more than its ${this.tables.length} output tables`,
       );
     }
-    const path = `${this.#job.directory}/${tableFileName(output.fileNumber)}`;
+    const name = tableFileName(output.fileNumber);
+    const path = `${this.#job.directory}/${name}`;
     this.#path = path;
-    const file = this.#fileSystem.open(path, 'create');
-    this.#created.push(path);
+    const file = createUnfinished(this.#fileSystem, this.#job.directory, name);
     const writer = new TableWriter(file, { ...this.#job.output, salt: output.salt });
     return { number: output.fileNumber, salt: output.salt, path, file, writer };
   }
@@ -173,8 +175,9 @@ export class JobOutputs {
       const output = this.#current;
       if (output === undefined) return;
       const summary = output.writer.finish();
-      this.#current = undefined;
       output.file.close();
+      nameFinished(this.#fileSystem, this.#job.directory, tableFileName(output.number));
+      this.#current = undefined;
       this.tables.push({ fileNumber: output.number, salt: output.salt, superseded: this.#superseded, ...summary });
       this.#superseded = 0;
     });

@@ -4,8 +4,11 @@
  */
 import { LOCK_FILE_NAME } from './directory-lock.ts';
 
+/** No other program is expected to use this prefix, so it proves that a file is the engine's. */
+const UNFINISHED = 'kvd-unfinished-';
+
 export const CURRENT_FILE = 'CURRENT';
-export const CURRENT_TEMPORARY_FILE = 'CURRENT.tmp';
+export const CURRENT_TEMPORARY_FILE: string = unfinishedName('CURRENT.tmp');
 /** Unreferenced tables and blob files found at open are moved here, and removed at the open after. */
 export const TRASH_DIRECTORY = 'trash';
 
@@ -21,7 +24,7 @@ const NAMES = {
 };
 
 export type FileName =
-  | { readonly type: keyof typeof NAMES; readonly number: number }
+  | { readonly type: keyof typeof NAMES | 'unfinished'; readonly number: number }
   | { readonly type: 'current' | 'temporary' | 'unknown' };
 
 export function tableFileName(number: number): string {
@@ -45,10 +48,15 @@ export function markerFileName(number: number): string {
   return `INGESTED-${pad(number)}`;
 }
 
+/** The name of a file while it is being written. */
+export function unfinishedName(name: string): string {
+  return `${UNFINISHED}${name}`;
+}
+
 /** What a name stands for. Names that the engine does not make are `unknown`, and are left alone. */
 export function parseFileName(name: string): FileName {
   if (name === CURRENT_FILE) return { type: 'current' };
-  if (TEMPORARY.test(name)) return { type: 'temporary' };
+  if (name.startsWith(UNFINISHED)) return parseUnfinished(name.slice(UNFINISHED.length));
   const manifest = /^MANIFEST-(\d{6,16})$/.exec(name);
   if (manifest !== null) return numbered('manifest', manifest[1] as string, name);
   const marker = /^INGESTED-(\d{6,16})$/.exec(name);
@@ -71,6 +79,12 @@ export function isEngineFile(name: string): boolean {
 export function numberOfFile(type: 'table' | 'blob', path: string | undefined): number | undefined {
   const name = parseFileName(path?.slice(path.lastIndexOf('/') + 1) ?? '');
   return name.type === type ? name.number : undefined;
+}
+
+function parseUnfinished(name: string): FileName {
+  if (TEMPORARY.test(name)) return { type: 'temporary' };
+  const file = parseFileName(name);
+  return 'number' in file ? { type: 'unfinished', number: file.number } : { type: 'unknown' };
 }
 
 function numbered(type: keyof typeof NAMES, digits: string, name: string): FileName {

@@ -26,6 +26,7 @@ import {
   mayBeLockFile,
 } from './directory-lock.ts';
 import { errorCode, fileError } from './file-error.ts';
+import { CURRENT_FILE, unfinishedName } from './file-names.ts';
 
 /** How often a holder checks whether it was asked, and whether the file is still its own. */
 const LOOK_MS = 1000;
@@ -51,6 +52,7 @@ export class NodeDirectoryLock implements DirectoryLock {
   static async take(directory: string, ownerToken: string, abstractSockets: boolean): Promise<NodeDirectoryLock> {
     const identity = directoryIdentity(directory);
     if (heldHere.has(identity)) throw directoryBusy(directory, readHolder(directory));
+    refuseLevelDb(directory);
     heldHere.add(identity);
     let socket: net.Server | undefined;
     try {
@@ -152,6 +154,14 @@ function directoryIdentity(directory: string): string {
   return `${dev}-${ino}`;
 }
 
+/** LevelDB and RocksDB have an empty `LOCK`, which looks like a torn one of the engine. Their CURRENT has no checksum. */
+function refuseLevelDb(directory: string): void {
+  const path = join(directory, CURRENT_FILE);
+  const stats = fs.statSync(path, { throwIfNoEntry: false });
+  if (!stats?.isFile() || stats.size > 64 || !/^MANIFEST-\d+\n$/.test(fs.readFileSync(path, 'latin1'))) return;
+  throw fileError('EEXIST', 'lock', directory, 'it holds a LevelDB or RocksDB database; choose an empty directory');
+}
+
 function bindAbstractSocket(directory: string, identity: string): Promise<net.Server> {
   const server = net.createServer((connection) => connection.destroy());
   return new Promise((resolve, reject) => {
@@ -224,7 +234,7 @@ function writeLockFile(directory: string, holder: LockHolder): void {
     if (errorCode(error) !== 'EEXIST') throw error;
     if (!mayBeLockFile(fs.readFileSync(path, 'utf8')))
       throw fileError('EEXIST', 'lock', path, 'another program made this file; choose an empty directory');
-    const temporary = `${path}.${process.pid}.tmp`;
+    const temporary = join(directory, unfinishedName(`${LOCK_FILE_NAME}.${process.pid}.tmp`));
     writeWhole(temporary, text, 'w');
     fs.renameSync(temporary, path);
   }

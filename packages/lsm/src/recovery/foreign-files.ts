@@ -1,6 +1,6 @@
 /**
- * Recognizes other programs' files that are named like the engine's, such as `20270108.log`. Recovery neither reads nor
- * removes them.
+ * Recognizes other programs' files by a number that is far too large, such as `20270108.log`. Recovery does not read
+ * them, and their numbers do not count as issued.
  *
  * The engine issues file numbers one by one, so its files are close to the MANIFEST's next number. Only a long series of
  * failed jobs can leave a gap, and a log beyond such a gap is still known by its magic.

@@ -58,6 +58,8 @@ export interface Recovered {
   readonly carried: readonly LogRecord[];
   /** The names of other programs' files that look like the engine's. */
   readonly foreign: ReadonlySet<string>;
+  /** The logs that were read. */
+  readonly logNumbers: readonly number[];
   readonly manifestNumber: number;
   readonly report: RecoveryReport;
 }
@@ -92,6 +94,7 @@ export async function recover(dependencies: RecoveryDependencies): Promise<Recov
     arenas,
     carried,
     foreign,
+    logNumbers: history.numbers,
     manifestNumber: found.manifestNumber,
     report,
   };
@@ -144,7 +147,11 @@ function readState({ fileSystem, directory, options }: RecoveryDependencies, nam
 function assertNeverUsed(names: readonly string[]): void {
   const data = names.find((name) => ['log', 'table', 'blob'].includes(parseFileName(name).type));
   if (data === undefined) return;
-  throw corruptFile(CURRENT_FILE, 'manifest', `is missing, but there is ${data}`);
+  throw corruptFile(
+    CURRENT_FILE,
+    'manifest',
+    `is missing, but there is ${data}; if another program made that file, choose an empty directory`,
+  );
 }
 
 function readCurrent(fileSystem: FileSystem, directory: string): number {

@@ -49,7 +49,7 @@ export function indexBlockBytesOf(level: number): number {
   return level < DEEP_INDEX.level ? INDEX_BLOCK_BYTES : DEEP_INDEX.blockBytes;
 }
 
-const MAGIC = Buffer.from('kvdtable', 'latin1');
+export const TABLE_MAGIC: Buffer = Buffer.from('kvdtable', 'latin1');
 /** Incompatible feature bit: the table holds range deletes, and perhaps nothing else. */
 export const FEATURE_RANGE_DELETES = 1;
 /** Incompatible feature bit: the table refers to values in blob files. */
@@ -91,13 +91,13 @@ export function encodeFooter(footer: Footer, hasReferences = false): Buffer {
   bytes.writeUInt32LE(features, INCOMPATIBLE_AT);
   bytes.writeUInt32LE(TABLE_FORMAT, 64);
   bytes.writeUInt32LE(crc32(bytes.subarray(0, CHECKSUM_AT)), CHECKSUM_AT);
-  bytes.set(MAGIC, MAGIC_AT);
+  bytes.set(TABLE_MAGIC, MAGIC_AT);
   return bytes;
 }
 
 /** Throws LSM_CORRUPTION, or LSM_INCOMPATIBLE_FORMAT for a table of a newer version. `file` is for the message. */
 export function decodeFooter(bytes: Buffer, file: string): Footer {
-  if (!bytes.subarray(MAGIC_AT).equals(MAGIC)) throw damagedFooter(file, 'has no table magic');
+  if (!bytes.subarray(MAGIC_AT).equals(TABLE_MAGIC)) throw damagedFooter(file, 'has no table magic');
   const expected = bytes.readUInt32LE(CHECKSUM_AT);
   const found = crc32(bytes.subarray(0, CHECKSUM_AT));
   if (found !== expected) throw damagedFooter(file, `has checksum ${found}, expected ${expected}`);

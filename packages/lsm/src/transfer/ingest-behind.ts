@@ -15,6 +15,8 @@ import { userKeyOf } from '../encoding/internal-key.ts';
 import { type Engine, partsOf } from '../engine.ts';
 import type { EngineParts } from '../engine-parts.ts';
 import { markerFileName, tableFileName } from '../file-system/file-names.ts';
+import { createUnfinished, nameFinished } from '../file-system/unfinished-files.ts';
+import { removeOutput } from '../recovery/clean-up.ts';
 import { typed } from '../file-system/io-error.ts';
 import { SYNC_PIECE_BYTES } from '../file-system/piecewise-sync.ts';
 import { called, nextTurn } from '../promises.ts';
@@ -74,7 +76,11 @@ export async function ingestBehind(engine: Engine, ingestion: Ingestion): Promis
     throw typed(error, 'ingest into', directory);
   } finally {
     // After a failure or a close, the next open decides by the MANIFEST.
-    if (marker === undefined && health.refusal === undefined) parts.remover.remove(tableFileName(table.number));
+    if (marker === undefined && health.refusal === undefined)
+      removeOutput(
+        { fileSystem: parts.dependencies.fileSystem, directory, remover: parts.remover },
+        tableFileName(table.number),
+      );
   }
 }
 
@@ -95,7 +101,7 @@ function levelFor(parts: EngineParts, version: Version, table: TableMeta, ingest
 async function writeFile(parts: EngineParts, name: string, bytes: Buffer): Promise<void> {
   const { fileSystem, timers } = parts.dependencies;
   if (parts.health.refusal !== undefined) throw parts.health.refusal;
-  const file = fileSystem.open(`${parts.directory}/${name}`, 'create');
+  const file = createUnfinished(fileSystem, parts.directory, name);
   try {
     for (let at = 0; at < bytes.length; at += WRITE_BYTES_PER_TURN) {
       await (at > 0 && at % SYNC_PIECE_BYTES === 0 ? called((done) => file.sync(done)) : nextTurn(timers));
@@ -105,6 +111,7 @@ async function writeFile(parts: EngineParts, name: string, bytes: Buffer): Promi
   } finally {
     file.close();
   }
+  nameFinished(fileSystem, parts.directory, name);
   await called((done) => fileSystem.syncDirectoryAsync(parts.directory, done));
 }
 

@@ -2,7 +2,7 @@
  * CURRENT names the MANIFEST in force: `MANIFEST-000007 89abcdef\n`, the name and its CRC-32 in hex. It is replaced by
  * rename, in an order that leaves, whatever the moment of a power failure, the old MANIFEST or the new one in force:
  *
- *   MANIFEST synced → directory synced → CURRENT.tmp synced → renamed → directory synced → old MANIFEST removed
+ *   MANIFEST synced → directory synced → next CURRENT synced → renamed → directory synced → old MANIFEST removed
  */
 import { Buffer } from 'node:buffer';
 import { crc32 } from '../encoding/checksum.ts';

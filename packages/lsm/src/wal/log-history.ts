@@ -16,6 +16,8 @@ import { checkDurablePart, type LogContents, readLog } from './log-reader.ts';
 export interface LogHistory {
   /** Those that count, in order; of the last one, the records up to its end. */
   readonly logs: readonly LogContents[];
+  /** Every log that was found, also those after the end of the history. */
+  readonly numbers: readonly number[];
   readonly cleanShutdown: boolean;
   readonly isEmpty: boolean;
   readonly bytesTruncated: number;
@@ -39,10 +41,17 @@ export function readLogs(
   );
 }
 
-/** A file that was made for the next log and never begun: another became that log, and its header names the log before. */
-function isUnused({ logNumber, sizeBytes }: LogContents, logs: readonly LogContents[], listed: readonly LogState[]) {
-  const isNamed = logs.some(({ header }) => header?.previousLogNumber === logNumber);
-  return sizeBytes === 0 && !isNamed && !listed.some(({ number }) => number === logNumber);
+/**
+ * A file that holds nothing of a log, and that nothing refers to. It was made for the next log and never begun, or it is
+ * another program's.
+ */
+function isUnused(
+  { logNumber, header, behind }: LogContents,
+  logs: readonly LogContents[],
+  listed: readonly LogState[],
+) {
+  const isNamed = logs.some((log) => log.header?.previousLogNumber === logNumber);
+  return header === undefined && behind.length === 0 && !isNamed && !listed.some(({ number }) => number === logNumber);
 }
 
 /**
@@ -79,6 +88,7 @@ function judge(logs: readonly LogContents[], listed: readonly LogState[]): LogHi
   const last = counted.at(-1);
   return {
     logs: counted,
+    numbers: logs.map(({ logNumber }) => logNumber),
     // An empty log behind it was made by an open that came no further.
     cleanShutdown: last?.ending === 'clean' && dropped.every((log) => log.records.length === 0),
     isEmpty: logs.length === 0,

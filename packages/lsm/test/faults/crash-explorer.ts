@@ -8,6 +8,7 @@
 import type { Engine } from '../../src/engine.ts';
 import type { EngineOptions } from '../../src/options.ts';
 import type { CrashOptions, MemoryFileSystem } from '../../src/testing/memory-file-system.ts';
+import { isOwnFile } from '../../src/recovery/own-files.ts';
 import { LOG_HEADER_BYTES } from '../../src/wal/log-format.ts';
 import { SeededRandom } from '../../src/testing/seeded-random.ts';
 import { WriteBatch } from '../../src/writes/write-batch.ts';
@@ -219,7 +220,7 @@ export class CrashExplorer {
   }
 }
 
-/** Tables in force, and no others; one MANIFEST. */
+/** Tables in force, and no others; one MANIFEST, apart from those that a crash has left without their magic. */
 function checkFiles(process: SimulatedProcess, engine: Engine, { story }: Expected): void {
   const names = process.disk.readdir(DIRECTORY);
   const tables = engine.stats().levels.reduce((sum, level) => sum + level.tables, 0);
@@ -228,7 +229,9 @@ function checkFiles(process: SimulatedProcess, engine: Engine, { story }: Expect
     throw new CrashViolation(`${story}: ${found} table files, ${tables} in force: ${names.join(' ')}`);
   if (names.filter((name) => name.endsWith('.blob')).length !== engine.stats().blobs.files)
     throw new CrashViolation(`${story}: not all blob files are in force: ${names.join(' ')}`);
-  const manifests = names.filter((name) => name.startsWith('MANIFEST')).length;
+  const manifests = names.filter(
+    (name) => name.startsWith('MANIFEST') && isOwnFile(process.disk, DIRECTORY, name),
+  ).length;
   if (manifests !== 1) throw new CrashViolation(`${story}: ${manifests} MANIFEST files: ${names.join(' ')}`);
 }
 

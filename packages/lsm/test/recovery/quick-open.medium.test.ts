@@ -37,7 +37,9 @@ test('long logs are served before they are flushed, and survive a power failure 
   await using engine = await machine.open(OPTIONS);
   await engine.settled();
   expectAllBatches(engine);
-  await expect.poll(() => machine.disk.readdir(DIRECTORY).filter((name) => name.endsWith('.log'))).toHaveLength(1);
+  // An empty log that the power failure has left may stay.
+  const isUsedLog = (name: string) => name.endsWith('.log') && machine.disk.size(`${DIRECTORY}/${name}`) !== 0;
+  await expect.poll(() => machine.disk.readdir(DIRECTORY).filter(isUsedLog)).toHaveLength(1);
 });
 
 test.each(['drop-all', 'keep-all', 'random'] as const)(

@@ -50,7 +50,7 @@ it.each([
   'an ingestion that meets %s fails alone, with %s, when %s cannot be made (the engine took no more writes)',
   async (code, expected, file) => {
     const { machine, engine } = await ingesting();
-    const files = () => machine.disk.readdir('/db').filter((name) => name !== 'CURRENT.tmp');
+    const files = () => machine.disk.readdir('/db').filter((name) => !name.endsWith('CURRENT.tmp'));
     const [before, openBefore] = [files(), machine.disk.openFiles];
     machine.disk.onCall = ({ operation, path }) =>
       operation === 'open' && path.includes(file) ? fileError(code, operation, path) : undefined;
