@@ -42,6 +42,8 @@ export interface RunningNode {
 }
 
 export interface StartOptions {
+  /** A memory limit that the process cannot see in its cgroups, such as that of its ECS task. */
+  readonly outerLimitBytes?: number | undefined;
   /** Once it resolves, a node that has not started yet is stopped, and `startNode` rejects with NODE_STOPPED. */
   readonly stopped?: Promise<unknown>;
   /** Clients come from another process, which listens in place of this one. */
@@ -63,7 +65,7 @@ const POLL_MS = 20;
  */
 export async function startNode(
   config: NodeConfig,
-  { stopped, handed, waitsToJoin, webConsole }: StartOptions = {},
+  { stopped, handed, outerLimitBytes, waitsToJoin, webConsole }: StartOptions = {},
 ): Promise<RunningNode> {
   const resolved = resolveConfig(config);
   Buffer.poolSize = POOLED_BYTES;
@@ -72,6 +74,7 @@ export async function startNode(
     logForm: resolved.logFormat,
     threadHeapBytes: memoryShares(resolved.maxMemoryBytes).threadHeapBytes,
     handed,
+    outerLimitBytes,
     tls: resolved.tlsCertFile === '' ? undefined : { ...resolved, clientMemory: memoryPlan(resolved).tlsClients },
   });
   const pauses = new PauseWatch(real);

@@ -13,8 +13,9 @@ import type { Terminal } from '../terminal.ts';
 import { packageVersion } from '../version.ts';
 import { addCertsCommand } from './certs.ts';
 import { recordedClusterState } from './cluster-state-file.ts';
-import { defaultMemoryBytes } from './default-memory.ts';
+import { defaultMemoryBytes, limitForDefault } from './default-memory.ts';
 import { addDatabaseCommands } from './db/program.ts';
+import { ecsTaskLimitBytes } from './ecs-task.ts';
 import { beginWithHeapFlags } from './heap-limit.ts';
 
 /** `kvd`: runs one node, or a cluster of them on this machine, and maintains their files. */
@@ -30,13 +31,16 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
     .addOption(new Option('--handed [processes]').hideHelp())
     .action(async () => {
       const files = new InputFiles(environment);
+      const taskLimit = await ecsTaskLimitBytes(environment);
       const settings = settingsOf(start, nodeSettings, environment, files, {
         warnings,
         defaults: {
-          'max-memory-bytes': ({ cores }) => defaultMemoryBytes(cores as number),
+          'max-memory-bytes': ({ cores }) => defaultMemoryBytes(cores as number, limitForDefault(taskLimit)),
           'cluster-state': (others) => recordedClusterState(others['cluster-state-file'] as string | undefined),
         },
       });
+      if (typeof taskLimit !== 'number')
+        warnings.push(`${taskLimit.message}: no request gets memory beyond max-memory-bytes`);
       const supervised = start.opts()['supervised'] === true;
       const processes: string | true | undefined = start.opts()['handed'];
       const isHanded = processes !== undefined;
@@ -57,7 +61,8 @@ export function createKvdProgram(terminal: Terminal, environment: NodeJS.Process
         ? { port: settings.port, processes: processes === true ? 1 : Number(processes) }
         : undefined;
       const dependencies = await processDependencies({ supervised, handed }, terminal);
-      terminal.exitCode = await runNode(settings, dependencies, terminal);
+      const outerLimitBytes = typeof taskLimit === 'number' ? taskLimit : 0;
+      terminal.exitCode = await runNode(settings, { ...dependencies, outerLimitBytes }, terminal);
     });
 
   const dev = addSettingFlags(program.command('dev').description('run a cluster on this machine'), devSettings);

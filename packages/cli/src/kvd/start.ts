@@ -29,6 +29,8 @@ export interface StartDependencies {
   readonly handed?: HandedConnections | undefined;
   /** True if the process that started the node cleans up after it. */
   readonly isSupervised?: boolean;
+  /** A memory limit that the process cannot see in its cgroups, such as that of its ECS task. */
+  readonly outerLimitBytes?: number | undefined;
   announce(line: string): void;
   /** The node asks to join its cluster, and waits. */
   waitsToJoin(): void;
@@ -95,6 +97,7 @@ async function startOrExplain(
     node = await dependencies.startNode(config, {
       stopped,
       handed,
+      outerLimitBytes: dependencies.outerLimitBytes,
       waitsToJoin: dependencies.waitsToJoin,
       webConsole: lazyConsole(settings),
     });

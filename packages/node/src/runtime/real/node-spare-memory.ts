@@ -11,15 +11,21 @@ const VALID_MS = 20;
 const LIMIT_VALID_MS = 1000;
 
 export class NodeSpareMemory {
+  readonly #outerLimitBytes: number;
   #bytes = 0;
   #readAtMs = -Infinity;
   #limit = { bytes: Infinity, readAtMs: -Infinity };
+
+  /** `outerLimitBytes` is a limit that the process cannot see in its cgroups. */
+  constructor(outerLimitBytes: number = Infinity) {
+    this.#outerLimitBytes = outerLimitBytes;
+  }
 
   /** The memory is shared among this many processes. */
   bytes(processes: number): number {
     if (performance.now() < this.#readAtMs + VALID_MS) return this.#bytes;
     if (performance.now() >= this.#limit.readAtMs + LIMIT_VALID_MS)
-      this.#limit = { bytes: memoryLimitBytes(), readAtMs: performance.now() };
+      this.#limit = { bytes: Math.min(this.#outerLimitBytes, memoryLimitBytes()), readAtMs: performance.now() };
     // `process.availableMemory` would count a container's page cache as taken.
     this.#bytes = Math.min(freemem() / processes, this.#limit.bytes / processes - process.memoryUsage.rss());
     this.#readAtMs = performance.now();

@@ -23,6 +23,8 @@ export interface RealRuntimeOptions {
    * @default 0, which leaves it to Node
    */
   readonly threadHeapBytes?: number;
+  /** A memory limit that the process cannot see in its cgroups, such as that of its ECS task. */
+  readonly outerLimitBytes?: number | undefined;
   readonly handed?: HandedConnections | undefined;
   readonly tls?: TlsSettings | undefined;
 }
@@ -42,7 +44,7 @@ export function createRealRuntime(options: RealRuntimeOptions): RealRuntime {
   const tls = options.tls && new NodeTls(options.tls, { clock, log });
   const network = new NodeNetwork(options.handed, tls);
   const fileSystem = new NodeFileSystem();
-  const spareMemory = new NodeSpareMemory();
+  const spareMemory = new NodeSpareMemory(options.outerLimitBytes);
   const tasks = new WorkerRunner({ heapBytesMax: options.threadHeapBytes ?? 0 });
   return {
     clock,
