@@ -380,6 +380,7 @@ export class KvdNode {
     nodeCaches.start();
     parts.flushes.start();
     parts.consistent.start();
+    parts.lateWrites.wake();
     parts.sweeper.wake();
     parts.formerSlots.wake();
     parts.expiry.start();

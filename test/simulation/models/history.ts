@@ -206,6 +206,21 @@ export class History {
     }
   }
 
+  /**
+   * A member that had missed a flush has copied a value of the key into this generation. Any earlier write of the key may be
+   * part of that value, and none is promised to be.
+   */
+  noteCopied(key: string, generation: number): void {
+    for (const write of this.writesOf(key)) {
+      if (write.madeIn.generation >= generation) continue;
+      write.excused = true;
+      Object.assign(write.madeIn, { generation });
+    }
+    for (const births of [this.#tombstones, this.#deltas, this.#deadlines])
+      for (const birth of births.get(key) ?? [])
+        if (birth.generation < generation) Object.assign(birth, { generation });
+  }
+
   /** The commit in which these were seen was refused: they are nowhere, and have taken the place of nothing. */
   forget(key: string, births: ReadonlySet<ValueBirth>): void {
     const lists = [

@@ -83,6 +83,8 @@ export class StoreTap {
   readonly #history: History;
   readonly #nowMs: () => number;
   readonly #dots = new Map<string, string>();
+  /** The latest generation in which each dot was stored. */
+  readonly #generations = new Map<string, number>();
   readonly #deadlineDots = new Map<string, number>();
   readonly #expected = new WeakMap<FileSystem, { readonly node: number; readonly opened: (engine: Engine) => void }>();
   readonly #reader = new BatchReader();
@@ -382,6 +384,9 @@ export class StoreTap {
     const what = value.tombstone ? 'tombstone' : `${value.delta ? 'delta ' : ''}${value.checksum}/${value.lengthBytes}`;
     const meaning = `${key} ${value.hybridTime} ${what}`;
     this.#deadlines(node, { key, generation, record }, value);
+    const before = this.#generations.get(dot);
+    if (before === undefined || before < generation) this.#generations.set(dot, generation);
+    if (before !== undefined && before < generation) this.#history.noteCopied(key, generation);
     const known = this.#dots.get(dot);
     if (known !== undefined) examined('I2 dots of values');
     if (known === undefined) {

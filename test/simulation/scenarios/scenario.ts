@@ -74,6 +74,11 @@ export class Scenario {
     return this.cluster.machines[index] as Machine;
   }
 
+  /** The generation of the database that the machine has stored durably. */
+  generationOnDisk(index: number, database: number): number {
+    return this.#tap.holdings[index]?.table.durable.generationOf(database) ?? 0;
+  }
+
   async boot(): Promise<void> {
     this.cluster.startAll();
     await this.until(() => this.cluster.up.length === this.cluster.machines.length);

@@ -2,6 +2,7 @@
 import type { DriverParts } from '../always-writable/driver/driver-parts.ts';
 import type { EmptiedCollections } from '../always-writable/maintenance/expiry/emptied-collections.ts';
 import type { GenerationSweeper } from '../always-writable/maintenance/expiry/generation-sweeper.ts';
+import type { LateWrites } from '../always-writable/maintenance/expiry/late-writes.ts';
 import type { KeptFlushes } from '../backup/kept-flushes.ts';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
 import type { ClusterServices } from '../database/cluster-services.ts';
@@ -16,6 +17,7 @@ export interface NodeParts extends DriverParts, Pick<MessagingParts, 'holds' | '
   readonly consistent: ConsistentDatabases;
   readonly flushes: KeptFlushes;
   readonly versions: MemberVersions;
+  readonly lateWrites: LateWrites;
   readonly sweeper: GenerationSweeper;
   readonly emptiedCollections: EmptiedCollections;
 }

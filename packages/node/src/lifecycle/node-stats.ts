@@ -36,7 +36,10 @@ export function nodeStats(parts: NodeParts, all: NodeMachines, running: Running,
       // Deprecated. A node with a wrong clock uses the time of the others, so it refuses no write.
       lww_clock_refusals: 0,
       ...prefixed('keyspaces', cluster.keyspaces.counters),
-      ...prefixed('swept', { ...parts.sweeper.counters, databasesPending: parts.sweeper.pending }),
+      ...prefixed('swept', {
+        ...parts.sweeper.counters,
+        databasesPending: parts.sweeper.pending + parts.lateWrites.pending,
+      }),
       ...prefixed('expiry', parts.expiry.counters),
       expiry_keys: parts.keeper.expiredKeys + parts.rules.expiredOnArrival + messaging.events.expiredKeys,
       ...prefixed('ring', cluster.changes.counters),

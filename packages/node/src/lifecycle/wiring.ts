@@ -11,6 +11,7 @@ import { TransferMeter } from '../always-writable/maintenance/bootstrap/transfer
 import { LoadTables } from '../always-writable/maintenance/bulk-load/load-tables.ts';
 import { AFTER_ALL_OWNERS, EmptiedCollections } from '../always-writable/maintenance/expiry/emptied-collections.ts';
 import { GenerationSweeper } from '../always-writable/maintenance/expiry/generation-sweeper.ts';
+import { LateWrites } from '../always-writable/maintenance/expiry/late-writes.ts';
 import { Expiry } from '../always-writable/maintenance/expiry/tombstones-and-expiry.ts';
 import { CorruptionRepair } from '../always-writable/maintenance/scrub/corruption-repair.ts';
 import { ALL_SLOTS, Recount } from '../always-writable/maintenance/scrub/recount.ts';
@@ -166,7 +167,16 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     sweeper.wake(),
   );
   const probe = (name: string): void => runtime.probe?.(name);
-  const sweeper: GenerationSweeper = new GenerationSweeper({ ...known, timers, background, keeper, flushes, probe });
+  const lateWrites: LateWrites = new LateWrites({
+    ...{ ...known, timers, background: scheduler.catchUp, keyspaces, placement, dots, log: runtime.log },
+    merges: () => replica.merges,
+    old: () => stable.old,
+    onReleased: () => sweeper.wake(),
+  });
+  const needed = {
+    oldestNeeded: (database?: number) => Math.min(flushes.oldestNeeded(database), lateWrites.oldestNeeded(database)),
+  };
+  const sweeper = new GenerationSweeper({ ...known, timers, background, keeper, flushes: needed, probe });
   keyspaces.onGeneration((database, generation) => {
     if (databases.list.includes(database)) runtime.log('info', 'database-emptied', { database, generation });
     keeper.raised(database);
@@ -193,6 +203,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   running.copies = copies;
   const stable = (stableTime = new StableTime({
     ...{ engine, clock, placement, copies, graceMs: config.deleteGraceMs, isNew: host.beganEmpty },
+    hasLateWrites: () => lateWrites.pending > 0,
     onOldDirectory: () => forgetCopies(running, copies),
   }));
   const others = (): string[] => placement.ring.members.flatMap(({ id, isLost }) => (id === self || isLost ? [] : id));
@@ -290,9 +301,10 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   };
   const store = new LocalReplicaStore(storeParts);
   const backgroundStore = new LocalReplicaStore({ ...storeParts, isBackground: true });
-  const formerSlots = new FormerSlots({ ...shard, replica, store, flushes });
+  const formerSlots = new FormerSlots({ ...shard, replica, store, flushes: needed });
   running.jobs = [
     scheduler,
+    lateWrites,
     sweeper,
     counting,
     expiry,
@@ -402,6 +414,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     gone,
     caches,
     emptiedCollections,
+    lateWrites,
     sweeper,
     flushes,
     incarnations,

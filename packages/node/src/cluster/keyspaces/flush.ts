@@ -5,11 +5,14 @@
  *   ask all members what they know ─► all have answered ─► one generation more, here ─► given to all ─► all hold it durably: ok
  *                                  └► not all: refused, nothing was done                             └► not all: indeterminate
  *
- * All members are needed because one that has not heard would keep acknowledging writes in the old generation, which
- * would then be dropped. They are asked first because a write acknowledged before this FLUSH may be in a generation
- * that this node has not heard of yet, and the new generation must be above that one.
+ * All members are needed because one that has not heard would keep serving the old generation. They are asked first
+ * because a write acknowledged before this FLUSH may be in a generation that this node has not heard of yet, and the new
+ * generation must be above that one. Their answers also move this node's hybrid time past all their earlier writes.
+ *
+ * A member that misses the flush all the same keeps the writes from after its time (maintenance/expiry/late-writes.ts).
  */
 import { type DatabaseLayout, layoutOf, nextGeneration, shardsOf } from './database-layout.ts';
+import { withFlushTime } from './flush-times.ts';
 import type { KeyspaceSpread, SpreadResult } from './spread.ts';
 
 /** What became of a FLUSH. `failed`: nothing was dropped; `indeterminate`: it is on its way, and reaches all in the end. */
@@ -41,13 +44,14 @@ export function flush(spread: KeyspaceSpread, request: FlushRequest, done: (outc
 }
 
 function raise(spread: KeyspaceSpread, request: FlushRequest, done: (outcome: FlushOutcome) => void): void {
+  const { databases, timeoutMs } = request;
   spread.change(
-    (table) =>
-      request.databases.reduce(
-        (raised, each) => raised.withGeneration(each, flushed(raised.generationOf(each), request)),
-        table,
-      ),
-    request.timeoutMs,
+    (table, stamp) =>
+      databases.reduce((before, database) => {
+        const after = before.withGeneration(database, flushed(before.generationOf(database), request));
+        return after === before ? before : withFlushTime(after, { database, timeoutMs }, stamp);
+      }, table),
+    timeoutMs,
     (error, result) => done(error === undefined ? raised(result) : notStored(error)),
   );
 }
@@ -63,7 +67,7 @@ function raised({ missing, holders }: SpreadResult): FlushOutcome {
   const who = missing.join(', ');
   return {
     status: 'indeterminate',
-    detail: `the flush is on its way: ${who} has not confirmed it, and writes there are also dropped until it does`,
+    detail: `the flush is on its way: ${who} has not confirmed it, and serves the earlier keys until it does`,
   };
 }
 

@@ -46,7 +46,7 @@ export class KeyspaceRegistry {
   readonly #deps: KeyspaceRegistryDependencies;
   readonly #generationListeners: ((database: number, generation: number) => void)[] = [];
   readonly #listeners: (() => void)[] = [];
-  #prepare: ((table: KeyspaceTable, batch: WriteBatch) => void) | undefined;
+  readonly #prepareListeners: ((table: KeyspaceTable, batch: WriteBatch) => void)[] = [];
   #table: KeyspaceTable;
   #queue: Queued[] = [];
   #isCommitting = false;
@@ -80,7 +80,7 @@ export class KeyspaceRegistry {
 
   /** The listener may add to the batch that stores a new table. The old table is still the current one. */
   onPrepare(listener: (table: KeyspaceTable, batch: WriteBatch) => void): void {
-    this.#prepare = listener;
+    this.#prepareListeners.push(listener);
   }
 
   /** Called when a database's generation has risen, once that is durable here and before whoever asked for it is answered. */
@@ -142,7 +142,7 @@ export class KeyspaceRegistry {
     this.#isCommitting = true;
     this.#isUnsaved = false;
     const batch = new WriteBatch().useReserve().put(TABLE_KEY, table.encode());
-    this.#prepare?.(table, batch);
+    for (const listener of this.#prepareListeners) listener(table, batch);
     this.#deps.engine.commit(batch, 'sync', (error) => {
       this.#isCommitting = false;
       if (error === undefined) this.#adopt(table);

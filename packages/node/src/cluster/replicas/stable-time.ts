@@ -36,6 +36,8 @@ export interface StableTimeDependencies {
   readonly onOldDirectory: () => void;
   /** This process has created the directory, so it holds nothing from an earlier time. */
   readonly isNew: boolean;
+  /** Whether this node has writes that are still outside their database's current generation. */
+  readonly hasLateWrites?: () => boolean;
 }
 
 export class StableTime {
@@ -129,7 +131,7 @@ export class StableTime {
     const { change } = placement.ring;
     const isSettled = (change === undefined || change.state === 'staged') && copies.leaving === 0;
     this.#stability.advance(nowMs, {
-      isClear: isSettled && keeping().length === 0,
+      isClear: isSettled && keeping().length === 0 && this.#deps.hasLateWrites?.() !== true,
       isWhole: !copies.isAnyMissing(),
       comparedSinceMs,
       passed: hybridTimeOf(Math.max(0, clock.passedMs() - graceMs)),

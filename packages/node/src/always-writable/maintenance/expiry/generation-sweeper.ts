@@ -13,16 +13,16 @@
  *
  * Tenures: an actor that says "(A, c)" of a record must hold all that A issued for it up to c. That is why dropping
  * data ends tenures elsewhere. Here it need not. The claim is about one record, a record is identified by its address,
- * and the address contains the generation. This node never again coordinates, merges or reads a record of an older
+ * and the address contains the generation. This node never again coordinates, merges or serves a record of an older
  * generation, because generations never fall and are durable before they take effect. So nobody needs A to hold those
  * records. The dots of the new generation's records were issued later, with counters that no old context covers.
  */
 import { Buffer } from 'node:buffer';
 import { WriteBatch } from '@kvd/lsm';
-import { FAMILY, familyPrefix, localKey, prefixEnd, SLOT_MAX, slotOfAddress, slotPrefix } from '@kvd/replication';
+import { FAMILY, localKey, prefixEnd, SLOT_MAX, slotOfAddress, slotPrefix } from '@kvd/replication';
 import { BackgroundJob } from '../../../resources/background.ts';
 import type { JobDependencies } from '../../replica/dependencies.ts';
-import { PLACE_BYTES } from '../../replica/records/known-address.ts';
+import { placeOf } from '../../replica/records/known-address.ts';
 
 /** A step ends after this many deletes: about a millisecond of work. */
 const DELETES_PER_STEP = 128;
@@ -112,7 +112,7 @@ export class GenerationSweeper {
     return this.#deps.databases.list.filter((each) => (this.#marks.get(each) ?? 0) < this.#firstKept(each));
   }
 
-  /** The present generation, or an earlier one that still waits for its checkpoint. */
+  /** The present generation, or an earlier one that still waits for its checkpoint or has late writes. */
   #firstKept(database: number): number {
     const { generations, flushes } = this.#deps;
     return Math.min(generations.generationOf(database), flushes?.oldestNeeded(database) ?? Infinity);
@@ -195,11 +195,6 @@ export class GenerationSweeper {
     this.#pass = undefined;
     this.#next.after(PAUSE_AFTER_ERROR_MS);
   }
-}
-
-/** The first key that a generation of the database can have in a slot. */
-function placeOf(slot: number, keyspace: number, generation: number): Buffer {
-  return familyPrefix({ slot, keyspace, generation }, FAMILY.records).subarray(0, PLACE_BYTES);
 }
 
 function markOf(database: number): Buffer {

@@ -13,6 +13,7 @@ import {
   databaseOfAddress,
   DATABASES,
   FAMILY,
+  familyPrefix,
   generationOfAddress,
   isRecordAddress,
   localKey,
@@ -53,6 +54,11 @@ export function isAddress(address: Uint8Array): boolean {
 /** Whether the address is in its database's current generation. The address must be valid. */
 export function isCurrent(address: Uint8Array, generations: Generations): boolean {
   return generationOfAddress(address) === generations.generationOf(databaseOfAddress(address));
+}
+
+/** The first key that a generation of the database can have in a slot. */
+export function placeOf(slot: number, keyspace: number, generation: number): Buffer {
+  return familyPrefix({ slot, keyspace, generation }, FAMILY.records).subarray(0, PLACE_BYTES);
 }
 
 /** The prefix of the node-local entries with that name for one generation of a database. */

@@ -1,0 +1,304 @@
+/**
+ * Keeps the writes that this node has taken after a flush which it had missed, because it was cut off in the middle of
+ * the flush or its disk was put back from a snapshot. They are in an older generation, so they are copied into the
+ * current one before generation-sweeper.ts drops it.
+ *
+ *   a flush arrives late ─► marked, in the batch of the table ─► values written after the flush go to their owners ─► unmarked
+ *
+ *   node-local area   `late/`, database u16 → hybrid time of the flush, u64
+ *
+ * Invariants:
+ * - A value keeps its dot, and records merge. So every owner may copy the same value, and may start over after a crash.
+ * - While a database is marked, its older generations are not dropped, and the stable time does not advance.
+ * - A node that learns of a flush in time copies nothing: its writes were concurrent with the flush at the latest.
+ * - The elements of a collection are copied before its header, so that the collection never looks emptied.
+ */
+import { Buffer } from 'node:buffer';
+import { WriteBatch } from '@kvd/lsm';
+import {
+  addressOfStorageKey,
+  DATABASES,
+  databaseOfAddress,
+  decodeAddress,
+  encodeAddress,
+  encodeRecord,
+  FAMILY,
+  generationOfAddress,
+  type HybridTime,
+  type KeyspaceTable,
+  localKey,
+  parseHintKey,
+  prefixEnd,
+  type ReplicaItem,
+  ReplicationError,
+  SLOT_MAX,
+} from '@kvd/replication';
+import { decodeOutline, hasOmitted } from '@kvd/replication/internal';
+import { slotOf } from '@kvd/ring';
+import { layoutOf, onlySlotOf } from '../../../cluster/keyspaces/database-layout.ts';
+import { flushTimeOf } from '../../../cluster/keyspaces/flush-times.ts';
+import type { KeyspaceRegistry } from '../../../cluster/keyspaces/registry.ts';
+import { BackgroundJob } from '../../../resources/background.ts';
+import type { Runtime } from '../../../runtime/runtime.ts';
+import type { JobDependencies } from '../../replica/dependencies.ts';
+import { recordOfHint } from '../../replica/hint-store.ts';
+import { unappliedBundles } from '../../replica/long-writes/unapplied-bundles.ts';
+import { PLACE_BYTES, placeOf } from '../../replica/records/known-address.ts';
+import type { ReplicaMerge } from '../../replica/replica-merge.ts';
+
+/** A step ends after about a millisecond of work. */
+const STEP = { looks: 1024, records: 64, bytes: 256 * 1024 } as const;
+/** The pause after the engine was too busy or full, or could not read. */
+const PAUSE_AFTER_ERROR_MS = 1000;
+const MARKS = localKey(FAMILY.nodeState, Buffer.from('late/'));
+
+export interface LateWritesDependencies extends JobDependencies<'placement' | 'dots'> {
+  readonly keyspaces: Pick<KeyspaceRegistry, 'onPrepare' | 'onGeneration'>;
+  readonly merges: () => Pick<ReplicaMerge, 'merge' | 'keepHint'>;
+  /** In a restored directory, values from before this time were copied or deleted long ago (old-values.ts). */
+  readonly old: () => HybridTime;
+  readonly log: Runtime['log'];
+  /** Called when a database's older generations may be dropped. */
+  readonly onReleased: () => void;
+}
+
+/** A walk over the older generations of one database. */
+interface Pass {
+  readonly database: number;
+  readonly generation: number;
+  /** Yields each record and hint, and undefined for a look that finds neither. */
+  readonly found: Iterator<ReplicaItem | undefined>;
+  records: number;
+}
+
+export class LateWrites {
+  readonly #deps: LateWritesDependencies;
+  /** The time of the missed flush, for each marked database. */
+  readonly #marks = new Map<number, HybridTime>();
+  /** The marks in the batch of the next table. */
+  readonly #prepared = new Map<number, HybridTime>();
+  readonly #next: BackgroundJob;
+  #pass: Pass | undefined;
+  #isBusy = false;
+
+  /** Build it before anything that drops data listens for new generations. */
+  constructor(dependencies: LateWritesDependencies) {
+    const { engine, keyspaces } = dependencies;
+    this.#deps = dependencies;
+    this.#next = new BackgroundJob(dependencies, () => this.#step());
+    keyspaces.onPrepare((table, batch) => this.#prepare(table, batch));
+    keyspaces.onGeneration((database) => this.#raised(database));
+    using cursor = engine.cursor({ gte: MARKS, lt: prefixEnd(MARKS) });
+    while (cursor.next())
+      this.#marks.set(cursor.key.readUInt16BE(MARKS.length), Number(cursor.value.readBigUInt64BE()));
+    if (this.pending > 0) this.#endTenures();
+  }
+
+  /** The number of marked databases. */
+  get pending(): number {
+    return this.#marks.size;
+  }
+
+  /** The oldest generation that must not be dropped yet, in this database or in any. */
+  oldestNeeded(database?: number): number {
+    return (database === undefined ? this.pending > 0 : this.#marks.has(database)) ? 0 : Infinity;
+  }
+
+  wake(): void {
+    if (this.pending > 0 && !this.#next.isDue && !this.#isBusy) this.#next.soon();
+  }
+
+  stop(): void {
+    this.#next.stop();
+    this.#endPass();
+  }
+
+  #prepare(table: KeyspaceTable, batch: WriteBatch): void {
+    const { generations, dots } = this.#deps;
+    this.#prepared.clear();
+    for (let database = 0; database < DATABASES; database++) {
+      const generation = table.generationOf(database);
+      if (generation === generations.generationOf(database)) continue;
+      const flush = flushTimeOf(table, database);
+      // A consistent database takes only what its Raft log has.
+      if (flush !== undefined && layoutOf(generation) !== 'consistent' && dots.takeTimes() > flush.answeredBy) {
+        const time = Buffer.alloc(8);
+        time.writeBigUInt64BE(BigInt(flush.at));
+        batch.put(markOf(database), time);
+        this.#prepared.set(database, flush.at);
+      } else if (this.#marks.has(database)) batch.delete(markOf(database));
+    }
+  }
+
+  #raised(database: number): void {
+    const since = this.#prepared.get(database);
+    if (this.#pass?.database === database) this.#endPass();
+    if (since === undefined) return void this.#marks.delete(database);
+    this.#marks.set(database, since);
+    if (this.#deps.databases.list.includes(database)) this.#endTenures();
+    this.wake();
+  }
+
+  /** A new dot of the same actor would claim to have seen the values that are not copied yet, and so delete them. */
+  #endTenures(): void {
+    const { engine, dots } = this.#deps;
+    const batch = new WriteBatch().useReserve();
+    for (let slot = 0; slot <= SLOT_MAX; slot++) {
+      try {
+        dots.retire(slot, 'drop', batch);
+      } catch (error) {
+        // An unreadable tenure is not used again either.
+        engine.report(error);
+      }
+    }
+    engine.commit(batch, 'os', (error) => {
+      if (error !== undefined) for (let slot = 0; slot <= SLOT_MAX; slot++) dots.unsaved(slot);
+    });
+  }
+
+  #step(): void {
+    const [database] = this.#marks.keys();
+    if (database === undefined) return;
+    const generation = this.#deps.generations.generationOf(database);
+    const pass = (this.#pass ??= { database, generation, found: this.#older(database, generation), records: 0 });
+    const ended = (error?: Error): void => {
+      this.#isBusy = false;
+      if (error === undefined) return this.wake();
+      this.#endPass();
+      this.#next.after(PAUSE_AFTER_ERROR_MS);
+    };
+    this.#isBusy = true;
+    let page: Page;
+    try {
+      page = this.#nextPage(pass);
+    } catch (error) {
+      this.#deps.engine.report(error);
+      return ended(error as Error);
+    }
+    pass.records += page.items.length;
+    this.#deliver(page.items, (error) => {
+      if (error === undefined && page.isLast && pass === this.#pass) this.#unmark(pass, ended);
+      else ended(error);
+    });
+  }
+
+  #endPass(): void {
+    this.#pass?.found.return?.();
+    this.#pass = undefined;
+  }
+
+  #nextPage({ database, generation, found }: Pass): Page {
+    const since = Math.max(this.#marks.get(database) ?? Infinity, this.#deps.old());
+    const items: ReplicaItem[] = [];
+    for (let looks = 0, bytes = 0; looks < STEP.looks && items.length < STEP.records && bytes < STEP.bytes; looks++) {
+      if (looks > 0 && this.#deps.background.isSliceSpent) break;
+      const { done, value: item } = found.next();
+      if (done) return { items, isLast: true };
+      if (item === undefined) continue;
+      bytes += item.record.length;
+      const record = writtenAfter(since, item.record);
+      if (record !== undefined) items.push({ address: addressIn(generation, item.address), record });
+    }
+    return { items, isLast: false };
+  }
+
+  /** Goes backwards within a slot, so that elements come before their header. */
+  *#older(database: number, generation: number): Generator<ReplicaItem | undefined> {
+    const { engine, databases } = this.#deps;
+    if (!databases.list.includes(database)) return;
+    for (const { address, items } of unappliedBundles(engine))
+      if (databaseOfAddress(address) === database && generationOfAddress(address) < generation)
+        yield* items.toReversed();
+    for (let slot = 0; slot <= SLOT_MAX; slot++) {
+      const range = { gte: placeOf(slot, database, 0), lt: placeOf(slot, database, generation) };
+      using cursor = engine.cursor({ ...range, reverse: true, fillCache: false });
+      while (cursor.next()) {
+        const { key } = cursor;
+        const family = key[PLACE_BYTES];
+        if (family === FAMILY.records) yield { address: addressOfStorageKey(key, family), record: cursor.value };
+        else if (family === FAMILY.hints)
+          yield { address: parseHintKey(key).address, record: recordOfHint(cursor.value) };
+        else yield undefined;
+      }
+      yield undefined;
+    }
+  }
+
+  /** Stores the items of this node's slots, and keeps hints for all other owners. Calls back once all is durable. */
+  #deliver(items: readonly ReplicaItem[], done: (error?: Error) => void): void {
+    if (items.length === 0) return done();
+    const { placement } = this.#deps;
+    const merges = this.#deps.merges();
+    const slotOfItem = ({ address }: ReplicaItem): number => decodeAddress(address).slot;
+    const keepHints = (failure?: Error): void => {
+      if (failure !== undefined) return done(failure);
+      let open = 1;
+      const kept = (error?: Error): void => {
+        failure ??= error;
+        if (--open === 0) done(failure);
+      };
+      for (const item of items) {
+        for (const owner of placement.near.holders(slotOfItem(item))) {
+          if (owner === placement.self) continue;
+          open++;
+          merges.keepHint(owner, item.address, item.record, kept);
+        }
+      }
+      kept();
+    };
+    const own = items.filter((item) => placement.holds(slotOfItem(item)));
+    if (own.length === 0) keepHints();
+    else merges.merge(own, keepHints);
+  }
+
+  #unmark(pass: Pass, done: (error?: Error) => void): void {
+    const { engine, log, onReleased } = this.#deps;
+    const { database, records } = pass;
+    // The table that is being stored has marked the database again.
+    if (this.#prepared.has(database) && this.#prepared.get(database) !== this.#marks.get(database))
+      return done(new Error('another flush has arrived'));
+    engine.commit(new WriteBatch().useReserve().delete(markOf(database)), 'sync', (error) => {
+      if (error === undefined && pass === this.#pass) {
+        this.#endPass();
+        this.#marks.delete(database);
+        if (records > 0) log('warn', 'late-writes-kept', { database, records });
+        onReleased();
+      }
+      done(error);
+    });
+  }
+}
+
+interface Page {
+  readonly items: readonly ReplicaItem[];
+  readonly isLast: boolean;
+}
+
+/**
+ * The record with only its values from after `time`, or undefined if it has none. The context stays whole, so that
+ * values which the record has superseded do not come back from another owner.
+ */
+function writtenAfter(time: HybridTime, bytes: Uint8Array): Buffer | undefined {
+  // A hint by reference has no record.
+  if (bytes.length === 0) return undefined;
+  try {
+    const record = decodeOutline(bytes);
+    const values = record.values.filter(({ hybridTime }) => hybridTime > time);
+    // An outline in a bundle lacks its value, which the stored record has.
+    return values.length === 0 || hasOmitted(record) ? undefined : encodeRecord({ ...record, values });
+  } catch (error) {
+    // A malformed record would fail every pass. The other owners copy theirs.
+    if (error instanceof ReplicationError) return undefined;
+    throw error;
+  }
+}
+
+/** The slot differs too, if the flush has changed the database's layout. */
+function addressIn(generation: number, address: Uint8Array): Buffer {
+  const old = decodeAddress(address);
+  return encodeAddress({ ...old, generation, slot: onlySlotOf(old.keyspace, generation) ?? slotOf(old.key) });
+}
+
+function markOf(database: number): Buffer {
+  return Buffer.concat([MARKS, Buffer.of(database >>> 8, database & 0xff)]);
+}
