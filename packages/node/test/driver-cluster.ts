@@ -118,6 +118,8 @@ export class DriverNode {
       formerSlots: local.formerSlots,
       replica: local.replica,
       holdsShards: () => false,
+      isEnrolled: (slot) => local.replica.decisions.isEnrolled(slot),
+      hasExactDecisions: () => cluster.isExact,
       leaders: () => [],
       holds: (database, key) => local.replica.mayHold(database, key),
       lua: interpreterFor(config),
@@ -242,6 +244,8 @@ export class DriverCluster {
   #sides: ReadonlyMap<string, number> | undefined;
 
   versions = ALL_CURRENT;
+  /** False: as in a cluster with a member of the previous release. */
+  isExact = true;
 
   /** Every write is admitted at once, as it is when its lease has not come in time. */
   static async startWithoutLeases(members: number): Promise<DriverCluster> {

@@ -19,6 +19,10 @@ export class Alarm {
     this.#wakeups.wakeAt(at);
   }
 
+  isDue(now: Millis): boolean {
+    return now >= this.#atMs;
+  }
+
   /** To be called first in each tick; the machine then sets its earliest deadline anew. */
   rang(now: Millis): void {
     if (now >= this.#atMs) this.#atMs = Infinity;

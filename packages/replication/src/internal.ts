@@ -38,7 +38,7 @@ export {
   type SnapshotPoint,
 } from './raft/storage.ts';
 export { addressOfKey, hasShortKey, transientKey } from './records/address.ts';
-export { sizeOfBundle } from './records/bundle.ts';
+export { firstAddressOf, sizeOfBundle } from './records/bundle.ts';
 export { mayExpire, timeOfWrite } from './records/operation.ts';
 export type { DocumentPut } from './records/operation-types.ts';
 export {
@@ -70,3 +70,7 @@ export {
   MIXED,
   type TablePage,
 } from './wire/messages.ts';
+export { SlotPulls } from './anti-entropy/slot-pulls.ts';
+export * as decisions from './decisions/index.ts';
+export { Alarm } from './alarm.ts';
+export type { DecideMessage } from './wire/messages.ts';

@@ -428,7 +428,10 @@ class Stepper {
     this.isPlanned = false;
     // Its next owners have been planned anew.
     if (move.phase === 'filling' && !isSameRow(move.row, target)) return this.#changed({ from, to, row });
-    const late = [...this.#unsettled(piece), ...(move.phase === 'filling' ? this.#unfilled(piece) : [])];
+    const late = [
+      ...this.#unsettled(piece),
+      ...(move.phase === 'filling' ? this.#unfilled(piece) : this.#unready(piece)),
+    ];
     for (const id of late) this.#waitsFor.add(id);
     if (late.length > 0) return [{ from, to, row, move }];
     if (move.phase === 'leaving') return this.#changed({ from, to, row });
@@ -455,6 +458,12 @@ class Stepper {
       return today < 0 || (today > place && today >= leastCopies);
     };
     return (move?.row ?? []).filter(lacks).filter((id) => !this.#progress.isFilled(id, from, to));
+  }
+
+  /** The new owners that still need the former ones. */
+  #unready({ from, to, row }: RingRun): readonly string[] {
+    if (this.#progress.awaitsNewOwners !== true) return [];
+    return row.filter((id) => !this.#isLost(id) && !this.#progress.isFilled(id, from, to));
   }
 
   /** The holders that do not use this ring yet. */

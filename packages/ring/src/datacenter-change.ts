@@ -142,6 +142,11 @@ export interface MoveProgress {
    * @default that of the ring
    */
   readonly leastCopies?: number;
+  /**
+   * Whether the former owners of a slot stay until `isFilled` holds for the new ones under the ring that has switched to them.
+   * @default false
+   */
+  readonly awaitsNewOwners?: boolean;
 }
 
 export interface Step {

@@ -1,4 +1,5 @@
 /** Builds the parts of a node on an open engine, and connects them. It starts none of them. */
+import { DECISIONS_VERSION } from '../always-writable/quorum/decisions/deciders.ts';
 import type { Engine } from '@kvd/lsm';
 import { type Consistency, DATABASES, hashOfCluster, SLOT_MAX, wallMsOf } from '@kvd/replication';
 import { TransferThrottle } from '@kvd/replication/internal';
@@ -287,6 +288,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     saveSelf: (batch, done) => {
       saveLocalState({ ...state, identity: forced.identity }, batch);
       for (const part of [placement, databases, hints, counting, copies]) part.save(batch);
+      running.quorum?.machines.decisions.deciders.save(batch);
       const then = (next: () => void) => (error?: Error) => (error === undefined ? next() : done(error));
       votes.saveAgain(then(() => keyspaces.saveAgain(then(() => dots.renewLease(done)))));
     },
@@ -419,6 +421,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     flushes,
     incarnations,
     versions,
+    isEnrolled: (slot) => replica.decisions.isEnrolled(slot),
+    hasExactDecisions: () => !versions.hasMemberBelow(DECISIONS_VERSION),
     onAllHeard: () => {
       if (node.isOutgrown()) return;
       dots.vouched();

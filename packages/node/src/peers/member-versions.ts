@@ -24,19 +24,38 @@ export class MemberVersions {
   readonly #engine: Pick<Engine, 'getSync' | 'commit'>;
   readonly #peers: () => readonly string[];
   readonly #announced = new Map<string, number>();
+  readonly #isStored: boolean;
   #lowest: number;
 
   /** `peers` returns the other members, without those that are gone for good. */
   constructor(engine: Pick<Engine, 'getSync' | 'commit'>, peers: () => readonly string[]) {
     this.#engine = engine;
     this.#peers = peers;
-    this.#lowest = Math.max(engine.getSync(KEY)?.[0] ?? 0, PROTOCOL_VERSION_MIN);
+    const stored = engine.getSync(KEY)?.[0];
+    this.#isStored = stored !== undefined;
+    this.#lowest = Math.max(stored ?? 0, PROTOCOL_VERSION_MIN);
     this.refresh();
   }
 
   /** The cluster's version. */
   get lowest(): number {
     return this.#lowest;
+  }
+
+  /** Whether a member is known to be below the version. A new directory knows only the members that it has met. */
+  hasMemberBelow(version: number): boolean {
+    if (this.#lowest >= version) return false;
+    return this.#isStored || this.#peers().some((id) => this.isBelow(id, version));
+  }
+
+  /** Whether the member has announced a lower version since this node started. */
+  isBelow(member: string, version: number): boolean {
+    return (this.#announced.get(member) ?? version) < version;
+  }
+
+  /** Another member knows that the cluster has reached the version. That holds for the members out of reach too. */
+  raise(version: number): void {
+    if (this.#lowest < version) this.#settle(this.#peers().map((id) => this.#announced.get(id) ?? version));
   }
 
   /** Called after each handshake. */
@@ -47,7 +66,11 @@ export class MemberVersions {
 
   /** Called when the members have changed. */
   refresh(): void {
-    const lowest = Math.min(PROTOCOL_VERSION_MAX, ...this.#peers().map((id) => this.#versionOf(id)));
+    this.#settle(this.#peers().map((id) => this.#versionOf(id)));
+  }
+
+  #settle(versions: readonly number[]): void {
+    const lowest = Math.min(PROTOCOL_VERSION_MAX, ...versions);
     if (lowest === this.#lowest) return;
     this.#lowest = lowest;
     // If a crash loses this write, the next handshakes repeat it.

@@ -445,7 +445,7 @@ export class Transport implements ConnectionOwner {
     }
     this.counters.received++;
     // The decoder has just made this object, so nobody else sees the change.
-    if (!isReply(message) && message.kind !== 'consistent')
+    if (!isReply(message) && message.kind !== 'consistent' && message.kind !== 'decide')
       (message as { stream: number }).stream = this.#take(connection, message.stream);
     if (isAnsweredAtLength(message) && this.#mustHold(connection)) {
       this.counters.heldQuestions++;

@@ -126,6 +126,7 @@ const MESSAGES: Samples<Message, 'kind'> = {
   'load-keys': { generations: [2, 3], keys: record },
   'load-table': { ringEpoch: 2, keys: [address], derived: address, table: record },
   'load-reply': { status: 'busy', reason: 'a', skipped: [2] },
+  decide: { ringEpoch: 3, areAllUpgraded: true, notes: Buffer.from([0]) },
 };
 
 function sample(name: string, kind: string, fields: object): readonly [string, Message] {

@@ -44,6 +44,8 @@ export interface SlotPlan {
   readonly ringEpoch: number;
   readonly group: number;
   readonly slot: number;
+  /** The peer is sent no records. */
+  readonly isOneWay?: true;
   /** Why the peer cannot be asked any more. */
   readonly problem: () => RoundEnd | undefined;
   /** Called once; with a problem the round is over. */
@@ -182,6 +184,7 @@ export class SlotExchange implements Lane {
 
   /** Sends the next of the wanted records; once all are acknowledged the page is done. */
   #push(): void {
+    if (this.#plan.isOneWay) return this.#pageDone();
     const { deps, options, counters } = this.#context;
     const { items, errors } = this.#repair.nextWanted(deps.store, options.messageBytes);
     counters.storeErrors += errors;

@@ -101,6 +101,14 @@ export function sizeOfBundle(bundle: Uint8Array): number {
   return reader.count(ITEM_BYTES_MIN);
 }
 
+/** The address of its first record, without decoding the others. Throws REPLICATION_BAD_RECORD. */
+export function firstAddressOf(bundle: Uint8Array): Uint8Array {
+  const reader = new ByteReader(bundle, 'REPLICATION_BAD_RECORD');
+  readReceipt(reader);
+  reader.count(ITEM_BYTES_MIN);
+  return reader.sized();
+}
+
 function readReceipt(reader: ByteReader): Receipt | undefined {
   return reader.uint8() === FORMAT_WITH_RECEIPT
     ? { entry: reader.text(), n: reader.varint(), previous: reader.varint(), reply: reader.sized() }

@@ -106,7 +106,20 @@ const consistency: Field<Consistency> = {
   },
 };
 
-const sending = structure<Sending>({ since: time, repeated: flag });
+const [REPEATED, DECISION] = [1, 2];
+const sending: Field<Sending> = {
+  bytesMin: time.bytesMin + 1,
+  write(writer, { since, repeated, isDecision }) {
+    time.write(writer, since);
+    writer.uint8((repeated ? REPEATED : 0) | (isDecision ? DECISION : 0));
+  },
+  read(reader) {
+    const [since, bits] = [time.read(reader), reader.uint8()];
+    if (bits > (REPEATED | DECISION)) reader.fail(`sending ${bits}`);
+    const repeated = (bits & REPEATED) !== 0;
+    return bits & DECISION ? { since, repeated, isDecision: true } : { since, repeated };
+  },
+};
 
 const items = list(structure<ReplicaItem>({ address: bytes, record: bytes }));
 
@@ -322,6 +335,7 @@ const MESSAGES: Variants<
     reason: text,
     skipped: list(number),
   },
+  decide: { stream: number, ringEpoch: number, areAllUpgraded: flag, notes: bytes },
 };
 
 /** Types 1 to 15 are free. Types from 0xF0 on belong to the connection. */
@@ -336,6 +350,7 @@ const FIXED_TYPES: ReadonlyMap<Message['kind'], number> = new Map([
   ['load-keys', 54],
   ['load-table', 55],
   ['load-reply', 56],
+  ['decide', 57],
 ]);
 const TYPES = new Map([
   ...KINDS.filter((kind) => !FIXED_TYPES.has(kind)).map((kind, index) => [kind, FIRST_TYPE + index] as const),

@@ -22,6 +22,8 @@ export function sizeHint(message: Message): number {
       );
     case 'consistent':
       return LENGTHS_BYTES + message.payload.length;
+    case 'decide':
+      return SMALL_MESSAGE_BYTES + message.notes.length;
     case 'fetch':
       return message.addresses.reduce((sum, { length }) => sum + 2 + length, SMALL_MESSAGE_BYTES);
     case 'replicate':

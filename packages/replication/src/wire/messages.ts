@@ -125,6 +125,8 @@ export type ReplicatePurpose = 'write' | 'repair' | 'handoff' | 'exchange' | 'da
 export interface Sending {
   readonly since: HybridTime;
   readonly repeated: boolean;
+  /** The write must be an exact decision of its slot. From protocol 9 on. */
+  readonly isDecision?: boolean;
 }
 
 /** One write of a `forward-batch`. */
@@ -581,6 +583,15 @@ export interface LeaseReplyMessage extends BaseMessage<'lease-reply'> {
   readonly takenOver: readonly number[];
 }
 
+/** What the sender has to say as a decider in one turn, from protocol 9 on. It gets no reply. */
+export interface DecideMessage extends BaseMessage<'decide'> {
+  readonly ringEpoch: number;
+  /** The sender knows that all members speak protocol 9. */
+  readonly areAllUpgraded: boolean;
+  /** Encoded: see decisions/notes.ts. */
+  readonly notes: Uint8Array;
+}
+
 /** Tells which ring the sender uses, and asks how far the receiver is. */
 export interface RingMessage extends BaseMessage<'ring'> {
   readonly epoch: number;
@@ -608,7 +619,7 @@ export interface RingReplyMessage extends BaseMessage<'ring-reply'> {
   readonly epoch: number;
   /** The node's encoded ring, if it is later than the asker's. */
   readonly ring: Uint8Array | undefined;
-  /** Slots that it is to own, and has all data of. */
+  /** Slots that it is to own, and has all data of. From protocol 9 on, also those that it has taken over and is enrolled in. */
   readonly filled: readonly SlotsOfRun[];
   /** The node no longer keeps anything that belongs to others. */
   readonly isEmptied: boolean;
@@ -692,6 +703,7 @@ export type Message =
   | LeaseMessage
   | LeaseReplyMessage
   | ConsistentMessage
+  | DecideMessage
   | ForceMessage;
 
 /**

@@ -8,6 +8,7 @@
  * Invariants: at most one attempt is under way, and the command ends only between attempts. So it takes at most once,
  * and a timeout never hides what was taken.
  */
+import { entryOf } from './key-requests.ts';
 import { errorOf, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
 import type { Attempt, Wait } from '../../database/command-traits.ts';
 import { type Call, derivedCall } from '../../database/database.ts';
@@ -116,7 +117,10 @@ export class BlockedCommand implements Waiter, Blocked {
     if (denial !== undefined) return this.#end(denial);
     const { isReadOnly } = this.#wait;
     let earlyReply: Uint8Array | undefined;
-    const early = isReadOnly ? undefined : services.waitingClients.listenForReply((reply) => (earlyReply = reply));
+    const consistency = consistencyOf(this.#call, keys[0]);
+    // An exact pop has taken nothing until it is committed.
+    const isFinal = isReadOnly || 'refusal' in consistency || entryOf(services).isExact(consistency);
+    const early = isFinal ? undefined : services.waitingClients.listenForReply((reply) => (earlyReply = reply));
     const finished = (next: () => void): void => {
       early?.stop();
       this.#isRunning = false;

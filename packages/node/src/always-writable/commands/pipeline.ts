@@ -10,6 +10,7 @@
  * commands start again in smaller groups.
  */
 
+import { decides, decidesTogether } from '../requests/command-classes.ts';
 import { failure, type KeyOperation, type Read, type RespValue, unlessRefused } from '@kvd/redis';
 import { type Consistency, type SingleOperation, sequenceResults } from '@kvd/replication';
 import { argumentProblem } from '../../database/argument-checks.ts';
@@ -107,7 +108,9 @@ function sendSequence(group: Group, operations: readonly SingleOperation[], cons
   const first = group[0] as PipelinedCall;
   const key = first.keys[0] as Buffer;
   sendOperation(first, key, { type: 'sequence', operations }, consistency, (outcome) => {
-    if (outcome.status !== 'ok' && isRejected(outcome)) return regroup(group, 'none');
+    const maySucceedAlone =
+      outcome.status !== 'ok' && lacksOwner(outcome) && !operations.every(decides) && operations.some(decides);
+    if (outcome.status !== 'ok' && (isRejected(outcome) || maySucceedAlone)) return regroup(group, 'none');
     const error = settleWrite(first, key, consistency, outcome);
     const results = outcome.status === 'ok' ? sequenceResults(outcome.result) : [];
     for (const [i, call] of group.entries()) {
@@ -148,7 +151,8 @@ function sendTransaction(group: Group, consistency?: Consistency): void {
   const smaller = first.grouping === 'slot' ? 'key' : 'none';
   const lastWrite = group.findLast((call) => !isRead(call));
   const recover = (failure: WriteFailure): boolean => {
-    const maySucceed = isRejected(failure) || (lacksOwner(failure) && group.some(needsNoOwner));
+    const maySucceed =
+      isRejected(failure) || (lacksOwner(failure) && (group.some(needsNoOwner) || hasBothClasses(group)));
     if (!maySucceed && (lastWrite === undefined || !group.some(isRead))) return false;
     // Reads may succeed where writes fail, so they run again, unless they could see a write that was sent after them.
     for (const call of maySucceed ? [] : group) {
@@ -166,9 +170,10 @@ function sendTransaction(group: Group, consistency?: Consistency): void {
   findLive(first, consistency as Consistency, deleted, (before) => {
     if (before === undefined) return regroup(group, smaller);
     const commands = [...before, ...group.flatMap(commandsOf)];
+    const options = { decides: group.some((call) => specOfCall(call).queued !== undefined && isDeciding(call)) };
     // The request is named after the key of the last write, which WAIT asks about.
     const keys = (lastWrite ?? first).keys;
-    const request = { commands, keys, isReadOnly: lastWrite === undefined, isPipelined: true, recover };
+    const request = { commands, keys, isReadOnly: lastWrite === undefined, isPipelined: true, recover, options };
     runThere(derivedCall(first, { reply: replyToAll }), request, (replies = []) => {
       let next = before.length;
       for (const call of group) {
@@ -183,6 +188,15 @@ function sendTransaction(group: Group, consistency?: Consistency): void {
 
 function commandsOf(call: PipelinedCall): readonly (readonly Buffer[])[] {
   return specOfCall(call).queued ?? [call.args];
+}
+
+function isDeciding(call: PipelinedCall): boolean {
+  return !isRead(call) && decidesTogether(commandsOf(call));
+}
+
+/** The commands that merge may succeed where their slot cannot decide. */
+function hasBothClasses(group: Group): boolean {
+  return group.some(isDeciding) && !group.every(isDeciding);
 }
 
 function isRead(call: PipelinedCall): boolean {

@@ -108,7 +108,7 @@ export function backgroundMachines(parts: DriverParts, needs: BackgroundNeeds) {
     tick: (now: number) => {
       handoffTicks.rang(now);
       antiEntropyTicks.rang(now);
-      stable.advance(now, keeping, shared());
+      stable.advance(now, keeping, shared(), () => parts.replica.intents.oldestTime);
     },
   };
 }

@@ -2,6 +2,7 @@
  * Where requests enter an always-writable database: a key becomes an address, and a router takes the request. An address
  * carries its database's generation at the time of each attempt (backoff.ts).
  */
+import { decides } from '../requests/command-classes.ts';
 import { Buffer } from 'node:buffer';
 import {
   type CommandsOperation,
@@ -148,11 +149,17 @@ export class Entry implements KeyRequests {
     const request = new Routed(this.#addressOf(key, generation), consistency, done, operation, id);
     if (failed === undefined) services.hot.note(services.database, request.slot, key);
     else request.follows(failed);
+    request.isDecision = this.isExact(consistency) && (options?.decides === true || decides(operation));
     request.hasWaitedForMemory = failed?.hasWaitedForMemory ?? false;
     request.keyspaceVersion = services.keyspaceOf(key).version;
     request.onFailure = this.#retryRouted;
     if (options !== undefined) this.#apply(options, request);
     router.route(request);
+  }
+
+  /** Whether the writes that decide are exact with this consistency. A client that waits for one copy wants no majority. */
+  isExact({ w }: Consistency): boolean {
+    return w > 1 && this.#parts.hasExactDecisions();
   }
 
   readonly #retryRouted = (failed: Routed, failure: WriteOutcome): void => {

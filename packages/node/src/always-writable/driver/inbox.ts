@@ -29,7 +29,7 @@ interface AheadOfRing {
 
 const REQUESTS =
   'forward-batch replicate fetch consult scan lease exchange-leaves exchange-ranges exchange-keys exchange-table';
-export const MESSAGE_KINDS = `${REQUESTS.replace(/\S+/g, '$& $&-reply')} load-keys load-table load-reply`;
+export const MESSAGE_KINDS = `${REQUESTS.replace(/\S+/g, '$& $&-reply')} load-keys load-table load-reply decide`;
 
 export class Inbox {
   readonly #parts: DriverParts;
@@ -111,6 +111,7 @@ export class Inbox {
       case 'exchange-keys-reply':
       case 'exchange-leaves-reply':
         if (message.kind === 'exchange-leaves-reply' && machines.slotComparison.receive(message)) return;
+        if (message.kind === 'exchange-keys-reply') machines.decisions.deciders.pulls.receive(from, message, now);
         if (!machines.collectionSync.receive(from, message)) machines.repair.antiEntropy.receive(from, message, now);
         return;
       case 'consult':
@@ -128,13 +129,17 @@ export class Inbox {
       case 'lease':
       case 'lease-reply':
         return machines.local.writes.leases.receive(from, message, now);
+      case 'decide':
+        return machines.decisions.deciders.receive(from, message, now);
+      case 'exchange-ranges-reply':
+        machines.decisions.deciders.pulls.receive(from, message, now);
+        return machines.repair.antiEntropy.receive(from, message, now);
       case 'load-keys':
       case 'load-table':
       case 'load-reply':
         return machines.bulkLoads.receive(from, message);
       case 'exchange-leaves':
       case 'exchange-ranges':
-      case 'exchange-ranges-reply':
       case 'exchange-table':
       case 'exchange-table-reply':
         return machines.repair.antiEntropy.receive(from, message, now);

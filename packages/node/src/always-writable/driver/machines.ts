@@ -1,4 +1,5 @@
 /** Builds the state machines of always-writable databases, and connects them to each other and to the replica. */
+import type { DecisionQueue } from '../quorum/decisions/decision-queue.ts';
 import { datacenterOf, hintTargetOf, type Message, WriteGroups } from '@kvd/replication';
 import type { PreReads, ReadBatches, WriteBatches } from '@kvd/replication/internal';
 import type { Cluster } from '../../cluster/cluster.ts';
@@ -63,6 +64,7 @@ export class Machines {
   readonly copies: CopyCounter;
   readonly keys: KeyCounter;
   readonly local: Coordination;
+  readonly decisions: DecisionQueue;
   readonly forwarded: ForwardedRequests;
   readonly replicaRequests: ReplicaRequests;
   readonly gateway: DatacenterGateway;
@@ -145,7 +147,8 @@ export class Machines {
     const ofMachines = { status, routes, fence, prefetches: this.prefetches, ids, traces, spread, across };
     const stage = { ...parts, ...effects, ...ofMachines };
     const isOverloaded = (): boolean => this.inFlight > IN_FLIGHT_MAX;
-    this.local = new Coordination({ ...stage, collectionSync, slotComparison, watch, bypasses, isOverloaded });
+    this.local = new Coordination({ ...stage, changes, collectionSync, slotComparison, watch, bypasses, isOverloaded });
+    this.decisions = this.local.writes.decisions;
     this.router = new CoordinatorRouter(stage, this.local);
     this.readRouter = new ReadRouter(stage);
     this.writes = this.local.writes.batches;

@@ -67,6 +67,7 @@ export class QuorumDriver implements Participant {
     ({ memberChanged: this.memberChanged, keeping: this.keeping } = this.machines.repair);
     driver.participants.push(this);
     driver.handle(MESSAGE_KINDS, this.#receive);
+    this.machines.decisions.deciders.start();
   }
 
   readonly #refusal = (): Refusal | undefined => {
@@ -99,7 +100,7 @@ export class QuorumDriver implements Participant {
     const handle = (): void => this.#inbox.receive(from, message, sentAt);
     if (message.kind === 'replicate' && message.purpose === 'handoff') scheduler.catchUp.noteBacklog('repair');
     if (isBackgroundWork(message, placement.ring.change?.state === 'moving')) return this.#inBackground(handle);
-    if (message.kind === 'replicate') this.#replicatedMs = now;
+    if (message.kind === 'replicate' || message.kind === 'decide') this.#replicatedMs = now;
     if ('header' in message) scheduler.clients.noteRequest(now);
     this.#driver.run(handle);
   };
@@ -150,8 +151,13 @@ export class QuorumDriver implements Participant {
       this.parts.placement.remoteDatacenterOf(node),
     ];
     handoff.reachable(node, now);
+    this.machines.decisions.deciders.connected(node, now);
     antiEntropy.memberReturned(node, now);
     if (datacenter !== undefined) handoff.reachable(hintTargetOf(datacenter), now);
+  }
+
+  calledBy(node: string, isThere: boolean, now: number): void {
+    if (isThere) this.machines.decisions.deciders.connected(node, now);
   }
 
   disconnected(node: string, now: number): void {
@@ -165,12 +171,14 @@ export class QuorumDriver implements Participant {
     for (const machine of [writes, local.writes.leases, reads, preReads, router, scans, keys, repair.handoff])
       machine.unreachable(node, now);
     this.machines.collectionSync.unreachable(node);
+    this.machines.decisions.unreachable(node, now);
   }
 
   ringChanged(change: PlacementChanged, now: number): void {
     this.parts.transferMeter.ringChanged(change);
     this.machines.writes.ringChanged(now);
     this.machines.collectionSync.forget();
+    this.machines.decisions.deciders.ringChanged(now);
     this.machines.repair.antiEntropy.fill(now);
     this.#inbox.ringChanged(change.after.epoch);
   }
@@ -206,6 +214,7 @@ export class QuorumDriver implements Participant {
     for (const machine of [groups, across, writes, local.writes.leases, reads, preReads, scans, keys, copies])
       machine.tick(now);
     collectionSync.tick(now);
+    machines.decisions.tick(now);
     // Tick the router after it has received the local coordinator's latest outcomes: they say more than "no answer".
     this.#driver.run(() => machines.router.tick(now));
   }
@@ -227,8 +236,11 @@ export class QuorumDriver implements Participant {
   endTurn(now: number): void {
     if (this.machines.inFlight > 0) this.parts.scheduler.clients.noteRequest(now);
     this.#driver.run(this.#startBatches);
+    this.#driver.run(this.#startDecisions);
     this.#driver.run(this.#sendBatches);
   }
+
+  readonly #startDecisions = (): void => this.machines.decisions.start();
 
   readonly #startBatches = (): void => {
     const { router, forwarded, local, readRouter } = this.machines;
@@ -242,6 +254,7 @@ export class QuorumDriver implements Participant {
     const { local, forwarded, groups, across } = this.machines;
     const now = this.#driver.now();
     local.writes.leases.flush(now);
+    local.writes.decisions.deciders.flush();
     forwarded.flush();
     groups.flush(now);
     across.writes.flush(now);

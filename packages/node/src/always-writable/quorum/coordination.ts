@@ -85,6 +85,7 @@ export class Coordination {
         operation,
         consistency,
         sending,
+        isDecision: sending?.isDecision === true && !this.writes.decisions.deciders.isAlone(slot),
         status: 'new',
         remoteStream: 0,
       };

@@ -141,6 +141,7 @@ export class PlannedBatches {
     for (let i = 0; i < this.#planned.length; i++) {
       const batch = this.#planned[i] as PlannedBatch;
       if (batch.replicas !== replicas || batch.plan !== plan) continue;
+      if (batch.writes[0]?.received.isDecision !== received.isDecision) continue;
       if (batch.header !== header && !mayJoin(batch, header, consistency)) continue;
       batch.deadline = Math.min(batch.deadline, deadline);
       return void batch.writes.push(write);

@@ -71,6 +71,8 @@ export class DotIssuer {
   readonly #unsaved = new Set<number>();
   /** Slots whose tenure was minted since the start; undefined once the stored tenures may be used too. */
   #minted: Set<number> | undefined = new Set();
+  /** By slot with an open intent, the first counter that the intent may have. */
+  readonly #reserved = new Map<number, number>();
   #extending = false;
   #waiting: ((error?: Error) => void)[] = [];
 
@@ -137,9 +139,33 @@ export class DotIssuer {
     const counter = this.#lease.next(now);
     if (counter === undefined) throw new LeaseUsedUp('a dot was asked for without a lease');
     if (this.#minted?.has(slot) === false) this.retire(slot, 'new-directory', batch);
+    // The new dot would claim to have seen those of the intent, and a merge would drop them.
+    if (this.#reserved.size > 0 && this.#reserved.delete(slot)) this.retire(slot, 'drop', batch);
     const actor = this.#tenures.current(slot) ?? this.#mint(slot, batch);
     this.saveAgain(slot, batch);
     return { dot: { actor, counter }, hybridTime: Math.max(now, after + 1) };
+  }
+
+  get nextCounter(): number {
+    return this.#lease.issuedUpTo + 1;
+  }
+
+  /** Until `release`, the slot's dots from this counter on are in an intent, and not in the records. */
+  reserve(slot: number, fromCounter: number): void {
+    this.#reserved.set(slot, fromCounter);
+  }
+
+  release(slot: number): void {
+    this.#reserved.delete(slot);
+  }
+
+  /** Whether the vector has a dot of the slot's open intent. Such a dot is not lost, although the records lack it. */
+  #hasReserved(slot: number, vector: VersionVector): boolean {
+    const [fromCounter, actor] = [
+      this.#reserved.size > 0 ? this.#reserved.get(slot) : undefined,
+      this.#tenures.current(slot),
+    ];
+    return fromCounter !== undefined && actor !== undefined && vector.get(actor) >= fromCounter;
   }
 
   /** The batch in which the slot's tenure may have changed was not taken: the state goes into the slot's next one. */
@@ -193,7 +219,11 @@ export class DotIssuer {
   /** Checks an incoming state, before the merge, for this node's own writes that it has lost. True if there are any. */
   observe(slot: number, incoming: VersionVector, held: VersionVector | undefined, batch: WriteBatch): boolean {
     this.#load(slot);
-    const evidence = { incoming, held, issuedUpTo: this.#lease.issuedUpTo };
+    const evidence = {
+      incoming,
+      held: this.#hasReserved(slot, incoming) ? incoming : held,
+      issuedUpTo: this.#lease.issuedUpTo,
+    };
     if (this.#tenures.observe(slot, evidence) === undefined) {
       this.saveAgain(slot, batch);
       return false;
@@ -230,7 +260,7 @@ export class DotIssuer {
   observeClient(slot: number, seen: VersionVector, held: VersionVector | undefined, batch: WriteBatch): void {
     this.#load(slot);
     const actor = this.#tenures.current(slot);
-    if (actor === undefined) return;
+    if (actor === undefined || this.#hasReserved(slot, seen)) return;
     const counter = seen.get(actor);
     if (counter <= (held?.get(actor) ?? 0) || counter > this.#lease.issuedUpTo) return;
     this.retire(slot, 'missing-locally', batch);

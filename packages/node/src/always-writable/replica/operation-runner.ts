@@ -2,6 +2,7 @@
  * Runs an operation on one record of the local replica: reads it, issues a dot, and puts the result into an engine batch.
  * It commits nothing. The caller must commit the batch before another write of the same slot runs.
  */
+import { addsData } from '../requests/command-classes.ts';
 import { Buffer } from 'node:buffer';
 import type { WriteBatch } from '@kvd/lsm';
 import { DiskWait, retained, TRANSIENT } from '@kvd/lsm/internal';
@@ -253,11 +254,6 @@ function newlySeen(
   if (base === undefined || (request.seen.length === 0 && !isStrict(request))) return undefined;
   const isHeld = !isStrict(request) && held !== undefined && encodeRecord(base).equals(held);
   return isHeld ? undefined : base;
-}
-
-function addsData(operation: WriteOperation): boolean {
-  if (operation.type === 'sequence') return operation.operations.some(addsData);
-  return operation.type !== 'delete' && operation.type !== 'expire' && operation.type !== 'merge';
 }
 
 /** Whether the operation deletes a key of any type. */

@@ -53,6 +53,8 @@ import { isKeepAliveDue } from './replica-contract.ts';
 /** No record and its address are shorter. */
 const ITEM_BYTES_MIN = 16;
 
+const DECIDER = { id: '', competesWith: () => false, settled: 0 };
+
 /** The writes of one message. */
 interface IncomingWrites {
   readonly put: (batch: WriteBatch, item: ReplicaItem) => string;
@@ -179,6 +181,13 @@ export class ReplicaMerge {
   mergeRecord(batch: WriteBatch, { address, record }: ReplicaItem): void {
     this.#writer = undefined;
     if (this.#deps.placement.holds(slotOfAddress(address))) this.#mergeWithoutReceipt(batch, address, record);
+  }
+
+  /** Merges a record of a committed decision into the batch. It is whole, and conflicts with nothing. */
+  mergeDecided(batch: WriteBatch, { address, record }: ReplicaItem): void {
+    this.#writer = DECIDER;
+    this.#mergeWithoutReceipt(batch, address, record);
+    this.#writer = undefined;
   }
 
   readonly #isLong = ({ record }: ReplicaItem): boolean => {

@@ -6,6 +6,7 @@
  * - A write that is refused or postponed changes nothing: not the slot's sums, and not its tenure.
  * - A write that changes nothing waits for the disk like any other, because its reply rests on earlier writes.
  */
+import type { OpenIntents } from './decisions/open-intents.ts';
 import { WriteBatch } from '@kvd/lsm';
 import type { Durability, FailureReason } from '@kvd/replication';
 import type { Job } from '../../database/executor/long-work.ts';
@@ -54,15 +55,24 @@ interface Run extends Terms {
   error: Error | undefined;
 }
 
+interface WriteParts {
+  readonly store: RecordStore;
+  readonly longWrites: LongWrites;
+  readonly commands: CommandRunner;
+  readonly intents: OpenIntents;
+}
+
 export class ReplicaWrites {
   readonly #deps: ReplicaDependencies;
   readonly #store: RecordStore;
   readonly #commands: CommandRunner;
   readonly #operations: OperationRunner;
   readonly #longWrites: LongWrites;
+  readonly #intents: OpenIntents;
   readonly #batch = new WriteBatch();
 
-  constructor(dependencies: ReplicaDependencies, store: RecordStore, longWrites: LongWrites, commands: CommandRunner) {
+  constructor(dependencies: ReplicaDependencies, { store, longWrites, commands, intents }: WriteParts) {
+    this.#intents = intents;
     this.#longWrites = longWrites;
     this.#deps = dependencies;
     this.#store = store;
@@ -126,9 +136,21 @@ export class ReplicaWrites {
     });
   }
 
-  #run(writes: readonly RunningWrite[], durability: Durability): void {
+  /** Returns the other writes. Those that wait run together as soon as the intent ends, before the slot's next one. */
+  #waitForIntents(writes: readonly RunningWrite[], terms: Terms): readonly RunningWrite[] {
+    const isHeld = ({ slot }: RunningWrite): boolean => this.#intents.holds(slot);
+    if (this.#intents.isIdle || !writes.some(isHeld)) return writes;
+    for (const [slot, waiting] of Map.groupBy(writes.filter(isHeld), (write) => write.slot)) {
+      forEachBatch(waiting, (batch, own) => batch.postponed(own));
+      this.#intents.wait(slot, () => this.#resume(waiting, terms));
+    }
+    return writes.filter((write) => !isHeld(write));
+  }
+
+  #run(all: readonly RunningWrite[], durability: Durability): void {
     const { clock, placement, scheduler } = this.#deps;
     const { epoch } = placement.ring;
+    const writes = this.#waitForIntents(all, { durability, epoch });
     const run: Run = { durability, epoch, uncommitted: [], committed: [], open: 1, error: undefined };
     const untilMs = writes.length > 1 ? clock.monotonicMs() + scheduler.workMs : Infinity;
     let [next, bytes] = [0, 0];

@@ -6,6 +6,11 @@
  * - Nothing is kept, read or sent that is not of its database's current generation (known-address.ts). The generation
  *   rises between two events, never between the check of an address and its use.
  */
+import type { Planned } from '../requests/stages.ts';
+import { hasScripts } from '../requests/internal-operations.ts';
+import { PrivateRun } from './decisions/private-run.ts';
+import { OpenIntents } from './decisions/open-intents.ts';
+import { DecisionStore } from './decisions/decision-store.ts';
 import { Buffer } from 'node:buffer';
 import { type Durability, WriteBatch } from '@kvd/lsm';
 import { ColdRead, TRANSIENT } from '@kvd/lsm/internal';
@@ -72,6 +77,10 @@ export class Replica {
   readonly commands: CommandRunner;
   readonly merges: ReplicaMerge;
   readonly longWrites: LongWrites;
+  readonly intents: OpenIntents;
+  readonly decisions: DecisionStore;
+  readonly dots: ReplicaDependencies['dots'];
+  readonly unreadable: ReplicaDependencies['unreadable'];
   readonly memory: ReplicaDependencies['memory'];
   readonly summaries: ReplicaDependencies['summaries'];
   readonly #deps: ReplicaDependencies;
@@ -84,8 +93,21 @@ export class Replica {
     this.store = new RecordStore(dependencies);
     this.longWrites = new LongWrites(dependencies, this.store, (batch, item) => this.merges.mergeRecord(batch, item));
     this.commands = new CommandRunner(dependencies, this.store, this.longWrites);
-    this.writes = new ReplicaWrites(dependencies, this.store, this.longWrites, this.commands);
+    this.intents = new OpenIntents(dependencies);
+    this.writes = new ReplicaWrites(dependencies, this);
     this.merges = new ReplicaMerge(dependencies, this.store, this.longWrites);
+    this.decisions = new DecisionStore(dependencies, this);
+    this.dots = dependencies.dots;
+    this.unreadable = dependencies.unreadable;
+  }
+
+  privateRun(slot: number): PrivateRun {
+    return new PrivateRun(this.#deps, this.commands, slot);
+  }
+
+  /** Call it when a private run of the request is given up. */
+  undone({ operation }: Planned): void {
+    if (hasScripts(operation)) this.#deps.onUndone();
   }
 
   get counters(): RecordStore['counters'] {

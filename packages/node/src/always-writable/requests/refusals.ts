@@ -74,6 +74,15 @@ export const NEW_AND_ALONE = failed(
 );
 export const STOPPING = failed('stopping', 'the node is stopping');
 
+/** The refusal of a decision whose slot has fewer than two deciders within reach. */
+export function withoutMajority(deciders: readonly string[], reached: readonly string[]): Refusal {
+  const absent = deciders.filter((node) => !reached.includes(node));
+  return failed(
+    'unreachable',
+    `this command must be decided by two of ${deciders.join(', ')}, and ${absent.join(' and ')} cannot be reached; nothing was done`,
+  );
+}
+
 /** The reply that refuses every write of the batch. */
 export function refusalOfAll({ stream, writes }: ForwardBatchMessage, outcome: Refusal): ForwardBatchReplyMessage {
   return { kind: 'forward-batch-reply', stream, outcomes: writes.map((_, item) => ({ item, outcome })), isLast: true };

@@ -77,6 +77,8 @@ export class Routed extends Request<WriteOutcome> implements ForwardedWrite {
   /** The nodes that may coordinate it, best first. */
   candidates: readonly string[] = NONE;
   sending: Sending = UNSENT;
+  /** It must be an exact decision of its slot. */
+  isDecision = false;
   /** True once it was sent back for lack of memory. It then keeps its number, by which its permit is known. */
   hasWaitedForMemory = false;
   /** Set once the first coordinator has failed, or is silent. */
@@ -112,6 +114,8 @@ export interface RequestOptions {
   readonly subkeys?: readonly Uint8Array[];
   /** For a read that needs no value: the outcome may have the outline of the record in its place. */
   readonly takesOutline?: boolean;
+  /** For a pipeline: it holds a MULTI that decides, which its commands alone do not show. */
+  readonly decides?: boolean;
   /** The node that has to coordinate it, and no other. */
   readonly at?: string;
 }

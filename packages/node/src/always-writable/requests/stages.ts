@@ -43,6 +43,8 @@ export interface Received {
   readonly consistency: Consistency;
   /** Undefined for a record from another data centre, which is never late. */
   readonly sending: Sending | undefined;
+  /** It must be an exact decision, and the slot has other deciders. */
+  readonly isDecision: boolean;
   /** slot-leases.ts counts it as running while it is `admitted`. */
   status: 'new' | 'admitted' | 'answered';
   /** Not 0 if other data centres must hold the write too: its number in across-datacenters.ts. */
@@ -134,7 +136,7 @@ export interface RunningBatch {
 /** Publishes the messages of the writes that this node coordinates. */
 export interface WriteMessages {
   /** Call it in the order in which the writes have run. */
-  ran(write: RunningWrite): void;
+  ran(write: PlannedWrite, deadline: number): void;
   /** Whether the write has messages. `settle` must then get its outcome. */
   has(write: Received): boolean;
   /** `reply` gets the outcome for the client, perhaps in a later turn. */

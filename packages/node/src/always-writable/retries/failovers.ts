@@ -10,6 +10,7 @@
  *   over. A lost node gives no write a timestamp more than FORWARD_AGE_MAX_MS after its sending, and a silent
  *   connection is closed later than that.
  */
+import { withoutMajority } from '../requests/refusals.ts';
 import {
   type AddFloatOperation,
   type AddOperation,
@@ -112,7 +113,8 @@ export class Failovers {
   answer(failover: Failover, from: string, outcome: WriteOutcome, now: number): void {
     if (!this.#failovers.has(failover.number) || !close(failover, from)) return;
     if (outcome.status === 'failed') this.#failed(failover, from, outcome, now);
-    else if (isReadOnly(failover.write.operation)) this.#finish(failover, outcome);
+    else if (isReadOnly(failover.write.operation) || isDecided(failover, from, outcome))
+      this.#finish(failover, outcome);
     else {
       if (from !== failover.unwarned) failover.isMarked = true;
       const isRun = outcome.status === 'ok' || outcome.reason !== 'unclear';
@@ -249,14 +251,18 @@ export class Failovers {
     // This node answers by itself in any case; another one is given up when it is silent.
     const patience = node === this.#self ? remainingMs : failoverDelayOf(remainingMs);
     this.#giveUp(failover, now + patience);
-    const operation = mayHaveBegun ? repeated(write.operation) : write.operation;
+    const operation = mayHaveBegun && !write.isDecision ? repeated(write.operation) : write.operation;
     const attempt = new Routed(write.address, write.consistency, write.done, operation, write.n);
     attempt.keyspaceVersion = write.keyspaceVersion;
     attempt.ringEpoch = write.ringEpoch;
     attempt.traceId = write.traceId;
     attempt.deadline = deadline;
     attempt.timeoutMs = write.timeoutMs;
-    attempt.sending = { since: failover.since, repeated: mayHaveBegun || failover.lateCount > LATE_MAX };
+    attempt.sending = {
+      since: failover.since,
+      repeated: mayHaveBegun || failover.lateCount > LATE_MAX,
+      isDecision: write.isDecision,
+    };
     attempt.failover = failover;
     this.#out.send(node, attempt, now);
   }
@@ -285,7 +291,9 @@ export class Failovers {
   /** Nobody else can be asked. Those who have the request may still answer. */
   #noneLeft(failover: Failover, now: number, detail: string): void {
     if (failover.tried.length === 0) {
-      this.#finish(failover, failed('unreachable', `none of ${failover.write.candidates.join(', ')} can be reached`));
+      const { candidates, isDecision } = failover.write;
+      const none = failed('unreachable', `none of ${candidates.join(', ')} can be reached`);
+      this.#finish(failover, isDecision ? withoutMajority(candidates, []) : none);
     } else if (failover.open.length > 0 && now < failover.deadline) {
       this.#giveUp(failover, failover.deadline);
     } else if (failover.doubtful || failover.open.length > 0) {
@@ -349,6 +357,11 @@ function certainty(outcome: WriteOutcome | undefined): number {
   if (outcome === undefined) return 0;
   if (outcome.status !== 'ok') return 2;
   return outcome.result.applied ? 3 : NOTHING_DONE;
+}
+
+/** Whether the outcome comes from a decision. Its receipt keeps all other deciders from running the write. */
+function isDecided({ write, unwarned }: Failover, from: string, outcome: WriteOutcome): boolean {
+  return write.isDecision && outcome.status === 'ok' && (outcome.result.applied || from !== unwarned);
 }
 
 /** Some node has the write, or had it when it was lost. */

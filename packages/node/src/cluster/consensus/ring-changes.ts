@@ -7,6 +7,7 @@
  * The first reachable member drives the change. If it is lost, the next one continues from the state in the ring. It is
  * harmless if two members both believe that they are first: only one next ring is decided.
  */
+import { decidersOf } from '../deciders.ts';
 import { isDeepStrictEqual } from 'node:util';
 import {
   type BackgroundDependencies,
@@ -69,6 +70,10 @@ export interface RingChangeParts {
   readonly keyspaces: KeyspaceRegistry;
   readonly votes: RingVotes;
   readonly formerSlots: { readonly isEmptied: boolean };
+  /** Whether this node may vote on the decisions of the slot. */
+  readonly isEnrolled: (slot: number) => boolean;
+  /** False while a member runs a release without exact decisions. */
+  readonly hasExactDecisions: () => boolean;
   /** Whether a database that is not placed by slots has data here. A node may leave the cluster only without it. */
   readonly holdsShards: () => boolean;
 }
@@ -344,16 +349,23 @@ export class RingChanges {
 
   /** This node's own progress report. */
   #report(): Report {
-    const { placement, copies, currentSlots, votes, formerSlots, holdsShards, self } = this.#deps.parts;
+    const { placement, copies, currentSlots, votes, formerSlots, holdsShards, isEnrolled, self } = this.#deps.parts;
     const { ring } = placement;
     const standing = ring.standings.get(placement.datacenter ?? '');
     const isNewHere = standing === 'filling' && copies.areInSync(0, SLOT_MAX);
     const filled = isNewHere ? [{ from: 0, to: SLOT_MAX }] : [];
     for (const { from, to, row, move } of ring.runs()) {
-      if (move?.phase !== 'filling' || !move.row.includes(self)) continue;
-      const isCompared = row.includes(self) ? currentSlots.comparedInRunOf(from) : undefined;
+      if (move === undefined || !(move.phase === 'filling' ? move.row : row).includes(self)) continue;
+      const isCompared =
+        move.phase === 'filling' && row.includes(self) ? currentSlots.comparedInRunOf(from) : undefined;
+      const isDecider = decidersOf(ring, from, self).includes(self);
       for (let slot = from; slot <= to; slot++) {
-        if (!copies.areInSync(slot) || isCompared?.(slot) === false) continue;
+        if (
+          move.phase === 'leaving'
+            ? isDecider && !isEnrolled(slot)
+            : !copies.areInSync(slot) || isCompared?.(slot) === false
+        )
+          continue;
         const last = filled[filled.length - 1];
         if (last?.to === slot - 1) last.to = slot;
         else filled.push({ from: slot, to: slot });
@@ -540,6 +552,7 @@ export class RingChanges {
       isFilled: (id, from, to) =>
         of(id)?.epoch === ring.epoch && of(id)?.filled.some((run) => run.from <= from && to <= run.to) === true,
       isEmptied: (id) => of(id)?.epoch === ring.epoch && of(id)?.isEmptied === true,
+      awaitsNewOwners: this.#deps.parts.hasExactDecisions(),
       leastCopies: Math.min(ring.replicas, (config.consistency as Consistency).n, ...smallest),
     };
   }

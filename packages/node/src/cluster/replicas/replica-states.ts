@@ -88,6 +88,8 @@ export interface RebuildProgress {
 }
 
 export class ReplicaStates implements Filling {
+  /** Called by `lost`, before anything is stored. */
+  onLost: (slots: readonly number[]) => void = () => {};
   readonly #deps: ReplicaStatesDependencies;
   readonly #self: string;
   #states: Uint8Array;
@@ -359,15 +361,12 @@ export class ReplicaStates implements Filling {
 
   /** Marks slots with unreadable data to be rebuilt again. Calls `done` once that is durable. */
   lost(slots: Iterable<number>, done: (error?: Error) => void = () => {}): void {
-    let isNews = false;
-    for (const slot of slots) {
-      if (!this.#holds(slot) || (this.#others(slot) === 0 && !this.#remote.isAny)) continue;
-      // The disk may say FETCHED, also after a ring change has reset that here.
-      isNews = true;
-      this.#lose(slot);
-    }
-    if (isNews) this.#save('sync', done);
-    else done();
+    const lost = [...slots].filter((slot) => this.#holds(slot) && (this.#others(slot) !== 0 || this.#remote.isAny));
+    if (lost.length === 0) return done();
+    this.onLost(lost);
+    for (const slot of lost) this.#lose(slot);
+    // The disk may say FETCHED, also after a ring change has reset that here.
+    this.#save('sync', done);
   }
 
   /** Writes all copy states again, because the stored ones may be lost. */

@@ -5,6 +5,7 @@
  *   node-local area   `stable` → three u64 little-endian: the latest time that this node has said or heard, what was stable, and before which time
  *                   what is held may be an old copy
  */
+import { wallMsOf } from '@kvd/replication';
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';
 import {
@@ -119,8 +120,16 @@ export class StableTime {
     return report !== undefined && (report.wasBehind || report.said < this.old);
   }
 
-  /** `keeping` lists the nodes for which anything is kept here. Call this regularly. */
-  advance(nowMs: number, keeping: () => readonly string[], shared: readonly SharedSlots[]): void {
+  /**
+   * Call this regularly. `keeping` lists the nodes for which anything is kept here. `oldestIntent` is the time of the oldest
+   * decision that may yet be committed.
+   */
+  advance(
+    nowMs: number,
+    keeping: () => readonly string[],
+    shared: readonly SharedSlots[],
+    oldestIntent: () => HybridTime,
+  ): void {
     if (nowMs < this.#nextLookMs) return;
     this.#nextLookMs = nowMs + LOOK_EVERY_MS;
     const { clock, placement, copies, graceMs } = this.#deps;
@@ -134,7 +143,7 @@ export class StableTime {
       isClear: isSettled && keeping().length === 0 && this.#deps.hasLateWrites?.() !== true,
       isWhole: !copies.isAnyMissing(),
       comparedSinceMs,
-      passed: hybridTimeOf(Math.max(0, clock.passedMs() - graceMs)),
+      passed: hybridTimeOf(Math.max(0, Math.min(clock.passedMs(), wallMsOf(oldestIntent())) - graceMs)),
     });
   }
 }

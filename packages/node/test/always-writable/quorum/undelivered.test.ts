@@ -66,9 +66,9 @@ describe('a request that its peer has no room for', () => {
     const cluster = await DriverCluster.start(4);
     const [first, second, , outside] = cluster.rowOf('a') as [string, string, string, string];
     cluster.full.add(`${outside} ${first}`);
-    const outcomes = cluster.node(outside).run('a', { type: 'add', delta: 1n });
+    const outcomes = cluster.node(outside).write('a', '1');
     cluster.settle();
-    expect(outcomes).toMatchObject([{ status: 'ok', result: { value: Buffer.from('1') } }]);
+    expect(outcomes).toMatchObject([{ status: 'ok' }]);
     expect(cluster.node(first).local.replica.counters.coordinated).toBe(0);
     expect(cluster.node(second).local.replica.counters.coordinated).toBe(1);
   });

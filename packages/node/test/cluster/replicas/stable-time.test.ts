@@ -8,6 +8,7 @@ import { LocalNode } from '../../always-writable/replica/local-node.ts';
 it.each([
   ['a hint', { hintsFor: ['n2'], formerSlots: 0 }],
   ['a copy of a slot that has other owners now', { hintsFor: [], formerSlots: 1 }],
+  ['an open intent', { hintsFor: [], formerSlots: 0, oldestIntent: 1 }],
 ])('a delete is remembered while the node keeps %s', async (_, held) => {
   const node = await LocalNode.start({ members: 1, replicas: 1 });
   let kept: { readonly hintsFor: readonly string[]; readonly formerSlots: number } = held;
@@ -24,7 +25,12 @@ it.each([
       nowMs += 1000;
       node.wallMs += 1000;
       node.timers.advance(1000);
-      stable.advance(nowMs, () => kept.hintsFor, []);
+      stable.advance(
+        nowMs,
+        () => kept.hintsFor,
+        [],
+        () => kept.oldestIntent ?? Infinity,
+      );
       node.settle();
     }
   };

@@ -187,6 +187,32 @@ export class WriteBatches<Write extends BatchedWrite> {
     if (entry.writes.length === 0) this.#entries.release(entry, stream);
   }
 
+  /** The caller takes over the writes that wait for the local replica, and gives them their outcomes. */
+  handOver(stream: number): void {
+    const entry = this.#entries.get(stream);
+    if (entry?.phase === 'coordinating') this.#entries.release(entry, stream);
+  }
+
+  /**
+   * Replicates writes that have their `effect`, and are durable here. `sentTo` are owners that were sent the records in
+   * another message. The caller passes their answers to `receive`.
+   */
+  spread(request: WriteBatchRequest<Write>, sentTo: readonly NodeId[], now: Millis): void {
+    const { self, reach } = this.#deps;
+    const entry = this.#entries.take(request.stream);
+    entry.begin(request, now);
+    entry.takeRecords();
+    entry.setSelf(self, 'sent');
+    assignRoles(entry, self, reach);
+    for (const owner of sentTo) {
+      const place = entry.placeOfOwner(owner);
+      if (place?.ownerState === 'planned') place.ownerState = 'sent';
+    }
+    this.#reschedule(entry);
+    this.#replicate(entry, now);
+    this.stored(request.stream, undefined, now);
+  }
+
   /** The local replica has run the writes, and has set their `effect`. */
   merged(stream: number, now: Millis): void {
     const entry = this.#entries.get(stream);

@@ -124,7 +124,9 @@ export class CoordinatedReads {
       if (i > 0 && (bytes >= BATCH_BYTES_MAX || now() > untilMs)) return this.#runLater(reads.slice(i), terms);
       const read = reads[i] as Planned;
       const stale = hasWaited ? replica.commands.refusalAfterWait(read, terms.epoch) : undefined;
-      if (stale !== undefined || replica.longWrites.isIdle || !replica.longWrites.holds(read.slot))
+      if (stale === undefined && replica.intents.holds(read.slot))
+        replica.intents.wait(read.slot, () => this.#deps.run(() => this.#runSome([read], terms, true)));
+      else if (stale !== undefined || replica.longWrites.isIdle || !replica.longWrites.holds(read.slot))
         bytes += this.#runOne(read, terms, stale);
       else replica.longWrites.wait(read.slot, () => this.#runLater([read], terms));
     }

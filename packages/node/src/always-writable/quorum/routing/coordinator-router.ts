@@ -91,13 +91,10 @@ export class CoordinatorRouter {
     if (consistency.w <= 1 && spread.mayHaveMissedFlush()) return this.#refuse(write, UNSURE_AND_ALONE);
     const route = routes.of(write.slot, consistency.n);
     const needsOwner = consistency.mode === 'strict' || operation.type === 'commands';
+    const usual = write.isDecision ? route.deciders : needsOwner ? route.owners : route.ownersOrFallbacks;
     const at = write.options?.at;
     const { candidates, coordinator } =
-      at === undefined
-        ? needsOwner
-          ? route.owners
-          : route.ownersOrFallbacks
-        : { candidates: [at], coordinator: status.reachable(at) ? at : undefined };
+      at === undefined ? usual : { candidates: [at], coordinator: status.reachable(at) ? at : undefined };
     write.candidates = candidates;
     write.ringEpoch = this.#deps.placement.ring.epoch;
     if (coordinator === undefined || (coordinator !== candidates[0] && this.#awaitsFirstOwner(write)))
@@ -128,7 +125,7 @@ export class CoordinatorRouter {
     else {
       // Each write has a time of its own: that identifies what two coordinators have made of it.
       let since = hybridNow(writes.length);
-      for (const write of writes) write.sending = { since: since++, repeated: false };
+      for (const write of writes) write.sending = { since: since++, repeated: false, isDecision: write.isDecision };
       this.#send(node, writes, deadline, now);
     }
   }

@@ -15,6 +15,7 @@ export interface SlotFacts {
   readonly slot: number;
   /** The number of copies that the request asks for. */
   readonly n: number;
+  readonly deciders: readonly string[];
   readonly freshness: Freshness;
   /** Reachable nodes that may hold an acknowledged write that this node lacks. */
   readonly suspects: readonly string[];
@@ -57,6 +58,7 @@ export interface Route {
   /** For strict writes, and for commands on collections: a fallback holds only its hints. */
   readonly owners: Coordinators;
   readonly ownersOrFallbacks: Coordinators;
+  readonly deciders: Coordinators;
   readonly writes: WriteReplicas;
   readonly reads: ReadReplicas;
 }
@@ -77,6 +79,7 @@ export function planRoute(facts: SlotFacts): Route {
   const isOwner = owners.includes(self);
   return {
     owners: among(able),
+    deciders: among(facts.deciders.slice(0, n).toSorted((a, b) => rank(a) - rank(b))),
     ownersOrFallbacks: among([...able, ...fallbacksOfWrites(list, facts)]),
     writes: {
       // Only the first owner is special, so the others are sorted: more slots then share a batch.

@@ -4,6 +4,7 @@
  *
  * Only the routes of in-sync copies are kept by slot. The state of any other copy changes without notice.
  */
+import { decidersOf } from '../../../cluster/deciders.ts';
 import { type Ring, SLOT_COUNT } from '@kvd/ring';
 import type { CurrentSlots } from '../../../cluster/replicas/current-slots.ts';
 import type { Placement } from '../../../cluster/placement.ts';
@@ -79,7 +80,8 @@ export class Routes {
     const reachable = (node: string): boolean => this.#status.reachable(node);
     const isRebuilding = (node: string): boolean => this.#status.isKnownToRebuild(node);
     const isSlow = (node: string): boolean => this.#status.isPassedOver(node, slot);
-    const planned = planRoute({ self, ring, slot, n, freshness, suspects, reachable, isRebuilding, isSlow });
+    const deciders = decidersOf(placement.ring, slot, self);
+    const planned = planRoute({ self, ring, slot, n, deciders, freshness, suspects, reachable, isRebuilding, isSlow });
     const route = { ...planned, writes: this.#share(planned.writes), reads: this.#share(planned.reads) };
     this.#planned.set(name, route);
     return route;

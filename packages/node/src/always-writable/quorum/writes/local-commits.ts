@@ -130,7 +130,7 @@ class LocalBatch implements RunningBatch {
     const hasOthers = across.others.length > 0;
     const { state: first } = (writes[0] as RunningWrite).effect;
     if (!traces.isIdle && first !== undefined) traces.merged(this.request.stream, first);
-    for (const write of writes) if (write.received.status !== 'answered') messages.ran(write);
+    for (const write of writes) if (write.received.status !== 'answered') messages.ran(write, this.deadline);
     batches.merged(this.request.stream, now);
     let hasChanges = false;
     for (const { received, slot, address, operation, effect } of writes) {

@@ -224,10 +224,15 @@ export class SlotLeases {
 
   // Own claims.
 
-  #needsLease({ operation, consistency }: Received, slot: number, owners: readonly string[], now: Millis): boolean {
+  #needsLease(
+    { operation, consistency, isDecision }: Received,
+    slot: number,
+    owners: readonly string[],
+    now: Millis,
+  ): boolean {
     if (owners.length === 1) return false;
     // With a lower W, the client has chosen not to wait for a majority.
-    if (restsOnHeld(operation) && 2 * consistency.w > owners.length) return true;
+    if (isDecision || (restsOnHeld(operation) && 2 * consistency.w > owners.length)) return true;
     return this.#hasRival(slot, now);
   }
 

@@ -21,7 +21,7 @@ import { operationEvents } from '../../../database/messages/operation-events.ts'
 import { isPublishCommand, publish } from '../../../database/messages/publish.ts';
 import { DELIVER_MS } from '../../../messaging/broker.ts';
 import { hasScripts } from '../../requests/internal-operations.ts';
-import { type Received, type RunningWrite, requestIdOf, type WriteMessages } from '../../requests/stages.ts';
+import { type Received, type PlannedWrite, requestIdOf, type WriteMessages } from '../../requests/stages.ts';
 
 /** The messages are undefined if there are none. They are decoded one at a time, and can be iterated only once. */
 function splitResults(results: readonly SequenceResult[]): {
@@ -56,15 +56,15 @@ export class TransactionMessages implements WriteMessages {
     this.#services = services;
   }
 
-  ran(write: RunningWrite): void {
+  ran(write: PlannedWrite, deadline: number): void {
     const queued = this.#messagesOf(write);
     if (queued?.messages === undefined) return;
     const { slot } = write;
-    queued.deadline = write.batch.deadline;
+    queued.deadline = deadline;
     this.#queues.set(slot, (this.#queues.get(slot) ?? new Map()).set(write.received, queued));
   }
 
-  #messagesOf({ operation, address, effect }: RunningWrite): Queued | undefined {
+  #messagesOf({ operation, address, effect }: PlannedWrite): Queued | undefined {
     const { result, keyExisted = false, ranAtMs = 0 } = effect;
     const { events } = this.#services();
     if (operation.type === 'commands') {

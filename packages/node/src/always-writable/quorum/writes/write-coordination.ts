@@ -1,8 +1,11 @@
 /**
  * The path of a write at its coordinator.
  *
- *   refuse, or lease ─► planned-batches.ts ─► WriteBatches ─► local-commits.ts ─► outcome
+ *   refuse, or lease ─► planned-batches.ts ─► WriteBatches ─┬─► local-commits.ts  ─► outcome
+ *                                                           └─► decision-queue.ts ─► outcome
  */
+import { DecisionQueue, type DecisionQueueDependencies } from '../decisions/decision-queue.ts';
+import { isCarrier } from '../decisions/decision-spread.ts';
 import { buildsOnHeld, type RequestHeader, restsOnHeld, type WriteOutcome, wallMsOf } from '@kvd/replication';
 import { WriteBatches } from '@kvd/replication/internal';
 import { memoryShares } from '../../../settings/memory-shares.ts';
@@ -20,7 +23,10 @@ import { type PathDependencies, PlannedBatches } from '../planned-batches.ts';
 /** All nodes have heard within this time that a member has become slow or steady, or has begun or ended a rebuild. */
 const REPORT_MS = 200;
 
-export interface WriteCoordinationDependencies extends PathDependencies, LocalCommitsDependencies {
+export interface WriteCoordinationDependencies
+  extends PathDependencies,
+    LocalCommitsDependencies,
+    Omit<DecisionQueueDependencies, 'batches' | 'onRan' | 'finish'> {
   /** Called when this node coordinates in place of a reachable first owner, until that time. */
   readonly bypasses: (firstOwner: string, untilMs: number) => void;
 }
@@ -30,6 +36,7 @@ export class WriteCoordination {
   inFlight = 0;
   readonly batches: WriteBatches<PlannedWrite>;
   readonly leases: SlotLeases;
+  readonly decisions: DecisionQueue;
   readonly additions = new UnreadAnswers();
   readonly #deps: WriteCoordinationDependencies;
   readonly #planned: PlannedBatches;
@@ -66,12 +73,16 @@ export class WriteCoordination {
       out: {
         send: deps.send,
         wakeAt: deps.wakeAt,
-        coordinate: (batch, absentOwners, deadline) => commits.add(batch, absentOwners, deadline),
+        coordinate: (batch, absentOwners, deadline) => {
+          if (!batch.writes[0]?.received.isDecision) return commits.add(batch, absentOwners, deadline);
+          this.batches.handOver(batch.stream);
+          this.decisions.add(batch, deadline);
+        },
         keepHint: (target, address, record) => {
           if (!traces.isIdle) traces.hint(target, address);
           deps.watch.hints.keep(target, address, record);
         },
-        finish: (write, outcome) => this.#written(write, outcome),
+        finish: (write, outcome) => (isCarrier(write) ? write.done(outcome) : this.#written(write, outcome)),
       },
       nextStream: () => deps.nextStream(STREAM_WRITE),
       mayOverrun: deps.mayOverrun,
@@ -87,6 +98,12 @@ export class WriteCoordination {
     const { batches, additions } = this;
     const refusalOf = (write: Received): Refusal | undefined => this.#refusalIfHandedOver(write);
     const commits = new LocalCommits({ ...deps, batches, additions, refusalOf, undeclared: this.#planned.undeclared });
+    this.decisions = new DecisionQueue({
+      ...deps,
+      batches,
+      onRan: (write) => this.#planned.undeclared.release(write),
+      finish: (write, outcome) => this.#planned.runsAgain(write, outcome) || this.#finish(write, outcome),
+    });
   }
 
   /** Its origin gets one answer. */
@@ -100,7 +117,7 @@ export class WriteCoordination {
   #route(write: Received, header: RequestHeader, now: number): void {
     const { across, routes, refusalOf } = this.#deps;
     const { slot, address, consistency, operation } = write;
-    const refusal = refusalOf(write);
+    const refusal = refusalOf(write) ?? (write.isDecision ? this.decisions.refusalOf(slot) : undefined);
     const replicas = routes.of(slot, consistency.n).writes;
     if (refusal !== undefined) this.#finish(write, refusal);
     else if (operation.type === 'merge') this.#planned.add(write, header, replicas, now);
@@ -131,6 +148,7 @@ export class WriteCoordination {
   /** Refuses the writes that wait for a lease. */
   stop(): void {
     for (const write of this.leases.stop()) this.#finish(write, STOPPING);
+    this.decisions.stop();
   }
 
   /** Reads what the other data centres hold, and then runs the write alone. */

@@ -1,4 +1,5 @@
 /** Runs commands on the local replica, for reads and for writes. It checks the copy first, and commits nothing. */
+import type { SharedRecords } from '../transactions/working-set.ts';
 import { Buffer } from 'node:buffer';
 import { WriteBatch } from '@kvd/lsm';
 import { ColdRead, DiskWait, expectBytes, TRANSIENT } from '@kvd/lsm/internal';
@@ -128,8 +129,8 @@ export class CommandRunner {
     try {
       const refusal = this.refusalOf(request);
       if (refusal !== undefined) return refusal;
-      this.#observeSeen(request, this.#scratch);
-      return this.#run(request, request.operation as CommandsOperation, this.#scratch);
+      this.observeSeen(request, this.#scratch);
+      return this.run(request, request.operation as CommandsOperation, this.#scratch);
     } catch (error) {
       return { refused: reasonOfError(error), detail: detailOfError(error) };
     } finally {
@@ -144,11 +145,11 @@ export class CommandRunner {
   write(request: Planned, operation: CommandsOperation, batch: WriteBatch, long?: LongRun): Ran {
     const refusal = this.refusalOf(request);
     if (refusal !== undefined) return refusal;
-    this.#observeSeen(request, batch);
+    this.observeSeen(request, batch);
     const firstRun = request.sending?.repeated ? this.#store.receipts.find(requestIdOf(request.received)) : undefined;
     if (firstRun !== undefined) return this.#resumeRun(request, firstRun, batch);
     if (!operation.isReadOnly && this.#store.isLate(request)) return LATE;
-    const ran = this.#run(request, operation, batch, long);
+    const ran = this.run(request, operation, batch, long);
     if (!('items' in ran)) return ran;
     const { result, context, items, watched } = ran;
     const receipt =
@@ -237,9 +238,16 @@ export class CommandRunner {
     return isAlone && receipt === undefined ? first.record : encodeBundle(items, watched, receipt);
   }
 
-  #run(request: Planned, operation: CommandsOperation, batch: WriteBatch, long?: LongRun): CommandsRun | NotRun {
+  /** With `shared`, the changes stay there, and there are no `items`. */
+  run(
+    request: Planned,
+    operation: CommandsOperation,
+    batch: WriteBatch,
+    long?: LongRun,
+    shared?: SharedRecords,
+  ): CommandsRun | NotRun {
     const { commands } = this.#deps;
-    const transaction = long?.transaction ?? this.transactionOf(request, batch);
+    const transaction = long?.transaction ?? this.transactionOf(request, batch, shared?.nowMs, shared);
     const { diskWait } = transaction;
     const mayWrite = !operation.isReadOnly || isStrict(request);
     const isWhole = request.scope.collections !== undefined;
@@ -268,7 +276,8 @@ export class CommandRunner {
       if (request.scope.acceptsKeys?.(transaction.records.keyAddresses()) === false) return UNDECLARED;
       // The first elements of a missed write may have arrived since the comparison.
       if (isWhole && transaction.records.keyAddresses().some(this.#store.events.isArriving)) return BEHIND;
-      if (long === undefined && mayWrite && !(results !== undefined && 'goOn' in results))
+      if (shared !== undefined) transaction.records.finishDrafts();
+      else if (long === undefined && mayWrite && !(results !== undefined && 'goOn' in results))
         items = transaction.records.changes();
     } catch (error) {
       if (error instanceof StillCounting || error instanceof ColdRead) {
@@ -283,7 +292,10 @@ export class CommandRunner {
     if (transaction.fate !== undefined) transaction.fate.isKept = true;
     const context = transaction.contextOf(request.address);
     if (results !== undefined && 'goOn' in results) return { unfinished: results, context };
-    const result = { applied: items.length > 0, value: results && encodeResults(results) };
+    const result = {
+      applied: shared === undefined ? items.length > 0 : transaction.records.writtenRecords > 0,
+      value: results && encodeResults(results),
+    };
     return { result, context, items, watched: transaction.watched };
   }
 
@@ -323,13 +335,21 @@ export class CommandRunner {
     return recentBytes(held, doubtedBefore) !== held;
   }
 
-  /** A trace shows whole records. */
-  readonly sendsOutline = ({ batch }: Planned): boolean => this.#deps.sendsOutlines() && !batch?.request.header.traceId;
+  /** A trace shows whole records. A decision, which has no batch, must be of use to a partner that lacks the value. */
+  readonly sendsOutline = ({ batch }: Planned): boolean =>
+    this.#deps.sendsOutlines() && batch?.request.header.traceId === 0;
 
-  transactionOf(request: Planned, batch: WriteBatch, nowMs: number = this.#deps.clock.wallMs()): ReplicatedStore {
+  transactionOf(
+    request: Planned,
+    batch: WriteBatch,
+    nowMs: number = this.#deps.clock.wallMs(),
+    shared?: SharedRecords,
+  ): ReplicatedStore {
     const { dots, engine, summaries, rules, clock, placement, maxValueBytes: valueBytesMax, changesMax } = this.#deps;
     const { slot, operation, received } = request;
-    const isJoined = operation.type === 'commands' && isOfPipeline(operation);
+    const isPipelined = operation.type === 'commands' && isOfPipeline(operation);
+    // A request that is too much for these limits runs again, alone.
+    const isJoined = isPipelined || shared?.hasChanges === true;
     const atOnceMax = isJoined ? PIPELINED_CHANGES_MAX : Infinity;
     const passedMax = isJoined ? PIPELINED_PASSED_MAX : undefined;
     let changes = 0;
@@ -367,6 +387,8 @@ export class CommandRunner {
         valueBytesMax,
         changesMax,
         passedMax,
+        isPipelined,
+        shared,
         sizes: this.#deps.longWriteSizes,
         limits,
         isUncounted,
@@ -383,7 +405,7 @@ export class CommandRunner {
   }
 
   /** Checks the records that other nodes hold for the commands' keys. */
-  #observeSeen({ slot, address, seen }: Planned, batch: WriteBatch): void {
+  observeSeen({ slot, address, seen }: Planned, batch: WriteBatch): void {
     for (const record of seen) {
       for (const item of itemsOf({ address, record })) {
         const theirs = decodeRecord(item.record);

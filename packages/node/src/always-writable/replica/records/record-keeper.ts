@@ -92,6 +92,7 @@ export class RecordKeeper {
   freedBytes = 0;
   /** The expired keys that were removed or overwritten since the start. */
   expiredKeys = 0;
+  readonly #versions = new Uint32Array(SLOT_MAX + 1);
   readonly #change = newSums();
   readonly #old: PlainRecord;
   readonly #new: PlainRecord;
@@ -121,11 +122,21 @@ export class RecordKeeper {
     this.#old.release();
   }
 
+  /** A number that changes whenever a record of the slot may have changed. */
+  versionOf(slot: number): number {
+    return this.#versions[slot] as number;
+  }
+
+  #changed(slot: number): void {
+    this.#versions[slot] = (this.#versions[slot] as number) + 1;
+  }
+
   /** `outline` is the decoded state, if that is an outline. */
   #store(batch: WriteBatch, address: Uint8Array, state: Uint8Array, outline?: DottedRecord): void {
     this.stores.databases.use(databaseOfAddress(address), batch);
     if (outline === undefined) batch.put(transientKey(address, FAMILY.records), state);
     else putOutline(this.stores.engine, batch, storageKey(address, FAMILY.records), outline);
+    this.#changed(slotOfAddress(address));
     this.onPut(address, state);
   }
 
@@ -207,6 +218,7 @@ export class RecordKeeper {
 
   /** Call it after a change of the slot's records that has not passed through this class. */
   forgetSizes(slot: number): void {
+    this.#changed(slot);
     for (const observer of this.sizeObservers) observer?.recount(slot);
   }
 
@@ -362,6 +374,7 @@ export class RecordKeeper {
 
   /** Replaces the share of a record in all sums and indexes. */
   move(batch: WriteBatch, address: Uint8Array, before: Share | undefined, after: Share): void {
+    this.#changed(slotOfAddress(address));
     const { sums, over, summaries } = this.stores;
     // An element counts only in its collection, not as a key.
     const ofElement = isElement(address);

@@ -138,7 +138,7 @@ export class RecordStore {
     try {
       return isHolder ? this.read(address, options, extent) : this.#fromHints(address);
     } catch (error) {
-      if (!(error instanceof ColdRead)) this.#retire(slotOfAddress(address));
+      if (!(error instanceof ColdRead)) this.retire(slotOfAddress(address));
       throw error;
     }
   }
@@ -148,7 +148,7 @@ export class RecordStore {
     try {
       return decodeOutline(held);
     } catch (error) {
-      this.#retire(slotOfAddress(address));
+      this.retire(slotOfAddress(address));
       throw error;
     }
   }
@@ -188,7 +188,7 @@ export class RecordStore {
   }
 
   /** The slot's tenure ends: this node may not hold all that it issued in it. */
-  #retire(slot: number): void {
+  retire(slot: number): void {
     const batch = new WriteBatch();
     this.#deps.dots.retire(slot, 'failed-read', batch);
     this.#deps.engine.commit(batch, 'memory', (error) => {
@@ -209,11 +209,11 @@ export class RecordStore {
   isLate({ slot, sending }: Planned): boolean {
     if (sending === undefined || sending.repeated) return false;
     const latest = this.#othersWroteAt[slot] as number;
-    return latest >= sending.since && !this.#isOfWrongClocks(latest);
+    return latest >= sending.since && !this.isOfWrongClocks(latest);
   }
 
   /** Whether the time is far ahead of this node's clock, which means that the clocks were ahead and were set back. */
-  #isOfWrongClocks(time: HybridTime): boolean {
+  isOfWrongClocks(time: HybridTime): boolean {
     const { hybrid } = this.#deps.dots;
     return time > hybrid.highWater && !hybrid.believes(time, this.#deps.clock.wallMs());
   }
@@ -225,7 +225,7 @@ export class RecordStore {
   /** `latest`: the time of a received value that another node has coordinated, or 0. */
   noteOthersAt(slot: number, latest: HybridTime): void {
     const known = this.#othersWroteAt[slot] as number;
-    if (latest > known ? !this.#isOfWrongClocks(latest) : this.#isOfWrongClocks(known))
+    if (latest > known ? !this.isOfWrongClocks(latest) : this.isOfWrongClocks(known))
       this.#othersWroteAt[slot] = latest;
   }
 

@@ -90,17 +90,18 @@ export class TransactionScope implements Limits {
 
   get hasSeveralCommands(): boolean {
     const { operation } = this.request;
+    if (this.records.isFollower) return true;
     return operation.type === 'commands' && (operation.commands.length > 1 || this.records.hasScripts);
   }
 
   /** Whether the commands can also run separately, if they are too much together. */
   get isPipelined(): boolean {
-    return this.#deps.passedMax !== undefined;
+    return this.#deps.isPipelined === true;
   }
 
   /** Whether the first command has changed nothing yet, so that it can cheaply be run again from the start. */
   get mayRunAgain(): boolean {
-    return this.records.commands === 0 && !this.records.hasChanges;
+    return this.records.commands === 0 && !this.records.hasChanges && !this.records.isFollower;
   }
 
   /** Whether the commands may be run again after a wait for the disk. */

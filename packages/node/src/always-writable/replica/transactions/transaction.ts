@@ -3,6 +3,7 @@
  * command sees the changes of the commands before it (working-set.ts). All changes are written atomically. A collection
  * without elements does not exist.
  */
+import type { SequenceOperation } from '@kvd/replication';
 import { isCollectionType, Refused, WRONG_TYPE } from '@kvd/redis';
 import {
   type DottedRecord,
@@ -132,6 +133,17 @@ export class Transaction extends TransactionScope {
   /** Runs the operation on the key's own record. Throws Refused. */
   change(key: Uint8Array, operation: SingleOperation): OperationResult {
     return this.records.applyToKey(this.#withoutEmptied(key), operation);
+  }
+
+  /** Runs a request that consists of this operation alone. Throws Refused. */
+  operate(
+    name: Uint8Array,
+    operation: SingleOperation | SequenceOperation,
+  ): { readonly result: OperationResult; readonly keyExisted: boolean } {
+    const key = this.#withoutEmptied(name);
+    const keyExisted = key.value !== undefined;
+    key.mustReplicate ||= isStrict(this.request) && !hasHeader(key.own.record);
+    return { result: this.records.operate(key, operation), keyExisted };
   }
 
   /** False: there was no such key. */

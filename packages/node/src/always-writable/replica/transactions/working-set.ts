@@ -5,6 +5,8 @@
  * The record of a collection's key holds its header: the type and the expiry time. The header is rewritten with every
  * change of an element, so that a delete that has not seen the change does not remove the key.
  */
+import { decodeRecordContext } from '@kvd/replication';
+import type { SequenceOperation } from '@kvd/replication';
 import { Buffer } from 'node:buffer';
 import type { DiskWait } from '@kvd/lsm/internal';
 import { isCollectionType, Refused, TooMuch } from '@kvd/redis';
@@ -87,6 +89,9 @@ export interface TransactionDependencies
   readonly valueBytesMax: number;
   /** Elements that the commands may go through. Absent: as many as a client may ask for at once. */
   readonly passedMax?: number | undefined;
+  /** The commands can also run separately, if they are too much together. */
+  readonly isPipelined?: boolean;
+  readonly shared?: SharedRecords | undefined;
   /** Records that one request may write. */
   readonly changesMax: number;
   readonly limits: BudgetLimits;
@@ -104,7 +109,31 @@ export interface Changed {
   readonly known: KnownRecords;
 }
 
+/** The records of the requests that make one decision. Each request has a working set of its own on them. */
+export interface SharedRecords {
+  readonly keys: Map<string, TouchedKey>;
+  readonly nowMs: number;
+  /** Whether a request that has ended has changed any. */
+  hasChanges: boolean;
+  /** The working set of the latest request. */
+  last: WorkingSet | undefined;
+}
+
+interface EarlierState {
+  readonly key: TouchedKey;
+  readonly touched: Touched;
+  readonly record: DottedRecord | undefined;
+}
+
+/** The request must be the first of its decision. */
+const SEEN_MORE = new TooMuch('TRYAGAIN kvd: other nodes hold more than an earlier request has seen');
+
 export class WorkingSet {
+  /** Whether earlier requests have changed the shared records. */
+  readonly isFollower: boolean;
+  readonly #isAfterOthers: boolean;
+  /** With shared records: the state of each before this request first changed it, and the keys that it has read first. */
+  #earlier: { readonly states: EarlierState[]; readonly names: string[] } | undefined;
   /** The number of commands that have ended. */
   commands = 0;
   /** Set before the first command. The request then runs more commands than it lists. */
@@ -125,7 +154,7 @@ export class WorkingSet {
   /** After `changesInSteps`: the first deadline that a changed or watched record had before the commands. */
   firstDeadlineMs = Infinity;
   /** The previous state of each record that the current command has changed. */
-  #undo: { readonly key: TouchedKey; readonly touched: Touched; readonly record: DottedRecord | undefined }[] = [];
+  #undo: EarlierState[] = [];
 
   constructor(dependencies: TransactionDependencies, request: Planned, budget: RequestBudget) {
     const { address, seen, sending, operation } = request;
@@ -133,6 +162,10 @@ export class WorkingSet {
     this.#request = request;
     this.#budget = budget;
     this.isRepeated = sending?.repeated === true && !(operation.type === 'commands' && operation.isReadOnly);
+    const { shared } = dependencies;
+    this.#isAfterOthers = shared !== undefined && shared.keys.size > 0;
+    this.isFollower = shared?.hasChanges === true;
+    if (shared !== undefined) [shared.last, this.#earlier] = [this, { states: [], names: [] }];
     if (seen.length === 0) return;
     const items = seen.flatMap((record) => itemsOf({ address, record }));
     this.#seen = Map.groupBy(items, (item) => textOf(item.address));
@@ -142,10 +175,7 @@ export class WorkingSet {
   behind(): readonly Uint8Array[] {
     if (this.#seen === undefined) return [];
     const addresses = [...this.#seen.values()].map(([first]) => (first as ReplicaItem).address);
-    return addresses.filter((address) => {
-      const own = isElement(address) ? undefined : this.key(address).own;
-      return own?.record?.context !== own?.before?.context;
-    });
+    return addresses.filter((address) => !isElement(address) && this.key(address).isBehind);
   }
 
   /**
@@ -199,12 +229,48 @@ export class WorkingSet {
     const name = cacheNameOf(address);
     const known = this.#keys.get(name);
     if (known !== undefined) return known;
-    const key = new TouchedKey(this.#read(Buffer.isBuffer(address) ? address : Buffer.from(address)), this.#deps.nowMs);
+    const key = this.#sharedKey(name) ?? this.#readKey(address, name);
     this.#keys.set(name, key);
     if (this.isRepeated) this.#checkKey(key.own);
     if (this.#keys.size === MANY_KEYS && this.#request.scope.acceptsKeys?.(this.keyAddresses(), true) === false)
       throw new TooMuch('ERR kvd: the script uses many keys that it has not declared; pass them in KEYS');
     return key;
+  }
+
+  #readKey(address: Uint8Array, name: string): TouchedKey {
+    const key = new TouchedKey(this.#read(Buffer.isBuffer(address) ? address : Buffer.from(address)), this.#deps.nowMs);
+    this.#deps.shared?.keys.set(name, key);
+    this.#earlier?.names.push(name);
+    return key;
+  }
+
+  #sharedKey(name: string): TouchedKey | undefined {
+    const key = this.#deps.shared?.keys.get(name);
+    if (key !== undefined) this.#checkSeen(key.own);
+    return key;
+  }
+
+  /** An earlier request may have read the record without what this request's pre-read has found. Throws TooMuch. */
+  #checkSeen({ address, record }: Touched): void {
+    for (const item of this.#seen?.get(textOf(address)) ?? [])
+      if (record?.context.includes(decodeRecordContext(item.record)) !== true) throw SEEN_MORE;
+  }
+
+  /** Call it before `endRequest`. Throws Refused. */
+  finishDrafts(): void {
+    for (const key of this.#keys.values()) this.withoutDraft(key);
+  }
+
+  /** With shared records: leaves the request's changes to the next one, or undoes them. */
+  endRequest(isKept: boolean): void {
+    const [earlier, shared] = [this.#earlier, this.#deps.shared as SharedRecords];
+    if (earlier === undefined) return;
+    for (const key of this.#keys.values()) key.draft = undefined;
+    this.#earlier = undefined;
+    for (const { touched } of earlier.states) [touched.isWritten, touched.writtenBytes] = [false, 0];
+    if (isKept) return void (shared.hasChanges ||= earlier.states.length > 0);
+    restore(earlier.states);
+    for (const name of earlier.names) shared.keys.delete(name);
   }
 
   /** Another coordinator may have run the commands, and the key's later writes may rest on that run. Throws Refused. */
@@ -229,6 +295,7 @@ export class WorkingSet {
   element(key: TouchedKey, code: number, name: Uint8Array): Touched {
     const subkey = subkeyOf(code, name);
     const known = key.elements.get(subkey);
+    if (known !== undefined && this.#seen !== undefined && this.#isAfterOthers) this.#checkSeen(known);
     if (known !== undefined) return known;
     const element = this.#read(elementAddress(key.address, code, name), key);
     if (this.hasChangedKeys) this.#checkElement(key, element);
@@ -271,10 +338,7 @@ export class WorkingSet {
   }
 
   endCommand(hasSucceeded: boolean): void {
-    for (const { key, touched, record } of hasSucceeded ? [] : this.#undo.reverse()) {
-      touched.record = record;
-      [key.size, key.orders, key.lastPush, key.logStart] = [undefined, undefined, undefined, 0];
-    }
+    if (!hasSucceeded) restore(this.#undo);
     this.#undo = [];
     this.commands++;
   }
@@ -286,6 +350,12 @@ export class WorkingSet {
     if (!needsNoValue(operation)) this.withValue(key);
     if (operation.type === 'append' || operation.type === 'set-range') return this.#edit(key, operation);
     if (operation.type !== 'expire' || operation.answer !== 'presence') this.withoutDraft(key);
+    return this.#applyToRecord(key, operation);
+  }
+
+  /** Like `applyToKey`, for the only operation of a request. */
+  operate(key: TouchedKey, operation: SingleOperation | SequenceOperation): OperationResult {
+    if (!needsNoValue(operation)) this.withValue(key);
     return this.#applyToRecord(key, operation);
   }
 
@@ -329,7 +399,7 @@ export class WorkingSet {
     return key;
   }
 
-  #applyToRecord(key: TouchedKey, operation: SingleOperation): OperationResult {
+  #applyToRecord(key: TouchedKey, operation: SingleOperation | SequenceOperation): OperationResult {
     const { result, record } = this.#apply(key.address, key.own.record, operation, false);
     if (record !== undefined) this.replace(key, this.#deps.rules.reduce(key.address, record));
     const isDeleted = operation.type === 'delete' && result.applied;
@@ -352,7 +422,7 @@ export class WorkingSet {
   #apply(
     address: Buffer,
     base: DottedRecord | undefined,
-    operation: SingleOperation,
+    operation: SingleOperation | SequenceOperation,
     isElement: boolean,
     bound?: Bound,
   ): { readonly record: DottedRecord | undefined; readonly result: OperationResult } {
@@ -463,6 +533,7 @@ export class WorkingSet {
     const { changesMax } = this.#deps;
     if (touched.isWritten) this.#budget.work(REWRITE_WORK_BYTES);
     else if (++this.writtenRecords > changesMax) throw tooManyChanges(changesMax);
+    if (!touched.isWritten) this.#earlier?.states.push({ key, touched, record: touched.record });
     touched.isWritten = true;
     let bytes = 0;
     for (const value of record.values) bytes += value.bytes === undefined ? 0 : value.lengthBytes;
@@ -481,8 +552,9 @@ export class WorkingSet {
     if (this.#mayRepeatDeadline && ![...this.#keys.values()].some(({ hasNewValue }) => hasNewValue))
       throw changedSince();
     const changes: Changed[] = [];
-    for (const key of this.#keys.values()) this.#addKey(changes, key);
-    for (const key of this.#keys.values())
+    const keys = this.#deps.shared?.keys ?? this.#keys;
+    for (const key of keys.values()) this.#addKey(changes, key);
+    for (const key of keys.values())
       for (const element of key.elements.values()) this.#addElement(changes, key, element);
     return changes;
   }
@@ -526,6 +598,13 @@ export class WorkingSet {
     const { record } = touched;
     if (record === undefined || !hasOmitted(record)) return record;
     return record.values.length === 1 && this.#deps.sendsOutline(this.#request) ? record : this.wholeRecord(touched);
+  }
+}
+
+function restore(states: EarlierState[]): void {
+  for (const { key, touched, record } of states.reverse()) {
+    touched.record = record;
+    [key.size, key.orders, key.lastPush, key.logStart] = [undefined, undefined, undefined, 0];
   }
 }
 

@@ -312,7 +312,7 @@ describe('a routed write', () => {
     const refused = new Scene().start();
     refused.answer('n1', failed('engine'));
     refused.lose('n2');
-    expect(refused.sendings).toEqual([
+    expect(refused.sendings).toMatchObject([
       { since: 101, repeated: false },
       { since: 102, repeated: false },
       { since: 102, repeated: true },

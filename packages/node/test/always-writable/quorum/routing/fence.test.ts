@@ -12,7 +12,7 @@ async function afterTakeover(start = DriverCluster.startWithoutLeases) {
   const cluster = await start(3);
   cluster.agree();
   const [first, second] = cluster.rowOf('k');
-  cluster.isLate = ({ to, message }) => to === first && !message.kind.endsWith('-reply');
+  cluster.isLate = ({ to, message }) => to === first && !message.kind.endsWith('-reply') && message.kind !== 'decide';
   cluster.node(second).write(otherKeyOf(cluster, first, 'unanswered'), '1');
   cluster.advance(200);
   const written = cluster.node(second).write('{k}new', '1');
@@ -32,8 +32,19 @@ it('does not say that a key is absent which its substitute has written', async (
   expect(outcomes).toMatchObject([{ status: 'ok', result: { applied: true } }]);
 });
 
-it('does not acknowledge a conditional write of the slot, which may have read the missing key', async () => {
+it('does not decide a conditional write of the slot, which may have read the missing key', async () => {
   const { cluster, primary } = await afterTakeover();
+  const outcomes = primary.run('{k}new', put('absent'));
+  cluster.advance(300);
+  expect(outcomes).toEqual([]);
+  cluster.isLate = () => false;
+  cluster.advance(2000);
+  expect(outcomes).toMatchObject([{ status: 'ok', result: { applied: false } }]);
+});
+
+it('does not acknowledge such a write without exact decisions', async () => {
+  const { cluster, primary } = await afterTakeover();
+  cluster.isExact = false;
   const outcomes = primary.run('{k}other', put('absent'));
   cluster.settle();
   expect(outcomes).toMatchObject([{ status: 'indeterminate' }]);

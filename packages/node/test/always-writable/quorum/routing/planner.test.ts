@@ -43,6 +43,7 @@ describe('a route', async () => {
     const reachable = (node) => !away.includes(nodes.indexOf(node));
     const isRebuilding = (node) => filling.includes(nodes.indexOf(node));
     const route = planRoute({
+      deciders: [],
       self: nodes[3],
       ring,
       slot: 0,

@@ -27,7 +27,7 @@ it('runs the writes of a turn together, with one message to each peer, whatever 
     coordinate(batch, durability);
   };
   cluster.said.length = 0;
-  const put = { type: 'put', value: Buffer.from('v'), supersedes: 'held' };
+  const put = { type: 'put', value: Buffer.from('v'), supersedes: 'held', answer: 'presence' };
   const outcomes = keys.map((key, i) => cluster.node(`n${2 + (i % 5)}`).run(key, put));
   cluster.settle();
   expect(outcomes.flat().map(({ status }) => status)).toEqual(keys.map(() => 'ok'));

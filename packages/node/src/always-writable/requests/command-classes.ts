@@ -1,0 +1,121 @@
+/**
+ * The two classes of writes. One that merges is accepted by any W nodes. One that decides has an effect or a reply that
+ * depends on what the key held, so it must be an exact decision of its slot. A write decides unless it is listed here.
+ */
+import { isScript } from '../../database/scripts/shipping.ts';
+import type { Buffer } from 'node:buffer';
+import { type Command, spells } from '@kvd/redis';
+import type { CommandsOperation, WriteOperation } from '@kvd/replication';
+import { isReadOnly } from '../../database/command-traits.ts';
+import { specOf, unwrapped } from '../../database/executor/internal-commands.ts';
+import { isPublish } from '../../database/messages/publish.ts';
+import { isShipped } from '../../database/scripts/shipping.ts';
+import { isOfPipeline } from './internal-operations.ts';
+
+type Test = (args: Command) => boolean;
+
+const always: Test = () => true;
+
+/** Whether none of the words is among the arguments from that position on, up to the end or for `count` arguments. */
+function without(words: string, from: (args: Command) => number, count = Infinity): Test {
+  const names = words.split(' ');
+  return (args) => {
+    const options = args.slice(from(args), from(args) + count);
+    return !options.some((option) => names.some((name) => spells(option, name)));
+  };
+}
+
+function isRoot(path: Buffer | undefined): boolean {
+  return path === undefined || spells(path, '$') || spells(path, '.');
+}
+
+function each(names: string, test: Test): (readonly [string, Test])[] {
+  return names.split(' ').map((name) => [name, test] as const);
+}
+
+/** By name: whether the command merges with these arguments. */
+const MERGES: ReadonlyMap<string, Test> = new Map([
+  ...each('setex psetex mset del unlink persist getex', always),
+  ...each('hset hmset hdel hpersist hgetex sadd srem zrem zremrangebyscore zremrangebylex lpush rpush pfadd', always),
+  ...each('evict put-siblings seen-live', always),
+  ...each(
+    'set',
+    without('nx xx get ifeq ifne ifdeq ifdne', () => 3),
+  ),
+  ...each(
+    'msetex',
+    without('nx xx', (args) => 2 + 2 * Number(String(args[1]))),
+  ),
+  ...each('expire pexpire expireat pexpireat', (args) => args.length === 3),
+  ...each(
+    'hexpire hpexpire hexpireat hpexpireat',
+    without('nx xx gt lt', () => 3, 1),
+  ),
+  ...each(
+    'hsetex',
+    without('fnx fxx', () => 2, 3),
+  ),
+  ...each(
+    'zadd',
+    without('nx xx incr', () => 2, 4),
+  ),
+  ...each(
+    'geoadd',
+    without('nx xx', () => 2, 2),
+  ),
+  ...each('restore', (args) => args.slice(4).some((option) => spells(option, 'replace'))),
+  ...each('json.set', (args) => args.length === 4 && isRoot(args[2])),
+  ...each('json.del json.forget', (args) => isRoot(args[2])),
+  ...each('json.mset', (args) => args.every((arg, at) => at % 3 !== 2 || isRoot(arg))),
+]);
+
+/** `reads` is for commands that only read keys. */
+function classOf(command: Command): 'merges' | 'decides' | 'reads' {
+  if (isShipped(command) || isScript(command)) return 'decides';
+  const args = unwrapped(command);
+  const spec = specOf(args);
+  if (spec === undefined || isPublish(spec) || MERGES.get(spec.fullName ?? spec.name)?.(args) === true) return 'merges';
+  return isReadOnly(spec) ? 'reads' : 'decides';
+}
+
+/** Whether a MULTI with these commands decides. What it writes may rest on what it reads. */
+export function decidesTogether(commands: readonly Command[]): boolean {
+  const classes = new Set(commands.map(classOf));
+  return classes.has('decides') || classes.size > 1;
+}
+
+function commandsDecide(operation: CommandsOperation): boolean {
+  const commands = operation.commands as readonly Command[];
+  if (operation.isReadOnly) return false;
+  if (operation.watched.length > 0) return true;
+  if (isOfPipeline(operation)) return commands.some((command) => classOf(command) === 'decides');
+  return commands.some((command) => classOf(command) !== 'merges');
+}
+
+export function decides(operation: WriteOperation): boolean {
+  switch (operation.type) {
+    case 'put':
+      return operation.supersedes === 'held' && (operation.condition !== undefined || operation.answer === undefined);
+    case 'delete':
+      return operation.supersedes === 'held' && operation.answer === undefined;
+    case 'expire':
+      return operation.condition !== undefined;
+    case 'merge':
+      return false;
+    case 'sequence':
+      return operation.operations.some(decides);
+    case 'commands':
+      return commandsDecide(operation);
+    default:
+      return true;
+  }
+}
+
+/** Whether a nearly full disk should refuse the write. As in Redis, it takes pops and other commands that free space. */
+export function addsData(operation: WriteOperation): boolean {
+  if (operation.type === 'sequence') return operation.operations.some(addsData);
+  if (operation.type !== 'commands') return !['delete', 'expire', 'merge'].includes(operation.type);
+  const mayAdd = (command: Command): boolean =>
+    isShipped(command) || specOf(unwrapped(command))?.flags.includes('denyoom') === true;
+  return (operation.commands as readonly Command[]).some(mayAdd);
+}
