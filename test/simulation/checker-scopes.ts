@@ -22,8 +22,7 @@
  *   I32            A key's only client gets the same replies as from Redis.
  *   I33            Collections keep their adds, removes, sums and atomic writes. Counts, positions and existence agree
  *                  with the elements, also for a key created with two types.
- *   I34            Acknowledged appends survive pauses. This is opt-in (`--workloads appends`): see docs/consistency.md
- *                  "Known gaps".
+ *   I34            Acknowledged appends survive every fault (`--decisions`).
  *   I35            Under pauses and slow nodes, no job is popped twice and no value is swapped twice.
  *   I36            New disks in an existing cluster report no key as absent.
  *   I37, I38       Under pauses and slow nodes, a pipeline on one slot takes effect in order, and `MGET` and `EXISTS`
@@ -52,8 +51,11 @@
  *                  replies of a single store, until it gets an error (`--replay --always-writable`).
  *   I56            The change log has every committed change once, in a serial order. A standby and a restore that are
  *                  made from it equal their source (`--changes`).
+ *   I57            The decisions of a slot are linearizable: ids, a bank, locks, a queue and a consumer group
+ *                  (`--decisions`).
  *   P              Durable data survives every restart.
  */
+import { areDecisionsExact } from './final/decisions.ts';
 import { areHarmless } from './final/appends.ts';
 import type { Totals } from './runner/totals.ts';
 import type { Settings } from './swarm.ts';
@@ -150,7 +152,7 @@ export const CHECKERS = {
   'I33 removed elements': running('collections'),
   'I33 sums': running('collections'),
   'I33 transactions': running('collections'),
-  'I34 appends': all(running('appends'), staysConnected),
+  'I34 appends': all(running('appends'), areDecisionsExact),
   'I35 claims': all(running('pops', 'swaps', 'numbers', 'script-queues'), staysConnected, hasMajorities),
   'I36 reads from new disks': drilling('new-disks'),
   'I37 order': all(running('pipelines'), staysConnected, hasMajorities),
@@ -179,6 +181,11 @@ export const CHECKERS = {
   'I54 cached collections': running('collections'),
   'I55 replies': hasOwnKeys,
   'I55 replies after an outage': hasOwnKeys,
+  'I57 ids': all(running('decisions'), areDecisionsExact),
+  'I57 transfers': all(running('decisions'), areDecisionsExact),
+  'I57 locks': all(running('decisions'), areDecisionsExact),
+  'I57 jobs': all(running('decisions'), areDecisionsExact),
+  'I57 entries': all(running('decisions'), areDecisionsExact),
   'P records after a restart': running('registers'),
 } satisfies Record<string, Scope>;
 

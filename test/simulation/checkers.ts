@@ -64,7 +64,7 @@ export function checkFinal(
   pushesAreDelivered(history, state, acknowledgements);
   entriesAreDelivered(history, state, acknowledgements);
   popsAreUnique(history, state, faults);
-  appendsAreKept(state, faults);
+  appendsAreKept(state);
   claimsAreUnique(history, state, faults);
   pipelinesAreSeenInOrder(history, state, faults);
 }

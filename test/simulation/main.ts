@@ -54,6 +54,7 @@ const HELP = `npm run sim -- [flags]
   --consistent         the clients use a consistent database, which must be strictly serializable
   --shards N           with --consistent or --replay: the database has this many shards
   --replay             clients send all kinds of commands to 16 shards, which must answer as a single store does
+  --decisions          the clients use locks, a bank, queues, streams and ids, whose decisions must be linearizable
   --always-writable    with --replay: each client has keys of its own in an always-writable database, and nodes fail in turn
   --rerun P            percent of passing seeds that are run twice to compare the hashes (10)
   --report FILE        where the report of many seeds goes (sim-report.json)
@@ -85,6 +86,7 @@ const world = {
   ...(values['small-tables'] ? { smallTables: true } : {}),
   ...(values.consistent ? { consistent: true } : {}),
   ...(values.replay ? { replay: true } : {}),
+  ...(values.decisions ? { decisions: true } : {}),
   ...(values['always-writable'] ? { alwaysWritable: true } : {}),
   ...(values.shards === undefined ? {} : { shards: Number(values.shards) }),
   ...(values['same-members'] ? { changesRing: false } : {}),
@@ -173,6 +175,7 @@ function replayArguments(seed: number): string {
     consistent = false,
     replay,
     alwaysWritable,
+    decisions,
     coldReads,
     smallTables,
     blobs,
@@ -191,6 +194,7 @@ function replayArguments(seed: number): string {
   if (smallTables) flags.push('--small-tables');
   if (consistent) flags.push('--consistent');
   if (replay) flags.push('--replay');
+  if (decisions) flags.push('--decisions');
   if (alwaysWritable) flags.push('--always-writable');
   if (replacesDisks) flags.push('--replace-disks');
   if (forgetsDeletes) flags.push('--forget-deletes');
@@ -285,6 +289,7 @@ function readFlags() {
         datacenters: { type: 'string' },
         consistent: { type: 'boolean', default: false },
         replay: { type: 'boolean', default: false },
+        decisions: { type: 'boolean', default: false },
         'always-writable': { type: 'boolean', default: false },
         shards: { type: 'string' },
         rerun: { type: 'string', default: '10' },

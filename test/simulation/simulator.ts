@@ -2,6 +2,7 @@
  * One seed, from boot to the last check: boot, calm, chaos, a healed core that must serve, all healed, quiesce, verify, restart of
  * every node from its disk, quiesce, verify again, read everything. Real time does not matter for anything.
  */
+import { areDecisionsExact, readDecided } from './final/decisions.ts';
 import { CacheLoad } from './cache-load.ts';
 import { checkFinal, unrest } from './checkers.ts';
 import { Clients } from './clients.ts';
@@ -270,6 +271,7 @@ class Simulation {
     if (this.#cache) await this.#cache.verify();
     await this.#serveBlockedClients();
     await this.#drainStreams();
+    await this.#checkDecisions();
     checkFinal(this.#cluster, this.#history, this.#acknowledgements, this.#schedule.settings.faults);
     await this.#forgetDeletes();
     await this.#replaceDisks();
@@ -409,6 +411,13 @@ class Simulation {
     if (this.#history.streams.added.length === 0) return;
     await this.#read('the last consumer', drainStreams);
     await this.#quiesce('after the last consumer');
+  }
+
+  async #checkDecisions(): Promise<void> {
+    const { settings } = this.#schedule;
+    if (!settings.workloads.includes('decisions') || !areDecisionsExact(settings)) return;
+    await this.#read('what was decided', readDecided);
+    await this.#quiesce('after the last decision');
   }
 
   /** I32: nobody keeps what was over before; waited for in some of the seeds. */

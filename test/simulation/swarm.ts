@@ -95,6 +95,8 @@ export interface SettingsOverrides {
   /** The nodes are in so many data centres, 40 ms apart. */
   readonly datacenters?: number;
   readonly consistent?: boolean;
+  /** The clients rely on exact decisions. */
+  readonly decisions?: boolean;
   readonly replay?: boolean;
   readonly keepsChanges?: boolean;
   /** The replay uses an always-writable database. */
@@ -152,6 +154,7 @@ export function drawSettings(random: RandomStream, overrides: SettingsOverrides 
       engine: { ...warm.engine, memtableSizeBytes: 16_384, blockCacheSizeBytes: 8192 },
     };
   }
+  if (overrides.decisions) return drawDecisions(random, overrides);
   if (overrides.replay) return (overrides.alwaysWritable ? drawOwnKeys : drawReplay)(random, overrides);
   if (overrides.consistent) return drawConsistent(random, overrides);
   const nodes = overrides.nodes ?? random.pick([1, 2, 3, 3, 3, 4, 5, 5, 5, 5, 6, 7, 9]);
@@ -225,6 +228,26 @@ function drawConsistent(random: RandomStream, overrides: SettingsOverrides): Set
     ...{ antiEntropyIntervalMs: 20_000, deleteGraceMs: undefined, disksLostMax: n === 5 ? 2 : 1 },
     ...(datacenters > 1 && { datacenters, distanceMs: 40, areSparesApart: random.chance(SPARES_APART) }),
     ...(random.chance(0.5) && { tinySteps: true }),
+  };
+}
+
+/** Short runs with the default quorums, in which faults come often. Some slots have more owners than deciders. */
+function drawDecisions(random: RandomStream, overrides: SettingsOverrides): Settings {
+  const { datacenters = 1, operations = 300 } = overrides;
+  const nodes = overrides.nodes ?? datacenters * (datacenters > 1 ? 3 : random.pick([3, 5]));
+  const { lull: _, ...drawn } = drawSettings(random, { ...overrides, decisions: false, nodes, operations });
+  const n = nodes / datacenters >= 5 && random.chance(0.15) ? 5 : 3;
+  return {
+    ...{ ...drawn, nodes, n, r: (n + 1) / 2, w: (n + 1) / 2, drills: [], replacesDisks: false },
+    ...{ workloads: ['decisions', 'appends'], causalClients: 0, clients: 12, operationsPerSecond: 30 },
+    ...{ calmEndMs: 500, chaosEndMs: (1000 * operations) / 30, meanBetweenFaultsMs: random.pick([400, 800, 1500]) },
+    faults: drawn.faults.filter((name) => name !== 'old-image'),
+    // Extreme engine settings make a seed several times slower.
+    ...(random.chance(0.9) && {
+      engine: { memtableSizeBytes: 64 * 1024, blockCacheSizeBytes: 64 * 1024 },
+      extremes: [],
+    }),
+    ...(random.chance(0.3) && { tinySteps: true }),
   };
 }
 

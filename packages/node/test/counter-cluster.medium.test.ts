@@ -109,10 +109,13 @@ const HUNDRED: Readonly<Record<string, WriteOperation>> = {
   },
 };
 
-it.each(Object.entries(HUNDRED))(
-  'counts 100 additions of %s once, when their coordinator is cut off before it has told anybody (36 counted twice)',
-  async (_, operation) => {
+it.each(
+  Object.entries(HUNDRED).flatMap(([name, operation]) => [true, false].map((isExact) => [name, isExact, operation])),
+)(
+  'counts 100 additions of %s once (exact: %s), when their coordinator is cut off before it has told anybody (36 counted twice)',
+  async (_, isExact, operation) => {
     const cluster = await DriverCluster.start(NODES.length);
+    cluster.isExact = isExact;
     cluster.agree();
     for (const { local, entry } of cluster.nodes.values()) {
       local.commands = commandsAtCoordinator(() => entry, new OpenReads({ timers: cluster.time, clock: cluster.time }));
@@ -125,7 +128,7 @@ it.each(Object.entries(HUNDRED))(
     // The write, the claim of the slot, and its answers.
     for (let i = 0; i < 3; i++) cluster.deliver();
     cluster.time.advance(0);
-    expect(cluster.node(first).local.read('hits')).toBe('100');
+    expect(cluster.node(first).local.read('hits')).toBe(isExact ? undefined : '100');
     cluster.cut(first);
     cluster.advance(2000);
     cluster.join(first);

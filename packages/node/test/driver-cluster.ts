@@ -372,6 +372,8 @@ export class DriverCluster {
       // Requests start at the end of their turn.
       this.time.advance(0);
       for (const { local } of this.nodes.values()) local.settle();
+      // What the disks have answered leaves at the end of that turn.
+      this.time.advance(0);
     } while (this.deliver());
   }
 

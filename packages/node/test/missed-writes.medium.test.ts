@@ -40,7 +40,7 @@ async function scene(
     return outcomes;
   };
   const write = (id: string, value: string, more = {}) =>
-    run(id, { type: 'put', value: Buffer.from(value), supersedes: 'held' }, more);
+    run(id, { type: 'put', value: Buffer.from(value), supersedes: 'held', answer: 'presence' }, more);
   const read = () => {
     const outcomes = cluster.node(row[0] as string).read('a', { r: 3 });
     cluster.settle();
@@ -277,6 +277,7 @@ describe('while an owner is away', () => {
 describe('a write that another node coordinates though the first owner can be reached', () => {
   it('is known to the first owner before it is acknowledged, while its record is on the way', async () => {
     const { cluster, first, row, run } = await scene(3);
+    cluster.isExact = false;
     const said = (kind: string): Sent[] =>
       cluster.said.filter(({ to, message }) => to === first && message.kind === kind);
     cluster.isLate = ({ to, message: { kind } }) =>

@@ -1,7 +1,5 @@
-/**
- * I34: while all nodes can reach each other, whoever stands still and for how long, no APPEND that was acknowledged is lost. (On the two sides of a
- * partition two coordinators may run them, and one value counts: docs/reference/commands.md.)
- */
+/** I34: no APPEND that was acknowledged is lost. */
+import { areDecisionsExact } from './decisions.ts';
 import { winner } from '@kvd/replication';
 import { cellsOf } from '../models/cells.ts';
 import { examined } from '../observers/examined.ts';
@@ -25,8 +23,9 @@ export function areHarmless(faults: readonly string[]): boolean {
   return faults.every((name) => HARMLESS.has(name));
 }
 
-export function appendsAreKept({ history, byKey }: FinalState, faults: readonly string[]): void {
-  if (!areHarmless(faults)) return;
+export function appendsAreKept({ history, byKey, cluster }: FinalState): void {
+  // The appends ask for majorities themselves.
+  if (!areDecisionsExact({ ...cluster.settings, w: 2 })) return;
   for (const { key, cell } of history.appended) {
     examined('I34 appends');
     const record = byKey.get(key);

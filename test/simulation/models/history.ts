@@ -5,6 +5,7 @@
  * Values are unique texts, so that a value names the write that it comes from. A write that was routed to a second coordinator may
  * have happened twice: then it has two dots.
  */
+import { DecisionHistory } from './decisions.ts';
 import { Workload } from '../consistent/workload.ts';
 import { SerialReplay } from '../replay/serial-replay.ts';
 import {
@@ -59,6 +60,8 @@ export interface WriteRecord {
   readonly supersedes: 'held' | 'nothing' | VersionVector;
   /** Of a put. */
   readonly condition: 'absent' | 'present' | undefined;
+  /** It may share a decision with later writes of its key. Its own value is then never stored. */
+  readonly decides?: boolean;
   /** The generation of its database in which it was made, or tried last. */
   readonly madeIn: { readonly generation: number };
   readonly entry: number;
@@ -115,6 +118,7 @@ export class History {
   /** The entries that producers have added, and the jobs that consumers have got and have tried to delete. */
   readonly streams = { added: [] as AddedEntry[], delivered: new Set<string>(), deleted: new Set<string>() };
   /** What was acknowledged to keys that only grow. */
+  readonly decisions = new DecisionHistory();
   readonly appended: { readonly key: string; readonly cell: string }[] = [];
   /** Jobs and values that workers have won. */
   readonly claims: { readonly key: string; readonly what: string; readonly atMs: number }[] = [];

@@ -9,6 +9,8 @@ interface Pending {
   readonly context: VersionVector;
   /** The key of the hint that it is in; undefined: it is a record. */
   readonly hint: string | undefined;
+  /** It is in a logged decision, and not in the records yet. */
+  readonly isLogged?: true;
 }
 
 /** Addresses are latin1 texts of their bytes. */
@@ -18,6 +20,8 @@ export class Holdings {
   readonly durableHints = new Map<string, Map<string, VersionVector>>();
   /** Of records: these must be there after a restart. */
   readonly durableRecords = new Map<string, VersionVector>();
+  /** Of the records in logged decisions. Those of a decision that was acknowledged become records, also after a restart. */
+  readonly durableLogged = new Map<string, VersionVector>();
   readonly table: HeldTable;
   pending: Pending[] = [];
   /** Bits of the disk have turned over: what is on it may be unreadable. */
@@ -33,9 +37,9 @@ export class Holdings {
   settle(order: number): void {
     this.table.settle(order);
     let count = 0;
-    for (const { order: at, address, context, hint } of this.pending) {
+    for (const { order: at, address, context, hint, isLogged } of this.pending) {
       if (at > order) break;
-      if (hint === undefined) joinInto(this.durableRecords, address, context);
+      if (hint === undefined) joinInto(isLogged ? this.durableLogged : this.durableRecords, address, context);
       else this.keepHint(address, hint, context);
       count++;
     }
@@ -56,7 +60,8 @@ export class Holdings {
 
   /** They are given up: of slots that others own, or of a database that was emptied. */
   dropRecords(isDropped: (address: string) => boolean): void {
-    for (const address of this.durableRecords.keys()) if (isDropped(address)) this.durableRecords.delete(address);
+    for (const held of [this.durableRecords, this.durableLogged])
+      for (const address of held.keys()) if (isDropped(address)) held.delete(address);
     this.pending = this.pending.filter(({ address, hint }) => hint !== undefined || !isDropped(address));
   }
 
@@ -64,6 +69,7 @@ export class Holdings {
   holds(address: string, context: VersionVector): boolean {
     let held = this.durableRecords.get(address) ?? VersionVector.EMPTY;
     if (held.includes(context)) return true;
+    held = held.join(this.durableLogged.get(address) ?? VersionVector.EMPTY);
     for (const hint of this.durableHints.get(address)?.values() ?? []) held = held.join(hint);
     return held.includes(context);
   }

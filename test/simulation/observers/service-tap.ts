@@ -9,6 +9,7 @@
  *   I24  what was written before a FLUSH that succeeded is not read after it, and all members know of it when it is answered
  */
 
+import { decides } from '../../../packages/node/src/always-writable/requests/command-classes.ts';
 import {
   type Consistency,
   decodeRecord,
@@ -126,6 +127,7 @@ export class ServiceTap {
     const ring = latestRing(cluster);
     const write = history.begin({
       ...meaningOf(operation),
+      decides: decides(operation),
       key: keyName(services.database, key),
       entry: machine.index,
       // A cluster that has yet to grow keeps fewer copies, and promises no more.

@@ -11,6 +11,8 @@
  *   I27  SET NX writes over no value that its coordinator holds
  *   P    what was durable is there again after every restart on the same disk
  */
+import { decodeBundle } from '@kvd/replication';
+import { decisions } from '@kvd/replication/internal';
 import { Engine, type FileSystem, LsmError, type WriteBatch } from '@kvd/lsm';
 import {
   addressOfStorageKey,
@@ -130,6 +132,7 @@ export class StoreTap {
     const holdings = this.holdings[node] as Holdings;
     holdings.isCorrupt = true;
     holdings.durableRecords.clear();
+    holdings.durableLogged.clear();
     holdings.durableHints.clear();
   }
 
@@ -255,6 +258,7 @@ export class StoreTap {
       if (reader.kind !== KIND_PUT && reader.kind !== KIND_DELETE) continue;
       if (key.readUInt16BE(0) === LOCAL_SLOT) {
         if (reader.kind === KIND_PUT && HeldTable.isAt(key)) holdings.table.committing(value, order);
+        if (reader.kind === KIND_PUT && key.includes('decisions/logged/')) this.#logged(holdings, value, order);
         continue;
       }
       const family = key[FAMILY_AT];
@@ -270,6 +274,14 @@ export class StoreTap {
       }
     }
     if (dropped.length > 0) holdings.dropRecords((address) => areAllRecordsIn(dropped, address));
+  }
+
+  #logged(holdings: Holdings, encoded: Buffer, order: number): void {
+    const { bundle } = decisions.decodeDecision(encoded);
+    for (const { address, record } of bundle.length === 0 ? [] : decodeBundle(bundle).items) {
+      const context = this.#contextOf(address, record);
+      holdings.pending.push({ order, address: latin1(address), context, hint: undefined, isLogged: true });
+    }
   }
 
   /** It was over for so long, and is not in what is written now: the node has taken it for dropped. */

@@ -4,7 +4,7 @@ import { isOk, type WorkloadKind } from './kind.ts';
 export const APPEND_KINDS: readonly WorkloadKind[] = [
   {
     name: 'append-only',
-    weight: 12,
+    weight: 3,
     draw: ({ names, settings, random }) => ({
       key: names.tail(),
       cell: names.cell(),

@@ -3,6 +3,7 @@
  *
  * To plug in another kind, add a row to one of the lists, or a list.
  */
+import { DECISION_KINDS } from './decisions.ts';
 import type { RandomStream } from '../world/random.ts';
 import { SETUP } from '../replay/commands.ts';
 import type { Operation } from '../schedule.ts';
@@ -46,6 +47,7 @@ export const WORKLOADS: Readonly<Record<string, readonly WorkloadKind[]>> = {
   conditions: CONDITION_KINDS,
   cells: CELL_KINDS,
   appends: APPEND_KINDS,
+  decisions: DECISION_KINDS,
   latest: LATEST_KINDS,
   handovers: HANDOVER_KINDS,
   owned: OWNED_KINDS,

@@ -111,7 +111,7 @@ export class Decider {
       for (const partner of round.partners) round.ballots.push(newBallot(partner, now));
       if (chain.number >= numberOf(intent.decision.head)) this.#learnFate(round, chain.head);
     }
-    this.#alarm.set(now);
+    if (this.#rounds.size > 0) this.#alarm.set(now);
   }
 
   /** Whether a round is open, or accepted decisions are not in the records yet. */

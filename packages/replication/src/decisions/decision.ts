@@ -69,6 +69,8 @@ export interface Decision {
   readonly previousTime: HybridTime;
   /** True if its commands add no data, so that a nearly full disk takes it. */
   readonly isRemoval: boolean;
+  /** True if records lack their large, unchanged values. Only a node that has those can store it. */
+  readonly hasOutlines: boolean;
   /** Made by `encodeReceipts`. */
   readonly receipts: Uint8Array;
   /** The changed records (records/bundle.ts). Empty if there are none. */
@@ -90,6 +92,7 @@ export const decisionField: Field<Decision> = structure<Decision>({
   head: headField,
   previousTime: time,
   isRemoval: flag,
+  hasOutlines: flag,
   receipts: bytes,
   bundle: bytes,
 });

@@ -50,7 +50,8 @@ export class RecentDecisions {
     const decisions: Decision[] = [];
     for (let number = after + 1, bytes = 0; number <= upTo; number++) {
       const decision = this.#find(slot, number);
-      if (decision === undefined || (bytes += decision.bundle.length) > RETURNED_BYTES_MAX) return undefined;
+      if (decision === undefined || decision.hasOutlines || (bytes += decision.bundle.length) > RETURNED_BYTES_MAX)
+        return undefined;
       decisions.push(decision);
     }
     return decisions;

@@ -6,9 +6,9 @@ const READ_MS = 400;
 const ENGINE = { memtableSizeBytes: 32 * 1024, blockCacheSizeBytes: 32 * 1024, blockSizeBytes: 512 };
 
 test.each([
-  [0, ['STRLEN', 'key5'], 1000],
-  [0, ['SET', 'key5', 'new'], 3],
-  [1, ['SET', 'key5', 'new'], 3],
+  [0, ['STRLEN', 'key7'], 1000],
+  [0, ['SET', 'key7', 'new'], 3],
+  [1, ['SET', 'key7', 'new'], 3],
 ])('in database %i, %j waits for the disk while another client is served', async (database, command, length) => {
   const scenario = await DatabaseScenario.start({ coldReads: true, engine: ENGINE });
   const { machines } = scenario.cluster;
@@ -22,7 +22,7 @@ test.each([
 
   for (const { disk } of machines) disk.readMs = READ_MS;
   const replies: unknown[] = [];
-  const cold = send(command, ['STRLEN', 'key5']).then((reply) => replies.push(reply));
+  const cold = send(command, ['STRLEN', 'key7']).then((reply) => replies.push(reply));
   await scenario.wait(20);
   replies.push(await scenario.finish(send(['STRLEN', 'hot'])));
   await scenario.finish(cold);

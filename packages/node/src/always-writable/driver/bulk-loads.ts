@@ -7,6 +7,7 @@
  * - 'ok' means that W owners have the table on disk, and that hints are kept for the others.
  * - Whatever is unusual is refused, and the client falls back on ordinary commands.
  */
+import type { LoadTable } from '@kvd/replication/internal';
 import { Refused } from '@kvd/redis';
 import { type Consistency, DATABASES, ReplicationError } from '@kvd/replication';
 import type { LoadKeysMessage, LoadMessage, LoadOutcome, LoadTableMessage } from '@kvd/replication/internal';
@@ -106,7 +107,7 @@ export class BulkLoads {
     const isCurrent = (): boolean => placement.near === ring && slots.every(this.#deps.isCurrent);
     if (!(await this.#until(isCurrent, CURRENT_WAIT_MS))) return refused('the first owner may lack recent writes');
     const { fitting, copies } = this.#byQuorum(keys, others.length + 1);
-    const table = await loadTables.create(fitting, () => isCurrent() && this.#deps.now() < untilMs);
+    const table = await this.#create(fitting, () => isCurrent() && this.#deps.now() < untilMs);
     const store = async (owner: string): Promise<boolean> => {
       const { status } = await this.#ask(owner, { kind: 'load-table', stream: 0, ringEpoch: ring.epoch, ...table });
       if (status !== 'ok') await loadTables.keepHints(owner, table);
@@ -116,6 +117,19 @@ export class BulkLoads {
     if (stored < copies) return uncertain(`only ${stored} of the required ${copies} owners have stored the keys`);
     const loaded = new Set(table.keys);
     return { ...STORED, skipped: keys.flatMap(({ address }, i) => (loaded.has(address) ? [] : i)) };
+  }
+
+  /** An open intent may create one of the keys, because it has found none. The table is then made anew after it. */
+  async #create(keys: readonly PlacedKey[], mayInstall: () => boolean): Promise<LoadTable> {
+    const { loadTables, replica } = this.#parts;
+    const isFree = (): boolean => !keys.some(({ address }) => replica.intents.mayWrite(address));
+    let hasMetIntent = false;
+    try {
+      return await loadTables.create(keys, () => !(hasMetIntent = !isFree()) && mayInstall());
+    } catch (error) {
+      if (!hasMetIntent || !(await this.#until(isFree, CURRENT_WAIT_MS)) || !mayInstall()) throw error;
+      return this.#create(keys, mayInstall);
+    }
   }
 
   /** Throws Refused unless this node may coordinate the page. */

@@ -183,11 +183,12 @@ export class ReplicaMerge {
     if (this.#deps.placement.holds(slotOfAddress(address))) this.#mergeWithoutReceipt(batch, address, record);
   }
 
-  /** Merges a record of a committed decision into the batch. It is whole, and conflicts with nothing. */
+  /** Merges a record of a committed decision into the batch. It conflicts with nothing. Throws if its value is not held. */
   mergeDecided(batch: WriteBatch, { address, record }: ReplicaItem): void {
     this.#writer = DECIDER;
-    this.#mergeWithoutReceipt(batch, address, record);
+    const isMerged = this.#mergeWithoutReceipt(batch, address, record);
     this.#writer = undefined;
+    if (!isMerged) throw new ReplicationError('REPLICATION_BAD_RECORD', 'an outline has come without its value');
   }
 
   readonly #isLong = ({ record }: ReplicaItem): boolean => {
@@ -297,7 +298,7 @@ export class ReplicaMerge {
     if (watched.some((key) => this.#hasChanged(key))) this.#isOvertaken = true;
     expectBytes(batch, bundle.record.length);
     if (this.#onLogged !== undefined && coordinator !== undefined && items.every((item) => isPartOf(bundle, item))) {
-      if (items.some(this.#lacksValue, this)) return NO_VALUE;
+      if (items.some(this.lacksValue, this)) return NO_VALUE;
       logBundle(this.#deps.databases, batch, bundle);
       const conclude = (): void => receipt && this.#keepReceipt(coordinator, receipt, bundle);
       this.#onLogged({ items, writer: this.#writer, hasReceipt: receipt !== undefined, conclude });
@@ -319,7 +320,8 @@ export class ReplicaMerge {
     return refusal;
   }
 
-  #lacksValue({ address, record }: ReplicaItem): boolean {
+  /** Whether the record is an outline whose value is not held here. */
+  lacksValue({ address, record }: ReplicaItem): boolean {
     if (!isOutline(record)) return false;
     const held = this.#store.held(address, true, undefined, 'outline');
     return withValuesOf(held && this.#store.decode(address, held), decodeOutline(record)) === undefined;

@@ -78,6 +78,8 @@ export interface LookedAt {
 
 /** What was done to bring the local copy up to date for commands. */
 export interface Scope {
+  /** The changed records must carry their large values, because another owner may lack them. */
+  readonly needsValues?: boolean;
   /** Other records of the slot that a pre-read fetches. */
   readonly records?: readonly Uint8Array[];
   /**

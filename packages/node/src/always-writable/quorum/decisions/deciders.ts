@@ -1,4 +1,5 @@
 /** This node as a decider: it connects the machines of replication/src/decisions to the disk, the ring and the other nodes. */
+import { decodeBundle } from '@kvd/replication';
 import type { StableTime } from '../../../cluster/replicas/stable-time.ts';
 import type { WriteBatch } from '@kvd/lsm';
 import { LEFT_SLOTS, type ReplicaStore } from '@kvd/replication';
@@ -188,11 +189,20 @@ export class Deciders {
     const { slot } = note;
     if (!note.hasPreRead && fence.stops(from, slot, now())) return false;
     if (note.type === 'confirm') return true;
-    const { bundle } = note.decision;
+    const { bundle, hasOutlines } = note.decision;
     const problem = bundle.length === 0 ? '' : addressProblem(firstAddressOf(bundle), keyspaces);
     if (problem === 'generation') spread.exchangeWith(from);
-    if (problem === '') fence.wrote(from, slot, now());
-    return problem === '';
+    if (problem !== '' || (hasOutlines && !this.#hasValuesOf(bundle))) return false;
+    fence.wrote(from, slot, now());
+    return true;
+  }
+
+  #hasValuesOf(bundle: Uint8Array): boolean {
+    try {
+      return !decodeBundle(bundle).items.some((item) => this.#deps.replica.merges.lacksValue(item));
+    } catch {
+      return false;
+    }
   }
 
   #leafOf(slot: number): ReturnType<ReplicaStore['leaf']> | undefined {

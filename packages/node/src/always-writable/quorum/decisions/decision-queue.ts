@@ -8,6 +8,9 @@
  *
  * Invariants: each request has one outcome. It is `failed` only if no decision holds the request, or ever will.
  */
+import type { ReplicaItem } from '@kvd/replication';
+import { isOutline } from '@kvd/replication/internal';
+import { decodeRecordContext } from '@kvd/replication';
 import {
   encodeBundle,
   type HybridTime,
@@ -59,7 +62,6 @@ const BEHIND = failed(
   'the coordinator is still fetching the latest decisions of the slot; nothing was done',
 );
 const UNDECIDED = failed('quorum', 'no second decider of the slot has agreed in time; nothing was done');
-const DISK_REFUSES = failed('overload', 'the disk of the coordinator is full, or far behind');
 const NO_RECEIPT = uncertain('unclear', 'the coordinator that had the write did not answer, and may have decided it');
 const NO_VOTE = uncertain('quorum', 'no second decider of the slot has answered in time');
 const VOTE_LOST = uncertain('quorum', 'a decider of the slot has lost its disk while it had the write');
@@ -229,8 +231,7 @@ export class DecisionQueue implements DeciderListener {
     if (known !== undefined) return this.#answer(queued, known);
     let ran: ReturnType<PrivateRun['add']>;
     try {
-      // The receipts have shown that it has not run before.
-      ran = run.add(write.sending?.repeated ? asFirstRun(write) : write, long);
+      ran = run.add(toRun(line, queued), long);
     } catch (error) {
       replica.undone(write);
       if (!isFirst) return 'later';
@@ -259,7 +260,7 @@ export class DecisionQueue implements DeciderListener {
     const earlier = this.deciders.recent.earlierRun(chain, requestIdOf(received), since);
     if (typeof earlier === 'object') {
       this.#deps.runtime.probe?.('request-found-by-receipt');
-      return { status: 'ok', context: NO_CONTEXT, acknowledged: 2, hinted: 0, result: earlier };
+      return { status: 'ok', context: this.#contextOf(write), acknowledged: 2, hinted: 0, result: earlier };
     }
     // A counter remembers the ids that clients give.
     const isNamed = 'requestToken' in operation && operation.requestToken !== undefined;
@@ -268,6 +269,16 @@ export class DecisionQueue implements DeciderListener {
     if (received.origin.isAbandoned?.(operation)) return ABANDONED;
     const stale = this.#deps.replica.commands.refusalAfterWait(write, batch.header.ringEpoch);
     return stale && failed(stale.refused, stale.detail);
+  }
+
+  /** The stored context of the key, which includes that of the request's first run. */
+  #contextOf({ address }: PlannedWrite): Uint8Array {
+    try {
+      const record = this.#deps.replica.store.read(address, undefined, 'outline');
+      return record === undefined ? NO_CONTEXT : decodeRecordContext(record).encode();
+    } catch {
+      return NO_CONTEXT;
+    }
   }
 
   /** False for a time from when most clocks were far ahead. */
@@ -284,7 +295,7 @@ export class DecisionQueue implements DeciderListener {
     const { replica, run: event } = this.#deps;
     const { write } = queued;
     const run = replica.privateRun(line.slot);
-    const long = yield* replica.commands.runInSteps(write.sending?.repeated ? asFirstRun(write) : write);
+    const long = yield* replica.commands.runInSteps(toRun(line, queued));
     yield calledBack((done) =>
       event(() => {
         resume();
@@ -315,17 +326,14 @@ export class DecisionQueue implements DeciderListener {
     // A retry takes a number even if it writes nothing. Otherwise the intent of its first run could still be committed.
     if (changes.items.length === 0 && !running.some(({ write }) => write.sending?.repeated))
       return decider.confirm(slot, terms, now());
-    const decision = this.#decisionOf(
-      slot,
-      running,
-      changes.items.length === 0 ? NO_RECORDS : encodeBundle(changes.items),
-    );
+    const decision = this.#decisionOf(slot, running, changes.items);
     if (replica.memory.hold(first.write.received, decision.bundle.length + decision.receipts.length))
       this.#deps.scheduler.keepAlive();
     replica.intents.begin(slot, decision.head.time, decision.bundle.length, changes);
     if (decider.propose(slot, decision, terms, now())) return;
     replica.intents.end(slot);
-    this.#abort(line, running, DISK_REFUSES);
+    const error = replica.decisions.lastRefusal as Error;
+    this.#abort(line, running, failed(reasonOfRefusal(error), error.message));
   }
 
   #abort(line: Line, running: readonly QueuedWrite[], refusal: Refusal): void {
@@ -337,7 +345,7 @@ export class DecisionQueue implements DeciderListener {
     this.#wake(line);
   }
 
-  #decisionOf(slot: number, running: readonly QueuedWrite[], bundle: Uint8Array): decisions.Decision {
+  #decisionOf(slot: number, running: readonly QueuedWrite[], items: readonly ReplicaItem[]): decisions.Decision {
     const { self, hybridNow } = this.#deps;
     const { head } = this.deciders.chains.of(slot);
     const receipts: decisions.DecisionReceipt[] = [];
@@ -354,7 +362,8 @@ export class DecisionQueue implements DeciderListener {
       previousTime: head.time,
       isRemoval: !running.some(({ write }) => addsData(write.operation)),
       receipts: decisions.encodeReceipts(receipts),
-      bundle,
+      hasOutlines: items.some(({ record }) => isOutline(record)),
+      bundle: items.length === 0 ? NO_RECORDS : encodeBundle(items),
     };
   }
 
@@ -402,7 +411,7 @@ export class DecisionQueue implements DeciderListener {
 
   #refuseWaiting(line: Line, refusal: Refusal): void {
     for (const queued of line.waiting.splice(0)) this.#answer(queued, refusal);
-    this.#wake(line);
+    if (line.running === undefined && this.#lines.get(line.slot) === line) this.#lines.delete(line.slot);
   }
 
   #answer(queued: QueuedWrite, outcome: WriteOutcome): 'answered' {
@@ -484,8 +493,12 @@ function mayShare(first: QueuedWrite, next: QueuedWrite): boolean {
   );
 }
 
-function asFirstRun(write: PlannedWrite): PlannedWrite {
-  return { ...write, sending: { since: write.sending?.since ?? 0, repeated: false } };
+/** The receipts have shown that a retry has not run before. A partner may have refused the last run for lack of a value. */
+function toRun({ refusals }: Line, { write, batch }: QueuedWrite): PlannedWrite {
+  const { sending, scope } = write;
+  const needsValues = refusals > 0 || batch.header.traceId !== 0;
+  if (!needsValues && !sending?.repeated) return write;
+  return { ...write, sending: sending && { since: sending.since, repeated: false }, scope: { ...scope, needsValues } };
 }
 
 function resultOf({ ran }: QueuedWrite): OperationResult | undefined {

@@ -335,9 +335,9 @@ export class CommandRunner {
     return recentBytes(held, doubtedBefore) !== held;
   }
 
-  /** A trace shows whole records. A decision, which has no batch, must be of use to a partner that lacks the value. */
-  readonly sendsOutline = ({ batch }: Planned): boolean =>
-    this.#deps.sendsOutlines() && batch?.request.header.traceId === 0;
+  /** A trace shows whole records. */
+  readonly sendsOutline = ({ batch, scope }: Planned): boolean =>
+    this.#deps.sendsOutlines() && !batch?.request.header.traceId && scope.needsValues !== true;
 
   transactionOf(
     request: Planned,

@@ -50,6 +50,8 @@ export class DecisionStore implements decisions.DeciderDisk {
   onIncomplete: (slot: number) => void = () => {};
   /** Called a while after the table of unenrolled slots could not be stored. */
   onUnsaved: () => void = () => {};
+  /** Why `log` has last returned false. */
+  lastRefusal: Error | undefined = undefined;
   readonly #deps: ReplicaDependencies;
   readonly #parts: DecisionStoreParts;
   /** The entries on disk, with their keys. */
@@ -132,7 +134,7 @@ export class DecisionStore implements decisions.DeciderDisk {
     this.#noteLogged(entry, key);
     engine.commit(batch, durability, (error) => {
       if (error === undefined) durable();
-      else isRefused = !hasReturned;
+      else if (!hasReturned) [isRefused, this.lastRefusal] = [true, error];
     });
     hasReturned = true;
     batch.clear();

@@ -3,7 +3,7 @@
  * for that, so that they see the decision. They wait only for a short time, because plain writes must go on while a slot
  * cannot decide. They are then concurrent with the decision.
  */
-import type { HybridTime } from '@kvd/replication';
+import { type HybridTime, slotOfAddress } from '@kvd/replication';
 import type { TimerHandle, Timers } from '../../../runtime/runtime.ts';
 import type { DotIssuer } from '../dot-issuer.ts';
 import type { Changed } from '../transactions/working-set.ts';
@@ -53,6 +53,12 @@ export class OpenIntents {
   /** Whether other requests of the slot have to wait. */
   holds(slot: number): boolean {
     return this.#bySlot.get(slot)?.waiting !== undefined;
+  }
+
+  /** Whether an open intent may have the record with this address. */
+  mayWrite(address: Uint8Array): boolean {
+    const intent = this.#bySlot.get(slotOfAddress(address));
+    return intent !== undefined && (intent.changes?.items.some((item) => item.address.equals(address)) ?? true);
   }
 
   changesIn(slot: number): OwnChanges | undefined {
