@@ -51,9 +51,9 @@ describe.each([0, 1, 2].flatMap((database) => [3, 100_000].map((bytes) => [datab
       'commands take keys of several slots in RESP%i, and a syntax error writes none',
       async (protocol) => {
         await say(`HELLO ${protocol}`);
-        expect(await say('JSON.MSET a $ {"2":5} k $.2 6 b $ {} b $.2 7; MSETEX 2 s 1 t 2 EX 99; TTL t')).toBe(
-          '+OK :1 :99',
-        );
+        expect(
+          await say('JSON.MSET a $ {"2":5} b $ {} b $ {"2":7}; JSON.MSET k $.2 6; MSETEX 2 s 1 t 2 EX 99; TTL t'),
+        ).toBe('+OK +OK :1 :99');
         expect(await say('JSON.MSET a $.2 0 a $.missing.name 1')).toMatch(/^-ERR .*no parent object/);
         expect(await say('JSON.MSET a $.2 0 b $ {')).toMatch(/^-ERR key must be a string/);
         expect((await say('JSON.MGET a {k}none k s b $.2')).replaceAll('$-1', '_')).toBe('*5 [5] _ [6] _ [7]');

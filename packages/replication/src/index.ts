@@ -269,6 +269,7 @@ export {
   type NotifyReplyMessage,
   type OperationResult,
   OVERTAKEN,
+  type Joint,
   type PutOperation,
   type ReadOutcome,
   type RefusedItem,

@@ -32,6 +32,7 @@ async function manyAtOnce(keyv: Keyv): Promise<void> {
   ];
   expect(await keyv.setMany(entries)).toEqual([true, true]);
   expect(await keyv.getMany(['apple', 'pear'])).toEqual([1, 2]);
+  expect(await keyv.hasMany(['apple', 'plum'])).toEqual([true, false]);
   expect(await keyv.deleteMany(['apple', 'pear'])).toEqual([true, true]);
 }
 
@@ -57,10 +58,8 @@ export const caches: readonly Example[] = [
   },
   {
     library: '@keyv/redis',
-    does: 'the same: `setMany`, `deleteMany`',
-    failsWith: 'CROSSSLOT',
-    worksPerSlot: true,
-    note: '**Nothing is thrown**: each key returns `false`, and Keyv emits `error`. Pass `rootNodes`, as in the next row',
+    does: 'the same: `setMany`, `hasMany`, `deleteMany`',
+    note: '',
     run({ port }) {
       const keyv = new Keyv(new KeyvRedis(`redis://127.0.0.1:${port}`));
       return withoutErrors(keyv, () => manyAtOnce(keyv));

@@ -1,8 +1,9 @@
 /**
  * Starts the commands of a connection, and takes their answers.
  *
- * Commands on one slot take effect in request order (slot-queues.ts). A barrier takes effect after all earlier commands
- * and before all later ones. Large writes and long replies wait for memory (large-requests.ts, postponed-commands.ts).
+ * Commands on one slot take effect in request order (slot-queues.ts), and writes to different slots by their ranks
+ * (rank-order.ts). A barrier takes effect after all earlier commands and before all later ones.
+ * Large writes and long replies wait for memory (large-requests.ts, postponed-commands.ts).
  */
 
 import { type Command, errorOf, isInPieces, type RespValue, weightOf } from '@kvd/redis';
@@ -15,6 +16,7 @@ import { isLarge, type Place } from '../sessions/large-requests.ts';
 import { REFUSED_REPLY_BYTES } from '../settings/client-limits.ts';
 import { PostponedCommands } from './postponed-commands.ts';
 import { resolveFor } from './queued-commands.ts';
+import { RankOrder } from './rank-order.ts';
 import type { ReplyContext, ReplyQueue } from './reply-queue.ts';
 import { type CommandOwner, measure, RunningCommand } from './running-command.ts';
 import { SlotQueues } from './slot-queues.ts';
@@ -45,6 +47,7 @@ export class CommandScheduler implements CommandOwner {
   nowMs: number | undefined;
   answeredMs = 0;
   readonly #context: SchedulerContext;
+  readonly #ranks: RankOrder;
   /** Answered commands whose statistics are not recorded yet. They too share one reading. */
   readonly #unmeasured = new Fifo<RunningCommand>();
 
@@ -53,6 +56,7 @@ export class CommandScheduler implements CommandOwner {
     this.#context = context;
     this.session = context.session;
     this.queues = new SlotQueues(start);
+    this.#ranks = new RankOrder(this.queues);
     this.postponed = new PostponedCommands(context, start);
   }
 
@@ -79,6 +83,7 @@ export class CommandScheduler implements CommandOwner {
     this.unanswered++;
     if (session.tracker !== undefined || queued !== undefined)
       command.onAnswered = trackCommand(command, queued?.commands);
+    if (command.rank !== undefined) this.#ranks.enter(command, command.rank);
     if (command.order === 'slot') return this.queues.enter(command);
     const isDue = command.order === 'none' || this.unanswered === 1;
     if (command.order !== 'none') this.barrier = { command, isDue };
@@ -175,6 +180,7 @@ export class CommandScheduler implements CommandOwner {
     if (this.mode === 'closed') return;
     this.#context.output.addAnswered(weight);
     command.onAnswered?.();
+    if (command.rank !== undefined) this.#ranks.leave(command.rank);
     if (command.order === 'slot') this.queues.leave(command);
     const { barrier } = this;
     if (barrier?.command === command) this.barrier = undefined;

@@ -2,11 +2,12 @@
 import { type Command, errorOf, isArray, type LongReply, type RespProtocol, type RespValue } from '@kvd/redis';
 import { slotOf } from '@kvd/ring';
 import type { ConsistencyOverrides } from '../cluster/keyspaces/consistency.ts';
-import { commonSlot, shardOfKey, shardsOf, slotIn } from '../cluster/keyspaces/database-layout.ts';
+import { commonSlot, layoutOf, shardOfKey, shardsOf, slotIn } from '../cluster/keyspaces/database-layout.ts';
 import { commandChain, commandTable, type Resolved } from '../database/command-table.ts';
 import { isReadOnly, keysOf, onlyKeyOf, takesKeys } from '../database/command-traits.ts';
 import type { CommandSpec, Grouping, NodeServices, PipelinedCall, Stage } from '../database/database.ts';
 import { isScript } from '../database/scripts/shipping.ts';
+import type { Rank } from '../database/write-ranks.ts';
 import { type Admitted, type Cohort, loadOf } from '../sessions/admission.ts';
 import type { Place } from '../sessions/large-requests.ts';
 import type { Session } from '../sessions/session.ts';
@@ -44,6 +45,11 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   slot: number | undefined = undefined;
   entry: QueueEntry<RunningCommand> | undefined = undefined;
   waitsFor = 0;
+  /** Set for a write that is ordered by rank (rank-order.ts), with its number among those of its connection. */
+  rank: Rank | undefined = undefined;
+  number = 0;
+  /** While it is held: the number of the last write that it waits for. */
+  awaited = 0;
 
   stage: Stage = 'waiting';
   /** True if it and all that share its request are reads, so that it may run again. */
@@ -98,7 +104,8 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   }
 
   get next(): RunningCommand | undefined {
-    return this.entry?.behind?.command;
+    const next = this.entry?.behind?.command;
+    return next?.awaited === 0 ? next : undefined;
   }
 
   restart(): void {
@@ -119,7 +126,7 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     if (hasKeys) this.kind = isReadOnly(spec) ? 'read' : 'write';
     // KVD.WITH is ordered like the command that it runs. A script that declares no keys may use any.
     const inner = spec.behind && commandChain(this.args).at(-1);
-    const { alone, mayBlock } = inner?.[0].spec ?? spec;
+    const { alone, mayBlock, rank } = inner?.[0].spec ?? spec;
     const args = inner?.[1] ?? this.args;
     const mayUseAny = isLong || (!hasKeys && isScript(args));
     const isBarrier = mayUseAny || alone === true || (alone === 'behind-keys' && !this.#owner.queues.isEmpty);
@@ -130,6 +137,8 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     // All commands of a consistent database share one queue, unless the client gives up their order across shards.
     const shards = this.session.isOrdered === false ? shardsOf(this.services.generation()) : 1;
     if (shards > 1) this.slot = shardOfKey(onlyKey ?? (this.keys[0] as Buffer), shards);
+    const hasRanks = rank !== undefined && this.session.isOrdered === undefined;
+    if (hasRanks && layoutOf(this.services.generation()) === 'spread') this.rank = rank;
     const queue = this.session.isOrdered ? ONLY_QUEUE : this.slot;
     if (queue !== undefined) this.#addEntry(queue);
     else for (const slot of [...new Set(this.keys.map((key) => slotOf(key)))].reverse()) this.#addEntry(slot);

@@ -24,7 +24,7 @@ export interface QueueEntry<Command> {
 
 export interface QueuedCommand<Command> {
   readonly entry: QueueEntry<Command> | undefined;
-  /** The queues in which it is not first. */
+  /** The queues in which it is not first, and one more while its rank holds it. */
   waitsFor: number;
   readonly stage: Stage;
 }
@@ -62,6 +62,12 @@ export class SlotQueues<Command extends QueuedCommand<Command>> {
       command.waitsFor++;
     }
     if (command.waitsFor === 0) this.#held = command;
+  }
+
+  /** For a command that has entered earlier, and can start. It waits for the next ones in the same way. */
+  hold(command: Command): void {
+    this.startHeld();
+    this.#held = command;
   }
 
   /** Returns true if a command was started. */

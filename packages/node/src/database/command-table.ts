@@ -14,10 +14,11 @@ import {
   wrongArity,
 } from '@kvd/redis';
 import { hasCode, reportBug } from '../errors.ts';
-import { arityFits } from './command-traits.ts';
+import { arityFits, isReadOnly } from './command-traits.ts';
 import { type Call, type CommandSpec, derivedCall, kindOf } from './database.ts';
 import { refusedByDesign } from './refused-commands.ts';
 import { internalError, NOT_AUTHENTICATED } from './reply-errors.ts';
+import { rankOf } from './write-ranks.ts';
 
 /** A command that can be run, with its full name (`client|info`). */
 export interface FoundSpec {
@@ -36,10 +37,11 @@ const LOWER_CASE = 0x20;
  */
 function ofOneShape(specs: readonly CommandSpec[]): readonly CommandSpec[] {
   const all = specs.flatMap((spec) => [spec, spec.variant ?? spec, ...(spec.subcommands ?? [])]);
-  const fields = [...new Set(all.flatMap(Object.keys))] as (keyof CommandSpec)[];
+  const fields = [...new Set([...all.flatMap(Object.keys), 'rank'])] as (keyof CommandSpec)[];
   const shaped = (spec: CommandSpec): CommandSpec => {
     const whole = {
       ...spec,
+      rank: isReadOnly(spec) ? undefined : rankOf(spec),
       subcommands: spec.subcommands?.map(shaped),
       variant: spec.variant && shaped(spec.variant),
     };

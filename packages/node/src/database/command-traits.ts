@@ -5,6 +5,7 @@
 import type { DataCommand, RespValue, Run } from '@kvd/redis';
 import type { DatabasePlace } from '../cluster/keyspaces/database-layout.ts';
 import type { Waiter } from '../messaging/waiting-clients.ts';
+import type { Rank } from './write-ranks.ts';
 
 /** One request of a blocking command. */
 export interface Attempt {
@@ -58,6 +59,8 @@ export interface CommandTraits extends Omit<DataCommand, 'subcommands' | 'varian
   readonly lookups?: 'all' | 'first' | 'sources' | 'with-get' | 'without-write' | undefined;
   /** For an EXEC: the full names of its commands. */
   readonly queuedNames?: readonly string[];
+  /** Its place among a connection's writes. Set for the specs of the command table that are not read-only. */
+  readonly rank?: Rank | undefined;
   /** May run behind KVD.LOCAL. */
   readonly local?: boolean;
   /** May not run behind KVD.WITH or KVD.LOCAL. */

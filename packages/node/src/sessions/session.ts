@@ -81,7 +81,7 @@ export class Session {
   /** The full name of the last command, `client|info` with its subcommand. */
   lastCommand = 'NULL';
   lastActiveMs: number;
-  /** ORDERED ON: commands on different slots take effect in order too. Unless it is set, only those on different shards do. */
+  /** ORDERED ON: commands on different slots take effect in order too. OFF: in any order. Unset: writes go by their ranks. */
   isOrdered: boolean | undefined = undefined;
   /** That of its last transaction across shards, encoded. */
   lastTrace: Buffer | undefined = undefined;

@@ -203,7 +203,7 @@ export const SHARED_SETTINGS = {
   transactions: {
     ...choice(
       ['one-slot', 'per-slot'],
-      'EXEC on keys of several slots: refused (one-slot), or one transaction for each slot (per-slot)',
+      'EXEC on several slots with more than SET, DEL and EXPIRE: refused (one-slot), or run slot by slot (per-slot)',
     ),
     defaultValue: 'one-slot',
   },

@@ -178,6 +178,52 @@ describe('order', () => {
     expect(client.take()).toBe('+OK\r\n$1\r\n1\r\n:1\r\n$1\r\n1\r\n');
   });
 
+  /** The keys of the writes in each round, if all requests of a round are answered together, the last one first. */
+  function roundsOf(pipeline: string): string[] {
+    services.hold = true;
+    // The fake has no collections, and a write that fails has the same place in the order.
+    services.writeFailure = { status: 'indeterminate', reason: 'quorum', detail: 'why' };
+    new Client().send(`${pipeline.replaceAll(', ', '\r\n')}\r\n`);
+    const rounds: string[] = [];
+    while (services.requests.length > 0) {
+      for (let i = services.requests.length - 1; i >= 0; i--)
+        if (services.requests[i]?.kind === 'read') services.release(i);
+      rounds.push(services.requests.map(({ key }) => key).join(' '));
+      for (let i = services.requests.length - 1; i >= 0; i--) services.release(i);
+      services.time.advance(1);
+    }
+    return rounds;
+  }
+
+  test.each([
+    ['values, references, releases', 'SET a 1, LPUSH q a, SET b 1, LPUSH q b, DEL lock', ['a b', 'q', 'lock']],
+    ['writes of one rank', 'SADD a 1, ZADD b 1 m, LPUSH c 1', ['a b c']],
+    ['a lower rank behind a higher one', 'LPUSH q a, SET a 1', ['q a']],
+    ['ranks within one slot', 'SET {t}a 1, LPUSH {t}q a, SET {t}b 1, LPUSH {t}q b', ['{t}q']],
+    ['a reference behind a write of its slot', 'SET a 1, SET {q}b 1, LPUSH q a', ['a {q}b', 'q']],
+    ['deadlines', 'SADD a 1, EXPIRE a 9, SADD b 1, EXPIRE b 9, GETDEL lock', ['a b', 'lock']],
+    ['replaced hashes', 'SET x 1, DEL a, HSET a f 1, LPUSH q a', ['x a', 'q']],
+    ['replaced lists', 'SET x 1, DEL a, RPUSH a 1, DEL b, RPUSH b 1', ['x', 'a b']],
+    ['a lock that is taken again', 'SET x 1, GETDEL lock, SET lock 1 NX', ['x', 'lock']],
+    ['a transaction of values', 'SET x 1, MULTI, SET a 1, EXPIRE a 9, EXEC, LPUSH q a', ['x', 'a', 'q']],
+    ['any other transaction', 'SADD x 1, MULTI, LPUSH q a, EXEC', ['x', 'q']],
+    ['writes with options', 'KVD.WITH W 1 SET a 1, KVD.WITH W 1 LPUSH q a', ['a', 'q']],
+    ['writes after ORDERED OFF', 'KVD.SESSION ORDERED OFF, SET a 1, LPUSH q a', ['a q']],
+  ])('the rounds of %s', (_, pipeline, rounds) => {
+    expect(roundsOf(pipeline).map((round) => round.split(' ').sort())).toEqual(
+      rounds.map((round) => round.split(' ').sort()),
+    );
+  });
+
+  test('a transaction across slots deletes last', () => {
+    services.hold = true;
+    new Client().send('MULTI\r\nSETEX a 9 1\r\nDEL lock\r\nSET b 1\r\nEXEC\r\n');
+    expect(held()).toEqual(['write a', 'write b']);
+    services.release();
+    services.release();
+    expect(held()).toEqual(['write lock']);
+  });
+
   test('with ORDERED ON a command waits for those of other slots too', () => {
     services.hold = true;
     const client = new Client().send('SET a 0\r\nKVD.SESSION ORDERED ON\r\nSET b 1\r\nGET c\r\n');
@@ -357,7 +403,7 @@ describe('MULTI', () => {
   });
 
   test('keys of several slots are refused before anything is done', () => {
-    expect(lines('MULTI, SET a 7, SET b 7, EXEC, MGET a b').slice(3)).toEqual([
+    expect(lines('MULTI, SET a 7, INCR b, EXEC, MGET a b').slice(3)).toEqual([
       expect.stringMatching(/^-CROSSSLOT Keys in request don't hash to the same slot; .* --transactions per-slot /),
       '*2',
       '$-1',
@@ -496,9 +542,9 @@ describe('MULTI', () => {
   });
 
   test('thousands of commands without keys are answered, and in their turn (the stack overflowed, and the node ended)', () => {
-    const client = new Client().send(`MULTI\r\n${'PING\r\nDBSIZE\r\n'.repeat(5000)}SET k 1\r\nEXEC\r\n`);
+    const client = new Client().send(`MULTI\r\nSET k 1\r\n${'PING\r\nDBSIZE\r\n'.repeat(5000)}EXEC\r\n`);
     const replies = client.take().split('*10001\r\n')[1];
-    expect(replies).toBe(`${'+PONG\r\n:1\r\n'.repeat(5000)}+OK\r\n`);
+    expect(replies).toBe(`+OK\r\n${'+PONG\r\n:1\r\n'.repeat(5000)}`);
   });
 
   test('what cannot be is told in the words of Redis', () => {
@@ -1299,7 +1345,7 @@ describe('an error after which clients resend', () => {
   test('gets a suffix inside the reply of EXEC', () => {
     Object.assign(services.config, { transactions: 'per-slot' });
     services.writeFailure = { status: 'failed', reason: 'overload', detail: 'why' };
-    const replies = new Client().send('MULTI\r\nSET a v\r\nSET b v\r\nEXEC\r\n').take();
+    const replies = new Client().send('MULTI\r\nINCR a\r\nINCR b\r\nEXEC\r\n').take();
     expect(replies).toContain('*2\r\n-TRYAGAIN_NORESEND kvd: why\r\n');
   });
 });

@@ -434,6 +434,7 @@ export class MemoryServices implements NodeServices {
       exportRecord: (key: Uint8Array) => this.readLocal(key),
       holds: (key: Uint8Array) => shown(key) !== undefined,
       noteSeenLive: () => {},
+      join: () => Buffer.alloc(0),
       change,
       delete: (key: Uint8Array) => change(key, DELETE_HELD).applied,
     } as unknown as ReplicatedStore;

@@ -1,5 +1,7 @@
 /** What a client may ask of one key, and what it is told: the operations that coordinators evaluate (operation.ts). */
 
+import type { HybridTime } from '../clocks/hybrid-clock.ts';
+
 /** `supersedes`: what a new value replaces: all that the coordinator holds (plain SET), nothing (a sibling on purpose), or exactly what the client has seen, encoded (seen-context.ts). */
 export type Supersedes = 'held' | 'nothing' | Uint8Array;
 
@@ -13,6 +15,14 @@ export interface PutOperation {
   readonly condition?: 'absent' | 'present';
   /** Only whether there was a value is wanted, not its bytes: they need not travel. */
   readonly answer?: 'presence';
+  /** Only for a plain SET that is a request of its own. */
+  readonly joint?: Joint;
+}
+
+/** Names a write that replaces keys of several slots. `firstTime` differs from `time` in its second round. */
+export interface Joint {
+  readonly time: HybridTime;
+  readonly firstTime: HybridTime;
 }
 
 /** Stores a JSON document. Only a coordinator's own commands make it, and no message carries it. */

@@ -172,10 +172,11 @@ export function restsOnHeld(operation: WriteOperation): boolean {
  */
 export function stampOf(
   base: DottedRecord | undefined,
-  { stamp, sending, stable, isPart: isElement }: OperationContext,
+  { stamp, sending, jointTime, stable, isPart: isElement }: OperationContext,
 ): MarkedStamp {
   const issued = stamp();
-  const hybridTime = timeOfWrite(issued, sending?.since ?? 0, base === undefined ? 0 : newestTimeOf(base), isElement);
+  const since = jointTime ?? sending?.since ?? 0;
+  const hybridTime = timeOfWrite(issued, since, base === undefined ? 0 : newestTimeOf(base), isElement);
   return { dot: issued.dot, hybridTime, stable };
 }
 

@@ -71,6 +71,7 @@ export type {
   ExpireOperation,
   MergeOperation,
   OperationResult,
+  Joint,
   PutOperation,
   SeenKey,
   SequenceOperation,

@@ -18,6 +18,7 @@ import {
 import type {
   AddOperation,
   FailureReason,
+  Joint,
   PutOperation,
   SingleOperation,
   Supersedes,
@@ -95,7 +96,10 @@ const once: Pick<Variants<SingleOperation, 'type'>['add'], keyof Omit<AddOperati
   repeated: optional(flag),
 };
 
-const SINGLE: Variants<SingleOperation, 'type'> = {
+type PlainPut = Omit<PutOperation, 'joint'>;
+type SentSingle = Exclude<SingleOperation, PutOperation> | PlainPut;
+
+const SINGLE: Variants<SentSingle, 'type'> = {
   put: { value: bytes, supersedes, deadline, condition: optional(word(['absent', 'present'])), answer },
   delete: { supersedes, answer },
   expire: { atMs: number, condition: optional(word(['NX', 'XX', 'GT', 'LT', 'XX-LT'])), answer },
@@ -105,9 +109,15 @@ const SINGLE: Variants<SingleOperation, 'type'> = {
   'add-float': { delta: text, ...once },
 };
 
-const operations = list(variants<SingleOperation, 'type'>('type', SINGLE));
+const operations = list(variants<SentSingle, 'type'>('type', SINGLE));
 
-export const operation: Field<WriteOperation> = variants<WriteOperation, 'type'>('type', {
+/** A put with `joint` is a variant of its own, so that other puts keep their bytes. */
+interface JointPut extends Joint {
+  readonly type: 'joint-put';
+  readonly value: Uint8Array;
+}
+
+const sentOperation = variants<Exclude<WriteOperation, PutOperation> | PlainPut | JointPut, 'type'>('type', {
   ...SINGLE,
   sequence: {
     operations: {
@@ -125,7 +135,22 @@ export const operation: Field<WriteOperation> = variants<WriteOperation, 'type'>
     isReadOnly: flag,
     watched: seenKeyList,
   },
+  'joint-put': { value: bytes, time: number, firstTime: number },
 });
+
+export const operation: Field<WriteOperation> = {
+  bytesMin: sentOperation.bytesMin,
+  write(writer, value) {
+    const isJoint = value.type === 'put' && value.joint !== undefined;
+    sentOperation.write(writer, isJoint ? { type: 'joint-put', value: value.value, ...value.joint } : value);
+  },
+  read(reader) {
+    const sent = sentOperation.read(reader);
+    if (sent.type !== 'joint-put') return sent;
+    const { value, time, firstTime } = sent;
+    return { type: 'put', value, supersedes: 'held', answer: 'presence', joint: { time, firstTime } };
+  },
+};
 
 const failure = { reason: word(REASONS), detail: text };
 

@@ -59,17 +59,13 @@ export const olderCaches: readonly Example[] = [
   {
     library: 'cache-manager',
     does: 'the same: `mset` of several keys',
-    failsWith: 'CROSSSLOT',
-    worksPerSlot: true,
-    note: '**Nothing is thrown and nothing is stored**; only Keyv emits `error`. Pass `rootNodes`, as below',
+    note: '',
     run: ({ port }) => writesManyAtOnce(new Keyv({ store: new KeyvRedis(`redis://127.0.0.1:${port}`) }), ['mset']),
   },
   {
     library: 'cache-manager',
     does: 'the same: `mdel` of several keys',
-    failsWith: 'CROSSSLOT',
-    worksPerSlot: true,
-    note: '**Nothing is thrown and nothing is deleted**, likewise',
+    note: '',
     run: ({ port }) => writesManyAtOnce(new Keyv({ store: new KeyvRedis(`redis://127.0.0.1:${port}`) }), ['mdel']),
   },
   {

@@ -18,6 +18,7 @@ import {
   encodeSeen,
   FOREVER_MS,
   isLive,
+  type Joint,
   type OperationResult,
   type PutOperation,
   seenByClient,
@@ -30,6 +31,7 @@ import { hintTargets, isStrict, mayLackElements, type Planned, requestIdOf } fro
 import { hasHeader } from './collections/visibility.ts';
 import { type CommandRunner, isPlainSet, LATE, type Ran, UNCOMPARED } from './commands/command-runner.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
+import { keepsKey, rivalOf, timeOfValues } from './joint-writes.ts';
 import type { KnownRecords } from './records/record-keeper.ts';
 import type { RecordStore } from './records/record-store.ts';
 import { DELETE_HELD } from './transactions/touched-record.ts';
@@ -70,7 +72,8 @@ export class OperationRunner {
     if (cache !== undefined && !isDel(operation) && operation.type !== 'merge')
       cache.noteUse(decodeAddress(request.address).key);
     try {
-      return this.#runOperation(request, batch);
+      const joint = operation.type === 'put' ? operation.joint : undefined;
+      return joint === undefined ? this.#runOperation(request, batch) : this.#runJoint(request, joint, batch);
     } catch (error) {
       if (error === STILL_COMPARING) return UNCOMPARED;
       if (error instanceof StillCounting) return { isToRunAgain: true, diskWait: new DiskWait(this.#deps.engine) };
@@ -78,21 +81,34 @@ export class OperationRunner {
     }
   }
 
-  #runOperation(request: Planned, batch: WriteBatch): Ran {
+  #runJoint(request: Planned, joint: Joint, batch: WriteBatch): Ran {
+    const { jointWrites } = this.#store;
+    const last = jointWrites.lastOf(request.address);
+    const ran = this.#runOperation(request, batch, keepsKey(joint, last));
+    if (!('result' in ran)) return ran;
+    jointWrites.note(request.address, joint);
+    return { ...ran, result: { applied: true, value: rivalOf(joint, last, this.#store.othersWroteAt(request.slot)) } };
+  }
+
+  /** With `keepsRecord`, the record is replicated as it is, so that the write which has won is as safe as this one. */
+  #runOperation(request: Planned, batch: WriteBatch, keepsRecord = false): Ran {
     const isHolder = this.#deps.placement.holds(request.slot);
     const extent = needsNoValue(request.operation) ? 'outline' : 'whole';
     const stored = this.#store.held(request.address, isHolder, TRANSIENT, extent);
-    if (isHolder && this.#mayOverwrite(request, stored)) return this.#overwrite(request, stored, batch);
+    if (isHolder && !keepsRecord && this.#mayOverwrite(request, stored)) return this.#overwrite(request, stored, batch);
     const held = stored && retained(stored);
     const mine = held === undefined ? undefined : this.#store.decode(request.address, held);
     const found = this.#baseOf(request, mine, batch);
     const base = this.#withoutEmptied(request, found, batch);
     if (this.#store.isLate(request)) return LATE;
     const ranAtMs = this.#deps.clock.wallMs();
-    const applied = this.#apply(request, base, batch, ranAtMs);
+    const applied: Applied =
+      keepsRecord && base !== undefined
+        ? { record: base, result: REPLACED }
+        : this.#apply(request, base, batch, ranAtMs);
     if ('rejected' in applied) return { refused: applied.unclear ? 'unclear' : 'rejected', detail: applied.rejected };
     const result = this.#findsNoKey(request, found, batch) ? NO_KEY : applied.result;
-    if (base !== undefined && applied.record === base) this.#deps.probe('request-found-by-id');
+    if (base !== undefined && applied.record === base && !keepsRecord) this.#deps.probe('request-found-by-id');
     const record = applied.record && this.#deps.rules.reduce(request.address, applied.record);
     const now = record ?? found;
     const context =
@@ -140,8 +156,8 @@ export class OperationRunner {
     const { slot, address, operation, sending } = request;
     const old = this.#old;
     const stamp = dots.issue(slot, batch, rules.isLww(address) ? old.hybridTime : 0);
-    const time = timeOfWrite(stamp, sending?.since ?? 0, old.hybridTime);
-    const { value, deadline } = operation as PlainSet;
+    const { value, deadline, joint } = operation as PlainSet;
+    const time = timeOfWrite(stamp, (joint && timeOfValues(joint, sending)) ?? sending?.since ?? 0, old.hybridTime);
     const state = old.overwritten(stamp.dot, time, value, deadline);
     this.#new.read(state);
     for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, state);
@@ -209,6 +225,7 @@ export class OperationRunner {
       nowMs,
       requestId: requestIdOf(received),
       sending,
+      jointTime: operation.type === 'put' ? operation.joint && timeOfValues(operation.joint, sending) : undefined,
       isApart: freshness !== 'current',
       unanswered: running?.idsToRemember(received),
       stable: this.#deps.stable(),

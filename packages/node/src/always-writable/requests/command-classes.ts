@@ -37,7 +37,7 @@ function each(names: string, test: Test): (readonly [string, Test])[] {
 const MERGES: ReadonlyMap<string, Test> = new Map([
   ...each('setex psetex mset del unlink persist getex', always),
   ...each('hset hmset hdel hpersist hgetex sadd srem zrem zremrangebyscore zremrangebylex lpush rpush pfadd', always),
-  ...each('evict put-siblings seen-live', always),
+  ...each('evict put-siblings seen-live joint-write', always),
   ...each(
     'set',
     without('nx xx get ifeq ifne ifdeq ifdne', () => 3),

@@ -6,12 +6,13 @@ import { isReadOnly, keysOf, runsOnKeys } from '../../database/command-traits.ts
 import { type Call, type CommandSpec, derivedCall, kindOf, type Queued } from '../../database/database.ts';
 import { whyNotPermitted } from '../../database/rights/authorization.ts';
 import { isScript } from '../../database/scripts/shipping.ts';
+import { rankOfExec } from '../../database/write-ranks.ts';
 import { COMMAND, PackedList } from '../../resources/packed-list.ts';
 import type { QueuedCommands } from '../../sessions/queued.ts';
 import type { WatchedKey } from '../../sessions/watched-key.ts';
 import { ORDERED_KEYS_MAX } from '../../settings/client-limits.ts';
 import { usesTwoDatabases } from '../keys/move.ts';
-import { earlyCommands, orderProblem } from './transaction-order.ts';
+import { earlyCommands, keylessProblem, orderProblem } from './transaction-order.ts';
 import { transactional, WATCH_COMMANDS } from './watch.ts';
 
 const CHANGED = NO_ARRAY;
@@ -108,6 +109,7 @@ export function execSpec(
     ...EXEC,
     ...(mayShare && queued.some(({ spec }) => !isReadOnly(spec)) && { queued: queued.map(({ args }) => args) }),
     findKeys: () => keys,
+    rank: rankOfExec(queued),
     queuedNames: queued.map(({ spec }) => spec.fullName ?? spec.name),
     alone: isLong || queued.some(({ spec, args }) => spec.alone !== undefined || (keys.length === 0 && isScript(args))),
     handler: (call) =>
@@ -119,7 +121,7 @@ function exec(call: Call, queued: readonly Queued[], watched: readonly WatchedKe
   // A client may send EXEC without reading the error of its WATCH.
   if (watched.some(({ isSeen }) => !isSeen)) return call.reply(CHANGED);
   if (watched.some((key) => key.database !== call.services.database)) return call.reply(OTHER_DATABASE);
-  const problem = orderProblem(queued, watched.length > 0);
+  const problem = orderProblem(queued, watched.length > 0) ?? keylessProblem(queued, isConsistent(call.services));
   if (problem !== undefined) return call.reply(problem);
   const early = earlyCommands(queued);
   if (early.length > 0) return execAfter(call, early, queued, publishesHere);

@@ -100,7 +100,7 @@ test('transactions that wait in one queue share a request, and each gets its own
 });
 
 test.each([
-  ['MSET {t}a 1 {t}b 2 other 3', 'OK', ['MSET', 'put']],
+  ['MSET {t}a 1 {t}b 2 other 3', 'OK', ['joint-write MSET', 'put']],
   ['MGET {t}a other {t}b {t}a', ['1', '3', '2', '1'], ['read-records']],
   ['EXISTS {t}a {t}none {t}a other', 3, ['read-outlines']],
   ['DEL {t}a {t}b {t}a {t}none', 2, ['seen-live DEL']],

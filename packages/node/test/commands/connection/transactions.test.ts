@@ -54,7 +54,7 @@ it('options before MULTI hold for that transaction only', async () => {
   const refusal = await say('KVD.WITH W 3 SET a 1');
   expect(refusal).toMatch(/^-/);
   expect(await say('KVD.WITH W 3 MULTI', 'SET a 1', 'EXEC')).toBe(refusal);
-  expect(await say('KVD.WITH W 3 MULTI', 'SET a 1', 'SET b 1', 'EXEC')).toBe(`*2 ${refusal} ${refusal}`);
+  expect(await say('KVD.WITH W 3 MULTI', 'INCR a', 'INCR b', 'EXEC')).toBe(`*2 ${refusal} ${refusal}`);
   expect(await say('KVD.WITH W 1 MULTI', 'INCR a', 'EXEC')).toBe('*1 :1');
   expect(await say('KVD.WITH W 3 MULTI', 'DISCARD', 'MULTI', 'INCR a', 'EXEC')).toBe('*1 :2');
 });

@@ -6,21 +6,42 @@ import type { Call } from '../../../database/database.ts';
 import { bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
 import { memoryPlan } from '../../../resources/memory-plan.ts';
 import { READ_RECORDS, recordsIn, SEEN_LIVE } from '../../replica/commands/record-commands.ts';
-import { orElse, runThere } from '../at-coordinator.ts';
+import { orElse } from '../at-coordinator.ts';
 import { areOneKey, consistencyOf, readOutline, spansDatacenters } from '../key-requests.ts';
+import { type Round, runInRound, writeJointly } from './joint-write.ts';
 import { type Settled, scatter } from './scatter.ts';
 
 /** Writes one key, whose arguments are `args[at]` and those after it. The result says whether it changed the key. */
-export type WriteOne = (call: Call, consistency: Consistency, at: number, settled: Settled<boolean>) => void;
+export type WriteOne = (
+  call: Call,
+  consistency: Consistency,
+  at: number,
+  settled: Settled<boolean>,
+  round?: Round,
+) => void;
 
 /** Replies with the number of keys that were changed, for DEL. For MSET, any number means success. */
-export function writeAtomically(call: Call, keys: readonly Buffer[], writeOne: WriteOne, deletesKeys: boolean): void {
+export function writeAtomically(
+  call: Call,
+  keys: readonly Buffer[],
+  writeOne: WriteOne,
+  deletesKeys: boolean,
+  round?: Round,
+): void {
   const { services, session, args } = call;
   const consistency = consistencyOf(call, keys[0]);
   if ('refusal' in consistency) return call.reply(consistency.refusal);
   if (keys.length === 1)
-    return writeOne(call, consistency, 1, (hasChanged, failed) => call.reply(failed ?? Number(hasChanged === true)));
-  const separately = (): void => writeSeparately(call, consistency, keys, writeOne);
+    return writeOne(
+      call,
+      consistency,
+      1,
+      (hasChanged, failed) => call.reply(failed ?? Number(hasChanged === true)),
+      round,
+    );
+  const inRound = (own: Call, ownRound?: Round): void => writeSeparately(own, consistency, keys, writeOne, ownRound);
+  const needsRound = round === undefined && !deletesKeys && !areOneKey(keys);
+  const separately = (): void => (needsRound ? writeJointly(call, inRound) : inRound(call, round));
   const isTooLarge = !services.memory.affords(bytesIn(args), memoryPlan(services.config).assuredWrittenBytes);
   if (isTooLarge || areOneKey(keys) || spansDatacenters(services, consistency)) return separately();
   const recover = orElse(separately, consistency.mode === 'sloppy');
@@ -29,7 +50,7 @@ export function writeAtomically(call: Call, keys: readonly Buffer[], writeOne: W
   findLive(call, consistency, deletesKeys ? keys : [], (before, failed) => {
     if (before === undefined) return call.reply(failed as RespValue);
     const commands = [...before, args, ...(causal === undefined ? [] : [[READ_RECORDS, ...keys]])];
-    runThere(call, { commands, keys, isReadOnly: false, options: { madeIn }, recover }, (replies) => {
+    runInRound(call, round, { commands, keys, isReadOnly: false, options: { madeIn }, recover }, (replies) => {
       const [reply, written] = (replies as RespValue[]).slice(before.length) as [RespValue, RespValue?];
       for (const [i, record] of written === undefined ? [] : recordsIn(written).entries())
         if (record) causal?.saw(services, madeIn.generation, keys[i] as Buffer, decodeRecordContext(record));
@@ -40,13 +61,19 @@ export function writeAtomically(call: Call, keys: readonly Buffer[], writeOne: W
   });
 }
 
-function writeSeparately(call: Call, consistency: Consistency, keys: readonly Buffer[], writeOne: WriteOne): void {
+function writeSeparately(
+  call: Call,
+  consistency: Consistency,
+  keys: readonly Buffer[],
+  writeOne: WriteOne,
+  round: Round | undefined,
+): void {
   const width = (call.args.length - 1) / keys.length;
   const isNew = firstsOf();
   // Go from the last key to the first: if a key is named twice, its last value wins, as in Redis.
   const each = (i: number, settled: Settled<boolean>): void => {
     const at = call.args.length - width * (i + 1);
-    if (isNew(call.args[at] as Buffer)) writeOne(call, consistency, at, settled);
+    if (isNew(call.args[at] as Buffer)) writeOne(call, consistency, at, settled, round);
     else settled(false);
   };
   const done = (changed: readonly (boolean | undefined)[], failed: RespValue | undefined): void =>

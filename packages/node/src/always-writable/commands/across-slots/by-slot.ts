@@ -6,6 +6,7 @@ import { bytesIn, errorOf, type RespValue } from '@kvd/redis';
 import type { Keyspace } from '@kvd/replication';
 import { slotIn } from '../../../cluster/keyspaces/database-layout.ts';
 import { type Call, derivedCall, type NodeServices } from '../../../database/database.ts';
+import { type Round, writeJointly } from './joint-write.ts';
 import { type Settled, scatter } from './scatter.ts';
 
 /** A group with more keys runs as several commands, one after the other. */
@@ -58,6 +59,33 @@ export function runBySlot(call: Call, { width, isWrite, runGroup, runKey, take, 
       { mayRepeat: !isWrite && groups.every(({ length }) => length <= GROUP_KEYS_MAX), bytes },
     ),
   );
+}
+
+/** For a command that replaces all its keys. Unless they are one group, it is a joint write. */
+export function replaceBySlot(
+  call: Call,
+  width: BySlot['width'],
+  result: RespValue,
+  runGroup: (call: Call, keys: readonly Buffer[], round: Round | undefined) => void,
+): void {
+  const write = (own: Call, round?: Round): void =>
+    runBySlot(own, {
+      width,
+      isWrite: true,
+      runGroup: (group, keys) => runGroup(group, keys, round),
+      take: () => undefined,
+      result: () => result,
+    });
+  if (isOneGroup(call, width)) write(call);
+  else writeJointly(call, write);
+}
+
+function isOneGroup({ args, services }: Call, width: number): boolean {
+  if (args.length - 1 > width * GROUP_KEYS_MAX) return false;
+  const [slot, keyspace] = [slotIn(services, args[1] as Buffer), services.keyspaceOf(args[1])];
+  for (let i = 1 + width; i < args.length; i += width)
+    if (slotIn(services, args[i] as Buffer) !== slot || services.keyspaceOf(args[i]) !== keyspace) return false;
+  return true;
 }
 
 /** Groups the positions of the keys. Very many keys take several turns. */

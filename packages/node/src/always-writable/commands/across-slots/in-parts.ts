@@ -2,12 +2,15 @@
 import { Buffer } from 'node:buffer';
 import {
   canonicalJson,
+  errorOf,
+  failure,
   OK,
   parsePath,
   REPLY_BYTES_MAX,
   type RespValue,
   readManySets,
   replyTooLarge,
+  spells,
   wrongArity,
 } from '@kvd/redis';
 import { commonSlot } from '../../../cluster/keyspaces/database-layout.ts';
@@ -17,8 +20,13 @@ import { type Call, type CommandSpec, derivedCall, type Handler } from '../../..
 import { bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
 import { replyOfError } from '../../../database/reply-errors.ts';
 import { runOneThere } from '../at-coordinator.ts';
-import { runBySlot } from './by-slot.ts';
+import { CROSS_SLOT_ERROR } from '../failures.ts';
+import { replaceBySlot, runBySlot } from './by-slot.ts';
+import { type Round, runInRound } from './joint-write.ts';
 
+const BELOW_ROOT = failure(
+  `${errorOf(CROSS_SLOT_ERROR)}; across slots, JSON.MSET takes only the path $, so send other paths with JSON.SET`,
+);
 const [DOLLAR, LINE_FEED] = [0x24, 0x0a];
 
 /** `inParts` serves keys of several slots. It gets the handler for those of one slot, and may throw Refused. */
@@ -60,7 +68,7 @@ export const jsonMgetBySlot = acrossSlots((call) => {
 });
 
 /** A syntax error in any part must leave all keys unchanged. */
-export const jsonMsetBySlot = acrossSlots((call, runGroup) => {
+export const jsonMsetBySlot = acrossSlots((call) => {
   const { args, services } = call;
   if (args.length % 3 !== 1) return call.reply(wrongArity('json.mset'));
   const checkFrom = (from: number): void => {
@@ -73,7 +81,8 @@ export const jsonMsetBySlot = acrossSlots((call, runGroup) => {
     } catch (error) {
       return call.reply(replyOfError(error));
     }
-    runBySlot(call, { width: 3, isWrite: true, runGroup, take: () => undefined, result: () => OK });
+    if (args.some((arg, at) => at % 3 === 2 && !spells(arg, '$') && !spells(arg, '.'))) return call.reply(BELOW_ROOT);
+    replaceBySlot(call, 3, OK, (part, keys, round) => replaceThere(part, part.args, keys, round));
   };
   checkFrom(1);
 });
@@ -83,16 +92,14 @@ export const msetexBySlot = acrossSlots((call, inOneSlot) => {
   const { pairs, condition } = readManySets(call.args, call.services);
   if (condition !== undefined) return inOneSlot(call);
   const [name, options] = [call.args[0] as Buffer, call.args.slice(2 + pairs.length)];
-  const runGroup = (part: Call, keys: readonly Buffer[]): void =>
-    inOneSlot(withArguments(part, [name, Buffer.from(String(keys.length)), ...part.args.slice(1), ...options]));
-  runBySlot(withArguments(call, [name, ...pairs]), {
-    width: 2,
-    isWrite: true,
-    runGroup,
-    take: () => undefined,
-    result: () => 1,
-  });
+  replaceBySlot(withArguments(call, [name, ...pairs]), 2, 1, (part, keys, round) =>
+    replaceThere(part, [name, Buffer.from(String(keys.length)), ...part.args.slice(1), ...options], keys, round),
+  );
 });
+
+function replaceThere(call: Call, command: readonly Buffer[], keys: readonly Buffer[], round: Round | undefined): void {
+  runInRound(call, round, { commands: [command], keys, isReadOnly: false }, ([reply = null] = []) => call.reply(reply));
+}
 
 function withArguments(call: Call, args: readonly Buffer[]): Call {
   return derivedCall(call, { args, reply: (value) => call.reply(value) });

@@ -10,7 +10,7 @@ import { readAtEntry } from '../at-entry.ts';
 import { consistencyOf, OUTLINE, operate, readBytes, readOutline, sizeProblem } from '../key-requests.ts';
 import { RecordView } from '../record-view.ts';
 import { type WriteOne, writeAtomically } from './atomic-writes.ts';
-import { type BySlot, runBySlot, summed } from './by-slot.ts';
+import { type BySlot, replaceBySlot, runBySlot, summed } from './by-slot.ts';
 
 export function mgetBySlot(call: Call): void {
   const values = new Array<RespValue>(call.args.length - 1);
@@ -42,18 +42,26 @@ export function mgetBySlot(call: Call): void {
   runBySlot(call, { width: 1, isWrite: false, runGroup, runKey, take, result: () => values });
 }
 
-const setOne: WriteOne = (call, consistency, at, settled) =>
-  operate(call, consistency, call.args[at] as Buffer, blindPut(call.args[at + 1] as Buffer), (outcome, failed) =>
-    settled(outcome !== undefined, failed),
+const setOne: WriteOne = (call, consistency, at, settled, round) => {
+  const put = blindPut(call.args[at + 1] as Buffer);
+  operate(
+    call,
+    consistency,
+    call.args[at] as Buffer,
+    round ? { ...put, joint: round.joint } : put,
+    (outcome, failed) => {
+      round?.meet(outcome?.result.value);
+      settled(outcome !== undefined, failed);
+    },
   );
+};
 
 export function msetBySlot(call: Call): void {
   const { args } = call;
   let problem = args.length % 2 === 0 ? wrongArity('mset') : undefined;
   for (let i = 1; i < args.length; i += 2) problem ??= sizeProblem(call, args[i] as Buffer, args[i + 1] as Buffer);
   if (problem !== undefined) return call.reply(problem);
-  const runGroup = (group: Call, keys: readonly Buffer[]): void => writeAtomically(group, keys, setOne, false);
-  runBySlot(call, { width: 2, isWrite: true, runGroup, take: () => undefined, result: () => OK });
+  replaceBySlot(call, 2, OK, (group, keys, round) => writeAtomically(group, keys, setOne, false, round));
 }
 
 /**

@@ -1,4 +1,4 @@
-/** With `--transactions per-slot`: splits a queued command on keys of several slots into one command for each key. */
+/** Splits a queued command on keys of several slots into one command for each key. */
 import { errorOf, OK, type RespValue } from '@kvd/redis';
 import { bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
 

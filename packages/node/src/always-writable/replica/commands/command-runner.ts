@@ -290,6 +290,7 @@ export class CommandRunner {
       throw error;
     }
     if (transaction.fate !== undefined) transaction.fate.isKept = true;
+    if (items.length > 0) transaction.records.noteJointWrite();
     const context = transaction.contextOf(request.address);
     if (results !== undefined && 'goOn' in results) return { unfinished: results, context };
     const result = {

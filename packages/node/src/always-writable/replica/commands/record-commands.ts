@@ -17,6 +17,9 @@ import { beginCopy, type CopyKeys, copyPage, resumeCopy } from '../store/staged-
  *       replicated.
  *   `seen-live KEY CONTEXT …`
  *       Names live values that the entry node has read. A later `DEL` that finds nothing deletes with that context.
+ *   `joint-write TIME FIRST-TIME KEY …`
+ *       Makes the commands behind it a part of a joint write (joint-writes.ts). Replies with a time or an empty string
+ *       for each key.
  *   `removal-step PROGRESS COMMAND …`
  *       Runs one step of a large removal. Replies with the number of removed elements and, unless all is done, the next
  *       progress. The first progress is empty.
@@ -37,6 +40,7 @@ import { beginCopy, type CopyKeys, copyPage, resumeCopy } from '../store/staged-
 export const READ_RECORDS: Buffer = Buffer.from('read-records');
 export const READ_OUTLINES: Buffer = Buffer.from('read-outlines');
 export const SEEN_LIVE: Buffer = Buffer.from('seen-live');
+export const JOINT_WRITE: Buffer = Buffer.from('joint-write');
 export const BEGIN_COPY: Buffer = Buffer.from('begin-copy');
 export const RESUME_COPY: Buffer = Buffer.from('resume-copy');
 export const COPY_PAGE: Buffer = Buffer.from('copy-page');
@@ -46,6 +50,11 @@ export const NEXT_PIECE = 'next-piece';
 const seenLive: Run<ReplicatedStore> = (store, args) => {
   for (let i = 1; i + 1 < args.length; i += 2) store.noteSeenLive(args[i] as Buffer, args[i + 1] as Buffer);
   return null;
+};
+
+const jointWrite: Run<ReplicatedStore> = (store, [, time, firstTime, ...keys]) => {
+  const joint = { time: Number(String(time)), firstTime: Number(String(firstTime)) };
+  return keys.map((key) => store.join(key, joint));
 };
 
 /** The limit or the key may have changed since the key was chosen. */
@@ -95,5 +104,6 @@ addInternalCommands([
   internal(EVICT, evict, { flags: ['write'] }),
   internal(READ_RECORDS, exporting('whole')),
   internal(READ_OUTLINES, exporting('outline'), { needsNoValue: true }),
+  internal(JOINT_WRITE, jointWrite, { arity: -4, firstKey: 3, needsNoValue: true }),
   internal(SEEN_LIVE, seenLive, { keyStep: 2, needsNoValue: true }),
 ]);

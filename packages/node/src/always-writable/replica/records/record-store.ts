@@ -32,6 +32,7 @@ import type { Placement } from '../../../cluster/placement.ts';
 import type { ReplicaStates } from '../../../cluster/replicas/replica-states.ts';
 import type { AgreedClock } from '../../../peers/agreed-clock.ts';
 import { Receipts } from '../../retries/receipts.ts';
+import { JointWrites } from '../joint-writes.ts';
 import type { Summaries } from '../collections/summaries.ts';
 import type { DotIssuer } from '../dot-issuer.ts';
 import type { HintStore } from '../hint-store.ts';
@@ -107,6 +108,7 @@ export class RecordStore {
     isApart: () => false,
   };
   readonly receipts = new Receipts(() => this.#deps.dots.hybrid.highWater);
+  readonly jointWrites = new JointWrites();
   /** The slots that have a part of a long write, with the engine's refusal of the rest. Their reads throw that error. */
   readonly partialSlots = new Map<number, Error>();
   readonly #deps: RecordStoreDependencies;
@@ -216,6 +218,11 @@ export class RecordStore {
   isOfWrongClocks(time: HybridTime): boolean {
     const { hybrid } = this.#deps.dots;
     return time > hybrid.highWater && !hybrid.believes(time, this.#deps.clock.wallMs());
+  }
+
+  /** The time of the slot's latest write that another node has coordinated. */
+  othersWroteAt(slot: number): HybridTime {
+    return this.#othersWroteAt[slot] as number;
   }
 
   noteOthers(slot: number, record: DottedRecord): void {

@@ -50,6 +50,8 @@ export class TouchedKey {
   /** The record goes to the other owners even if it is unchanged. */
   mustReplicate = false;
   isWatched = false;
+  /** A joint write leaves it as it is. */
+  isKept = false;
   /** The encoded context of a live value that other replicas hold. */
   seenLive: Uint8Array | undefined;
   /** Its header does not name the changed elements yet. */

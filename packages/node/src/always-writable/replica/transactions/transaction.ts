@@ -12,6 +12,7 @@ import {
   decodeSeen,
   encodeRecord,
   generationOfAddress,
+  type Joint,
   type KeyType,
   type LiveValue,
   type OperationResult,
@@ -97,6 +98,10 @@ export class Transaction extends TransactionScope {
   /** Notes that a read of R replicas has found a live value with this encoded context. */
   noteSeenLive(key: Uint8Array, context: Uint8Array): void {
     this.#touch(key).seenLive = context;
+  }
+
+  join(key: Uint8Array, joint: Joint): Buffer {
+    return this.records.join(this.#touch(key), joint);
   }
 
   /** A collection without elements has no type. Its record may still exist after its last element has expired. */

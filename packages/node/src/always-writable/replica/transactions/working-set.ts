@@ -27,6 +27,7 @@ import {
   isElement,
   isForgotten,
   itemsOf,
+  type Joint,
   KEY_TYPES,
   type KeyType,
   memberNumberOf,
@@ -56,6 +57,7 @@ import { isReadOnly, mayLackElements, type Planned, requestIdOf } from '../../re
 import { textOf } from '../collections/order-cache.ts';
 import { cacheNameOf } from '../collections/summary-cache.ts';
 import { hasHeader, isOfCounter, removedIn } from '../collections/visibility.ts';
+import { keepsKey, rivalOf, timeOfValues } from '../joint-writes.ts';
 import type { LongWriteSizes } from '../long-writes/step-sizes.ts';
 import { fitsEngine } from '../records/known-address.ts';
 import type { KnownRecords } from '../records/record-keeper.ts';
@@ -66,6 +68,7 @@ import type { Touched } from './touched-order.ts';
 import { subkeyOf, TouchedKey } from './touched-record.ts';
 import { changedSince, NAME_TOO_LONG, STILL_COMPARING } from './transaction-limits.ts';
 
+const KEPT: OperationResult = { applied: true, value: undefined };
 const NAMED_AT_ONCE = 64;
 /** A run that has touched this many keys asks whether it may go on. */
 const MANY_KEYS = 128;
@@ -80,7 +83,7 @@ export interface TransactionDependencies
   extends Pick<RecordStoreDependencies, 'engine' | 'summaries' | 'rules' | 'clock' | 'placement'> {
   /** The same for each run of the request. */
   readonly diskWait: DiskWait;
-  readonly own: Pick<RecordStore, 'held' | 'decode' | 'withValue' | 'events'>;
+  readonly own: Pick<RecordStore, 'held' | 'decode' | 'withValue' | 'events' | 'jointWrites' | 'othersWroteAt'>;
   readonly sendsOutline: (request: Planned) => boolean;
   /** The slot's next dot. */
   readonly stamp: (after: HybridTime) => Stamp;
@@ -140,6 +143,8 @@ export class WorkingSet {
   hasScripts = false;
   /** A repeated write goes on although one of its keys has changed since it was first sent. */
   hasChangedKeys = false;
+  /** Set if the commands are a part of a joint write. */
+  #joint: Joint | undefined;
   /** A repeated write has met a deadline that its first run may have set. */
   #mayRepeatDeadline = false;
   readonly #deps: TransactionDependencies;
@@ -343,8 +348,26 @@ export class WorkingSet {
     this.commands++;
   }
 
+  /** Makes the next commands on the key a part of the joint write. Returns what its entry node must know. */
+  join(key: TouchedKey, joint: Joint): Buffer {
+    const { own } = this.#deps;
+    const last = own.jointWrites.lastOf(key.address);
+    this.#joint = joint;
+    // The write that has won must be as safe as this one.
+    if (keepsKey(joint, last) && key.own.record !== undefined) key.isKept = key.mustReplicate = true;
+    return rivalOf(joint, last, own.othersWroteAt(this.#request.slot));
+  }
+
+  /** Call it once the changes are certain to be committed. */
+  noteJointWrite(): void {
+    if (this.#joint === undefined) return;
+    for (const key of this.#keys.values())
+      if (key.isKept || key.hasNewValue) this.#deps.own.jointWrites.note(key.address, this.#joint);
+  }
+
   /** Throws Refused. */
   applyToKey(key: TouchedKey, operation: SingleOperation): OperationResult {
+    if (key.isKept) return KEPT;
     if (this.isRepeated && operation.type === 'expire' && key.found?.values.some(hasLaterDeadline))
       this.#mayRepeatDeadline = true;
     if (!needsNoValue(operation)) this.withValue(key);
@@ -434,6 +457,7 @@ export class WorkingSet {
       nowMs,
       requestId: this.#idOfCommand(),
       sending: sending?.repeated ? { since: sending.since, repeated: false } : sending,
+      jointTime: this.#joint && timeOfValues(this.#joint, sending),
       isApart: freshness !== 'current',
       unanswered: isAddition ? batch?.idsToRemember(received) : undefined,
       stable,

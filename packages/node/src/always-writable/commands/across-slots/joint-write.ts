@@ -1,0 +1,74 @@
+/**
+ * A joint write replaces keys with several requests, as an MSET across slots does. Of two at once, the one with the later
+ * time wins on every key that they share: a coordinator keeps a key that a later one has replaced (replica/joint-writes.ts).
+ *
+ * That later write may have ended before this one began, if this node's clock is behind. So a write that meets one goes
+ * out again, with a time beyond all that it has met. Whatever is later still is concurrent, and may win. So there is no
+ * third round, however many clients write the keys.
+ */
+import { Buffer } from 'node:buffer';
+import { errorOf, type RespValue } from '@kvd/redis';
+import type { HybridTime, Joint } from '@kvd/replication';
+import { type Call, derivedCall, type NodeServices } from '../../../database/database.ts';
+import { bulkStrings, bytesOfReply } from '../../../database/encoded-replies.ts';
+import { JOINT_WRITE } from '../../replica/commands/record-commands.ts';
+import { type CommandsThere, type OnReplies, runThere } from '../at-coordinator.ts';
+import { withoutResend } from '../steps/several-writes.ts';
+
+/** The first protocol version with joint writes. */
+const JOINT_VERSION = 9;
+
+export class Round {
+  readonly joint: Joint;
+  /** The latest time that a coordinator has reported, or 0. */
+  rival: HybridTime = 0;
+
+  constructor(joint: Joint) {
+    this.joint = joint;
+  }
+
+  /** Takes what a coordinator has replied. */
+  meet(reported: Uint8Array | undefined): void {
+    if (reported?.length) this.rival = Math.max(this.rival, Number(String(Buffer.from(reported))));
+  }
+}
+
+/** Calls `write` once or twice. It must replace the same keys each time, and reply. Without a round, it writes as usual. */
+export function writeJointly(call: Call, write: (call: Call, round: Round | undefined) => void): void {
+  const { services } = call;
+  if (services.versions.lowest < JOINT_VERSION) return write(call, undefined);
+  const firstTime = ownTimeAfter(services, 0);
+  const first = new Round({ time: firstTime, firstTime });
+  const reply = (value: RespValue): void => {
+    if (first.rival === 0 || errorOf(value) !== undefined) return call.reply(value);
+    const second = new Round({ time: ownTimeAfter(services, first.rival), firstTime });
+    write(derivedCall(call, { reply: (again) => call.reply(withoutResend(again)) }), second);
+  };
+  write(derivedCall(call, { reply }), first);
+}
+
+/** `runThere` for commands that replace all their keys, and may then change the deadlines. */
+export function runInRound(call: Call, round: Round | undefined, request: CommandsThere, done: OnReplies): void {
+  if (round === undefined) return runThere(call, request, done);
+  const times = [round.joint.time, round.joint.firstTime].map((time) => Buffer.from(String(time)));
+  const commands = [[JOINT_WRITE, ...times, ...request.keys], ...request.commands];
+  runThere(call, { ...request, commands }, ([rivals = null, ...replies] = []) => {
+    if (errorOf(rivals) !== undefined) return call.reply(rivals);
+    for (const rival of bulkStrings(bytesOfReply(rivals))) round.meet(rival);
+    done(replies);
+  });
+}
+
+/** A new time that no other member chooses: each takes those with its own remainder. */
+function ownTimeAfter(services: NodeServices, after: HybridTime): HybridTime {
+  const { members } = services.ring();
+  const place = Math.max(
+    0,
+    members.findIndex(({ id }) => id === services.config.id),
+  );
+  const least = Math.max(services.mark(), after + 1);
+  const steps = (place + members.length - (least % members.length)) % members.length;
+  // The clock must pass the time, or the next write would get it too.
+  for (let i = 0; i < steps; i++) services.mark();
+  return least + steps;
+}
