@@ -7,6 +7,7 @@ import { ENGINE_MUTANTS, type EngineMutant } from './engine/engine-mutants.ts';
 import { runEngineMutant } from './engine/run-engine-mutant.ts';
 import type { Edit } from './edit.ts';
 import { MUTANTS, type Mutant } from './mutants.ts';
+import { DECISION_MUTANTS } from './decision-mutants.ts';
 import { RAFT_MUTANTS } from './raft-mutants.ts';
 import { RARE_MUTANTS } from './rare-mutants.ts';
 import { REPLICATION_MUTANTS } from './replication-mutants.ts';
@@ -40,6 +41,7 @@ export const CLUSTER_BUGS: readonly PlantedBug[] = [
     ...SLOW_MEMBER_MUTANTS,
     ...REPLICATION_MUTANTS,
     ...RAFT_MUTANTS,
+    ...DECISION_MUTANTS,
     ...CONSISTENT_MUTANTS,
   ].map(foundByTest),
 ];

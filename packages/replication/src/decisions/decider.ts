@@ -31,6 +31,9 @@ const ASK_AGAIN_MS = 50;
 /** A question without an answer is repeated after this time, and then after twice as long each time. */
 const RESEND_MS = { first: 1000, max: 8000 };
 
+/** An intent whose vote may be lost is offered to the other partner for this long. Only a duel outlasts that. */
+const LOST_VOTE_MS = 3000;
+
 /** The latest question to one partner. */
 interface Ballot {
   readonly partner: NodeId;
@@ -53,6 +56,8 @@ interface Round {
   readonly terms: Terms;
   readonly ballots: Ballot[];
   phase: 'logging' | 'asking' | 'ending';
+  /** Set once all partners have answered, and one may have lost its vote. */
+  giveUpAt?: Millis;
 }
 
 export type RoundOutcome =
@@ -72,6 +77,8 @@ export type RoundOutcome =
 export interface DeciderDependencies extends DeciderContext {
   /** False if this node has a reason of its own to refuse. */
   mayAgree(from: NodeId, note: Proposal | Confirmation): boolean;
+  /** Whether this node is not enrolled in the slot because its disk may have lost votes. */
+  hasLostVotes(slot: number): boolean;
   /** Whether the node has left the cluster, or was declared lost. */
   isGone(node: NodeId): boolean;
   /** A committed decision is in the records by then. */
@@ -211,7 +218,7 @@ export class Decider {
     if (!left.every((partner) => ballots.some((ballot) => ballot.partner === partner))) return;
     // No other decision can have this number if the only other decider has lost its votes.
     if (left.length <= 1 && !ballots.some(({ verdict }) => verdict === 'no')) this.#succeed(round);
-    else this.#fail(round, 'unknown');
+    else if (this.#now >= (round.giveUpAt ??= this.#now + LOST_VOTE_MS)) this.#fail(round, 'unknown');
   }
 
   /** `heard` is the head that has shown the success, if no yes has. */
@@ -296,7 +303,7 @@ export class Decider {
 
   #objectionTo(from: NodeId, note: Proposal | Confirmation, { slot, hasIntent }: Chain): 'no' | 'abstain' | undefined {
     const { isEnrolled, partnersOf, mayAgree } = this.#deps;
-    if (!isEnrolled(slot)) return 'abstain';
+    if (!isEnrolled(slot)) return this.#deps.hasLostVotes(slot) ? 'abstain' : 'no';
     return !hasIntent && partnersOf(slot)?.includes(from) && mayAgree(from, note) ? undefined : 'no';
   }
 

@@ -21,10 +21,13 @@ import type { Survey, SurveyReply } from './notes.ts';
 const SLOTS_AT_ONCE = 32;
 const RETRY_MS = 100;
 
+/** Why a node is not enrolled. */
+export const UNENROLLED = { newDecider: 1, lostVotes: 2 } as const;
+
 export interface EnrolmentDependencies
   extends Pick<DeciderContext, 'chains' | 'disk' | 'send' | 'nextId' | 'reachable' | 'wakeAt'> {
   readonly catchUp: Pick<CatchUp, 'merge'>;
-  /** By slot, 1 while this node is not enrolled. Only this class changes it. */
+  /** By slot, why this node is not enrolled, or 0. Only this class changes it. */
   readonly unenrolled: Uint8Array;
   /** Stores such a table, with a sync. `durable` is never called if the disk fails. */
   save(unenrolled: Uint8Array, durable: () => void): void;
@@ -73,17 +76,18 @@ export class Enrolment {
   }
 
   /** This node stops voting in the slots. The caller stores the table, and then calls `start`. */
-  withdraw(slots: Iterable<number>): void {
+  withdraw(slots: Iterable<number>, reason: keyof typeof UNENROLLED): void {
+    const { unenrolled } = this.#deps;
     this.#attempt = undefined;
-    for (const slot of slots) this.#deps.unenrolled[slot] = 1;
+    for (const slot of slots) unenrolled[slot] = Math.max(unenrolled[slot] as number, UNENROLLED[reason]);
   }
 
   /** Starts over. Call it at the start, and after each new ring. */
   start(now: Millis): void {
     const { unenrolled, sourcesOf, chains } = this.#deps;
     const attempt: Attempt = { sources: new Map(), left: new Uint8Array(SLOT_MAX + 1), merged: [], isSaving: false };
-    for (let slot = unenrolled.indexOf(1); slot >= 0; slot = unenrolled.indexOf(1, slot + 1)) {
-      const nodes = sourcesOf(slot);
+    for (let slot = 0; slot < unenrolled.length; slot++) {
+      const nodes = unenrolled[slot] === 0 ? undefined : sourcesOf(slot);
       if (nodes === undefined) continue;
       chains.find(slot)?.doubt();
       attempt.left[slot] = nodes.length;

@@ -12,6 +12,6 @@ export {
   nextHead,
   numberOf,
 } from './decision.ts';
-export { Enrolment, runsOf } from './enrolment.ts';
+export { Enrolment, runsOf, UNENROLLED } from './enrolment.ts';
 export { bytesOfNote, decodeNotes, encodeNotes, type Confirmation, type Note, type Proposal } from './notes.ts';
 export { RecentDecisions } from './recent-decisions.ts';

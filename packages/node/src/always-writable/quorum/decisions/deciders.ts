@@ -76,6 +76,7 @@ export class Deciders {
     this.decider = new decisions.Decider({
       ...context,
       mayAgree: (from, note) => this.#mayAgree(from, note),
+      hasLostVotes: (slot) => stored.unenrolled[slot] === decisions.UNENROLLED.lostVotes,
       isGone: (node) => isGone(placement.ring, node),
       onEnd: (slot, outcome) => listener.ended(slot, outcome),
       onLateVote: (from, { id, verdict }) => listener.lateVote(from, id, verdict === 'yes'),
@@ -118,7 +119,7 @@ export class Deciders {
     replica.decisions.onUnsaved = () => this.#withdraw([]);
     placement.onPrepare((change, batch) => {
       this.#isRingChanging = true;
-      this.#enrolment.withdraw(slotsToEnrol(change, self));
+      this.#enrolment.withdraw(slotsToEnrol(change, self), 'newDecider');
       replica.decisions.putUnenrolled(batch);
       return () => run(() => this.ringChanged(now()));
     });
@@ -126,7 +127,7 @@ export class Deciders {
 
   #withdraw(slots: Iterable<number>): void {
     const { replica, run, now } = this.#deps;
-    this.#enrolment.withdraw(slots);
+    this.#enrolment.withdraw(slots, 'lostVotes');
     replica.decisions.saveUnenrolled(replica.decisions.unenrolled, () => {});
     run(() => this.#isRingChanging || this.#enrolment.start(now()));
   }

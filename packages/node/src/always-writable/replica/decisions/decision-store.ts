@@ -44,7 +44,7 @@ export interface DecisionStoreParts {
 }
 
 export class DecisionStore implements decisions.DeciderDisk {
-  /** By slot, 1 while this node is not enrolled. */
+  /** By slot, why this node is not enrolled, or 0. The reason is not stored, so a start assumes the worse one. */
   readonly unenrolled = new Uint8Array(SLOT_COUNT);
   /** Called when records of a committed decision could not be stored. */
   onIncomplete: (slot: number) => void = () => {};
@@ -78,7 +78,7 @@ export class DecisionStore implements decisions.DeciderDisk {
     const { engine, copies } = this.#deps;
     const runs = engine.getSync(UNENROLLED) ?? Buffer.alloc(0);
     for (let at = 0; at < runs.length; at += 4)
-      this.unenrolled.fill(1, runs.readUInt16BE(at), runs.readUInt16BE(at + 2) + 1);
+      this.unenrolled.fill(decisions.UNENROLLED.lostVotes, runs.readUInt16BE(at), runs.readUInt16BE(at + 2) + 1);
     for (const [key, value] of this.#all(CHAINS))
       Object.assign(chains.of(key.readUInt16BE(CHAINS.length)), decisions.decodeChain(value));
     const outdated = new WriteBatch().useReserve();
@@ -110,7 +110,7 @@ export class DecisionStore implements decisions.DeciderDisk {
   }
 
   putUnenrolled(batch: WriteBatch, table: Uint8Array = this.unenrolled): WriteBatch {
-    const runs = decisions.runsOf(table.keys().filter((slot) => table[slot] === 1));
+    const runs = decisions.runsOf(table.some(Boolean) ? table.keys().filter((slot) => table[slot] !== 0) : []);
     const bytes = Buffer.alloc(4 * runs.length);
     for (const [i, { from, to }] of runs.entries()) bytes.writeUInt16BE(to, bytes.writeUInt16BE(from, 4 * i));
     return batch.put(UNENROLLED, bytes);
