@@ -1,5 +1,6 @@
 /** Builds the parts of a node on an open engine, and connects them. It starts none of them. */
 import { DECISIONS_VERSION } from '../always-writable/quorum/decisions/deciders.ts';
+import { MERGES_VERSION } from '../always-writable/requests/command-classes.ts';
 import type { Engine } from '@kvd/lsm';
 import { type Consistency, DATABASES, hashOfCluster, SLOT_MAX, wallMsOf } from '@kvd/replication';
 import { TransferThrottle } from '@kvd/replication/internal';
@@ -254,6 +255,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     countNow: (slot) => counting.countNow(slot),
     commands: commandsAtCoordinator(() => host.services(), openReads),
     onUndone: () => lua.resetLibraries(),
+    hasDeadlineOrigins: () => !versions.hasMemberBelow(MERGES_VERSION),
     sendsOutlines: () => placement.ring.datacenters.size <= 1,
     stable: () => stable.now,
     settled: () => stable.said,

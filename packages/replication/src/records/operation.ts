@@ -23,9 +23,11 @@ import type {
   Supersedes,
   WriteOperation,
 } from '../wire/messages.ts';
+import { newOrigin } from './collection-deadline.ts';
 import type { Applied, OperationContext, Stamp } from './operation-context.ts';
 import type { DottedRecord, LiveValue } from './record-types.ts';
 import { applySequence, encodeResults, type SequenceResult } from './sequence.ts';
+import { collectionHeaderBytes } from '../retries/duplicate-runs.ts';
 import { findRepeated, newestTimeOf } from '../retries/repeated-write.ts';
 import {
   applyDeadline,
@@ -259,8 +261,26 @@ function expire(base: DottedRecord | undefined, operation: ExpireOperation, cont
   const record =
     atMs <= context.nowMs
       ? applyWrite(base, { ...stamp, value: 'tombstone', supersedes: 'held' })
-      : applyDeadline(base, { atMs, dot: stamp.dot }, context.nowMs);
+      : before.collection === 'mark' && context.hasDeadlineOrigins
+        ? withNewHeader(base, before, { ...stamp, stable: context.stable }, atMs)
+        : applyDeadline(base, { atMs, dot: stamp.dot }, context.nowMs);
   return { record, result: resultOf(true, before, answer) };
+}
+
+/** Gives a collection the deadline by a write that no concurrent change of an element replaces. */
+function withNewHeader(base: DottedRecord, header: LiveValue, stamp: MarkedStamp, atMs: number): DottedRecord {
+  // Under another actor, a header with the same request would look like a second run of it (duplicate-runs.ts).
+  const isOwn = header.dot.actor === stamp.dot.actor;
+  return applyWrite(base, {
+    dot: stamp.dot,
+    hybridTime: stamp.hybridTime,
+    stable: stamp.stable,
+    value: isOwn ? header.bytes : collectionHeaderBytes(header.bytes[0] as number, 0),
+    collection: 'mark',
+    supersedes: 'held',
+    deadlineMs: atMs === FOREVER_MS ? undefined : atMs,
+    deadlineOrigin: newOrigin(base.values, stamp.hybridTime),
+  });
 }
 
 /** The rules of EXPIRE in Redis 7; a key without a deadline counts as lasting for ever. */

@@ -14,6 +14,7 @@
  *
  * **Deadlines** of one value follow the same rule among themselves: the causally later replaces, concurrent ones are
  * all kept and the longest counts. Keeping only the longest would not be associative. They go when their value goes.
+ * The deadline of a collection outlasts its header: see collection-deadline.ts.
  */
 import { type Bound, encodeBound, isOnlyBound, oneAfterTheOther } from '../crdt/bound.ts';
 import { Buffer } from 'node:buffer';
@@ -22,6 +23,7 @@ import { crc32 } from '../wire/checksum.ts';
 import { absorb, type AbsorbedByActor, type SeenAdditions } from '../crdt/counter-absorption.ts';
 import { startOfDelta } from '../crdt/delta.ts';
 import { counterValue, isCounter, withoutRepeats } from '../crdt/counter.ts';
+import { type DeadlineOrigin, encodeOrigin, withoutEndedDeadlines, withSharedDeadline } from './collection-deadline.ts';
 import { deadlineMsOf, FOREVER_MS, isDue, isShown } from './deadline.ts';
 import { compareDots, type Dot, formatDot } from '../clocks/dot.ts';
 import { equalBytes } from '../wire/encoding.ts';
@@ -80,6 +82,8 @@ export interface RecordWrite {
   readonly isNew?: boolean;
   /** For a header: another coordinator may also have run the write. */
   readonly rerun?: Rerun | undefined;
+  /** For a header: see collection-deadline.ts. */
+  readonly deadlineOrigin?: DeadlineOrigin | undefined;
   /** For a score: see crdt/bound.ts. */
   readonly bound?: Bound | undefined;
 }
@@ -203,14 +207,15 @@ function absorbing(
   value: DottedValue,
   dropped: readonly DottedValue[],
   kept: readonly DottedValue[],
-  { additions, seen = additions && { additions }, stable = 0, rerun, bound }: RecordWrite,
+  { additions, seen = additions && { additions }, stable = 0, rerun, bound, deadlineOrigin }: RecordWrite,
 ): DottedValue {
-  const isPlain = seen === undefined && rerun === undefined && bound === undefined;
+  const isPlain = seen === undefined && rerun === undefined && bound === undefined && deadlineOrigin === undefined;
   if (isPlain && dropped.every(({ delta, extensions }) => !delta && extensions === undefined)) return value;
   const bags = [
     absorb(value.dot.actor, dropped, kept, seen, stable),
     rerunsToReport(dropped, rerun, stable),
     bound && encodeBound(bound),
+    deadlineOrigin && encodeOrigin(deadlineOrigin),
   ];
   const told = bags.filter((bag) => bag !== undefined);
   return told.length === 0 ? value : { ...value, extensions: told.length === 1 ? told[0] : Buffer.concat(told) };
@@ -243,8 +248,9 @@ export function mergeRecords(left: DottedRecord, right: DottedRecord): DottedRec
   const merged = mergeDotted(left.values, right.values, left.context, right.context, (mine, theirs) =>
     mergeValue(mine, theirs, left.context, right.context),
   );
-  const values = withoutFirstHeaders(withDeadlines(merged, left, right));
   const removed = right.removed === undefined ? left.removed : (left.removed?.join(right.removed) ?? right.removed);
+  const kept = withoutFirstHeaders(withDeadlines(merged, left, right));
+  const values = removed === undefined || kept.length < 2 ? kept : withoutEndedDeadlines(kept, removed);
   if (context === left.context && values === left.values && removed === left.removed) return left;
   return recordOf(context, withRegister(values, left.values, right.values), removed);
 }
@@ -398,7 +404,7 @@ export function winner(record: DottedRecord, nowMs = 0): LiveValue | undefined {
 
 /** The winning register, without the additions that counters put on top. */
 export function winningRegister(record: DottedRecord, nowMs: number): LiveValue | undefined {
-  const values = asOneWrite(record.values);
+  const values = record.values.length === 1 ? record.values : asOneWrite(withSharedDeadline(record));
   const latest = latestRegister(values);
   if (latest === undefined || !isShown(latest, nowMs)) return undefined;
   if (latest.extensions === undefined || latest.collection !== 'part' || values.length === 1) return latest;
@@ -424,6 +430,11 @@ function asOneWrite(values: readonly DottedValue[]): readonly DottedValue[] {
     // The run with the shorter deadline may have lost its bytes by now.
     return { ...value, deadlines, bytes: runs.find(({ bytes }) => bytes !== undefined)?.bytes };
   });
+}
+
+/** The values that decide how long the record lasts. */
+function asRead(record: DottedRecord): readonly DottedValue[] {
+  return asOneWrite(withoutRepeats(record.values.length === 1 ? record.values : withSharedDeadline(record)));
 }
 
 /** Whether the value's deadline was changed after the value was written. */
@@ -456,7 +467,7 @@ export function isLive(record: DottedRecord, nowMs = 0): boolean {
  * counter: each base plus the additions, or the additions alone if there is no base.
  */
 export function siblings(record: DottedRecord, nowMs = 0): readonly LiveValue[] {
-  const all = asOneWrite(record.values).filter((value): value is LiveValue => !value.delta && isShown(value, nowMs));
+  const all = asOneWrite(withSharedDeadline(record)).filter((value): value is LiveValue => !value.delta && isShown(value, nowMs));
   const shown = all.filter((value, i) => !all.slice(0, i).some((other) => areOneWrite(other, value)));
   if (!isCounter(record)) return shown;
   const bases = shown.length === 0 ? [undefined] : shown;
@@ -476,7 +487,7 @@ export function stripExpired(record: DottedRecord, nowMs: number): DottedRecord 
 
 /** Until when GET finds a value: FOREVER_MS where nothing ends it, 0 when it finds none already, whatever the time. */
 export function shownUntilMs(record: DottedRecord): number {
-  const values = asOneWrite(withoutRepeats(record.values));
+  const values = asRead(record);
   const register = latestRegister(values);
   let until = register?.bytes === undefined ? 0 : (deadlineMsOf(register) ?? FOREVER_MS);
   for (const value of values) if (value.delta) until = Math.max(until, deadlineMsOf(value) ?? FOREVER_MS);
@@ -493,7 +504,7 @@ export function expiryDueMs(record: DottedRecord): number | undefined {
     return until === FOREVER_MS ? undefined : until;
   }
   let due: number | undefined;
-  for (const value of record.values) {
+  for (const value of record.values.length === 1 ? record.values : withSharedDeadline(record)) {
     const at = value.bytes === undefined ? undefined : deadlineMsOf(value);
     if (at !== undefined && (due === undefined || at < due)) due = at;
   }
@@ -504,9 +515,9 @@ export function expiryDueMs(record: DottedRecord): number | undefined {
  * When the last of the record's values was deleted or expires. Once that is stable (membership/stability.ts) the record
  * can be forgotten. Undefined: it has a value that never expires.
  */
-export function endOf({ values }: DottedRecord): HybridTime | undefined {
+export function endOf(record: DottedRecord): HybridTime | undefined {
   let end = 0;
-  for (const value of asOneWrite(withoutRepeats(values))) {
+  for (const value of asRead(record)) {
     const untilMs = value.tombstone ? 0 : deadlineMsOf(value);
     if (untilMs === undefined) return undefined;
     end = Math.max(end, value.hybridTime, hybridTimeOf(untilMs));

@@ -28,14 +28,16 @@ import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
 import { tooManyBytes } from '../../resources/request-budget.ts';
 import { TIMEOUT_MS_MAX } from '../../settings/config.ts';
+import { PUSHES } from '../replica/commands/large-pushes.ts';
 import { REMOVALS } from '../replica/commands/large-removals.ts';
+import { MERGES_VERSION } from '../requests/command-classes.ts';
 import { hasScripts, PIPELINED } from '../requests/internal-operations.ts';
 import { causeOf } from '../requests/refusals.ts';
 import type { QueryOutcome, RequestOptions, WriteFailure } from '../requests/request.ts';
 import { CROSS_SLOT_ERROR, readFailed, writeFailed } from './failures.ts';
 import { consistencyOf, ofReads, requestsOf, watchOf } from './key-requests.ts';
 import { collect, REST_LOST, replyInPieces } from './reply-pieces.ts';
-import { ARGUMENTS_AT_ONCE, needsSteps, type RunStep, removeInSteps, runInSteps } from './steps/in-steps.ts';
+import { ARGUMENTS_AT_ONCE, needsSteps, pushInSteps, type RunStep, removeInSteps, runInSteps } from './steps/in-steps.ts';
 import { hasCount, popInSteps } from './steps/large-pops.ts';
 import { withSteps } from './steps/several-writes.ts';
 
@@ -55,7 +57,7 @@ export function atCoordinator(spec: CommandSpec): Handler {
     const isLong =
       spec.steps !== undefined && (call.args.length > ARGUMENTS_AT_ONCE || bytesIn(call.args) > assuredBytes);
     const steps = isLong ? spec.steps?.(call.args) : undefined;
-    if (steps !== undefined && needsSteps(call.args, steps, assuredBytes)) return addLarge(call, keys, steps);
+    if (steps !== undefined && needsSteps(call.args, steps, assuredBytes)) return addLarge(call, spec, keys, steps);
     const request = { commands: [call.args], keys, isReadOnly: isRead, takesPieces: true };
     runThere(mayNeedSteps ? stepsIfTooMuch(call, spec, keys) : call, request, (replies) =>
       call.reply(replies?.[0] as RespValue),
@@ -64,9 +66,10 @@ export function atCoordinator(spec: CommandSpec): Handler {
 }
 
 /** Adds many elements in steps. A few large ones are added atomically if there is the memory for that. */
-function addLarge(call: Call, keys: readonly Buffer[], steps: Steps): void {
+function addLarge(call: Call, { name }: CommandSpec, keys: readonly Buffer[], steps: Steps): void {
   const { args, services } = call;
-  const inSteps = (): void => stepwise(call, keys, steps, runInSteps);
+  const isPush = name in PUSHES && !services.versions.hasMemberBelow(MERGES_VERSION);
+  const inSteps = (): void => stepwise(call, keys, steps, isPush ? pushInSteps : runInSteps);
   if (needsSteps(args, steps) || !services.memory.affords(bytesIn(args), 0)) return inSteps();
   runOneThere(call, { commands: [args], keys, isReadOnly: false }, (reply) =>
     isOverLimit(reply) ? inSteps() : call.reply(reply),

@@ -39,6 +39,8 @@ export interface ReplicaDependencies extends ReplicaParts {
   readonly settled: () => HybridTime;
   /** Whether a write may be replicated as an outline. Other data centres need whole records. */
   readonly sendsOutlines: () => boolean;
+  /** Whether every member knows the origins of collections' deadlines. */
+  readonly hasDeadlineOrigins: () => boolean;
   readonly probe: (name: string) => void;
   /** Bytes that a value may grow to. */
   readonly maxValueBytes: number;

@@ -230,6 +230,7 @@ export class OperationRunner {
       unanswered: running?.idsToRemember(received),
       stable: this.#deps.stable(),
       valueBytesMax: maxValueBytes,
+      hasDeadlineOrigins: operation.type !== 'put' && this.#deps.hasDeadlineOrigins(),
     });
   }
 

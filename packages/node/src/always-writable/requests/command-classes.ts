@@ -12,6 +12,9 @@ import { isPublish } from '../../database/messages/publish.ts';
 import { isShipped } from '../../database/scripts/shipping.ts';
 import { isOfPipeline } from './internal-operations.ts';
 
+/** From this protocol version on, members know the origins of collections' deadlines, and the steps of a long push. */
+export const MERGES_VERSION = 9;
+
 type Test = (args: Command) => boolean;
 
 const always: Test = () => true;

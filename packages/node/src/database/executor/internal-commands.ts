@@ -62,6 +62,7 @@ export const WATCH_AFTER = 'watch-after';
 export const MOVE_FROM = 'move-from';
 export const EVICT = 'evict';
 export const REMOVAL_STEP = 'removal-step';
+export const PUSH_STEP = 'push-step';
 export const IN_SHARD = 'in-shard';
 
 export const WHOLE_KEY = { ...ONE_KEY, flags: ['write'], group: 'generic' } as const;
@@ -151,7 +152,7 @@ export function attemptOf(args: readonly Buffer[], { isFirst, reportTo }: Attemp
 /** An internal command that carries a client's command. */
 export interface Wrapper {
   readonly args: Command;
-  /** Set for a step of a large removal. */
+  /** Set for a step of a large removal or push. */
   readonly progress?: Buffer;
   readonly attempt?: AttemptOptions;
 }
@@ -163,7 +164,7 @@ export function wrapperOf(command: Command): Wrapper | undefined {
   if (!Uint8Array.prototype.includes.call(name, HYPHEN)) return undefined;
   const detail = command[1] as Buffer;
   if (spells(name, IN_SHARD)) return { args: command.slice(1) };
-  if (spells(name, REMOVAL_STEP)) return { args: command.slice(2), progress: detail };
+  if (spells(name, REMOVAL_STEP) || spells(name, PUSH_STEP)) return { args: command.slice(2), progress: detail };
   const isFirst = spells(name, FIRST_ATTEMPT);
   if (!isFirst && !spells(name, NEXT_ATTEMPT)) return undefined;
   return { args: command.slice(2), attempt: { isFirst, reportTo: detail.length === 0 ? undefined : detail } };

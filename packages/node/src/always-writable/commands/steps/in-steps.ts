@@ -5,7 +5,7 @@
  */
 import { bytesIn, NOTHING, OK, type RespProtocol, type RespValue, type Steps } from '@kvd/redis';
 import { bulkStrings, bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
-import { REMOVAL_STEP } from '../../../database/executor/internal-commands.ts';
+import { PUSH_STEP, REMOVAL_STEP } from '../../../database/executor/internal-commands.ts';
 import { errorIn } from '../../../resources/error-reply.ts';
 import type { Scheduler } from '../../../resources/scheduler.ts';
 import type { Removal } from '../../replica/commands/large-removals.ts';
@@ -33,12 +33,19 @@ export function needsSteps(args: readonly Buffer[], { from, width }: Steps, byte
   return count % width === 0 && (count > ARGUMENTS_AT_ONCE || bytesIn(args) > bytesMax);
 }
 
-export function runInSteps({ args, reply, services }: StepwiseCall, { from, width, total }: Steps, run: RunStep): void {
+/** The position behind the last argument of the step that begins at `at`. */
+function endOfStep({ args, services }: StepwiseCall, at: number, width: number): number {
+  const last = Math.min(at + services.scheduler.stepSize(ARGUMENTS_AT_ONCE), args.length);
+  let end = at;
+  for (let bytes = 0; end < last && bytes < STEP_BYTES; end += width) bytes += bytesIn(args.slice(end, end + width));
+  return end;
+}
+
+export function runInSteps(call: StepwiseCall, { from, width, total }: Steps, run: RunStep): void {
+  const { args, reply } = call;
   let sum = 0;
   const next = (at: number): void => {
-    const last = Math.min(at + services.scheduler.stepSize(ARGUMENTS_AT_ONCE), args.length);
-    let end = at;
-    for (let bytes = 0; end < last && bytes < STEP_BYTES; end += width) bytes += bytesIn(args.slice(end, end + width));
+    const end = endOfStep(call, at, width);
     run([...args.slice(0, from), ...args.slice(at, end)], (result) => {
       const error = errorIn(result);
       if (error !== undefined)
@@ -49,6 +56,22 @@ export function runInSteps({ args, reply, services }: StepwiseCall, { from, widt
     });
   };
   next(from);
+}
+
+/** Sends the steps of a large push (replica/commands/large-pushes.ts). */
+export function pushInSteps(call: StepwiseCall, { from, width }: Steps, run: RunStep): void {
+  const { args, reply } = call;
+  const next = (at: number, progress: Buffer): void => {
+    const end = endOfStep(call, at, width);
+    run([Buffer.from(PUSH_STEP), progress, ...args.slice(0, from), ...args.slice(at, end)], (result) => {
+      const error = errorIn(result);
+      if (error !== undefined) return reply(at === from ? result : error.after(`the first ${at - from} were done`));
+      const [length, rest] = bulkStrings(bytesOfReply(result));
+      if (rest !== undefined && end < args.length) next(end, rest);
+      else reply(Number(String(length)));
+    });
+  };
+  next(from, NOTHING);
 }
 
 /** Sends the steps of a large removal (replica/commands/large-removals.ts). */

@@ -10,6 +10,7 @@ import {
   visibleElement,
   winner,
 } from '@kvd/replication';
+import { withSharedDeadline } from '@kvd/replication/internal';
 
 /** The state of a record that matters for counting. */
 export interface ElementState {
@@ -35,7 +36,9 @@ export function isOfCounter({ delta, extensions }: DottedValue): boolean {
 }
 
 /** The dots of the removed elements. If the key is no longer a collection, this is all that the key has seen. */
-export function removedIn({ context, values, removed = VersionVector.EMPTY }: DottedRecord): VersionVector {
+export function removedIn(header: DottedRecord): VersionVector {
+  const { context, removed = VersionVector.EMPTY } = header;
+  const values = header.values.length === 1 ? header.values : withSharedDeadline(header);
   const isThere = values.some(({ collection, bytes }) => collection === 'mark' && bytes !== undefined);
   return isThere ? removed : removed.join(context);
 }

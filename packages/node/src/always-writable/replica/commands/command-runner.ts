@@ -394,6 +394,7 @@ export class CommandRunner {
         limits,
         isUncounted,
         sendsOutline: this.sendsOutline,
+        hasDeadlineOrigins: this.#deps.hasDeadlineOrigins,
         mayRepeatOn: this.#mayRepeatOn(request),
       },
       request,

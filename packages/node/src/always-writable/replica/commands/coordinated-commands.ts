@@ -32,6 +32,7 @@ import { isOldPayload, restoreOld } from '../compat/old-dump-payloads.ts';
 import type { OpenRead, UnfinishedCommands } from '../replica-contract.ts';
 import type { ReplicatedStore } from '../store/replicated-store.ts';
 import { changedSince } from '../transactions/transaction-limits.ts';
+import { PUSHES, pushSome } from './large-pushes.ts';
 import { REMOVALS, removeSome } from './large-removals.ts';
 import { NEXT_PIECE } from './record-commands.ts';
 
@@ -124,10 +125,11 @@ class CoordinatorExecutor extends Executor<ReplicatedStore> {
 
   protected prepare(spec: CommandSpec, args: Command, wrapper: Wrapper | undefined): Runnable | undefined {
     const progress = wrapper?.progress;
-    const removal = progress && REMOVALS[spec.name];
-    if (progress !== undefined && removal !== undefined) {
+    if (progress !== undefined) {
+      const [removal, push] = [REMOVALS[spec.name], PUSHES[spec.name]];
       const clientReply = (reply: RespValue): number => Number((reply as readonly RespValue[])[0]);
-      return { run: () => removeSome(this.store, removal, args, progress), clientReply };
+      if (removal !== undefined) return { run: () => removeSome(this.store, removal, args, progress), clientReply };
+      if (push !== undefined) return { run: () => pushSome(this.store, push, args, progress), clientReply };
     }
     if (wrapper?.attempt?.isFirst === false && spec.runAgain !== undefined) return { run: spec.runAgain };
     return (spec.run ?? spec.operation) && (OWN_RUNS.get(spec.name) ?? spec);

@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import type { Side } from '@kvd/redis';
 
 /**
  * Positions of list elements. Each element has a name, and elements are read in the order of their names. There is
@@ -32,6 +33,14 @@ export function positionBetween(before: Buffer | undefined, after: Buffer | unde
   const next = at + LEVEL_BYTES;
   const number = next < before.length ? numberAt(before, next) + 1 : MIDDLE;
   return Buffer.concat([before.subarray(0, next), level(number, mark)]);
+}
+
+/**
+ * The position of one of several elements that are pushed together. All of them lie in a level of their own below
+ * `anchor`, so no concurrent push comes between them.
+ */
+export function positionInPush(anchor: Buffer, side: Side, index: number, mark: Buffer): Buffer {
+  return Buffer.concat([anchor, level(side === 'left' ? MIDDLE - index : MIDDLE + index, mark)]);
 }
 
 /** Whether `positionBetween` can find a position on both sides of these bytes. */

@@ -5,7 +5,7 @@
 import { Buffer } from 'node:buffer';
 import { decodeAddress } from '@kvd/replication';
 import { after, atOnce, type List, READS_PER_ITEM, type Rest, type Side, sliceOf } from '@kvd/redis';
-import { positionBetween } from './list-positions.ts';
+import { positionBetween, positionInPush } from './list-positions.ts';
 import { copyOf, deadlineOfKey, writeContent } from './contents.ts';
 import { ListSearch } from '../collections/list-search.ts';
 import { StoredCollection } from '../transactions/collection.ts';
@@ -40,17 +40,29 @@ export class StoredList extends StoredCollection implements List {
   }
 
   push(side: Side, values: readonly Buffer[]): void {
+    if (values.length === 0) return;
+    let name = this.beyondEnd(side);
+    if (values.length === 1) this.put(name, values[0] as Buffer);
+    else name = this.pushAt(name, side, 0, values);
+    this.key.lastPush = { side, name, logLength: this.key.log.length };
+  }
+
+  /** Adds the values of a push from `index` on. Returns the position of the last. */
+  pushAt(anchor: Buffer, side: Side, index: number, values: readonly Buffer[]): Buffer {
+    let name = anchor;
+    for (const value of values) this.put((name = positionInPush(anchor, side, index++, this.transaction.mark())), value);
+    return name;
+  }
+
+  /** A new position outside all elements. */
+  beyondEnd(side: Side): Buffer {
     // A bound of the list serves as well as its outermost element, and needs no scan.
     const known = this.isAsStored ? this.transaction.summaries.of(this.keyAddress) : undefined;
     const { lastPush, log } = this.key;
     const pushed = lastPush?.side === side && lastPush.logLength === log.length ? lastPush.name : undefined;
-    let end = pushed ?? (side === 'left' ? known?.from : known?.until) ?? this.nameAtEnd(side);
-    for (const value of values) {
-      const mark = this.transaction.mark();
-      end = side === 'left' ? positionBetween(undefined, end, mark) : positionBetween(end, undefined, mark);
-      this.put(end, value);
-    }
-    this.key.lastPush = end && { side, name: end, logLength: log.length };
+    const end = pushed ?? (side === 'left' ? known?.from : known?.until) ?? this.nameAtEnd(side);
+    const mark = this.transaction.mark();
+    return side === 'left' ? positionBetween(undefined, end, mark) : positionBetween(end, undefined, mark);
   }
 
   pop(side: Side, count: number): readonly Buffer[] {

@@ -48,7 +48,7 @@ import {
   withoutFormerActors,
   withoutRemoved,
 } from '@kvd/replication';
-import { decodeOutline, hasLaterDeadline, hasOmitted, needsNoValue } from '@kvd/replication/internal';
+import { decodeOutline, hasLaterDeadline, hasOmitted, keptOrigin, needsNoValue } from '@kvd/replication/internal';
 import { fitted } from '../../../cluster/keyspaces/consistency.ts';
 import { blindPut } from '../../../database/executor/key-operations.ts';
 import { tooMuch } from '../../../resources/error-reply.ts';
@@ -85,6 +85,7 @@ export interface TransactionDependencies
   readonly diskWait: DiskWait;
   readonly own: Pick<RecordStore, 'held' | 'decode' | 'withValue' | 'events' | 'jointWrites' | 'othersWroteAt'>;
   readonly sendsOutline: (request: Planned) => boolean;
+  readonly hasDeadlineOrigins: () => boolean;
   /** The slot's next dot. */
   readonly stamp: (after: HybridTime) => Stamp;
   readonly nowMs: number;
@@ -462,6 +463,7 @@ export class WorkingSet {
       unanswered: isAddition ? batch?.idsToRemember(received) : undefined,
       stable,
       valueBytesMax,
+      hasDeadlineOrigins: !isElement && this.#deps.hasDeadlineOrigins(),
       isPart: isElement,
       bound,
     });
@@ -523,7 +525,7 @@ export class WorkingSet {
     // Naming all changed elements after every command would take quadratic time.
     const namesLater = this.isRepeated && !isLast && key.elements.size > NAMED_AT_ONCE;
     key.hasUnnamedElements = namesLater;
-    const deadlineMs = isNew || key.isFoundEmpty ? undefined : deadlineMsOf(before);
+    const kept = isNew || key.isFoundEmpty ? undefined : before;
     key.isFoundEmpty = false;
     const stamp = this.#deps.stamp(rules.timeBefore(key.address, own.record));
     const header = applyWrite(own.record, {
@@ -533,7 +535,8 @@ export class WorkingSet {
       value: collectionHeaderBytes(KEY_TYPES.indexOf(type), this.hashOfRequest()[0]),
       collection: 'mark',
       supersedes: 'held',
-      deadlineMs,
+      deadlineMs: kept && deadlineMsOf(kept),
+      deadlineOrigin: kept?.extensions && keptOrigin(kept),
       isNew,
       rerun: this.isRepeated && !namesLater ? this.#rerun(key, stamp) : undefined,
     });
