@@ -8,6 +8,8 @@ export type Versions = {
   /** What was seen: give it to the write that replaces these values. Opaque. */
   readonly context: string;
   readonly values: BlobStringReply[];
+  /** No owner and no copy could be reached, so the key may have values. A write with the context adds a sibling. */
+  readonly incomplete?: true;
 };
 
 export type PutOptions = RequestOptions & {
@@ -59,7 +61,8 @@ const get = {
     parser.pushKey(key);
   },
   transformReply(reply: [unknown, BlobStringReply[]]): Versions {
-    return { context: String(reply[0]), values: reply[1] };
+    const versions = { context: String(reply[0]), values: reply[1] };
+    return versions.context === 'incomplete' ? { ...versions, incomplete: true } : versions;
   },
 } as const;
 

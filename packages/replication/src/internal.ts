@@ -74,4 +74,10 @@ export { SlotPulls } from './anti-entropy/slot-pulls.ts';
 export * as decisions from './decisions/index.ts';
 export { Alarm } from './alarm.ts';
 export type { DecideMessage } from './wire/messages.ts';
-export { changesOnlyDeadline, keptOrigin, UNKNOWN_DEADLINE, withSharedDeadline } from './records/collection-deadline.ts';
+export {
+  changesOnlyDeadline,
+  keptOrigin,
+  UNKNOWN_DEADLINE,
+  withSharedDeadline,
+} from './records/collection-deadline.ts';
+export { NO_OWNER as WHY_NO_COPY } from './coordinator/reads/read-batches.ts';

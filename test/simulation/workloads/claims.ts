@@ -22,13 +22,10 @@ function popping(add: (job: string) => readonly string[], pop: readonly string[]
   };
 }
 
-/** The usual delayed queue: whoever removes the first member has the job. */
+/** A delayed queue: whoever pops the first member has the job. */
 const removing: Attempt = (step, unique, done) =>
   step.call(['ZADD', 'uq2', '1', unique], () =>
-    step.call(['ZRANGE', 'uq2', '0', '0'], (first) => {
-      if (!hasValue(first)) return done(first);
-      step.call(['ZREM', 'uq2', textOf(first)], (reply) => done(reply, reply === 1 ? textOf(first) : undefined));
-    }),
+    step.call(['ZPOPMIN', 'uq2'], (reply) => done(reply, hasValue(reply) ? textOf(reply) : undefined)),
   );
 
 /** Reads the keys under WATCH, and replaces one of them. */
@@ -100,11 +97,6 @@ export const NUMBER_KINDS: readonly WorkloadKind[] = [
     'number-field',
     'uq3',
     numbering(() => ['HINCRBY', 'uq3', 'id', '1']),
-  ),
-  worker(
-    'number-push',
-    'uq4',
-    numbering((unique) => ['RPUSH', 'uq4', unique]),
   ),
 ];
 

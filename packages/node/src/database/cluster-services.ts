@@ -66,7 +66,7 @@ export interface ClusterServices extends Pick<Messaging, Messages> {
   /** Whether most members' clocks have agreed on the time. If not, this node may be using a wrong clock. */
   isTimeAgreed(): boolean;
   ring(): Ring;
-  readonly versions: Pick<MemberVersions, 'lowest' | 'refusalOf'>;
+  readonly versions: Pick<MemberVersions, 'hasMemberBelow' | 'lowest' | 'refusalOf'>;
   /** Nodes that ask to be taken in. */
   readonly applicants: Applicants;
   /**

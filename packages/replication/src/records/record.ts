@@ -467,7 +467,9 @@ export function isLive(record: DottedRecord, nowMs = 0): boolean {
  * counter: each base plus the additions, or the additions alone if there is no base.
  */
 export function siblings(record: DottedRecord, nowMs = 0): readonly LiveValue[] {
-  const all = asOneWrite(withSharedDeadline(record)).filter((value): value is LiveValue => !value.delta && isShown(value, nowMs));
+  const all = asOneWrite(withSharedDeadline(record)).filter(
+    (value): value is LiveValue => !value.delta && isShown(value, nowMs),
+  );
   const shown = all.filter((value, i) => !all.slice(0, i).some((other) => areOneWrite(other, value)));
   if (!isCounter(record)) return shown;
   const bases = shown.length === 0 ? [undefined] : shown;

@@ -69,7 +69,13 @@ function rowsOf(reply: Reply): readonly (readonly string[])[] {
 
 async function runSiblings(command: CommandContext, key: string, local: boolean): Promise<number> {
   if (local) throw new CliError('CLI_BAD_USAGE', '--local reads one copy; leave out --siblings or --local');
-  const { context, values } = await command.connection.kvd.get(key);
+  const { context, values, incomplete } = await command.connection.kvd.get(key);
+  if (incomplete) {
+    if (command.json) print(command, { key, incomplete, context, values }, []);
+    const advice = `to add a sibling: kvctl put ${quoted(key)} VALUE --context ${context}`;
+    command.terminal.err(`kvctl: no owner or copy of '${key}' can be reached, so it may exist; ${advice}`);
+    return EXIT_CODES.failed;
+  }
   if (values.length === 0) return notFound(command, key, { context });
   const lines = values.map((value, i) => `value ${i + 1}  ${printable(value.toString('utf8'))}`);
   const advice = values.length === 1 ? [] : [`to resolve them: kvctl put ${quoted(key)} VALUE --context ${context}`];

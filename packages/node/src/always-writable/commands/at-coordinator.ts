@@ -37,7 +37,14 @@ import type { QueryOutcome, RequestOptions, WriteFailure } from '../requests/req
 import { CROSS_SLOT_ERROR, readFailed, writeFailed } from './failures.ts';
 import { consistencyOf, ofReads, requestsOf, watchOf } from './key-requests.ts';
 import { collect, REST_LOST, replyInPieces } from './reply-pieces.ts';
-import { ARGUMENTS_AT_ONCE, needsSteps, pushInSteps, type RunStep, removeInSteps, runInSteps } from './steps/in-steps.ts';
+import {
+  ARGUMENTS_AT_ONCE,
+  needsSteps,
+  pushInSteps,
+  type RunStep,
+  removeInSteps,
+  runInSteps,
+} from './steps/in-steps.ts';
 import { hasCount, popInSteps } from './steps/large-pops.ts';
 import { withSteps } from './steps/several-writes.ts';
 

@@ -1,5 +1,6 @@
 import { failure, type RespValue } from '@kvd/redis';
 import type { FailureReason, ReadOutcome } from '@kvd/replication';
+import { WHY_NO_COPY } from '@kvd/replication/internal';
 import type { NodeServices } from '../../database/database.ts';
 import { ErrorReply } from '../../resources/error-reply.ts';
 import { CROSS_SLOT } from '../replica/transactions/transaction-limits.ts';
@@ -41,7 +42,11 @@ const CODES: Readonly<Record<Exclude<FailureReason, 'rejected'>, string>> = {
   limit: 'ERR',
 };
 
+/** The error of a read that has reached neither an owner nor a copy. The key may exist. */
+export const NO_COPY: ErrorReply = ErrorReply.parse(`${CODES.unreachable} kvd: ${WHY_NO_COPY}`);
+
 export function readFailed({ reason, detail }: WriteFailure | ReadFailure, more = ''): ErrorReply {
+  if (reason === 'unreachable' && detail === WHY_NO_COPY) return NO_COPY;
   if (reason === 'rejected') return ErrorReply.parse(detail);
   return ErrorReply.parse(`${CODES[reason]} kvd: ${reason === 'engine' ? 'the storage failed: ' : ''}${detail}${more}`);
 }

@@ -10,7 +10,7 @@
  * commands start again in smaller groups.
  */
 
-import { decides, decidesTogether } from '../requests/command-classes.ts';
+import { decides, decidesTogether, needsNoOwner as mayFallBack, onlyMerges } from '../requests/command-classes.ts';
 import { failure, type KeyOperation, type Read, type RespValue, unlessRefused } from '@kvd/redis';
 import { type Consistency, type SingleOperation, sequenceResults } from '@kvd/replication';
 import { argumentProblem } from '../../database/argument-checks.ts';
@@ -109,7 +109,10 @@ function sendSequence(group: Group, operations: readonly SingleOperation[], cons
   const key = first.keys[0] as Buffer;
   sendOperation(first, key, { type: 'sequence', operations }, consistency, (outcome) => {
     const maySucceedAlone =
-      outcome.status !== 'ok' && lacksOwner(outcome) && !operations.every(decides) && operations.some(decides);
+      outcome.status !== 'ok' &&
+      lacksOwner(outcome) &&
+      operations.some(isPlainMerge) &&
+      !operations.every(isPlainMerge);
     if (outcome.status !== 'ok' && (isRejected(outcome) || maySucceedAlone)) return regroup(group, 'none');
     const error = settleWrite(first, key, consistency, outcome);
     const results = outcome.status === 'ok' ? sequenceResults(outcome.result) : [];
@@ -125,6 +128,10 @@ function sendSequence(group: Group, operations: readonly SingleOperation[], cons
       }
     }
   });
+}
+
+function isPlainMerge(operation: SingleOperation): boolean {
+  return !decides(operation) && mayFallBack(operation);
 }
 
 function sendReads(group: Group): void {
@@ -152,7 +159,7 @@ function sendTransaction(group: Group, consistency?: Consistency): void {
   const lastWrite = group.findLast((call) => !isRead(call));
   const recover = (failure: WriteFailure): boolean => {
     const maySucceed =
-      isRejected(failure) || (lacksOwner(failure) && (group.some(needsNoOwner) || hasBothClasses(group)));
+      isRejected(failure) || (lacksOwner(failure) && (group.some(needsNoOwner) || hasMergesAndOthers(group)));
     if (!maySucceed && (lastWrite === undefined || !group.some(isRead))) return false;
     // Reads may succeed where writes fail, so they run again, unless they could see a write that was sent after them.
     for (const call of maySucceed ? [] : group) {
@@ -194,9 +201,10 @@ function isDeciding(call: PipelinedCall): boolean {
   return !isRead(call) && decidesTogether(commandsOf(call));
 }
 
-/** The commands that merge may succeed where their slot cannot decide. */
-function hasBothClasses(group: Group): boolean {
-  return group.some(isDeciding) && !group.every(isDeciding);
+/** Commands may succeed apart from those that decide, and the ones that merge also without an owner. */
+function hasMergesAndOthers(group: Group): boolean {
+  const merges = (call: PipelinedCall): boolean => commandsOf(call).every(onlyMerges);
+  return [isDeciding, merges].some((test) => group.some(test) && !group.every(test));
 }
 
 function isRead(call: PipelinedCall): boolean {

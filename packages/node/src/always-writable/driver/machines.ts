@@ -1,4 +1,5 @@
 /** Builds the state machines of always-writable databases, and connects them to each other and to the replica. */
+import { slotOfAddress } from '@kvd/replication';
 import type { DecisionQueue } from '../quorum/decisions/decision-queue.ts';
 import { datacenterOf, hintTargetOf, type Message, WriteGroups } from '@kvd/replication';
 import type { PreReads, ReadBatches, WriteBatches } from '@kvd/replication/internal';
@@ -139,6 +140,12 @@ export class Machines {
       onMissed: (address, coordinator, ageMs) => this.collectionSync.foundMissed(address, coordinator, ageMs),
       isArriving: (address) => this.collectionSync.isArriving(address),
       inSyncCopies: (address, enough) => this.collectionSync.inSyncCopies(address, enough),
+      hasWritesOf: (address, member) => {
+        const slot = slotOfAddress(address);
+        if (!placement.near.row(slot).includes(member))
+          return this.status.reachable(member) && !parts.currentSlots.suspects(slot).includes(member);
+        return this.routes.freshnessOf(slot) === 'current' || this.collectionSync.wasComparedWith(address, member);
+      },
       onMisplacedHint: () => parts.formerSlots.wake(),
       isApart: (slot) => this.routes.freshnessOf(slot) !== 'current',
     };

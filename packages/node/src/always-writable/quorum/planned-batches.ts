@@ -14,6 +14,7 @@ import {
 import { NOT_RUN, type WriteBatchRequest } from '@kvd/replication/internal';
 import { STREAM_WRITE } from '../../cluster/driver/stream-ids.ts';
 import { fitted } from '../../cluster/keyspaces/consistency.ts';
+import { needsNoOwner } from '../requests/command-classes.ts';
 import { lookedAt } from '../requests/internal-operations.ts';
 import { areEqual } from '../requests/open-batches.ts';
 import {
@@ -162,7 +163,7 @@ export class PlannedBatches {
     const { self, status, collectionSync } = this.#deps;
     const { undeclared } = this;
     const { slot, address } = request;
-    if (!replicas.isOwner) return void this.#out.refuse(request, NO_OWNER);
+    if (!replicas.isOwner) return this.#planAtFallback(request, replicas);
     if (undeclared.hasLine(slot) && this.#look(request).hasScripts && undeclared.waits(request, header))
       return undefined;
     if (undeclared.isSuspended(request) && this.#look(request).hasScripts)
@@ -196,6 +197,16 @@ export class PlannedBatches {
     if (stale.length > 0) this.#compareFirst(request, header, { stale, seen, made });
     if (!isFull) for (const key of behind) collectionSync.catchUp(key);
     return stale.length > 0 ? undefined : made;
+  }
+
+  /** Other fallbacks may have hints of the records that the commands name. Collections are not compared. */
+  #planAtFallback(request: Received, replicas: WriteReplicas): CommandPlan | undefined {
+    const { operation, consistency, isDecision } = request;
+    if (isDecision || consistency.mode === 'strict' || !needsNoOwner(operation))
+      return void this.#out.refuse(request, NO_OWNER);
+    if (!this.#deps.replica.memory.admitsPreRead(request, operation as CommandsOperation))
+      return void this.#out.refuse(request, NO_MEMORY);
+    return { plan: planWrite(replicas, request, true), records: this.#look(request).records, isAtFallback: true };
   }
 
   #look(request: Received): LookedAt {

@@ -88,7 +88,11 @@ function haveConcurrentDeadlines(
 ): boolean {
   const isSetApart = (value: Value, dot: Dot): boolean => compareDots(dot, value.dot) !== 0;
   const has = ({ values }: DottedRecord, isNew: (dot: Dot) => boolean): boolean =>
-    values.some((value) => changesOnlyDeadline(value) ? isNew(value.dot) : value.deadlines.some(({ dot }) => isSetApart(value, dot) && isNew(dot)));
+    values.some((value) =>
+      changesOnlyDeadline(value)
+        ? isNew(value.dot)
+        : value.deadlines.some(({ dot }) => isSetApart(value, dot) && isNew(dot)),
+    );
   return (
     has(held, (dot) => !seen.covers(dot) && isRival(dot.actor, writer)) &&
     has(incoming, (dot) => !held.context.covers(dot))

@@ -25,6 +25,7 @@ import {
   parseHintKey,
   prefixEnd,
   slotOfAddress,
+  storageKey,
 } from '@kvd/replication';
 import type { DatabaseEngine } from './records/databases-in-use.ts';
 import { fitsEngine, isCurrent } from './records/known-address.ts';
@@ -164,6 +165,17 @@ export class HintStore {
       if (record !== undefined) found.push(record);
     });
     return found;
+  }
+
+  /** The addresses of a collection's elements of one type that have hints, ascending. */
+  *elements(keyAddress: Uint8Array, code: number): Generator<Buffer> {
+    const prefix = storageKey(keyAddress, FAMILY.hints, Buffer.of(code));
+    using cursor = this.#deps.engine.cursor({ gte: prefix, lt: prefixEnd(prefix) });
+    let last: Buffer | undefined;
+    while (cursor.next()) {
+      const { address } = parseHintKey(cursor.key);
+      if (!last?.equals(address)) yield (last = address);
+    }
   }
 
   /**

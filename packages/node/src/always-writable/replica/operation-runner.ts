@@ -11,7 +11,6 @@ import {
   applyOperation,
   type DottedRecord,
   databaseOfAddress,
-  datacenterOf,
   decodeAddress,
   decodeRecord,
   encodeRecord,
@@ -130,7 +129,7 @@ export class OperationRunner {
     const sent = changed && this.#toSend(request, changed);
     const state = sent && encodeRecord(sent);
     if (state !== undefined && isHolder) this.#storeAsOwner(batch, request, held, state, { before: mine, state: sent });
-    else if (state !== undefined) this.#storeAsFallback(batch, request, state);
+    else if (state !== undefined) this.#store.putAsFallback(batch, hintTargets(request), request.address, state);
     return { state, context, result, keyExisted, ranAtMs };
   }
 
@@ -171,7 +170,11 @@ export class OperationRunner {
     if (!hasHeader(base) || isDel(operation) || operation.type === 'merge') return base;
     // A plain SET does the same either way, so it need not wait for a comparison.
     if (mayLackElements(request) && isPlainSet(operation)) return base;
-    if (!this.#commands.transactionOf(request, batch).hasNoElements(Buffer.from(address))) return base;
+    const transaction = this.#commands.transactionOf(request, batch);
+    if (!transaction.hasNoElements(Buffer.from(address))) return base;
+    // EXPIRE then finds no key, and writes nothing.
+    if (onlyExpires(operation) && !transaction.records.hasWritesOfAll(transaction.records.key(address)))
+      return undefined;
     const emptied = this.#apply({ ...request, operation: DELETE_HELD }, base, batch);
     return 'record' in emptied ? (emptied.record ?? base) : base;
   }
@@ -244,15 +247,6 @@ export class OperationRunner {
     for (const target of hintTargets(request)) this.#store.putHint(batch, target, request.address, state);
     if (!held?.equals(state)) this.#deps.keeper.put(batch, request.address, held, state, known);
   }
-
-  #storeAsFallback(batch: WriteBatch, request: Planned, state: Buffer): void {
-    const [{ slot, address }, hintFor] = [request, hintTargets(request)];
-    this.#deps.probe('coordinate-as-fallback');
-    // A hint for another data centre does not keep the write for any owner in this one.
-    const isForOwner = hintFor.some((target) => datacenterOf(target) === undefined);
-    const [first = ''] = this.#deps.placement.near.row(slot);
-    for (const target of isForOwner ? hintFor : [first, ...hintFor]) this.#store.putHint(batch, target, address, state);
-  }
 }
 
 /**
@@ -272,6 +266,10 @@ function newlySeen(
   if (base === undefined || (request.seen.length === 0 && !isStrict(request))) return undefined;
   const isHeld = !isStrict(request) && held !== undefined && encodeRecord(base).equals(held);
   return isHeld ? undefined : base;
+}
+
+function onlyExpires(operation: WriteOperation): boolean {
+  return operation.type === 'sequence' ? operation.operations.every(onlyExpires) : operation.type === 'expire';
 }
 
 /** Whether the operation deletes a key of any type. */

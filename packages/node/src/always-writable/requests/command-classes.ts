@@ -12,7 +12,7 @@ import { isPublish } from '../../database/messages/publish.ts';
 import { isShipped } from '../../database/scripts/shipping.ts';
 import { isOfPipeline } from './internal-operations.ts';
 
-/** From this protocol version on, members know the origins of collections' deadlines, and the steps of a long push. */
+/** From this protocol version on, members know the origins of collections' deadlines, the steps of a long push, and commands at a fallback. */
 export const MERGES_VERSION = 9;
 
 type Test = (args: Command) => boolean;
@@ -112,6 +112,23 @@ export function decides(operation: WriteOperation): boolean {
     default:
       return true;
   }
+}
+
+/** These merge, but their reply is the value. A fallback would call it absent. */
+const RETURN_VALUES: ReadonlySet<string> = new Set(['getex', 'hgetex']);
+
+/** Whether a fallback may run the command, which merges and reads nothing but a count. */
+export function onlyMerges(command: Command): boolean {
+  return classOf(command) === 'merges' && !RETURN_VALUES.has(specOf(unwrapped(command))?.name ?? '');
+}
+
+/** Whether a fallback may coordinate the write, unless it is strict or an exact decision. */
+export function needsNoOwner(operation: WriteOperation): boolean {
+  if (operation.type === 'sequence') return operation.operations.every(needsNoOwner);
+  if (operation.type === 'expire') return operation.answer === 'presence';
+  if (operation.type !== 'commands') return true;
+  const { isReadOnly, watched, commands } = operation;
+  return !isReadOnly && watched.length === 0 && (commands as readonly Command[]).every(onlyMerges);
 }
 
 /** Whether a nearly full disk should refuse the write. As in Redis, it takes pops and other commands that free space. */

@@ -28,7 +28,7 @@ export const STALE = failed(
 );
 export const NO_OWNER = failed(
   'refused',
-  'the node that was asked does not own the slot; collections are read and changed by owners',
+  'the node that was asked does not own the slot; only owners run commands that read',
 );
 /** The entry node waits for a permit, and sends the request again. */
 export const NO_MEMORY = failed('rejected', MEMORY_IN_USE);

@@ -80,6 +80,8 @@ export interface LookedAt {
 export interface Scope {
   /** The changed records must carry their large values, because another owner may lack them. */
   readonly needsValues?: boolean;
+  /** The node does not hold the slot. The commands see its hints, and their changes become hints. */
+  readonly isAtFallback?: boolean;
   /** Other records of the slot that a pre-read fetches. */
   readonly records?: readonly Uint8Array[];
   /**

@@ -4,6 +4,8 @@
  *   `first-attempt TOPIC COMMAND …`, `next-attempt TOPIC COMMAND …`
  *       An attempt of a blocking command, before and after the client began to wait. Unless `TOPIC` is empty, the
  *       coordinator sends the reply as a notice before it replicates the write.
+ *   `removal-step PROGRESS COMMAND …`, `push-step PROGRESS COMMAND …`
+ *       A step of a large removal or push. `PROGRESS` is empty at first, and then comes from the previous reply.
  *   `last-ids KEY …`
  *       Returns the last ID of each stream, for `$` in a blocking `XREAD`.
  *   `run-script DIGEST BODY MODE SEED USER NUMKEYS KEY … ARG …`

@@ -47,7 +47,8 @@ import { headersOf, withConfirmed } from './version-checks.ts';
 /** The stream of requests whose replies nobody waits for. */
 export const NO_STREAM = 0;
 
-const NO_OWNER = 'no owner of the key can be reached, and their fallbacks do not have it';
+/** The detail of a read that R fallbacks have answered without a record. */
+export const NO_OWNER = 'no owner of the key can be reached, and their fallbacks do not have it';
 
 /** No read begins while answers hold more than this share of their budget: each read may still get more answers. */
 const CROWDED = 1 / 4;

@@ -71,6 +71,8 @@ export interface WriteBatchesDependencies<Write extends BatchedWrite>
   readonly out: WriteBatchEffects<Write>;
   /** The item with whole records in place of its outlines. Undefined if the local replica no longer has them. */
   readonly withValues?: (item: ReplicaItem) => ReplicaItem | undefined;
+  /** Whether the write is right beside any concurrent one, so that a conflict does not fail it. */
+  readonly merges?: (write: Write) => boolean;
   /** The epoch of the current ring. Without it, a write keeps the epoch with which it began. */
   readonly ringEpoch?: () => number;
   /** The write's holders by the current ring; undefined if its slot has the same owners as when the batch began. */
@@ -583,13 +585,13 @@ export class WriteBatches<Write extends BatchedWrite> {
     let writes = entry.takeUnanswered();
     if (isAwaited && (isInDoubt || isUnchecked)) {
       const mustWait = (write: Write): boolean =>
-        (isInDoubt && isDoubted(write)) || (isUnchecked && isConditional(write));
+        (isInDoubt && isDoubted(write)) || (isUnchecked && this.#mayConflict(write));
       entry.unanswered = writes.filter(mustWait);
       writes = writes.filter((write) => !mustWait(write));
     }
     const isUnsure = isUnchecked && startedAt < this.#resumedAt + RECONNECT_MS;
     for (const write of writes) {
-      if ((overtaken.includes(write) || isUnsure) && isConditional(write)) {
+      if ((overtaken.includes(write) || isUnsure) && this.#mayConflict(write)) {
         const detail = overtaken.includes(write) ? WHY_OVERTAKEN : WHY_UNCHECKED;
         this.#report([write], { status: 'indeterminate', reason: 'quorum', detail });
         continue;
@@ -600,6 +602,10 @@ export class WriteBatches<Write extends BatchedWrite> {
       const siblings = siblingsLeft(write.operation, state as Uint8Array);
       this.#out.finish(write, siblings === undefined ? outcome : { ...outcome, siblings });
     }
+  }
+
+  #mayConflict(write: Write): boolean {
+    return isConditional(write) && this.#deps.merges?.(write) !== true;
   }
 
   /** The records that the replies rest on are as durable here as was asked, or never will be. */

@@ -7,6 +7,7 @@ import { bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
 import { memoryPlan } from '../../../resources/memory-plan.ts';
 import { READ_RECORDS, recordsIn, SEEN_LIVE } from '../../replica/commands/record-commands.ts';
 import { orElse } from '../at-coordinator.ts';
+import { NO_COPY } from '../failures.ts';
 import { areOneKey, consistencyOf, readOutline, spansDatacenters } from '../key-requests.ts';
 import { type Round, runInRound, writeJointly } from './joint-write.ts';
 import { type Settled, scatter } from './scatter.ts';
@@ -94,7 +95,10 @@ export function findLive(
   const readOne = (i: number, done: Settled<readonly Buffer[]>): void =>
     readOutline(call, consistency, keys[i] as Buffer, (record, failed) => {
       const isThere = record !== undefined && isLive(record, call.services.nowMs());
-      done(isThere ? [keys[i] as Buffer, Buffer.from(encodeSeen(seenIn(record)))] : [], failed);
+      done(
+        isThere ? [keys[i] as Buffer, Buffer.from(encodeSeen(seenIn(record)))] : [],
+        failed === NO_COPY ? undefined : failed,
+      );
     });
   const finish = (pairs: readonly (readonly Buffer[] | undefined)[], failed: RespValue | undefined): void => {
     if (failed !== undefined) return settled(undefined, failed);

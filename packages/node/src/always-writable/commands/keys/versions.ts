@@ -14,6 +14,7 @@ import {
   type RespValue,
   replyTooLarge,
   SYNTAX,
+  spells,
   TIME_UNITS,
   WRONG_TYPE,
 } from '@kvd/redis';
@@ -33,15 +34,22 @@ import {
 } from '@kvd/replication';
 import { isString } from '@kvd/replication/internal';
 import { keyProblem } from '../../../database/argument-checks.ts';
-import type { Call, Handler, NodeServices } from '../../../database/database.ts';
+import { type Call, derivedCall, type Handler, type NodeServices } from '../../../database/database.ts';
 import { noteLookup } from '../../../database/eviction/cache-use.ts';
+import { NO_COPY } from '../failures.ts';
 import { operate, readRecord, sizeProblem, withConsistency } from '../key-requests.ts';
 import { openContext, sealContext } from './context-token.ts';
 
 const NOTHING_SEEN = VersionVector.EMPTY.encode();
+/** The context of a KVD.GET that has reached neither an owner nor a copy. It has seen nothing. */
+const INCOMPLETE = 'incomplete';
 
+/** Without a copy of the key, the client can still write a sibling. Under `lww` that would replace the unseen value. */
 function kvdGet(call: Call): void {
-  replyFromRecord(call, (record, key) => {
+  const mayBeIncomplete = (): boolean => call.services.keyspaceOf(call.args[1]).rule === 'siblings';
+  const reply = (value: RespValue): void =>
+    call.reply(value === NO_COPY && mayBeIncomplete() ? [INCOMPLETE, []] : value);
+  replyFromRecord(derivedCall(call, { reply }), (record, key) => {
     const values = record === undefined ? [] : siblings(record, call.services.nowMs());
     const cache = call.services.caches[call.services.database];
     if (cache !== undefined) noteLookup(cache, call, key, values.length > 0);
@@ -110,7 +118,10 @@ function kvdDel(call: Call): void {
   const key = call.args[1] as Buffer;
   const problem = keyProblem(key);
   if (problem !== undefined) return call.reply(problem);
-  write(call, key, { type: 'delete', supersedes: readOptions(call, key, 2, false).context ?? 'held' });
+  const { context } = readOptions(call, key, 2, false);
+  // It has nothing to delete, and its tombstone would hide the unseen values from GET.
+  if (context === NOTHING_SEEN) return call.reply(INCOMPLETE);
+  write(call, key, { type: 'delete', supersedes: context ?? 'held' });
 }
 
 /** Each option may be given once, in any order. Throws Refused. */
@@ -123,7 +134,7 @@ function readOptions(call: Call, key: Buffer, from: number, mayExpire: boolean):
     const word = args[i + 1];
     if (word === undefined) throw new Refused(SYNTAX);
     if (option === 'CONTEXT' && context === undefined) {
-      const opened = openContext(services, key, word);
+      const opened = spells(word, INCOMPLETE) ? NOTHING_SEEN : openContext(services, key, word);
       if (typeof opened === 'string') throw new Refused(`ERR ${opened}`);
       context = opened;
     } else if (mayExpire && (option === 'EX' || option === 'PX') && deadlineMs === undefined) {

@@ -167,6 +167,12 @@ export class CollectionSync {
     return compared?.inSync;
   }
 
+  /** Whether the latest comparison has fetched all that the owner holds of the collection. */
+  wasComparedWith(address: Uint8Array, owner: string): boolean {
+    const name = textOf(address);
+    return (this.#known.get(name) ?? this.#jobs.get(name))?.by.has(owner) === true;
+  }
+
   /** The result of an earlier comparison, if it still holds and covers enough nodes. */
   #knownResult(address: Uint8Array, enough: number): Compared | undefined {
     const known = this.#known.get(textOf(address));

@@ -21,6 +21,9 @@ import { type Batch, OpenBatches } from '../../requests/open-batches.ts';
 import { failed, UNSURE_AND_ALONE, STOPPING, type Refusal } from '../../requests/refusals.ts';
 import type { Failover, Routed } from '../../requests/request.ts';
 import { STREAM_FORWARD } from '../../../cluster/driver/stream-ids.ts';
+import type { MemberVersions } from '../../../peers/member-versions.ts';
+import { MERGES_VERSION, needsNoOwner } from '../../requests/command-classes.ts';
+import type { Route } from './planner.ts';
 import { voteFor } from '../reads/entry-votes.ts';
 import { isReadOnly, type Origin } from '../../requests/stages.ts';
 import type { StageDependencies } from '../stage.ts';
@@ -42,6 +45,7 @@ interface SentBatch {
 
 export interface CoordinatorRouterDependencies extends StageDependencies {
   readonly transport: Transport;
+  readonly versions: MemberVersions;
   /** Takes `count` consecutive times, and returns the first. */
   readonly hybridNow: (count?: number) => HybridTime;
 }
@@ -90,7 +94,7 @@ export class CoordinatorRouter {
     // With W above 1, the second node refuses a generation that a flush has ended.
     if (consistency.w <= 1 && spread.mayHaveMissedFlush()) return this.#refuse(write, UNSURE_AND_ALONE);
     const route = routes.of(write.slot, consistency.n);
-    const needsOwner = consistency.mode === 'strict' || operation.type === 'commands';
+    const needsOwner = consistency.mode === 'strict' || (operation.type !== 'put' && !this.#mayFallBack(write, route));
     const usual = write.isDecision ? route.deciders : needsOwner ? route.owners : route.ownersOrFallbacks;
     const at = write.options?.at;
     const { candidates, coordinator } =
@@ -100,6 +104,14 @@ export class CoordinatorRouter {
     if (coordinator === undefined || (coordinator !== candidates[0] && this.#awaitsFirstOwner(write)))
       this.#routeAlone(write);
     else this.#open.add(write, coordinator, write.address.length + valueBytesOf(operation));
+  }
+
+  /** A fallback knows nothing of a collection, so it gets commands only if no owner can be reached. */
+  #mayFallBack({ operation }: Routed, { owners }: Route): boolean {
+    if (operation.type !== 'commands') return needsNoOwner(operation);
+    return (
+      owners.coordinator === undefined && needsNoOwner(operation) && !this.#deps.versions.hasMemberBelow(MERGES_VERSION)
+    );
   }
 
   #refuse(write: Routed, refusal: Refusal): void {

@@ -55,7 +55,7 @@ export interface ReadReplicas {
 }
 
 export interface Route {
-  /** For strict writes, and for commands on collections: a fallback holds only its hints. */
+  /** For strict writes, and for commands that read: a fallback holds only its hints. */
   readonly owners: Coordinators;
   readonly ownersOrFallbacks: Coordinators;
   readonly deciders: Coordinators;

@@ -11,6 +11,7 @@ import { WriteBatches } from '@kvd/replication/internal';
 import { memoryShares } from '../../../settings/memory-shares.ts';
 import type { CoordinatedReads } from '../reads/coordinated-reads.ts';
 import type { WriteReplicas } from '../routing/planner.ts';
+import { decides } from '../../requests/command-classes.ts';
 import { HANDING_OVER, STOPPING, PASSED_OVER, type Refusal } from '../../requests/refusals.ts';
 import { LocalCommits, type LocalCommitsDependencies } from './local-commits.ts';
 import { SlotLeases, type WaitingWrite } from './slot-leases.ts';
@@ -88,6 +89,7 @@ export class WriteCoordination {
       mayOverrun: deps.mayOverrun,
       headerToCheck: (address) => deps.replica.headerToCheck(address),
       withValues: (item) => deps.replica.store.withValues(item),
+      merges: ({ operation }) => !decides(operation),
       ringEpoch: () => placement.ring.epoch,
       reroute: ({ header, consistency }, { slot }) => {
         if (!placement.isOutdated(slot, header.ringEpoch)) return undefined;

@@ -222,8 +222,11 @@ export class CommandRunner {
       let count = 0;
       for (const { address, held, record, known } of items) {
         if (isKeepAliveDue(++count, record)) this.#deps.scheduler.keepAlive();
-        for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, record);
-        keeper.put(batch, address, held, record, known);
+        if (request.scope.isAtFallback) this.#store.putAsFallback(batch, hintTargets(request), address, record);
+        else {
+          for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, record);
+          keeper.put(batch, address, held, record, known);
+        }
       }
     };
     expectBytes(
@@ -260,7 +263,7 @@ export class CommandRunner {
         // An ingestion is the only change that does not wait for the slot.
         if (!transaction.records.areKeysAsRead()) return BEHIND;
       } else {
-        const behind = isWhole || mayWrite ? transaction.records.behind() : [];
+        const behind = (isWhole || mayWrite) && !request.scope.isAtFallback ? transaction.records.behind() : [];
         for (const address of behind) this.#store.events.onBehind(address);
         if (isWhole && behind.length > 0) return BEHIND;
         for (const { address } of operation.watched) transaction.watch(address);
@@ -322,8 +325,8 @@ export class CommandRunner {
     // Lost data would look deleted, and the delete would spread to the nodes that still have it.
     if (copies.isMissing(slot) && write.freshness !== 'incomplete' && write.freshness !== 'rebuilding')
       return CORRUPTED;
-    // It waited here for dots or for a count, and the slot moved away meanwhile.
-    if (isCommands && !placement.holds(slot)) return MOVED;
+    // It waited here for dots or for a count, and the slot has moved meanwhile.
+    if (isCommands && placement.holds(slot) === (write.scope.isAtFallback === true)) return MOVED;
     return this.#mayBuildOnDeleted(write) ? REBUILDING : undefined;
   }
 
@@ -407,12 +410,12 @@ export class CommandRunner {
   }
 
   /** Checks the records that other nodes hold for the commands' keys. */
-  observeSeen({ slot, address, seen }: Planned, batch: WriteBatch): void {
+  observeSeen({ slot, address, seen, scope }: Planned, batch: WriteBatch): void {
     for (const record of seen) {
       for (const item of itemsOf({ address, record })) {
         const theirs = decodeRecord(item.record);
         if (this.#store.isForgotten(theirs)) continue;
-        const held = this.#store.held(item.address, true, undefined, 'outline');
+        const held = this.#store.held(item.address, !scope.isAtFallback, undefined, 'outline');
         const mine = held === undefined ? undefined : this.#store.decode(item.address, held);
         this.#store.noteOthers(slot, theirs);
         this.#store.checkTenure(batch, slot, mine, theirs);

@@ -6,6 +6,7 @@
  */
 import { Buffer } from 'node:buffer';
 import type { Command, RespValue, Side } from '@kvd/redis';
+import type { StoredList } from '../store/list.ts';
 import type { ReplicatedStore } from '../store/replicated-store.ts';
 
 /** The progress is the number of elements pushed so far as u32, and then the position. */
@@ -25,8 +26,13 @@ export const PUSHES: Readonly<Record<string, Push>> = {
 };
 
 /** The coordinator's side. Replies with the length of the list, and the progress unless the push does nothing. */
-export function pushSome(store: ReplicatedStore, { side, needsList }: Push, args: Command, progress: Buffer): RespValue {
-  const list = store.collection(args[1] as Buffer, 'list');
+export function pushSome(
+  store: ReplicatedStore,
+  { side, needsList }: Push,
+  args: Command,
+  progress: Buffer,
+): RespValue {
+  const list = store.collection(args[1] as Buffer, 'list') as StoredList;
   const isFirst = progress.length === 0;
   if (isFirst && needsList && list.size === 0) return ['0'];
   const anchor = isFirst ? list.beyondEnd(side) : progress.subarray(COUNT_BYTES);

@@ -9,6 +9,7 @@ import { Buffer } from 'node:buffer';
 import { type Engine, KEY_BYTES_MAX, WriteBatch, type ReadOptions } from '@kvd/lsm';
 import { ColdRead, TRANSIENT } from '@kvd/lsm/internal';
 import {
+  datacenterOf,
   decodeTrustedRecord,
   type DottedRecord,
   encodeRecord,
@@ -62,6 +63,8 @@ export interface ReplicaEvents {
   isArriving: (address: Uint8Array) => boolean;
   /** How many in-sync copies hold nothing more of the collection. Undefined while it is compared with `enough` nodes. */
   inSyncCopies: (address: Uint8Array, enough: number) => number | undefined;
+  /** Whether this node has all elements of the collection that the member of this data centre has written. */
+  hasWritesOf: (address: Uint8Array, member: string) => boolean;
   /** Called for a late hint whose target no longer holds the slot. */
   onMisplacedHint: () => void;
   /** Whether others may write in the slot without this node. */
@@ -104,6 +107,7 @@ export class RecordStore {
     onMissed() {},
     isArriving: () => false,
     inSyncCopies: () => 0,
+    hasWritesOf: () => false,
     onMisplacedHint() {},
     isApart: () => false,
   };
@@ -179,6 +183,11 @@ export class RecordStore {
     const later = stored && decodeTrustedRecord(stored);
     const whole = withValuesOf(later, outline) ?? (later?.context.includes(outline.context) ? later : undefined);
     return { address, record: encodeRecord(whole ?? withStoredValues(stored, outline)) };
+  }
+
+  /** The addresses of a collection's elements of one type that this node keeps in hints, ascending. */
+  hintedElements(keyAddress: Uint8Array, code: number): Iterable<Buffer> {
+    return this.#deps.hints.elements(keyAddress, code);
   }
 
   #fromHints(address: Uint8Array): Buffer | undefined {
@@ -269,6 +278,15 @@ export class RecordStore {
   /** A state that names a dot of this node's own which is not held here means that something was lost: the tenure ends. */
   checkTenure(batch: WriteBatch, slot: number, mine: DottedRecord | undefined, theirs: DottedRecord): void {
     if (this.#deps.dots.observe(slot, theirs.context, mine?.context, batch)) this.#deps.probe('tenure-lost');
+  }
+
+  /** Keeps a record that this node has made as a fallback. `targets`: those that its write gives hints to. */
+  putAsFallback(batch: WriteBatch, targets: readonly string[], address: Uint8Array, record: Uint8Array): void {
+    this.#deps.probe('coordinate-as-fallback');
+    // A hint for another data centre does not keep the write for any owner in this one.
+    const isForOwner = targets.some((target) => datacenterOf(target) === undefined);
+    const [first = ''] = this.#deps.placement.near.row(slotOfAddress(address));
+    for (const target of isForOwner ? targets : [first, ...targets]) this.putHint(batch, target, address, record);
   }
 
   /** An owner stores a reference. Any other node stores the state, merged with its existing hint for that target. */

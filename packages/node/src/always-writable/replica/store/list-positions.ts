@@ -1,5 +1,6 @@
 import { Buffer } from 'node:buffer';
 import type { Side } from '@kvd/redis';
+import { HYBRID_STEPS_PER_MS, type HybridTime, wallMsOf } from '@kvd/replication';
 
 /**
  * Positions of list elements. Each element has a name, and elements are read in the order of their names. There is
@@ -13,6 +14,8 @@ export const MARK_BYTES = 8;
 const LEVEL_BYTES = NUMBER_BYTES + MARK_BYTES;
 /** The first number of a list, and of each level that is opened between two elements. */
 const MIDDLE = 2 ** 47;
+/** With this, `positionAtTime` stays within the range of `isPosition` until the year 2109. */
+const NUMBERS_PER_MS = 16;
 
 /**
  * `mark` identifies the write and must not be all zeros. An undefined neighbour means that there is no element on that
@@ -33,6 +36,16 @@ export function positionBetween(before: Buffer | undefined, after: Buffer | unde
   const next = at + LEVEL_BYTES;
   const number = next < before.length ? numberAt(before, next) + 1 : MIDDLE;
   return Buffer.concat([before.subarray(0, next), level(number, mark)]);
+}
+
+/**
+ * A position at one end of a list whose elements are unknown. It moves outwards with the time, faster than the pushes of
+ * other nodes, which take one number each. So it lies beyond the elements that were pushed before.
+ */
+export function positionAtTime(side: Side, time: HybridTime, mark: Buffer): Buffer {
+  const sign = side === 'left' ? -1 : 1;
+  const outer = level(MIDDLE + sign * NUMBERS_PER_MS * wallMsOf(time), Buffer.alloc(MARK_BYTES));
+  return Buffer.concat([outer, level(MIDDLE + sign * (time % HYBRID_STEPS_PER_MS), mark)]);
 }
 
 /**

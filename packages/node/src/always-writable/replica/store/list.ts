@@ -5,7 +5,7 @@
 import { Buffer } from 'node:buffer';
 import { decodeAddress } from '@kvd/replication';
 import { after, atOnce, type List, READS_PER_ITEM, type Rest, type Side, sliceOf } from '@kvd/redis';
-import { positionBetween, positionInPush } from './list-positions.ts';
+import { positionAtTime, positionBetween, positionInPush } from './list-positions.ts';
 import { copyOf, deadlineOfKey, writeContent } from './contents.ts';
 import { ListSearch } from '../collections/list-search.ts';
 import { StoredCollection } from '../transactions/collection.ts';
@@ -50,12 +50,15 @@ export class StoredList extends StoredCollection implements List {
   /** Adds the values of a push from `index` on. Returns the position of the last. */
   pushAt(anchor: Buffer, side: Side, index: number, values: readonly Buffer[]): Buffer {
     let name = anchor;
-    for (const value of values) this.put((name = positionInPush(anchor, side, index++, this.transaction.mark())), value);
+    for (const value of values)
+      this.put((name = positionInPush(anchor, side, index++, this.transaction.mark())), value);
     return name;
   }
 
   /** A new position outside all elements. */
   beyondEnd(side: Side): Buffer {
+    if (this.transaction.isAtFallback)
+      return positionAtTime(side, this.transaction.takeTime(), this.transaction.mark());
     // A bound of the list serves as well as its outermost element, and needs no scan.
     const known = this.isAsStored ? this.transaction.summaries.of(this.keyAddress) : undefined;
     const { lastPush, log } = this.key;

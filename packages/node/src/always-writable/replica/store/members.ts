@@ -118,7 +118,7 @@ export class StoredSortedSet extends StoredCollection implements SortedSet {
 
   removeRange(range: Range<ScoreEdge>): number {
     const { transaction } = this;
-    if (this.size > LARGE && transaction.mayEmpty && this.#coversAll(range)) {
+    if (this.size > LARGE && transaction.mayDeleteEmptied(this.key) && this.#coversAll(range)) {
       const { exactSize } = this;
       transaction.records.applyToKey(this.key, DELETE_HELD);
       return exactSize;

@@ -31,6 +31,7 @@ import { BY_SCORE } from '../collections/order-cache.ts';
 import type { PositionIndex } from '../collections/position-index.ts';
 import { scoreOf } from '../collections/score-index.ts';
 import type { OrderKind } from '../collections/summaries.ts';
+import { countHinted, hintedElements } from './hinted-elements.ts';
 import { cachedScores, cachedStrings, storedByName, storedByScore } from './stored-elements.ts';
 import {
   bytesOrOmitted,
@@ -90,6 +91,7 @@ export class StoredCollection implements Collection {
   /** Whether it exists, and the transaction has neither deleted it nor looked at an element. Its summary then applies. */
   get isAsStored(): boolean {
     const { key, transaction } = this;
+    if (transaction.isAtFallback) return false;
     return (
       !this.#isAbsent && key.elements.size === 0 && transaction.summaries.of(key.address).removed.equals(key.removed)
     );
@@ -150,11 +152,13 @@ export class StoredCollection implements Collection {
     // The summary counts expired elements, and those added by a lost coordinator, until they are swept. A small collection
     // is counted one by one instead. In a large one, the expired elements are subtracted.
     const isExact = known.stored > LARGE || (!known.mayExpire && !known.mayHaveFirstRuns);
-    const isSure = !this.transaction.isUncounted;
+    const { isUncounted, isAtFallback } = this.transaction;
+    const isSure = !isUncounted && !isAtFallback;
     const isKnown = isSure && known.live !== undefined && isExact && (isSame || known.stored === 0);
     let size = 0;
     this.key.countsHidden = isKnown;
     if (isKnown) size = (summaries.liveOf(this.keyAddress, this.code) as number) - (this.#expired()?.count ?? 0);
+    else if (isAtFallback) size = countHinted(this);
     else if (!isSure || !removed.includes(known.seen)) for (const _ of storedByName(this, NAMES)) size++;
     for (const element of this.key.elements.values()) if (this.#isOwn(element)) size += this.#newIn(element);
     return size;
@@ -245,7 +249,7 @@ export class StoredCollection implements Collection {
    * Removes elements, which must be distinct and exist. If they are all elements of a large collection, one write does it.
    */
   removeAll(names: readonly Uint8Array[]): void {
-    const isOne = names.length > LARGE && names.length >= this.size && this.transaction.mayEmpty;
+    const isOne = names.length > LARGE && names.length >= this.size && this.transaction.mayDeleteEmptied(this.key);
     if (isOne) {
       this.transaction.records.applyToKey(this.key, DELETE_HELD);
       return;
@@ -289,7 +293,7 @@ export class StoredCollection implements Collection {
   settle(): void {
     const { key, transaction } = this;
     // The header goes with the last element, unless other nodes may hold more.
-    if (this.size > 0 || (key.value !== undefined && !transaction.mayEmpty))
+    if (this.size > 0 || transaction.isAtFallback || (key.value !== undefined && !transaction.mayDeleteEmptied(key)))
       transaction.records.writeHeader(key, this.type);
     else if (key.value !== undefined) transaction.records.applyToKey(key, DELETE_HELD);
   }
@@ -305,6 +309,7 @@ export class StoredCollection implements Collection {
   }
 
   #stored(kind: OrderKind, range: Range): Generator<Sorted> {
+    if (this.transaction.isAtFallback) return hintedElements(this, kind, range);
     return kind === 'names' ? storedByName(this, range) : storedByScore(this, range);
   }
 
@@ -433,7 +438,7 @@ export class StoredCollection implements Collection {
 
   /** The position index of a large collection, including this transaction's changes. */
   #order(kind: OrderKind): PositionIndex | undefined {
-    if (this.size < PASSED_MAX) return undefined;
+    if (this.size < PASSED_MAX || this.transaction.isAtFallback) return undefined;
     if (!this.#isChanged) return this.#heldOrder(kind, false);
     const touched = this.#touchedOrder(kind);
     const held = touched.positions ?? this.#heldOrder(kind, true);

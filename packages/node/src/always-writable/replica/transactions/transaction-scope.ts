@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import type { DiskWait } from '@kvd/lsm/internal';
 import { atOnce, bytesIn, type Fate, type Limits, type Rest } from '@kvd/redis';
-import { databaseOfAddress, type KeyType, VersionVector, type WatchedState } from '@kvd/replication';
+import { databaseOfAddress, type HybridTime, type KeyType, VersionVector, type WatchedState } from '@kvd/replication';
 import { tooMuch } from '../../../resources/error-reply.ts';
 import { RequestBudget, TAKES_LONG, tooManyChanges } from '../../../resources/request-budget.ts';
 import { isReadOnly, mayLackElements, type Planned } from '../../requests/stages.ts';
@@ -110,6 +110,25 @@ export class TransactionScope implements Limits {
     return this.mayRunAgain || (operation.type === 'commands' && operation.isReadOnly && !this.records.hasScripts);
   }
 
+  /** Whether this node does not hold the slot, and sees only its hints. */
+  get isAtFallback(): boolean {
+    return this.request.scope.isAtFallback === true;
+  }
+
+  get store(): TransactionDependencies['own'] {
+    return this.#deps.own;
+  }
+
+  /** A time that no other write of this node has. */
+  takeTime(): HybridTime {
+    return this.#deps.stamp(0).hybridTime;
+  }
+
+  /** Whether the key may be deleted once no element of its collection is left here. */
+  mayDeleteEmptied(key: TouchedKey): boolean {
+    return this.mayEmpty && this.records.hasWritesOfAll(key);
+  }
+
   /** Whether a collection in which no elements are found may be treated as empty. */
   get mayEmpty(): boolean {
     return !mayLackElements(this.request) && !isReadOnly(this.request.operation);
@@ -119,11 +138,12 @@ export class TransactionScope implements Limits {
     return this.#deps.sizes;
   }
 
-  /** A pipeline is split instead. A script cannot pause, and a repeated write must not wait for another failure. */
+  /** A pipeline is split instead. A script cannot pause, and a repeated write must not wait for another failure. Hints are stored at once. */
   isLong(items: number): boolean {
     if (items <= this.#deps.sizes.longItems || this.rest !== undefined) return false;
     return !(
       this.isPipelined ||
+      this.isAtFallback ||
       this.records.hasScripts ||
       this.records.isRepeated ||
       isReadOnly(this.request.operation)

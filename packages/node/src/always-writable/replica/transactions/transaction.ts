@@ -32,6 +32,8 @@ import { DELETE_HELD, type TouchedKey } from './touched-record.ts';
 import { CROSS_SLOT, LARGE, UNSURE_OF_TYPE } from './transaction-limits.ts';
 import { TransactionScope } from './transaction-scope.ts';
 
+const NO_KEY: OperationResult = { applied: false, value: undefined };
+
 type CollectionClass<Opened> = new (
   transaction: Transaction,
   key: TouchedKey,
@@ -137,7 +139,8 @@ export class Transaction extends TransactionScope {
 
   /** Runs the operation on the key's own record. Throws Refused. */
   change(key: Uint8Array, operation: SingleOperation): OperationResult {
-    return this.records.applyToKey(this.#withoutEmptied(key), operation);
+    const touched = this.#withoutEmptied(key, operation.type !== 'expire');
+    return touched.isFoundEmpty && this.#isKnownEmpty(touched) ? NO_KEY : this.records.applyToKey(touched, operation);
   }
 
   /** Runs a request that consists of this operation alone. Throws Refused. */
@@ -145,7 +148,8 @@ export class Transaction extends TransactionScope {
     name: Uint8Array,
     operation: SingleOperation | SequenceOperation,
   ): { readonly result: OperationResult; readonly keyExisted: boolean } {
-    const key = this.#withoutEmptied(name);
+    const key = this.#withoutEmptied(name, operation.type !== 'expire');
+    if (key.isFoundEmpty && this.#isKnownEmpty(key)) return { result: NO_KEY, keyExisted: false };
     const keyExisted = key.value !== undefined;
     key.mustReplicate ||= isStrict(this.request) && !hasHeader(key.own.record);
     return { result: this.records.operate(key, operation), keyExisted };
@@ -164,11 +168,11 @@ export class Transaction extends TransactionScope {
     const key = this.#touch(name);
     if (key.type !== type || !mayLackElements(this.request)) this.#withoutEmptied(name);
     // Here only the deadline depends on whether the collection is empty. A large one is not counted just for that.
-    else if (this.#hasDeadline(key) && this.summaries.of(key.address).stored <= LARGE)
+    else if (!this.isAtFallback && this.#hasDeadline(key) && this.summaries.of(key.address).stored <= LARGE)
       key.isFoundEmpty = this.#isEmpty(this.#withoutEmptied(name));
     const found = key.type;
     if (found === undefined || found === type) return new Class(this, key, type, found === type);
-    if (!this.#isEmpty(key)) throw new Refused(WRONG_TYPE);
+    if (this.isAtFallback || !this.#isEmpty(key)) throw new Refused(WRONG_TYPE);
     if (!this.records.hasAllElements(key)) throw new Refused(UNSURE_OF_TYPE);
     return new Class(this, key, type, false);
   }
@@ -177,10 +181,15 @@ export class Transaction extends TransactionScope {
     return value !== undefined && deadlineMsOf(value) !== undefined;
   }
 
-  /** Deletes the key if its last element has expired, or was removed by a node that could not know that it was the last. */
-  #withoutEmptied(name: Uint8Array): TouchedKey {
+  /**
+   * Deletes the key if its last element has expired, or was removed by a node that could not know that it was the last.
+   * While another node may hold more, the header stays, unless the command replaces the key anyway.
+   */
+  #withoutEmptied(name: Uint8Array, isReplaced = false): TouchedKey {
     const key = this.#touch(name);
-    if (!isReadOnly(this.request.operation) && this.#isKnownEmpty(key)) this.records.applyToKey(key, DELETE_HELD);
+    if (isReadOnly(this.request.operation) || !this.#isKnownEmpty(key)) return key;
+    key.isFoundEmpty = !isReplaced && !this.records.hasWritesOfAll(key);
+    if (!key.isFoundEmpty) this.records.applyToKey(key, DELETE_HELD);
     return key;
   }
 

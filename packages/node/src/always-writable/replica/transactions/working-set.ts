@@ -48,7 +48,14 @@ import {
   withoutFormerActors,
   withoutRemoved,
 } from '@kvd/replication';
-import { decodeOutline, hasLaterDeadline, hasOmitted, keptOrigin, needsNoValue } from '@kvd/replication/internal';
+import {
+  decodeOutline,
+  hasLaterDeadline,
+  hasOmitted,
+  keptOrigin,
+  needsNoValue,
+  UNKNOWN_DEADLINE,
+} from '@kvd/replication/internal';
 import { fitted } from '../../../cluster/keyspaces/consistency.ts';
 import { blindPut } from '../../../database/executor/key-operations.ts';
 import { tooMuch } from '../../../resources/error-reply.ts';
@@ -83,7 +90,7 @@ export interface TransactionDependencies
   extends Pick<RecordStoreDependencies, 'engine' | 'summaries' | 'rules' | 'clock' | 'placement'> {
   /** The same for each run of the request. */
   readonly diskWait: DiskWait;
-  readonly own: Pick<RecordStore, 'held' | 'decode' | 'withValue' | 'events' | 'jointWrites' | 'othersWroteAt'>;
+  readonly own: Pick<RecordStore, 'held' | 'hintedElements' | 'decode' | 'withValue' | 'events' | 'jointWrites' | 'othersWroteAt'>;
   readonly sendsOutline: (request: Planned) => boolean;
   readonly hasDeadlineOrigins: () => boolean;
   /** The slot's next dot. */
@@ -205,6 +212,22 @@ export class WorkingSet {
   }
 
   /**
+   * Whether this node has the elements of every write that the key's header has seen, so that it may delete a collection
+   * that it finds empty. Enough copies do not prove that: a write with a lower W, or to fallbacks, may be on none of them.
+   */
+  hasWritesOfAll({ address, found }: TouchedKey): boolean {
+    const { placement, own: store } = this.#deps;
+    const context = found?.removed === undefined ? found?.context : found.context.without(found.removed);
+    for (let i = 0; context !== undefined && i < context.size; i++) {
+      const number = memberNumberOf(context.actorAt(i));
+      const writer = placement.ring.memberByNumber(number)?.id;
+      if (writer === undefined || writer === placement.self || placement.isElsewhere(number)) continue;
+      if (!store.events.hasWritesOf(address, writer)) return false;
+    }
+    return true;
+  }
+
+  /**
    * Whether the key may have been written without this node. While a node catches up after an outage, read repair may
    * deliver another node's header without its elements.
    */
@@ -313,7 +336,7 @@ export class WorkingSet {
   /** `key` is given for an element. */
   #read(address: Buffer, key?: TouchedKey): Touched {
     const { own, rules, summaries } = this.#deps;
-    const held = own.held(address, true, undefined, 'outline');
+    const held = own.held(address, !this.#request.scope.isAtFallback, undefined, 'outline');
     this.#budget.keep(TOUCHED_BYTES + address.length + (held?.length ?? 0));
     const decoded = held && own.decode(address, held);
     const mine = decoded && rules.reduce(address, decoded);
@@ -536,7 +559,8 @@ export class WorkingSet {
       collection: 'mark',
       supersedes: 'held',
       deadlineMs: kept && deadlineMsOf(kept),
-      deadlineOrigin: kept?.extensions && keptOrigin(kept),
+      deadlineOrigin:
+        isNew && this.#request.scope.isAtFallback ? UNKNOWN_DEADLINE : kept?.extensions && keptOrigin(kept),
       isNew,
       rerun: this.isRepeated && !namesLater ? this.#rerun(key, stamp) : undefined,
     });
