@@ -133,11 +133,14 @@ it('fallbacks take the commands that merge, and call no key absent', async () =>
     'EXISTS o{t}cart',
     'HGET u{t}h old',
     'HLEN u{t}h',
+    'EXPIRE o{t}cart 9',
     'HGETEX u{t}h EX 9 FIELDS 1 old',
   ];
   for (const reply of await sendAll(d, reads)) expect(reply).toMatch(/CLUSTERDOWN/);
   expect(await send(d, 'KVD.GET o{t}cart')).toEqual(['incomplete', []]);
   expect(await send(d, 'KVD.DEL o{t}cart CONTEXT incomplete')).toBe('incomplete');
+  expect(await send(d, 'KVD.DEL o{t}1')).not.toMatch(/error/);
+  expect(await send(d, 'MSET o{t}1 a o{t}2 b')).toMatch(/OK/);
   await send(d, 'KVD.PUT o{t}cart milk CONTEXT incomplete');
   await mend();
   expect(

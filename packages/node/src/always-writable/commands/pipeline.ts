@@ -10,7 +10,7 @@
  * commands start again in smaller groups.
  */
 
-import { decides, decidesTogether, needsNoOwner as mayFallBack, onlyMerges } from '../requests/command-classes.ts';
+import { decides, decidesTogether, onlyMerges } from '../requests/command-classes.ts';
 import { failure, type KeyOperation, type Read, type RespValue, unlessRefused } from '@kvd/redis';
 import { type Consistency, type SingleOperation, sequenceResults } from '@kvd/replication';
 import { argumentProblem } from '../../database/argument-checks.ts';
@@ -130,8 +130,9 @@ function sendSequence(group: Group, operations: readonly SingleOperation[], cons
   });
 }
 
+/** Whether a fallback accepts it, even without a copy of the key. */
 function isPlainMerge(operation: SingleOperation): boolean {
-  return !decides(operation) && mayFallBack(operation);
+  return !decides(operation) && operation.type !== 'expire';
 }
 
 function sendReads(group: Group): void {

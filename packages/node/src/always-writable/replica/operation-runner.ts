@@ -25,7 +25,7 @@ import {
   VersionVector,
   type WriteOperation,
 } from '@kvd/replication';
-import { hasOmitted, MADE, needsNoValue, PlainRecord, timeOfWrite } from '@kvd/replication/internal';
+import { hasOmitted, MADE, needsNoValue, PlainRecord, timeOfWrite, WHY_NO_COPY } from '@kvd/replication/internal';
 import { hintTargets, isStrict, mayLackElements, type Planned, requestIdOf } from '../requests/stages.ts';
 import { hasHeader } from './collections/visibility.ts';
 import { type CommandRunner, isPlainSet, LATE, type Ran, UNCOMPARED } from './commands/command-runner.ts';
@@ -40,6 +40,9 @@ type PlainSet = PutOperation & { readonly deadline?: number };
 
 const REPLACED: OperationResult = { applied: true, value: Buffer.alloc(0) };
 const NO_KEY: OperationResult = { applied: false, value: undefined };
+
+/** A deadline needs a value to lie on, and a reply of 0 would call the key absent. */
+const NO_COPY: Ran = { refused: 'unreachable', detail: WHY_NO_COPY };
 
 /** For reading a record that was just made. Its deadline may have passed since it was checked. */
 const BEFORE_ALL_DEADLINES = { wallMs: () => 0 };
@@ -98,6 +101,7 @@ export class OperationRunner {
     const held = stored && retained(stored);
     const mine = held === undefined ? undefined : this.#store.decode(request.address, held);
     const found = this.#baseOf(request, mine, batch);
+    if (!isHolder && found === undefined && beginsWithExpire(request.operation)) return NO_COPY;
     const base = this.#withoutEmptied(request, found, batch);
     if (this.#store.isLate(request)) return LATE;
     const ranAtMs = this.#deps.clock.wallMs();
@@ -266,6 +270,10 @@ function newlySeen(
   if (base === undefined || (request.seen.length === 0 && !isStrict(request))) return undefined;
   const isHeld = !isStrict(request) && held !== undefined && encodeRecord(base).equals(held);
   return isHeld ? undefined : base;
+}
+
+function beginsWithExpire(operation: WriteOperation): boolean {
+  return (operation.type === 'sequence' ? operation.operations[0] : operation)?.type === 'expire';
 }
 
 function onlyExpires(operation: WriteOperation): boolean {

@@ -322,6 +322,7 @@ export class LocalNode {
         lostOwner: () => undefined,
       }),
       onUndone: () => {},
+      hasDeadlineOrigins: () => true,
       sendsOutlines: () => false,
     });
     this.store = new LocalReplicaStore({ ...parts, copies, replica: this.replica, old: () => 0 });

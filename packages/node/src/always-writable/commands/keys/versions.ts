@@ -36,6 +36,7 @@ import { isString } from '@kvd/replication/internal';
 import { keyProblem } from '../../../database/argument-checks.ts';
 import { type Call, derivedCall, type Handler, type NodeServices } from '../../../database/database.ts';
 import { noteLookup } from '../../../database/eviction/cache-use.ts';
+import { DELETE_HELD } from '../../replica/transactions/touched-record.ts';
 import { NO_COPY } from '../failures.ts';
 import { operate, readRecord, sizeProblem, withConsistency } from '../key-requests.ts';
 import { openContext, sealContext } from './context-token.ts';
@@ -121,7 +122,7 @@ function kvdDel(call: Call): void {
   const { context } = readOptions(call, key, 2, false);
   // It has nothing to delete, and its tombstone would hide the unseen values from GET.
   if (context === NOTHING_SEEN) return call.reply(INCOMPLETE);
-  write(call, key, { type: 'delete', supersedes: context ?? 'held' });
+  write(call, key, context === undefined ? DELETE_HELD : { type: 'delete', supersedes: context });
 }
 
 /** Each option may be given once, in any order. Throws Refused. */

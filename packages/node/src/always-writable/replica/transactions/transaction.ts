@@ -21,7 +21,7 @@ import {
   VersionVector,
   wallMsOf,
 } from '@kvd/replication';
-import { addressOfKey, hasShortKey } from '@kvd/replication/internal';
+import { addressOfKey, hasShortKey, WHY_NO_COPY } from '@kvd/replication/internal';
 import { slotOf } from '@kvd/ring';
 import { onlySlotOf } from '../../../cluster/keyspaces/database-layout.ts';
 import { isReadOnly, isStrict, mayLackElements } from '../../requests/stages.ts';
@@ -140,6 +140,8 @@ export class Transaction extends TransactionScope {
   /** Runs the operation on the key's own record. Throws Refused. */
   change(key: Uint8Array, operation: SingleOperation): OperationResult {
     const touched = this.#withoutEmptied(key, operation.type !== 'expire');
+    if (this.isAtFallback && operation.type === 'expire' && touched.own.record === undefined)
+      throw new Refused(`CLUSTERDOWN kvd: ${WHY_NO_COPY}`);
     return touched.isFoundEmpty && this.#isKnownEmpty(touched) ? NO_KEY : this.records.applyToKey(touched, operation);
   }
 

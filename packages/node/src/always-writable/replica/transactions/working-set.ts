@@ -90,7 +90,10 @@ export interface TransactionDependencies
   extends Pick<RecordStoreDependencies, 'engine' | 'summaries' | 'rules' | 'clock' | 'placement'> {
   /** The same for each run of the request. */
   readonly diskWait: DiskWait;
-  readonly own: Pick<RecordStore, 'held' | 'hintedElements' | 'decode' | 'withValue' | 'events' | 'jointWrites' | 'othersWroteAt'>;
+  readonly own: Pick<
+    RecordStore,
+    'held' | 'hintedElements' | 'decode' | 'withValue' | 'events' | 'jointWrites' | 'othersWroteAt'
+  >;
   readonly sendsOutline: (request: Planned) => boolean;
   readonly hasDeadlineOrigins: () => boolean;
   /** The slot's next dot. */
