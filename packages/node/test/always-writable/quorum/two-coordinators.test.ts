@@ -6,7 +6,7 @@ import { addressOf, DriverCluster, type DriverNode } from '../../driver-cluster.
 import { bareServices } from '../../fakes/bare-services.ts';
 
 const SET = { type: 'put', value: Buffer.from('v'), supersedes: 'held', answer: 'presence' } as const;
-const DEL = { type: 'delete', supersedes: 'held', answer: 'presence' } as const;
+const GETDEL = { type: 'delete', supersedes: 'held' } as const;
 
 /** Runs the write at that node, whichever owner is first. */
 function runAt(node: DriverNode, operation: WriteOperation): string[] {
@@ -28,7 +28,7 @@ async function clusterWithKey(members: number): Promise<[DriverCluster, DriverNo
   return [cluster, first, second];
 }
 
-it.each([3, 5])('of two DELs that found the key, one is uncertain (%i members)', async (members) => {
+it.each([3, 5])('of two GETDELs that found the key, one is uncertain (%i members)', async (members) => {
   const [cluster, first, second] = await clusterWithKey(members);
   const owners = cluster.rowOf('a').slice(0, 3);
   const isFromFirst = ({ from, to, message }: (typeof cluster.said)[number]) =>
@@ -36,11 +36,11 @@ it.each([3, 5])('of two DELs that found the key, one is uncertain (%i members)',
   // The first owner's write reaches only fallbacks for a second. It has the later timestamp, as after a pause.
   cluster.said.length = 0;
   cluster.isLate = (sent) => isFromFirst(sent) || sent.to === first.local.self;
-  const quick = runAt(second, DEL);
+  const quick = runAt(second, GETDEL);
   cluster.advance(900);
   cluster.isLate = isFromFirst;
   first.local.dots.hybrid.observe(hybridTimeOf(first.local.wallMs + 5000), first.local.wallMs);
-  const slow = runAt(first, DEL);
+  const slow = runAt(first, GETDEL);
   cluster.advance(1000);
   expect([quick, slow]).toEqual([['ok'], []]);
   cluster.isLate = () => false;
@@ -53,9 +53,9 @@ it('a coordinator that was paused does not count fallbacks for a conditional wri
   const [cluster, first] = await clusterWithKey(5);
   for (const owner of cluster.rowOf('a').slice(1, 3)) cluster.cutLink(first.local.self, owner);
   first.machines.writes.stoodStill(cluster.time.monotonicMs());
-  const [conditional, plain] = [runAt(first, DEL), runAt(first, SET)];
+  const [conditional, plain] = [runAt(first, GETDEL), runAt(first, SET)];
   cluster.advance(1100);
-  const later = runAt(first, DEL);
+  const later = runAt(first, GETDEL);
   cluster.advance(1000);
   expect([conditional, plain, later]).toEqual([['indeterminate'], ['ok'], ['ok']]);
   expect(first.local.replica.read(addressOf('a'))).toBeDefined();
