@@ -21,6 +21,7 @@ function runAt(node: DriverNode, operation: WriteOperation): string[] {
 
 async function clusterWithKey(members: number): Promise<[DriverCluster, DriverNode, DriverNode]> {
   const cluster = await DriverCluster.startWithoutLeases(members);
+  cluster.isExact = false;
   cluster.agree();
   const [first, second] = cluster.rowOf('a').map((id) => cluster.node(id)) as [DriverNode, DriverNode];
   first.run('a', SET);
