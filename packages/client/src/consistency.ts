@@ -22,6 +22,8 @@ export interface ConsistencyOptions {
   readonly durability?: 'memory' | 'os' | 'interval' | 'sync';
   /** Which data centres must answer: the node's own, more than half of the copies in each, or more than half of all copies. */
   readonly datacenters?: 'local' | 'each' | 'all';
+  /** `local`: each side of a partition grants locks and pops jobs by itself, so two clients may get the same one. */
+  readonly decisions?: 'exact' | 'local';
 }
 
 /** R, W, PR, PW, DW and durability under one name: docs/reference/commands.md, "KVD.SESSION". */
@@ -45,6 +47,7 @@ export function consistencyWords(options: RequestOptions): string[] {
   if (options.mode !== undefined) words.push(options.mode.toUpperCase());
   if (options.durability !== undefined) words.push('DURABILITY', options.durability);
   if (options.datacenters !== undefined) words.push('DATACENTERS', options.datacenters);
+  if (options.decisions !== undefined) words.push('DECISIONS', options.decisions);
   if (options.requestId !== undefined) words.push('REQUEST', options.requestId);
   return words;
 }

@@ -27,6 +27,7 @@ export function nodeStats(parts: NodeParts, all: NodeMachines, running: Running,
     },
     counters: {
       ...prefixed('write', machines.writes.counters),
+      ...prefixed('decisions', machines.decisions.counters),
       ...prefixed('read', machines.reads.counters),
       ...prefixed('router', machines.router.counters),
       ...(parts.placement.datacenter !== undefined && prefixed('remote', machines.across.writes.counters)),

@@ -37,6 +37,7 @@ const CHOICES: readonly { tag: number; name: keyof KeyspaceSettings; words: read
   { tag: 9, name: 'durability', words: ['memory', 'os', 'sync', 'interval'] },
   { tag: 10, name: 'rule', words: CONFLICT_RULES },
   { tag: 11, name: 'datacenters', words: ['local', 'each', 'all'] },
+  { tag: 13, name: 'decisions', words: ['exact', 'local'] },
 ];
 const COPIES_TAG = 12;
 

@@ -78,7 +78,7 @@ const MODES = SCOPES.flatMap((datacenters) =>
   (['sloppy', 'strict'] as const).map((each) => ({ mode: each, datacenters })),
 );
 
-const counts = structure<Omit<Consistency, 'mode' | 'datacenters' | 'durability' | 'timeoutMs'>>({
+const counts = structure<Omit<Consistency, 'mode' | 'datacenters' | 'decisions' | 'durability' | 'timeoutMs'>>({
   n: number,
   r: number,
   w: number,

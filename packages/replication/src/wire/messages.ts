@@ -58,6 +58,11 @@ export interface Consistency {
    * copies. Absent: `all` for `strict`, else `local`. Without data centres there is no difference.
    */
   readonly datacenters?: DatacenterScope;
+  /**
+   * `local`: each side of a partition and each data centre decides for itself, and the results merge later. Absent: `exact`.
+   * Only the entry node needs it, so no message carries it.
+   */
+  readonly decisions?: 'exact' | 'local';
 }
 
 export type DatacenterScope = 'local' | 'each' | 'all';

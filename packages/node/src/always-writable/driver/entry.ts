@@ -158,8 +158,8 @@ export class Entry implements KeyRequests {
   }
 
   /** Whether the writes that decide are exact with this consistency. A client that waits for one copy wants no majority. */
-  isExact({ w }: Consistency): boolean {
-    return w > 1 && this.#parts.hasExactDecisions();
+  isExact({ w, decisions }: Consistency): boolean {
+    return w > 1 && decisions !== 'local' && this.#parts.hasExactDecisions();
   }
 
   readonly #retryRouted = (failed: Routed, failure: WriteOutcome): void => {

@@ -25,7 +25,7 @@ const WORD_BYTES_LOGGED = 128;
 const NO_PREFIX = Buffer.alloc(0);
 const NO_TARGET = failure('ERR syntax error: expected DEFAULT, or PREFIX and a key prefix');
 const NO_SETTING = failure(
-  'ERR syntax error: name a setting: N R W PR PW DW TIMEOUT STRICT SLOPPY DURABILITY DATACENTERS RULE PRESET',
+  'ERR syntax error: name a setting: N R W PR PW DW TIMEOUT STRICT SLOPPY DURABILITY DATACENTERS DECISIONS RULE PRESET',
 );
 const NO_RULE = failure(`ERR kvd: there is no such rule; there are ${CONFLICT_RULES.join(', ')}`);
 const NOT_SET = failure('ERR kvd: nothing is set for this prefix');

@@ -36,6 +36,7 @@ const SCOPES: Readonly<Record<string, DatacenterScope>> = {
   quorum: 'all',
 };
 const BAD_SCOPE = failure('ERR kvd: DATACENTERS is one of local (local-quorum), each (each-quorum), all (quorum)');
+const BAD_DECISIONS = failure('ERR kvd: DECISIONS is exact or local');
 const BAD_COPIES = failure('ERR kvd: N is a number, or by data centre: eu=3,us=2');
 
 export interface Prefix {
@@ -65,6 +66,10 @@ export function readOptions(args: readonly Buffer[], from = 1, before: Consisten
       const value = args[++at]?.toString('latin1', 0, WORD_BYTES).toLowerCase() ?? refuse(SYNTAX_ERROR);
       if (overrides.durability !== undefined) refuse(givenTwice(word));
       overrides.durability = DURABILITIES.find((each) => each === value) ?? refuse(BAD_DURABILITY);
+    } else if (word === 'DECISIONS') {
+      const value = args[++at]?.toString('latin1', 0, WORD_BYTES).toLowerCase() ?? refuse(SYNTAX_ERROR);
+      if (overrides.decisions !== undefined) refuse(givenTwice(word));
+      overrides.decisions = value === 'exact' || value === 'local' ? value : refuse(BAD_DECISIONS);
     } else if (word === 'DATACENTERS') {
       const value = args[++at]?.toString('latin1', 0, WORD_BYTES).toLowerCase() ?? refuse(SYNTAX_ERROR);
       if (overrides.datacenters !== undefined) refuse(givenTwice(word));

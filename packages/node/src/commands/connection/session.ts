@@ -63,7 +63,7 @@ function adopt(call: Call, overrides: ConsistencyOverrides): void {
   call.reply(OK);
 }
 
-/** The fields that show a consistency. `datacenters` is left out in a cluster without data centres. */
+/** The fields that show a consistency. Those of data centres and of decisions are left out where they say nothing new. */
 export function consistencyFields(
   services: NodeServices,
   made: Consistency,
@@ -72,6 +72,7 @@ export function consistencyFields(
     ...(['n', 'r', 'w', 'pr', 'pw', 'dw', 'mode', 'durability'] as const).map((name) => [name, made[name]] as const),
     ['timeout', made.timeoutMs],
     ...(services.ring().datacenters.size === 0 ? [] : [['datacenters', scopeOf(made)] as const]),
+    ...(made.decisions === undefined ? [] : [['decisions', made.decisions] as const]),
   ];
 }
 
