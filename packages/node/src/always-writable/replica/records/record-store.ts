@@ -107,7 +107,7 @@ export class RecordStore {
     onMissed() {},
     isArriving: () => false,
     inSyncCopies: () => 0,
-    hasWritesOf: () => false,
+    hasWritesOf: () => true,
     onMisplacedHint() {},
     isApart: () => false,
   };
