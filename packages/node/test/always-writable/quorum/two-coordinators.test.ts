@@ -6,6 +6,7 @@ import { addressOf, DriverCluster, type DriverNode } from '../../driver-cluster.
 import { bareServices } from '../../fakes/bare-services.ts';
 
 const SET = { type: 'put', value: Buffer.from('v'), supersedes: 'held', answer: 'presence' } as const;
+const DEL = { type: 'delete', supersedes: 'held', answer: 'presence' } as const;
 const GETDEL = { type: 'delete', supersedes: 'held' } as const;
 
 /** Runs the write at that node, whichever owner is first. */
@@ -29,7 +30,12 @@ async function clusterWithKey(members: number): Promise<[DriverCluster, DriverNo
   return [cluster, first, second];
 }
 
-it.each([3, 5])('of two GETDELs that found the key, one is uncertain (%i members)', async (members) => {
+it.each([
+  { members: 3, operation: GETDEL, second: 'indeterminate' },
+  { members: 5, operation: GETDEL, second: 'indeterminate' },
+  { members: 3, operation: DEL, second: 'ok' },
+])('of two deletes that found the key, the later is uncertain only if it returns the value (%#)', async (each) => {
+  const { members, operation } = each;
   const [cluster, first, second] = await clusterWithKey(members);
   const owners = cluster.rowOf('a').slice(0, 3);
   const isFromFirst = ({ from, to, message }: (typeof cluster.said)[number]) =>
@@ -37,17 +43,17 @@ it.each([3, 5])('of two GETDELs that found the key, one is uncertain (%i members
   // The first owner's write reaches only fallbacks for a second. It has the later timestamp, as after a pause.
   cluster.said.length = 0;
   cluster.isLate = (sent) => isFromFirst(sent) || sent.to === first.local.self;
-  const quick = runAt(second, GETDEL);
+  const quick = runAt(second, operation);
   cluster.advance(900);
   cluster.isLate = isFromFirst;
   first.local.dots.hybrid.observe(hybridTimeOf(first.local.wallMs + 5000), first.local.wallMs);
-  const slow = runAt(first, GETDEL);
+  const slow = runAt(first, operation);
   cluster.advance(1000);
   expect([quick, slow]).toEqual([['ok'], []]);
   cluster.isLate = () => false;
   cluster.wire.push(...cluster.said.filter(isFromFirst));
   cluster.settle();
-  expect(slow).toEqual(['indeterminate']);
+  expect(slow).toEqual([each.second]);
 });
 
 it('a coordinator that was paused does not count fallbacks for a conditional write until it could reconnect', async () => {
