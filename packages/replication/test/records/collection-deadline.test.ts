@@ -58,7 +58,7 @@ function play(all: readonly { what: string; at: number; other: number; lifeMs: n
   return { replicas, states, lastDeadlineMs };
 }
 
-it('headers merge alike in any order, also after some have expired or were deleted', () => {
+it('headers merge alike in any order, also after some have expired or were deleted', async () => {
   const picks = fc.tuple(fc.nat(), fc.nat(), fc.nat());
   const property = fc.property(steps(KINDS, fc.integer({ min: 1, max: 20 })), picks, (all, indexes) => {
     const { states } = play(all);
@@ -69,14 +69,14 @@ it('headers merge alike in any order, also after some have expired or were delet
     expect(encodeRecord(mergeRecords(decodeRecord(merged), a))).toEqual(merged);
     expect(encodeRecord(mergeRecords(a, decodeRecord(encodeRecord(a))))).toEqual(encodeRecord(a));
   });
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });
 
-it('the deadline that was set last holds, whatever elements have changed beside it', () => {
+it('the deadline that was set last holds, whatever elements have changed beside it', async () => {
   const kinds = ['element', 'element', 'expire', 'persist', 'merge'];
   const property = fc.property(steps(kinds, fc.integer({ min: 100, max: 999 })), (all) => {
     const { replicas, lastDeadlineMs } = play(all);
     expect(deadlineMsOf(winner(replicas.reduce(mergeRecords), 50))).toBe(lastDeadlineMs);
   });
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });
