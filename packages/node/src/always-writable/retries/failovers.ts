@@ -321,7 +321,9 @@ export class Failovers {
     const mayAddAgain = failover.doubtful && !failover.isMarked && isAddition(failover.write.operation);
     const isKnown = answer !== undefined && !mayAddAgain && (open.length === 0 || certainty(answer) !== NOTHING_DONE);
     // A decider's refusal says that nothing was done, which holds only for that node.
-    const why = failover.write.isDecision ? `${failover.unwarned} did not answer, and no other decider could take over` : detail;
+    const why = failover.write.isDecision
+      ? `${failover.unwarned} did not answer, and no other decider could take over`
+      : detail;
     this.#finish(failover, isKnown ? answer : unknown(why));
   }
 
