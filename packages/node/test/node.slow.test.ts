@@ -670,7 +670,7 @@ describe('a node', () => {
   });
 
   it.each([
-    ['9\nmore to come', /has data format 9, and this release of kvd supports formats up to 8/],
+    ['10\nmore to come', /has data format 10, and this release of kvd supports formats up to 9/],
     ['?', /FORMAT holds no format number/],
   ])('only reads a directory whose FORMAT file says %j, and refuses it', async (text, message) => {
     const world = new World();

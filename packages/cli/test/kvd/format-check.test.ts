@@ -9,7 +9,7 @@ import { type NodeSettings, nodeSettings } from '../../src/settings/settings.ts'
 import { FakeTerminal } from '../fake-terminal.ts';
 import { inTemporary, makeDatabase, runDb } from './db/databases.ts';
 
-const REFUSAL = /has data format 9, and this release of kvd supports formats up to 8; .* Run the newer kvd/;
+const REFUSAL = /has data format 10, and this release of kvd supports formats up to 9; .* Run the newer kvd/;
 
 /** The time of a directory also shows a file that was created and removed again. */
 function changeTimes(directory: string): Record<string, bigint> {
@@ -23,7 +23,7 @@ function settingsOf(data: string): NodeSettings {
 
 test('kvd start refuses a newer directory before it writes its pid file', () =>
   inTemporary(async (data) => {
-    writeFileSync(join(data, 'FORMAT'), '9\n');
+    writeFileSync(join(data, 'FORMAT'), '10\n');
     const before = changeTimes(data);
     const dependencies = { refuse: (error) => Promise.reject(error) } as StartDependencies;
     await expect(start(settingsOf(data), dependencies, new FakeTerminal())).rejects.toMatchObject({
@@ -36,7 +36,7 @@ test('kvd start refuses a newer directory before it writes its pid file', () =>
 test('no core starts if the directory of one core is newer', () =>
   inTemporary(async (data) => {
     mkdirSync(join(data, 'core-2'));
-    writeFileSync(join(data, 'core-2/FORMAT'), '9\n');
+    writeFileSync(join(data, 'core-2/FORMAT'), '10\n');
     const before = changeTimes(data);
     const settings = { ...settingsOf(data), cores: 2, port: 0 };
     await expect(startCores(settings, { supervised: false }, new FakeTerminal())).rejects.toThrow(REFUSAL);
@@ -46,7 +46,7 @@ test('no core starts if the directory of one core is newer', () =>
 test('the offline tools refuse a newer directory, and the engine in it, before they take the lock', () =>
   inTemporary(async (data) => {
     await makeDatabase(join(data, 'engine'), 10);
-    writeFileSync(join(data, 'FORMAT'), '9\n');
+    writeFileSync(join(data, 'FORMAT'), '10\n');
     const before = changeTimes(data);
     for (const directory of [data, join(data, 'engine/')]) {
       for (const command of ['stat', 'verify', 'dump', 'compact', 'repair', 'repair --salvage --in-place']) {

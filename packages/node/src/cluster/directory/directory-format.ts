@@ -12,7 +12,7 @@ import { NodeError } from '../../errors.ts';
 import { replaceFile } from '../../runtime/files.ts';
 
 /** The format that this release writes. It also opens all earlier ones. */
-export const DATA_FORMAT: number = 8;
+export const DATA_FORMAT: number = 9;
 export const FORMAT_FILE = 'FORMAT';
 const READ_BYTES_MAX = 64;
 
