@@ -32,6 +32,8 @@ export type Keyspace = {
   readonly dw: number;
   readonly mode: string;
   readonly durability: string;
+  /** `exact` or `local`. Absent unless it was set. */
+  readonly decisions?: string;
   readonly timeoutMs: number;
   readonly rule: string;
   /** The settings that were set for this keyspace itself. */
@@ -108,6 +110,7 @@ function keyspaceFrom(reply: unknown): Keyspace {
     ...(fields['copies'] !== undefined && { copies: String(fields['copies']) }),
     mode: String(fields['mode']),
     durability: String(fields['durability']),
+    ...(fields['decisions'] !== undefined && { decisions: String(fields['decisions']) }),
     timeoutMs: Number(fields['timeout']),
     rule: String(fields['rule']),
     set: listOf(fields['set']).map(String),

@@ -56,15 +56,16 @@ const ofCache = { prefix: 'cache:', version: 2, ...keyspace, r: 1, w: 1, rule: '
 test('keyspaces are listed as a table, or one of them is shown', async () => {
   const { output } = await runKvctl({ 'KVD.KEYSPACE LIST': resp3([ofAll, ofCache]) }, 'keyspace', 'list');
   expect(output).toEqual([
-    'PREFIX     N/R/W  PR/PW/DW  MODE    DURABILITY  TIMEOUT  RULE      SET',
-    '(default)  3/2/2  0/0/0     sloppy  sync        5000 ms  siblings  -',
-    'cache:     3/1/1  0/0/0     sloppy  sync        5000 ms  lww       r w rule',
+    'PREFIX     N/R/W  PR/PW/DW  MODE    DURABILITY  DECISIONS  TIMEOUT  RULE      SET',
+    '(default)  3/2/2  0/0/0     sloppy  sync        exact      5000 ms  siblings  -',
+    'cache:     3/1/1  0/0/0     sloppy  sync        local      5000 ms  lww       r w rule',
   ]);
   const shown = { 'KVD.KEYSPACE SHOW cache:1': resp3(ofCache) };
   expect((await runKvctl(shown, 'keyspace', 'show', 'cache:1')).output).toEqual([
     'keyspace    cache:',
     'replicas    N=3 R=1 W=1 PR=0 PW=0 DW=0, sloppy',
     'durability  sync',
+    'decisions   local',
     'timeout     5000 ms',
     'rule        lww',
     'set         r w rule (version 2)',
@@ -85,6 +86,8 @@ test('keyspace set and unset say in the words of the grammar what is to hold, an
   expect((await runKvctl(answers, 'keyspace', 'set', 'cache:', ...words)).output).toEqual(['3 of 3 members hold it']);
   const partly = await runKvctl(answers, 'keyspace', 'set', '--default', '--strict', '--preset', 'quorum');
   expect([partly.exitCode, partly.output]).toEqual([0, ['2 of 3 members hold it; n3 will, once in reach']]);
+  const local = { 'KVD.KEYSPACE SET PREFIX hits: DECISIONS local': all };
+  expect((await runKvctl(local, 'keyspace', 'set', 'hits:', '--decisions', 'local')).exitCode).toBe(0);
   const apart = { 'KVD.KEYSPACE SET PREFIX eu: N eu=3,us=1 W 2': all };
   expect((await runKvctl(apart, 'keyspace', 'set', 'eu:', '--n', 'eu=3,us=1', '--w', '2')).exitCode).toBe(0);
   expect((await runKvctl(answers, 'keyspace', 'unset', 'cache:')).exitCode).toBe(0);

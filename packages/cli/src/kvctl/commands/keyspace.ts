@@ -14,7 +14,17 @@ type Action = (typeof ACTIONS)[number];
 
 const COUNTS = ['r', 'w', 'pr', 'pw', 'dw'] as const;
 /** Flags that only `set` takes. */
-const SETTINGS = ['n', ...COUNTS, 'requestTimeout', 'strict', 'sloppy', 'durability', 'rule', 'preset'] as const;
+const SETTINGS = [
+  'n',
+  ...COUNTS,
+  'requestTimeout',
+  'strict',
+  'sloppy',
+  'durability',
+  'decisions',
+  'rule',
+  'preset',
+] as const;
 const PRESETS = ['quorum', 'fast-read', 'fast-write', 'eventual', 'one-of-n', 'local-quorum', 'each-quorum'] as const;
 /** No cluster has this many replicas. The node checks the real limit. */
 const COUNT_MAX = 1000;
@@ -46,6 +56,15 @@ export function addKeyspace({ add, run }: KvctlBuilder): void {
         'interval',
         'sync',
       ]),
+    )
+    .addOption(
+      withChoices(
+        new Option(
+          '--decisions <kind>',
+          'set: whether locks, counters and pops need a majority, or each side decides for itself',
+        ),
+        ['exact', 'local'],
+      ),
     )
     .addOption(withChoices(new Option('--rule <rule>', 'set: how concurrent values are resolved'), ['siblings', 'lww']))
     .addOption(withChoices(new Option('--preset <name>', 'set: a named combination of these settings'), PRESETS));
@@ -96,7 +115,13 @@ async function runKeyspace(
 function changeOf(flags: Flags): KeyspaceChange {
   const counts = COUNTS.filter((name) => flags[name] !== undefined).map((name) => [name, countFlag(flags, name)]);
   const mode = flags['strict'] === true ? 'strict' : flags['sloppy'] === true ? 'sloppy' : undefined;
-  const words = { mode, durability: flags['durability'], rule: flags['rule'], preset: flags['preset'] };
+  const words = {
+    mode,
+    durability: flags['durability'],
+    decisions: flags['decisions'],
+    rule: flags['rule'],
+    preset: flags['preset'],
+  };
   const given = Object.entries(words).filter(([, value]) => value !== undefined);
   const timeout =
     flags['requestTimeout'] === undefined
@@ -127,7 +152,7 @@ function countFlag(flags: Flags, name: string): number {
 }
 
 function printAll(context: CommandContext, keyspaces: readonly ShownKeyspace[]): void {
-  const heading = ['PREFIX', 'N/R/W', 'PR/PW/DW', 'MODE', 'DURABILITY', 'TIMEOUT', 'RULE', 'SET'];
+  const heading = ['PREFIX', 'N/R/W', 'PR/PW/DW', 'MODE', 'DURABILITY', 'DECISIONS', 'TIMEOUT', 'RULE', 'SET'];
   print(context, keyspaces.map(jsonOf), formatTable([heading, ...keyspaces.map(rowOf)]));
 }
 
@@ -139,10 +164,16 @@ function rowOf(keyspace: ShownKeyspace): readonly string[] {
     ...counts,
     mode,
     durability,
+    decisionsOf(keyspace),
     `${timeoutMs} ms`,
     rule,
     set.length === 0 ? '-' : set.join(' '),
   ];
+}
+
+/** A write that waits for one of several copies decides locally. */
+function decisionsOf({ n, w, decisions = 'exact' }: ShownKeyspace): string {
+  return w === 1 && n > 1 ? 'local' : decisions;
 }
 
 function printOne(context: CommandContext, keyspace: ShownKeyspace): void {
@@ -152,6 +183,7 @@ function printOne(context: CommandContext, keyspace: ShownKeyspace): void {
     ['replicas', `N=${n} R=${r} W=${w} PR=${pr} PW=${pw} DW=${dw}, ${mode}`],
     ...(copies === undefined ? [] : [['data centres', copies] as const]),
     ['durability', durability],
+    ['decisions', decisionsOf(keyspace)],
     ['timeout', `${timeoutMs} ms`],
     ['rule', rule],
     ['set', set.length === 0 ? 'nothing' : `${set.join(' ')} (version ${version})`],
