@@ -60,6 +60,7 @@ export class MembersEnding {
     this.#startAgain();
     const members = new Set(latest.members.map(({ id }) => id));
     return (
+      latest.home?.former === undefined &&
       this.#cluster.machines.every(({ id, isUp }) => isUp && members.has(id)) &&
       up.every(({ node }) => node?.services.ring().epoch === latest.epoch)
     );

@@ -5,6 +5,7 @@
 import type { NodeConfig } from '@kvd/node';
 import { DRILLS } from './drills/index.ts';
 import { FAULT_KINDS } from './faults/index.ts';
+import { MOVE_HOME } from './faults/ring-changes.ts';
 import type { RandomStream } from './world/random.ts';
 
 export interface Settings {
@@ -241,13 +242,18 @@ function drawDecisions(random: RandomStream, overrides: SettingsOverrides): Sett
     ...{ ...drawn, nodes, n, r: (n + 1) / 2, w: (n + 1) / 2, drills: [], replacesDisks: false },
     ...{ workloads: ['decisions', 'appends'], causalClients: 0, clients: 12, operationsPerSecond: 30 },
     ...{ calmEndMs: 500, chaosEndMs: (1000 * operations) / 30, meanBetweenFaultsMs: random.pick([400, 800, 1500]) },
-    faults: drawn.faults.filter((name) => name !== 'old-image'),
+    faults: [
+      ...drawn.faults.filter((name) => name !== 'old-image'),
+      ...(datacenters > 1 && !overrides.faults ? [MOVE_HOME.name] : []),
+    ],
     // Extreme engine settings make a seed several times slower.
     ...(random.chance(0.9) && {
       engine: { memtableSizeBytes: 64 * 1024, blockCacheSizeBytes: 64 * 1024 },
       extremes: [],
     }),
     ...(random.chance(0.3) && { tinySteps: true }),
+    // A quorum across data centres refuses scripts and pops.
+    ...(datacenters > 1 && random.chance(0.8) && { mode: 'sloppy' }),
   };
 }
 

@@ -81,3 +81,4 @@ export {
   withSharedDeadline,
 } from './records/collection-deadline.ts';
 export { NO_OWNER as WHY_NO_COPY } from './coordinator/reads/read-batches.ts';
+export { FETCHED_SLOTS } from './anti-entropy/merkle-leaves.ts';

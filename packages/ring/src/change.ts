@@ -22,6 +22,7 @@ import {
 } from './datacenter-change.ts';
 import { byDatacenter, type Standing } from './datacenters.ts';
 import { RingError } from './errors.ts';
+import { refuseWhileHomeMoves } from './home.ts';
 import { copiesAmong, type Member } from './member.ts';
 import { after, planRing } from './planning/next-ring.ts';
 import type { RingChange, RingRun } from './ring-parts.ts';
@@ -35,6 +36,7 @@ export function stageMembers(ring: Ring, members: readonly Member[], mibPerSecon
   if (ring.change !== undefined && ring.change.state !== 'staged') {
     throw underWay(ring.change);
   }
+  refuseWhileHomeMoves(ring);
   if (ring.datacenters.size > 0) return stageInEach(ring, members);
   refuseTooFew(ring, members);
   return after(ring, { change: { ...wholeChange(ring, mibPerSecond), members } });

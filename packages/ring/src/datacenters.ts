@@ -21,6 +21,19 @@ export function byDatacenter(members: readonly Member[]): ReadonlyMap<string, re
   return new Map(names.map((name) => [name as string, members.filter(({ datacenter }) => datacenter === name)]));
 }
 
+/** The data centre that makes the decisions: see home.ts. */
+export interface Home {
+  readonly name: string;
+  /** The home before it, while the home moves. */
+  readonly former?: string;
+}
+
+/** The home of a ring that names none. Undefined where members name no data centre. */
+export function defaultHome(members: readonly Member[]): Home | undefined {
+  const { datacenter } = members.reduce((first, member) => (member.number < first.number ? member : first));
+  return datacenter === undefined ? undefined : { name: datacenter };
+}
+
 /** Runs whose rows are those of all lists, in their order. */
 export function joinRuns(lists: readonly (readonly RingRun[])[]): RingRun[] {
   const joined: RingRun[] = [];

@@ -18,6 +18,8 @@ export {
   unstage,
 } from './change.ts';
 export type { MoveProgress, Step } from './datacenter-change.ts';
+export type { Home } from './datacenters.ts';
+export { keepHome, moveHome, settleHome } from './home.ts';
 export { RingError, type RingErrorCode } from './errors.ts';
 export { isDatacenterName, isZoneName, parseInitialMembers } from './initial-members.ts';
 export type { Member } from './member.ts';

@@ -38,21 +38,23 @@
  *   2 + n  count and members after it
  *   2 + n  count and runs after it, indexing those members; none while staged
  *
- * Format 3 combines the rings of data centres:
+ * Formats 3 and 4 combine the rings of data centres:
  *
  *   offset   size   field
  *   0        4      magic `KVDR`
- *   4        2      format: 3
+ *   4        2      format: 3 or 4
  *   6        2      number of data centres
  *   8        8      epoch, shared by all rings
  *   16       1 + n  for each data centre, ordered by name: its name
  *            1      its state: 0 stable, 1 planned, 2 coming, 3 filling, 4 joining, 5 dropped, 6 leaving, 7 left
  *            4 + r  length and its ring, in format 1 or 2
+ *            1 + n  format 4: the name of the home
+ *            1 + n  format 4: the name of the former home; empty unless the home moves
  *   end − 4  4      CRC
  */
 import { Buffer } from 'node:buffer';
 import { crc32 } from 'node:zlib';
-import { type Standing, type Standings, STANDINGS } from './datacenters.ts';
+import { type Home, type Standing, type Standings, STANDINGS } from './datacenters.ts';
 import { RingError } from './errors.ts';
 import type { Member } from './member.ts';
 import type { RingChange, RingParts, RingRun, RingView } from './ring-parts.ts';
@@ -68,8 +70,10 @@ const RING_FORMAT_PLAIN = 1;
 const RING_FORMAT_CHANGING = 2;
 /** The format of a ring that is made of the rings of several data centres. */
 const RING_FORMAT_DATACENTERS = 3;
+/** The format of such a ring that names its home. */
+const RING_FORMAT_HOME = 4;
 const HEADER_BYTES = 20;
-/** The header size of format 3. */
+/** The header size of formats 3 and 4. */
 const SHORT_HEADER_BYTES = 16;
 const CHECKSUM_BYTES = 4;
 
@@ -98,12 +102,12 @@ export function encodeRing(ring: AllParts): Buffer {
 export function encodeRings(
   epoch: number,
   all: readonly (readonly [string, RingView])[],
-  standings: Standings,
+  { standings, namedHome: home }: { readonly standings: Standings; readonly namedHome: Home | undefined },
 ): Buffer {
   const rings = [...all].sort(([a], [b]) => (a < b ? -1 : 1));
   const header = Buffer.alloc(SHORT_HEADER_BYTES);
   header.writeUInt32BE(RING_MAGIC, 0);
-  header.writeUInt16LE(RING_FORMAT_DATACENTERS, 4);
+  header.writeUInt16LE(home === undefined ? RING_FORMAT_DATACENTERS : RING_FORMAT_HOME, 4);
   header.writeUInt16LE(rings.length, 6);
   header.writeBigUInt64LE(BigInt(epoch), 8);
   const parts = rings.flatMap(([name, ring]) => {
@@ -113,7 +117,8 @@ export function encodeRings(
     length.writeUInt32LE(bytes.length);
     return [encodeText(name), Buffer.of(standing === undefined ? 0 : 1 + STANDINGS.indexOf(standing)), length, bytes];
   });
-  return sealed([header, ...parts]);
+  const homes = home === undefined ? [] : [home.name, home.former ?? ''].map(encodeText);
+  return sealed([header, ...parts, ...homes]);
 }
 
 function sealed(parts: readonly Buffer[]): Buffer {
@@ -188,7 +193,7 @@ function short(value: number): Buffer {
 export function decodeRing(bytes: Uint8Array): RingParts {
   const { format, body } = unsealed(bytes, HEADER_BYTES);
   if (format !== RING_FORMAT_PLAIN && format !== RING_FORMAT_CHANGING) {
-    const known = `${RING_FORMAT_PLAIN} to ${RING_FORMAT_DATACENTERS}`;
+    const known = `${RING_FORMAT_PLAIN} to ${RING_FORMAT_HOME}`;
     throw new RingError('RING_INCOMPATIBLE_FORMAT', `ring of format ${format}: this version reads ${known}`);
   }
   const reader = new RingReader(body, format === RING_FORMAT_PLAIN);
@@ -204,14 +209,17 @@ interface NamedRing {
 }
 
 /** The rings of data centres; undefined: it is the ring of a cluster without any. Throws as `decodeRing` does. */
-export function decodeRings(bytes: Uint8Array): readonly NamedRing[] | undefined {
+export function decodeRings(
+  bytes: Uint8Array,
+): { readonly rings: readonly NamedRing[]; readonly home: Home | undefined } | undefined {
   const { format, body } = unsealed(bytes, SHORT_HEADER_BYTES);
-  if (format !== RING_FORMAT_DATACENTERS) return undefined;
+  if (format !== RING_FORMAT_DATACENTERS && format !== RING_FORMAT_HOME) return undefined;
   const reader = new RingReader(body, false, SHORT_HEADER_BYTES);
   const rings = Array.from({ length: body.readUInt16LE(6) }, () => reader.named());
+  const home = format === RING_FORMAT_HOME ? reader.home() : undefined;
   reader.expectEnd();
   if (rings.length === 0) throw corrupt('it has no data centres');
-  return rings;
+  return { rings, home };
 }
 
 /** What is between the first byte and the checksum. */
@@ -253,6 +261,11 @@ class RingReader {
     const length = this.#bytes.readUInt32LE(this.#take(4));
     const at = this.#take(length);
     return { name, standing, ring: inDatacenter(name, decodeRing(this.#bytes.subarray(at, at + length))) };
+  }
+
+  home(): Home {
+    const [name, former] = [this.#text(), this.#text()];
+    return former === '' ? { name } : { name, former };
   }
 
   ring(): RingParts {

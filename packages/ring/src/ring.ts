@@ -11,6 +11,8 @@ import { createRing } from './planning/create-ring.ts';
 import {
   byDatacenter,
   type DatacenterQuorums,
+  defaultHome,
+  type Home,
   joinChanges,
   joinRuns,
   quorumsOf,
@@ -48,6 +50,10 @@ export class Ring {
   readonly standings: Standings;
   /** Which data centres make a quorum of all. */
   readonly quorums: DatacenterQuorums;
+  /** Undefined where members name no data centre. */
+  readonly home: Home | undefined;
+  /** Undefined unless the encoding names the home. */
+  readonly namedHome: Home | undefined;
   readonly #runs: readonly RingRun[];
   /** For each run, the nodes that take writes. */
   readonly #holders: readonly (readonly string[])[];
@@ -81,8 +87,8 @@ export class Ring {
     return Ring.join(new Map(rings));
   }
 
-  /** The ring of several data centres, by their names. Throws `RING_MEMBERS` when two members have one id, and `RING_OPTIONS` for different epochs. */
-  static join(datacenters: ReadonlyMap<string, Ring>, standings = NO_STANDINGS): Ring {
+  /** The ring of several data centres, by their names. Throws `RING_MEMBERS` when two members have one id, and `RING_OPTIONS` for different epochs or an unknown home. */
+  static join(datacenters: ReadonlyMap<string, Ring>, standings = NO_STANDINGS, home?: Home): Ring {
     const sorted = new Map([...datacenters].sort(([a], [b]) => (a < b ? -1 : 1)));
     const rings = [...sorted].flatMap(([name, ring]) => (standings.get(name) === 'planned' ? [] : ring));
     const change = joinChanges(sorted, standings);
@@ -97,12 +103,16 @@ export class Ring {
     if ([...sorted.values()].some(({ epoch }) => epoch !== parts.epoch)) {
       throw new RingError('RING_OPTIONS', 'the rings of one cluster have one epoch');
     }
-    return new Ring(parts, sorted, standings);
+    const unknown = [home?.name, home?.former].find(
+      (name) => name !== undefined && (!sorted.has(name) || standings.get(name) === 'planned'),
+    );
+    if (unknown !== undefined) throw new RingError('RING_OPTIONS', `the home ${unknown} is no data centre of the ring`);
+    return new Ring(parts, sorted, standings, home);
   }
 
   /** Throws `RING_CORRUPTION` or `RING_INCOMPATIBLE_FORMAT`. */
   static decode(bytes: Uint8Array): Ring {
-    const rings = decodeRings(bytes);
+    const { rings, home } = decodeRings(bytes) ?? {};
     try {
       const ring =
         rings === undefined
@@ -110,6 +120,7 @@ export class Ring {
           : Ring.join(
               new Map(rings.map(({ name, ring: parts }) => [name, new Ring(parts)])),
               new Map(rings.flatMap(({ name, standing }) => (standing === undefined ? [] : [[name, standing]]))),
+              home,
             );
       if (ring.encode().equals(bytes)) return ring;
     } catch (error) {
@@ -120,7 +131,7 @@ export class Ring {
   }
 
   /** Throws `RING_MEMBERS` or `RING_OPTIONS` if the parts break an invariant. */
-  constructor(parts: RingParts, datacenters = NO_DATACENTERS, standings = NO_STANDINGS) {
+  constructor(parts: RingParts, datacenters = NO_DATACENTERS, standings = NO_STANDINGS, home?: Home) {
     const isPlanned = ([name]: readonly [string, Ring]): boolean => standings.get(name) === 'planned';
     this.standings = standings;
     this.planned = standings.size === 0 ? NO_DATACENTERS : new Map([...datacenters].filter(isPlanned));
@@ -130,6 +141,8 @@ export class Ring {
     this.epoch = parts.epoch;
     this.replicas = parts.replicas;
     this.members = checkMembers(parts.members);
+    this.namedHome = home;
+    this.home = datacenters.size === 0 ? undefined : (home ?? defaultHome(this.members));
     this.copies = copiesIn(this);
     this.#byId = new Map(this.members.map((member) => [member.id, member]));
     this.#byNumber = new Map(this.members.map((member) => [member.number, member]));
@@ -200,7 +213,7 @@ export class Ring {
   encode(): Buffer {
     const { epoch, replicas, members, lastNumber, change } = this;
     if (this.datacenters.size > 0)
-      return (this.#encoded ??= encodeRings(epoch, [...this.datacenters, ...this.planned], this.standings));
+      return (this.#encoded ??= encodeRings(epoch, [...this.datacenters, ...this.planned], this));
     return (this.#encoded ??= encodeRing({ epoch, replicas, members, lastNumber, change, runs: this.#runs }));
   }
 

@@ -115,9 +115,9 @@ describe('An encoded ring', () => {
   });
 
   it('says so when it is of a newer format', () => {
-    const newer = forged(Ring.initial(someMembers(1)).encode(), (copy) => void copy.writeUInt16LE(4, 4));
+    const newer = forged(Ring.initial(someMembers(1)).encode(), (copy) => void copy.writeUInt16LE(5, 4));
     expect(() => Ring.decode(newer)).toThrow(
-      expect.objectContaining({ code: 'RING_INCOMPATIBLE_FORMAT', message: expect.stringContaining('format 4') }),
+      expect.objectContaining({ code: 'RING_INCOMPATIBLE_FORMAT', message: expect.stringContaining('format 5') }),
     );
   });
 

@@ -12,7 +12,7 @@ import type { FaultKind } from './kind.ts';
 import { NETWORK_FAULTS } from './network-faults.ts';
 import { OTHER_FAULTS } from './other-faults.ts';
 import { OUTAGE, PROCESS_FAULTS } from './process-faults.ts';
-import { RING_CHANGES } from './ring-changes.ts';
+import { MOVE_HOME, RING_CHANGES } from './ring-changes.ts';
 
 export const FAULT_KINDS: readonly FaultKind[] = [
   ...NETWORK_FAULTS,
@@ -21,7 +21,7 @@ export const FAULT_KINDS: readonly FaultKind[] = [
   ...OTHER_FAULTS,
 ];
 
-const KINDS = new Map([...FAULT_KINDS, ...RING_CHANGES, LOW_SPACE, OUTAGE].map((kind) => [kind.name, kind]));
+const KINDS = new Map([...FAULT_KINDS, ...RING_CHANGES, LOW_SPACE, OUTAGE, MOVE_HOME].map((kind) => [kind.name, kind]));
 
 export function faultKind(name: string): FaultKind {
   const kind = KINDS.get(name);

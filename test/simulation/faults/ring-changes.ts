@@ -83,3 +83,17 @@ export const RING_CHANGES: readonly FaultKind[] = [
   steering('resume-change', 0.5, () => ['RESUME']),
   steering('abort-change', 1, () => ['ABORT']),
 ];
+
+/** Moves the home to the next data centre. */
+export const MOVE_HOME: FaultKind = {
+  name: 'move-home',
+  weight: 4,
+  draw: drawn,
+  strike: (world, fault) => {
+    const ring = upAt(world, fault)?.node?.services.ring();
+    const names = [...(ring?.datacenters.keys() ?? [])];
+    if (names.length < 2) return false;
+    operate(world, fault, [['HOME', names[(names.indexOf(ring.home.name) + 1) % names.length]]]);
+    return true;
+  },
+};

@@ -7,6 +7,7 @@ import { accountsOf } from '../workloads/decisions.ts';
 import { isOk, type Reply, textOf } from '../workloads/kind.ts';
 
 const RETRY_MS = 200;
+const IN_ONE_DATACENTER = ['KVD.WITH', 'DATACENTERS', 'local'];
 
 /** A directory that passes for current although it is old has lost votes without knowing it. */
 export function areDecisionsExact({ n, w, faults }: Settings): boolean {
@@ -28,12 +29,16 @@ export function readDecided({ cluster, history, clients, scheduler, random }: Re
   const read = (keys: readonly string[], body: string, check: (reply: never) => void): void => {
     open++;
     const ask = (): void =>
-      clients.command(random.pick(cluster.up), ['EVAL', `return ${body}`, `${keys.length}`, ...keys], (reply) => {
-        reads.failure = `${body} of ${keys}: ${textOf(reply)}`;
-        if (!isOk(reply)) return void scheduler.after(RETRY_MS, { node: -1, kind: EVENT.harness }, ask);
-        checks.push(() => check(reply as never));
-        open--;
-      });
+      clients.command(
+        random.pick(cluster.up),
+        [...IN_ONE_DATACENTER, 'EVAL', `return ${body}`, `${keys.length}`, ...keys],
+        (reply) => {
+          reads.failure = `${body} of ${keys}: ${textOf(reply)}`;
+          if (!isOk(reply)) return void scheduler.after(RETRY_MS, { node: -1, kind: EVENT.harness }, ask);
+          checks.push(() => check(reply as never));
+          open--;
+        },
+      );
     ask();
   };
   for (const [key, calls] of increments) {

@@ -16,6 +16,8 @@ export const PROBES: readonly string[] = [
   'stale-forward',
   'datacenter-came',
   'datacenter-went',
+  'home-moved',
+  'slot-fetched-for-remote-decision',
   'table-ingested',
   'delivered-hint-unreadable',
   'first-use-after-flush',

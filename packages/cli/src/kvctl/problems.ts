@@ -128,7 +128,7 @@ function withNodesAway(members: readonly MemberStatus[]): readonly MemberStatus[
 
 function datacenterProblem({ name, awayMs = 0 }: RemoteDatacenter): Problem {
   const problem = `no node of the data centre ${name} has been reached from here for ${roughly(awayMs)}`;
-  const advice = `check the network between the two, and whether its nodes are running. Local requests still work, and writes are queued here until the data centre ${name} is back`;
+  const advice = `check the network between the two, and whether its nodes are running. Local requests still work, except for decisions outside the home, and writes are queued here until the data centre ${name} is back`;
   return { problem, advice };
 }
 

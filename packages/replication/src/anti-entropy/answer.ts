@@ -17,7 +17,7 @@ import type {
 import { type AntiEntropyContext, isStillShared } from './context.ts';
 import { type RebuildPage, readRebuildPage } from './rebuild.ts';
 import { compareKeys, isOfSlot, type KeyComparison, NO_BYTES } from './keys.ts';
-import { compareLeaves, LEFT_SLOTS, type SharedSlots, type SlotRun } from './merkle-leaves.ts';
+import { compareLeaves, FETCHED_SLOTS, LEFT_SLOTS, type SharedSlots, type SlotRun } from './merkle-leaves.ts';
 import { SLOTS_PER_MESSAGE_MAX } from './options.ts';
 import { compareSums, SPAN_SLOTS } from './spans.ts';
 
@@ -120,7 +120,8 @@ function sharesAll(context: AntiEntropyContext, from: NodeId, asked: Asked, slot
 
 function sharedWith({ deps }: AntiEntropyContext, from: NodeId, asked: Asked): SharedSlots | undefined {
   if (asked.ringEpoch !== deps.ringEpoch()) return undefined;
-  if (asked.group === LEFT_SLOTS) return deps.ownSlots && { peer: from, group: LEFT_SLOTS, runs: deps.ownSlots() };
+  if (asked.group === LEFT_SLOTS || asked.group === FETCHED_SLOTS)
+    return deps.ownSlots && { peer: from, group: asked.group, runs: deps.ownSlots() };
   for (const shared of deps.peers()) if (shared.peer === from && shared.group === asked.group) return shared;
   return undefined;
 }

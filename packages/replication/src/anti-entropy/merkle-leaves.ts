@@ -14,6 +14,8 @@ export type SlotRun = readonly [from: number, to: number];
 
 /** Used in place of an N for slots that the asker has left. The owner says what it lacks and sends no records. */
 export const LEFT_SLOTS = 0;
+/** Used in place of an N by a node of another data centre that fetches a slot. Any owner answers, with its records. */
+export const FETCHED_SLOTS = 0xffff;
 
 /** What this node and `peer` both own, in the replica group of one N. */
 export interface SharedSlots {

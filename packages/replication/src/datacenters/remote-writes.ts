@@ -71,12 +71,24 @@ interface OnItsWay {
   readonly told: HeldThere | undefined;
 }
 
+/** The writes of one slot that are on their way to one data centre. */
+interface Line {
+  /** Their streams, oldest first, each with the callbacks that wait for it and for all before it. */
+  readonly open: Map<number, (() => void)[]>;
+  /** The callbacks of the latest write. */
+  last: (() => void)[];
+  /** Streams in `open` that have ended before an older one. */
+  readonly ended: Set<number>;
+}
+
 export class RemoteWrites {
   readonly counters = { sent: 0, sentBytes: 0, acknowledged: 0, hinted: 0 };
   readonly #deps: RemoteWritesDependencies;
   /** Groups are kept by mode. Writes that nobody waits for can be many, and must not take room from strict ones. */
   readonly #groups: Readonly<Record<Consistency['mode'], WriteGroups>>;
   readonly #onTheirWay = new Map<number, OnItsWay>();
+  /** By `lineOf`. */
+  readonly #lines = new Map<string, Line>();
   readonly #deadlines: DeadlineQueue;
 
   constructor(dependencies: RemoteWritesDependencies) {
@@ -117,10 +129,17 @@ export class RemoteWrites {
       items: [{ address, record }],
     };
     this.#onTheirWay.set(stream, { ...write, to });
+    const line = this.#lines.getOrInsertComputed(lineOf(datacenter, address), newLine);
+    line.open.set(stream, (line.last = []));
     this.#deadlines.schedule(write.untilMs, stream);
     this.counters.sent++;
     this.counters.sentBytes += address.length + record.length;
     if (!this.#groups[mode].add(to, message, now)) this.#end(stream, false);
+  }
+
+  /** Calls `done` once each write of the address's slot that is on its way to the data centre is held there, or has a hint. */
+  afterWrites(datacenter: string, address: Uint8Array, done: () => void): void {
+    if (this.#lines.get(lineOf(datacenter, address))?.last.push(done) === undefined) done();
   }
 
   /** Sends the waiting writes, up to the limit of messages in flight. */
@@ -156,9 +175,21 @@ export class RemoteWrites {
     const write = this.#onTheirWay.get(stream);
     if (write === undefined) return;
     this.#onTheirWay.delete(stream);
+    this.#release(lineOf(write.datacenter, write.address), stream);
     if (!isHeld) return this.#hint(write);
     this.counters.acknowledged++;
     write.told?.(write.datacenter, true);
+  }
+
+  #release(name: string, stream: number): void {
+    const { open, ended } = this.#lines.get(name) as Line;
+    ended.add(stream);
+    for (const [oldest, waiting] of open) {
+      if (!ended.delete(oldest)) return;
+      open.delete(oldest);
+      if (open.size === 0) this.#lines.delete(name);
+      for (const done of waiting) done();
+    }
   }
 
   #hint({ datacenter, address, record, told }: Omit<OnItsWay, 'to'>): void {
@@ -166,4 +197,12 @@ export class RemoteWrites {
     this.#deps.keepHint(datacenter, address, record);
     told?.(datacenter, false);
   }
+}
+
+function lineOf(datacenter: string, address: Uint8Array): string {
+  return `${slotOfAddress(address)} ${datacenter}`;
+}
+
+function newLine(): Line {
+  return { open: new Map(), last: [], ended: new Set() };
 }

@@ -16,6 +16,8 @@
  * 6. A new disk or a new decider does not vote until it is enrolled (enrolment.ts).
  * 7. Commands that have changed nothing need one partner without an intent and without a higher head.
  *
+ * A slot's only decider commits with its intent.
+ *
  * Two deciders with intents of the same number refuse each other, and wait for the third. Leases keep that rare.
  */
 import { Alarm } from '../alarm.ts';
@@ -208,6 +210,7 @@ export class Decider {
   #tally(round: Round): void {
     const { intent, ballots } = round;
     const { isGone, reachable } = this.#deps;
+    if (round.partners.length === 0) return this.#succeed(round);
     const isOpen = ({ partner, verdict }: Ballot): boolean =>
       verdict === undefined && !isGone(partner) && (intent !== undefined || reachable(partner));
     if (ballots.some(isOpen)) return;

@@ -151,7 +151,8 @@ export interface ForwardBatchMessage extends BaseMessage<'forward-batch'> {
   readonly writes: readonly ForwardedWrite[];
   /**
    * By request, for reads that an in-sync owner sends: the context of its own record of the key. It stands for that owner's
-   * answer to a pre-read. Nodes before protocol 7 ignore it.
+   * answer to a pre-read. Nodes before protocol 7 ignore it. For a decision from another data centre: the contexts that
+   * its keys have there, one after the other.
    */
   readonly held?: readonly (Uint8Array | undefined)[];
 }

@@ -74,8 +74,8 @@ describe('two data centres, 40 ms apart', () => {
     scenario.cut(there('dc1'), there('dc2'));
     expect(await send(eu, 'DEL', 'us')).toBe('1');
     expect(await send(us, 'SADD', 'us', 'new')).toBe('1');
-    await send(eu, 'HINCRBY', 'uh', 'f', '5');
-    await send(us, 'HINCRBY', 'uh', 'f', '7');
+    await send(eu, 'KVD.WITH', 'DECISIONS', 'local', 'HINCRBY', 'uh', 'f', '5');
+    await send(us, 'KVD.WITH', 'DECISIONS', 'local', 'HINCRBY', 'uh', 'f', '7');
     await scenario.heal();
     await scenario.wait(5000);
     for (const machine of [eu, us]) {
@@ -93,8 +93,8 @@ describe('two data centres, 40 ms apart', () => {
     for (let i = 0; i < 30; i++) {
       expect(await send(eu[i % 3] as Machine, 'SET', `eu${i}`, `eu${i}.`)).toBe('OK');
       expect(await send(us[i % 3] as Machine, 'SET', `us${i}`, `us${i}.`)).toBe('OK');
-      expect(await send(eu[i % 3] as Machine, 'INCR', 'counter')).toBe(String(i + 1));
-      expect(await send(us[i % 3] as Machine, 'INCR', 'counter')).toBe(String(i + 1));
+      expect(await send(eu[i % 3] as Machine, 'KVD.WITH', 'DECISIONS', 'local', 'INCR', 'counter')).toBe(String(i + 1));
+      expect(await send(us[i % 3] as Machine, 'KVD.WITH', 'DECISIONS', 'local', 'INCR', 'counter')).toBe(String(i + 1));
       await scenario.wait(1000);
     }
     scenario.network.mendAll();

@@ -22,7 +22,13 @@ import {
 } from '../problems.ts';
 import { datacentersOf, hintsOf, type MemberStatus, parseInfo, parseJson, textOf } from '../replies.ts';
 import { byShard } from '../shards.ts';
-import { type ClusterState, clusterStateOf, type MemberOfRing, movingShardsLine } from './cluster/cluster-state.ts';
+import {
+  type ClusterState,
+  clusterStateOf,
+  homeLines,
+  type MemberOfRing,
+  movingShardsLine,
+} from './cluster/cluster-state.ts';
 import { memberTable } from './cluster/members.ts';
 import { percentOfSlots } from './cluster/ring.ts';
 import { shown } from '../../byte-text.ts';
@@ -39,18 +45,31 @@ export async function runStatus(context: CommandContext): Promise<number> {
     (members) => quickStats(context.target, members),
   );
   const { members, cluster } = view;
-  const { change } = state;
+  const { change, home, formerHome } = state;
   const problems = found.map(({ problem }) => problem);
   const advice = found.map((problem) => problem.advice);
   const told = [
-    ...lines(view, databaseLines(consistent), found),
+    ...lines(view, [...homeLines(state), ...databaseLines(consistent)], found),
     ...(found.length + full.length === 0 ? ['all is well'] : []),
     ...warnings.map((warning) => `warning: ${warning}`),
     ...notes,
   ];
   print(
     context,
-    { ok: found.length === 0, problems, advice, warnings, notes, members, consistent, cluster, info, change },
+    {
+      ok: found.length === 0,
+      problems,
+      advice,
+      warnings,
+      notes,
+      members,
+      consistent,
+      cluster,
+      info,
+      change,
+      home,
+      formerHome,
+    },
     told,
   );
   return found.length === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
@@ -98,7 +117,7 @@ function withVersion(member: MemberStatus, stats: StatsByMember): MemberStatus {
 
 function lines(
   { members, cluster }: ClusterView,
-  databases: readonly string[],
+  details: readonly string[],
   problems: readonly Problem[],
 ): readonly string[] {
   const alive = members.filter(({ state, reachable }) => state === 'alive' && reachable !== false).length;
@@ -107,7 +126,7 @@ function lines(
   const ofNodes = nodes === members.length ? '' : ` (the cores of ${nodes} node${nodes === 1 ? '' : 's'})`;
   const summary = `${alive} of ${members.length} members${ofNodes} alive and reachable${epoch === undefined ? '' : `, ring epoch ${epoch}`}`;
   const told = problems.flatMap(({ problem, advice }) => [`wrong: ${problem}`, `  next: ${advice}`]);
-  return [summary, ...memberTable(members), ...databases, ...told];
+  return [summary, ...memberTable(members), ...details, ...told];
 }
 
 /** These do not change the exit code, because one application's quota must not hold up a rolling restart. */

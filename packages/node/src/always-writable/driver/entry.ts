@@ -142,7 +142,7 @@ export class Entry implements KeyRequests {
     failed?: Routed,
   ): void {
     const services = this.#services;
-    const { ids, router } = this.#machines;
+    const { ids, router, toHome } = this.#machines;
     const generation = services.generation();
     if (layoutOf(generation) === 'consistent') return done(BECAME_CONSISTENT);
     const id = failed?.hasWaitedForMemory ? failed.n : ids.reserve(requestsIn(operation));
@@ -154,12 +154,17 @@ export class Entry implements KeyRequests {
     request.keyspaceVersion = services.keyspaceOf(key).version;
     request.onFailure = this.#retryRouted;
     if (options !== undefined) this.#apply(options, request);
-    router.route(request);
+    if (request.isDecision && toHome.isNeeded) toHome.route(request);
+    else router.route(request);
   }
 
-  /** Whether the writes that decide are exact with this consistency. A client that waits for one copy wants no majority. */
-  isExact({ w, decisions }: Consistency): boolean {
-    return w > 1 && decisions !== 'local' && this.#parts.hasExactDecisions();
+  /**
+   * Whether the writes that decide are exact with this consistency. A client that waits for one of several copies wants no
+   * majority. The only copy of a data centre is not the only one of the cluster.
+   */
+  isExact({ n, w, decisions }: Consistency): boolean {
+    const hasOthers = w > 1 || (n === 1 && this.#parts.placement.ring.datacenters.size > 1);
+    return hasOthers && decisions !== 'local' && this.#parts.hasExactDecisions();
   }
 
   readonly #retryRouted = (failed: Routed, failure: WriteOutcome): void => {

@@ -11,6 +11,8 @@ import type { Messaging } from '../../messaging/node-messaging.ts';
 import { Coordination } from '../quorum/coordination.ts';
 import { AcrossDatacenters } from '../quorum/datacenters/across-datacenters.ts';
 import { DatacenterGateway } from '../quorum/datacenters/datacenter-gateway.ts';
+import { HomeRequests } from '../quorum/datacenters/home-requests.ts';
+import { RemoteRequests } from '../quorum/datacenters/remote-requests.ts';
 import { ForwardedRequests } from '../quorum/forwarded-requests.ts';
 import { PrefetchQueue } from '../quorum/prefetch-queue.ts';
 import { CollectionSync } from '../quorum/reads/collection-sync.ts';
@@ -69,6 +71,7 @@ export class Machines {
   readonly forwarded: ForwardedRequests;
   readonly replicaRequests: ReplicaRequests;
   readonly gateway: DatacenterGateway;
+  readonly toHome: HomeRequests;
   readonly watch: PeerWatch;
   readonly bulkLoads: BulkLoads;
 
@@ -161,9 +164,15 @@ export class Machines {
     this.writes = this.local.writes.batches;
     this.reads = this.readRouter.batches;
     this.preReads = this.local.reads.preReads;
-    this.forwarded = new ForwardedRequests({ ...stage, changes }, this.local);
     this.replicaRequests = new ReplicaRequests(stage, watch);
     this.gateway = new DatacenterGateway(stage, this.router, this.readRouter);
+    const { gateway, router, readRouter, local } = this;
+    this.toHome = new HomeRequests({ ...stage, gateway, router, readRouter });
+    this.forwarded = new ForwardedRequests(
+      { ...stage, changes },
+      local,
+      new RemoteRequests({ ...stage, gateway, local }),
+    );
     this.bulkLoads = new BulkLoads(parts, {
       ...effects,
       isCurrent: (slot) => routes.freshnessOf(slot) === 'current',

@@ -22,6 +22,7 @@ import { Trace } from '../requests/request-traces.ts';
 import type { Origin, Received } from '../requests/stages.ts';
 import { afterWait, RecentRequests } from '../retries/request-ids.ts';
 import type { Coordination } from './coordination.ts';
+import type { RemoteRequests } from './datacenters/remote-requests.ts';
 import type { StageDependencies } from './stage.ts';
 
 /** A reply leaves at once when its values are this large. */
@@ -46,6 +47,7 @@ export interface ForwardedRequestsDependencies extends StageDependencies {
 export class ForwardedRequests {
   readonly #deps: ForwardedRequestsDependencies;
   readonly #local: Coordination;
+  readonly #remote: RemoteRequests;
   readonly #recent = new RecentRequests();
   /** Batches that have unsent outcomes, and wait for more. */
   readonly #partlyDone = new Set<ReceivedBatch>();
@@ -53,9 +55,10 @@ export class ForwardedRequests {
   #waitingWrites = 0;
   #isLeaving = false;
 
-  constructor(deps: ForwardedRequestsDependencies, local: Coordination) {
+  constructor(deps: ForwardedRequestsDependencies, local: Coordination, remote: RemoteRequests) {
     this.#deps = deps;
     this.#local = local;
+    this.#remote = remote;
   }
 
   /**
@@ -86,7 +89,9 @@ export class ForwardedRequests {
   receive(from: string, message: ForwardBatchMessage, now: number, staleAt: number): void {
     const deps = this.#deps;
     const { header, consistency } = message;
-    const { length } = deps.placement.near.members;
+    const { length } = (
+      deps.placement.remoteDatacenterOf(from) === undefined ? deps.placement.near : deps.placement.ring
+    ).members;
     // A second run would supersede what was written since. The first run sends the replies.
     if (!this.#recent.add(header.id, now)) return;
     const isSound = message.writes.length > 0 && message.writes.every(({ address }) => isAddress(address));
@@ -129,11 +134,10 @@ export class ForwardedRequests {
     this.#waitingWrites = 0;
     for (const batch of waiting) {
       const { header, writes } = batch.message;
-      this.#local.coordinate(
-        now - batch.receivedMs < 1 ? header : afterWait(header, now - batch.receivedMs),
-        writes,
-        batch,
-      );
+      const later = now - batch.receivedMs < 1 ? header : afterWait(header, now - batch.receivedMs);
+      const datacenter = this.#deps.placement.remoteDatacenterOf(batch.from);
+      if (datacenter === undefined) this.#local.coordinate(later, writes, batch);
+      else this.#remote.coordinate(datacenter, { ...batch.message, header: later }, batch);
     }
   }
 

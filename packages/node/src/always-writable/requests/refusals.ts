@@ -77,9 +77,10 @@ export const STOPPING = failed('stopping', 'the node is stopping');
 /** The refusal of a decision whose slot has fewer than two deciders within reach. */
 export function withoutMajority(deciders: readonly string[], reached: readonly string[]): Refusal {
   const absent = deciders.filter((node) => !reached.includes(node));
+  const who = `${deciders.length > 1 ? 'two of ' : ''}${deciders.join(', ')}`;
   return failed(
     'unreachable',
-    `this command must be decided by two of ${deciders.join(', ')}, and ${absent.join(' and ')} cannot be reached; nothing was done`,
+    `this command must be decided by ${who}, and ${absent.join(' and ')} cannot be reached; nothing was done; with DECISIONS local, each side decides for itself`,
   );
 }
 

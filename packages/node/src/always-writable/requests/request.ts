@@ -79,6 +79,8 @@ export class Routed extends Request<WriteOutcome> implements ForwardedWrite {
   sending: Sending = UNSENT;
   /** It must be an exact decision of its slot. */
   isDecision = false;
+  /** Set for a decision that goes to the home from another data centre: see home-requests.ts. */
+  forHome: { readonly copies: number; readonly held: Uint8Array } | undefined = undefined;
   /** True once it was sent back for lack of memory. It then keeps its number, by which its permit is known. */
   hasWaitedForMemory = false;
   /** Set once the first coordinator has failed, or is silent. */

@@ -18,6 +18,7 @@ export function awaitMemory(route: (request: Routed) => void, request: Routed, a
   const consistency = { ...request.consistency, timeoutMs: ASK_TIMEOUT_MS };
   const question = new Routed(request.address, consistency, answered, PERMIT_REQUEST, request.n);
   question.keyspaceVersion = request.keyspaceVersion;
+  [question.isDecision, question.forHome] = [request.isDecision, request.forHome];
   if (request.failover !== undefined) question.options = { at: request.failover.at };
   route(question);
 }

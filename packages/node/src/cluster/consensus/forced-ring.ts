@@ -100,9 +100,13 @@ export class ForcedRing {
   }
 
   /** `send` gives the message to a member. */
-  force({ staying }: ForcedPlan, send: (to: string, message: Omit<ForceMessage, 'stream'>) => void): void {
+  force(
+    { staying }: ForcedPlan,
+    encode: (next: Ring) => Uint8Array,
+    send: (to: string, message: Omit<ForceMessage, 'stream'>) => void,
+  ): void {
     const { placement, random, timers } = this.#deps;
-    const ring = forceMembers(placement.ring, (id) => staying.includes(id)).encode();
+    const ring = encode(forceMembers(placement.ring, (id) => staying.includes(id)));
     const earlier = Math.floor(this.#identity.generation / CHANCE);
     const generation = (earlier + 1) * CHANCE + (random.uint32() % CHANCE);
     this.#proposed = generation;

@@ -68,7 +68,7 @@ export class RingAdmin {
     const plan = forced.plan({ reachable: (id) => this.#deps.status.reachable(id), silentMs, mayVote });
     const send = (to: string, message: Omit<ForceMessage, 'stream'>): void =>
       this.#deps.send(to, { ...message, stream: this.#deps.nextStream(STREAM_BACKGROUND) });
-    if (isMeant) this.#deps.run(() => forced.force(plan, send));
+    if (isMeant) this.#deps.run(() => forced.force(plan, (next) => this.#deps.changes.encodeNext(next), send));
     return plan;
   }
 }

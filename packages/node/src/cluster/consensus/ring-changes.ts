@@ -7,7 +7,7 @@
  * The first reachable member drives the change. If it is lost, the next one continues from the state in the ring. It is
  * harmless if two members both believe that they are first: only one next ring is decided.
  */
-import { decidersOf } from '../deciders.ts';
+import { decidersOf, slotsDecidedBy } from '../deciders.ts';
 import { isDeepStrictEqual } from 'node:util';
 import {
   type BackgroundDependencies,
@@ -21,7 +21,7 @@ import {
   type RingVoteReplyMessage,
   SLOT_MAX,
 } from '@kvd/replication';
-import { type MemberNews, type MoveProgress, nextStep, noteNews, Ring } from '@kvd/ring';
+import { keepHome, type MemberNews, type MoveProgress, nextStep, noteNews, Ring, settleHome } from '@kvd/ring';
 import type { Placement, RingChanged } from '../placement.ts';
 import type { KeyspaceRegistry } from '../keyspaces/registry.ts';
 import type { ClusterState } from '../cluster-state.ts';
@@ -235,6 +235,7 @@ export class RingChanges {
     const { self, runtime } = this.#deps.parts;
     const came = ring.datacenters.size - before.datacenters.size;
     if (came !== 0) runtime.probe?.(came > 0 ? 'datacenter-came' : 'datacenter-went');
+    if (before.home?.former !== undefined && ring.home?.former === undefined) runtime.probe?.('home-moved');
     this.#changedAtMs = now;
     this.#lookAtMs = now;
     this.#waitsFor = [];
@@ -353,12 +354,13 @@ export class RingChanges {
     const { ring } = placement;
     const standing = ring.standings.get(placement.datacenter ?? '');
     const isNewHere = standing === 'filling' && copies.areInSync(0, SLOT_MAX);
-    const filled = isNewHere ? [{ from: 0, to: SLOT_MAX }] : [];
+    const hasTakenOver = isHomeMoving(ring) && slotsDecidedBy(ring, self).every(isEnrolled);
+    const filled = isNewHere || hasTakenOver ? [{ from: 0, to: SLOT_MAX }] : [];
     for (const { from, to, row, move } of ring.runs()) {
       if (move === undefined || !(move.phase === 'filling' ? move.row : row).includes(self)) continue;
       const isCompared =
         move.phase === 'filling' && row.includes(self) ? currentSlots.comparedInRunOf(from) : undefined;
-      const isDecider = decidersOf(ring, from, self).includes(self);
+      const isDecider = decidersOf(ring, from).includes(self);
       for (let slot = from; slot <= to; slot++) {
         if (
           move.phase === 'leaving'
@@ -434,7 +436,8 @@ export class RingChanges {
     const { reachable, parts } = this.#deps;
     const { ring } = parts.placement;
     const cores = Math.min(1, parts.runtime.cpu?.limitCores() ?? 1);
-    this.#lookAtMs = now + (ring.change?.state === 'moving' ? LOOK_EVERY_MS / cores : IDLE_LOOK_EVERY_MS);
+    this.#lookAtMs =
+      now + (ring.change?.state === 'moving' || isHomeMoving(ring) ? LOOK_EVERY_MS / cores : IDLE_LOOK_EVERY_MS);
     for (const { id } of ring.members) if (id !== parts.self && reachable(id)) this.#sendRing(id, undefined);
   }
 
@@ -454,7 +457,7 @@ export class RingChanges {
     } catch (error) {
       return end(error as Error);
     }
-    this.#propose(next.encode(), now, (problem) => {
+    this.#propose(this.encodeNext(next), now, (problem) => {
       if (problem === undefined) end(undefined);
       else if (runtime.clock.monotonicMs() >= wanted.untilMs) end(new Error(problem));
     });
@@ -465,15 +468,32 @@ export class RingChanges {
     this.#isNews = false;
     const { ring } = this.#deps.parts.placement;
     const news = this.#news(ring, now);
-    if (news.size > 0) return this.#propose(noteNews(ring, news).encode(), now);
+    if (news.size > 0) return this.#propose(this.encodeNext(noteNews(ring, news)), now);
     // Some members accepted this ring, and its proposer was lost before all had heard of it.
     const { unfinished } = this.#decision;
     if (unfinished !== undefined && now - this.#changedAtMs >= UNFINISHED_MS) return this.#propose(unfinished, now);
+    if (isHomeMoving(ring)) return this.#settleHome(ring, now);
     const absent = this.#absentNewcomers(ring, now);
     const step = nextStep(ring, this.#progress(ring), absent.length > 0 ? 0 : SLOTS_AT_ONCE);
     this.#waitsFor = [...new Set([...step.waitsFor, ...absent])].sort();
     if ((step.waitsFor.length > 0 && now < this.#changedAtMs + STEP_WAIT_MS) || step.next === undefined) return;
-    this.#propose(step.next.encode(), now);
+    this.#propose(this.encodeNext(step.next), now);
+  }
+
+  /** Ends the move of the home once none of its deciders needs the former home. */
+  #settleHome(ring: Ring, now: Millis): void {
+    const progress = this.#progress(ring);
+    this.#waitsFor = ring.members
+      .filter(({ datacenter, isLost }) => datacenter === ring.home?.name && isLost !== true)
+      .flatMap(({ id }) => (progress.isFilled(id, 0, SLOT_MAX) ? [] : id));
+    if (this.#waitsFor.length === 0) this.#propose(this.encodeNext(settleHome(ring)), now);
+  }
+
+  /** Every new ring passes here, so that no change moves the home by accident. Older releases cannot read a named home. */
+  encodeNext(next: Ring): Uint8Array {
+    const { placement, hasExactDecisions } = this.#deps.parts;
+    const mayName = hasExactDecisions() || placement.ring.namedHome !== undefined;
+    return (mayName ? keepHome(placement.ring, next) : next).encode();
   }
 
   /** A slot that moves takes writes only with a quorum of its next owners, too. So none begins to move before each newcomer can be written to. */
@@ -581,4 +601,9 @@ export class RingChanges {
       );
     });
   }
+}
+
+/** The loss of a member can start a change while the home moves. The move then ends after that change. */
+function isHomeMoving({ home, change }: Ring): boolean {
+  return home?.former !== undefined && change === undefined;
 }

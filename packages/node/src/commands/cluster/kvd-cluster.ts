@@ -3,6 +3,7 @@
  *
  *   JOIN LEAVE REPLACE WEIGHT ZONE   stage what is wanted, at all members
  *   DATACENTER                       names the one that all members are in
+ *   HOME                             moves the decisions to another data centre
  *   PLAN                             what it would mean
  *   COMMIT, then PAUSE RESUME ABORT  begin it, and steer it
  *   THROTTLE                         limits the rate of transfers
@@ -22,6 +23,7 @@ import {
   isZoneName,
   loseMember,
   type Member,
+  moveHome,
   nameDatacenter,
   nextStep,
   pauseChange,
@@ -51,6 +53,7 @@ import {
   type NodeServices,
 } from '../../database/database.ts';
 import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/handshake/protocol-version.ts';
+import type { Feature } from '../../peers/member-versions.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
 import { container, family } from '../spec-builders.ts';
 import { shardsReply } from './cluster.ts';
@@ -98,7 +101,13 @@ function wanted(ring: Ring): readonly Member[] {
 }
 
 function stage(call: Call, edit: (members: readonly Member[], ring: Ring) => readonly Member[]): void {
-  change(call, (ring) => stageMembers(ring, edit(wanted(ring), ring)));
+  change(call, (ring) => {
+    const next = stageMembers(ring, edit(wanted(ring), ring));
+    if (ring.home === undefined || next.standings.get(ring.home.name) !== 'dropped') return next;
+    throw new Error(
+      `${ring.home.name} is the home, which makes the decisions: move it first with kvctl cluster home NAME, or if its members are gone for good, declare each one lost`,
+    );
+  });
 }
 
 function noMember(id: string, members: readonly Member[]): Error {
@@ -218,6 +227,27 @@ function name(call: Call): void {
   const datacenter = textAt(call, 2);
   if (!isDatacenterName(datacenter)) return call.reply(NO_DATACENTER);
   change(call, (ring) => nameDatacenter(ring, datacenter));
+}
+
+const HOME_FEATURE: Feature = { name: 'a home data centre', version: 9 };
+
+/** Refuses while a member of either home is away, because its slots could not decide until it is back. */
+function home(call: Call): void {
+  const { services } = call;
+  const datacenter = textAt(call, 2);
+  const refusal = services.versions.refusalOf(HOME_FEATURE);
+  if (refusal !== undefined) return call.reply(failure(refusal));
+  if (!isDatacenterName(datacenter)) return call.reply(NO_DATACENTER);
+  change(call, (ring) => {
+    const next = moveHome(ring, datacenter);
+    const away = ring.members
+      .filter((member) => member.datacenter === datacenter || member.datacenter === ring.home?.name)
+      .flatMap(({ id, isLost }) => (isLost === true || isReachable(services, id) ? [] : id));
+    if (away.length === 0) return next;
+    throw new Error(
+      `the move needs all members of both data centres, and ${away.join(', ')} cannot be reached: start each, or if it is gone for good, run kvctl cluster lost`,
+    );
+  });
 }
 
 /** The new member takes the weight of the old one, and also its data centre and zone unless it names its own. */
@@ -342,6 +372,8 @@ function stateOf(services: NodeServices): object {
   return {
     epoch: ring.epoch,
     replicas: ring.replicas,
+    home: ring.datacenters.size > 1 ? ring.home?.name : undefined,
+    formerHome: ring.home?.former,
     slotsSharingNode: slotsSharingNode(ring) || undefined,
     movingShards: movingShards(services) || undefined,
     mibPerSecond: lastingLimit(services.keyspaces()) || undefined,
@@ -459,6 +491,7 @@ export const KVD_CLUSTER_COMMAND: CommandSpec = container('kvd.cluster', [
   admin('commit', 2, commit),
   admin('datacenter', 3, name),
   admin('force', -2, force),
+  admin('home', 3, home),
   admin('join', 3, join),
   admin('leave', -3, leave),
   admin('lost', 3, lose),

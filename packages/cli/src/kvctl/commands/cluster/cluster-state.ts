@@ -27,6 +27,10 @@ export const STANDINGS = {
 export interface ClusterState {
   readonly epoch: number;
   readonly replicas: number;
+  /** The data centre that makes the decisions. Absent unless there are several. */
+  readonly home?: string;
+  /** The home before it, while the home moves. */
+  readonly formerHome?: string;
   /** Slots with two copies on the cores of one node. Absent if there are none. */
   readonly slotsSharingNode?: number;
   /** Shards of consistent databases that lack their planned voters, also after a change. Absent if there are none. */
@@ -59,6 +63,16 @@ export interface ClusterState {
 
 export async function clusterStateOf(connection: Connection): Promise<ClusterState> {
   return parseJson(await connection.command('KVD.CLUSTER', 'STATUS')) as ClusterState;
+}
+
+/** No line unless there are several data centres. */
+export function homeLines({ home, formerHome }: Pick<ClusterState, 'home' | 'formerHome'>): readonly string[] {
+  if (home === undefined) return [];
+  return [
+    formerHome === undefined
+      ? `the home data centre is ${home}`
+      : `the home data centre is moving from ${formerHome} to ${home}`,
+  ];
 }
 
 export function movingShardsLine(count: number): string {

@@ -14,7 +14,14 @@ import { givingWayClause, type MemberStats, quickStats, totalTransfer, transferC
 import { roughly, warmUpLine } from '../../problems.ts';
 import { parseJson } from '../../replies.ts';
 import { runAdvise } from './advise.ts';
-import { type ClusterState, clusterStateOf, type MemberOfRing, movingShardsLine, STANDINGS } from './cluster-state.ts';
+import {
+  type ClusterState,
+  clusterStateOf,
+  homeLines,
+  type MemberOfRing,
+  movingShardsLine,
+  STANDINGS,
+} from './cluster-state.ts';
 import { percentOfSlots, SLOTS } from './ring.ts';
 import { runSafeToStop } from './safe-to-stop.ts';
 
@@ -34,6 +41,7 @@ const ACTIONS = {
   join: [1, 64, 'the names of nodes that ask to join'],
   leave: [1, 64, 'the names of the members that are to leave'],
   datacenter: [1, 1, 'the name of the data centre that all members are in'],
+  home: [1, 1, 'the data centre that is to make the decisions'],
   replace: [2, 2, 'a member, and the node that takes its place'],
   weight: [2, 2, 'a member, and its share of the data relative to the others'],
   zone: [2, 2, 'a member, and its zone'],
@@ -100,6 +108,7 @@ export function addCluster({ add, run, environment }: KvctlBuilder): void {
     'kvctl cluster commit && kvctl cluster watch',
     'kvctl cluster throttle 50             # at most 50 MiB per second and node, for moves, rebuilds and backups',
     'kvctl cluster pace fast               # moves and rebuilds no longer give way to clients; gentle undoes it',
+    'kvctl cluster home us                 # locks, counters and queues are decided in the data centre us',
     'kvctl cluster safe-to-stop node-2     # exit code 0 if no key would lose its quorum, else 1',
     'kvctl cluster lost node-3             # its machine is gone for good',
     'kvctl cluster force                   # half of the members are gone for good: preview continuing without them',
@@ -189,8 +198,18 @@ export function describe(state: ClusterState): readonly string[] {
   const pace = state.pace === 'fast' ? ['transfers do not give way to clients, until: kvctl cluster pace gentle'] : [];
   const shards = state.movingShards === undefined ? [] : [movingShardsLine(state.movingShards)];
   const progress =
-    change === undefined && shards.length > 0 ? ['  next: kvctl cluster watch'] : describeChange(members, change);
-  return [...formatSparseTable(heading, rows), ...asking, ...throttle, ...pace, ...shards, ...progress];
+    change === undefined && (shards.length > 0 || state.formerHome !== undefined)
+      ? ['  next: kvctl cluster watch']
+      : describeChange(members, change);
+  return [
+    ...formatSparseTable(heading, rows),
+    ...homeLines(state),
+    ...asking,
+    ...throttle,
+    ...pace,
+    ...shards,
+    ...progress,
+  ];
 }
 
 function describeChange(members: readonly MemberOfRing[], change: ClusterState['change']): readonly string[] {
@@ -317,6 +336,7 @@ async function watch(context: CommandContext, target: ConnectionTarget): Promise
       movingShards === 0
         ? []
         : [shardsLine({ moved: mostShards - movingShards, all: mostShards, elapsedMs: Date.now() - beganMs })];
+    if (state.formerHome !== undefined) parts.push(...homeLines(state));
     const members = await membersOf(context.connection);
     const warmUps = members.flatMap((member) => (member.reachable === false ? [] : (warmUpLine(member) ?? [])));
     if (change === undefined && parts.length + warmUps.length === 0) {

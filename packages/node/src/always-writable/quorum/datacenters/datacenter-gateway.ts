@@ -21,6 +21,8 @@ export class DatacenterGateway {
   readonly #deps: StageDependencies;
   readonly #router: CoordinatorRouter;
   readonly #reads: ReadRouter;
+  /** For each message whose records are being merged, those who wait for its end. */
+  readonly #merging = new Set<(() => void)[]>();
 
   constructor(deps: StageDependencies, writes: CoordinatorRouter, reads: ReadRouter) {
     this.#deps = deps;
@@ -50,18 +52,30 @@ export class DatacenterGateway {
     let open = records.length;
     if (open === 0) return answer();
     const { scheduler } = this.#deps;
+    const waiting: (() => void)[] = [];
+    this.#merging.add(waiting);
     let next = 0;
     const go = (): void => {
       while (next < records.length) {
         const record = records[next++] as (typeof records)[number];
         this.merge(record, mode, (outcome) => {
           if (outcome.status !== 'ok') refused.set(record.item, refusalOf(outcome));
-          if (--open === 0) answer();
+          if (--open > 0) return;
+          answer();
+          this.#merging.delete(waiting);
+          for (const resume of waiting) resume();
         });
         if (scheduler.isSpent && next < records.length) return scheduler.later(go);
       }
     };
     go();
+  }
+
+  /** Calls `done` once the messages that have arrived are merged. Until then, a collection's header may be ahead of its elements. */
+  afterArrived(done: () => void): void {
+    let open = this.#merging.size;
+    if (open === 0) return done();
+    for (const waiting of this.#merging) waiting.push(() => --open === 0 && done());
   }
 
   /**

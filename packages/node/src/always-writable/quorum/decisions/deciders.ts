@@ -2,8 +2,8 @@
 import { decodeBundle } from '@kvd/replication';
 import type { StableTime } from '../../../cluster/replicas/stable-time.ts';
 import type { WriteBatch } from '@kvd/lsm';
-import { LEFT_SLOTS, type ReplicaStore } from '@kvd/replication';
-import { type DecideMessage, decisions, firstAddressOf, SlotPulls } from '@kvd/replication/internal';
+import type { ReplicaStore } from '@kvd/replication';
+import { type DecideMessage, decisions, FETCHED_SLOTS, firstAddressOf, SlotPulls } from '@kvd/replication/internal';
 import { SLOT_COUNT } from '@kvd/ring';
 import type { RingChanges } from '../../../cluster/consensus/ring-changes.ts';
 import { decidersOf, isGone, slotsToEnrol, sourcesOf } from '../../../cluster/deciders.ts';
@@ -93,7 +93,7 @@ export class Deciders {
       ...context,
       leafOf: (slot) => this.#leafOf(slot),
       pull: (peer, slot, done) => {
-        const group = placement.remoteDatacenterOf(peer) === undefined ? placement.ring.replicas : LEFT_SLOTS;
+        const group = placement.remoteDatacenterOf(peer) === undefined ? placement.ring.replicas : FETCHED_SLOTS;
         this.pulls.pull({ peer, slot, group }, now(), (isMerged) => run(() => done(isMerged)));
       },
       onProgress: (slot) => listener.wake(slot),
@@ -161,25 +161,30 @@ export class Deciders {
   /** The slot's other deciders. Undefined if this node is none. */
   partnersOf(slot: number): readonly string[] | undefined {
     const { placement, self } = this.#deps;
-    const all = decidersOf(placement.ring, slot, self);
+    const all = decidersOf(placement.ring, slot);
     if (!all.includes(self)) return undefined;
     return this.#partners.getOrInsertComputed(all, () => all.filter((id) => id !== self));
   }
 
-  /** Whether this node is the slot's only decider, so that its ordinary writes are exact. */
+  /**
+   * Whether this node is the slot's only decider, so that its ordinary writes are exact. Beside other
+   * data centres it keeps a chain all the same, which the next home merges.
+   */
   isAlone(slot: number): boolean {
-    const { replica } = this.#deps;
+    const { replica, placement } = this.#deps;
+    if (placement.ring.datacenters.size > 1) return false;
     return this.partnersOf(slot)?.length === 0 && replica.decisions.isEnrolled(slot) && !this.decider.isBusy(slot);
   }
 
   /** Why this node cannot propose in the slot now. */
   refusalOf(slot: number): Refusal | undefined {
-    const { self, status, replica } = this.#deps;
+    const { self, status, replica, placement } = this.#deps;
     const partners = this.partnersOf(slot);
-    if (partners === undefined || partners.length === 0) return OTHER_RING;
-    if (!partners.some((node) => status.reachable(node))) return withoutMajority([self, ...partners], [self]);
+    if (partners === undefined || (partners.length === 0 && placement.ring.datacenters.size < 2)) return OTHER_RING;
+    if (partners.length > 0 && !partners.some((node) => status.reachable(node)))
+      return withoutMajority([self, ...partners], [self]);
     if (replica.decisions.isEnrolled(slot)) return undefined;
-    const absent = sourcesOf(this.#deps.placement.ring, slot, self)?.filter((node) => !status.reachable(node)) ?? [];
+    const absent = sourcesOf(placement.ring, slot, self)?.filter((node) => !status.reachable(node)) ?? [];
     const until =
       absent.length === 0 ? 'it has compared the slot with the others' : `it has heard from ${absent.join(' and ')}`;
     return failed('filling', `${self} has new data for the slot, and cannot decide until ${until}; nothing was done`);

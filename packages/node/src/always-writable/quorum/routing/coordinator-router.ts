@@ -93,7 +93,7 @@ export class CoordinatorRouter {
     if (refusal !== undefined) return this.#refuse(write, refusal);
     // With W above 1, the second node refuses a generation that a flush has ended.
     if (consistency.w <= 1 && spread.mayHaveMissedFlush()) return this.#refuse(write, UNSURE_AND_ALONE);
-    const route = routes.of(write.slot, consistency.n);
+    const route = routes.of(write.slot, write.forHome?.copies ?? consistency.n);
     const needsOwner = consistency.mode === 'strict' || (operation.type !== 'put' && !this.#mayFallBack(write, route));
     const usual = write.isDecision ? route.deciders : needsOwner ? route.owners : route.ownersOrFallbacks;
     const at = write.options?.at;
@@ -163,8 +163,16 @@ export class CoordinatorRouter {
     this.#deadlines.schedule(now + patience, stream);
     this.#forwarded += writes.length;
     const message = { kind: 'forward-batch', stream, header, consistency, writes } as const;
-    const held = isReadOnly(first.operation) ? writes.map((read) => voteFor(deps, read)) : undefined;
+    const held = this.#heldFor(node, writes);
     deps.send(node, held?.some(Boolean) ? { ...message, held } : message);
+  }
+
+  /** By request, what this side holds of its keys. */
+  #heldFor(node: string, writes: readonly Routed[]): readonly (Uint8Array | undefined)[] | undefined {
+    const deps = this.#deps;
+    if (deps.placement.remoteDatacenterOf(node) !== undefined)
+      return writes.map((write) => (write.failover?.write ?? write).forHome?.held);
+    return isReadOnly((writes[0] as Routed).operation) ? writes.map((read) => voteFor(deps, read)) : undefined;
   }
 
   receive(from: string, { stream, outcomes, isLast }: ForwardBatchReplyMessage): void {

@@ -74,13 +74,13 @@ export class Routes {
     const freshness = this.freshnessOf(slot);
     const suspects = currentSlots.suspects(slot);
     const portion = this.#status.slow.isAnyCeding ? portionOf(slot) : 0;
-    const name = `${ring.run(slot).from} ${portion} ${n} ${freshness} ${suspects}`;
+    const name = `${placement.ring.run(slot).from} ${portion} ${n} ${freshness} ${suspects}`;
     const known = this.#planned.get(name);
     if (known !== undefined) return known;
     const reachable = (node: string): boolean => this.#status.reachable(node);
     const isRebuilding = (node: string): boolean => this.#status.isKnownToRebuild(node);
     const isSlow = (node: string): boolean => this.#status.isPassedOver(node, slot);
-    const deciders = decidersOf(placement.ring, slot, self);
+    const deciders = decidersOf(placement.ring, slot);
     const planned = planRoute({ self, ring, slot, n, deciders, freshness, suspects, reachable, isRebuilding, isSlow });
     const route = { ...planned, writes: this.#share(planned.writes), reads: this.#share(planned.reads) };
     this.#planned.set(name, route);

@@ -1,0 +1,184 @@
+/**
+ * The coordinator's part of a request from another data centre: a decision (home-requests.ts), or a question that follows
+ * from one. Its client reads its own writes in both directions.
+ *
+ *   wait until the local copy has what that data centre holds of the keys ─► decide ─► wait until it has the decision ─► reply
+ *
+ * Usually the records are on their way already. If they are not, the slot is fetched from the owners there.
+ */
+import {
+  type Consistency,
+  decodeRecordContext,
+  type ForwardBatchMessage,
+  type ForwardedWrite,
+  type RequestHeader,
+  slotOfAddress,
+  VersionVector,
+  type WriteOutcome,
+} from '@kvd/replication';
+import { ByteReader, FETCHED_SLOTS } from '@kvd/replication/internal';
+import { decidersOf } from '../../../cluster/deciders.ts';
+import { fitted } from '../../../cluster/keyspaces/consistency.ts';
+import { isCurrent } from '../../replica/records/known-address.ts';
+import { failed, NOT_UNDERSTOOD, type Refusal } from '../../requests/refusals.ts';
+import { isReadOnly, type Origin, type Received } from '../../requests/stages.ts';
+import { afterWait } from '../../retries/request-ids.ts';
+import type { Coordination } from '../coordination.ts';
+import type { StageDependencies } from '../stage.ts';
+import type { DatacenterGateway } from './datacenter-gateway.ts';
+import { keysOfRequest } from './home-requests.ts';
+
+/** The local copy is looked at again after this time, and then after twice as long each time. */
+const POLL_MS = { first: 2, max: 32 };
+/** Records that have not arrived within this time are fetched. */
+const FETCH_AFTER_MS = 100;
+/** The most slots that are fetched at a time. */
+const FETCHES_MAX = 8;
+/** The shares of a request's time after which it is refused, and after which its reply waits no longer. */
+const SHARES = { before: 0.6, after: 0.7 };
+
+export interface RemoteRequestsDependencies extends StageDependencies {
+  readonly gateway: DatacenterGateway;
+  readonly local: Coordination;
+}
+
+/** A key, and what the entry node's data centre has seen of it. */
+type Held = readonly [address: Uint8Array, context: VersionVector];
+
+interface RemoteRequest {
+  readonly datacenter: string;
+  readonly header: RequestHeader;
+  readonly write: ForwardedWrite;
+  /** Its index in the origin's batch. */
+  readonly item: number;
+  readonly origin: Origin;
+  readonly receivedMs: number;
+  /** The keys of which the local copy lacks writes. */
+  lacking: readonly Held[];
+  /** The owners there that were asked for the slot, and how many of them were merged. */
+  readonly fetched: { readonly from: string[]; merged: number };
+}
+
+export class RemoteRequests {
+  readonly #deps: RemoteRequestsDependencies;
+  /** The slots that are being fetched. */
+  readonly #fetching = new Set<number>();
+
+  constructor(dependencies: RemoteRequestsDependencies) {
+    this.#deps = dependencies;
+  }
+
+  /** The origin gets one answer for each request. Call it within an event. */
+  coordinate(datacenter: string, { header, writes, held }: ForwardBatchMessage, origin: Origin): void {
+    const receivedMs = this.#deps.now();
+    for (const [item, write] of writes.entries()) {
+      const fetched = { from: [], merged: 0 };
+      const request: RemoteRequest = { datacenter, header, write, item, origin, receivedMs, lacking: [], fetched };
+      try {
+        request.lacking = heldOf(write, held?.[item]);
+      } catch {
+        this.#refuse(request, NOT_UNDERSTOOD);
+        continue;
+      }
+      this.#awaitRecords(request, POLL_MS.first);
+    }
+  }
+
+  #awaitRecords(request: RemoteRequest, pollMs: number): void {
+    const { self, placement, keyspaces, gateway, runtime, run, now } = this.#deps;
+    const { datacenter, header, write, fetched } = request;
+    const slot = slotOfAddress(write.address);
+    const refusal = this.#deps.refusal();
+    if (refusal !== undefined) return this.#refuse(request, refusal);
+    // The coordination refuses these, and tells the entry node what it has missed.
+    if (!decidersOf(placement.ring, slot).includes(self) || !isCurrent(write.address, keyspaces))
+      return this.#start(request);
+    request.lacking = request.lacking.filter((held) => !this.#has(held));
+    const owners = placement.ring.datacenters.get(datacenter)?.row(slot) ?? [];
+    // A context may also name writes whose tombstones are collected. A majority of the owners has all that still count.
+    if (request.lacking.length === 0 || 2 * fetched.merged > owners.length)
+      return gateway.afterArrived(() => run(() => this.#start(request)));
+    const waitedMs = now() - request.receivedMs;
+    if (waitedMs >= SHARES.before * header.remainingMs) {
+      const why = `earlier writes to the key have not reached the home from ${datacenter} in time; nothing was done`;
+      return this.#refuse(request, failed('quorum', why));
+    }
+    if (waitedMs >= FETCH_AFTER_MS) this.#fetch(slot, owners, fetched);
+    runtime.timers.set(pollMs, () => run(() => this.#awaitRecords(request, Math.min(2 * pollMs, POLL_MS.max))));
+  }
+
+  /** True also if the record is unreadable. The request itself reports that. */
+  #has([address, context]: Held): boolean {
+    try {
+      const record = this.#deps.replica.store.read(address, undefined, 'outline');
+      return record !== undefined && decodeRecordContext(record).includes(context);
+    } catch {
+      return true;
+    }
+  }
+
+  #fetch(slot: number, owners: readonly string[], fetched: RemoteRequest['fetched']): void {
+    const { status, local, runtime, now } = this.#deps;
+    const peer = owners.find((owner) => status.reachable(owner) && !fetched.from.includes(owner));
+    if (peer === undefined || this.#fetching.has(slot) || this.#fetching.size >= FETCHES_MAX) return;
+    runtime.probe?.('slot-fetched-for-remote-decision');
+    fetched.from.push(peer);
+    this.#fetching.add(slot);
+    local.writes.decisions.deciders.pulls.pull({ peer, slot, group: FETCHED_SLOTS }, now(), (isMerged) => {
+      this.#fetching.delete(slot);
+      if (isMerged) fetched.merged++;
+    });
+  }
+
+  #start(request: RemoteRequest): void {
+    const { header, write, origin, receivedMs } = request;
+    const answer: Origin['answer'] = (received, outcome) => this.#answer(request, received, outcome);
+    const here: Origin = { ...origin, consistency: this.#consistencyHere(request), votes: undefined, answer };
+    this.#deps.local.coordinate(afterWait(header, this.#deps.now() - receivedMs), [write], here);
+  }
+
+  /** The entry node has counted the copies of its own data centre. If this one keeps another number, a majority answers. */
+  #consistencyHere({ origin: { consistency }, write }: RemoteRequest): Consistency {
+    const { gateway, placement } = this.#deps;
+    const n = Math.max(1, gateway.copiesOf(placement.datacenter ?? '', write.address));
+    if (n === consistency.n || isReadOnly(write.operation)) return fitted(consistency, n);
+    const majority = Math.floor(n / 2) + 1;
+    const [r, w] = [Math.max(consistency.r, majority), Math.max(consistency.w, majority)];
+    return fitted({ ...consistency, n: Math.max(n, consistency.n), r, w }, n);
+  }
+
+  /** A decision holds even if the entry node's data centre does not get it in time. */
+  #answer(request: RemoteRequest, received: Received, outcome: WriteOutcome): void {
+    const { across, runtime, run, now } = this.#deps;
+    const { datacenter, header, item, origin, receivedMs } = request;
+    const reply = (): void => origin.answer({ ...received, item }, outcome);
+    if (outcome.status !== 'ok' || !received.isDecision) return reply();
+    let isOver = false;
+    const once = (): void => {
+      if (isOver) return;
+      isOver = true;
+      runtime.timers.clear(timer);
+      run(reply);
+    };
+    const timer = runtime.timers.set(Math.max(0, receivedMs + SHARES.after * header.remainingMs - now()), once);
+    across.writes.afterWrites(datacenter, received.address, once);
+  }
+
+  #refuse({ write, item, origin }: RemoteRequest, refusal: Refusal): void {
+    const { n, address, operation, sending } = write;
+    const received: Received = {
+      ...{ origin, item, n, address, operation, sending, slot: slotOfAddress(address) },
+      ...{ consistency: origin.consistency, isDecision: false, status: 'answered', remoteStream: 0 },
+    };
+    origin.answer(received, refusal);
+  }
+}
+
+/** Leaves out the keys of which nothing is held. Throws if the contexts do not match the keys. */
+function heldOf(write: ForwardedWrite, contexts: Uint8Array | undefined): readonly Held[] {
+  if (contexts === undefined || isReadOnly(write.operation)) return [];
+  const reader = new ByteReader(contexts, 'REPLICATION_BAD_CONTEXT');
+  const held = keysOfRequest(write).map((address) => [address, VersionVector.read(reader)] as const);
+  reader.end();
+  return held.filter(([, context]) => !context.isEmpty);
+}
