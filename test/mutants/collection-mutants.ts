@@ -81,7 +81,7 @@ export const SEEDED_COLLECTION_MUTANTS: readonly Mutant[] = [
       // Requests of one turn share a batch, which would hide the bug.
       {
         file: 'packages/node/src/always-writable/driver/entry.ts',
-        find: '    router.route(request);',
+        find: '    else router.route(request);',
         replace:
           'this.#parts.runtime.timers.set(this.#parts.runtime.random.uint32() % 4, () => router.route(request));',
       },

@@ -49,4 +49,37 @@ export const DATACENTER_MUTANTS: readonly TestMutant[] = [
     test: 'test/simulation/scenarios/cluster/datacenters.slow.test.ts',
     only: 'by hints',
   },
+  {
+    name: 'decision-overtakes-writes',
+    bug: 'DC: the home decides without the earlier writes of the client',
+    edits: [
+      {
+        file: 'packages/node/src/always-writable/quorum/datacenters/remote-requests.ts',
+        find: '(held) => !this.#has(held)',
+        replace: '() => false',
+      },
+    ],
+    test: 'test/simulation/scenarios/cluster/home.medium.test.ts',
+    only: 'as hints',
+  },
+  {
+    name: 'decision-answered-too-early',
+    bug: 'DC: the home replies before the data centre of the client has the decision',
+    edits: [
+      {
+        file: 'packages/node/src/always-writable/quorum/datacenters/remote-requests.ts',
+        find: 'across.writes.afterWrites(datacenter, received.address, once);',
+        replace: 'once();',
+      },
+    ],
+    test: 'test/simulation/scenarios/cluster/home.medium.test.ts',
+    only: 'reads its own writes',
+  },
+  {
+    name: 'former-home-not-merged',
+    bug: 'DC: a new home decides without the last decisions of the former one',
+    edits: [{ file: 'packages/node/src/cluster/deciders.ts', find: ', ...former]);', replace: ']);' }],
+    test: 'test/simulation/scenarios/cluster/home.medium.test.ts',
+    only: 'there and back',
+  },
 ];

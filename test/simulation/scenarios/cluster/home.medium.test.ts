@@ -161,7 +161,7 @@ test('a keyspace with local decisions shows that, keeps it with a preset, and de
     'KVD.KEYSPACE SET PREFIX o{t} DECISIONS local',
     'KVD.KEYSPACE SET PREFIX o{t} PRESET local-quorum',
   );
-  expect(await say(eu[0], 'KVD.KEYSPACE LIST')).toMatch(/decisions,local/);
+  expect(await say(eu[0], 'KVD.KEYSPACE LIST')).toMatch(/"decisions",.{0,30}local/);
   scenario.cut(eu, us);
   await scenario.wait(5000);
   expect(await say(us[0], 'INCR o{t}n')).toBe('1');
