@@ -83,7 +83,7 @@ export const SEEDED_COLLECTION_MUTANTS: readonly Mutant[] = [
         file: 'packages/node/src/always-writable/driver/entry.ts',
         find: '    else router.route(request);',
         replace:
-          'this.#parts.runtime.timers.set(this.#parts.runtime.random.uint32() % 4, () => router.route(request));',
+          '    else this.#parts.runtime.timers.set(this.#parts.runtime.random.uint32() % 4, () => router.route(request));',
       },
     ],
     foundBy: ['I38'],

@@ -25,6 +25,7 @@ async function both(type: string, lines: readonly (readonly [string, string] | '
     Machine,
     Machine,
   ];
+  await scenario.send(one, 'KVD.KEYSPACE', 'SET', 'DEFAULT', 'DECISIONS', 'local');
   const key = `u${type}`;
   const run = async (machine: Machine, words: string): Promise<void> => {
     if (words === '') return;

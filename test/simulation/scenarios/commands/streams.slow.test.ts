@@ -20,7 +20,7 @@ function plain(reply: unknown): unknown {
 }
 
 async function send(machine: Machine, line: string): Promise<unknown> {
-  const reply = await scenario.send(machine, 'KVD.WITH', 'R', '1', 'W', '1', ...line.split(' '));
+  const reply = await scenario.send(machine, 'KVD.WITH', 'R', '1', 'W', '1', 'DECISIONS', 'local', ...line.split(' '));
   if (typeof reply === 'object' && reply !== null && 'text' in reply)
     expect(reply, line).toMatchObject({ kind: 'simple' });
   return plain(reply);
