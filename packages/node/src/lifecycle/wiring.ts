@@ -217,7 +217,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   running.clusterState = clusterState;
   const received = () => running.quorum?.machines.repair.antiEntropy.counters.recordsReceived ?? 0;
   const changed = () => void reportHealth(running);
-  running.rebuildWatch = new RebuildWatch({ copies, runtime, received, changed });
+  const isEnrolling = () => running.quorum?.machines.decisions.deciders.isRecovering === true;
+  running.rebuildWatch = new RebuildWatch({ copies, runtime, received, isEnrolling, changed });
   hints.load();
   const rules = new RecordRules(keyspaces);
   const openReads = new OpenReads<OpenRead>(runtime);

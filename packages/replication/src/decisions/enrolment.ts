@@ -98,6 +98,14 @@ export class Enrolment {
     this.retry(now);
   }
 
+  /** Whether this node is a decider of some slot in which it has lost its votes, and is not enrolled again. */
+  get isRecovering(): boolean {
+    const { unenrolled, sourcesOf } = this.#deps;
+    let slot = unenrolled.indexOf(UNENROLLED.lostVotes);
+    while (slot >= 0 && sourcesOf(slot) === undefined) slot = unenrolled.indexOf(UNENROLLED.lostVotes, slot + 1);
+    return slot >= 0;
+  }
+
   /** Asks again wherever an answer is missing. Call it when a connection is new. */
   retry(now: Millis): void {
     const attempt = this.#attempt;

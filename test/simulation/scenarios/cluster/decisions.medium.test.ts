@@ -146,7 +146,7 @@ test('a new disk votes only after it has merged both other deciders', async () =
   await scenario.wait(20_000);
   expect(await say(owners[2], 'SET o{t}lock second NX')).toMatch(/nothing was done/);
   await scenario.restart(owners[0]);
-  await scenario.heal();
+  await scenario.until(() => owners[0].node.services.members().every(({ health }) => health === 'OK'));
   scenario.kill(owners[0]);
   await scenario.wait(4000);
   expect(await say(owners[2], 'SET o{t}lock second NX')).toBe('null');

@@ -4,7 +4,7 @@
  *
  *   FILLING 34% 40s   copies here lack data: another node must not be stopped. The seconds are left out while they are unknown
  *   FILLING 34% 40s corrupt 12-14   since data in these slots were corrupt
- *   COMPARING         copies here may lack the last writes before an unclean end: over within seconds
+ *   COMPARING         copies here may lack the last writes before an unclean end, or the last decisions: over within seconds
  *   WARMING 12s       the node has started in a busy cluster, and warms up for about this much longer
  */
 import type { SlotsOfRun } from '@kvd/replication';
@@ -22,6 +22,8 @@ export interface RebuildWatchDependencies {
   readonly runtime: Pick<Runtime, 'clock' | 'timers' | 'log'>;
   /** Records that comparing with others has brought, since the start. */
   readonly received: () => number;
+  /** Whether this node has lost its votes on decisions, and has yet to merge the other deciders. */
+  readonly isEnrolling: () => boolean;
   /** What `health` says may have changed. */
   readonly changed: () => void;
 }
@@ -55,7 +57,7 @@ export class RebuildWatch {
   /** `undefined`: all copies are in sync. `damaged`: the slots where corruption was found that is not healed yet. */
   health(damaged: readonly SlotsOfRun[] = []): string | undefined {
     const { left, missing, share } = this.#deps.copies.progress;
-    if (left === 0) return undefined;
+    if (left === 0 && !this.#deps.isEnrolling()) return undefined;
     if (missing === 0) return 'COMPARING';
     const seconds = this.#secondsLeft(share);
     const time = seconds === undefined ? '' : ` ${seconds}s`;
@@ -86,7 +88,7 @@ export class RebuildWatch {
     if (this.#beganMs !== undefined) this.#logProgress(missing, now - this.#beganMs);
     if (missing === 0) this.#beganMs = undefined;
     changed();
-    if (left > 0) this.#next.after(LOOK_EVERY_MS);
+    if (left > 0 || this.#deps.isEnrolling()) this.#next.after(LOOK_EVERY_MS);
   }
 
   /** Logs nothing until another node has sent missing data. In a new cluster none does, and no warning is needed. */

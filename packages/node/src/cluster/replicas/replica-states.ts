@@ -32,6 +32,8 @@ const FETCHED = 4;
 
 // On disk.
 const KEY = localKey(FAMILY.nodeState, Buffer.from('copies'));
+/** The slots in which this node may not vote on decisions. Without this key, they are those of the missing copies. */
+export const UNENROLLED_KEY = localKey(FAMILY.nodeState, Buffer.from('decisions/unenrolled'));
 const FORMAT = 1;
 const RUN_BYTES = 5;
 
@@ -44,6 +46,7 @@ export type Loss = 'nothing' | 'doubtful' | 'missing';
 /** The states as the next start will find them, in the batch of what makes them so. */
 export function noteLoss(engine: Engine, loss: Loss, batch: WriteBatch): void {
   if (loss !== 'nothing') batch.put(KEY, encodeStates(statesAfter(engine, loss)));
+  if (loss === 'missing') batch.delete(UNENROLLED_KEY);
 }
 
 /**

@@ -15,6 +15,7 @@ function watched() {
     copies: { progress: state, settle() {} },
     runtime: { clock: time, timers: time, log: (_level, event) => void log.push(event) },
     received: () => state.received,
+    isEnrolling: () => false,
     changed: () => {},
   });
   watch.wake();

@@ -10,6 +10,7 @@ import { decidersOf, isGone, slotsToEnrol, sourcesOf } from '../../../cluster/de
 import { STREAM_GROUP, STREAM_READ } from '../../../cluster/driver/stream-ids.ts';
 import type { ReplicaStates } from '../../../cluster/replicas/replica-states.ts';
 import type { MemberVersions } from '../../../peers/member-versions.ts';
+import type { DecisionStore } from '../../replica/decisions/decision-store.ts';
 import { addressProblem } from '../../replica/records/known-address.ts';
 import { failed, OTHER_RING, type Refusal, withoutMajority } from '../../requests/refusals.ts';
 import { firstRequestNumber } from '../../retries/request-ids.ts';
@@ -134,17 +135,9 @@ export class Deciders {
 
   /** Resumes what is on disk. Call it once, when all machines are built. */
   start(): void {
-    const { replica, copies, run, now } = this.#deps;
-    let logged: readonly decisions.LoggedDecision[] = [];
-    let isLost = (slot: number): boolean => copies.isMissing(slot);
-    try {
-      logged = replica.decisions.load(this.chains);
-    } catch (error) {
-      replica.unreadable(error);
-      isLost = () => true;
-    }
+    const { replica, run, now } = this.#deps;
+    const { logged, lost } = this.#load();
     for (const { slot, decision, partners } of logged) if (partners) replica.intents.begin(slot, decision.head.time, 0);
-    const lost = Array.from({ length: SLOT_COUNT }, (_, slot) => slot).filter(isLost);
     if (lost.length > 0) this.#withdraw(lost);
     run(() => {
       this.decider.recover(logged, now());
@@ -153,9 +146,24 @@ export class Deciders {
     });
   }
 
+  #load(): ReturnType<DecisionStore['load']> {
+    const { replica } = this.#deps;
+    try {
+      return replica.decisions.load(this.chains);
+    } catch (error) {
+      replica.unreadable(error);
+      return { logged: [], lost: [...replica.decisions.unenrolled.keys()] };
+    }
+  }
+
   /** Writes everything again, because what is stored may be lost. */
   save(batch: WriteBatch): void {
     this.#deps.replica.decisions.saveAll(this.chains, batch);
+  }
+
+  /** While this is true, the failure of another node would stop decisions. */
+  get isRecovering(): boolean {
+    return this.#enrolment.isRecovering;
   }
 
   /** The slot's other deciders. Undefined if this node is none. */

@@ -20,6 +20,7 @@ import {
 } from '@kvd/replication';
 import { decisions } from '@kvd/replication/internal';
 import { SLOT_COUNT } from '@kvd/ring';
+import { UNENROLLED_KEY } from '../../../cluster/replicas/replica-states.ts';
 import type { Job } from '../../../database/executor/long-work.ts';
 import type { ReplicaDependencies } from '../dependencies.ts';
 import type { LongWrites } from '../long-writes/long-writes.ts';
@@ -31,7 +32,6 @@ import type { OpenIntents } from './open-intents.ts';
 
 const CHAINS = localKey(FAMILY.nodeState, Buffer.from('decisions/chain/'));
 const LOGGED = localKey(FAMILY.nodeState, Buffer.from('decisions/logged/'));
-const UNENROLLED = localKey(FAMILY.nodeState, Buffer.from('decisions/unenrolled'));
 const RETRY_MS = 1000;
 
 type Entry = decisions.LoggedDecision;
@@ -71,20 +71,21 @@ export class DecisionStore implements decisions.DeciderDisk {
   }
 
   /**
-   * Reads the chains, and returns the logged decisions in their order. Those of a missing copy are removed, because the
-   * directory may be an old one. Throws what the engine throws.
+   * Reads the chains, and returns the logged decisions in their order. In a new or an old directory, the votes of the
+   * missing copies are lost: those slots are returned, and their logged decisions removed. Throws what the engine throws.
    */
-  load(chains: decisions.Chains): readonly Entry[] {
+  load(chains: decisions.Chains): { readonly logged: readonly Entry[]; readonly lost: readonly number[] } {
     const { engine, copies } = this.#deps;
-    const runs = engine.getSync(UNENROLLED) ?? Buffer.alloc(0);
-    for (let at = 0; at < runs.length; at += 4)
+    const runs = engine.getSync(UNENROLLED_KEY);
+    const isLost = (slot: number): boolean => runs === undefined && copies.isMissing(slot);
+    for (let at = 0; runs !== undefined && at < runs.length; at += 4)
       this.unenrolled.fill(decisions.UNENROLLED.lostVotes, runs.readUInt16BE(at), runs.readUInt16BE(at + 2) + 1);
     for (const [key, value] of this.#all(CHAINS))
       Object.assign(chains.of(key.readUInt16BE(CHAINS.length)), decisions.decodeChain(value));
     const outdated = new WriteBatch().useReserve();
     for (const [key, encoded] of this.#all(LOGGED)) {
       const [slot, names] = [key.readUInt16BE(LOGGED.length), key.toString('latin1', LOGGED.length + 6)];
-      if (copies.isMissing(slot)) {
+      if (isLost(slot)) {
         outdated.delete(key);
         continue;
       }
@@ -93,7 +94,7 @@ export class DecisionStore implements decisions.DeciderDisk {
       this.#noteLogged({ slot, decision: decisions.decodeDecision(encoded), encoded, partners }, key);
     }
     if (outdated.count > 0) engine.commit(outdated, 'os', () => {});
-    return [...this.#logged.keys()];
+    return { logged: [...this.#logged.keys()], lost: [...this.unenrolled.keys().filter(isLost)] };
   }
 
   #all(prefix: Buffer): readonly (readonly [Buffer, Buffer])[] {
@@ -113,7 +114,7 @@ export class DecisionStore implements decisions.DeciderDisk {
     const runs = decisions.runsOf(table.some(Boolean) ? table.keys().filter((slot) => table[slot] !== 0) : []);
     const bytes = Buffer.alloc(4 * runs.length);
     for (const [i, { from, to }] of runs.entries()) bytes.writeUInt16BE(to, bytes.writeUInt16BE(from, 4 * i));
-    return batch.put(UNENROLLED, bytes);
+    return batch.put(UNENROLLED_KEY, bytes);
   }
 
   saveUnenrolled(table: Uint8Array, durable: () => void): void {
