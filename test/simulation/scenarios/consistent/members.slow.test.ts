@@ -253,6 +253,8 @@ test('the previews of a change and of a forced ring name the voters', async () =
   const [before, after] = [voters, remote].map((machines) => machines.map(({ id }) => id).sort());
   const preview = async (action: string) =>
     JSON.parse(String(await scenario.send(remote[0], 'KVD.CLUSTER', action))).consistent;
+  await change(scenario, remote[0], `HOME ${remote[0].datacenter}`);
+  await scenario.until(() => remote[0].node.services.ring().home.former === undefined);
   await change(scenario, remote[0], `LEAVE ${before.join(' ')}`);
   expect(await preview('PLAN')).toEqual([{ database: 1, keys: 0, voters: before, planned: after }]);
   scenario.kill(...voters);
