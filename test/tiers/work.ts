@@ -29,6 +29,10 @@ export const SIMULATIONS: readonly SeedRange[] = [
   },
   // Commands wait for the disk, and are run again.
   { script: 'sim', flags: ['--cold-reads', '--operations', '120'], seeds: 20 },
+  // Locks, queues, balances and ids of an always-writable database are linearizable under all faults.
+  { script: 'sim', flags: ['--decisions', '--nodes', '3', '--operations', '150'], seeds: 300 },
+  { script: 'sim', flags: ['--decisions', '--nodes', '5', '--operations', '150'], seeds: 300 },
+  { script: 'sim', flags: ['--decisions', '--datacenters', '2', '--operations', '150'], seeds: 100 },
   // A consistent database is strictly serializable under all faults.
   { script: 'sim', flags: ['--consistent'], seeds: 500 },
   { script: 'sim', flags: ['--consistent', '--shards', '3'], seeds: 200 },

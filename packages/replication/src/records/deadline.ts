@@ -1,15 +1,26 @@
 /** When a value expires, and whether a reader sees it. The reader's time decides. */
+import { wallMsOf } from '../clocks/hybrid-clock.ts';
+import { namedLineage, sharedDeadlines } from './lineage.ts';
 import type { Deadline, DottedValue, LiveValue } from './record-types.ts';
 
 /** The deadline that PERSIST sets. */
 export const FOREVER_MS = Number.MAX_SAFE_INTEGER;
 
 /** The deadline that counts, or undefined when the value never expires. */
-export function deadlineMsOf(value: { readonly deadlines: readonly Deadline[] }): number | undefined {
+export function deadlineMsOf(value: Pick<DottedValue, 'deadlines'> & Partial<DottedValue>): number | undefined {
   if (value.deadlines.length === 0) return undefined;
   let latest: number | undefined;
-  for (const { atMs } of value.deadlines) if (latest === undefined || atMs > latest) latest = atMs;
+  for (const { atMs } of value.extensions === undefined ? value.deadlines : deadlinesInForce(value as DottedValue))
+    if (latest === undefined || atMs > latest) latest = atMs;
   return latest === FOREVER_MS ? undefined : latest;
+}
+
+/** A shared deadline that had passed when the value was written does not count: on one server, that write makes a new key. */
+function deadlinesInForce(value: DottedValue): readonly Deadline[] {
+  if (value.collection !== undefined || namedLineage(value) === undefined) return value.deadlines;
+  const shared = sharedDeadlines(value);
+  const inForce = shared.filter(({ atMs }) => atMs > wallMsOf(value.hybridTime));
+  return inForce.length > 0 ? inForce : value.deadlines.filter((deadline) => !shared.includes(deadline));
 }
 
 /** The value's time has come, whether or not it still has its bytes. */

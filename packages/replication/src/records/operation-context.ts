@@ -29,7 +29,7 @@ export interface OperationContext {
   readonly stable?: HybridTime | undefined;
   /** Bytes that a value may have. */
   readonly valueBytesMax: number;
-  /** Whether every member knows the origins of collections' deadlines (collection-deadline.ts). */
+  /** Whether every member knows how deadlines outlast changes (collection-deadline.ts, lineage.ts). */
   readonly hasDeadlineOrigins?: boolean;
   /** The record is a part of a collection: a field, a member or an element. */
   readonly isPart?: boolean;

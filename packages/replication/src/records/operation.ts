@@ -6,7 +6,7 @@
  * sense on the value held is rejected in the words of Redis.
  */
 import { Buffer } from 'node:buffer';
-import { addToCounter, hasRun } from '../crdt/counter.ts';
+import { addToCounter, hasRun, isCounter } from '../crdt/counter.ts';
 import { formatDecimal, INT64_MAX, INT64_MIN, ONE, parseDecimal, parseInt64 } from '../crdt/decimal.ts';
 import { idOfRequest } from '../crdt/delta.ts';
 import { asBuffer } from '../wire/encoding.ts';
@@ -42,6 +42,7 @@ import {
   winner,
   winningRegister,
 } from './record.ts';
+import { inheritanceOf } from './lineage.ts';
 import { decodeSeen } from './seen-context.ts';
 
 interface MarkedStamp extends Stamp {
@@ -196,13 +197,14 @@ function resultOf(applied: boolean, before: LiveValue | undefined, answer: 'pres
   return { applied, value: answer === undefined || before === undefined ? before?.bytes : NO_BYTES };
 }
 
-/** Writes a value, or a tombstone, in place of what the operation supersedes. */
+/** Writes a value, or a tombstone, in place of what the operation supersedes. `changed` is the value that it is made from. */
 function write(
   base: DottedRecord | undefined,
   supersedes: Supersedes,
   value: RecordWrite['value'],
   deadlineMs: number | undefined,
   context: OperationContext,
+  changed?: LiveValue,
 ): DottedRecord {
   const { dot, hybridTime, stable } = stampOf(base, context);
   const seen = typeof supersedes === 'string' ? undefined : decodeSeen(supersedes);
@@ -216,9 +218,15 @@ function write(
     supersedes: seen?.vector ?? (supersedes as 'held' | 'nothing'),
     seen,
     collection: isElement ? 'part' : undefined,
+    inheritance: changed && hasLineage(base, changed, context) ? inheritanceOf(changed) : undefined,
     bound: isElement ? context.bound : undefined,
     siblingsBytesMax: siblingsBytesMax(context.valueBytesMax),
   });
+}
+
+/** A counter, a collection and an element each keep a deadline in a way of their own. */
+function hasLineage(base: DottedRecord | undefined, changed: LiveValue, context: OperationContext): boolean {
+  return context.hasDeadlineOrigins === true && changed.collection === undefined && !isCounter(base as DottedRecord);
 }
 
 function put(base: DottedRecord | undefined, operation: PutOperation, context: OperationContext): Applied {
@@ -230,7 +238,8 @@ function put(base: DottedRecord | undefined, operation: PutOperation, context: O
   const deadlineMs = deadline === 'keep' ? before && deadlineMsOf(before) : deadline;
   const isPast = deadlineMs !== undefined && deadlineMs <= context.nowMs;
   const value = isPast ? 'tombstone' : operation.value;
-  const record = write(base, operation.supersedes, value, deadlineMs, context);
+  const changed = deadline === 'keep' && operation.supersedes === 'held' && !isPast ? before : undefined;
+  const record = write(base, operation.supersedes, value, deadlineMs, context, changed);
   return { record: 'isDocument' in operation && !isPast ? asDocument(record, operation.value) : record, result };
 }
 
@@ -315,7 +324,7 @@ function replace(
   const before = winnerOf(base, context);
   const value = make(before?.bytes ?? NO_BYTES);
   if (value.length > context.valueBytesMax) return TOO_LONG;
-  const record = write(base, 'held', value, before && deadlineMsOf(before), context);
+  const record = write(base, 'held', value, before && deadlineMsOf(before), context, before);
   return { record, result: { applied: true, value: textBytes(value.length) } };
 }
 

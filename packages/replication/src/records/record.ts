@@ -13,8 +13,8 @@
  * commutative, idempotent; and exact: the survivors are those writes that no other write has superseded.
  *
  * **Deadlines** of one value follow the same rule among themselves: the causally later replaces, concurrent ones are
- * all kept and the longest counts. Keeping only the longest would not be associative. They go when their value goes.
- * The deadline of a collection outlasts its header: see collection-deadline.ts.
+ * all kept and the longest counts. Keeping only the longest would not be associative. They go when their value goes,
+ * unless it is the header of a collection (collection-deadline.ts), or is only changed (lineage.ts).
  */
 import { type Bound, encodeBound, isOnlyBound, oneAfterTheOther } from '../crdt/bound.ts';
 import { Buffer } from 'node:buffer';
@@ -24,6 +24,7 @@ import { absorb, type AbsorbedByActor, type SeenAdditions } from '../crdt/counte
 import { startOfDelta } from '../crdt/delta.ts';
 import { counterValue, isCounter, withoutRepeats } from '../crdt/counter.ts';
 import { type DeadlineOrigin, encodeOrigin, withoutEndedDeadlines, withSharedDeadline } from './collection-deadline.ts';
+import { type Inheritance, isOnlyLineage, lineageOf, namedLineage, sharedDeadlines } from './lineage.ts';
 import { deadlineMsOf, FOREVER_MS, isDue, isShown } from './deadline.ts';
 import { compareDots, type Dot, formatDot } from '../clocks/dot.ts';
 import { equalBytes } from '../wire/encoding.ts';
@@ -84,6 +85,8 @@ export interface RecordWrite {
   readonly rerun?: Rerun | undefined;
   /** For a header: see collection-deadline.ts. */
   readonly deadlineOrigin?: DeadlineOrigin | undefined;
+  /** For a value that changes the one before it: see lineage.ts. */
+  readonly inheritance?: Inheritance | undefined;
   /** For a score: see crdt/bound.ts. */
   readonly bound?: Bound | undefined;
 }
@@ -207,23 +210,25 @@ function absorbing(
   value: DottedValue,
   dropped: readonly DottedValue[],
   kept: readonly DottedValue[],
-  { additions, seen = additions && { additions }, stable = 0, rerun, bound, deadlineOrigin }: RecordWrite,
+  { additions, seen = additions && { additions }, stable = 0, rerun, bound, deadlineOrigin, inheritance }: RecordWrite,
 ): DottedValue {
-  const isPlain = seen === undefined && rerun === undefined && bound === undefined && deadlineOrigin === undefined;
+  const isPlain = (seen ?? rerun ?? bound ?? deadlineOrigin ?? inheritance) === undefined;
   if (isPlain && dropped.every(({ delta, extensions }) => !delta && extensions === undefined)) return value;
   const bags = [
     absorb(value.dot.actor, dropped, kept, seen, stable),
     rerunsToReport(dropped, rerun, stable),
     bound && encodeBound(bound),
     deadlineOrigin && encodeOrigin(deadlineOrigin),
+    inheritance?.bag,
   ];
   const told = bags.filter((bag) => bag !== undefined);
   return told.length === 0 ? value : { ...value, extensions: told.length === 1 ? told[0] : Buffer.concat(told) };
 }
 
-function writtenValue({ dot, hybridTime, value, deadlineMs, collection }: RecordWrite): DottedValue {
+function writtenValue({ dot, hybridTime, value, deadlineMs, collection, inheritance }: RecordWrite): DottedValue {
   const tombstone = value === 'tombstone';
   const bytes = tombstone ? undefined : value;
+  const own = tombstone || deadlineMs === undefined ? [] : [{ atMs: deadlineMs, dot }];
   return {
     dot,
     hybridTime,
@@ -232,7 +237,7 @@ function writtenValue({ dot, hybridTime, value, deadlineMs, collection }: Record
     collection: tombstone ? undefined : collection,
     checksum: bytes === undefined ? 0 : crc32(bytes),
     lengthBytes: bytes === undefined ? 0 : bytes.length,
-    deadlines: tombstone || deadlineMs === undefined ? [] : [{ atMs: deadlineMs, dot }],
+    deadlines: inheritance === undefined ? own : [...inheritance.deadlines, ...own].sort(byDot),
     extensions: undefined,
     bytes,
   };
@@ -256,29 +261,45 @@ export function mergeRecords(left: DottedRecord, right: DottedRecord): DottedRec
 }
 
 /**
- * An addition supersedes the delta before it and keeps its deadline. This also applies to a deadline that another
- * writer set concurrently: it holds for the current value.
+ * An addition supersedes the delta before it and keeps its deadline, and a change of a string does the same. This also
+ * applies to a deadline that another writer set concurrently: it holds for the current value.
  */
 function withDeadlines(
   merged: readonly DottedValue[],
   left: DottedRecord,
   right: DottedRecord,
 ): readonly DottedValue[] {
-  const hasDeadline = ({ values }: DottedRecord): boolean =>
-    values.some(({ delta, deadlines }) => delta && deadlines.length > 0);
   if (!hasDeadline(left) && !hasDeadline(right)) return merged;
   let isSame = true;
   const values = merged.map((value) => {
-    if (!value.delta) return value;
-    const mine = deadlinesOfRun(left, value);
-    const theirs = deadlinesOfRun(right, value);
-    if (mine === undefined || theirs === undefined) return value;
-    const deadlines = mergeDotted(mine, theirs, left.context, right.context, sameDeadline);
+    const deadlines = value.delta ? deadlinesOfDelta(value, left, right) : deadlinesOfChange(value, left, right);
     if (sameDeadlines(deadlines, value.deadlines)) return value;
     isSame = false;
     return { ...value, deadlines };
   });
   return isSame ? merged : values;
+}
+
+function hasDeadline({ values }: DottedRecord): boolean {
+  for (const { deadlines, collection } of values) if (deadlines.length > 0 && collection !== 'mark') return true;
+  return false;
+}
+
+function deadlinesOfChange(value: DottedValue, left: DottedRecord, right: DottedRecord): readonly Deadline[] {
+  const lineage = namedLineage(value);
+  if (lineage === undefined) return value.deadlines;
+  const [mine, theirs] = [left, right].map(({ values }) =>
+    values.find((each) => !each.delta && equalBytes(lineageOf(each), lineage)),
+  );
+  if (mine === undefined || theirs === undefined) return value.deadlines;
+  const shared = mergeDotted(sharedDeadlines(mine), sharedDeadlines(theirs), left.context, right.context, sameDeadline);
+  return [...shared, ...value.deadlines.filter(({ dot }) => compareDots(dot, value.dot) === 0)].sort(byDot);
+}
+
+function deadlinesOfDelta(value: DottedValue, left: DottedRecord, right: DottedRecord): readonly Deadline[] {
+  const [mine, theirs] = [deadlinesOfRun(left, value), deadlinesOfRun(right, value)];
+  if (mine === undefined || theirs === undefined) return value.deadlines;
+  return mergeDotted(mine, theirs, left.context, right.context, sameDeadline);
 }
 
 /** The deadlines that this side has for the delta's run of additions. Undefined if it has never seen the run. */
@@ -387,7 +408,7 @@ function dotReused(dot: Dot, what: string): ReplicationError {
   return new ReplicationError('REPLICATION_DOT_REUSED', `dot ${formatDot(dot)} stands for two writes: ${what}`);
 }
 
-function byDot(left: DottedValue, right: DottedValue): number {
+function byDot(left: { readonly dot: Dot }, right: { readonly dot: Dot }): number {
   return compareDots(left.dot, right.dot);
 }
 
@@ -554,7 +575,7 @@ export function withoutFormerActors(record: DottedRecord, stable: HybridTime): D
     !delta &&
     collection !== 'mark' &&
     deadlines.length === 0 &&
-    (extensions === undefined || isOnlyBound(extensions));
+    (extensions === undefined || isOnlyBound(extensions) || isOnlyLineage(extensions));
   if (!values.every(isPlain)) return record;
   const present = new Set(values.map(({ dot }) => dot.actor));
   return present.size === context.size ? record : { ...record, context: context.about(present) };

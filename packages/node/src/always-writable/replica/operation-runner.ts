@@ -237,7 +237,8 @@ export class OperationRunner {
       unanswered: running?.idsToRemember(received),
       stable: this.#deps.stable(),
       valueBytesMax: maxValueBytes,
-      hasDeadlineOrigins: operation.type !== 'put' && this.#deps.hasDeadlineOrigins(),
+      hasDeadlineOrigins:
+        (operation.type !== 'put' || operation.deadline === 'keep') && this.#deps.hasDeadlineOrigins(),
     });
   }
 

@@ -5,14 +5,14 @@
 import { isScript } from '../../database/scripts/shipping.ts';
 import type { Buffer } from 'node:buffer';
 import { type Command, spells } from '@kvd/redis';
-import type { CommandsOperation, WriteOperation } from '@kvd/replication';
+import { type CommandsOperation, FOREVER_MS, type WriteOperation } from '@kvd/replication';
 import { isReadOnly } from '../../database/command-traits.ts';
 import { specOf, unwrapped } from '../../database/executor/internal-commands.ts';
 import { isPublish } from '../../database/messages/publish.ts';
 import { isShipped } from '../../database/scripts/shipping.ts';
 import { isOfPipeline } from './internal-operations.ts';
 
-/** From this protocol version on, members know the origins of collections' deadlines, the steps of a long push, and commands at a fallback. */
+/** The first peer protocol with deadlines that outlast changes, the steps of a long push, and commands at a fallback. */
 export const MERGES_VERSION = 9;
 
 type Test = (args: Command) => boolean;
@@ -102,7 +102,8 @@ export function decides(operation: WriteOperation): boolean {
     case 'delete':
       return operation.supersedes === 'held' && operation.answer === undefined;
     case 'expire':
-      return operation.condition !== undefined;
+      // PERSIST travels as an EXPIRE with XX.
+      return operation.condition !== undefined && operation.atMs !== FOREVER_MS;
     case 'merge':
       return false;
     case 'sequence':

@@ -1,0 +1,94 @@
+import * as fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { makeActor } from '../../src/clocks/dot.ts';
+import { hybridTimeOf } from '../../src/clocks/hybrid-clock.ts';
+import { applyOperation } from '../../src/records/operation.ts';
+import { deadlineMsOf, FOREVER_MS, mergeRecords, winner } from '../../src/records/record.ts';
+import { decodeRecord, encodeRecord } from '../../src/records/record-codec.ts';
+
+const SEEDED = { seed: 1, numRuns: 500 };
+const REPLICA = fc.nat({ max: 2 });
+const value = Buffer.from('v');
+const OPERATIONS = {
+  set: () => ({ type: 'put', value, supersedes: 'held' }),
+  setex: (atMs) => ({ type: 'put', value, supersedes: 'held', deadline: atMs }),
+  keep: () => ({ type: 'put', value, supersedes: 'held', deadline: 'keep' }),
+  sibling: () => ({ type: 'put', value, supersedes: 'nothing' }),
+  append: () => ({ type: 'append', value }),
+  delete: () => ({ type: 'delete', supersedes: 'held' }),
+  expire: (atMs) => ({ type: 'expire', atMs }),
+  persist: () => ({ type: 'expire', atMs: FOREVER_MS }),
+};
+
+function steps(kinds, lifeMs) {
+  return fc.array(fc.record({ what: fc.constantFrom(...kinds), at: REPLICA, other: REPLICA, lifeMs }), {
+    minLength: 6,
+    maxLength: 24,
+  });
+}
+
+/** Three replicas of a string take one step each millisecond. Returns their last states, and all states. */
+function play(first, all) {
+  const [replicas, states] = [[], []];
+  const start = [0, 1, 2].map((at) => ({ what: at === 0 ? first : 'merge', at, other: 0, lifeMs: 500 }));
+  for (const [i, { what, at, other, lifeMs }] of [...start, ...all].entries()) {
+    const [base, nowMs] = [replicas[at], i + 1];
+    const actor = makeActor({ memberNumber: at, tenureHigh: 0, tenureLow: 1 });
+    const stamp = () => ({ dot: { actor, counter: nowMs }, hybridTime: hybridTimeOf(nowMs) });
+    const requestId = { entry: 'a', incarnation: 1, n: i };
+    const context = { stamp, nowMs, requestId, valueBytesMax: 99, hasDeadlineOrigins: true };
+    replicas[at] =
+      what === 'merge'
+        ? mergeRecords(base ?? replicas[other], replicas[other])
+        : (applyOperation(base, OPERATIONS[what](nowMs + lifeMs), context).record ?? base);
+    states.push(replicas[at]);
+  }
+  return { replicas, states };
+}
+
+it('changed strings merge alike in any order', async () => {
+  const kinds = ['append', 'keep', 'expire', 'expire', 'persist', 'merge', 'merge'];
+  const picks = fc.tuple(fc.nat(), fc.nat(), fc.nat());
+  const property = fc.property(steps(kinds, fc.integer({ min: 100, max: 130 })), picks, (all, indexes) => {
+    const { states } = play('set', all);
+    const [a, b, c] = indexes.map((index) => states[index % states.length]);
+    const merged = encodeRecord(mergeRecords(mergeRecords(a, b), c));
+    expect(encodeRecord(mergeRecords(a, mergeRecords(b, c)))).toEqual(merged);
+    expect(encodeRecord(mergeRecords(mergeRecords(c, a), b))).toEqual(merged);
+    expect(encodeRecord(mergeRecords(decodeRecord(merged), a))).toEqual(merged);
+  });
+  await fc.assert(property, SEEDED);
+});
+
+it('replicas that have merged the same writes in different orders agree after one exchange', async () => {
+  const kinds = [...Object.keys(OPERATIONS), 'append', 'append', 'expire', 'merge', 'merge', 'merge'];
+  const property = fc.property(steps(kinds, fc.integer({ min: 1, max: 30 })), (all) => {
+    const { replicas, states } = play('set', all);
+    const [a, b] = [replicas.reduce(mergeRecords), states.reduceRight(mergeRecords)];
+    const merged = mergeRecords(a, b);
+    for (const other of [a, b]) {
+      expect(encodeRecord(mergeRecords(merged, other))).toEqual(encodeRecord(merged));
+      expect(encodeRecord(mergeRecords(other, merged))).toEqual(encodeRecord(merged));
+    }
+  });
+  await fc.assert(property, SEEDED);
+});
+
+it.each([
+  ['set', 'expire', 100],
+  ['setex', 'expire', 100],
+  ['setex', 'persist', undefined],
+])('after %s, %s holds beside any changes of the value', async (first, what, deadlineMs) => {
+  const changes = steps(['append', 'keep', 'merge'], fc.constant(0));
+  const property = fc.property(changes, fc.nat({ max: 5 }), REPLICA, (all, position, at) => {
+    const { replicas } = play(first, all.toSpliced(position, 0, { what, at, other: 0, lifeMs: 96 - position }));
+    expect(deadlineMsOf(winner(replicas.reduce(mergeRecords), 50))).toBe(deadlineMs);
+  });
+  await fc.assert(property, { ...SEEDED, numRuns: 200 });
+});
+
+it('a change that was made after a concurrent deadline keeps the key', () => {
+  const wait = { what: 'merge', at: 2, other: 2, lifeMs: 0 };
+  const { replicas } = play('set', [{ what: 'expire', at: 0, lifeMs: 1 }, wait, wait, { what: 'append', at: 1 }]);
+  expect(String(winner(replicas.reduce(mergeRecords), 50).bytes)).toBe('vv');
+});
