@@ -174,8 +174,10 @@ export class Decider {
       ballot.isInDoubt = true;
       ballot.resendMs = Math.min(2 * ballot.resendMs, RESEND_MS.max);
     }
-    const [id, slot] = [this.#deps.nextId(), chain.slot];
-    [ballot.id, ballot.verdict, ballot.repeatAt] = [id, undefined, this.#now + ballot.resendMs];
+    const { slot } = chain;
+    const id = (ballot.id = this.#deps.nextId());
+    ballot.verdict = undefined;
+    ballot.repeatAt = this.#now + ballot.resendMs;
     this.#alarm.set(ballot.repeatAt);
     if (intent === undefined) this.#deps.send(partner, { type: 'confirm', id, slot, hasPreRead, number });
     else this.#deps.send(partner, { type: 'propose', id, slot, durability, hasPreRead, decision: intent.decision });
@@ -281,7 +283,8 @@ export class Decider {
   /** Returns false if the disk takes nothing. */
   #accept(chain: Chain, { slot, decision, durability }: Proposal): boolean {
     const entry = { slot, decision, encoded: encodeDecision(decision), partners: undefined };
-    let [isDurable, resume] = [false, undefined as (() => void) | undefined];
+    let isDurable = false;
+    let resume: (() => void) | undefined;
     const durable = (): void => {
       isDurable = true;
       resume?.();

@@ -28,6 +28,7 @@ import {
   structure,
   time,
 } from '../wire/fields.ts';
+import { viewOf } from '../wire/encoding.ts';
 import type { NodeId } from '../wire/messages.ts';
 
 /** Former deciders stay in a head, so that they can still learn the fate of their last proposal. */
@@ -75,6 +76,8 @@ export interface Decision {
   readonly receipts: Uint8Array;
   /** The changed records (records/bundle.ts). Empty if there are none. */
   readonly bundle: Uint8Array;
+  /** Set once it has been encoded or decoded. A decision goes to the disk and to two partners. */
+  encoded?: Buffer | undefined;
 }
 
 /** Shows that a request has run, so that it does not run again at another decider. */
@@ -88,7 +91,7 @@ export interface DecisionReceipt {
 
 export const headField: Field<Head> = structure<Head>({ last: list(structure({ by: nodeId, number })), time });
 
-export const decisionField: Field<Decision> = structure<Decision>({
+const partsField = structure<Omit<Decision, 'encoded'>>({
   head: headField,
   previousTime: time,
   isRemoval: flag,
@@ -96,6 +99,17 @@ export const decisionField: Field<Decision> = structure<Decision>({
   receipts: bytes,
   bundle: bytes,
 });
+
+export const decisionField: Field<Decision> = {
+  bytesMin: partsField.bytesMin,
+  write: (writer, decision) => writer.raw(encodeDecision(decision)),
+  read(reader) {
+    const from = reader.at;
+    const decision: Decision = partsField.read(reader);
+    decision.encoded = viewOf(reader.bytes, from, reader.at);
+    return decision;
+  },
+};
 
 const receiptsField = list(
   structure<DecisionReceipt>({
@@ -111,7 +125,7 @@ export function bytesOfDecision({ receipts, bundle }: Decision): number {
 }
 
 export function encodeDecision(decision: Decision): Buffer {
-  return encode(decisionField, decision, bytesOfDecision(decision));
+  return (decision.encoded ??= encode(partsField, decision, bytesOfDecision(decision)));
 }
 
 /** Returns views of the bytes. Throws REPLICATION_BAD_RECORD. */

@@ -39,6 +39,11 @@ export interface DeciderListener {
   wake(slot: number): void;
 }
 
+interface Unsent {
+  readonly notes: decisions.Note[];
+  bytes: number;
+}
+
 export class Deciders {
   readonly chains: decisions.Chains;
   readonly recent = new decisions.RecentDecisions(RECENT_BYTES);
@@ -48,7 +53,7 @@ export class Deciders {
   readonly #deps: DecidersDependencies;
   readonly #enrolment: decisions.Enrolment;
   /** The notes of this turn, by receiver. */
-  readonly #unsent = new Map<string, { readonly notes: decisions.Note[]; bytes: number }>();
+  readonly #unsent = new Map<string, Unsent>();
   /** By the deciders of a slot, the others among them. */
   readonly #partners = new WeakMap<readonly string[], readonly string[]>();
   /** The ring that is being stored has withdrawn this node from slots. */
@@ -171,7 +176,7 @@ export class Deciders {
     const { placement, self } = this.#deps;
     const all = decidersOf(placement.ring, slot);
     if (!all.includes(self)) return undefined;
-    return this.#partners.getOrInsertComputed(all, () => all.filter((id) => id !== self));
+    return this.#partners.get(all) ?? this.#partners.getOrInsert(all, all.toSpliced(all.indexOf(self), 1));
   }
 
   /**
@@ -231,7 +236,7 @@ export class Deciders {
   // Messages.
 
   #send(to: string, note: decisions.Note): void {
-    const unsent = this.#unsent.getOrInsertComputed(to, () => ({ notes: [], bytes: 0 }));
+    const unsent = this.#unsent.getOrInsertComputed(to, noNotes);
     unsent.notes.push(note);
     if ((unsent.bytes += decisions.bytesOfNote(note)) >= MESSAGE_BYTES) this.#transmit(to);
     else this.#deps.flushSoon();
@@ -312,6 +317,10 @@ export class Deciders {
   tick(now: number): void {
     for (const machine of [this.decider, this.catchUp, this.pulls, this.#enrolment]) machine.tick(now);
   }
+}
+
+function noNotes(): Unsent {
+  return { notes: [], bytes: 0 };
 }
 
 /** No notes if they are malformed. Their sender asks again. */

@@ -185,11 +185,12 @@ export class DecisionQueue implements DeciderListener {
     if (!this.#isReady(line)) return;
     const run = replica.privateRun(slot);
     const running: QueuedWrite[] = [];
-    let [taken, bytes] = [0, 0];
+    let taken = 0;
+    let bytes = 0;
     for (const queued of line.waiting) {
-      const [first] = running;
+      const first = running[0];
       const isFull = running.length >= DECISION.requests || bytes >= DECISION.bytes;
-      if (first !== undefined && (isFull || !mayShare(first, queued) || (taken % 8 === 0 && now() > untilMs))) break;
+      if (first !== undefined && (isFull || !mayShare(first, queued) || (taken % 4 === 0 && now() > untilMs))) break;
       const outcome = this.#run(line, queued, run, first === undefined);
       if (outcome === 'later') break;
       taken++;
@@ -310,7 +311,8 @@ export class DecisionQueue implements DeciderListener {
   }
 
   #propose(line: Line, running: readonly QueuedWrite[], run: PrivateRun): void {
-    const [{ slot }, [first]] = [line, running];
+    const { slot } = line;
+    const first = running[0];
     const { replica, now } = this.#deps;
     const { decider } = this.deciders;
     if (first === undefined) return this.#wake(line);
@@ -479,7 +481,8 @@ function marginOf({ consistency }: WriteBatchRequest<PlannedWrite>): number {
 
 /** The requests of a decision have one database and generation, and need the same copies. */
 function mayShare(first: QueuedWrite, next: QueuedWrite): boolean {
-  const [one, other] = [first.write, next.write];
+  const { write: one } = first;
+  const { write: other } = next;
   if (one.received.remoteStream !== 0 || other.received.remoteStream !== 0) return false;
   if (asBuffer(one.address).compare(other.address, 0, PLACE_BYTES, 0, PLACE_BYTES) !== 0) return false;
   if (first.batch === next.batch) return true;

@@ -89,7 +89,13 @@ export class DecisionSpread {
     const { holders, freshness } = routes.of(slot, consistency.n).writes;
     const address = firstAddressOf(bundle);
     const carrier: Carrier = {
-      ...{ slot, address, freshness, done, sending: undefined, batch: undefined, parts: undefined },
+      slot,
+      address,
+      freshness,
+      done,
+      sending: undefined,
+      batch: undefined,
+      parts: undefined,
       operation: { type: 'merge', record: bundle },
       scope: {},
       seen: NONE,
@@ -141,8 +147,8 @@ export class DecisionSpread {
 }
 
 function replyOf(stream: number, isStored: boolean): ReplicateReplyMessage {
-  const [status, reason] = isStored ? (['stored', ''] as const) : (['refused', 'failed'] as const);
-  return { kind: 'replicate-reply', stream, status, reason, refused: NONE };
+  const status = isStored ? 'stored' : 'refused';
+  return { kind: 'replicate-reply', stream, status, reason: isStored ? '' : 'failed', refused: NONE };
 }
 
 export function isCarrier(write: PlannedWrite): write is PlannedWrite & Carrier {

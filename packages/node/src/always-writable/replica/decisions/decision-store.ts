@@ -18,7 +18,7 @@ import {
   prefixEnd,
   type ReplicaItem,
 } from '@kvd/replication';
-import { decisions } from '@kvd/replication/internal';
+import { decisions, writeUint32 } from '@kvd/replication/internal';
 import { SLOT_COUNT } from '@kvd/ring';
 import { UNENROLLED_KEY } from '../../../cluster/replicas/replica-states.ts';
 import type { Job } from '../../../database/executor/long-work.ts';
@@ -131,7 +131,8 @@ export class DecisionStore implements decisions.DeciderDisk {
     // The intent's dots may be the first of a new tenure.
     if (partners !== undefined) dots.saveAgain(slot, batch);
     if (decision.isRemoval) batch.countAsDeletes();
-    let [isRefused, hasReturned] = [false, false];
+    let isRefused = false;
+    let hasReturned = false;
     this.#noteLogged(entry, key);
     engine.commit(batch, durability, (error) => {
       if (error === undefined) durable();
@@ -265,16 +266,21 @@ export class DecisionStore implements decisions.DeciderDisk {
 }
 
 function chainKey(slot: number): Buffer {
-  const key = Buffer.allocUnsafe(CHAINS.length + 2);
-  key.set(CHAINS);
-  key.writeUInt16BE(slot, CHAINS.length);
-  return key;
+  return keyOf(CHAINS, slot, 0);
 }
 
 function loggedKey(slot: number, serial: number, partners: readonly string[] | undefined): Buffer {
   const names = partners?.join(',') ?? '';
-  const key = Buffer.allocUnsafe(LOGGED.length + 6 + names.length);
-  key.set(LOGGED);
-  key.write(names, key.writeUInt32BE(serial, key.writeUInt16BE(slot, LOGGED.length)), 'latin1');
+  const key = keyOf(LOGGED, slot, 4 + names.length);
+  const at = writeUint32(key, LOGGED.length + 2, serial);
+  for (let i = 0; i < names.length; i++) key[at + i] = names.charCodeAt(i);
+  return key;
+}
+
+function keyOf(prefix: Buffer, slot: number, moreBytes: number): Buffer {
+  const key = Buffer.allocUnsafe(prefix.length + 2 + moreBytes);
+  key.set(prefix);
+  key[prefix.length] = slot >>> 8;
+  key[prefix.length + 1] = slot;
   return key;
 }

@@ -44,7 +44,8 @@ export class PrivateRun {
   /** Throws LeaseUsedUp, TAKES_LONG, and what the engine throws. `long`: the steps in which the only request has run. */
   add(request: Planned, long?: LongRun): Effect | Rejection | NotRun {
     const { operation } = request;
-    const [shared, batch] = [this.#shared, SCRATCH];
+    const shared = this.#shared;
+    const batch = SCRATCH;
     let isKept = false;
     try {
       const refusal = this.#commands.refusalOf(request);

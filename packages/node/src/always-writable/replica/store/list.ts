@@ -72,9 +72,11 @@ export class StoredList extends StoredCollection implements List {
     if (count === 0) return [];
     this.mayRemove(count);
     const taken = this.transaction.gather(
-      count === 1 && this.isAsStored ? this.#nextToPop(side) : this.#fromEnd(side, count),
+      count > 1 ? this.#fromEnd(side, count) : this.isAsStored ? this.#nextToPop(side) : this.#nextAfterPop(side),
     );
     this.removeAll(taken.map(({ name }) => name));
+    const { lastPop, log } = this.key;
+    if (count === 1 && lastPop?.names.pop() !== undefined) lastPop.logLength = log.length;
     return taken.map(({ value }) => value as Buffer);
   }
 
@@ -96,6 +98,19 @@ export class StoredList extends StoredCollection implements List {
     const names = found.map((each) => each.name.toString('latin1')).reverse();
     if (names[0]) summaries.expectPops(this.keyAddress, { isRight, names, innermost: names[0], count: names.length });
     return found.slice(0, 1);
+  }
+
+  /** Like `#nextToPop`, for the pops that share a decision or a transaction. */
+  #nextAfterPop(side: Side): readonly StoredElement[] {
+    const { key } = this;
+    const isNext = key.lastPop?.side === side && key.lastPop.logLength === key.log.length;
+    if (!isNext || key.lastPop?.names.length === 0) {
+      const found = this.#fromEnd(side, Math.min(isNext ? AHEAD_MAX : 1, this.size), 'names');
+      key.lastPop = { side, names: Array.from(found, ({ name }) => Buffer.from(name)).reverse(), logLength: 0 };
+    }
+    const name = key.lastPop?.names.at(-1);
+    const value = name && this.valueAt(name);
+    return value ? [{ name, value: value.bytes, deadlines: value.deadlines }] : [];
   }
 
   set(rank: number, value: Buffer): boolean {

@@ -32,6 +32,8 @@ export class TouchedKey {
   logStart = 0;
   /** The element that was last pushed to a list. It is the outermost on its side while `log` has that length. */
   lastPush: { readonly side: string; readonly name: Buffer; readonly logLength: number } | undefined;
+  /** The names that follow the last popped element, the next one last. They hold until another element is changed. */
+  lastPop: { readonly side: string; readonly names: Buffer[]; logLength: number } | undefined;
   /** Set on first use, like `size`. */
   orders: Map<OrderId, TouchedOrder> | undefined;
   size: number | undefined;

@@ -295,11 +295,15 @@ export class WorkingSet {
 
   /** With shared records: leaves the request's changes to the next one, or undoes them. */
   endRequest(isKept: boolean): void {
-    const [earlier, shared] = [this.#earlier, this.#deps.shared as SharedRecords];
+    const earlier = this.#earlier;
+    const shared = this.#deps.shared as SharedRecords;
     if (earlier === undefined) return;
     for (const key of this.#keys.values()) key.draft = undefined;
     this.#earlier = undefined;
-    for (const { touched } of earlier.states) [touched.isWritten, touched.writtenBytes] = [false, 0];
+    for (const { touched } of earlier.states) {
+      touched.isWritten = false;
+      touched.writtenBytes = 0;
+    }
     if (isKept) return void (shared.hasChanges ||= earlier.states.length > 0);
     restore(earlier.states);
     for (const name of earlier.names) shared.keys.delete(name);
@@ -658,7 +662,8 @@ export class WorkingSet {
 function restore(states: EarlierState[]): void {
   for (const { key, touched, record } of states.reverse()) {
     touched.record = record;
-    [key.size, key.orders, key.lastPush, key.logStart] = [undefined, undefined, undefined, 0];
+    key.size = key.orders = key.lastPush = key.lastPop = undefined;
+    key.logStart = 0;
   }
 }
 
