@@ -22,7 +22,7 @@ export function bytesOf(data: Data, name: string): Buffer {
 
 /** Throws TypeError, or RangeError if the key is empty or too long. */
 export function keyBytesOf(key: Data): Buffer {
-  const bytes = bytesOf(key, 'a key');
+  const bytes = key instanceof Buffer ? key : bytesOf(key, 'a key');
   if (bytes.length === 0) throw new RangeError('a key must not be empty');
   if (bytes.length <= KEY_BYTES_MAX) return bytes;
   throw new RangeError(`a key of ${bytes.length} bytes is over the limit of ${KEY_BYTES_MAX}`);

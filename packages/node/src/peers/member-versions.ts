@@ -44,8 +44,11 @@ export class MemberVersions {
 
   /** Whether a member is known to be below the version. A new directory knows only the members that it has met. */
   hasMemberBelow(version: number): boolean {
-    if (this.#lowest >= version) return false;
-    return this.#isStored || this.#peers().some((id) => this.isBelow(id, version));
+    return this.#lowest < version && (this.#isStored || this.#hasMetBelow(version));
+  }
+
+  #hasMetBelow(version: number): boolean {
+    return this.#peers().some((id) => this.isBelow(id, version));
   }
 
   /** Whether the member has announced a lower version since this node started. */

@@ -142,10 +142,11 @@ export class VersionVector {
   includes(other: VersionVector): boolean {
     if (other === this) return true;
     let i = 0;
-    for (let j = 0; j < other.size; j++) {
+    for (let j = 0; j < other.#actors.length; j++) {
       const actor = other.actorAt(j);
-      while (i < this.size && this.actorAt(i) < actor) i++;
-      if (i === this.size || this.actorAt(i) !== actor || this.counterAt(i) < other.counterAt(j)) return false;
+      while (i < this.#actors.length && this.actorAt(i) < actor) i++;
+      if (i === this.#actors.length || this.actorAt(i) !== actor || this.counterAt(i) < other.counterAt(j))
+        return false;
       i++;
     }
     return this.#gaps === undefined || other.without(this).isEmpty;
@@ -205,15 +206,15 @@ export class VersionVector {
     if (index >= 0) return new VersionVector(this.#actors, this.#counters.with(index, dot.counter), this.#gaps);
     if (this.isEmpty) return new VersionVector([dot.actor], [dot.counter], undefined);
     let at = 0;
-    while (at < this.size && this.actorAt(at) < dot.actor) at++;
+    while (at < this.#actors.length && this.actorAt(at) < dot.actor) at++;
     const [actors, counters] = [this.#actors.toSpliced(at, 0, dot.actor), this.#counters.toSpliced(at, 0, dot.counter)];
     return new VersionVector(actors, counters, this.#gaps?.toSpliced(at, 0, NO_GAPS));
   }
 
   equals(other: VersionVector): boolean {
     if (other === this) return true;
-    if (this.size !== other.size) return false;
-    for (let i = 0; i < this.size; i++) {
+    if (this.#actors.length !== other.#actors.length) return false;
+    for (let i = 0; i < this.#actors.length; i++) {
       if (this.actorAt(i) !== other.actorAt(i) || this.counterAt(i) !== other.counterAt(i)) return false;
     }
     return (this.#gaps === undefined && other.#gaps === undefined) || (this.includes(other) && other.includes(this));
@@ -221,12 +222,12 @@ export class VersionVector {
 
   /** Each actor with the highest counter seen of it. */
   *entries(): Generator<readonly [Actor, number]> {
-    for (let i = 0; i < this.size; i++) yield [this.actorAt(i), this.counterAt(i)];
+    for (let i = 0; i < this.#actors.length; i++) yield [this.actorAt(i), this.counterAt(i)];
   }
 
   get encodedLength(): number {
-    let length = varintLength(this.size);
-    for (let i = 0; i < this.size; i++) {
+    let length = varintLength(this.#actors.length);
+    for (let i = 0; i < this.#actors.length; i++) {
       length += ACTOR_BYTES + varintLength(this.counterAt(i));
       if (this.#gaps === undefined) continue;
       const gaps = this.#gapNumbers(i);
@@ -245,8 +246,8 @@ export class VersionVector {
 
   /** Writes `encodedLength` bytes; returns the offset behind them. */
   writeTo(target: Buffer, at: number): number {
-    at = writeVarint(target, at, this.size);
-    for (let i = 0; i < this.size; i++) {
+    at = writeVarint(target, at, this.#actors.length);
+    for (let i = 0; i < this.#actors.length; i++) {
       // For ten bytes, a loop costs less than a call of `write`.
       const actor = this.actorAt(i);
       for (let byte = 0; byte < ACTOR_BYTES; byte++) target[at++] = actor.charCodeAt(byte);

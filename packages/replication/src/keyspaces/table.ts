@@ -76,7 +76,8 @@ export class KeyspaceTable {
   /** By name, unset ones included. What a name and its definition mean is the node's business. */
   readonly clusterSettings: ReadonlyMap<string, NamedLine>;
   /** Generation of each database, by its number. */
-  readonly #generations: readonly number[];
+  /** By database. */
+  readonly generations: readonly number[];
   readonly #index: KeyspaceIndex;
   #encoded: Buffer | undefined;
   #digest: string | undefined;
@@ -90,7 +91,7 @@ export class KeyspaceTable {
     this.users = users;
     this.libraries = libraries;
     this.clusterSettings = clusterSettings;
-    this.#generations = generations;
+    this.generations = generations;
     this.#index = new KeyspaceIndex(entries);
   }
 
@@ -138,7 +139,7 @@ export class KeyspaceTable {
   }
 
   generationOf(database: number): number {
-    return this.#generations[database] ?? 0;
+    return this.generations[database] ?? 0;
   }
 
   /** The entry of exactly this prefix. Undefined if it is not set. */
@@ -166,19 +167,19 @@ export class KeyspaceTable {
     const isGeneration = Number.isInteger(generation) && generation >= 0 && generation <= GENERATION_MAX;
     if (!isDatabase || !isGeneration) throw new RangeError(`generation ${generation} of database ${database}`);
     if (generation <= this.generationOf(database)) return this;
-    return new KeyspaceTable(this.entries, this.#generations.with(database, generation), this);
+    return new KeyspaceTable(this.entries, this.generations.with(database, generation), this);
   }
 
   /** An empty definition deletes the user. Throws REPLICATION_KEYSPACE_LIMIT. */
   withUser(line: Omit<UserEntry, 'version'>): KeyspaceTable {
-    return new KeyspaceTable(this.entries, this.#generations, { ...this, users: withUser(this.users, line) });
+    return new KeyspaceTable(this.entries, this.generations, { ...this, users: withUser(this.users, line) });
   }
 
   /** An empty definition deletes a library. Of two lines with one name, the last counts. Throws REPLICATION_KEYSPACE_LIMIT. */
   withLibraries(lines: readonly Omit<LibraryEntry, 'version'>[]): KeyspaceTable {
     if (lines.length === 0) return this;
     const libraries = withLibraries(this.libraries, lines);
-    return new KeyspaceTable(this.entries, this.#generations, { ...this, libraries });
+    return new KeyspaceTable(this.entries, this.generations, { ...this, libraries });
   }
 
   /** An empty definition unsets it. Returns this same table if the setting is that already. */
@@ -189,7 +190,7 @@ export class KeyspaceTable {
       ...line,
       version: (before?.version ?? 0) + 1,
     });
-    return new KeyspaceTable(this.entries, this.#generations, { ...this, clusterSettings });
+    return new KeyspaceTable(this.entries, this.generations, { ...this, clusterSettings });
   }
 
   /** True if releases before 0.3.0 cannot read the table. */
@@ -211,7 +212,7 @@ export class KeyspaceTable {
       lines.set(nameOf(entry), entry);
       isSame = false;
     }
-    const generations = this.#generations.map((mine, database) => Math.max(mine, other.generationOf(database)));
+    const generations = this.generations.map((mine, database) => Math.max(mine, other.generationOf(database)));
     if (isSame && generations.every((each, database) => each === this.generationOf(database))) return this;
     return new KeyspaceTable(latest([...lines.values()]), generations, { users, libraries, clusterSettings });
   }
@@ -228,7 +229,7 @@ export class KeyspaceTable {
     const format =
       FORMAT + 1 + [this.users, this.libraries, this.clusterSettings].findLastIndex(({ size }) => size > 0);
     writer.uint8(format);
-    const generations = this.#generations.map((generation, database) => ({ database, generation }));
+    const generations = this.generations.map((generation, database) => ({ database, generation }));
     generationsField.write(
       writer,
       generations.filter(({ generation }) => generation > 0),
@@ -262,8 +263,8 @@ export class KeyspaceTable {
     const entry = { ...line, version: (before?.version ?? 0) + 1 };
     const others = this.entries.filter((each) => each !== before);
     const entries = [...others, entry].sort(comparePrefixes);
-    if (before === undefined) refuseTooMany(new KeyspaceTable(entries, this.#generations, NO_NAMED_LINES));
-    return new KeyspaceTable(entries, this.#generations, this);
+    if (before === undefined) refuseTooMany(new KeyspaceTable(entries, this.generations, NO_NAMED_LINES));
+    return new KeyspaceTable(entries, this.generations, this);
   }
 }
 

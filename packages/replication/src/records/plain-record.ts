@@ -83,7 +83,8 @@ export class PlainRecord {
     this.#removedBytes = this.#at - this.#removedAt;
     if (bytes[this.#at++] !== 1) return false;
     const index = bytes[this.#at++] ?? actors;
-    const distance = this.#varint();
+    // The value is usually the latest write of its actor.
+    const distance = bytes[this.#at] === 0 ? (bytes[this.#at++] as number) : this.#varint();
     if (index >= actors || distance < 0 || distance >= (this.#counters[index] as number)) return false;
     this.#dotIndex = index;
     this.#dotCounter = (this.#counters[index] as number) - distance;

@@ -114,7 +114,8 @@ const sending: Field<Sending> = {
     writer.uint8((repeated ? REPEATED : 0) | (isDecision ? DECISION : 0));
   },
   read(reader) {
-    const [since, bits] = [time.read(reader), reader.uint8()];
+    const since = time.read(reader);
+    const bits = reader.uint8();
     if (bits > (REPEATED | DECISION)) reader.fail(`sending ${bits}`);
     const repeated = (bits & REPEATED) !== 0;
     return bits & DECISION ? { since, repeated, isDecision: true } : { since, repeated };

@@ -149,7 +149,7 @@ export class Entry implements KeyRequests {
     const request = new Routed(this.#addressOf(key, generation), consistency, done, operation, id);
     if (failed === undefined) services.hot.note(services.database, request.slot, key);
     else request.follows(failed);
-    request.isDecision = this.isExact(consistency) && (options?.decides === true || decides(operation));
+    request.isDecision = (options?.decides === true || decides(operation)) && this.isExact(consistency);
     request.hasWaitedForMemory = failed?.hasWaitedForMemory ?? false;
     request.keyspaceVersion = services.keyspaceOf(key).version;
     request.onFailure = this.#retryRouted;

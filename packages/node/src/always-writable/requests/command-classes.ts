@@ -74,10 +74,11 @@ const MERGES: ReadonlyMap<string, Test> = new Map([
 
 /** `reads` is for commands that only read keys. */
 function classOf(command: Command): 'merges' | 'decides' | 'reads' {
-  if (isShipped(command) || isScript(command)) return 'decides';
   const args = unwrapped(command);
   const spec = specOf(args);
-  if (spec === undefined || isPublish(spec) || MERGES.get(spec.fullName ?? spec.name)?.(args) === true) return 'merges';
+  if (spec !== undefined && MERGES.get(spec.fullName ?? spec.name)?.(args) === true) return 'merges';
+  if (isShipped(command) || isScript(command)) return 'decides';
+  if (spec === undefined || isPublish(spec)) return 'merges';
   return isReadOnly(spec) ? 'reads' : 'decides';
 }
 

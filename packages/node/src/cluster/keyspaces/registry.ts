@@ -68,7 +68,7 @@ export class KeyspaceRegistry {
   }
 
   generationOf(database: number): number {
-    return this.#table.generationOf(database);
+    return this.#table.generations[database] ?? 0;
   }
 
   /** What becomes of concurrent values of the record at this address. */

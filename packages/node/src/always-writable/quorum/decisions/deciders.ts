@@ -244,7 +244,7 @@ export class Deciders {
 
   /** Sends the notes of this turn. */
   flush(): void {
-    for (const to of this.#unsent.keys()) this.#transmit(to);
+    if (this.#unsent.size > 0) for (const to of this.#unsent.keys()) this.#transmit(to);
   }
 
   #transmit(to: string): void {

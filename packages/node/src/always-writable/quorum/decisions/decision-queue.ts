@@ -151,7 +151,10 @@ export class DecisionQueue implements DeciderListener {
 
   /** Starts the decisions of this turn. They share a sync, and a message to each partner. */
   start(): void {
-    if (this.#due.size === 0) return;
+    if (this.#due.size > 0) this.#startDue();
+  }
+
+  #startDue(): void {
     const { now, scheduler, replica } = this.#deps;
     const [due, untilMs] = [this.#due, now() + scheduler.workMs];
     this.#due = new Set();

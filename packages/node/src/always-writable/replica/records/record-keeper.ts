@@ -127,16 +127,12 @@ export class RecordKeeper {
     return this.#versions[slot] as number;
   }
 
-  #changed(slot: number): void {
-    this.#versions[slot] = (this.#versions[slot] as number) + 1;
-  }
-
   /** `outline` is the decoded state, if that is an outline. */
   #store(batch: WriteBatch, address: Uint8Array, state: Uint8Array, outline?: DottedRecord): void {
     this.stores.databases.use(databaseOfAddress(address), batch);
     if (outline === undefined) batch.put(transientKey(address, FAMILY.records), state);
     else putOutline(this.stores.engine, batch, storageKey(address, FAMILY.records), outline);
-    this.#changed(slotOfAddress(address));
+    (this.#versions[slotOfAddress(address)] as number)++;
     this.onPut(address, state);
   }
 
@@ -218,7 +214,7 @@ export class RecordKeeper {
 
   /** Call it after a change of the slot's records that has not passed through this class. */
   forgetSizes(slot: number): void {
-    this.#changed(slot);
+    (this.#versions[slot] as number)++;
     for (const observer of this.sizeObservers) observer?.recount(slot);
   }
 
@@ -374,7 +370,8 @@ export class RecordKeeper {
 
   /** Replaces the share of a record in all sums and indexes. */
   move(batch: WriteBatch, address: Uint8Array, before: Share | undefined, after: Share): void {
-    this.#changed(slotOfAddress(address));
+    const slot = slotOfAddress(address);
+    (this.#versions[slot] as number)++;
     const { sums, over, summaries } = this.stores;
     // An element counts only in its collection, not as a key.
     const ofElement = isElement(address);
@@ -391,7 +388,7 @@ export class RecordKeeper {
     change[KEYS_LANE] = ofElement ? 0 : after.keys - (before?.keys ?? 0);
     change[EXPIRING_LANE] = ofElement ? 0 : after.expiring - (before?.expiring ?? 0);
     const database = databaseOfAddress(address);
-    if (!isAwaited) sums.add(database, slotOfAddress(address), change, batch);
+    if (!isAwaited) sums.add(database, slot, change, batch);
     this.sizeObservers[database]?.changed(
       address,
       sizeOfShare(address, before),
