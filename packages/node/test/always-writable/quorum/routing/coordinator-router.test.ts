@@ -58,7 +58,7 @@ class Scene {
     let streams = 0;
     const context = {
       self,
-      placement: { ring: { epoch: 1 } },
+      placement: { ring: { epoch: 1 }, remoteDatacenterOf: () => undefined },
       hybridNow: () => ++this.hybrid,
       status: { reachable, calledAtMs: () => -Infinity, slow: { isResponsive: (node) => this.responsive.has(node) } },
       spread: { mayHaveMissedFlush: () => false },
