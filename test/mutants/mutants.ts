@@ -32,6 +32,21 @@ export const MUTANTS: readonly Mutant[] = [
   ...QUEUE_MUTANTS,
   ...REPLAY_MUTANTS,
   {
+    name: 'remote-header-trusted',
+    bug: 'DC: a list is taken for emptied when the header from another data centre has overtaken its elements',
+    edits: [
+      {
+        file: 'packages/node/src/always-writable/replica/transactions/working-set.ts',
+        find: 'newestTimeOf(found as DottedRecord) < stable',
+        replace: 'true',
+      },
+    ],
+    foundBy: ['I57'],
+    seed: 12,
+    flags: ['--decisions', '--datacenters', '2', '--operations', '150'],
+    changesRing: true,
+  },
+  {
     name: 'fsync-error-ignored',
     bug: 'B5: a sync that failed is taken for one that succeeded, and the write is acknowledged',
     edits: [

@@ -29,7 +29,7 @@ import { deadlineMsOf, FOREVER_MS, isDue, isShown } from './deadline.ts';
 import { compareDots, type Dot, formatDot } from '../clocks/dot.ts';
 import { equalBytes } from '../wire/encoding.ts';
 import { ReplicationError } from '../errors.ts';
-import { type HybridTime, hybridTimeOf } from '../clocks/hybrid-clock.ts';
+import { type HybridTime, hybridTimeOf, wallMsOf } from '../clocks/hybrid-clock.ts';
 import { type Rerun, rerunsToReport, withoutFirstHeaders } from '../retries/duplicate-runs.ts';
 import { VersionVector } from '../clocks/version-vector.ts';
 import {
@@ -272,7 +272,9 @@ function withDeadlines(
   if (!hasDeadline(left) && !hasDeadline(right)) return merged;
   let isSame = true;
   const values = merged.map((value) => {
-    const deadlines = value.delta ? deadlinesOfDelta(value, left, right) : deadlinesOfChange(value, left, right);
+    const deadlines = value.delta
+      ? deadlinesOfDelta(value, left, right, merged)
+      : deadlinesOfChange(value, left, right);
     if (sameDeadlines(deadlines, value.deadlines)) return value;
     isSame = false;
     return { ...value, deadlines };
@@ -296,10 +298,23 @@ function deadlinesOfChange(value: DottedValue, left: DottedRecord, right: Dotted
   return [...shared, ...value.deadlines.filter(({ dot }) => compareDots(dot, value.dot) === 0)].sort(byDot);
 }
 
-function deadlinesOfDelta(value: DottedValue, left: DottedRecord, right: DottedRecord): readonly Deadline[] {
+function deadlinesOfDelta(
+  value: DottedValue,
+  left: DottedRecord,
+  right: DottedRecord,
+  merged: readonly DottedValue[],
+): readonly Deadline[] {
   const [mine, theirs] = [deadlinesOfRun(left, value), deadlinesOfRun(right, value)];
-  if (mine === undefined || theirs === undefined) return value.deadlines;
-  return mergeDotted(mine, theirs, left.context, right.context, sameDeadline);
+  if (mine !== undefined && theirs !== undefined)
+    return mergeDotted(mine, theirs, left.context, right.context, sameDeadline);
+  // One side has not seen this run. A deadline that it has given to the counter's other parts holds for the run too.
+  const { context } = mine === undefined ? right : left;
+  const deadlines = [...value.deadlines];
+  for (const deadline of merged.flatMap(sharedDeadlines)) {
+    const isNew = !context.covers(deadline.dot) && !deadlines.some((each) => byDot(each, deadline) === 0);
+    if (isNew && deadline.atMs > wallMsOf(value.hybridTime)) deadlines.push(deadline);
+  }
+  return deadlines.sort(byDot);
 }
 
 /** The deadlines that this side has for the delta's run of additions. Undefined if it has never seen the run. */

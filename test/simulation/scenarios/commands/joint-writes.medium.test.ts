@@ -79,3 +79,16 @@ test('MSETs on both sides of a partition have one winner when it has healed', as
   await scenario.heal();
   for (const keys of rounds) expect(await valuesOf('GET', keys)).toHaveLength(1);
 });
+
+test('an MSET that is slow to reach some coordinators has one winner with an MSET of another data centre', async () => {
+  const { scenario, together, valuesOf } = await start({ nodes: 6, datacenters: 2, distanceMs: 1 });
+  const rounds = [0, 1, 2, 3, 4, 5].map(keysOf);
+  for (const keys of rounds) {
+    scenario.cut([scenario.machine(1)], [scenario.machine(3)]);
+    scenario.later(3, () => scenario.call(scenario.machine(0), mset(keys, '0')[0], () => {}));
+    scenario.later(20, () => scenario.network.mendAll());
+    await together([[1, mset(keys, '1')]]);
+    await scenario.wait(500);
+  }
+  for (const keys of rounds) expect(await valuesOf('GET', keys)).toHaveLength(1);
+});

@@ -191,11 +191,13 @@ it('commands that merge succeed although another coordinator has written at the 
   expect(await send(a, 'LLEN u{t}l')).toBe(40);
 });
 
-it('a deadline survives a concurrent change of a string, a sketch or a document', async () => {
+it('a deadline survives a concurrent change of a string, a counter, a sketch or a document', async () => {
   const [a, b, c, d, e] = await boot(5);
   const changes = {
     text: ['SET o{t}text a', 'APPEND o{t}text b'],
     bits: ['SETBIT o{t}bits 1 1', 'SETBIT o{t}bits 2 1'],
+    counter: ['INCR o{t}counter', 'INCR o{t}counter'],
+    number: ['SET o{t}number 1', 'INCR o{t}number'],
     sketch: ['PFADD o{t}sketch a', 'PFADD o{t}sketch b'],
     json: ['JSON.SET o{t}json $ {"n":1}', 'JSON.NUMINCRBY o{t}json $.n 1'],
   };
@@ -205,11 +207,13 @@ it('a deadline survives a concurrent change of a string, a sketch or a document'
     'KVD.WITH W 3 SET o{t}persisted a EX 900',
   ]);
   await cut([a, d], [b, c, e]);
-  const deadlines = await sendAll(a, [...keys.map((key) => `EXPIRE ${key} 900`), 'PERSIST o{t}persisted']);
-  expect(deadlines).toEqual([1, 1, 1, 1, 1]);
+  const deadlines = await sendAll(a, [...keys.map((key) => `EXPIRE ${key} 25`), 'PERSIST o{t}persisted']);
+  expect(deadlines).toEqual([1, 1, 1, 1, 1, 1, 1]);
   await sendAll(b, [...Object.values(changes).map(([, change]) => change), 'APPEND o{t}persisted b']);
   await mend();
-  for (const key of keys) expect(await send(c, `TTL ${key}`), key).toBeGreaterThan(800);
+  for (const key of keys) expect(await send(c, `TTL ${key}`), key).toBeGreaterThan(0);
   const reads = ['TTL o{t}persisted', 'GET o{t}text', 'BITCOUNT o{t}bits', 'PFCOUNT o{t}sketch', 'JSON.GET o{t}json'];
   expect(await sendAll(c, reads)).toEqual([-1, 'ab', 2, 2, '{"n":2}']);
+  await scenario.wait(20_000);
+  expect(await send(c, `EXISTS ${keys.join(' ')}`)).toBe(0);
 });

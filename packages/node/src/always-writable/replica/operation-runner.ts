@@ -30,7 +30,7 @@ import { hintTargets, isStrict, mayLackElements, type Planned, requestIdOf } fro
 import { hasHeader } from './collections/visibility.ts';
 import { type CommandRunner, isPlainSet, LATE, type Ran, UNCOMPARED } from './commands/command-runner.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
-import { keepsKey, rivalOf, timeOfValues } from './joint-writes.ts';
+import { timeOfValues } from './joint-writes.ts';
 import type { KnownRecords } from './records/record-keeper.ts';
 import type { RecordStore } from './records/record-store.ts';
 import { DELETE_HELD } from './transactions/touched-record.ts';
@@ -74,8 +74,7 @@ export class OperationRunner {
     if (cache !== undefined && !isDel(operation) && operation.type !== 'merge')
       cache.noteUse(decodeAddress(request.address).key);
     try {
-      const joint = operation.type === 'put' ? operation.joint : undefined;
-      return joint === undefined ? this.#runOperation(request, batch) : this.#runJoint(request, joint, batch);
+      return this.#runOperation(request, batch);
     } catch (error) {
       if (error === STILL_COMPARING) return UNCOMPARED;
       if (error instanceof StillCounting) return { isToRunAgain: true, diskWait: new DiskWait(this.#deps.engine) };
@@ -83,21 +82,11 @@ export class OperationRunner {
     }
   }
 
-  #runJoint(request: Planned, joint: Joint, batch: WriteBatch): Ran {
-    const { jointWrites } = this.#store;
-    const last = jointWrites.lastOf(request.address);
-    const ran = this.#runOperation(request, batch, keepsKey(joint, last));
-    if (!('result' in ran)) return ran;
-    jointWrites.note(request.address, joint);
-    return { ...ran, result: { applied: true, value: rivalOf(joint, last, this.#store.othersWroteAt(request.slot)) } };
-  }
-
-  /** With `keepsRecord`, the record is replicated as it is, so that the write which has won is as safe as this one. */
-  #runOperation(request: Planned, batch: WriteBatch, keepsRecord = false): Ran {
+  #runOperation(request: Planned, batch: WriteBatch): Ran {
     const isHolder = this.#deps.placement.holds(request.slot);
     const extent = needsNoValue(request.operation) ? 'outline' : 'whole';
     const stored = this.#store.held(request.address, isHolder, TRANSIENT, extent);
-    if (isHolder && !keepsRecord && this.#mayOverwrite(request, stored)) return this.#overwrite(request, stored, batch);
+    if (isHolder && this.#mayOverwrite(request, stored)) return this.#overwrite(request, stored, batch);
     const held = stored && retained(stored);
     const mine = held === undefined ? undefined : this.#store.decode(request.address, held);
     const found = this.#baseOf(request, mine, batch);
@@ -105,13 +94,11 @@ export class OperationRunner {
     const base = this.#withoutEmptied(request, found, batch);
     if (this.#store.isLate(request)) return LATE;
     const ranAtMs = this.#deps.clock.wallMs();
-    const applied: Applied =
-      keepsRecord && base !== undefined
-        ? { record: base, result: REPLACED }
-        : this.#apply(request, base, batch, ranAtMs);
+    const joint = request.operation.type === 'put' ? request.operation.joint : undefined;
+    const applied = joint ? this.#applyJoint(request, joint, base, batch) : this.#apply(request, base, batch, ranAtMs);
     if ('rejected' in applied) return { refused: applied.unclear ? 'unclear' : 'rejected', detail: applied.rejected };
     const result = this.#findsNoKey(request, found, batch) ? NO_KEY : applied.result;
-    if (base !== undefined && applied.record === base && !keepsRecord) this.#deps.probe('request-found-by-id');
+    if (base !== undefined && applied.record === base && !joint) this.#deps.probe('request-found-by-id');
     const record = applied.record && this.#deps.rules.reduce(request.address, applied.record);
     const now = record ?? found;
     const context =
@@ -137,6 +124,16 @@ export class OperationRunner {
     return { state, context, result, keyExisted, ranAtMs };
   }
 
+  /** A record that is kept is replicated as it is, so that the write which has won is as safe as this one. */
+  #applyJoint(request: Planned, joint: Joint, base: DottedRecord | undefined, batch: WriteBatch): Applied {
+    const { jointWrites } = this.#store;
+    const { isKept, rival } = jointWrites.judge(request, joint, request.address, base);
+    const applied = isKept ? { record: base } : this.#apply(request, base, batch);
+    if ('rejected' in applied) return applied;
+    if (!isKept) jointWrites.note(request.address, joint);
+    return { record: applied.record, result: { applied: true, value: rival } };
+  }
+
   /** The record as it is stored and replicated. It gets its value back if it cannot stay an outline. */
   #toSend(request: Planned, record: DottedRecord): DottedRecord {
     if (!hasOmitted(record)) return record;
@@ -147,10 +144,11 @@ export class OperationRunner {
   /** Whether the write replaces a plain string with another one, so that nothing has to be merged. Sets `#old`. */
   #mayOverwrite({ operation, seen, sending }: Planned, held: Buffer | undefined): boolean {
     if (!isPlainSet(operation) || seen.length > 0 || sending?.repeated) return false;
-    const { deadline } = operation as PlainSet;
+    const { deadline, joint } = operation as PlainSet;
     if (deadline !== undefined && (deadline >= FOREVER_MS || deadline <= this.#deps.clock.wallMs())) return false;
     if (held === undefined) this.#old.readAbsent();
-    return held === undefined || (this.#old.read(held, true) && this.#old.mayOverwrite(this.#deps.stable()));
+    else if (!this.#old.read(held, true) || !this.#old.mayOverwrite(this.#deps.stable())) return false;
+    return joint === undefined || this.#old.hybridTime < joint.firstTime;
   }
 
   #overwrite(request: Planned, held: Buffer | undefined, batch: WriteBatch): Ran {
@@ -160,11 +158,12 @@ export class OperationRunner {
     const old = this.#old;
     const stamp = dots.issue(slot, batch, rules.isLww(address) ? old.hybridTime : 0);
     const { value, deadline, joint } = operation as PlainSet;
-    const time = timeOfWrite(stamp, (joint && timeOfValues(joint, sending)) ?? sending?.since ?? 0, old.hybridTime);
+    const time = timeOfWrite(stamp, (joint && timeOfValues(joint, request)) ?? sending?.since ?? 0, old.hybridTime);
     const state = old.overwritten(stamp.dot, time, value, deadline);
     this.#new.read(state);
     for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, state);
     keeper.putPlain(batch, address, held && old, this.#new);
+    if (joint !== undefined) this.#store.jointWrites.note(address, joint);
     return { state, context: this.#new.context(), result: held ? REPLACED : MADE, keyExisted: held !== undefined };
   }
 
@@ -219,11 +218,12 @@ export class OperationRunner {
   }
 
   #apply(
-    { slot, address, operation, sending, freshness, received, batch: running }: Planned,
+    request: Planned,
     base: DottedRecord | undefined,
     batch: WriteBatch,
     nowMs: number = this.#deps.clock.wallMs(),
   ): Applied {
+    const { slot, address, operation, sending, freshness, received, batch: running } = request;
     const { dots, rules, maxValueBytes } = this.#deps;
     const seen = seenByClient(operation);
     if (seen !== undefined) dots.observeClient(slot, seen.vector, base?.context, batch);
@@ -232,7 +232,7 @@ export class OperationRunner {
       nowMs,
       requestId: requestIdOf(received),
       sending,
-      jointTime: operation.type === 'put' ? operation.joint && timeOfValues(operation.joint, sending) : undefined,
+      jointTime: operation.type === 'put' ? operation.joint && timeOfValues(operation.joint, request) : undefined,
       isApart: freshness !== 'current',
       unanswered: running?.idsToRemember(received),
       stable: this.#deps.stable(),

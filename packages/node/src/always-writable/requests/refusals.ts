@@ -76,11 +76,14 @@ export const STOPPING = failed('stopping', 'the node is stopping');
 
 /** The refusal of a decision whose slot has fewer than two deciders within reach. */
 export function withoutMajority(deciders: readonly string[], reached: readonly string[]): Refusal {
-  const absent = deciders.filter((node) => !reached.includes(node));
+  const absent =
+    reached.length === 0
+      ? 'none of them can'
+      : `${deciders.filter((node) => !reached.includes(node)).join(' and ')} cannot`;
   const who = `${deciders.length > 1 ? 'two of ' : ''}${deciders.join(', ')}`;
   return failed(
     'unreachable',
-    `this command must be decided by ${who}, and ${absent.join(' and ')} cannot be reached; nothing was done; with DECISIONS local, each side decides for itself`,
+    `this command must be decided by ${who}, and ${absent} be reached; nothing was done; with DECISIONS local, each side decides for itself`,
   );
 }
 

@@ -1,6 +1,6 @@
 /**
  * A joint write replaces keys with several requests, as an MSET across slots does. Of two at once, the one with the later
- * time wins on every key that they share: a coordinator keeps a key that a later one has replaced (replica/joint-writes.ts).
+ * time wins on every key that they share: a coordinator keeps a key that has a later value (replica/joint-writes.ts).
  *
  * That later write may have ended before this one began, if this node's clock is behind. So a write that meets one goes
  * out again, with a time beyond all that it has met. Whatever is later still is concurrent, and may win. So there is no

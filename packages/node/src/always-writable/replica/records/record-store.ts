@@ -112,7 +112,7 @@ export class RecordStore {
     isApart: () => false,
   };
   readonly receipts = new Receipts(() => this.#deps.dots.hybrid.highWater);
-  readonly jointWrites = new JointWrites();
+  readonly jointWrites: JointWrites;
   /** The slots that have a part of a long write, with the engine's refusal of the rest. Their reads throw that error. */
   readonly partialSlots = new Map<number, Error>();
   readonly #deps: RecordStoreDependencies;
@@ -121,6 +121,7 @@ export class RecordStore {
 
   constructor(dependencies: RecordStoreDependencies) {
     this.#deps = dependencies;
+    this.jointWrites = new JointWrites(dependencies.placement);
   }
 
   /** The record held here as an owner. Throws what the engine throws. */
@@ -227,11 +228,6 @@ export class RecordStore {
   isOfWrongClocks(time: HybridTime): boolean {
     const { hybrid } = this.#deps.dots;
     return time > hybrid.highWater && !hybrid.believes(time, this.#deps.clock.wallMs());
-  }
-
-  /** The time of the slot's latest write that another node has coordinated. */
-  othersWroteAt(slot: number): HybridTime {
-    return this.#othersWroteAt[slot] as number;
   }
 
   noteOthers(slot: number, record: DottedRecord): void {

@@ -64,7 +64,7 @@ import { isReadOnly, mayLackElements, type Planned, requestIdOf } from '../../re
 import { textOf } from '../collections/order-cache.ts';
 import { cacheNameOf } from '../collections/summary-cache.ts';
 import { hasHeader, isOfCounter, removedIn } from '../collections/visibility.ts';
-import { keepsKey, rivalOf, timeOfValues } from '../joint-writes.ts';
+import { timeOfValues } from '../joint-writes.ts';
 import type { LongWriteSizes } from '../long-writes/step-sizes.ts';
 import { fitsEngine } from '../records/known-address.ts';
 import type { KnownRecords } from '../records/record-keeper.ts';
@@ -90,10 +90,7 @@ export interface TransactionDependencies
   extends Pick<RecordStoreDependencies, 'engine' | 'summaries' | 'rules' | 'clock' | 'placement'> {
   /** The same for each run of the request. */
   readonly diskWait: DiskWait;
-  readonly own: Pick<
-    RecordStore,
-    'held' | 'hintedElements' | 'decode' | 'withValue' | 'events' | 'jointWrites' | 'othersWroteAt'
-  >;
+  readonly own: Pick<RecordStore, 'held' | 'hintedElements' | 'decode' | 'withValue' | 'events' | 'jointWrites'>;
   readonly sendsOutline: (request: Planned) => boolean;
   readonly hasDeadlineOrigins: () => boolean;
   /** The slot's next dot. */
@@ -217,15 +214,19 @@ export class WorkingSet {
   /**
    * Whether this node has the elements of every write that the key's header has seen, so that it may delete a collection
    * that it finds empty. Enough copies do not prove that: a write with a lower W, or to fallbacks, may be on none of them.
+   * Another data centre's header can overtake its earlier elements, so only the stable time vouches for those.
    */
   hasWritesOfAll({ address, found }: TouchedKey): boolean {
-    const { placement, own: store } = this.#deps;
+    const { placement, stable, own: store } = this.#deps;
     const context = found?.removed === undefined ? found?.context : found.context.without(found.removed);
     for (let i = 0; context !== undefined && i < context.size; i++) {
       const number = memberNumberOf(context.actorAt(i));
       const writer = placement.ring.memberByNumber(number)?.id;
-      if (writer === undefined || writer === placement.self || placement.isElsewhere(number)) continue;
-      if (!store.events.hasWritesOf(address, writer)) return false;
+      if (writer === undefined || writer === placement.self) continue;
+      const hasWrites = placement.isElsewhere(number)
+        ? newestTimeOf(found as DottedRecord) < stable
+        : store.events.hasWritesOf(address, writer);
+      if (!hasWrites) return false;
     }
     return true;
   }
@@ -381,19 +382,18 @@ export class WorkingSet {
 
   /** Makes the next commands on the key a part of the joint write. Returns what its entry node must know. */
   join(key: TouchedKey, joint: Joint): Buffer {
-    const { own } = this.#deps;
-    const last = own.jointWrites.lastOf(key.address);
+    const { isKept, rival } = this.#deps.own.jointWrites.judge(this.#request, joint, key.address, key.own.record);
     this.#joint = joint;
     // The write that has won must be as safe as this one.
-    if (keepsKey(joint, last) && key.own.record !== undefined) key.isKept = key.mustReplicate = true;
-    return rivalOf(joint, last, own.othersWroteAt(this.#request.slot));
+    if (isKept) key.isKept = key.mustReplicate = true;
+    return rival;
   }
 
   /** Call it once the changes are certain to be committed. */
   noteJointWrite(): void {
     if (this.#joint === undefined) return;
     for (const key of this.#keys.values())
-      if (key.isKept || key.hasNewValue) this.#deps.own.jointWrites.note(key.address, this.#joint);
+      if (!key.isKept && key.hasNewValue) this.#deps.own.jointWrites.note(key.address, this.#joint);
   }
 
   /** Throws Refused. */
@@ -488,7 +488,7 @@ export class WorkingSet {
       nowMs,
       requestId: this.#idOfCommand(),
       sending: sending?.repeated ? { since: sending.since, repeated: false } : sending,
-      jointTime: this.#joint && timeOfValues(this.#joint, sending),
+      jointTime: this.#joint && timeOfValues(this.#joint, this.#request),
       isApart: freshness !== 'current',
       unanswered: isAddition ? batch?.idsToRemember(received) : undefined,
       stable,
