@@ -62,7 +62,7 @@ export interface RecordFields {
 
 export function encodeLogHeader(header: LogHeader): Buffer {
   const bytes = Buffer.alloc(LOG_HEADER_BYTES);
-  LOG_MAGIC.copy(bytes);
+  bytes.set(LOG_MAGIC);
   bytes.writeUInt32LE(LOG_FORMAT, 8);
   writeUInt64LE(bytes, 24, header.logNumber);
   writeUInt64LE(bytes, 32, header.previousLogNumber);

@@ -19,7 +19,7 @@ export interface Identity {
 export function saveIdentity(identity: Identity, batch: WriteBatch): void {
   const head = Buffer.alloc(1 + CLUSTER_ID_BYTES + 4);
   head[0] = FORMAT;
-  identity.clusterId.copy(head, 1);
+  head.set(identity.clusterId, 1);
   head.writeUInt32BE(identity.generation, 1 + CLUSTER_ID_BYTES);
   batch.put(IDENTITY_KEY, Buffer.concat([head, Buffer.from(identity.nodeId, 'latin1')]));
 }

@@ -29,7 +29,7 @@ export function sealContext(services: NodeServices, key: Uint8Array, seen: Uint8
   const head = Buffer.alloc(VECTOR_AT);
   head.writeUInt8(TOKEN_VERSION, 0);
   head.writeUInt16BE(services.database, 1);
-  keyHash(services, key).copy(head, 3);
+  head.set(keyHash(services, key), 3);
   const body = Buffer.concat([head, seen]);
   return Buffer.concat([body, macOf(services, body)]).toString('base64url');
 }
