@@ -33,8 +33,9 @@ Engine.open = async (...args) => {
 // As in startNode.
 Buffer.poolSize = 8 * 1024;
 const world = await startCluster(NODES, {
-  // A flush would run on this thread, and count towards whichever command filled the memtable.
-  engine: { memtableSizeBytes: 128 << 20 },
+  // A flush would run on this thread, and count towards whichever command filled the memtable. Without blob files, an
+  // idle engine does not flush its large values either, so every command finds its keys in memory.
+  engine: { memtableSizeBytes: 128 << 20, blobValueBytesMin: 0 },
   ...(kind === 'consistent' && { consistentDatabases: '0' }),
 });
 const clients = new Clients(world);
