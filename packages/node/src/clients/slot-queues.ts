@@ -51,7 +51,12 @@ export class SlotQueues<Command extends QueuedCommand<Command>> {
 
   /** Adds the command after all earlier ones. Call `startHeld` when no more commands follow for now. */
   enter(command: Command): void {
-    if (this.#held !== undefined && command.entry?.queue !== this.#held.entry?.queue) this.startHeld();
+    if (this.#held !== undefined && command.entry?.queue !== this.#held.entry?.queue) {
+      // The held command may be answered at once, and so end this one's wait for its rank. It must not start before it has entered.
+      command.waitsFor++;
+      this.startHeld();
+      command.waitsFor--;
+    }
     this.#size++;
     for (let entry = command.entry; entry !== undefined; entry = entry.other) {
       const tail = this.#removeTail(entry.queue);

@@ -237,7 +237,11 @@ function writtenValue({ dot, hybridTime, value, deadlineMs, collection, inherita
     collection: tombstone ? undefined : collection,
     checksum: bytes === undefined ? 0 : crc32(bytes),
     lengthBytes: bytes === undefined ? 0 : bytes.length,
-    deadlines: inheritance === undefined ? own : [...inheritance.deadlines, ...own].sort(byDot),
+    // The commands of a sequence have one dot, so an inherited deadline may have this write's.
+    deadlines:
+      inheritance === undefined
+        ? own
+        : [...sharedDeadlines({ dot, deadlines: inheritance.deadlines }), ...own].sort(byDot),
     extensions: undefined,
     bytes,
   };

@@ -17,6 +17,8 @@ const OPERATIONS = {
   append: () => ({ type: 'append', value }),
   delete: () => ({ type: 'delete', supersedes: 'held' }),
   expire: (atMs) => ({ type: 'expire', atMs }),
+  expireAndAppend: (atMs) => ({ type: 'sequence', operations: [OPERATIONS.expire(atMs), OPERATIONS.append()] }),
+  appendAndExpire: (atMs) => ({ type: 'sequence', operations: [OPERATIONS.append(), OPERATIONS.expire(atMs)] }),
   persist: () => ({ type: 'expire', atMs: FOREVER_MS }),
 };
 
@@ -41,7 +43,7 @@ function play(first, all) {
       what === 'merge'
         ? mergeRecords(base ?? replicas[other], replicas[other])
         : (applyOperation(base, OPERATIONS[what](nowMs + lifeMs), context).record ?? base);
-    states.push(replicas[at]);
+    states.push(decodeRecord(encodeRecord(replicas[at])));
   }
   return { replicas, states };
 }
