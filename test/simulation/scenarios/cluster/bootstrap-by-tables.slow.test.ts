@@ -125,7 +125,7 @@ function indexesOf({ engine }) {
 
 test('a wiped node gets a part of its records from each other owner, in tables', async () => {
   // With other seeds, a few pages arrive twice, and their second copies are merged.
-  const scenario = await Bootstrap.start(3);
+  const scenario = await Bootstrap.start(5);
   await scenario.wipe();
   await scenario.settle();
   const { receiver } = scenario;

@@ -1,4 +1,4 @@
-/** Commands of a single-slot database that are in flight when their coordinator dies (retries/receipts.ts). */
+/** Commands of a single-slot database that are in flight when their coordinator dies. They decide locally (retries/receipts.ts). */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ClientRegistry } from '../../../../packages/node/src/sessions/client-registry.ts';
 import { ClientSocket } from '../../world/client-socket.ts';
@@ -58,6 +58,7 @@ beforeEach(async () => {
   await scenario.wait(5000);
   const { machines } = scenario.cluster;
   expect(await say('KVD.DATABASE SET 1 SINGLE-SLOT', machines[0])).toContain('OK');
+  expect(await say('KVD.KEYSPACE SET DEFAULT DECISIONS local', machines[0])).not.toContain('error');
   const { row, fallbacks } = JSON.parse(await say('KVD.LOCATE u', machines[0]));
   [first, second, third, entry] = [...row, ...fallbacks].map((id) => machines.find((machine) => machine.id === id));
   await say('RPUSH uqueue a b c');
@@ -123,4 +124,15 @@ describe('a request that has reached no other owner', () => {
 it('a pop that has reached only the third owner takes no second element', async () => {
   expect(await lostWith([third], 'LPOP uqueue')).toEqual([expect.stringContaining('UNCERTAIN')]);
   expect(await afterReturn('LRANGE uqueue 0 -1')).toBe('b,c');
+});
+
+it.each([
+  ['no other owner', () => []],
+  ['the next owner', () => [second]],
+  ['only the third owner', () => [third]],
+])('an exact decision that has reached %s gets its reply, and takes effect once', async (_, reached) => {
+  await say('KVD.KEYSPACE SET DEFAULT DECISIONS exact');
+  const replies = await lostWith(reached(), TAKE, 'LPOP uqueue');
+  expect(replies.toSorted()).toEqual(['a', 'b']);
+  expect(await afterReturn('MULTI; LRANGE uactive 0 -1; LRANGE uqueue 0 -1; EXEC')).toBe(`${replies[0]},c`);
 });

@@ -228,12 +228,14 @@ describe('blocked clients', () => {
     expect(textsOf(socket)).toEqual(['ujobs,job,1']);
   });
 
-  it('are woken by a write on the other side of a partition when it ends', async () => {
+  it('are refused on the small side of a partition, unless they decide locally and are woken when it ends', async () => {
     await start();
     const [first, second, third, entry] = await around('ujobs');
-    const socket = await open(entry, 'BLPOP ujobs 0');
+    const exact = await open(entry, 'BLPOP ujobs 0');
+    const socket = await open(entry, 'KVD.WITH DECISIONS local BLPOP ujobs 0');
     scenario.cut([first, entry], [second, third]);
     await scenario.wait(15_000);
+    expect(textsOf(exact)).toEqual([expect.stringContaining('nothing was done')]);
     expect(await say(second, 'RPUSH ujobs job')).toBe('1');
     await scenario.heal();
     await scenario.wait(2000);
@@ -282,9 +284,7 @@ describe('blocked clients', () => {
       await scenario.wait(5000);
       rounds.push(sockets.flatMap(textsOf));
     }
-    expect(rounds.filter((replies) => replies.every((reply) => reply.endsWith(',job')))).toEqual([]);
-    // The pops conflict only in the rounds in which neither sees the other first.
-    expect(rounds.flat()).toContainEqual(expect.stringContaining('UNCERTAIN'));
+    expect(rounds.map((replies) => replies.toSorted())).toEqual(rounds.map((_, i) => ['null', `u{ujobs}${i},job`]));
   });
 
   it.each([

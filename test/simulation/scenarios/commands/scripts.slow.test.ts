@@ -211,10 +211,10 @@ describe('in a cluster of three', () => {
     expect(await say(third, 'GET', 'o{t}')).toBe('60');
   });
 
-  test('a script whose coordinator falls silent is not run by the next one', async () => {
+  test('a script whose coordinator falls silent is run once, by the next decider', async () => {
     scenario.cluster.crash(first, 'keep-all', true);
-    expect(await say(second, 'EVAL', "return redis.call('incr', KEYS[1])", '1', 'o{t}')).toContain('UNCERTAIN');
-    expect(await say(second, 'GET', 'o{t}')).toBe('null');
+    expect(await say(second, 'EVAL', "return redis.call('incr', KEYS[1])", '1', 'o{t}')).toBe('1');
+    expect(await say(second, 'GET', 'o{t}')).toBe('1');
   });
 
   test('in a strict keyspace the minority side refuses a script', async () => {
