@@ -2,7 +2,7 @@
 import type { Mutant } from './mutants.ts';
 
 const RESTORE = '--forget-deletes --drills restore --operations 20 --faults slow-jobs'.split(' ');
-const PAUSES = '--faults pause,standstill,slow-host --operations 400 --drills='.split(' ');
+const PAUSES = '--local-decisions --faults pause,standstill,slow-host --operations 400 --drills='.split(' ');
 /**
  * Second owners coordinate their own clients' writes, and no lease holds them back. This makes two coordinators common,
  * and is harmless while conflicts are reported.

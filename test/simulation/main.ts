@@ -47,6 +47,7 @@ const HELP = `npm run sim -- [flags]
   --tiny-steps         writes of a few elements run in steps, as long ones do
   --changes            with --consistent or --replay: a reader follows the change log, which must give the same data
   --blobs              nearly all values go to blob files
+  --local-decisions    each coordinator decides alone, and owners report conflicts
   --evicts             another database is a small cache that clients overfill
   --small-tables       tables are so small that every bootstrap ingests them
   --same-members       nobody joins or leaves
@@ -79,6 +80,7 @@ const world = {
   ...(values['replace-disks'] ? { replacesDisks: true } : {}),
   ...(values['forget-deletes'] ? { forgetsDeletes: true } : {}),
   ...(values['cold-reads'] ? { coldReads: true } : {}),
+  ...(values['local-decisions'] ? { localDecisions: true } : {}),
   ...(values.evicts ? { evicts: true } : {}),
   ...(values['tiny-steps'] ? { tinySteps: true } : {}),
   ...(values.changes ? { keepsChanges: true } : {}),
@@ -182,11 +184,13 @@ function replayArguments(seed: number): string {
     tinySteps,
     keepsChanges,
     evicts,
+    localDecisions,
     ...named
   } = world;
   const flags = Object.entries(named).map(([name, value]) => `--${name} ${String(value) || "''"}`);
   if (!changesRing) flags.push('--same-members');
   if (coldReads) flags.push('--cold-reads');
+  if (localDecisions) flags.push('--local-decisions');
   if (evicts) flags.push('--evicts');
   if (tinySteps) flags.push('--tiny-steps');
   if (keepsChanges) flags.push('--changes');
@@ -280,6 +284,7 @@ function readFlags() {
         'replace-disks': { type: 'boolean', default: false },
         'forget-deletes': { type: 'boolean', default: false },
         'cold-reads': { type: 'boolean', default: false },
+        'local-decisions': { type: 'boolean', default: false },
         evicts: { type: 'boolean', default: false },
         'tiny-steps': { type: 'boolean', default: false },
         changes: { type: 'boolean', default: false },

@@ -72,6 +72,7 @@ export interface Settings {
   readonly coldReads?: boolean;
   /** Another database is a small cache: cache-load.ts. */
   readonly evicts?: boolean;
+  readonly localDecisions?: boolean;
 }
 
 export interface SettingsOverrides {
@@ -96,6 +97,8 @@ export interface SettingsOverrides {
   /** The nodes are in so many data centres, 40 ms apart. */
   readonly datacenters?: number;
   readonly consistent?: boolean;
+  /** Each coordinator decides alone, as with `DECISIONS local`. */
+  readonly localDecisions?: boolean;
   /** The clients rely on exact decisions. */
   readonly decisions?: boolean;
   readonly replay?: boolean;
@@ -131,6 +134,8 @@ const ENGINE_KNOBS: readonly (readonly [keyof EngineKnobs, readonly (number | st
 ];
 
 export function drawSettings(random: RandomStream, overrides: SettingsOverrides = {}): Settings {
+  if (overrides.localDecisions)
+    return { ...drawSettings(random, { ...overrides, localDecisions: false }), localDecisions: true };
   if (overrides.evicts) {
     const drawn = drawSettings(random, { ...overrides, evicts: false });
     // These empty the cache.

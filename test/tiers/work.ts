@@ -49,7 +49,10 @@ export const SIMULATIONS: readonly SeedRange[] = [
   // Workers compete for jobs and values while nodes pause.
   {
     script: 'sim',
-    flags: '--workloads pops,swaps,numbers --faults pause,standstill,slow-host --operations 300'.split(' '),
+    flags:
+      '--local-decisions --workloads pops,swaps,numbers --faults pause,standstill,slow-host --operations 300'.split(
+        ' ',
+      ),
     seeds: 20,
   },
   // Pipelines on one slot are watched from other nodes while coordinators pause.

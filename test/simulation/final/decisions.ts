@@ -10,8 +10,8 @@ const RETRY_MS = 200;
 const IN_ONE_DATACENTER = ['KVD.WITH', 'DATACENTERS', 'local'];
 
 /** A directory that passes for current although it is old has lost votes without knowing it. */
-export function areDecisionsExact({ n, w, faults }: Settings): boolean {
-  return n >= 3 && w >= 2 && !faults.includes('old-image');
+export function areDecisionsExact({ n, w, faults, localDecisions }: Settings): boolean {
+  return !localDecisions && n >= 3 && w >= 2 && !faults.includes('old-image');
 }
 
 /** Each read is a script, so it also shows that the slot can decide again. */

@@ -333,7 +333,7 @@ export class Cluster {
       ...(this.settings.evicts && { notifyKeyspaceEvents: 'Ee' }),
       ...(this.settings.consistent &&
         machine.index < this.settings.nodes && { consistentDatabases: '1', shards: this.settings.shards ?? 1 }),
-      consistency: { n, r, w, mode, timeoutMs },
+      consistency: { n, r, w, mode, timeoutMs, ...(this.settings.localDecisions && { decisions: 'local' }) },
       // Runs are short: with a node's own number, few of them would reach a compaction.
       engine: { level0CompactionTables: 4, ...engine },
     };
