@@ -311,14 +311,15 @@ function deadlinesOfDelta(
   const [mine, theirs] = [deadlinesOfRun(left, value), deadlinesOfRun(right, value)];
   if (mine !== undefined && theirs !== undefined)
     return mergeDotted(mine, theirs, left.context, right.context, sameDeadline);
-  // One side has not seen this run. A deadline that it has given to the counter's other parts holds for the run too.
-  const { context } = mine === undefined ? right : left;
-  const deadlines = [...value.deadlines];
-  for (const deadline of merged.flatMap(sharedDeadlines)) {
-    const isNew = !context.covers(deadline.dot) && !deadlines.some((each) => byDot(each, deadline) === 0);
-    if (isNew && deadline.atMs > wallMsOf(value.hybridTime)) deadlines.push(deadline);
-  }
-  return deadlines.sort(byDot);
+  // One side has not seen this run. The deadlines that it has given to the counter's other parts hold for the run too.
+  const [holder, other] = mine === undefined ? [right, left] : [left, right];
+  const given = other.values
+    .filter((each) => merged.some(({ dot }) => dot.actor === each.dot.actor))
+    .flatMap(sharedDeadlines)
+    .filter(({ atMs }) => atMs > wallMsOf(value.hybridTime))
+    .sort(byDot)
+    .filter((each, i, all) => i === 0 || byDot(all[i - 1] as Deadline, each) !== 0);
+  return mergeDotted(value.deadlines, given, holder.context, other.context, sameDeadline);
 }
 
 /** The deadlines that this side has for the delta's run of additions. Undefined if it has never seen the run. */
