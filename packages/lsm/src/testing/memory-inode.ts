@@ -78,7 +78,9 @@ export class MemoryInode {
 
   read(target: Uint8Array, position: number): number {
     if (position >= this.#size) return 0;
-    return this.#bytes.copy(target, 0, position, Math.min(this.#size, position + target.length));
+    const bytes = this.#bytes.subarray(position, Math.min(this.#size, position + target.length));
+    target.set(bytes);
+    return bytes.length;
   }
 
   write(bytes: Uint8Array, position: number): void {

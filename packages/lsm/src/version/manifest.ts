@@ -25,7 +25,6 @@ const FEATURES_AT = 16;
 
 export function encodeManifestHeader(number: number, features: number): Buffer {
   const bytes = Buffer.alloc(MANIFEST_HEADER_BYTES);
-  // In optimized code, V8 has aborted the process in `copy` into so small a buffer.
   bytes.set(MANIFEST_MAGIC);
   bytes.writeUInt32LE(MANIFEST_FORMAT, 8);
   bytes.writeUInt32LE(features, FEATURES_AT);

@@ -235,6 +235,6 @@ function withLatest(former: Buffer, actor: Actor): Buffer {
 function ownCopy(list: Buffer, lengthBytes: number): Buffer {
   if (lengthBytes === 0) return NONE;
   const copy = Buffer.allocUnsafeSlow(lengthBytes);
-  list.copy(copy);
+  copy.set(list.subarray(0, lengthBytes));
   return copy;
 }

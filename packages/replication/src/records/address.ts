@@ -200,7 +200,7 @@ export function hintKey(address: Uint8Array, target: string): Buffer {
   const id = Buffer.from(target, 'latin1');
   const result = Buffer.allocUnsafe(keyEnd + 1 + escapedLength(subkey) + id.length);
   insertFamily(result, source.subarray(0, keyEnd), FAMILY.hints);
-  id.copy(result, writeEscaped(result, keyEnd + 1, subkey));
+  result.set(id, writeEscaped(result, keyEnd + 1, subkey));
   return result;
 }
 

@@ -19,9 +19,9 @@ function evict(engine) {
   tables.close();
   dependencies.fileSystem.open = (path, mode) => {
     const file = open(path, mode);
-    if (!/\.(sst|blob)$/.test(path) || !path.startsWith(`${partsOf(engine).directory}/0`)) return file;
     // What a compaction has just written is in the page cache.
-    if (mode === 'create') written.add(path);
+    if (mode === 'create') written.add(path.replace('kvd-unfinished-', ''));
+    if (!/\.(sst|blob)$/.test(path) || !path.startsWith(`${partsOf(engine).directory}/0`)) return file;
     if (written.has(path)) return file;
     const cache = (position, length) => {
       const before = cached.size;

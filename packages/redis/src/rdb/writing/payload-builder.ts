@@ -43,7 +43,7 @@ export class PayloadBuilder {
       crc.update(summed.subarray(at, at + SUMMED_AT_ONCE_BYTES));
       yield;
     }
-    crc.digest().copy(payload, summed.length);
+    payload.set(crc.digest(), summed.length);
     return payload;
   }
 
