@@ -56,7 +56,7 @@ const ALIASES: Readonly<Record<string, readonly string[]>> = {
 const HELP = [
   'npm run bench -- NAME [flags]\n',
   ...Object.entries(BENCHMARKS).map(([name, about]) => `  ${name.padEnd(20)}${about}`),
-  '\ndocs/performance.md and docs/scaling.md have the flags, the method and the current figures.',
+  '\ndocs/manual/performance.md and docs/manual/scaling.md have the flags, the method and the current figures.',
 ].join('\n');
 
 const args = process.argv.slice(2);

@@ -1,5 +1,5 @@
 /**
- * The marked tables of docs/reference/limits.md follow from the memory plan.
+ * The marked tables of docs/manual/reference/limits.md follow from the memory plan.
  * `npm test -- test/limits-page.test.ts --update` writes them.
  */
 import { readFileSync } from 'node:fs';
@@ -70,7 +70,7 @@ const TABLES = {
 };
 
 test('the manual has the limits of the memory plan', async () => {
-  const path = '../docs/reference/limits.md';
+  const path = '../docs/manual/reference/limits.md';
   const names: string[] = [];
   const page = readFileSync(new URL(path, import.meta.url), 'utf8').replace(
     /(<!-- generated: (.+) -->\n\n)(?:\|.*\n)*/g,

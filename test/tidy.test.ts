@@ -137,7 +137,7 @@ describe('documents', () => {
     const planted = { path: 'a.md', text: '`a/b.ts` `c.ts` `Driver.#run` `gone` `docs/x` `a b`' };
     const code = [toSource('packages/x/src/a/b.ts', 'class Driver { #run() {} } // gone')];
     expect(checkNames(planted, code)).toEqual(['a.md: there is no c.ts', 'a.md: there is no gone']);
-    for (const path of ['docs/internals.md', 'docs/reference.md']) {
+    for (const path of ['docs/internals/architecture.md', 'docs/internals/glossary.md']) {
       expect(checkNames({ path, text: readText(path) }, sources)).toEqual([]);
     }
   });
@@ -146,16 +146,16 @@ describe('documents', () => {
     expect([...headingAnchors('# One\n## One\n')]).toEqual(['one', 'one-1']);
   });
 
-  test('every error code has its heading in docs/reference/errors.md', () => {
+  test('every error code has its heading in docs/manual/reference/errors.md', () => {
     const planted = toSource('a.ts', "export type ACode =\n  | 'A_B' // why\n  | 'A_C';\n");
     expect(checkErrorCodes([planted], '## `A_B`\n## A_D\n## A_B\n')).toEqual([
-      'docs/reference/errors.md has no heading A_C',
-      'docs/reference/errors.md explains A_D, which no errors.ts has',
-      'docs/reference/errors.md explains A_B twice',
+      'docs/manual/reference/errors.md has no heading A_C',
+      'docs/manual/reference/errors.md explains A_D, which no errors.ts has',
+      'docs/manual/reference/errors.md explains A_B twice',
     ]);
     const errorFiles = sources.filter(({ path }) => path.endsWith('/errors.ts'));
     expect(errorFiles).toHaveLength(7);
-    expect(checkErrorCodes(errorFiles, readText('docs/reference/errors.md'))).toEqual([]);
+    expect(checkErrorCodes(errorFiles, readText('docs/manual/reference/errors.md'))).toEqual([]);
   });
 });
 

@@ -27,7 +27,7 @@ const HELP = `npm run bench -- autoscale [flags]
   --cpu N      the autoscaler's --cpu-percent (default: its own, or 30 if the nodes have no limit)
   --keys N     of 200 bytes each (default 100000)
   --port N     the first of eleven ports (default 7479)
-  --out FILE   the drawing (default docs/images/autoscale.svg)
+  --out FILE   the drawing (default docs/manual/images/autoscale.svg)
 It ends with code 1 when a request failed, something is lost, or no node came and went.`;
 
 const NODES_MAX = 4;
@@ -51,7 +51,7 @@ const { values: flags } = parseArgs({
     cpu: { type: 'string' },
     keys: { type: 'string', default: '100000' },
     port: { type: 'string', default: '7479' },
-    out: { type: 'string', default: join(rootDirectory, 'docs/images/autoscale.svg') },
+    out: { type: 'string', default: join(rootDirectory, 'docs/manual/images/autoscale.svg') },
     help: { type: 'boolean', default: false },
   },
 });

@@ -21,7 +21,7 @@ const HELP = `npm run bench -- datacenters [flags]
   --bytes N     of each value (default 1024)
   --delay N     milliseconds that the link takes each way (default 40)
   --cut N       seconds for which it is cut (default 60)
-  --out FILE    the drawing (default docs/images/datacentres.svg)
+  --out FILE    the drawing (default docs/manual/images/datacentres.svg)
 It ends with code 1 when anything is not as it must be.`;
 
 const KEYS = 3000;
@@ -39,7 +39,7 @@ const { values: flags } = parseArgs({
     bytes: { type: 'string', default: '1024' },
     delay: { type: 'string', default: '40' },
     cut: { type: 'string', default: '60' },
-    out: { type: 'string', default: join(rootDirectory, 'docs/images/datacentres.svg') },
+    out: { type: 'string', default: join(rootDirectory, 'docs/manual/images/datacentres.svg') },
     help: { type: 'boolean', default: false },
   },
 });

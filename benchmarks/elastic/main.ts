@@ -27,7 +27,7 @@ const HELP = `npm run bench -- elastic [flags]
   --calm N       seconds before the first change, and half as many after each (default 20)
   --port N       the first of eight ports (default 7479)
   --data FOLDER  where the nodes keep their data (default benchmarks/.data)
-  --out FILE     the drawing (default docs/images/elastic.svg)
+  --out FILE     the drawing (default docs/manual/images/elastic.svg)
 It ends with code 1 when anything is not as it must be.`;
 
 const VALUE_BYTES = 1024;
@@ -47,7 +47,7 @@ const { values: flags } = parseArgs({
     calm: { type: 'string', default: '20' },
     port: { type: 'string', default: '7479' },
     data: { type: 'string' },
-    out: { type: 'string', default: join(rootDirectory, 'docs/images/elastic.svg') },
+    out: { type: 'string', default: join(rootDirectory, 'docs/manual/images/elastic.svg') },
     help: { type: 'boolean', default: false },
   },
 });

@@ -12,7 +12,7 @@ const HELP = `npm run bench -- embedded [flags]
   --checkout FOLDER  the built checkout whose startNode is the peer (default: this one)
   --port N           the port of that node and of redis-server (default 8379)
   --json             print JSON instead of a table
-  --write            put the table into docs/performance.md`;
+  --write            put the table into docs/manual/performance.md`;
 const TIMEOUT_MS = 60_000;
 
 type Sample = Readonly<Record<'startMs' | 'mebibytes' | 'writesMs' | 'resetMs', number>>;
@@ -64,7 +64,7 @@ async function main(): Promise<void> {
   );
   const figures = `${text}\n\nMeasured on ${hardwareLine(describeMachine())}.`;
   console.log(figures);
-  if (flags.write) replaceFigures({ page: 'docs/performance.md', benchmark: 'embedded' }, figures);
+  if (flags.write) replaceFigures({ page: 'docs/manual/performance.md', benchmark: 'embedded' }, figures);
 }
 
 if (flags.help) console.log(HELP);

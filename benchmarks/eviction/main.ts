@@ -1,4 +1,6 @@
-/** `npm run bench -- eviction`: a Zipf load over ten times the size limit. docs/performance.md has the method. */
+/**
+ * `npm run bench -- eviction`: a Zipf load over ten times the size limit. docs/manual/performance.md has the method.
+ */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';

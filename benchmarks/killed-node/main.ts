@@ -15,7 +15,7 @@ import { draw, type Moment } from './drawing.ts';
 const HELP = `npm run bench -- killed-node [flags], after npm run build
   --clients N   each has one request on its way (default 24)
   --port N      the first of three ports (default 7479)
-  --out FILE    the drawing (default docs/images/killed-node.svg)`;
+  --out FILE    the drawing (default docs/manual/images/killed-node.svg)`;
 
 const NODES = 3;
 const KEYS = 10_000;
@@ -29,7 +29,7 @@ const { values: flags } = parseArgs({
   options: {
     clients: { type: 'string', default: '24' },
     port: { type: 'string', default: '7479' },
-    out: { type: 'string', default: join(rootDirectory, 'docs/images/killed-node.svg') },
+    out: { type: 'string', default: join(rootDirectory, 'docs/manual/images/killed-node.svg') },
     help: { type: 'boolean', default: false },
   },
 });

@@ -40,7 +40,7 @@ Kvrocks and Redis. A system that is not on the PATH is skipped.
   --port N       the first of 42 ports (default: free ones)
   --json FILE    also write the results as JSON; with -, print them instead of the tables
   --plot FILE    draw the throughput as SVG
-  --write-docs   replace the figures in README.md and docs/performance.md; needs all systems`;
+  --write-docs   replace the figures in README.md and docs/manual/performance.md; needs all systems`;
 
 /** redis-benchmark's own tests, which use one collection each. RPOP takes what LPUSH has added. */
 const COMMANDS = [

@@ -12,7 +12,7 @@ import { COUNTERPARTS, SYSTEMS } from './rows.ts';
 
 export function writeDocs(results: Results): void {
   writeFigures('throughput', results, ratioTable(results));
-  writeFileSync(join(rootDirectory, 'docs/images/cluster.svg'), draw(results));
+  writeFileSync(join(rootDirectory, 'docs/manual/images/cluster.svg'), draw(results));
 }
 
 export function writeEverydayDocs(results: Results): void {
@@ -23,12 +23,12 @@ function writeFigures(benchmark: string, results: Results, headlines: string): v
   const versions = Object.entries(results.versions).map((entry) => entry.join(' '));
   replaceFigures({ page: 'README.md', benchmark }, headlines);
   replaceFigures(
-    { page: 'docs/performance.md', benchmark },
+    { page: 'docs/manual/performance.md', benchmark },
     `${tables(results)}\n\n${hardwareLine(results.machine)}; ${versions.join(', ')}.`,
   );
 }
 
-/** Each ratio is the quotient of two figures in docs/performance.md. */
+/** Each ratio is the quotient of two figures in docs/manual/performance.md. */
 function ratioTable({ throughput }: Results): string {
   const rateOf = ({ name }: System, headline: string): number =>
     throughput.find(({ system, workload }) => system === name && workload === headline)?.perSecond ?? Number.NaN;

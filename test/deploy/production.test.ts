@@ -1,6 +1,7 @@
 /**
- * Runs the commands of docs/production.md as root on four simulated machines. Each is a mount namespace with its own
- * /etc, /usr, /var and /root, and a loopback address. The stand-ins in support/stand-ins replace what needs a real machine.
+ * Runs the commands of docs/manual/production.md as root on four simulated machines. Each is a mount namespace with its
+ * own /etc, /usr, /var and /root, and a loopback address. The stand-ins in support/stand-ins replace what needs a real
+ * machine.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -58,7 +59,7 @@ test.runIf(process.env['TEST_INSTALL_DEB'] === 'yes')(
   async () => {
     for (const host of HOSTS) await startMachine(host);
     await succeed(['node', 'scripts/pack-deb.mjs', join(directory, 'admin.example.com/root')]);
-    const blocks = blocksOf(readFileSync(join(rootDirectory, 'docs/production.md'), 'utf8'));
+    const blocks = blocksOf(readFileSync(join(rootDirectory, 'docs/manual/production.md'), 'utf8'));
     expect(new Set(blocks.map(({ kind }) => kind))).toEqual(new Set(['sh production']));
     const ran = await onHost('admin', `set -eu\nexec 2>&1\n${blocks.map(({ text }) => text).join('\n')}`);
     expect([ran.code, ran.stdout]).toEqual([0, expect.stringMatching(/1 keys restored.*\nhello\n.*all is well\n$/s)]);

@@ -1,6 +1,6 @@
 /**
  * The same conversations with redis-server and with one node, in RESP2 and RESP3: each client must get the same
- * bytes. The known differences are in docs/reference/messaging.md.
+ * bytes. The known differences are in docs/manual/reference/messaging.md.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { converse } from './support/conversation.ts';

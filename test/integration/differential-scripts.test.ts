@@ -1,6 +1,6 @@
 /**
  * The same scripts to redis-server and to one node, in RESP2 and RESP3: each reply must be the same bytes. The known
- * differences are in docs/reference/scripts.md.
+ * differences are in docs/manual/reference/scripts.md.
  */
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';

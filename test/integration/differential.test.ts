@@ -1,7 +1,8 @@
 /**
  * The same random commands to redis-server 7.0 and to one node: pipelined, in RESP2 and RESP3, each reply the same bytes. What
- * is left out on purpose stands in docs/reference/commands.md "Differences from Redis". A failure prints the seed and what had been done
- * to the key; KVD_DIFFERENTIAL_SEED and KVD_DIFFERENTIAL_COMMANDS repeat it, or look further.
+ * is left out on purpose stands in docs/manual/reference/commands.md "Differences from Redis". A failure prints the
+ * seed and what had been done to the key; KVD_DIFFERENTIAL_SEED and KVD_DIFFERENTIAL_COMMANDS repeat it, or look
+ * further.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { COLLECTION_COMMANDS } from './support/collection-commands.ts';

@@ -64,8 +64,8 @@ describe('the documents', () => {
     expect(blocks.filter(({ text }) => /kill .*(?:\$!|jobs)/.test(text)).map(({ name }) => name)).toEqual([]);
   });
 
-  test('tasks are in docs/guide.md alone, and every document with code has a test that reads it', () => {
-    expect(new Set(blocksOfKind('sh task').map(({ path }) => path))).toEqual(new Set(['docs/guide.md']));
+  test('tasks are in docs/manual/guide.md alone, and every document with code has a test that reads it', () => {
+    expect(new Set(blocksOfKind('sh task').map(({ path }) => path))).toEqual(new Set(['docs/manual/guide.md']));
     expect(Object.keys(CODE_RUN_BY).sort()).toEqual(
       [...new Set(blocksOfKind('js', 'js recipe').map(({ path }) => path))].sort(),
     );

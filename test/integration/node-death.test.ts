@@ -3,7 +3,8 @@
  *
  * Each reads and writes all the while, every key with one writer, so that any answer but the value written last is wrong. A
  * command that fails is repeated as it was, which SET and GET may be; failures may come for a short time after the kill
- * (docs/reference/clients.md "When a node dies") and never at another one. At the end what was acknowledged is at all nodes.
+ * (docs/manual/reference/clients.md "When a node dies") and never at another one. At the end what was acknowledged is
+ * at all nodes.
  */
 import { Cluster } from 'ioredis';
 import { createClient, createCluster } from 'redis';

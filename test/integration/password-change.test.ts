@@ -1,4 +1,4 @@
-/** The rolling change of the password in docs/security.md. */
+/** The rolling change of the password in docs/manual/security.md. */
 import { expect, onTestFinished, test } from 'vitest';
 import { ElasticCluster } from './support/elastic-cluster.ts';
 

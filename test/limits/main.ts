@@ -16,7 +16,7 @@ import { type Kind, LIMITS, type Limit } from './limits.ts';
 
 const MIB = 1024 ** 2;
 const NODES = [1, 2, 3];
-/** docs/reference/configuration.md "Memory". */
+/** docs/manual/reference/configuration.md "Memory". */
 const MARGIN = 1.2;
 const COPIES = 5;
 const SCRIPT_MEMORY_BYTES = 64 * MIB;

@@ -1,4 +1,7 @@
-/** Units that are run, and the tests in them that do not pass, with the reason. A difference by design stands in docs/reference/commands.md too. */
+/**
+ * Units that are run, and the tests in them that do not pass, with the reason. A difference by design stands in
+ * docs/manual/reference/commands.md too.
+ */
 
 import { SCRIPT_DIFFERENCES, STEP_LIMIT } from './expected-scripts.ts';
 import { STREAM_DIFFERENCES } from './expected-streams.ts';

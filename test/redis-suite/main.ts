@@ -20,7 +20,7 @@ Runs Redis's own test suite against one kvd node. It needs tclsh (apt-get instal
 
   --suite PATH   the unpacked sources; they are not changed
   --only UNIT    one unit, such as unit/type/hash; may be given again. Without it all units are run, which takes
-                 half an hour, and docs/reference/redis-suite.md is written
+                 half an hour, and docs/internals/redis-suite.md is written
   --results DIR  saves the outcomes of each unit there, and replaces those of a unit that runs again. When DIR has
                  all units, the page is written from it, also after a run with --only
   --port N       port of the node, and the next one for its peers (default: free ones)
@@ -30,7 +30,7 @@ Runs Redis's own test suite against one kvd node. It needs tclsh (apt-get instal
 
 Ends with 1 when a test fails that is not in test/redis-suite/expected.ts, or one passes that is.`;
 
-const PAGE = new URL('../../docs/reference/redis-suite.md', import.meta.url);
+const PAGE = new URL('../../docs/internals/redis-suite.md', import.meta.url);
 
 function stop(why: string): never {
   console.error(`${why}\n\n${HELP}`);

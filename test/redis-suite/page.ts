@@ -1,4 +1,4 @@
-/** docs/reference/redis-suite.md: the outcome by unit, and the reasons for which tests do not pass. */
+/** docs/internals/redis-suite.md: the outcome by unit, and the reasons for which tests do not pass. */
 import type { Reason } from './reasons.ts';
 import type { Judged } from './judge.ts';
 

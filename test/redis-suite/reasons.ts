@@ -3,7 +3,7 @@
 export interface Reason {
   /** `missing`: the test is about something that kvd does not have. `different`: kvd has the command, and answers in another way. */
   readonly kind: 'missing' | 'different';
-  /** A sentence for docs/reference/redis-suite.md. */
+  /** A sentence for docs/internals/redis-suite.md. */
   readonly why: string;
 }
 

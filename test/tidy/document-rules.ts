@@ -67,7 +67,10 @@ export function checkNames({ path, text }: MarkdownFile, sources: readonly Sourc
   });
 }
 
-/** Every code of every errors.ts has a heading of its own in docs/reference/errors.md, and no heading outlives its code. */
+/**
+ * Every code of every errors.ts has a heading of its own in docs/manual/reference/errors.md, and no heading outlives
+ * its code.
+ */
 export function checkErrorCodes(errorFiles: readonly SourceFile[], documentation: string): string[] {
   const codes = errorFiles.flatMap(({ code }) => [...code.matchAll(/^\s*\|?.*'([A-Z]+_[A-Z0-9_]+)'/gm)]);
   const known = new Set(codes.map((match) => match[1] ?? ''));
@@ -77,9 +80,9 @@ export function checkErrorCodes(errorFiles: readonly SourceFile[], documentation
   const missing = [...known].filter((code) => !documented.has(code));
   const stale = [...documented].filter((heading) => /^[A-Z]+_[A-Z0-9_]+$/.test(heading) && !known.has(heading));
   return [
-    ...missing.map((code) => `docs/reference/errors.md has no heading ${code}`),
-    ...stale.map((code) => `docs/reference/errors.md explains ${code}, which no errors.ts has`),
-    ...twice.map((code) => `docs/reference/errors.md explains ${code} twice`),
+    ...missing.map((code) => `docs/manual/reference/errors.md has no heading ${code}`),
+    ...stale.map((code) => `docs/manual/reference/errors.md explains ${code}, which no errors.ts has`),
+    ...twice.map((code) => `docs/manual/reference/errors.md explains ${code} twice`),
   ];
 }
 

@@ -1,6 +1,6 @@
 import { EXIT_CODES } from './exit-codes.ts';
 
-/** Stable names of what can go wrong on the command line; docs/reference/errors.md has a heading for each. */
+/** Stable names of what can go wrong on the command line; docs/manual/reference/errors.md has a heading for each. */
 export type CliErrorCode =
   | 'CLI_BAD_CONFIG'
   | 'CLI_BAD_USAGE'

@@ -1,4 +1,7 @@
-/** docs/reference/configuration.md has every setting with its default, and `--help` every flag: read from the schemas. */
+/**
+ * docs/manual/reference/configuration.md has every setting with its default, and `--help` every flag: read from the
+ * schemas.
+ */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { LIVE_SETTINGS, liveSettings } from '../../node/src/settings/live-settings.ts';
@@ -8,7 +11,7 @@ import { createKvdProgram } from '../src/kvd/program.ts';
 import { autoscaleSettings, devSettings, listSettings, nodeSettings, type Setting } from '../src/settings/settings.ts';
 import { FakeTerminal } from './fake-terminal.ts';
 
-const page = readFileSync(new URL('../../../docs/reference/configuration.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../../docs/manual/reference/configuration.md', import.meta.url), 'utf8');
 
 interface Row {
   readonly defaultText: string;

@@ -26,7 +26,7 @@ export interface ConsistencyOptions {
   readonly decisions?: 'exact' | 'local';
 }
 
-/** R, W, PR, PW, DW and durability under one name: docs/reference/commands.md, "KVD.SESSION". */
+/** R, W, PR, PW, DW and durability under one name: docs/manual/reference/commands.md, "KVD.SESSION". */
 export type Preset = 'quorum' | 'fast-read' | 'fast-write' | 'eventual' | 'one-of-n' | 'local-quorum' | 'each-quorum';
 
 /** Options of one request: how many replicas, and a name under which a counter counts it once. */

@@ -1,4 +1,7 @@
-/** KVD.EXPLAIN: what was done for a command, and by whom. Field for field as docs/reference/commands.md has it, in camelCase. */
+/**
+ * KVD.EXPLAIN: what was done for a command, and by whom. Field for field as docs/manual/reference/commands.md has it,
+ * in camelCase.
+ */
 import type { CommandParser, ModuleCommands, RedisArgument } from './redis-client.ts';
 import { fieldsOf, listOf, numberOrNull, textOrNull } from './reply-shapes.ts';
 

@@ -1,4 +1,4 @@
-/** Codes are API and have a heading each in docs/reference/errors.md; messages are not API. */
+/** Codes are API and have a heading each in docs/manual/reference/errors.md; messages are not API. */
 export type EmbeddedErrorCode =
   | 'EMBEDDED_BAD_OPTION' // an option or an argument is unknown or out of its range
   | 'EMBEDDED_BUNDLED' // a bundler has separated the package from the files that its thread runs

@@ -1,4 +1,4 @@
-/** Codes are API and have a heading each in docs/reference/errors.md; messages are not API. */
+/** Codes are API and have a heading each in docs/manual/reference/errors.md; messages are not API. */
 export type LsmErrorCode =
   | 'LSM_CORRUPTION' // bytes on disk are not what was written
   | 'LSM_IO' // the file system failed

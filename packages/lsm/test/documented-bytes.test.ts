@@ -1,4 +1,7 @@
-/** Every structure of docs/reference/formats.md that has an example: the page's bytes are what is written, and are read as it says. */
+/**
+ * Every structure of docs/internals/formats.md that has an example: the page's bytes are what is written, and are read
+ * as it says.
+ */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { CODEC_SNAPPY, CODEC_ZSTD, compress, uncompress } from '../src/encoding/compression.ts';
@@ -121,7 +124,7 @@ it('a footer with the feature of range deletes; any other feature is refused', (
 });
 
 it('LOCK', () => {
-  const page = readFileSync(new URL('../../../docs/reference/formats.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../../docs/internals/formats.md', import.meta.url), 'utf8');
   const line = `${/`LOCK` is one line of JSON, `([^`]*)`/.exec(page)?.[1]}\n`;
   const holder = decodeLockHolder(line);
   expect(holder).toEqual({ ownerToken: '5be2a1c0d4e97f31', pid: 4711, hostname: 'db-1', network: 'net:[4026531840]' });
@@ -129,7 +132,7 @@ it('LOCK', () => {
 });
 
 it('every example of the page is decoded by a test', () => {
-  const page = readFileSync(new URL('../../../docs/reference/formats.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../../docs/internals/formats.md', import.meta.url), 'utf8');
   const names = [...page.matchAll(/<!-- example: (.*?) -->/g)].map((match) => match[1] as string);
   const own = readFileSync(new URL(import.meta.url), 'utf8');
   const elsewhere = ['WAL', 'MANIFEST', 'range deletes'];

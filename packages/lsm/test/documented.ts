@@ -1,13 +1,16 @@
-/** The worked examples of docs/reference/formats.md: the lines of hex in the fenced block that follows `<!-- example: NAME -->`. */
+/**
+ * The worked examples of docs/internals/formats.md: the lines of hex in the fenced block that follows `<!-- example:
+ * NAME -->`.
+ */
 import { readFileSync } from 'node:fs';
 
-const FORMATS = new URL('../../../docs/reference/formats.md', import.meta.url);
+const FORMATS = new URL('../../../docs/internals/formats.md', import.meta.url);
 
 /** Lines of hex digits, 16 bytes a line; what follows two spaces in a line is comment. */
 export function documented(name: string): string[] {
   const text = readFileSync(FORMATS, 'utf8');
   const start = text.indexOf(`<!-- example: ${name} -->`);
-  if (start === -1) throw new Error(`docs/reference/formats.md has no example ${name}`);
+  if (start === -1) throw new Error(`docs/internals/formats.md has no example ${name}`);
   const block = text.slice(start).split('```')[1] ?? '';
   return block
     .split('\n')

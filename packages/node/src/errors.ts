@@ -1,6 +1,6 @@
 import { FormatError } from '@kvd/redis/rdb';
 
-/** Codes are API and have a heading each in docs/reference/errors.md; messages are not API. */
+/** Codes are API and have a heading each in docs/manual/reference/errors.md; messages are not API. */
 export type NodeErrorCode =
   | 'NODE_BAD_CONFIG' // a setting is missing, unknown or out of its range
   | 'NODE_PORT_IN_USE' // another process listens on the port

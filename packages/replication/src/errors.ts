@@ -1,4 +1,4 @@
-/** Codes are API and have a heading each in docs/reference/errors.md; messages are not API. */
+/** Codes are API and have a heading each in docs/manual/reference/errors.md; messages are not API. */
 export type ReplicationErrorCode =
   | 'REPLICATION_BAD_RECORD' // bytes are not the canonical form of a record
   | 'REPLICATION_BAD_CONTEXT' // bytes are not the canonical form of a version vector

@@ -1,4 +1,4 @@
-/** Codes are API and have a heading each in docs/reference/errors.md; messages are not API. */
+/** Codes are API and have a heading each in docs/manual/reference/errors.md; messages are not API. */
 export type RingErrorCode =
   | 'RING_MEMBERS' // a list of members that no ring can be made of
   | 'RING_OPTIONS' // an option is out of its range

@@ -1,6 +1,7 @@
 /**
- * A ring as bytes: docs/reference/formats.md "Ring". Canonical, and checked on the way in as on the way out. A ring that nothing is changed in is of
- * format 1, as it always was: the id of a cluster comes from the bytes of its first ring.
+ * A ring as bytes: docs/internals/formats.md "Ring". Canonical, and checked on the way in as on the way out. A ring
+ * that nothing is changed in is of format 1, as it always was: the id of a cluster comes from the bytes of its first
+ * ring.
  *
  * Integers are little-endian.
  *

@@ -43,7 +43,7 @@ describe('An encoded ring', () => {
     );
   });
 
-  it('is format 1, as docs/reference/formats.md shows it', () => {
+  it('is format 1, as docs/internals/formats.md shows it', () => {
     const members = someMembers(1, () => ({ id: 'a', zone: 'z' }));
     const ring = Ring.initial(members, { replicas: 1 });
     const hex = [
@@ -56,7 +56,7 @@ describe('An encoded ring', () => {
     expect(Ring.decode(Buffer.from(hex.replaceAll(' ', ''), 'hex')).member('a')?.zone).toBe('z');
   });
 
-  it('is format 2 while members change, as docs/reference/formats.md shows it', () => {
+  it('is format 2 while members change, as docs/internals/formats.md shows it', () => {
     const [a, b] = someMembers(2, (i) => ({ id: 'ab'[i] as string, host: 'h', ...(i === 0 && { directory: 9 }) }));
     if (a === undefined || b === undefined) throw new Error('there are two members');
     const stays = { from: 0, to: 8191, row: ['a'] };
@@ -73,7 +73,7 @@ describe('An encoded ring', () => {
         runs: [stays, { from: 8192, to: 16_383, row: ['b'] }],
       },
     });
-    const page = readFileSync(new URL('../../../docs/reference/formats.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../../docs/internals/formats.md', import.meta.url), 'utf8');
     const shown = page.split('\n### Format 2\n')[1]?.split('```')[1] ?? '';
     const hex = shown.replace(/ {2,}\S.*$/gm, '').replace(/\s/g, '');
     expect(ring.encode().toString('hex')).toBe(hex);

@@ -1,4 +1,4 @@
-/** What an application is, how its programs are run, and the table of docs/reference/clients.md. */
+/** What an application is, how its programs are run, and the table of docs/manual/reference/clients.md. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';

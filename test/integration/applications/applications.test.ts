@@ -1,6 +1,6 @@
 /**
- * Applications that people run on Redis, unmodified, against three real nodes. docs/reference/clients.md has their table;
- * `UPDATE_GOLDEN=1 npm test -- test/integration/applications` writes it anew.
+ * Applications that people run on Redis, unmodified, against three real nodes. docs/manual/reference/clients.md has
+ * their table; `UPDATE_GOLDEN=1 npm test -- test/integration/applications` writes it anew.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -43,8 +43,8 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stop());
 
-test('docs/reference/clients.md has the table of these applications', () => {
-  const path = join(rootDirectory, 'docs/reference/clients.md');
+test('docs/manual/reference/clients.md has the table of these applications', () => {
+  const path = join(rootDirectory, 'docs/manual/reference/clients.md');
   const page = readFileSync(path, 'utf8');
   if (process.env['UPDATE_GOLDEN'] === '1') writeFileSync(path, withTable(page, applications));
   else expect(page).toBe(withTable(page, applications));

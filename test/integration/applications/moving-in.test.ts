@@ -1,4 +1,7 @@
-/** A working BullMQ queue and a stream consumer move from each server to three nodes, by the steps of docs/migrating.md. */
+/**
+ * A working BullMQ queue and a stream consumer move from each server to three nodes, by the steps of
+ * docs/manual/migrating.md.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
 import { afterAll, expect, onTestFinished, test } from 'vitest';

@@ -9,7 +9,10 @@ import { RawClient } from './raw-resp.ts';
 const CUT_ONE_IN = 12;
 /** The most turns of the event loop between sending a command and cutting its connection. */
 const CUT_TURNS_MAX = 40;
-/** A coordinator knows the last 64 ids of a counter (docs/reference/commands.md): one that waits for its retry is not overtaken by more. */
+/**
+ * A coordinator knows the last 64 ids of a counter (docs/manual/reference/commands.md): one that waits for its retry is
+ * not overtaken by more.
+ */
 const OVERTAKEN_MAX = 40;
 
 export type Outcome = 'done' | 'not-done' | 'unknown';

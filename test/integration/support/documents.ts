@@ -22,16 +22,16 @@ export const NOT_RUN: readonly { readonly path: string; readonly command: string
   { path: 'README.md', command: 'npm start', why: FOREGROUND },
   { path: 'README.md', command: 'npm test', why: 'it runs tests; this is one of them' },
   { path: 'packages/cli/README.md', command: 'kvd dev --nodes 3 --port 7379 --data ./data', why: FOREGROUND },
-  { path: 'docs/operations.md', command: `npm install -g ${GIT_URL}`, why: PACKAGES },
-  { path: 'docs/operations.md', command: `npm install ${GIT_URL}`, why: PACKAGES },
-  { path: 'docs/operations.md', command: 'npm run pack', why: PACKAGES },
-  { path: 'docs/operations.md', command: 'npm install -g ./packed/kvd-0.7.0.tgz', why: PACKAGES },
+  { path: 'docs/manual/operations.md', command: `npm install -g ${GIT_URL}`, why: PACKAGES },
+  { path: 'docs/manual/operations.md', command: `npm install ${GIT_URL}`, why: PACKAGES },
+  { path: 'docs/manual/operations.md', command: 'npm run pack', why: PACKAGES },
+  { path: 'docs/manual/operations.md', command: 'npm install -g ./packed/kvd-0.7.0.tgz', why: PACKAGES },
   {
-    path: 'docs/operations.md',
+    path: 'docs/manual/operations.md',
     command: 'kvd autoscale --join 127.0.0.1:7379 --nodes-min 3 --nodes-max 6 --dry-run',
     why: 'it runs until it is stopped; autoscale.test.ts runs it',
   },
-  { path: 'docs/history.md', command: 'kvctl -n 1 changes --follow', why: 'it runs until it is stopped' },
+  { path: 'docs/manual/history.md', command: 'kvctl -n 1 changes --follow', why: 'it runs until it is stopped' },
 ];
 
 /**
@@ -44,8 +44,9 @@ const TRIES = 40;
 const inFolder = (folder: string) => readdirSync(join(rootDirectory, folder)).map((file) => `${folder}/${file}`);
 const paths = [
   'README.md',
-  ...inFolder('docs'),
-  ...inFolder('docs/reference'),
+  ...inFolder('docs/manual'),
+  ...inFolder('docs/manual/reference'),
+  ...inFolder('docs/internals'),
   ...inFolder('packages').map((folder) => `${folder}/README.md`),
 ].filter((path) => path.endsWith('.md') && existsSync(join(rootDirectory, path)));
 

@@ -4,7 +4,7 @@ import type { CommandGenerator, Generated, Make, Word } from './command-generato
 type G = CommandGenerator;
 
 const PARTS_PER_COMMAND = 1000;
-/** kvd refuses to put more than that together: docs/reference/limits.md. */
+/** kvd refuses to put more than that together: docs/manual/reference/limits.md. */
 const TOGETHER_MAX = 131_072;
 const unordered = (words: Word[]): Generated => ({ words, comparison: 'members' });
 

@@ -1,4 +1,7 @@
-/** Whose connection between nodes this is: the node that dials says so first, in its hello (docs/reference/protocol.md "Handshake"). */
+/**
+ * Whose connection between nodes this is: the node that dials says so first, in its hello (docs/internals/protocol.md
+ * "Handshake").
+ */
 import { TYPE_HELLO } from '../../../packages/node/src/peers/frames/frame.ts';
 import { FrameDecoder } from '../../../packages/node/src/peers/frames/frame-decoder.ts';
 import { decodeHello } from '../../../packages/node/src/peers/handshake/hello.ts';

@@ -79,7 +79,7 @@ export function leavesAreSums({ machines }: FinalState): void {
   }
 }
 
-/** Reads a leaf as docs/reference/formats.md describes it: the slot's own entry plus its part of a page. */
+/** Reads a leaf as docs/internals/formats.md describes it: the slot's own entry plus its part of a page. */
 function storedLeaf({ engine }: Machine, database: number, generation: number, slot: number): Hash128 {
   const leafIn = (entry: number, at: number): Hash128 => {
     const name = Buffer.concat([Buffer.from('sums/')], 13);

@@ -47,7 +47,7 @@ import { mark, type Probes } from './probes.ts';
 import { KIND_MERGE } from '../../../packages/lsm/src/encoding/internal-key.ts';
 import { headIn, isHeadPatch } from '../../../packages/lsm/src/encoding/head-patch.ts';
 
-/** Entry kinds of the engine (docs/reference/formats.md). */
+/** Entry kinds of the engine (docs/internals/formats.md). */
 const KIND_DELETE = 0;
 const KIND_PUT = 1;
 const KIND_RANGE_DELETE = 3;

@@ -1,4 +1,4 @@
-/** `npm run sim:scaling`: prints the table of docs/scaling.md. */
+/** `npm run sim:scaling`: prints the table of docs/manual/scaling.md. */
 import { parseArgs } from 'node:util';
 import { table } from '../../../benchmarks/shared/report.ts';
 import { type IdleTraffic, measureIdle, measureRequests, type RequestCosts, withCluster } from './measure.ts';

@@ -25,7 +25,7 @@ import { startTimer, Supervisor } from './supervisor.ts';
 
 const RESTART_DELAY_MS = 1000;
 const STOP_TIMEOUT_MS = 10_000;
-/** No process takes a lower limit (docs/reference/configuration.md). */
+/** No process takes a lower limit (docs/manual/reference/configuration.md). */
 const LINK_BYTES_PER_SECOND_LEAST = 64 * 1024;
 
 export interface PlannedCore {

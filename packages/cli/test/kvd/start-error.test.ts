@@ -46,7 +46,7 @@ test('what to do about stored data is known to the node, and told apart from wha
   expect(describeStartError(error, settings)).toMatchObject({ message: 'it is so: do this', advice: 'do this' });
 });
 
-test('anything else keeps its code for a search in docs/reference/errors.md', () => {
+test('anything else keeps its code for a search in docs/manual/reference/errors.md', () => {
   const error = describeStartError(failure('LSM_IO', 'bad disk'), settings);
   expect([error.exitCode, error.message]).toEqual([1, 'node-1 cannot start on data directory ./d: bad disk (LSM_IO)']);
 });

@@ -1,5 +1,5 @@
 /**
- * Blob files hold large values, so that compactions move only keys (docs/reference/formats.md "Blob files").
+ * Blob files hold large values, so that compactions move only keys (docs/internals/formats.md "Blob files").
  *
  *   file        record* | index page* | summary | footer
  *   record      stored bytes | codec u8 | checksum u32

@@ -1,7 +1,7 @@
 /**
  * An addition: a short form of a `uint32-add` operand of which only a few lanes are not zero. It exists in batches and
  * logs only. A memtable sums all additions to one key in a single merge operand, in place, so a thousand additions
- * cost one entry in the memtable and in the table (docs/reference/formats.md "Batch").
+ * cost one entry in the memtable and in the table (docs/internals/formats.md "Batch").
  *
  *   lanes of the operand u8 | first lane u8 | the lanes from there on, each u32 LE
  *

@@ -1,5 +1,5 @@
 /**
- * Bloom filters tell, without a read, that a table certainly does not hold a key (docs/reference/formats.md "Filter
+ * Bloom filters tell, without a read, that a table certainly does not hold a key (docs/internals/formats.md "Filter
  * block"). A key is hashed once, however many filters are asked. The probe reads the bits that filter-builder.ts has set.
  *
  * A filter that cannot be read answers "maybe", never "no": it only ever costs a read.

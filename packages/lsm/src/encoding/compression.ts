@@ -1,6 +1,6 @@
 /**
- * Codecs of blocks. The codec byte is in every block's trailer (docs/reference/formats.md "Block trailer"), so that a reader needs
- * no option, and a block that hardly shrinks is stored as it is.
+ * Codecs of blocks. The codec byte is in every block's trailer (docs/internals/formats.md "Block trailer"), so that a
+ * reader needs no option, and a block that hardly shrinks is stored as it is.
  *
  * The addon is told to copy its result: memory that it hands over itself is freed late in a loop that never yields, and
  * then each call pays for fresh pages.

@@ -2,7 +2,7 @@
  * Integers in bytes: varints up to 2^53 - 1 and 64-bit integers held as safe integers, in both byte orders.
  *
  * A varint is little-endian base 128, the low 7 bits first, the high bit set on all bytes but the last; at most 8 bytes,
- * never longer than needed. docs/reference/formats.md "Conventions".
+ * never longer than needed. docs/internals/formats.md "Conventions".
  */
 import { LsmError } from '../errors.ts';
 

@@ -1,6 +1,6 @@
 /**
  * A head patch replaces the first bytes of a large value, so that the rest is neither read nor written again. It is a merge
- * operand of `uint32-add`, with an odd length that no array of lanes has (docs/reference/formats.md "Head patches").
+ * operand of `uint32-add`, with an odd length that no array of lanes has (docs/internals/formats.md "Head patches").
  *
  *   magic | checksum u32 | checked bytes u16 | removed bytes u16 | length u16 | the new head | a zero, if needed
  *

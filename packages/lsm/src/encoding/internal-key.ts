@@ -4,11 +4,11 @@
  *   user key bytes | trailer: u64 big-endian = sequence (56 bits) << 8 | kind (8 bits)
  *
  * Order: user key ascending (memcmp), then trailer DESCENDING, so that of one user key the newest entry comes first.
- * Format 1, docs/reference/formats.md "Internal keys".
+ * Format 1, docs/internals/formats.md "Internal keys".
  */
 import { Buffer } from 'node:buffer';
 
-/** On disk, in WAL payloads and in trailers. docs/reference/formats.md "Entry kinds". */
+/** On disk, in WAL payloads and in trailers. docs/internals/formats.md "Entry kinds". */
 export const KIND_DELETE = 0;
 export const KIND_PUT = 1;
 export const KIND_MERGE = 2;

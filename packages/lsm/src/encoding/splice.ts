@@ -1,6 +1,6 @@
 /**
  * The operands of the merge operator `kvd.splice`, which replace ranges of a value. An operand is one or more scripts, so
- * operands are joined by concatenation. All numbers are varints. On disk: docs/reference/formats.md "Splices".
+ * operands are joined by concatenation. All numbers are varints. On disk: docs/internals/formats.md "Splices".
  *
  *   0xff | edits | for each: bytes kept, bytes removed, bytes added, the added bytes | bytes kept at the end
  */

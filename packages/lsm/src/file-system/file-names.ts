@@ -1,6 +1,6 @@
 /**
  * Names of the files in an engine's directory. A number is issued once, ever, for all kinds of file alike, so
- * a name never comes back with another meaning (docs/reference/formats.md "Conventions").
+ * a name never comes back with another meaning (docs/internals/formats.md "Conventions").
  */
 import { LOCK_FILE_NAME } from './directory-lock.ts';
 

@@ -1,6 +1,6 @@
 /**
  * The entries of an ingested table, which were written without a sequence, at the one that the MANIFEST gives all of them
- * (docs/reference/formats.md "Table added"). There is one entry for each user key.
+ * (docs/internals/formats.md "Table added"). There is one entry for each user key.
  */
 import { Buffer } from 'node:buffer';
 import { kindAt, TRAILER_BYTES, writeTrailer } from '../encoding/internal-key.ts';

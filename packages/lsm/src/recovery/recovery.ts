@@ -5,7 +5,7 @@
  *   → what they held goes to synced tables or the new log → a new MANIFEST, put in force → old logs and orphans go
  *
  * Nothing is removed before its successor is durable. What was read from a log counts only when it is synced again:
- * bytes that a read returns may be in the page cache alone (the re-persist rule of docs/reference/formats.md).
+ * bytes that a read returns may be in the page cache alone (the re-persist rule of docs/internals/formats.md).
  */
 import { Buffer } from 'node:buffer';
 import { corruptFile, LsmError } from '../errors.ts';

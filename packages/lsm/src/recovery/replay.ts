@@ -1,6 +1,6 @@
 /**
  * Replays logs into memtables. What a log held must be synced again before it is served (the re-persist rule of
- * docs/reference/formats.md), in one of two ways:
+ * docs/internals/formats.md), in one of two ways:
  *
  * - It is carried over: the caller copies the batches into its new log, and one memtable with all of them is flushed in
  *   the background. That takes a fraction of the time of a flush.

@@ -1,6 +1,6 @@
 /**
  * Makes one block of sorted entries. Keys share their beginning with the key before, except at restart points, where a
- * reader can begin without what came before (docs/reference/formats.md "Block"):
+ * reader can begin without what came before (docs/internals/formats.md "Block"):
  *
  *   entry     shared varint | unshared varint | value length varint | unshared bytes of the user key | trailer 8 | value
  *   block     entry* | restart offset u32 * | number of restarts u32

@@ -1,5 +1,5 @@
 /**
- * Constants and fixed structures of tables: what writer and reader share. docs/reference/formats.md "Tables".
+ * Constants and fixed structures of tables: what writer and reader share. docs/internals/formats.md "Tables".
  *
  *   data block* | filter block? | range-delete block? | reference block? | properties block | index partition* | top index? | footer
  *

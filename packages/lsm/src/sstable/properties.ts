@@ -1,6 +1,6 @@
 /**
  * The property bag of a table: names and bytes, sorted by name. Readers keep what they do not know
- * (docs/reference/formats.md "Properties block").
+ * (docs/internals/formats.md "Properties block").
  *
  *   count varint | (name length varint | name | value length varint | value)*
  *

@@ -1,6 +1,6 @@
 /**
  * The range deletes of a table: fragments in a block of the common form, one entry for each sequence of each
- * (docs/reference/formats.md "Range-delete block"). The key is the internal key of the start, the value the end.
+ * (docs/internals/formats.md "Range-delete block"). The key is the internal key of the start, the value the end.
  */
 import { Buffer } from 'node:buffer';
 import { LsmError } from '../errors.ts';

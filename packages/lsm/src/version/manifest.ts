@@ -1,6 +1,6 @@
 /**
  * The MANIFEST file: a full snapshot of the state as its first edit, then every edit since, each chained to the one
- * before by its checksum. On disk: docs/reference/formats.md "MANIFEST".
+ * before by its checksum. On disk: docs/internals/formats.md "MANIFEST".
  *
  *   header  magic 8 | format u32 | compatible u32 | incompatible u32 | zero u32 | manifest number u64 | crc u32
  *   record  crc u32 | payload length u32 | offset u64 | edit number u64 | previous crc u32 | payload

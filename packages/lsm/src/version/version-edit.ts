@@ -1,5 +1,6 @@
 /**
- * One change of what the MANIFEST keeps: tables in and out, logs, counters. On disk: docs/reference/formats.md "MANIFEST".
+ * One change of what the MANIFEST keeps: tables in and out, logs, counters. On disk: docs/internals/formats.md
+ * "MANIFEST".
  *
  *   edit   field*
  *   field  tag varint | length varint | bytes

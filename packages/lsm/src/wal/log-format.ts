@@ -1,5 +1,5 @@
 /**
- * Bytes of the write-ahead log, shared by its writer and its reader. On disk: docs/reference/formats.md "WAL".
+ * Bytes of the write-ahead log, shared by its writer and its reader. On disk: docs/internals/formats.md "WAL".
  *
  *   file    header | record*
  *   header  magic 8 | format u32 | compatible u32 | incompatible u32 | zero u32 | log number u64

@@ -1,5 +1,6 @@
 /**
- * Writes that are applied together or not at all. The batch keeps the encoded WAL payload (docs/reference/formats.md "Batch"):
+ * Writes that are applied together or not at all. The batch keeps the encoded WAL payload (docs/internals/formats.md
+ * "Batch"):
  *
  *   entry*: kind u8 | key length varint | key | (all but delete) value length varint | value
  *

@@ -22,7 +22,7 @@ describe('varints', () => {
     );
   });
 
-  test('the worked examples of docs/reference/formats.md hold', () => {
+  test('the worked examples of docs/internals/formats.md hold', () => {
     const bytes = Buffer.alloc(8);
     expect(bytes.subarray(0, writeVarint(bytes, 0, 300)).toString('hex')).toBe('ac02');
     expect(bytes.subarray(0, writeVarint(bytes, 0, 2 ** 53 - 1)).toString('hex')).toBe('ffffffffffffff0f');

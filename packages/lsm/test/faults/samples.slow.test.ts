@@ -1,4 +1,4 @@
-/** A little of each campaign, in each run of the tests. The campaigns themselves: docs/testing.md. */
+/** A little of each campaign, in each run of the tests. The campaigns themselves: docs/internals/testing.md. */
 import { expect, test } from 'vitest';
 import { CorruptionSweep } from './corruption-sweep.ts';
 import { CrashExplorer } from './crash-explorer.ts';

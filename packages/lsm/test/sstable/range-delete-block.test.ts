@@ -70,7 +70,7 @@ describe('a table with range deletes', () => {
     expect(() => openTable(disk)).toThrow(expect.objectContaining({ code: 'LSM_CORRUPTION', file: PATH }));
   });
 
-  test('writes the block of docs/reference/formats.md', () => {
+  test('writes the block of docs/internals/formats.md', () => {
     const [a, f, m] = ['a', 'f', 'm'].map((name) => Buffer.from(name)) as [Buffer, Buffer, Buffer];
     const list = [
       { start: a, end: f, sequence: 5 },

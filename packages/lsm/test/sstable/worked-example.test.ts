@@ -7,12 +7,12 @@ const SALT = [0x01020304, 0x0a0b0c0d] as const;
 const ENTRIES = [entry('apple', 7, 'red'), entry('apricot', 9, '', KIND_DELETE)];
 
 function example(): Buffer {
-  const page = readFileSync(new URL('../../../../docs/reference/formats.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../../../docs/internals/formats.md', import.meta.url), 'utf8');
   const hex = /```hex table\n([^`]*)```/.exec(page)?.[1] ?? '';
   return Buffer.from(hex.replace(/\s/g, ''), 'hex');
 }
 
-test('the table in docs/reference/formats.md is read as the page says', () => {
+test('the table in docs/internals/formats.md is read as the page says', () => {
   const disk = memoryDisk();
   putFile(disk, example());
   const reader = openTable(disk, { salt: SALT });

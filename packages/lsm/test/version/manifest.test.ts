@@ -40,7 +40,7 @@ describe('a MANIFEST', () => {
     expect(read(bytes)).toMatchObject({ edits: EDITS, bytesTruncated: 0 });
   });
 
-  it('decodes as docs/reference/formats.md shows it', () => {
+  it('decodes as docs/internals/formats.md shows it', () => {
     expect(
       write(EDITS.slice(0, 1))
         .bytes.toString('hex')

@@ -76,7 +76,7 @@ describe('a log', () => {
     expect(log.validLength).toBe(log.sizeBytes);
   });
 
-  it('decodes as docs/reference/formats.md shows it', () => {
+  it('decodes as docs/internals/formats.md shows it', () => {
     const { disk } = newBench();
     const file = disk.open('/db/log', 'create');
     const writer = new LogWriter(

@@ -1,7 +1,7 @@
 /**
  * What a node notes about each FLUSHDB that it can undo, and which of these notes it gives up first.
  *
- *   node-local area   `flushed/`, name → the note as JSON (docs/reference/formats.md)
+ *   node-local area   `flushed/`, name → the note as JSON (docs/internals/formats.md)
  */
 import { Buffer } from 'node:buffer';
 import type { Engine, WriteBatch } from '@kvd/lsm';

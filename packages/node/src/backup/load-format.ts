@@ -1,6 +1,6 @@
 /**
- * The keys of one KVD.LOAD: their encodings back to back, in the order of slot, database and key. docs/reference/
- * protocol.md "Bulk loads".
+ * The keys of one KVD.LOAD: their encodings back to back, in the order of slot, database and key.
+ * docs/internals/protocol.md "Bulk loads".
  */
 import { Buffer } from 'node:buffer';
 import type { RdbElement, ValueType } from '@kvd/redis';

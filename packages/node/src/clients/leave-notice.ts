@@ -2,7 +2,8 @@
  * Tells cluster clients to go elsewhere before this node leaves the cluster. No node answers MOVED, so without it such a
  * client would find out only when its connection breaks.
  *
- * The notice is the push SMIGRATED of Redis's maintenance notifications: docs/reference/protocol.md "Notice of leaving".
+ * The notice is the push SMIGRATED of Redis's maintenance notifications: docs/internals/protocol.md "Notice of
+ * leaving".
  */
 import type { RespValue } from '@kvd/redis';
 import type { Member, Ring } from '@kvd/ring';

@@ -1,4 +1,4 @@
-/** The node's identity, stored in the engine's node-local area (docs/reference/formats.md "Node-local area"). */
+/** The node's identity, stored in the engine's node-local area (docs/internals/formats.md "Node-local area"). */
 import { Buffer } from 'node:buffer';
 import type { WriteBatch } from '@kvd/lsm';
 import { FAMILY, localKey } from '@kvd/replication';

@@ -1,7 +1,7 @@
 /**
  * The latest incarnation of each other member that this node has heard of, and its life. They are kept in the
  * node-local area, so that a member whose directory is an old copy is told so even after all nodes restart.
- * See docs/reference/formats.md "Node-local area".
+ * See docs/internals/formats.md "Node-local area".
  *
  * Written when a member boots, not with each heartbeat. Losing an entry in a crash only loses that warning.
  */

@@ -1,4 +1,4 @@
-/** The messages of a consistent database, and their bytes: docs/reference/protocol.md "Consistent databases". */
+/** The messages of a consistent database, and their bytes: docs/internals/protocol.md "Consistent databases". */
 import { ARGUMENT_OVERHEAD_BYTES, type Command, type RespProtocol } from '@kvd/redis';
 import {
   entryBytes,

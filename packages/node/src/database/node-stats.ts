@@ -13,7 +13,7 @@ export interface NodeStats {
   readonly clusterId: string;
   /** Rises when the cluster is forced to go on without most members (cluster/consensus/forced-ring.ts). */
   readonly generation: number;
-  /** As gossip reports it to the other members: docs/reference/protocol.md "Health". */
+  /** As gossip reports it to the other members: docs/internals/protocol.md "Health". */
   readonly health: string;
   /** Copies of slots here that are not in sync. */
   readonly copies: RebuildProgress;

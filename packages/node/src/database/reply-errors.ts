@@ -1,7 +1,7 @@
 /**
  * The error replies of the cluster say what happened, and what to do instead. Prefixes are chosen so that clients do the
- * right thing (docs/reference/errors.md "Error replies"). The connection changes a prefix where a client would resend too
- * much after it (clients/resends.ts).
+ * right thing (docs/manual/reference/errors.md "Error replies"). The connection changes a prefix where a client would
+ * resend too much after it (clients/resends.ts).
  */
 import { failure, Refused, type RespValue, SYNTAX } from '@kvd/redis';
 import { hasCode } from '../errors.ts';
@@ -31,7 +31,7 @@ export function givenTwice(option: string): RespValue {
   return failure(`ERR syntax error: ${option} is given twice`);
 }
 
-/** The reply for a thrown error, usually from the engine. Its code is in docs/reference/errors.md. */
+/** The reply for a thrown error, usually from the engine. Its code is in docs/manual/reference/errors.md. */
 export function internalError(error: Error & { readonly code: string }): RespValue {
   return failure(`ERR kvd: ${error.code}: ${error.message}`);
 }

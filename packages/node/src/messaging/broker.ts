@@ -8,7 +8,7 @@
  * Invariants: between two nodes, notices arrive in order and at most once. A node's interests are forgotten when its
  * connection closes, and it announces them all again on the next one. Handlers learn when notices may have been lost.
  *
- * A topic is a latin1 string whose first character is its kind (docs/reference/protocol.md "Notices").
+ * A topic is a latin1 string whose first character is its kind (docs/internals/protocol.md "Notices").
  * A topic without a value is not announced.
  *
  *   `c` channel, `p` pattern, `s` shard channel

@@ -1,6 +1,6 @@
 /**
  * Fetches another member's report on itself over the peer port, for a client that cannot log in there, as during a
- * rolling change of the password (docs/reference/protocol.md "Notices").
+ * rolling change of the password (docs/internals/protocol.md "Notices").
  */
 import { Buffer } from 'node:buffer';
 import type { Broker } from './broker.ts';

@@ -6,7 +6,7 @@ import { Buffer } from 'node:buffer';
 import { type Command, NOTHING, type RespValue } from '@kvd/redis';
 import { type Broker, textOf } from './broker.ts';
 
-/** On the wire: docs/reference/protocol.md "Notices". */
+/** On the wire: docs/internals/protocol.md "Notices". */
 const MONITORED = 'm';
 
 export class ScriptBridge {

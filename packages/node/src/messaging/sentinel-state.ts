@@ -1,6 +1,6 @@
 /**
  * What a node knows as a Sentinel: the Sentinel ports of the other members, the hosts whose clients were sent here, and
- * the subscribers of its own events. None of it is stored (docs/reference/protocol.md "Notices").
+ * the subscribers of its own events. None of it is stored (docs/internals/protocol.md "Notices").
  */
 import { Buffer } from 'node:buffer';
 import { hostOf } from '../runtime/address.ts';

@@ -10,7 +10,7 @@ import { type Engine, WriteBatch } from '@kvd/lsm';
 import { FAMILY, localKey } from '@kvd/replication';
 import { PROTOCOL_VERSION_MAX, PROTOCOL_VERSION_MIN } from './handshake/protocol-version.ts';
 
-/** On disk: docs/reference/formats.md "Node-local area". */
+/** On disk: docs/internals/formats.md "Node-local area". */
 const KEY = localKey(FAMILY.nodeState, Buffer.from('cluster-version'));
 
 export interface Feature {

@@ -21,7 +21,10 @@ const LATE = 0.5;
 const PATIENCE = 20;
 /** Less than the 2 s after which a pre-read is useless. */
 const LONG_WAIT_MAX_MS = 1800;
-/** On the wire: docs/reference/protocol.md "Ceded portions". A power of two would coincide with the ranges of a new ring. */
+/**
+ * On the wire: docs/internals/protocol.md "Ceded portions". A power of two would coincide with the ranges of a new
+ * ring.
+ */
 export const PORTIONS = 7;
 const PORTION_BLOCK_SLOTS = 64;
 /** A slow member is passed over in more portions than there are. */

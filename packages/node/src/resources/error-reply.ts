@@ -6,7 +6,7 @@
  */
 import { errorOf, type RespValue, TooMuch } from '@kvd/redis';
 
-/** On the wire: docs/reference/protocol.md "Errors". */
+/** On the wire: docs/internals/protocol.md "Errors". */
 const NO_EFFECT = '; nothing was done';
 const FORM = /^(\S*) ?(.*?)(; nothing was done)?(; try again.*)?$/s;
 

@@ -1,4 +1,7 @@
-/** Limits of the RESP server (docs/reference/limits.md "Connections"). Exceeding one causes back-pressure or a clear error. */
+/**
+ * Limits of the RESP server (docs/manual/reference/limits.md "Connections"). Exceeding one causes back-pressure or a
+ * clear error.
+ */
 
 export const CONNECTIONS_MAX = 10_000;
 /** Commands of one connection that may be unanswered. */

@@ -24,7 +24,7 @@ type Mandatory = 'id' | 'dataDirectory' | 'initialMembers';
 /** The defaults of these follow `port`. */
 type Derived = 'peerPort' | 'adminPort';
 
-/** The settings of `kvd start` in camel case. docs/reference/configuration.md has their ranges and defaults. */
+/** The settings of `kvd start` in camel case. docs/manual/reference/configuration.md has their ranges and defaults. */
 export interface NodeConfig extends Pick<Values, Mandatory>, Partial<Omit<Values, Mandatory>> {
   /** Defaults of the one keyspace: see DEFAULT_CONSISTENCY. */
   readonly consistency?: Partial<Consistency>;

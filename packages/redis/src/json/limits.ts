@@ -1,4 +1,6 @@
-/** The limits on JSON documents and paths (docs/reference/limits.md "JSON"), and the meter of a command's work. */
+/**
+ * The limits on JSON documents and paths (docs/manual/reference/limits.md "JSON"), and the meter of a command's work.
+ */
 import { Refused } from '../errors.ts';
 import type { Limits } from '../store.ts';
 

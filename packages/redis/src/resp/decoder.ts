@@ -1,6 +1,6 @@
 /**
  * Requests out of bytes: arrays of bulk strings, and inline commands. Fed chunks of any size, it answers with whole commands;
- * the same bytes give the same commands however they are cut (docs/reference/protocol.md "RESP").
+ * the same bytes give the same commands however they are cut (docs/internals/protocol.md "RESP").
  *
  *   push(chunk) ─► held bytes [start, end) ─► next() ─► arguments: views of held bytes, never written to again
  *

@@ -1,7 +1,7 @@
 /**
- * Replies as bytes, in RESP2 and RESP3 (docs/reference/protocol.md "RESP"). One writer serves all connections of a server: it appends to
- * a chunk, and `take` hands out what was written since the last `take`. A socket may still hold those bytes, so they are
- * not written again unless the caller releases them. A chunk that is used up is replaced.
+ * Replies as bytes, in RESP2 and RESP3 (docs/internals/protocol.md "RESP"). One writer serves all connections of a
+ * server: it appends to a chunk, and `take` hands out what was written since the last `take`. A socket may still hold
+ * those bytes, so they are not written again unless the caller releases them. A chunk that is used up is replaced.
  */
 import { Buffer } from 'node:buffer';
 import { isArray, NOTHING, type RespValue } from './value.ts';

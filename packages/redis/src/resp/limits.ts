@@ -1,4 +1,4 @@
-/** Limits on the size of requests and replies (docs/reference/limits.md). */
+/** Limits on the size of requests and replies (docs/manual/reference/limits.md). */
 
 /** The limit on all values of one reply together. */
 export const REPLY_BYTES_MAX = 64 * 1024 * 1024;

@@ -23,7 +23,7 @@ export function hashOfCluster(clusterId: Uint8Array): number {
   return murmur3(clusterId, clusterId.length, 0)[0];
 }
 
-/** docs/reference/formats.md "Records": record hash. Throws REPLICATION_BAD_RECORD when the header is malformed. */
+/** docs/internals/formats.md "Records": record hash. Throws REPLICATION_BAD_RECORD when the header is malformed. */
 export function recordHash(seed: number, address: Uint8Array, recordBytes: Uint8Array): Hash128 {
   return hashOfHeader(seed, address, recordBytes, recordHeaderBytes(recordBytes).length);
 }

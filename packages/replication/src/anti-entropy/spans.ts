@@ -10,7 +10,10 @@ import type { ReplicaStore } from '../replica-store.ts';
 import { isZero, type LeafComparison, type NamedLeaf, type SharedSlots } from './merkle-leaves.ts';
 import { addHashes, hashesEqual, ZERO_HASH } from './record-hash.ts';
 
-/** Slots of a span. On the wire (docs/reference/protocol.md). Fewer: a larger first message. More: more leaves read for each difference. */
+/**
+ * Slots of a span. On the wire (docs/internals/protocol.md). Fewer: a larger first message. More: more leaves read for
+ * each difference.
+ */
 export const SPAN_SLOTS = 256;
 
 export interface SpanSums {

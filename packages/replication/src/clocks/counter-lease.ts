@@ -17,7 +17,7 @@ import { COUNTER_MAX } from './dot.ts';
 import { ByteReader, writeUint64 } from '../wire/encoding.ts';
 import { HYBRID_STEPS_PER_MS, type HybridTime } from './hybrid-clock.ts';
 
-/** What is durable. docs/reference/formats.md "Node-local area". */
+/** What is durable. docs/internals/formats.md "Node-local area". */
 export interface LeaseState {
   /** The highest counter that may have been given out. */
   readonly counterEnd: number;

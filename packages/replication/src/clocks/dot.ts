@@ -14,7 +14,7 @@ declare const actorBrand: unique symbol;
 /** Ten latin1 characters, one per byte. */
 export type Actor = string & { readonly [actorBrand]: true };
 
-/** On disk and on the wire: docs/reference/formats.md "Records". */
+/** On disk and on the wire: docs/internals/formats.md "Records". */
 export const ACTOR_BYTES = 10;
 /** Counters start at 1; 0 in a version vector means "nothing". */
 export const COUNTER_MAX = Number.MAX_SAFE_INTEGER;

@@ -13,7 +13,7 @@
  * stable: a delete from then would be taken for an old one, and forgotten at once.
  */
 
-/** `milliseconds * 2048 + logical`. On disk and on the wire: docs/reference/formats.md "Records". */
+/** `milliseconds * 2048 + logical`. On disk and on the wire: docs/internals/formats.md "Records". */
 export type HybridTime = number;
 
 export const HYBRID_STEPS_PER_MS = 2048;

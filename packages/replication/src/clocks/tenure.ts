@@ -18,8 +18,8 @@
  *
  * Invariants: an actor that was retired never becomes current again. A slot has no current actor, or one minted in the
  * table's era. This table is pure: the node stores `encode(slot)` in the same batch as what the change goes with (the
- * first dot of a new tenure; the drop), and the era, synced, before the first dot after `retireAll`. docs/reference/formats.md
- * "Node-local area".
+ * first dot of a new tenure; the drop), and the era, synced, before the first dot after `retireAll`.
+ * docs/internals/formats.md "Node-local area".
  *
  * A node remembers up to 512 former tenures per slot. If a record names one that it has forgotten, it starts a new
  * tenure. Forgetting therefore costs an extra actor, but never a write.

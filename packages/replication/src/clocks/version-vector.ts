@@ -237,7 +237,7 @@ export class VersionVector {
     return length;
   }
 
-  /** docs/reference/formats.md "Records": version vector. */
+  /** docs/internals/formats.md "Records": version vector. */
   encode(): Buffer {
     const bytes = Buffer.allocUnsafe(this.encodedLength);
     this.writeTo(bytes, 0);

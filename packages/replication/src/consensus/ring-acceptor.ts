@@ -117,7 +117,7 @@ function noVotes(epoch: number): Votes {
   return { epoch, promised: undefined, accepted: undefined };
 }
 
-// On disk: docs/reference/formats.md "Ring votes".
+// On disk: docs/internals/formats.md "Ring votes".
 const FORMAT = 1;
 const SMALL_STATE_BYTES = 128;
 const VOTES = structure<Votes>({

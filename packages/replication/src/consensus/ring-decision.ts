@@ -16,7 +16,7 @@
  *   go by it, and say so. Without that, members whose disks were lost one soon after the other could never change
  *   anything.
  * - Each phase of a ballot has its own stream. Only replies on it count, one for each voter. A reply to an earlier run of this node
- *   never arrives (docs/reference/protocol.md "Connection").
+ *   never arrives (docs/internals/protocol.md "Connection").
  * - A proposal keeps the epoch and the voters with which it began.
  *
  * How a node votes: ring-acceptor.ts.

@@ -14,7 +14,7 @@ import { bagOf } from './counter-absorption.ts';
 /** The value replaces only a number that is less, or one that is greater. */
 export type Bound = 'greater' | 'less';
 
-/** In the bag of extensions of a value; on disk and on the wire: docs/reference/formats.md "Collections". */
+/** In the bag of extensions of a value; on disk and on the wire: docs/internals/formats.md "Collections". */
 const BOUND_TAG = 4;
 const BOUNDS = ['greater', 'less'] as const;
 

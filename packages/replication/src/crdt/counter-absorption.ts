@@ -19,7 +19,7 @@ import type { HybridTime } from '../clocks/hybrid-clock.ts';
 import { readDecimal, writeDecimal } from './decimal.ts';
 import { decodeDelta, eachId, holdsId, ID_BYTES, type IdGroup, remembers, sumOfDelta, withId } from './delta.ts';
 
-/** In the bag of extensions of a value; on disk and on the wire: docs/reference/formats.md "Counters". */
+/** In the bag of extensions of a value; on disk and on the wire: docs/internals/formats.md "Counters". */
 const ABSORBED_TAG = 1;
 const REQUESTS_TAG = 2;
 const ENTRY_BYTES_MIN = ACTOR_BYTES + 1 + 2;

@@ -59,7 +59,7 @@ export function formatDecimal(units: bigint): string {
   return `${units < 0n ? '-' : ''}${whole}${fraction}`;
 }
 
-// On disk and on the wire: docs/reference/formats.md "Counters".
+// On disk and on the wire: docs/internals/formats.md "Counters".
 const FLAG_NEGATIVE = 1;
 const FLAG_FRACTION = 2;
 /** A magnitude of up to this many bytes is a safe integer. */

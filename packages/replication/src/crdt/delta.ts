@@ -1,6 +1,6 @@
 /**
  * The bytes of a delta: what one actor has added to a counter, in one *run* of additions each of which superseded the one
- * before. docs/reference/formats.md "Counters".
+ * before. docs/internals/formats.md "Counters".
  *
  *   start    the counter of the run's first dot; the value's own dot is the last
  *   sum      of all additions of the run

@@ -11,7 +11,7 @@
  *   enrolment.ts         what a new disk or a new decider does before it votes
  *   recent-decisions.ts  the decisions kept in memory, and their receipts
  *
- * On disk and on the wire: docs/reference/formats.md "Decisions".
+ * On disk and on the wire: docs/internals/formats.md "Decisions".
  */
 import type { HybridTime } from '../clocks/hybrid-clock.ts';
 import type { OperationResult } from '../records/operation-types.ts';

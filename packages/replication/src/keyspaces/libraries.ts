@@ -1,4 +1,4 @@
-/** The function libraries in the keyspace table: one line for each name. docs/reference/formats.md "Keyspace table". */
+/** The function libraries in the keyspace table: one line for each name. docs/internals/formats.md "Keyspace table". */
 import { Buffer } from 'node:buffer';
 import { overLimit } from '../errors.ts';
 import { bytes, type Field, list, nodeId, number, structure, text, time } from '../wire/fields.ts';

@@ -1,5 +1,5 @@
 /**
- * What can be set of a keyspace, and its bytes. docs/reference/formats.md "Keyspace table".
+ * What can be set of a keyspace, and its bytes. docs/internals/formats.md "Keyspace table".
  *
  *   settings   count, count × (tag, length, value), ascending by tag
  *

@@ -1,6 +1,6 @@
 /**
  * The users in the keyspace table: one line for each name, merged like the lines of prefixes. What a definition means is
- * the node's business. docs/reference/formats.md "Keyspace table".
+ * the node's business. docs/internals/formats.md "Keyspace table".
  */
 import { Buffer } from 'node:buffer';
 import { overLimit } from '../errors.ts';

@@ -1,5 +1,6 @@
 /**
- * Where a record belongs, and the keys under which the engine keeps it and what goes with it. docs/reference/formats.md "Keys".
+ * Where a record belongs, and the keys under which the engine keeps it and what goes with it. docs/internals/formats.md
+ * "Keys".
  *
  *   engine key   slot u16 | keyspace u16 | generation u32 | family u8 | key escaped, terminated | subkey
  *   address      the same without the family byte: the record's canonical identity between nodes

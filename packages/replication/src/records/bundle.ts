@@ -1,6 +1,6 @@
 /**
  * Records that were written as one travel as one: a bundle stands where a single record would, under the address of the key that the request was
- * about. Whoever keeps it takes it apart, and keeps all of it or nothing. docs/reference/formats.md "Bundles".
+ * about. Whoever keeps it takes it apart, and keeps all of it or nothing. docs/internals/formats.md "Bundles".
  *
  *   format u8 | receipt, if the format says so | count | per record: address, record | per watched key: address, context
  *

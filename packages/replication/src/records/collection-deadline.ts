@@ -17,7 +17,7 @@ import { ByteReader, ByteWriter } from '../wire/encoding.ts';
 import { deadlineMsOf, FOREVER_MS } from './deadline.ts';
 import type { DottedRecord, DottedValue } from './record-types.ts';
 
-/** In the bag of extensions of a header; on disk and on the wire: docs/reference/formats.md "Collections". */
+/** In the bag of extensions of a header; on disk and on the wire: docs/internals/formats.md "Collections". */
 const ORIGIN_TAG = 5;
 
 /** The EXPIRE or PERSIST from which a header has its deadline, or has none. */

@@ -17,7 +17,7 @@ import { bagOf } from '../crdt/counter-absorption.ts';
 import { ByteWriter } from '../wire/encoding.ts';
 import type { Deadline, DottedValue } from './record-types.ts';
 
-/** In the bag of extensions; on disk and on the wire: docs/reference/formats.md "Records". */
+/** In the bag of extensions; on disk and on the wire: docs/internals/formats.md "Records". */
 const LINEAGE_TAG = 6;
 
 /** What a value takes over from the one that it changes. */

@@ -1,5 +1,6 @@
 /**
- * The canonical bytes of a record: equal records are equal bytes, and no other bytes decode. docs/reference/formats.md "Records".
+ * The canonical bytes of a record: equal records are equal bytes, and no other bytes decode. docs/internals/formats.md
+ * "Records".
  *
  *   header   format u8 | type u8 | context | count | per value: dot, flags, hybrid time, checksum, length, …
  *   body     the values' bytes, in the order of the header

@@ -51,7 +51,7 @@ export interface DottedValue {
   readonly lengthBytes: number;
   /** Concurrent deadlines, ascending by dot; the longest counts. Empty: none was ever set. */
   readonly deadlines: readonly Deadline[];
-  /** Set by later versions (docs/reference/formats.md "Records"); carried unchanged. */
+  /** Set by later versions (docs/internals/formats.md "Records"); carried unchanged. */
   readonly extensions: Uint8Array | undefined;
   /** Undefined: a tombstone, or stripped after expiry. May be a view of what the record was decoded from. */
   readonly bytes: Uint8Array | undefined;

@@ -1,7 +1,8 @@
 /**
- * What a reader of a record has seen, in the bytes that clients hold and give back with a write (docs/reference/formats.md "Context tokens"): a
- * version vector, and behind it, when the key is or was a counter, how far it has seen each actor's additions, and in whose additions it has
- * seen a request that was run twice. A vector alone cannot tell how much of a run it covers (crdt/counter-absorption.ts).
+ * What a reader of a record has seen, in the bytes that clients hold and give back with a write
+ * (docs/internals/formats.md "Context tokens"): a version vector, and behind it, when the key is or was a counter, how
+ * far it has seen each actor's additions, and in whose additions it has seen a request that was run twice. A vector
+ * alone cannot tell how much of a run it covers (crdt/counter-absorption.ts).
  */
 import { Buffer } from 'node:buffer';
 import {

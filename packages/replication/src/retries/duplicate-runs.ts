@@ -16,7 +16,7 @@ import { asBuffer, ByteReader, ByteWriter, writeUint32 } from '../wire/encoding.
 import { type HybridTime, hybridTimeOf } from '../clocks/hybrid-clock.ts';
 import { murmur3 } from '../wire/murmur3.ts';
 
-/** In the bag of extensions of a value; on disk and on the wire: docs/reference/formats.md "Collections". */
+/** In the bag of extensions of a value; on disk and on the wire: docs/internals/formats.md "Collections". */
 const RERUNS_TAG = 3;
 const REQUEST_BYTES = 4;
 const ENTRY_BYTES_MIN = 4 + ACTOR_BYTES;

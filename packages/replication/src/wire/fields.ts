@@ -1,6 +1,6 @@
 /**
  * How values stand in bytes, one description for writing and reading. A structure is its fields one after the other, in the order in
- * which they are named. docs/reference/protocol.md "Messages" has the forms.
+ * which they are named. docs/internals/protocol.md "Messages" has the forms.
  */
 import { arrayFor, ByteReader, ByteWriter } from './encoding.ts';
 import type { HybridTime } from '../clocks/hybrid-clock.ts';

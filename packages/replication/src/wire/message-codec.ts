@@ -1,5 +1,6 @@
 /**
- * Messages in bytes: the payload of a frame, whose type says which message it is. docs/reference/protocol.md "Messages".
+ * Messages in bytes: the payload of a frame, whose type says which message it is. docs/internals/protocol.md
+ * "Messages".
  *
  *   hybrid time u64 | fields of the message | extensions: count, count × (tag, length, bytes)
  *

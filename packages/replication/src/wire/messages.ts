@@ -1,5 +1,6 @@
 /**
- * Everything nodes say to each other. Plain data; message-codec.ts gives the bytes (docs/reference/protocol.md "Messages").
+ * Everything nodes say to each other. Plain data; message-codec.ts gives the bytes (docs/internals/protocol.md
+ * "Messages").
  *
  * A request carries `stream`, chosen by the sender and unique among its requests in flight to anybody; the reply repeats it.
  * Every message travels with the sender's hybrid time (in the envelope, not here). Every handler is idempotent: messages may

@@ -1,4 +1,7 @@
-/** Operations and their outcomes in bytes. docs/reference/protocol.md "Messages", "Operations". Variants and words are only ever appended. */
+/**
+ * Operations and their outcomes in bytes. docs/internals/protocol.md "Messages", "Operations". Variants and words are
+ * only ever appended.
+ */
 import { commandList, seenKeyList } from './compact-lists.ts';
 import {
   byte,

@@ -82,7 +82,7 @@ describe('CounterLease', () => {
     expect(() => lease.extension(0)).toThrow(RangeError);
   });
 
-  it('decodes what it encoded, and the bytes of docs/reference/formats.md', async () => {
+  it('decodes what it encoded, and the bytes of docs/internals/formats.md', async () => {
     const amount = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
     await fc.assert(
       fc.property(fc.record({ counterEnd: amount, hybridEnd: amount }), (state) => {

@@ -30,7 +30,7 @@ describe('VersionVector', () => {
     );
   });
 
-  it('is, with gaps, the worked example of docs/reference/formats.md', () => {
+  it('is, with gaps, the worked example of docs/internals/formats.md', () => {
     const actor = makeActor({ memberNumber: 1, tenureHigh: 0xa1a2a3a4, tenureLow: 0xa5a6a7a8 });
     const unseen = VersionVector.span(2, { actor, counter: 4 }).join(VersionVector.span(6, { actor, counter: 6 }));
     const less = VersionVector.of([[actor, 7]]).without(unseen);

@@ -120,7 +120,7 @@ test('a promise tells what was accepted last, also after a restart', () => {
 describe('stored votes', () => {
   const STORED = Buffer.from('01' + '05' + '01' + '03' + '026e31' + '01' + '02' + '026e32' + '0472696e67', 'hex');
 
-  test('are as docs/reference/formats.md shows them', () => {
+  test('are as docs/internals/formats.md shows them', () => {
     const { ask, sync } = acceptor();
     ask(ballot(2, 'n2'), 'ring');
     sync();

@@ -142,7 +142,7 @@ describe('the bytes of a table', () => {
     );
   });
 
-  it('are as docs/reference/formats.md shows them', () => {
+  it('are as docs/internals/formats.md shows them', () => {
     const made = set('s:', { n: 3, r: 1, rule: 'lww' }, KeyspaceTable.EMPTY, 4096).withGeneration(2, 1);
     expect(made.encode().toString('hex')).toBe(
       '010102010102733a01000000000000100002' + '6e3101' + '03010103020101' + '0a0101',

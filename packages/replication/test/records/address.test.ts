@@ -111,7 +111,7 @@ describe('addresses', () => {
     }
   });
 
-  it('are the bytes of docs/reference/formats.md', () => {
+  it('are the bytes of docs/internals/formats.md', () => {
     const bytes = encodeAddress({
       slot: 12739,
       keyspace: 0,

@@ -26,7 +26,7 @@ const anyState = fc.tuple(steps, fc.nat()).map(([history, i]) => {
 const N1 = makeActor({ memberNumber: 1, tenureHigh: 0xa1a2a3a4, tenureLow: 0xa5a6a7a8 });
 const N2 = makeActor({ memberNumber: 2, tenureHigh: 0xb1b2b3b4, tenureLow: 0xb5b6b7b8 });
 
-/** The record of docs/reference/formats.md: "hello" by member 1 until 5000 ms, beside a tombstone by member 2. */
+/** The record of docs/internals/formats.md: "hello" by member 1 until 5000 ms, beside a tombstone by member 2. */
 function example(): DottedRecord {
   const value = applyWrite(undefined, {
     dot: { actor: N1, counter: 7 },
@@ -85,7 +85,7 @@ describe('the record codec', () => {
     );
   });
 
-  it('writes the worked example of docs/reference/formats.md, and reads it', () => {
+  it('writes the worked example of docs/internals/formats.md, and reads it', () => {
     expect(encodeRecord(example()).toString('hex')).toBe(exampleHex);
     expect(recordsEqual(decodeRecord(Buffer.from(exampleHex, 'hex')), example())).toBe(true);
   });

@@ -370,7 +370,7 @@ describe('the message codec', () => {
     expect(decodeMessage(25, extended)).toEqual({ message: SAMPLE, hybridTime: 7 });
   });
 
-  it('is the bytes of docs/reference/protocol.md', () => {
+  it('is the bytes of docs/internals/protocol.md', () => {
     expect(encodeMessage(SAMPLE, 2048).toString('hex')).toBe(
       '0000000000000800' + 'ac02' + '00' + '02' + '05ff7f' + '00',
     );

@@ -1,5 +1,5 @@
 /**
- * Encrypts backups with AES-256-GCM. On disk: docs/reference/formats.md "Backups".
+ * Encrypts backups with AES-256-GCM. On disk: docs/internals/formats.md "Backups".
  *
  * Each file and each manifest has a key of its own, derived from its checksum or its id, so none can stand in for
  * another. A file is sealed in numbered chunks, so that a range can be read and chunks cannot change places. Its size

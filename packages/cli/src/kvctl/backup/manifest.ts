@@ -1,5 +1,5 @@
 /**
- * A manifest says which files make up the checkpoints of one backup. On disk: docs/reference/formats.md "Backups".
+ * A manifest says which files make up the checkpoints of one backup. On disk: docs/internals/formats.md "Backups".
  *
  * A manifest is written after all its files are synced. It is JSON with `format`, `backup`, and `sha256`, the checksum
  * of `backup` as compact JSON. A member may have two checkpoints.

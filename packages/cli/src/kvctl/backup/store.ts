@@ -1,6 +1,6 @@
 /**
  * Reads the backups at one location, a directory or a prefix in a bucket. StoreWriter changes them. On disk:
- * docs/reference/formats.md "Backups".
+ * docs/internals/formats.md "Backups".
  *
  *   files/NAME          the files of checkpoints, shared by all backups
  *   files/NAME.corrupt  says that a check has found that file corrupt

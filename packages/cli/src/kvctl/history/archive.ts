@@ -1,5 +1,5 @@
 /**
- * The changes that are kept beside the backups. On disk: docs/reference/formats.md "Backups".
+ * The changes that are kept beside the backups. On disk: docs/internals/formats.md "Backups".
  *
  *   changes/DATABASE.LOG.FROM.TO.FROM-MS.TO-MS.BYTES   the entries after the position FROM, up to TO
  *   changes/NAME.corrupt                               says that a check has found that chunk corrupt

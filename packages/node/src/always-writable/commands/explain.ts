@@ -1,4 +1,7 @@
-/** Traces the requests of a command behind KVD.EXPLAIN, and reports them (docs/reference/commands.md "KVD.EXPLAIN"). */
+/**
+ * Traces the requests of a command behind KVD.EXPLAIN, and reports them (docs/manual/reference/commands.md
+ * "KVD.EXPLAIN").
+ */
 import { Buffer } from 'node:buffer';
 import { collectPieces, errorOf, fieldMap, isInPieces, mapOf, NOTHING, type RespValue } from '@kvd/redis';
 import { type Consistency, type ReadOutcome, type TraceStep, VersionVector, type WriteOutcome } from '@kvd/replication';

@@ -1,4 +1,7 @@
-/** What an entry of a node's engine stands for, in words: for tools that show a data directory. docs/reference/formats.md "Keys". */
+/**
+ * What an entry of a node's engine stands for, in words: for tools that show a data directory.
+ * docs/internals/formats.md "Keys".
+ */
 import { Buffer } from 'node:buffer';
 import {
   addressOfStorageKey,

@@ -1,5 +1,6 @@
 /**
- * What this node has voted for, kept in the node-local area (docs/reference/formats.md "Node-local area"), and whether it may vote.
+ * What this node has voted for, kept in the node-local area (docs/internals/formats.md "Node-local area"), and whether
+ * it may vote.
  *
  * A node that has lost its disk could vote a second time, for something else. So its directory has a number, and a ring
  * names the directories with which its members vote. A joining node brings its number. The first rings name no

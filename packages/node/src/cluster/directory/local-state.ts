@@ -1,6 +1,6 @@
 /**
- * What a node knows of itself, kept in the engine's node-local area (docs/reference/formats.md "Node-local area"): its identity, the
- * ring, its incarnation, and the era of its tenures.
+ * What a node knows of itself, kept in the engine's node-local area (docs/internals/formats.md "Node-local area"): its
+ * identity, the ring, its incarnation, and the era of its tenures.
  *
  * - The identity is written once, with the first ring, in one synced batch; a directory of another node, or of another
  *   cluster, is refused at every later start. The ring is never computed again from `--initial-members`; a configuration that

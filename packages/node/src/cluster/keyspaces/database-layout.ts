@@ -4,7 +4,7 @@
  *
  * The layout is part of the database's generation, which every address carries. So it changes only with a flush, and two
  * nodes never disagree about the slot of an address. Odd generations above 2^30 have one slot, and all others are
- * spread. Above 2^31, those that end in two 1 bits are consistent (docs/reference/formats.md "Single-slot databases").
+ * spread. Above 2^31, those that end in two 1 bits are consistent (docs/internals/formats.md "Single-slot databases").
  * Above 3 × 2^30, the eight bits before those two are the number of shards less one.
  *
  * In a new cluster, the numbers of single-slot databases follow the first ring in the hash that makes the cluster id,

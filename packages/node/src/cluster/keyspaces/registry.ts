@@ -5,7 +5,7 @@
  *
  * Invariants: a table is current only once it is durable here, so that nothing is ever answered, refused or dropped on the
  * ground of one that a crash could take back. One commit is under way at a time; all that comes meanwhile is in the next one.
- * Kept under `keyspaces` in the node-local area (docs/reference/formats.md).
+ * Kept under `keyspaces` in the node-local area (docs/internals/formats.md).
  */
 import { Buffer } from 'node:buffer';
 import { type Engine, WriteBatch } from '@kvd/lsm';

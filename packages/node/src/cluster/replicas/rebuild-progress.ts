@@ -1,6 +1,7 @@
 /**
  * Reports on copies that are being rebuilt: in the log when a rebuild begins and ends, and to other nodes through this
- * node's health, which travels with gossip (docs/reference/protocol.md "Health"). Only this file knows the format of that health.
+ * node's health, which travels with gossip (docs/internals/protocol.md "Health"). Only this file knows the format of
+ * that health.
  *
  *   FILLING 34% 40s   copies here lack data: another node must not be stopped. The seconds are left out while they are unknown
  *   FILLING 34% 40s corrupt 12-14   since data in these slots were corrupt

@@ -1,5 +1,6 @@
 /**
- * Which of this node's copies of slots are in sync; kept in the node-local area (docs/reference/formats.md "Node-local area").
+ * Which of this node's copies of slots are in sync; kept in the node-local area (docs/internals/formats.md "Node-local
+ * area").
  *
  *   in sync    the copy holds everything that this node has ever acknowledged
  *   stale      it may lack the last of it: the end of the log was in doubt. It answers reads, and counts for no strict quorum

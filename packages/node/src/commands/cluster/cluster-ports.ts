@@ -1,7 +1,7 @@
 /**
  * The port that CLUSTER SLOTS names for a member. The ring has one client port for all cores of a node, and identifies
  * the node by it. A core with a port of its own announces that port to the other members as an interest
- * (docs/reference/protocol.md "Notices"). So it is stored nowhere, and may change with any restart.
+ * (docs/internals/protocol.md "Notices"). So it is stored nowhere, and may change with any restart.
  */
 import type { Member } from '@kvd/ring';
 import type { NodeServices } from '../../database/database.ts';

@@ -1,4 +1,4 @@
-/** The commands for the change log of a consistent database, and for a standby: docs/history.md. */
+/** The commands for the change log of a consistent database, and for a standby: docs/manual/history.md. */
 import {
   errorOf,
   failure,

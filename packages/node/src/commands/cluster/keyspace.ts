@@ -1,4 +1,7 @@
-/** KVD.KEYSPACE: what is set for keys by their prefix, at all members. Grammar and replies: docs/reference/commands.md "KVD.KEYSPACE". */
+/**
+ * KVD.KEYSPACE: what is set for keys by their prefix, at all members. Grammar and replies:
+ * docs/manual/reference/commands.md "KVD.KEYSPACE".
+ */
 import { Buffer } from 'node:buffer';
 import { failure, fieldMap, mapOf, optionName, Refused, type RespValue, refuse } from '@kvd/redis';
 import {

@@ -207,7 +207,7 @@ function statsOf(services: NodeServices, registry: ClientRegistry): object {
 /** The lines of KVD.HELP: kvd's own commands, in the format of Redis's HELP, made from the table. */
 function lines(): readonly RespValue[] {
   const own = commandTable().specs.filter(({ group }) => group === 'kvd');
-  const title = 'Commands that kvd adds to Redis (see docs/reference/commands.md):';
+  const title = 'Commands that kvd adds to Redis (see docs/manual/reference/commands.md):';
   return [title, ...own.flatMap(({ name }) => helpEntry(name, commandDocs(name)))].map(simple);
 }
 

@@ -1,5 +1,5 @@
 /**
- * The records of a shard's change log: docs/reference/formats.md "Change logs". Numbers in addresses have 7 bytes.
+ * The records of a shard's change log: docs/internals/formats.md "Change logs". Numbers in addresses have 7 bytes.
  *
  *   f                                                  the state
  *   g | first stamp of the segment | 0 | stamp | piece   entries; the address has the stamp and piece of the last one

@@ -1,5 +1,5 @@
 /**
- * What each batch stores beside its effects: its stamp and its receipts. docs/reference/formats.md has the keys.
+ * What each batch stores beside its effects: its stamp and its receipts. docs/internals/formats.md has the keys.
  *
  * The time of a batch is stored with its receipts where possible, which saves each replica a record. Only a later batch
  * removes receipts, so the highest stored time is always that of the last batch.

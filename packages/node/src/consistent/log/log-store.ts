@@ -1,7 +1,7 @@
 /**
  * The Raft log and the applied state of one replica. Both are in one engine, whose writes become durable in order. So the
  * applied state is never ahead of the log, and an entry can be dropped as soon as it is applied. Most are dropped while
- * they are still in the memtable. Keys: docs/reference/formats.md "Consistent databases".
+ * they are still in the memtable. Keys: docs/internals/formats.md "Consistent databases".
  *
  * A batch of effects takes one entry for each piece, and is applied once its last one is committed. A large batch is
  * applied in steps. Until the last step the state is torn: nothing may copy it. After a crash the log is read again

@@ -1,5 +1,5 @@
 /**
- * The bytes of records. All numbers are varints. On disk: docs/reference/formats.md "Consistent databases".
+ * The bytes of records. All numbers are varints. On disk: docs/internals/formats.md "Consistent databases".
  *
  *   header  0 | generation | last object id | key count | keys with a deadline [| bytes | counted until]
  *   index   1

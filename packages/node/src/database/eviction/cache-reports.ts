@@ -1,5 +1,5 @@
 /**
- * What the members tell each other about their caches (docs/reference/protocol.md "Notices"). A use goes to the members
+ * What the members tell each other about their caches (docs/internals/protocol.md "Notices"). A use goes to the members
  * that may evict its key. Counters and states go to all members.
  */
 import { Buffer } from 'node:buffer';

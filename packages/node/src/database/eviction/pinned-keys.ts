@@ -4,7 +4,7 @@
  */
 import { type Broker, textOf } from '../../messaging/broker.ts';
 
-/** On the wire: docs/reference/protocol.md "Notices". */
+/** On the wire: docs/internals/protocol.md "Notices". */
 const PINNED = 'P';
 
 export class PinnedKeys {

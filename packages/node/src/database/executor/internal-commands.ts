@@ -1,5 +1,5 @@
 /**
- * Commands that only nodes send, in a database of either kind: docs/reference/protocol.md "Internal commands".
+ * Commands that only nodes send, in a database of either kind: docs/internals/protocol.md "Internal commands".
  *
  *   `first-attempt TOPIC COMMAND …`, `next-attempt TOPIC COMMAND …`
  *       An attempt of a blocking command, before and after the client began to wait. Unless `TOPIC` is empty, the

@@ -1,6 +1,6 @@
 /**
  * A user, and the rules of Redis's ACL that change one. The keyspace table holds each user as the JSON of `User`
- * (docs/reference/formats.md "Keyspace table"). Text has one character per byte.
+ * (docs/internals/formats.md "Keyspace table"). Text has one character per byte.
  */
 import { Buffer } from 'node:buffer';
 import { checkedPattern, Refused } from '@kvd/redis';

@@ -55,7 +55,7 @@ function nameInShebang(code: Buffer): string {
   return name;
 }
 
-/** On disk: docs/reference/formats.md "Keyspace table". */
+/** On disk: docs/internals/formats.md "Keyspace table". */
 export function lineOf({ name, body, digest, functions }: Library): Pick<LibraryEntry, 'name' | 'definition' | 'code'> {
   return { name, definition: JSON.stringify({ digest, functions }), code: body };
 }

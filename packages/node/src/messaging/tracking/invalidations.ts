@@ -13,7 +13,7 @@ import { decodeAddress, decodeRecordContext, isElement } from '@kvd/replication'
 import type { Timers } from '../../runtime/runtime.ts';
 import { type Broker, textOf } from '../broker.ts';
 
-/** On the wire: docs/reference/protocol.md "Notices". */
+/** On the wire: docs/internals/protocol.md "Notices". */
 const TOPIC = 't';
 const READS = 'u';
 const NOTICE_BYTES = 256 * 1024;

@@ -1,5 +1,5 @@
 /**
- * The bytes of a frame: docs/reference/protocol.md "Frames". All integers are big-endian.
+ * The bytes of a frame: docs/internals/protocol.md "Frames". All integers are big-endian.
  *
  *     0        4       6      7       8          12       16       20
  *     | crc32  | magic | type | flags | length   | stream | credit | payload …

@@ -1,8 +1,8 @@
 /**
- * Whether two nodes may talk, as a pure machine: docs/reference/protocol.md "Handshake". The node that dialled speaks first; the
- * other checks what it hears, and answers with its own hello or a refusal; then the first checks in turn. With a peer
- * secret the answer bears a proof, and the first sends one of its own before anything else. Nothing that a peer says is
- * trusted before that. A refused peer learns only the reason, and nothing else about this node.
+ * Whether two nodes may talk, as a pure machine: docs/internals/protocol.md "Handshake". The node that dialled speaks
+ * first; the other checks what it hears, and answers with its own hello or a refusal; then the first checks in turn.
+ * With a peer secret the answer bears a proof, and the first sends one of its own before anything else. Nothing that a
+ * peer says is trusted before that. A refused peer learns only the reason, and nothing else about this node.
  */
 import { Buffer } from 'node:buffer';
 import { NodeError } from '../../errors.ts';

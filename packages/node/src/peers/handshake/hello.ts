@@ -1,5 +1,5 @@
 /**
- * The bytes of a hello and of a refusal: docs/reference/protocol.md "Handshake". All integers are big-endian.
+ * The bytes of a hello and of a refusal: docs/internals/protocol.md "Handshake". All integers are big-endian.
  *
  * These bytes can never change: they are how two versions find out that they differ. What comes later goes into the
  * extensions, of which unknown ones are skipped.
@@ -77,7 +77,7 @@ export interface Hello {
   readonly to: string;
 }
 
-/** Why a peer was refused. Numbers are on the wire: docs/reference/protocol.md "Handshake". */
+/** Why a peer was refused. Numbers are on the wire: docs/internals/protocol.md "Handshake". */
 export const REFUSAL = {
   hello: 1,
   version: 2,

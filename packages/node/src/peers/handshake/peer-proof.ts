@@ -1,7 +1,7 @@
 /**
- * How two nodes show each other that they have the same secret, without telling it: docs/reference/protocol.md "Proof". A proof is a MAC
- * over both hellos, so over both nonces, names and incarnations: it is of no use on another connection, nor to the other end,
- * since each direction has a label of its own.
+ * How two nodes show each other that they have the same secret, without telling it: docs/internals/protocol.md "Proof".
+ * A proof is a MAC over both hellos, so over both nonces, names and incarnations: it is of no use on another
+ * connection, nor to the other end, since each direction has a label of its own.
  */
 import { Buffer } from 'node:buffer';
 import { isSameSecret } from '../../runtime/constant-time.ts';

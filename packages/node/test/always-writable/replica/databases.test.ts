@@ -9,7 +9,7 @@ import { describe, expect, it } from 'vitest';
 import { LocalNode, replicateOf } from './local-node.ts';
 import { written } from './records.ts';
 
-/** Kinds of entries in a batch: docs/reference/formats.md "Entry kinds". */
+/** Kinds of entries in a batch: docs/internals/formats.md "Entry kinds". */
 const [DELETE, RANGE_DELETE] = [0, 3];
 const SLOT = slotOf(Buffer.from('{t}'));
 

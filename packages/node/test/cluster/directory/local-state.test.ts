@@ -16,11 +16,11 @@ describe('openLocalState', () => {
     expect(state.identity).toEqual({ nodeId: 'n1', clusterId: CLUSTER_ID, generation: 1 });
   });
 
-  it('is kept as docs/reference/formats.md says', async () => {
+  it('is kept as docs/internals/formats.md says', async () => {
     const node = await LocalNode.start();
     await node.restart();
     node.agree();
-    const formats = readFileSync(new URL('../../../../../docs/reference/formats.md', import.meta.url), 'utf8');
+    const formats = readFileSync(new URL('../../../../../docs/internals/formats.md', import.meta.url), 'utf8');
     for (const [name, example] of [
       ['identity', '01 07070707070707070707070707070707 00000001 6e31'],
       ['boot', '01 0000000000000002 0000000000000001 00'],

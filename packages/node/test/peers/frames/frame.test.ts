@@ -9,7 +9,7 @@ import {
 } from '../../../src/peers/frames/frame.ts';
 import { framesOf, pattern, writesOf } from '../frames.ts';
 
-test('a frame has the bytes that docs/reference/protocol.md shows', () => {
+test('a frame has the bytes that docs/internals/protocol.md shows', () => {
   const target = Buffer.alloc(22);
   expect(writeWhole(target, 0, 7, 258, Buffer.from('hi'))).toBe(22);
   expect(target.toString('hex')).toBe(

@@ -181,7 +181,7 @@ test('a hello of a later version may carry a proof and extensions, which are ski
   expect(decodeHello(extended)).toEqual(hello);
 });
 
-test('a hello has the bytes that docs/reference/protocol.md shows', () => {
+test('a hello has the bytes that docs/internals/protocol.md shows', () => {
   const hello = handshake(identity({ id: 'node-1', incarnation: 7, generation: 1 })).hello('node-2');
   expect(hello.toString('hex')).toBe(
     [

@@ -97,7 +97,7 @@ describe('handshake with a secret', () => {
     expect(plain('b').receive(TYPE_HELLO, handshake('a', { expected: 'b' }).hello('b'))).toMatchObject(refused);
   });
 
-  test('a proof goes in and comes out; the proofs of docs/reference/protocol.md are these', () => {
+  test('a proof goes in and comes out; the proofs of docs/internals/protocol.md are these', () => {
     const { dialler, answer } = begin();
     const { proof, unproven } = splitProof(answer);
     expect(withProof(unproven, proof)).toEqual(answer);

@@ -1,5 +1,6 @@
 /**
- * Contexts as clients hold them: opaque text, good for one key of one database of this cluster, until that is emptied. docs/reference/formats.md "Context tokens".
+ * Contexts as clients hold them: opaque text, good for one key of one database of this cluster, until that is emptied.
+ * docs/internals/formats.md "Context tokens".
  *
  *   base64url of   version u8 | database u16 | key hash 8 | what was seen | MAC 16
  *

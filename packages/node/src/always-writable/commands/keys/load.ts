@@ -1,4 +1,7 @@
-/** KVD.LOAD: the bulk path of `kvctl restore`, `import` and `database copy`. docs/reference/commands.md "KVD.LOAD". */
+/**
+ * KVD.LOAD: the bulk path of `kvctl restore`, `import` and `database copy`. docs/manual/reference/commands.md
+ * "KVD.LOAD".
+ */
 import { failure, integerOf, optionName, Refused, type RespValue, SYNTAX } from '@kvd/redis';
 import type { LoadOutcome } from '@kvd/replication/internal';
 import { SLOT_COUNT } from '@kvd/ring';

@@ -1,6 +1,6 @@
 /**
- * The keys of a rename that is copied in steps (docs/reference/formats.md "Staged keys"). Its intent and its progress are
- * named like staged keys, so eviction and the tools pass over them.
+ * The keys of a rename that is copied in steps (docs/internals/formats.md "Staged keys"). Its intent and its progress
+ * are named like staged keys, so eviction and the tools pass over them.
  */
 import { Buffer } from 'node:buffer';
 import { sha256 } from '../../../runtime/node-mac.ts';

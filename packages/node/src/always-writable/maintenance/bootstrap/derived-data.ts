@@ -1,6 +1,6 @@
 /**
  * What a replica keeps beside the records of a table. The source computes it, so that the receiver need not read them.
- * On the wire: docs/reference/protocol.md "Tables".
+ * On the wire: docs/internals/protocol.md "Tables".
  */
 import { type Hash128, isElement } from '@kvd/replication';
 import { fields } from '@kvd/replication/internal';

@@ -167,7 +167,8 @@ export class CorruptionRepair {
     const news = ranges.filter((range) => !known.has(startOf(range)));
     this.#lost = ranges;
     this.#placesFound += news.length;
-    for (const range of news) this.#log(range, 'no other node has these keys: docs/operations.md "Corrupted data"');
+    for (const range of news)
+      this.#log(range, 'no other node has these keys: docs/manual/operations.md "Corrupted data"');
     return news.length > 0 || ranges.length !== before.length;
   }
 

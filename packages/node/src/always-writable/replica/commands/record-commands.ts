@@ -8,7 +8,7 @@ import type { ReplicatedStore } from '../store/replicated-store.ts';
 import { beginCopy, type CopyKeys, copyPage, resumeCopy } from '../store/staged-copy.ts';
 
 /**
- * The commands that only a coordinator runs on its records: docs/reference/protocol.md "Internal commands".
+ * The commands that only a coordinator runs on its records: docs/internals/protocol.md "Internal commands".
  *
  *   `pipelined`
  *       As the last command, limits the operation to 1000 written records and 5000 visited elements. It has no reply.

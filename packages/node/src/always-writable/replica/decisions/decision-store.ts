@@ -1,6 +1,6 @@
 /**
  * What a decider keeps on disk, and the step that turns a logged decision into records. On disk:
- * docs/reference/formats.md "Decisions".
+ * docs/internals/formats.md "Decisions".
  *
  *   `decisions/chain/` slot u16                          → the head and the gap
  *   `decisions/logged/` slot u16, serial u32, partners   → a decision that is not in the records

@@ -1,6 +1,6 @@
 /**
  * The bundles of long writes whose records may not all be stored yet. Whoever reads a directory merges them with its
- * records. On disk: docs/reference/formats.md "Node-local area".
+ * records. On disk: docs/internals/formats.md "Node-local area".
  *
  *   `unapplied/` database u16, generation u32, slot u16 → bundle
  */

@@ -27,7 +27,7 @@ const LANES = 6;
 export const SUMS_BYTES = LANES * 4;
 export const KEYS_LANE = 4;
 export const EXPIRING_LANE = 5;
-/** On disk: docs/reference/formats.md "Keys". */
+/** On disk: docs/internals/formats.md "Keys". */
 const SLOTS_PER_PAGE = 16;
 const FIRST_PAGE = 0x8000;
 /** Work between two turns of the event loop, at the start: about a millisecond. */

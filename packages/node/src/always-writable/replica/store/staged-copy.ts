@@ -1,6 +1,6 @@
 /**
  * Copies a staged collection to its target, one page in each transaction. The same transaction stores the progress in a
- * third key, so that any node can resume the copy (docs/reference/formats.md "Staged keys").
+ * third key, so that any node can resume the copy (docs/internals/formats.md "Staged keys").
  */
 import { Buffer } from 'node:buffer';
 import { isCollectionType, after, NO_SUCH_KEY, Refused } from '@kvd/redis';

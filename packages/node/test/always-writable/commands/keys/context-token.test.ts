@@ -34,7 +34,7 @@ describe('a context token', () => {
     );
   });
 
-  it('is the worked example of docs/reference/formats.md', () => {
+  it('is the worked example of docs/internals/formats.md', () => {
     const actor = makeActor({ memberNumber: 1, tenureHigh: 0xa1a2a3a4, tenureLow: 0xa5a6a7a8 });
     const token = seal('greeting', VersionVector.of([[actor, 300]]).encode());
     expect(token).toBe('AQAAGxWsafZ4muIBAAGhoqOkpaanqKwCeWt0PXFtTXXIqAnOX__Elw');

@@ -1,4 +1,4 @@
-/** Reads the lines of `kvctl export --format ndjson` (docs/migrating.md "Exporting"). */
+/** Reads the lines of `kvctl export --format ndjson` (docs/manual/migrating.md "Exporting"). */
 import { constants, isUtf8 } from 'node:buffer';
 import { libraryOfCode } from '@kvd/node/internal';
 import { elementOfItem, type StreamItem, UNKNOWN_COUNT, type ValueType } from '@kvd/node/rdb';

@@ -1,4 +1,4 @@
-/** The consumer groups of a stream. docs/consistency.md says what two sides of a partition get. */
+/** The consumer groups of a stream. docs/manual/consistency.md says what two sides of a partition get. */
 import {
   ALL_IDS,
   bytesOfId,

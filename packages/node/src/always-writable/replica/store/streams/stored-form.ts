@@ -1,5 +1,5 @@
 /**
- * The elements in which a stream is stored: docs/reference/formats.md "Streams". The first byte of a name is its kind.
+ * The elements in which a stream is stored: docs/internals/formats.md "Streams". The first byte of a name is its kind.
  *
  *   entry      0 | ID | mark              one per XADD; the mark keeps two entries with the same ID apart
  *   counters   1                          what XSETID and XDEL have set
