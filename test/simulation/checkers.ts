@@ -6,6 +6,7 @@
  * acknowledgements.ts (replies), service-tap.ts (reads).
  */
 import { LsmError } from '@kvd/lsm';
+import { kindOf } from '../../packages/node/src/database/database.ts';
 import type { Acknowledgements } from './observers/acknowledgements.ts';
 import type { Cluster } from './world/cluster.ts';
 import { appendsAreKept } from './final/appends.ts';
@@ -71,7 +72,7 @@ export function checkFinal(
 
 /** Leaves and numbers of keys are made anew after damage. Undefined once they are. */
 function uncounted({ machines }: Cluster): string | undefined {
-  const busy = machines.find(({ node }) => (node?.services.keysHeld().progress ?? 1) < 1);
+  const busy = machines.find(({ node }) => node !== undefined && kindOf(node.services).keysHeld().progress < 1);
   return busy && `I11 leaves: ${busy.id} still counts what it holds`;
 }
 

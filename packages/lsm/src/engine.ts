@@ -28,7 +28,6 @@ import { isBytes } from './encoding/encoding.ts';
 import { engineClosed, LsmError } from './errors.ts';
 import type { Done } from './file-system/file-system.ts';
 import { lastingPath, NodeFileSystem } from './file-system/node-file-system.ts';
-import { withAsyncCalls } from './compat/older-file-system.ts';
 import type { EngineStatus, FailureListener } from './health.ts';
 import { errorCode } from './file-system/file-error.ts';
 import { typed } from './file-system/io-error.ts';
@@ -126,7 +125,7 @@ export class Engine implements AsyncDisposable {
     const ownTasks = dependencies.tasks === undefined ? new WorkerRunner() : undefined;
     const timers = dependencies.timers ?? nodeTimers;
     const all: EngineDependencies = {
-      fileSystem: withAsyncCalls(dependencies.fileSystem ?? new NodeFileSystem(), timers),
+      fileSystem: dependencies.fileSystem ?? new NodeFileSystem(),
       timers,
       random: dependencies.random ?? new NodeRandom(),
       tasks: dependencies.tasks ?? (ownTasks as WorkerRunner),

@@ -13,7 +13,6 @@ export type NodeErrorCode =
   | 'NODE_BAD_STATE' // the node's own state cannot be read
   | 'NODE_IDENTITY_CONFLICT' // others know a later incarnation of this node
   | 'NODE_BAD_KEYSPACE' // what is set for a keyspace makes no sense
-  | 'NODE_RECORD_TOO_LARGE' // deprecated, never thrown
   | 'NODE_BAD_FRAME' // bytes from a peer are not a frame of this protocol
   | 'NODE_BAD_HELLO' // a peer's first frame is not a hello
   | 'NODE_BAD_RDB' // bytes are not an RDB file or a DUMP payload of Redis

@@ -30,7 +30,6 @@ import { keysHere } from './commands/server/info.ts';
 import type { NodeServices } from './database/database.ts';
 import type { NodeStats } from './database/node-stats.ts';
 import { NodeError } from './errors.ts';
-import { facadeOf, type PublicServices } from './lifecycle/compat/services-facade.ts';
 import { FirstLeaders } from './lifecycle/first-leaders.ts';
 import { FirstStarts, refuseTwin } from './lifecycle/first-start.ts';
 import {
@@ -210,12 +209,8 @@ export class KvdNode {
     };
   }
 
-  /** What commands are run against; after `start`. */
-  get services(): PublicServices {
-    return facadeOf(this.#services, (this.#running.parts as NodeParts).replica);
-  }
-
-  get #services(): NodeServices {
+  /** What commands are run against. Throws NODE_NOT_STARTED. */
+  get services(): NodeServices {
     if (this.#running.services === undefined) throw new NodeError('NODE_NOT_STARTED', 'the node has not been started');
     return this.#running.services;
   }
@@ -308,7 +303,7 @@ export class KvdNode {
       access: this.#access,
       applicants: this.#applicants,
       beganEmpty: this.#beganEmpty,
-      services: () => this.#services,
+      services: () => this.services,
       // The delay lets its last messages to the others go out.
       onLeft: (ring) => this.#leftCluster(ring, LEAVE_MS),
       onOutgrown: (known, hasLostData) => this.#outgrown(engine, known, hasLostData, state),

@@ -15,6 +15,7 @@ import {
   type WriteOutcome,
 } from '@kvd/replication';
 import { preferenceList, slotOf } from '@kvd/ring';
+import { entryOf } from '../src/always-writable/commands/key-requests.ts';
 import { QuorumDriver } from '../src/always-writable/driver/quorum-driver.ts';
 import { TransferMeter } from '../src/always-writable/maintenance/bootstrap/transfer-meter.ts';
 import { TransactionMessages } from '../src/always-writable/quorum/writes/transaction-messages.ts';
@@ -27,7 +28,6 @@ import { KnownIncarnations } from '../src/cluster/known-incarnations.ts';
 import { CurrentSlots } from '../src/cluster/replicas/current-slots.ts';
 import { StableTime } from '../src/cluster/replicas/stable-time.ts';
 import { interpreterFor } from '../src/database/scripts/script-run.ts';
-import { facadeOf } from '../src/lifecycle/compat/services-facade.ts';
 import type { NodeParts } from '../src/lifecycle/node-parts.ts';
 import { buildServices } from '../src/lifecycle/services.ts';
 import { Messaging } from '../src/messaging/node-messaging.ts';
@@ -56,6 +56,7 @@ export class DriverNode {
   readonly quorum: QuorumDriver;
   readonly machines;
   readonly stable: StableTime;
+  readonly services;
   readonly entry;
   readonly currentSlots: CurrentSlots;
   isFailed = false;
@@ -169,7 +170,8 @@ export class DriverNode {
       { cluster: this.cluster, messaging, quorum: this.quorum },
       () => ({}) as never,
     );
-    this.entry = facadeOf(services, local.replica);
+    this.services = services;
+    this.entry = entryOf(services);
   }
 
   /** Both connections to the peer are there, or gone. */
@@ -219,7 +221,7 @@ export class DriverNode {
   }
 
   #consistency(more: Partial<Consistency>): Consistency {
-    const consistency = this.entry.consistency(more);
+    const consistency = this.services.consistency(more);
     if (typeof consistency === 'string') throw new Error(consistency);
     return consistency;
   }

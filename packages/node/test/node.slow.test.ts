@@ -3,6 +3,7 @@ import { InlineRunner, MemoryFileSystem } from '@kvd/lsm/testing';
 import type { Consistency, WriteOutcome } from '@kvd/replication';
 import { beginChange, loseMember, type Ring, stageMembers } from '@kvd/ring';
 import { describe, expect, it } from 'vitest';
+import { entryOf } from '../src/always-writable/commands/key-requests.ts';
 import type { NodeConfig } from '../src/settings/config.ts';
 import type { NodeError } from '../src/errors.ts';
 import { KvdNode } from '../src/node.ts';
@@ -96,7 +97,7 @@ class World {
     const operation = { type: 'put', value: Buffer.from(value), supersedes: 'held' } as const;
     const consistency = services.consistency(overrides);
     if (typeof consistency === 'string') throw new Error(consistency);
-    services.write(Buffer.from(key), operation, consistency, (outcome) => outcomes.push(outcome));
+    entryOf(services).write(Buffer.from(key), operation, consistency, (outcome) => outcomes.push(outcome));
     this.time.advance(2000);
     return outcomes;
   }
@@ -162,7 +163,8 @@ async function untilWell(world: World, node: KvdNode): Promise<void> {
   expect(isWell()).toBe(true);
 }
 
-const readHere = (node: KvdNode, key: string) => textOf(node.services.readLocal(Buffer.from(key)) ?? undefined);
+const readHere = (node: KvdNode, key: string) =>
+  textOf(entryOf(node.services).readLocal(Buffer.from(key)) ?? undefined);
 
 /** What comes of the start of a node that is stopped after so many milliseconds. */
 function stoppedAfter(world: World, ms: number, node: KvdNode): Promise<string> {
@@ -203,7 +205,7 @@ describe('a node', () => {
     const { services } = node;
     const deadline = services.nowMs() + 3_600_000;
     const operation = { type: 'put', value: Buffer.from('1'), supersedes: 'held', deadline } as const;
-    services.write(Buffer.from('a'), operation, services.consistency({}) as Consistency, () => {});
+    entryOf(services).write(Buffer.from('a'), operation, services.consistency({}) as Consistency, () => {});
     world.time.advance(2000);
     await world.run(node.stop());
     world.skewMs = 7_200_000;
@@ -639,7 +641,7 @@ describe('a node', () => {
     const outcomes: unknown[] = [];
     for (const key of keys) {
       const consistency = again.services.consistency({}) as Consistency;
-      again.services.read(Buffer.from(key), consistency, (outcome) => outcomes.push(outcome));
+      entryOf(again.services).read(Buffer.from(key), consistency, (outcome) => outcomes.push(outcome));
     }
     await world.run(new Promise((resolve) => world.time.set(1, resolve)));
     const lost = outcomes.filter((outcome) => (outcome as { status: string }).status === 'failed');

@@ -7,7 +7,6 @@ export type ReplicationErrorCode =
   | 'REPLICATION_BAD_STATE' // bytes of the node's own tenures or lease are malformed
   | 'REPLICATION_BAD_KEYSPACES' // bytes are not the canonical form of a keyspace table
   | 'REPLICATION_KEYSPACE_LIMIT' // a prefix is too long, or there are too many
-  | 'REPLICATION_CLOCK_BEHIND' // deprecated, never thrown
   | 'REPLICATION_DOT_REUSED' // one dot stands for two different writes
   | 'REPLICATION_TOO_MANY_SIBLINGS' // the write would make more siblings than allowed
   | 'REPLICATION_SIBLINGS_TOO_LARGE'; // the write would make siblings with more bytes than allowed

@@ -56,18 +56,7 @@ export {
 } from './clocks/hybrid-clock.ts';
 export { type TenureEvidence, type TenureReason, TenureTable, type TenureTableOptions } from './clocks/tenure.ts';
 export { VersionVector } from './clocks/version-vector.ts';
-export {
-  isBehind,
-  NO_STREAM,
-  ReadCoordinator,
-  type ReadCoordinatorDependencies,
-  type ReadRequest,
-} from './compat/read-coordinator.ts';
-export {
-  WriteCoordinator,
-  type WriteCoordinatorDependencies,
-  type WriteRequest,
-} from './compat/write-coordinator.ts';
+export { isBehind } from './coordinator/reads/read-batches.ts';
 export type { VoteStore } from './consensus/ring-acceptor.ts';
 export { type ProposalOutcome, RingDecision, type RingDecisionDependencies } from './consensus/ring-decision.ts';
 export { newReadCounters, newWriteCounters, type ReadCounters, type WriteCounters } from './coordinator/counters.ts';
@@ -88,13 +77,10 @@ export {
 } from './datacenters/remote-writes.ts';
 export { DeadlineQueue } from './deadline-queue.ts';
 export type {
-  CoordinateRequest,
   Millis,
   Reachability,
-  ReadEffects,
   Sender,
   Wakeups,
-  WriteEffects,
 } from './effects.ts';
 export { ReplicationError, type ReplicationErrorCode } from './errors.ts';
 export { type HandoffDependencies, type HandoffProgress, HintedHandoff } from './handoff/hinted-handoff.ts';
@@ -240,6 +226,8 @@ export {
   type ExchangeLeavesMessage,
   type ExchangeLeavesReplyMessage,
   type ExpireOperation,
+  type Failure,
+  type FailureCause,
   type FailureReason,
   type FetchMessage,
   type FetchReplyMessage,
@@ -248,8 +236,6 @@ export {
   type ForwardBatchReplyMessage,
   type ForwardedOutcome,
   type ForwardedWrite,
-  type ForwardMessage,
-  type ForwardReplyMessage,
   type GossipMessage,
   type GossipReplyMessage,
   type Hash128,
@@ -301,13 +287,3 @@ export {
   type WriteOperation,
   type WriteOutcome,
 } from './wire/messages.ts';
-export {
-  hashOfPart,
-  isPart,
-  isRepeatable,
-  markBytes,
-  partAddress,
-  partShown,
-  type ToldStability,
-  tellOfAdditions,
-} from './compat/aliases.ts';

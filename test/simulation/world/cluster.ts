@@ -5,6 +5,7 @@
 import type { Engine } from '@kvd/lsm';
 import type { CrashReport } from '@kvd/lsm/testing';
 import { KvdNode, type NodeConfig } from '@kvd/node';
+import { databasesOf } from '../../../packages/node/src/consistent/commands/requests.ts';
 import type { ConsistentDatabases } from '../../../packages/node/src/consistent/databases.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { watchEngine } from '../observers/engine-probes.ts';
@@ -99,7 +100,7 @@ export class Machine {
   /** Undefined while the node does not serve. */
   get databases(): ConsistentDatabases | undefined {
     try {
-      return this.state === 'starting' ? undefined : this.node?.services.consistent;
+      return this.state === 'starting' ? undefined : this.node && databasesOf(this.node.services);
     } catch (error) {
       if ((error as { code?: string }).code !== 'NODE_NOT_STARTED') throw error;
       return undefined;

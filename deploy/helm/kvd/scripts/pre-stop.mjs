@@ -15,8 +15,7 @@ const API_PATIENCE_MS = 60_000;
 /** The replies after the release was uninstalled. */
 const GONE = [401, 403, 404];
 const RESTART_TIMEOUT_MS = 1000 * Number(process.env.SAFE_TO_STOP_TIMEOUT_SECONDS);
-/** A pod of chart 0.2.0 gets this script without the variable. Its grace period limits the drain. */
-const DRAIN_TIMEOUT_MS = 1000 * Number(process.env.DRAIN_TIMEOUT_SECONDS ?? Infinity);
+const DRAIN_TIMEOUT_MS = 1000 * Number(process.env.DRAIN_TIMEOUT_SECONDS);
 const SHUTDOWN_SECONDS = 60;
 /** An operator creates this file to end the wait. */
 const STOP_FILE = join(tmpdir(), 'stop-now');

@@ -21,7 +21,7 @@ export interface MemberStats extends Partial<MachineReport> {
   readonly consistent?: readonly DatabaseStatus[];
   readonly transfer?: TransferProgress;
   readonly isGivingWay?: boolean;
-  readonly groups?: readonly GroupTotals[];
+  readonly groups: readonly GroupTotals[];
   readonly uptimeMs: number;
   readonly incarnation: number;
   readonly hintsPending: Readonly<Record<string, number>>;

@@ -17,10 +17,10 @@ export interface GroupShare {
 
 export type MemberClient = HeavyClient & { readonly member: string };
 
-/** Both samples must be of one incarnation. Undefined for a member before 0.5.0. */
-export function groupShares(before: MemberStats, now: MemberStats): readonly GroupShare[] | undefined {
-  return now.groups?.map((totals, i) => {
-    const rise = (field: 'runMs' | 'steps' | 'waitedMs'): number => totals[field] - (before.groups?.[i]?.[field] ?? 0);
+/** Both samples must be of one incarnation. */
+export function groupShares(before: MemberStats, now: MemberStats): readonly GroupShare[] {
+  return now.groups.map((totals, i) => {
+    const rise = (field: 'runMs' | 'steps' | 'waitedMs'): number => totals[field] - (before.groups[i]?.[field] ?? 0);
     const percent = (100 * rise('runMs')) / (now.uptimeMs - before.uptimeMs);
     return { group: totals.group, percent, waitMs: rise('waitedMs') / Math.max(1, rise('steps')) };
   });

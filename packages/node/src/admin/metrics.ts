@@ -55,7 +55,7 @@ export interface MetricFamily {
 /** Engine statistics that only grow (counters). The others are gauges. */
 const ENGINE_COUNTERS = /^(?:log|background(?!LastThreadId)[A-Z]|delayedAnswers$)/;
 
-/** Statistics of the node that can fall, although they were released as counters. */
+/** Statistics of the node that can fall (gauges). The others are counters. */
 const NODE_GAUGES: ReadonlySet<string> = new Set(['swept_databases_pending']);
 
 /** Answers with the text of /metrics; `sources` answers nothing while the node is not there yet. */
@@ -149,7 +149,7 @@ export function metricFamilies(sources: MetricSources): readonly MetricFamily[] 
     family('kvd_hints_pending_slots', 'gauge', 'Slots with hints kept for another node.', labelled('target', hints)),
     family('kvd_peer_reachable', 'gauge', 'Whether requests to the member can be sent now.', labelled('peer', reached)),
     family('kvd_peer_slow', 'gauge', 'Whether requests avoid the member because it is slow.', labelled('peer', slow)),
-    ...Object.entries(node.counters).flatMap(([name, value]) => nodeFamilies(name, value)),
+    ...Object.entries(node.counters).map(([name, value]) => nodeFamily(name, value)),
     ...Object.entries(node.engine).map(([name, value]) => engineFamily(name, value)),
     ...databaseFamilies(sources.shards?.() ?? node.consistent ?? []),
     ...transactionFamilies(node.consistent ?? []),
@@ -324,11 +324,9 @@ function histogramSamples(
   return samples;
 }
 
-function nodeFamilies(name: string, value: number): readonly MetricFamily[] {
-  const help = `${name}: as in INFO kvd.`;
-  if (!NODE_GAUGES.has(name)) return [counter(`kvd_${name}`, help, value)];
-  const deprecated = counter(`kvd_${name}`, `Deprecated, because it can fall: use the gauge kvd_${name}.`, value);
-  return [gauge(`kvd_${name}`, help, value), deprecated];
+function nodeFamily(name: string, value: number): MetricFamily {
+  const make = NODE_GAUGES.has(name) ? gauge : counter;
+  return make(`kvd_${name}`, `${name}: as in INFO kvd.`, value);
 }
 
 function engineFamily(name: string, value: number): MetricFamily {

@@ -1,5 +1,6 @@
 /** The messages of a consistent database, and their bytes: docs/internals/protocol.md "Consistent databases". */
-import { ARGUMENT_OVERHEAD_BYTES, type Command, type RespProtocol } from '@kvd/redis';
+import { ARGUMENT_OVERHEAD_BYTES, type Command, errorOf, type RespProtocol } from '@kvd/redis';
+import type { FailureCause } from '@kvd/replication';
 import {
   entryBytes,
   fields,
@@ -9,6 +10,7 @@ import {
   type SnapshotRequest,
   raftFields,
 } from '@kvd/replication/internal';
+import { CAUSES_OF_PROTOCOL_8 } from '../database/failure-causes.ts';
 import { BUFFER, COMMAND, type List, PackedList } from '../resources/packed-list.ts';
 import { LOG_REQUEST, type LogRequest } from './history/log-messages.ts';
 import { READS_BODIES, type ReadRequest, type ReadsBody } from './reads/messages.ts';
@@ -57,9 +59,10 @@ export type Request =
 
 export interface Result {
   /**
-   * `changed`: a watched key has changed. `aborted`: the only reply is the error. Neither has had an effect. `partial`:
-   * a piece of the only reply, and the name of the next. A `trace` follows the results of a request across shards.
-   * For a blocked client, `changed` names the key that has woken it, and its entry node has to make the attempt.
+   * `changed`: a watched key has changed. `aborted`: the error, and its cause if it has one. Neither has had an effect.
+   * `partial`: a piece of the only reply, and the name of the next. A `trace` follows the results of a request across
+   * shards. For a blocked client, `changed` names the key that has woken it, and its entry node has to make the
+   * attempt.
    */
   readonly status: 'ok' | 'changed' | 'aborted' | 'partial' | 'trace';
   readonly replies: List<Buffer>;
@@ -68,8 +71,23 @@ export interface Result {
 }
 
 export const CHANGED: Result = { status: 'changed', replies: [] };
-/** The error for a pipeline that cannot run as one transaction across shards. */
-export const ONE_BY_ONE = 'TRYAGAIN kvd: send these commands one by one';
+/** The result of a pipeline that cannot run as one transaction across shards. */
+export const ONE_BY_ONE: Result = aborted(
+  Buffer.from('-TRYAGAIN kvd: send these commands one by one\r\n'),
+  'one-by-one',
+);
+
+/** `error` is an encoded reply. */
+export function aborted(error: Buffer, cause: FailureCause | undefined): Result {
+  return { status: 'aborted', replies: cause === undefined ? [error] : [error, Buffer.from(cause)] };
+}
+
+/** Undefined unless the transaction was aborted, and its error has a cause. */
+export function causeOf({ status, replies }: Result): string | undefined {
+  if (status !== 'aborted') return undefined;
+  if (replies.length > 1) return String(replies.at(1));
+  return CAUSES_OF_PROTOCOL_8.get(errorOf({ kind: 'encoded', bytes: replies.at(0) as Buffer }));
+}
 
 export interface Answer {
   readonly id: number;

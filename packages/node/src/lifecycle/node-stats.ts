@@ -34,8 +34,6 @@ export function nodeStats(parts: NodeParts, all: NodeMachines, running: Running,
       ...prefixed('replica', parts.replica.counters),
       ...prefixed('damaged', running.corruptionRepair?.counters ?? {}),
       ...prefixed('lww', parts.rules.counters),
-      // Deprecated. A node with a wrong clock uses the time of the others, so it refuses no write.
-      lww_clock_refusals: 0,
       ...prefixed('keyspaces', cluster.keyspaces.counters),
       ...prefixed('swept', {
         ...parts.sweeper.counters,

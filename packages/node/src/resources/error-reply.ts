@@ -1,7 +1,7 @@
 /**
  * An error reply as a value. Commands decide by its fields, and its text is made when the reply is written.
  *
- * Between nodes an error travels as text, which 0.5.0 also reads: `CODE message[; nothing was done][; try again…]`. Only
+ * Between nodes it travels in the form that the client gets: `CODE message[; nothing was done][; try again…]`. Only
  * this file writes and parses that form, so the wording of a message never steers a command.
  */
 import { errorOf, type RespValue, TooMuch } from '@kvd/redis';

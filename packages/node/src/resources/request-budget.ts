@@ -38,7 +38,6 @@ export class MemoryInUse extends TooMuch {
   }
 }
 
-/** On the wire: an entry node recognizes the refusal by this text. */
 export const MEMORY_IN_USE = "TRYAGAIN kvd: other large requests use the node's memory; nothing was done";
 
 /** Ends a run without effect: it should run in steps. */

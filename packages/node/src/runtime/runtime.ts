@@ -242,11 +242,6 @@ export interface Runtime {
   readonly relieveMemory?: () => void;
   /** How much more memory the process can get, if its node has this many processes. Absent: none beyond its budget. */
   readonly spareMemoryBytes?: (processes: number) => number;
-  /**
-   * The recent share of time in which this process had work but got no CPU: 0 to 1.
-   * @deprecated A node does not read it. Time without a CPU counts as load, through `idleMs`.
-   */
-  readonly crowding?: () => number;
   /** The total time for which the event loop has waited for events, ms. Absent: as if requests took no time. */
   readonly idleMs?: () => number;
   /**

@@ -112,10 +112,10 @@ test('while the node is not there, the process is', async () => {
   expect(await new Metrics(() => undefined).text()).toContain('process_resident_memory_bytes');
 });
 
-test('a number that can fall is a gauge, and keeps its released name too', async () => {
+test('a number that can fall is a gauge', async () => {
   const stats = { ...new MemoryServices().stats(), counters: { swept_databases_pending: 2 } };
   const sources = { stats: () => stats, clients: new ClientRegistry(), peers: () => [], clockAheadMs: () => 0 };
   const text = await new Metrics(() => sources).text();
   expect(text).toContain('# TYPE kvd_swept_databases_pending gauge\nkvd_swept_databases_pending 2\n');
-  expect(text).toContain('\nkvd_swept_databases_pending_total 2\n');
+  expect(text).not.toContain('kvd_swept_databases_pending_total');
 });

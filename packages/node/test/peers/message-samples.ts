@@ -43,20 +43,12 @@ const OPERATIONS: Samples<WriteOperation, 'type'> = {
 };
 
 const OUTCOMES: Samples<WriteOutcome, 'status'> = {
-  ok: { context, acknowledged: 2, hinted: 1, siblings: 3, result: { applied: true, value: record } },
+  ok: { context, acknowledged: 2, hinted: 1, result: { applied: true, value: record } },
   failed: { reason: 'limit', detail: 'd' },
   indeterminate: { reason: 'late', detail: 'd' },
 };
 
 const MESSAGES: Samples<Message, 'kind'> = {
-  forward: {
-    ...{ header, consistency, address },
-    ...{ operation: { type: 'merge', record }, sending: { since: 300, repeated: true } },
-  },
-  'forward-reply': {
-    outcome: { status: 'failed', ...OUTCOMES.failed },
-    trace: [{ atUs: 300, word: 'asked', node: 'n', role: 'owner', context, siblings: 2, note: 'x' }],
-  },
   replicate: { header, purpose: 'repair', hintFor: 'h', durability: 'sync', items },
   'replicate-reply': { status: 'refused', reason: 'x', refused: [{ item: 2, reason: 'y' }] },
   fetch: { header, addresses: [address], durability: 'sync', isBatch: true },
@@ -136,9 +128,21 @@ function sample(name: string, kind: string, fields: object): readonly [string, M
 export const MESSAGE_SAMPLES: readonly (readonly [name: string, message: Message])[] = [
   ...Object.entries(MESSAGES).map(([kind, fields]) => sample(kind, kind, fields)),
   ...Object.entries(OPERATIONS).map(([type, fields]) =>
-    sample(`forward/${type}`, 'forward', { ...MESSAGES.forward, operation: { type, ...fields } }),
+    sample(`operation/${type}`, 'forward-batch', {
+      header,
+      consistency,
+      writes: [{ n: 9, address, operation: { type, ...fields }, sending: { since: 300, repeated: true } }],
+    }),
   ),
   ...Object.entries(OUTCOMES).map(([status, fields]) =>
-    sample(`forward-reply/${status}`, 'forward-reply', { outcome: { status, ...fields } }),
+    sample(`outcome/${status}`, 'forward-batch-reply', {
+      outcomes: [{ item: 0, outcome: { status, ...fields } }],
+      isLast: true,
+      trace: [{ atUs: 300, word: 'asked', node: 'n', role: 'owner', context, siblings: 2, note: 'x' }],
+    }),
   ),
+  sample('outcome/cause', 'forward-batch-reply', {
+    outcomes: [{ item: 0, outcome: { status: 'failed', ...OUTCOMES.failed, cause: 'comparing' } }],
+    isLast: true,
+  }),
 ];

@@ -62,11 +62,6 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
    * @default 0
    */
   readonly distanceMs?: (peer: NodeId) => Millis;
-  /**
-   * The share of the time in which this node had something to do and got no processor: 0 to 1.
-   * @default 0
-   */
-  readonly crowding?: () => number;
   readonly options?: AntiEntropyOptions;
 }
 

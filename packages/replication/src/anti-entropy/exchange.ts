@@ -64,12 +64,6 @@ export class AntiEntropy {
     return this.#context.counters;
   }
 
-  /** @deprecated Several rounds can run at once. The peer of a round in progress, the one in this data centre first. */
-  get peer(): NodeId | undefined {
-    const peers = [...this.#rounds.keys()];
-    return peers.find((peer) => !this.#isFar(peer)) ?? peers[0];
-  }
-
   /** A peer can be reached again: compare with it soon. */
   memberReturned(node: NodeId, now: Millis): void {
     const { options, deps, alarm } = this.#context;

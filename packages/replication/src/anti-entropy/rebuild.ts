@@ -43,8 +43,6 @@ const RECORDS_PER_PAGE = 768;
  */
 const PAGE_MS = 15;
 const GIVE_WAY_MS_MAX = 250;
-/** The crowding that a fill causes itself: flushes and compactions of the fetched data take a processor at times. */
-const CROWDING_OF_ITS_OWN = 0.25;
 
 const WINDOW_BYTES = { min: 256 * 1024, max: 8 * 1024 * 1024, step: 16 * 1024 };
 /** After a page that has taken less than this share of the timeout, there is time for one of twice the size. */
@@ -199,9 +197,7 @@ export class SlotRebuild implements Lane {
   #pace(bytes: number): void {
     const { deps, options, rebuild, now } = this.#context;
     const lateMs = Math.max(0, now - this.#askedMs - (deps.distanceMs?.(this.#plan.peer) ?? 0) - PAGE_MS);
-    const crowding = Math.max(0, (deps.crowding?.() ?? 0) - CROWDING_OF_ITS_OWN);
-    const restMs = lateMs + (PAGE_MS * crowding) / (1 - crowding);
-    if (options.pauseMs > 0) this.#paceMs = Math.max(this.#paceMs, now + Math.min(restMs, GIVE_WAY_MS_MAX));
+    if (options.pauseMs > 0) this.#paceMs = Math.max(this.#paceMs, now + Math.min(lateMs, GIVE_WAY_MS_MAX));
     this.#paceMs = Math.max(this.#paceMs, rebuild.throttle.charge(bytes, this.#askedMs));
   }
 

@@ -33,7 +33,6 @@ const REFUSED_SLOTS_MAX = 8;
  * time while requests wait for a processor.
  */
 const URGENT_AT_ONCE = 4;
-const CROWDED = 0.2;
 /** A fetch claims at most this many slots at a time, so that other rounds can take the next ones. */
 const CLAIMED_SLOTS = 512;
 const CLAIM_CHECK_MS = 10;
@@ -279,8 +278,8 @@ export class Round {
 
   /** Goes through the slots that differ, a limited number at a time. */
   #exchange(group: number, isAfterOther: boolean): void {
-    const { filling, crowding } = this.#context.deps;
-    const isUrgent = (group === LEFT_SLOTS || filling?.isAnyMissing() === true) && (crowding?.() ?? 0) < CROWDED;
+    const { filling } = this.#context.deps;
+    const isUrgent = group === LEFT_SLOTS || filling?.isAnyMissing() === true;
     const lanesMax = isUrgent ? Math.max(URGENT_AT_ONCE, this.#lanesMax) : this.#lanesMax;
     while (this.#lanes.length < lanesMax) {
       const slot = this.#differing.pop();

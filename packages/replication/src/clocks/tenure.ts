@@ -192,11 +192,6 @@ export class TenureTable {
     return writer.finish();
   }
 
-  /** @deprecated Use `loadEncoded`. Restores the slot's tenure of the present era, and its former tenures. */
-  load(slot: number, actor: Actor | undefined, former: Iterable<Actor> = []): void {
-    this.#slots[slot] = { current: actor, former: [...former].reduce(withLatest, NONE), due: 'drop' };
-  }
-
   /** Takes up what `encode` gave. A tenure of an earlier era becomes a former one. Throws REPLICATION_BAD_STATE. */
   loadEncoded(slot: number, bytes: Uint8Array): void {
     const reader = new ByteReader(bytes, 'REPLICATION_BAD_STATE');

@@ -8,7 +8,6 @@
  * bad, or the link slow. A hint that is refused alone is set aside for the longest wait, so that one bad record does
  * not hold up all that come after it. It stays in the store.
  */
-import { listHints } from '../compat/hint-arrays.ts';
 import { datacenterOf } from '../datacenters/remote-writes.ts';
 import type { Millis } from '../effects.ts';
 import type { NodeId } from '../wire/messages.ts';
@@ -59,7 +58,7 @@ export function nextBatch(delivery: Delivery, store: ReplicaStore, now: Millis):
   const { target, count, aside } = delivery;
   const { bytes } = delivery.limits;
   for (const [id, until] of aside) if (until <= now) aside.delete(id);
-  const { hints, complete } = listHints(store, target, { count, bytes, aside });
+  const { hints, complete } = store.hints(target, { count, bytes, aside });
   const batch: Hint[] = [];
   let size = 0;
   for (const hint of hints) {

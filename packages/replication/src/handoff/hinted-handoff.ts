@@ -40,8 +40,6 @@ const ABOUT_THE_ITEMS: ReadonlySet<string> = new Set(['corrupt', 'not-owner', 'f
 export class HintedHandoff {
   readonly counters = {
     batchesSent: 0,
-    /** @deprecated Use `batchesSent`. */
-    bunchesSent: 0,
     hintsDelivered: 0,
     refusals: 0,
     timeouts: 0,
@@ -182,7 +180,7 @@ export class HintedHandoff {
     delivery.stream = nextStream();
     delivery.deadlineMs = now + this.#options.replyTimeoutMs;
     this.#byStream.set(delivery.stream, delivery);
-    this.counters.bunchesSent = ++this.counters.batchesSent;
+    this.counters.batchesSent++;
     this.#alarm.set(delivery.deadlineMs);
     out.send(delivery.target, {
       kind: 'replicate',

@@ -48,16 +48,6 @@ export interface HandoffOptions {
    * @default 256
    */
   readonly setAsideMax?: number;
-  /**
-   * @deprecated Use `batchCount`.
-   * @default 64
-   */
-  readonly bunchCount?: number;
-  /**
-   * @deprecated Use `batchBytes`.
-   * @default 256 KiB
-   */
-  readonly bunchBytes?: number;
 }
 
 export const HANDOFF_DEFAULTS: Readonly<Required<HandoffOptions>> = Object.freeze({
@@ -70,8 +60,6 @@ export const HANDOFF_DEFAULTS: Readonly<Required<HandoffOptions>> = Object.freez
   retryAfterMsMax: 60_000,
   sweepIntervalMs: 10_000,
   setAsideMax: 256,
-  bunchCount: 64,
-  bunchBytes: 256 * 1024,
 });
 
 /** Fills in the defaults. Throws RangeError when a value is negative or a batch would be empty. */
@@ -80,9 +68,6 @@ export function resolveHandoffOptions(options: HandoffOptions = {}): Required<Ha
   for (const [name, value] of Object.entries(resolved)) {
     if (!(value >= 0)) throw new RangeError(`handoff option ${name} must not be ${value}`);
   }
-  // Callers may spread the defaults, which have both names, so an alias applies while its option has the default value.
-  if (resolved.batchCount === HANDOFF_DEFAULTS.batchCount) resolved.batchCount = resolved.bunchCount;
-  if (resolved.batchBytes === HANDOFF_DEFAULTS.batchBytes) resolved.batchBytes = resolved.bunchBytes;
   if (resolved.batchCount < 1 || resolved.retryAfterMs < 1) {
     throw new RangeError('handoff options batchCount and retryAfterMs must be at least 1');
   }

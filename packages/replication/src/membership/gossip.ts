@@ -52,8 +52,6 @@ export interface MembershipDependencies extends BackgroundDependencies {
   readonly onNewerSelf?: (incarnation: number, life: number) => void;
   /** The latest life of a member that this node knew of before it started. It is told to the others, and to the member. */
   readonly knownLife?: (id: NodeId) => Pick<MemberDigest, 'incarnation' | 'life'> | undefined;
-  /** @deprecated Use `knownLife`. The latest incarnation of a member that this node knew before it started; 0: none. */
-  readonly knownIncarnation?: (id: NodeId) => number;
   /** The nodes for which this node keeps hints. Sent with each message; `to` is its receiver. */
   readonly keeping?: (to: NodeId) => readonly NodeId[];
   /** A member has said for whom it keeps hints. */
@@ -103,15 +101,14 @@ export class Membership {
 
   /** The ring has other members. New members start as unknown, and removed ones are forgotten. */
   membersChanged(members: readonly MemberAddress[], now: Millis): void {
-    const { seeds, allowed, knownLife, knownIncarnation } = this.#deps;
+    const { seeds, allowed, knownLife } = this.#deps;
     const ids = new Set(members.map((member) => member.id));
     this.#allowed = allowed ?? ((id) => ids.has(id));
     this.#seeds = (seeds ?? [...ids]).filter((id) => id !== this.#self.id);
     for (const id of [...this.#table.keys()]) if (!this.#allowed(id)) this.#table.delete(id);
     for (const member of members) {
       if (member.id === this.#self.id || this.#table.has(member.id)) continue;
-      const known = knownLife?.(member.id) ?? (knownIncarnation && { incarnation: knownIncarnation(member.id) });
-      this.#table.set(member.id, { ...unheardMember(member, now), ...known });
+      this.#table.set(member.id, { ...unheardMember(member, now), ...knownLife?.(member.id) });
     }
     this.#evidence = this.#weighEvidence();
   }

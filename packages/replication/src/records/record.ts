@@ -20,7 +20,7 @@ import { type Bound, encodeBound, isOnlyBound, oneAfterTheOther } from '../crdt/
 import { Buffer } from 'node:buffer';
 import { KEY_TYPES, type KeyType } from './address.ts';
 import { crc32 } from '../wire/checksum.ts';
-import { absorb, type AbsorbedByActor, type SeenAdditions } from '../crdt/counter-absorption.ts';
+import { absorb, type SeenAdditions } from '../crdt/counter-absorption.ts';
 import { startOfDelta } from '../crdt/delta.ts';
 import { counterValue, isCounter, withoutRepeats } from '../crdt/counter.ts';
 import { type DeadlineOrigin, encodeOrigin, withoutEndedDeadlines, withSharedDeadline } from './collection-deadline.ts';
@@ -67,8 +67,6 @@ export interface RecordWrite {
   readonly supersedes: 'held' | 'nothing' | VersionVector;
   /** With a context: what its reader has seen of a counter. */
   readonly seen?: SeenAdditions | undefined;
-  /** @deprecated Use `seen.additions`. */
-  readonly additions?: AbsorbedByActor;
   /** The value's deadline; not with a tombstone. */
   readonly deadlineMs?: number | undefined;
   /** Everything written before this time is on all owners. */
@@ -210,7 +208,7 @@ function absorbing(
   value: DottedValue,
   dropped: readonly DottedValue[],
   kept: readonly DottedValue[],
-  { additions, seen = additions && { additions }, stable = 0, rerun, bound, deadlineOrigin, inheritance }: RecordWrite,
+  { seen, stable = 0, rerun, bound, deadlineOrigin, inheritance }: RecordWrite,
 ): DottedValue {
   const isPlain = (seen ?? rerun ?? bound ?? deadlineOrigin ?? inheritance) === undefined;
   if (isPlain && dropped.every(({ delta, extensions }) => !delta && extensions === undefined)) return value;

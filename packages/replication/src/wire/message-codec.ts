@@ -36,6 +36,8 @@ import type { HybridTime } from '../clocks/hybrid-clock.ts';
 import { sizeHint } from './message-size.ts';
 import {
   type Consistency,
+  FAILURE_CAUSES,
+  type FailureCause,
   type FetchMessage,
   type ForwardBatchMessage,
   type HealthMessage,
@@ -176,15 +178,6 @@ const MESSAGES: Variants<
   | Omit<ForwardBatchMessage, 'held'>,
   'kind'
 > = {
-  forward: {
-    stream: number,
-    header,
-    consistency,
-    address: bytes,
-    operation,
-    sending,
-  },
-  'forward-reply': { stream: number, outcome, trace: optional(list(step)) },
   replicate: {
     stream: number,
     header,
@@ -340,8 +333,8 @@ const MESSAGES: Variants<
   decide: { stream: number, ringEpoch: number, areAllUpgraded: flag, notes: bytes },
 };
 
-/** Types 1 to 15 are free. Types from 0xF0 on belong to the connection. */
-const FIRST_TYPE = 16;
+/** Types 1 to 17 are free. Types from 0xF0 on belong to the connection. */
+const FIRST_TYPE = 18;
 const KINDS = Object.keys(MESSAGES) as Message['kind'][];
 /** The other kinds are numbered in the order of MESSAGES. */
 const FIXED_TYPES: ReadonlyMap<Message['kind'], number> = new Map([
@@ -374,6 +367,9 @@ const OUTLINES_TAG = 2;
 const PATTERN_TAG = 3;
 /** The tag of the extension with the `ceded` of a health message. */
 const CEDED_TAG = 4;
+/** The tag of the extension with the causes of the failures in a forwarded batch's reply. */
+const CAUSES_TAG = 5;
+const causes = list(optional(word<FailureCause>(FAILURE_CAUSES)));
 const held = list(optional(bytes));
 const ceded = list(structure<{ node: string; portions: number }>({ node: nodeId, portions: number }));
 
@@ -391,8 +387,10 @@ export function encodeMessage(message: Message, hybridTime: HybridTime): Buffer 
   const takesOutlines = message.kind === 'fetch' && message.takesOutlines === true;
   const pattern = message.kind === 'scan' ? message.pattern : undefined;
   const portions = message.kind === 'health' ? message.ceded : undefined;
+  const outcomes =
+    message.kind === 'forward-batch-reply' && message.outcomes.some(causeOf) ? message.outcomes : undefined;
   // Only a fetch can have two extensions.
-  writer.varint(Number((headers ?? pattern ?? portions) !== undefined) + Number(takesOutlines));
+  writer.varint(Number((headers ?? pattern ?? portions ?? outcomes) !== undefined) + Number(takesOutlines));
   if (headers !== undefined) {
     writer.varint(HELD_TAG);
     writer.sized(encode(held, headers));
@@ -409,7 +407,19 @@ export function encodeMessage(message: Message, hybridTime: HybridTime): Buffer 
     writer.varint(CEDED_TAG);
     writer.sized(encode(ceded, portions));
   }
+  if (outcomes !== undefined) {
+    writer.varint(CAUSES_TAG);
+    writer.sized(encode(causes, outcomes.map(causeOf)));
+  }
   return writer.finish();
+}
+
+function causeOf({ outcome }: ForwardedOutcome): FailureCause | undefined {
+  return outcome.status === 'ok' ? undefined : outcome.cause;
+}
+
+function withCause({ item, outcome }: ForwardedOutcome, cause: FailureCause | undefined): ForwardedOutcome {
+  return { item, outcome: outcome.status === 'ok' || cause === undefined ? outcome : { ...outcome, cause } };
 }
 
 /**
@@ -430,6 +440,10 @@ export function decodeMessage(type: number, payload: Uint8Array): { message: Mes
     else if (tag === OUTLINES_TAG && message.kind === 'fetch') message = { ...message, takesOutlines: true };
     else if (tag === PATTERN_TAG && message.kind === 'scan') message = { ...message, pattern: extension.bytes };
     else if (tag === CEDED_TAG && message.kind === 'health') message = { ...message, ceded: ceded.read(extension) };
+    else if (tag === CAUSES_TAG && message.kind === 'forward-batch-reply') {
+      const sent = causes.read(extension);
+      message = { ...message, outcomes: message.outcomes.map((each, i) => withCause(each, sent[i])) };
+    }
   }
   reader.end();
   return { message, hybridTime };

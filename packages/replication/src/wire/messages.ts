@@ -172,19 +172,6 @@ export interface ForwardBatchReplyMessage extends BaseMessage<'forward-batch-rep
   readonly trace?: readonly TraceStep[] | undefined;
 }
 
-/** @deprecated Nodes send `forward-batch`. */
-export interface ForwardMessage extends BaseMessage<'forward'>, Omit<ForwardedWrite, 'n'> {
-  readonly header: RequestHeader;
-  readonly consistency: Consistency;
-}
-
-/** @deprecated Nodes send `forward-batch-reply`. */
-export interface ForwardReplyMessage extends BaseMessage<'forward-reply'> {
-  readonly outcome: WriteOutcome;
-  /** What the coordinator did, when the request's header named a trace. */
-  readonly trace?: readonly TraceStep[];
-}
-
 /**
  * What a step of a traced request was. `asked` for a record, and `answered`; `sent` a record to keep, and `stored`; `refused`
  * either; `lost`: the connection went; `merged`: the coordinator's own replica has the operation; `hint`: one is kept for the
@@ -677,8 +664,6 @@ export type Message =
   | ScanReplyMessage
   | ForwardBatchMessage
   | ForwardBatchReplyMessage
-  | ForwardMessage
-  | ForwardReplyMessage
   | ReplicateMessage
   | ReplicateReplyMessage
   | FetchMessage
@@ -731,11 +716,9 @@ export type WriteOutcome =
       /** How many of the acknowledging nodes are fallbacks, which hold the write as a hint. */
       readonly hinted: number;
       readonly result: OperationResult;
-      /** @deprecated Read the key. The number of values that the write left, if several. Set at the coordinator only. */
-      readonly siblings?: number;
     }
-  | { readonly status: 'failed'; readonly reason: FailureReason; readonly detail: string }
-  | { readonly status: 'indeterminate'; readonly reason: FailureReason; readonly detail: string };
+  | ({ readonly status: 'failed' } & Failure)
+  | ({ readonly status: 'indeterminate' } & Failure);
 
 export type ReadOutcome =
   | {
@@ -748,32 +731,41 @@ export type ReadOutcome =
       /** A fallback's answer was needed: what owners hold may be newer. */
       readonly degraded: boolean;
     }
-  | { readonly status: 'failed'; readonly reason: FailureReason; readonly detail: string };
+  | ({ readonly status: 'failed' } & Failure);
 
-/**
- * `late`: another coordinator has written since the write was sent, so it must be sent anew. `unclear`: an earlier coordinator may
- * have run it, and what is held does not tell. `rejected`: the operation makes no sense on what is held; the detail is Redis's error text. `quorum`: too few replicas answered
- * in time. `unreachable`: too few can be reached at all. `outdated`: a node that is needed is in another generation of the database, or
- * goes by another ring; the nodes tell each other, and in a moment the request can be made again. `busy`: the request
- * can be made again once the engine has written out what it has accepted. `filling`: enough owners can be reached, but some of them are
- * still being rebuilt.
- */
+export interface Failure {
+  readonly reason: FailureReason;
+  /** The text for people. */
+  readonly detail: string;
+  readonly cause?: FailureCause | undefined;
+}
+
+/** The failures that an entry node handles in a way of its own. The order is on the wire. */
+export const FAILURE_CAUSES = [
+  'memory-in-use', // other requests hold the coordinator's memory
+  'script-unknown', // the coordinator needs the script's body
+  'passed-over', // another owner coordinates the slot now
+  'comparing', // the coordinator is comparing a large collection with the other owners
+  'conflict', // another coordinator may have written the key at the same time
+  'no-copy', // neither an owner nor a copy of the key was reached
+  'one-by-one', // a pipeline cannot run as one transaction across shards
+] as const;
+export type FailureCause = (typeof FAILURE_CAUSES)[number];
+
 export type FailureReason =
-  | 'quorum'
-  | 'unreachable'
+  | 'quorum' // too few replicas answered in time
+  | 'unreachable' // too few replicas can be reached
   | 'refused'
   | 'overload'
-  | 'busy'
+  | 'busy' // the engine must first write out what it has accepted
   | 'engine'
   | 'limit'
-  | 'rejected'
+  | 'rejected' // the operation does not fit the stored value; the detail is the error for the client
   | 'stopping'
-  | 'outdated'
-  | 'late'
-  | 'unclear'
-  | 'filling'
-  // Deprecated: reported as `outdated`.
-  | 'generation';
+  | 'outdated' // a node has another generation or ring; the nodes exchange them, and a retry then succeeds
+  | 'late' // another coordinator has written since the write was sent, so it must be sent again
+  | 'unclear' // an earlier coordinator may have run the write, and the record does not show it
+  | 'filling'; // enough owners can be reached, but some are still being rebuilt
 
 /** Whether a node refused because its database generation or its ring differs from the sender's. */
 export function isOutdated(reason: string): boolean {

@@ -20,6 +20,7 @@ import {
 } from './fields.ts';
 import type {
   AddOperation,
+  Failure,
   FailureReason,
   Joint,
   PutOperation,
@@ -157,8 +158,9 @@ export const operation: Field<WriteOperation> = {
 
 const failure = { reason: word(REASONS), detail: text };
 
-/** The deprecated `siblings` is not sent. */
-type SentOutcome = Exclude<WriteOutcome, { status: 'ok' }> | Omit<Extract<WriteOutcome, { status: 'ok' }>, 'siblings'>;
+/** The cause travels as an extension of the message. */
+type SentOutcome = Extract<WriteOutcome, { status: 'ok' }> | SentFailure<'failed'> | SentFailure<'indeterminate'>;
+type SentFailure<Status> = { readonly status: Status } & Omit<Failure, 'cause'>;
 
 export const outcome: Field<WriteOutcome> = variants<SentOutcome, 'status'>('status', {
   ok: {

@@ -50,7 +50,6 @@ interface SetupOptions {
   readonly lanes?: number;
   /** @default 3, a replica group */
   readonly group?: number;
-  readonly crowding?: number;
   readonly newStore?: () => MemoryReplicaStore;
 }
 
@@ -81,7 +80,6 @@ function setup(given: SetupOptions = {}): Setup {
       options: { pauseMs: 1, intervalMs: 1e9, ...given.options },
       lanesTo: () => given.lanes ?? 1,
       ownSlots: () => runs,
-      crowding: () => given.crowding ?? 0,
     });
     owners.set(id, { store, machine, agreed, epoch: 1 });
     world.machines.set(id, {
@@ -110,15 +108,15 @@ function exchange({ world, owner }: Setup, from: NodeId = 'a', to: NodeId = 'b')
 }
 
 describe('an exchange', () => {
-  test('goes through slots that were left several at a time, and one at a time while requests wait for a processor', () => {
-    const tookMs = (crowding: number): number => {
-      const given = setup({ group: LEFT_SLOTS, crowding, options: { returnedAfterMs: 0 } });
+  test('goes through slots that were left several at a time, and through others one at a time', () => {
+    const tookMs = (group: number): number => {
+      const given = setup({ group, options: { returnedAfterMs: 0 } });
       for (let slot = 0; slot < SLOTS; slot++) given.owner('a').store.put(slot, 'k', 'x');
       given.owner('a').machine.memberReturned('b', 0);
       for (; given.owner('b').store.records.size < SLOTS;) given.world.run(given.world.now + 10);
       return given.world.now;
     };
-    expect(tookMs(0) * 2).toBeLessThan(tookMs(0.9));
+    expect(tookMs(LEFT_SLOTS) * 2).toBeLessThan(tookMs(3));
   });
 
   test('transcript: nothing differs, one key of many differs, both sides differ', () => {

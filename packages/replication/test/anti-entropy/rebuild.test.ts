@@ -76,9 +76,8 @@ it('a limit of bytes a second holds back the next page, and no longer than it mu
   expect([asked, merged, ended]).toEqual([[1, 2, 3], [1, 2, 3], [undefined]]);
 });
 
-it('a peer that takes long to answer, and a machine that others need, are given time before the next page', () => {
-  let crowding = 0;
-  const { context, asked, fill, tick, answer } = threeSlots({ distanceMs: () => 10, crowding: () => crowding });
+it('a peer that takes long to answer is given time before the next page', () => {
+  const { context, asked, fill, tick, answer } = threeSlots({ distanceMs: () => 10 });
   fill.next();
   context.now = 25;
   answer(1);
@@ -87,12 +86,10 @@ it('a peer that takes long to answer, and a machine that others need, are given 
   context.now = 90;
   answer(2);
   expect([asked, fill.atMs]).toEqual([[1, 2], 130]);
-  crowding = 0.75;
   context.now = 130;
   tick();
   answer(3);
   expect(asked).toEqual([1, 2, 3]);
-  expect(fill.atMs).toBe(145);
 });
 
 it('a slot of which only the first page could not be merged counts as failed (the whole comparison passed for complete)', () => {

@@ -82,12 +82,8 @@ describe('delivery of hints', () => {
     expect(sent).toHaveLength(1);
   });
 
-  test.for([
-    { batchCount: 3, batchBytes: 50 },
-    { bunchCount: 3, bunchBytes: 50 },
-    { ...HANDOFF_DEFAULTS, startWithinMs: 0, bunchCount: 3, batchBytes: 50 },
-  ])('goes in batches bounded by count and by bytes, one in flight, with a pause between them (%#)', (limits) => {
-    const { store, sent, handoff, reply } = byHand({ ...limits, pauseMs: 5 });
+  test('goes in batches bounded by count and by bytes, one in flight, with a pause between them', () => {
+    const { store, sent, handoff, reply } = byHand({ batchCount: 3, batchBytes: 50, pauseMs: 5 });
     for (const key of 'abcdefg') store.keepHint('b', item(1, key, 'xy'));
     store.keepHint('b', item(2, 'b'.repeat(90), 'z'));
     handoff.reachable('b', 0);
@@ -98,7 +94,7 @@ describe('delivery of hints', () => {
       if (sent.length > before) handoff.receive('b', reply(), now);
     }
     expect(sent.map(({ message }) => message.items.length)).toEqual([3, 3, 1, 1]);
-    expect(handoff.counters).toMatchObject({ batchesSent: 4, bunchesSent: 4 });
+    expect(handoff.counters).toMatchObject({ batchesSent: 4 });
   });
 
   test('finds a hint that nobody announced after sweepIntervalMs', () => {
@@ -112,10 +108,9 @@ describe('delivery of hints', () => {
     expect(sent).toHaveLength(1);
   });
 
-  test.for([false, true])('sets aside at most setAsideMax refused hints (the store returns arrays: %s)', (isArray) => {
+  test('sets aside at most setAsideMax refused hints', () => {
     const { store, sent, handoff, reply } = byHand({ setAsideMax: 2, batchCount: 1, retryAfterMs: 1 });
     for (const key of 'abcd') store.keepHint('b', item(1, key, 'x'));
-    if (isArray) store.hints = (_, { count }) => store.hintsKept.slice(0, count) as never;
     handoff.reachable('b', 0);
     for (let now = 0; now < 100; now++) {
       const before = sent.length;

@@ -114,10 +114,6 @@ describe('options', () => {
     membership.receive('b', gossip(digest('f', { state: 'suspect', suspectedBy: [...'bcde'] })), 0);
     expect(membership.member('f')?.suspectedBy).toEqual(['b', 'c']);
   });
-
-  test('the deprecated knownIncarnation gives members their incarnation', () => {
-    expect(alone(['a', 'b'], { knownIncarnation: () => 7 }).membership.member('b')?.incarnation).toBe(7);
-  });
 });
 
 describe('hints kept', () => {

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ReplicationError } from '../../src/errors.ts';
 import { decodeMessage, encodeMessage, messageType } from '../../src/wire/message-codec.ts';
-import type { FailureReason, Message } from '../../src/wire/messages.ts';
+import { FAILURE_CAUSES, type FailureReason, type Message } from '../../src/wire/messages.ts';
 
 const count = fc.oneof(fc.nat({ max: 300 }), fc.constant(2 ** 31), fc.constant(Number.MAX_SAFE_INTEGER));
 const u16 = fc.integer({ min: 0, max: 0xffff });
@@ -87,6 +87,7 @@ const result = fc.record({ applied: fc.boolean(), value: fc.option(bytes, { nil:
 const outcome = fc.oneof(
   fc.record({ status: fc.constant('ok'), context: bytes, acknowledged: count, hinted: count, result }),
   fc.record({ status: fc.constantFrom('failed', 'indeterminate'), reason, detail: text }),
+  fc.record({ status: fc.constant('failed'), reason, detail: text, cause: fc.constantFrom(...FAILURE_CAUSES) }),
 );
 const item = fc.record({ address: bytes, record: bytes });
 const member = fc.record({
@@ -117,14 +118,6 @@ const ballot = fc.record({ round: count, by: nodeId });
 
 /** One of each kind; the compiler sees to it that none is missing. */
 const FIELDS: { readonly [K in Message['kind']]: { readonly [field: string]: fc.Arbitrary<unknown> } } = {
-  forward: {
-    header,
-    consistency,
-    address: bytes,
-    operation: fc.oneof(operation, sequence),
-    sending: fc.record({ since: count, repeated: fc.boolean() }),
-  },
-  'forward-reply': { outcome, trace: fc.option(list(step), { nil: undefined }) },
   replicate: {
     header,
     purpose: fc.constantFrom('write', 'repair', 'handoff', 'exchange', 'datacenter', 'datacenter-strict'),
@@ -271,7 +264,12 @@ const FIELDS: { readonly [K in Message['kind']]: { readonly [field: string]: fc.
     header,
     consistency,
     writes: list(
-      fc.record({ n: count, address: bytes, operation, sending: fc.record({ since: count, repeated: fc.boolean() }) }),
+      fc.record({
+        n: count,
+        address: bytes,
+        operation: fc.oneof(operation, sequence),
+        sending: fc.record({ since: count, repeated: fc.boolean() }),
+      }),
     ),
   },
   'forward-batch-reply': {
@@ -309,7 +307,7 @@ describe('the message codec', () => {
   it('has a type of its own for each kind, which never changes', () => {
     const types = KINDS.map((kind) => messageType({ ...SAMPLE, kind } as Message));
     expect(types).toEqual([
-      16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 50, 51, 32, 33, 34, 35, 36, 37, 38, 39, 40, 48,
+      18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 50, 51, 32, 33, 34, 35, 36, 37, 38, 39, 40, 48,
       49, 41, 42, 43, 44,
     ]);
   });

@@ -1,6 +1,7 @@
 /** Moments that few seeds reach. Most tests catch a planted bug of test/mutants/rare-mutants.ts. */
 import { slotOf } from '@kvd/ring';
 import { expect, onTestFinished, test } from 'vitest';
+import { entryOf } from '../../../../packages/node/src/always-writable/commands/key-requests.ts';
 import { textOf } from '../../workloads/kind.ts';
 import { Scenario } from '../scenario.ts';
 
@@ -121,7 +122,7 @@ test('the checkers excuse a write whose only disk is lost while its reply is on 
   const [owner] = owners;
   const entry = cluster.machines.find((machine) => machine !== owner);
   scenario.begin(entry, 'SET', 'k{k}', 'v');
-  await scenario.until(() => owner.node.services.readLocal(Buffer.from('k{k}')) !== undefined);
+  await scenario.until(() => entryOf(owner.node.services).readLocal(Buffer.from('k{k}')) !== undefined);
   entry.process.pause();
   await scenario.wait(100);
   cluster.crash(owner, 'drop-all', true);

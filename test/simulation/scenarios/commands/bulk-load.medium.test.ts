@@ -1,6 +1,7 @@
 /** KVD.LOAD on whole nodes. Keys begin with u: see key-names.ts. */
 import { encodeLoadedKey, slotOf } from '@kvd/node/internal';
 import { expect, test } from 'vitest';
+import { kindOf } from '../../../../packages/node/src/database/database.ts';
 import { textOf } from '../../workloads/kind.ts';
 import { DatabaseScenario } from '../consistent/database-scenario.ts';
 
@@ -52,7 +53,7 @@ async function start() {
       .map((line) => line.split(' '));
     return (await send(commands, machine)).map((reply) => reply?.text ?? textOf(reply));
   };
-  const held = () => owners.map(({ node }) => node.services.keysHeld().keys);
+  const held = () => owners.map(({ node }) => kindOf(node.services).keysHeld().keys);
   return { scenario, owners, begin, send, say, held };
 }
 

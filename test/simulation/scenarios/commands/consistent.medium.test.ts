@@ -1,5 +1,6 @@
 /** What commands do in a consistent database, through the leader and through other nodes. */
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
+import { databasesOf } from '../../../../packages/node/src/consistent/commands/requests.ts';
 import { ClientRegistry } from '../../../../packages/node/src/sessions/client-registry.ts';
 import { PagedHash } from '../../../../packages/node/src/consistent/store/hash.ts';
 import { textOf } from '../../workloads/kind.ts';
@@ -9,7 +10,7 @@ import { Scenario } from '../scenario.ts';
 let scenario: Scenario;
 
 const leader = () => {
-  const [status] = scenario.cluster.up[0].node.services.consistent.statuses;
+  const [status] = databasesOf(scenario.cluster.up[0].node.services).statuses;
   return scenario.cluster.up.find(({ id }) => id === status.leader);
 };
 const follower = () => scenario.cluster.up.find((machine) => machine !== leader());

@@ -1,6 +1,7 @@
 /** A long write to an always-writable database runs in steps. Other slots are served meanwhile, and nobody sees a part of it. */
 import { slotOf } from '@kvd/ring';
 import { expect, onTestFinished, test } from 'vitest';
+import { entryOf } from '../../../../packages/node/src/always-writable/commands/key-requests.ts';
 import { textOf } from '../../workloads/kind.ts';
 import { Scenario } from '../scenario.ts';
 
@@ -35,7 +36,7 @@ async function duringTrim(nodes, position, expiresLarge = false) {
   if (expiresLarge) await started.say(`SET u{z}large ${'v'.repeat(5000)}`);
   const socket = started.scenario.open(started.owners[0]);
   socket.send(...(expiresLarge ? TRIM.toSpliced(1, 0, ['EXPIRE', 'u{z}large', '1000']) : TRIM));
-  await started.scenario.until(() => started.owners[position].node.services.readLocal(Buffer.from('u{z}log')));
+  await started.scenario.until(() => entryOf(started.owners[position].node.services).readLocal(Buffer.from('u{z}log')));
   return { ...started, socket };
 }
 
@@ -70,7 +71,7 @@ test('DBSIZE does not count a part of a long write', async () => {
   const { scenario, owners, say } = await start(1);
   const socket = scenario.open(owners[0]);
   socket.send(['MULTI'], ...range(300).map((i) => ['SET', `u{z}${i}`, 'v']), ['EXEC']);
-  await scenario.until(() => owners[0].node.services.readLocal(Buffer.from('u{z}0')));
+  await scenario.until(() => entryOf(owners[0].node.services).readLocal(Buffer.from('u{z}0')));
   expect([socket.received.length, await say('DBSIZE')]).toEqual([301, '301']);
 });
 

@@ -1,5 +1,6 @@
 import { slotOf } from '@kvd/ring';
 import { afterEach, expect, it } from 'vitest';
+import { entryOf } from '../../../../packages/node/src/always-writable/commands/key-requests.ts';
 import { records } from '../../observers/store-tap.ts';
 import { type Reply, textOf } from '../../workloads/kind.ts';
 import type { Machine } from '../../world/cluster.ts';
@@ -160,7 +161,7 @@ it('an emptied collection is not deleted while a node that has written to it is 
   scenario.cluster.crash(c, 'keep-all', false);
   const { services } = a.node;
   let outcome: { status: string } | undefined;
-  services.write(
+  entryOf(services).write(
     Buffer.from('u{t}l'),
     { type: 'merge', record: bytes },
     services.consistency({}),

@@ -1,6 +1,7 @@
 /** Pub/sub and blocked clients on whole nodes, through real connections. Keys begin with u: see key-names.ts. */
 import { createHash } from 'node:crypto';
 import { afterEach, describe, expect, it } from 'vitest';
+import { entryOf } from '../../../../packages/node/src/always-writable/commands/key-requests.ts';
 import { ClientRegistry } from '../../../../packages/node/src/sessions/client-registry.ts';
 import { ClientSocket } from '../../world/client-socket.ts';
 import { Scenario } from '../scenario.ts';
@@ -257,7 +258,7 @@ describe('blocked clients', () => {
     const [first, second, , entry] = await around('ujobs');
     await say(second, 'RPUSH ujobs job');
     const socket = await open(entry);
-    const stored = () => Buffer.from(second.node.services.readLocal(Buffer.from('ujobs'))).toString('hex');
+    const stored = () => Buffer.from(entryOf(second.node.services).readLocal(Buffer.from('ujobs'))).toString('hex');
     await scenario.wait(1000);
     const before = stored();
     socket.send(['BLPOP', 'ujobs', '0']);

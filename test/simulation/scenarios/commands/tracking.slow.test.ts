@@ -1,5 +1,6 @@
 /** Client-side caching on whole nodes. TRACKING_SEEDS=N runs more seeds. Keys begin with u: see key-names.ts. */
 import { describe, expect, test } from 'vitest';
+import { databasesOf } from '../../../../packages/node/src/consistent/commands/requests.ts';
 import { sized } from '../../../size.ts';
 import { isOk, textOf } from '../../workloads/kind.ts';
 import { RandomStream } from '../../world/random.ts';
@@ -24,7 +25,7 @@ class CachingClient {
   }
 
   get isOpen() {
-    return this.socket.isOpen && this.machine.databases === this.socket.services.consistent;
+    return this.socket.isOpen && this.machine.databases === databasesOf(this.socket.services);
   }
 
   send(...lines) {

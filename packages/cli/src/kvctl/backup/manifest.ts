@@ -4,7 +4,7 @@
  * A manifest is written after all its files are synced. It is JSON with `format`, `backup`, and `sha256`, the checksum
  * of `backup` as compact JSON. A member may have two checkpoints.
  *
- * `format` is 3 if a checkpoint has `shards`, 2 if the manifest has one of these fields, and otherwise 1.
+ * `format` is 3. Format 2 lacks `shards`, and format 1 also lacks these fields:
  *
  *   field                         meaning
  *   `object`, of a file           Its name in `files/`, if that is not `sha256`.
@@ -19,11 +19,6 @@ import { CliError } from '../../errors.ts';
 import type { Encryption } from './encryption.ts';
 import { OBJECT_NAME } from './storage/object-storage.ts';
 
-/** Written whenever it suffices, so that earlier releases can read the backup. */
-const PLAIN_FORMAT = 1;
-/** Adds encryption, compact backups, and files that are not named by their checksum. */
-const EXTENDED_FORMAT = 2;
-/** Adds shards. */
 const MANIFEST_FORMAT = 3;
 const SHA_256 = /^[0-9a-f]{64}$/;
 const FILE_NAME = /^\w[\w.-]*$/;
@@ -123,13 +118,12 @@ interface Envelope {
 }
 
 export function encodeManifest(manifest: Manifest, encryption: Encryption | undefined): Buffer {
-  const isPlain = manifest.mergedMembers === undefined && filesOf(manifest).every(({ object }) => object === undefined);
-  const unsharded = isPlain && encryption === undefined ? PLAIN_FORMAT : EXTENDED_FORMAT;
-  const format = manifest.checkpoints.some(({ shards }) => shards !== undefined) ? MANIFEST_FORMAT : unsharded;
   const backup =
     encryption?.sealManifest(manifest.id, Buffer.from(JSON.stringify(manifest))).toString('base64') ?? manifest;
   const keyId = encryption?.keyId;
-  return Buffer.from(JSON.stringify({ format, keyId, sha256: sumOf(backup, keyId), backup }, undefined, 1));
+  return Buffer.from(
+    JSON.stringify({ format: MANIFEST_FORMAT, keyId, sha256: sumOf(backup, keyId), backup }, undefined, 1),
+  );
 }
 
 /** Throws CliError: CLI_BAD_CONFIG if the key does not fit, CLI_BACKUP_DAMAGED, or CLI_NOT_AVAILABLE. */

@@ -13,9 +13,7 @@ import {
   targetOf,
 } from '../context.ts';
 
-/** Without a second argument these name a directory, as they did before 0.5.0. */
-const PIN_ACTIONS = ['pin', 'unpin'];
-const ACTIONS = ['list', 'verify', 'prune', ...PIN_ACTIONS];
+const ACTIONS = ['list', 'verify', 'prune', 'pin', 'unpin'];
 const PERIODS: readonly (readonly [period: Period, unit: string])[] = [
   ['hourly', 'hours'],
   ['daily', 'days'],
@@ -116,8 +114,7 @@ function argumentsOf(
   if (second !== undefined && !ACTIONS.includes(action)) {
     throw new CliError('CLI_BAD_USAGE', `there is no 'kvctl backup ${first}'; ${suggestOrList(action, ACTIONS)}`);
   }
-  if (first && (!ACTIONS.includes(action) || (PIN_ACTIONS.includes(action) && second === undefined)))
-    return { action: 'take', directory: first };
+  if (first && !ACTIONS.includes(action)) return { action: 'take', directory: first };
   throw new CliError(
     'CLI_BAD_USAGE',
     `name the directory of the backups: ${`kvctl backup ${action}`.trim()} DIRECTORY`,

@@ -180,7 +180,7 @@ const NAMED_MAX = 5;
  * It may select another database on the connection.
  */
 async function incompleteKeyProblems(connection: Connection): Promise<readonly Problem[]> {
-  // An older node does not know the option, and a cluster without a quorum has other problems to report.
+  // A cluster without a quorum has other problems to report.
   const markers = ((await connection.command('KVD.STATS', 'LOADING').then(parseJson, unlessRefused)) ?? []) as Marker[];
   const problems: Problem[] = [];
   let more = markers.length;

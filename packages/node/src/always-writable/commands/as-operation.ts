@@ -2,12 +2,11 @@
  * Commands whose whole effect is one operation on one record. Alone, such a command travels as that operation, which a
  * fallback can coordinate too. In a transaction, the same operation is applied there.
  */
-import { type KeyOperation, type Read, type RespValue, resultTooLarge } from '@kvd/redis';
+import { errorOf, TOO_LONG, type KeyOperation, type Read, type RespValue, resultTooLarge } from '@kvd/redis';
 import type { SingleOperation } from '@kvd/replication';
 import type { Call, CommandSpec, Handler } from '../../database/database.ts';
 import { countedByReply } from '../../database/executor/key-lookups.ts';
 import { checkedOperation } from '../../database/executor/key-operations.ts';
-import { causeOf } from '../requests/refusals.ts';
 import type { WriteFailure } from '../requests/request.ts';
 import { readAtEntry } from './at-entry.ts';
 import { writeFailed } from './failures.ts';
@@ -41,9 +40,9 @@ function send(call: Call, command: KeyOperation, operation: SingleOperation, loo
   });
 }
 
-/** The error of a failed operation. It adds the limit to a "too long" error. Only the coordinator knows the resulting length, and only this layer the limit's name. */
+/** The error of a failed operation. Redis's error for a string that is too long gets the name and size of the limit. */
 export function withLimit({ services }: Call, outcome: WriteFailure): RespValue {
-  return causeOf(outcome) === 'value-too-long'
+  return outcome.detail === errorOf(TOO_LONG)
     ? resultTooLarge(services.config.maxValueBytes)
     : writeFailed(outcome, services);
 }

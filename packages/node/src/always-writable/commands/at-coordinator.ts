@@ -32,7 +32,6 @@ import { PUSHES } from '../replica/commands/large-pushes.ts';
 import { REMOVALS } from '../replica/commands/large-removals.ts';
 import { MERGES_VERSION } from '../requests/command-classes.ts';
 import { hasScripts, PIPELINED } from '../requests/internal-operations.ts';
-import { causeOf } from '../requests/refusals.ts';
 import type { QueryOutcome, RequestOptions, WriteFailure } from '../requests/request.ts';
 import { CROSS_SLOT_ERROR, readFailed, writeFailed } from './failures.ts';
 import { consistencyOf, ofReads, requestsOf, watchOf } from './key-requests.ts';
@@ -174,7 +173,7 @@ function withScriptTimeout(call: Call, consistency: Consistency): Consistency {
 function sendScripts(call: Call, request: CommandsThere, done: OnReplies): void {
   ship(call, request, (shipped) => {
     const recover = (failure: WriteFailure): boolean => {
-      if (causeOf(failure) !== 'script-unknown') return request.recover?.(failure) === true;
+      if (failure.cause !== 'script-unknown') return request.recover?.(failure) === true;
       send(call, { ...request, commands: compactCommands(shipped(true)) }, done);
       return true;
     };

@@ -19,7 +19,6 @@ import type { Waiter } from '../../messaging/waiting-clients.ts';
 import { TIMER_MS_MAX } from '../../runtime/next-step.ts';
 import type { TimerHandle, Timers } from '../../runtime/runtime.ts';
 import { type Blocked, Session } from '../../sessions/session.ts';
-import { causeOf } from '../requests/refusals.ts';
 import type { WriteFailure } from '../requests/request.ts';
 import { runOneThere, runThere } from './at-coordinator.ts';
 import { writeFailed } from './failures.ts';
@@ -151,7 +150,7 @@ export class BlockedCommand implements Waiter, Blocked {
     if ('refusal' in consistency) return this.#end(consistency.refusal);
     // The coordinator took an element and could not confirm it. Unless the client gets it, nobody may ever. It may also
     // come twice. After a conflict, the client of the other coordinator has probably got it.
-    const isUnconfirmed = failure.status === 'indeterminate' && causeOf(failure) !== 'conflict';
+    const isUnconfirmed = failure.status === 'indeterminate' && failure.cause !== 'conflict';
     if (isUnconfirmed && earlyReply !== undefined && consistency.mode === 'sloppy')
       return this.#found({ kind: 'encoded', bytes: earlyReply });
     const error = writeFailed(failure, services);

@@ -35,7 +35,7 @@ export function writeFailed(outcome: WriteFailure, services: Pick<NodeServices, 
 /** The error code for each reason of a request that has certainly done nothing. */
 const CODES: Readonly<Record<Exclude<FailureReason, 'rejected'>, string>> = {
   ...{ quorum: 'NOREPLICAS', refused: 'NOREPLICAS', unclear: 'NOREPLICAS', filling: 'NOREPLICAS' },
-  ...{ overload: 'TRYAGAIN', busy: 'TRYAGAIN', generation: 'TRYAGAIN', outdated: 'TRYAGAIN', late: 'TRYAGAIN' },
+  ...{ overload: 'TRYAGAIN', busy: 'TRYAGAIN', outdated: 'TRYAGAIN', late: 'TRYAGAIN' },
   unreachable: 'CLUSTERDOWN',
   engine: 'MISCONF',
   stopping: 'LOADING',
@@ -45,8 +45,8 @@ const CODES: Readonly<Record<Exclude<FailureReason, 'rejected'>, string>> = {
 /** The error of a read that has reached neither an owner nor a copy. The key may exist. */
 export const NO_COPY: ErrorReply = ErrorReply.parse(`${CODES.unreachable} kvd: ${WHY_NO_COPY}`);
 
-export function readFailed({ reason, detail }: WriteFailure | ReadFailure, more = ''): ErrorReply {
-  if (reason === 'unreachable' && detail === WHY_NO_COPY) return NO_COPY;
+export function readFailed({ reason, detail, cause }: WriteFailure | ReadFailure, more = ''): ErrorReply {
+  if (reason === 'unreachable' && cause === 'no-copy') return NO_COPY;
   if (reason === 'rejected') return ErrorReply.parse(detail);
   return ErrorReply.parse(`${CODES[reason]} kvd: ${reason === 'engine' ? 'the storage failed: ' : ''}${detail}${more}`);
 }

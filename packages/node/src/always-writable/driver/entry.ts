@@ -24,7 +24,6 @@ import type { LastWrite } from '../../sessions/connection-writes.ts';
 import type { KeyCountOutcome } from '../quorum/reads/key-count.ts';
 import type { ScanOutcome, ScanRequest } from '../quorum/reads/scan-reader.ts';
 import { isEviction } from '../requests/internal-operations.ts';
-import { causeOf } from '../requests/refusals.ts';
 import {
   type Answered,
   type KeyRequests,
@@ -43,7 +42,7 @@ import type { QuorumDriver } from './quorum-driver.ts';
 
 const BECAME_CONSISTENT = {
   status: 'failed',
-  reason: 'generation',
+  reason: 'outdated',
   detail: 'the database has become consistent',
 } as const;
 
@@ -173,7 +172,8 @@ export class Entry implements KeyRequests {
       const { address, operation, consistency, done, options } = failed;
       this.#route(decodeAddress(address).key, operation, within(consistency, leftMs), done, options, failed);
     };
-    if (causeOf(failure) !== 'memory-in-use') return retryOrEnd(runtime, failed, failure, again, this.#driver);
+    if (failure.status === 'ok' || failure.cause !== 'memory-in-use')
+      return retryOrEnd(runtime, failed, failure, again, this.#driver);
     // After the wait, its timeout and its attempts begin again.
     [failed.hasWaitedForMemory, failed.tries] = [true, 0];
     const route = (request: Routed): void => this.#machines.router.route(request);

@@ -1,6 +1,12 @@
 /** Passes each incoming message to its machine, unless it is stale or has to wait for a ring. */
 import { Buffer } from 'node:buffer';
-import { type ExchangeKeysMessage, hintTargetOf, type Message, type ReplicateReplyMessage } from '@kvd/replication';
+import {
+  type ExchangeKeysMessage,
+  type ForwardBatchReplyMessage,
+  hintTargetOf,
+  type Message,
+  type ReplicateReplyMessage,
+} from '@kvd/replication';
 import type { RingChanges } from '../../cluster/consensus/ring-changes.ts';
 import {
   STREAM_BACKGROUND,
@@ -16,6 +22,7 @@ import { failed, refusalOfAll, STALE } from '../requests/refusals.ts';
 import type { RequestEffects } from '../requests/stages.ts';
 import type { DriverParts } from './driver-parts.ts';
 import type { Machines } from './machines.ts';
+import { CAUSES_OF_PROTOCOL_8, CAUSES_VERSION } from '../../database/failure-causes.ts';
 
 /** The most requests that wait for this node to learn their sender's ring. Beyond that, the oldest are dropped. */
 const AHEAD_MAX = 16_384;
@@ -87,7 +94,10 @@ export class Inbox {
       case 'forward-batch':
         return machines.forwarded.receive(from, message, now, staleAt);
       case 'forward-batch-reply':
-        return machines.router.receive(from, message);
+        return machines.router.receive(
+          from,
+          this.#parts.versions.isBelow(from, CAUSES_VERSION) ? withCauses(message) : message,
+        );
       case 'replicate':
         if (message.purpose === 'datacenter') return machines.gateway.replicate(from, message, 'sloppy');
         if (message.purpose === 'datacenter-strict') return machines.gateway.replicate(from, message, 'strict');
@@ -211,4 +221,13 @@ function withoutOutdatedData(reply: Message): Message {
     default:
       return reply;
   }
+}
+
+/** Adds the causes that a peer of protocol 8 has sent as texts. */
+function withCauses(reply: ForwardBatchReplyMessage): ForwardBatchReplyMessage {
+  const outcomes = reply.outcomes.map(({ item, outcome }) => ({
+    item,
+    outcome: outcome.status === 'ok' ? outcome : { ...outcome, cause: CAUSES_OF_PROTOCOL_8.get(outcome.detail) },
+  }));
+  return { ...reply, outcomes };
 }

@@ -28,7 +28,7 @@ import {
 import { hasOmitted, MADE, needsNoValue, PlainRecord, timeOfWrite, WHY_NO_COPY } from '@kvd/replication/internal';
 import { hintTargets, isStrict, mayLackElements, type Planned, requestIdOf } from '../requests/stages.ts';
 import { hasHeader } from './collections/visibility.ts';
-import { type CommandRunner, isPlainSet, LATE, type Ran, UNCOMPARED } from './commands/command-runner.ts';
+import { declined, type CommandRunner, isPlainSet, LATE, type Ran, UNCOMPARED } from './commands/command-runner.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
 import { timeOfValues } from './joint-writes.ts';
 import type { KnownRecords } from './records/record-keeper.ts';
@@ -42,7 +42,7 @@ const REPLACED: OperationResult = { applied: true, value: Buffer.alloc(0) };
 const NO_KEY: OperationResult = { applied: false, value: undefined };
 
 /** A deadline needs a value to lie on, and a reply of 0 would call the key absent. */
-const NO_COPY: Ran = { refused: 'unreachable', detail: WHY_NO_COPY };
+const NO_COPY: Ran = declined('unreachable', WHY_NO_COPY, 'no-copy');
 
 /** For reading a record that was just made. Its deadline may have passed since it was checked. */
 const BEFORE_ALL_DEADLINES = { wallMs: () => 0 };
@@ -69,8 +69,7 @@ export class OperationRunner {
     const cache = this.#deps.caches[databaseOfAddress(request.address)];
     const full = cache?.refusal();
     // A repeated write may have taken effect already.
-    if (full !== undefined && addsData(operation) && !request.sending?.repeated)
-      return { refused: 'rejected', detail: full };
+    if (full !== undefined && addsData(operation) && !request.sending?.repeated) return declined('rejected', full);
     if (cache !== undefined && !isDel(operation) && operation.type !== 'merge')
       cache.noteUse(decodeAddress(request.address).key);
     try {
@@ -96,7 +95,7 @@ export class OperationRunner {
     const ranAtMs = this.#deps.clock.wallMs();
     const joint = request.operation.type === 'put' ? request.operation.joint : undefined;
     const applied = joint ? this.#applyJoint(request, joint, base, batch) : this.#apply(request, base, batch, ranAtMs);
-    if ('rejected' in applied) return { refused: applied.unclear ? 'unclear' : 'rejected', detail: applied.rejected };
+    if ('rejected' in applied) return declined(applied.unclear ? 'unclear' : 'rejected', applied.rejected);
     const result = this.#findsNoKey(request, found, batch) ? NO_KEY : applied.result;
     if (base !== undefined && applied.record === base && !joint) this.#deps.probe('request-found-by-id');
     const record = applied.record && this.#deps.rules.reduce(request.address, applied.record);

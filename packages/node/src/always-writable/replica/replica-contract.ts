@@ -11,6 +11,8 @@ import {
   type SequenceResult,
 } from '@kvd/replication';
 import type { Scheduler } from '../../resources/scheduler.ts';
+import { causeOfError } from '../../database/failure-causes.ts';
+import { failed, type Refusal } from '../requests/refusals.ts';
 
 /** Read-only commands with a long reply, or the commands of a long write. */
 export interface UnfinishedCommands {
@@ -41,15 +43,20 @@ export function isAboutSiblings(error: unknown): boolean {
 }
 
 /** 'limit' if the client's request caused the error. For any other error it is unknown what has changed. */
-export function reasonOfError(error: unknown): FailureReason {
+function reasonOfError(error: unknown): FailureReason {
   const isBadContext = error instanceof ReplicationError && error.code === 'REPLICATION_BAD_CONTEXT';
   return isBadContext || isAboutSiblings(error) ? 'limit' : 'engine';
 }
 
 /** The error text for a write that could not read the key's stored record. */
-export function detailOfError(error: unknown): string {
+function detailOfError(error: unknown): string {
   const { message } = error as Error;
   return isCorruption(error) ? `the data of this key is corrupt at this node: ${message}` : message;
+}
+
+/** The outcome of a request whose run has thrown `error`. */
+export function refusalOfError(error: unknown): Refusal {
+  return failed(reasonOfError(error), detailOfError(error), causeOfError(error));
 }
 
 /** Bytes on the disk are not what was written. */

@@ -8,11 +8,11 @@
  */
 import type { OpenIntents } from './decisions/open-intents.ts';
 import { WriteBatch } from '@kvd/lsm';
-import type { Durability, FailureReason } from '@kvd/replication';
+import type { Durability } from '@kvd/replication';
 import type { Job } from '../../database/executor/long-work.ts';
 import { TAKES_LONG } from '../../resources/request-budget.ts';
 import type { RunningBatch, RunningWrite } from '../requests/stages.ts';
-import type { CommandRunner, LoggedEffect, Ran } from './commands/command-runner.ts';
+import { type CommandRunner, declined, type LoggedEffect, type Ran } from './commands/command-runner.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
 import { LeaseUsedUp } from './dot-issuer.ts';
 import type { LongRun } from './long-writes/long-run.ts';
@@ -21,22 +21,19 @@ import { OperationRunner } from './operation-runner.ts';
 import type { RecordStore } from './records/record-store.ts';
 import {
   buildLongReply,
-  detailOfError,
   isAboutSiblings,
-  reasonOfError,
+  refusalOfError,
   reasonOfRefusal,
   type UnfinishedCommands,
 } from './replica-contract.ts';
+import { failed, type Refusal } from '../requests/refusals.ts';
 
 /** When the records and replies of a batch are this large, its other writes wait for a later turn. */
 const BATCH_BYTES_MAX = 128 * 1024;
 
-const TOO_LATE = {
-  refused: 'quorum',
-  detail: 'the write timed out while it waited at its coordinator',
-} as const;
+const TOO_LATE = declined('quorum', 'the write timed out while it waited at its coordinator');
 
-const ABANDONED = { refused: 'refused', detail: 'the coordinator was paused while it had the write' } as const;
+const ABANDONED = declined('refused', 'the coordinator was paused while it had the write');
 
 /** What stays the same while writes wait here. */
 interface Terms {
@@ -107,9 +104,9 @@ export class ReplicaWrites {
       const isLate = this.#deps.clock.monotonicMs() >= write.batch.deadline;
       const refusal = isLate ? TOO_LATE : this.#commands.refusalAfterWait(write, epoch);
       const other = write.batch.refusalOf(write.received);
-      if (error !== undefined) this.#refuse(write, reasonOfRefusal(error), error.message);
-      else if (refusal !== undefined) this.#refuse(write, refusal.refused, refusal.detail);
-      else if (other !== undefined) this.#refuse(write, other.reason, other.detail);
+      if (error !== undefined) this.#refuse(write, failed(reasonOfRefusal(error), error.message));
+      else if (refusal !== undefined) this.#refuse(write, refusal.refused);
+      else if (other !== undefined) this.#refuse(write, other);
       else ready.push(write);
     }
     return ready;
@@ -120,7 +117,7 @@ export class ReplicaWrites {
     if (this.#stillWanted([write], epoch).length === 0) return;
     const long = yield* this.#commands.runInSteps(write);
     const refusal = write.received.status === 'answered' ? TOO_LATE : this.#commands.refusalAfterWait(write, epoch);
-    if (refusal !== undefined) return this.#refuse(write, refusal.refused, refusal.detail);
+    if (refusal !== undefined) return this.#refuse(write, refusal.refused);
     const run: Run = { durability, epoch, uncommitted: [], committed: [], open: 1, error: undefined };
     this.#batch.clear().waitForRoom();
     this.#add(run, write, long);
@@ -200,7 +197,7 @@ export class ReplicaWrites {
       }
       this.#store.undo(slot);
       if (isAboutSiblings(error)) this.#store.counters.siblingsRefused++;
-      if (!(error instanceof LeaseUsedUp)) return this.#refuse(write, reasonOfError(error), detailOfError(error));
+      if (!(error instanceof LeaseUsedUp)) return this.#refuse(write, refusalOfError(error));
       return dots.leaseMore(this.#postpone(write, run));
     }
     // Asked after the write has its timestamps, because a pause may come at any point. With timestamps from after the
@@ -221,7 +218,7 @@ export class ReplicaWrites {
       if (this.#deps.memory.hold(received, bytes)) this.#deps.scheduler.keepAlive();
       write.effect = ran;
       run.uncommitted.push(write);
-    } else if ('refused' in ran) this.#refuse(write, ran.refused, ran.detail);
+    } else if ('refused' in ran) this.#refuse(write, ran.refused);
     else if ('unfinished' in ran) this.#buildLongReply(write, ran.unfinished, ran.context);
     else ran.diskWait.whenLoaded(this.#postpone(write, run));
   }
@@ -255,7 +252,7 @@ export class ReplicaWrites {
         if (write.effect.state !== undefined) this.#store.counters.coordinated++;
       }
     } else if (writes.length === 1 || reasonOfRefusal(refusal) !== 'overload') {
-      for (const write of writes) write.batch.refused(write, reasonOfRefusal(refusal), refusal.message);
+      for (const write of writes) write.batch.refused(write, failed(reasonOfRefusal(refusal), refusal.message));
     } else {
       // A nearly full disk takes deletes only, and they must not be refused with their neighbours.
       for (const write of writes) {
@@ -270,16 +267,16 @@ export class ReplicaWrites {
   }
 
   /** Its commands may have waited for elements to be counted; that count may now be dropped. */
-  #refuse(write: RunningWrite, reason: FailureReason, detail: string): void {
+  #refuse(write: RunningWrite, refusal: Refusal): void {
     if (write.operation.type === 'commands') this.#deps.summaries.endWait(write.address);
-    write.batch.refused(write, reason, detail);
+    write.batch.refused(write, refusal);
   }
 
   /** For a strict read with a long reply. */
   #buildLongReply(write: RunningWrite, reply: UnfinishedCommands, context: Uint8Array): void {
     write.batch.postponed([write]);
     buildLongReply(this.#deps.scheduler, reply, (value, error) => {
-      if (value === undefined) return write.batch.refused(write, reasonOfError(error), detailOfError(error));
+      if (value === undefined) return write.batch.refused(write, refusalOfError(error));
       write.effect = { state: undefined, context, result: { applied: false, value } };
       write.batch.merged([write]);
       write.batch.stored();

@@ -1,14 +1,11 @@
 /** How this node ends requests that it does not run. Certainly nothing has happened. */
-import { errorOf, TOO_LONG } from '@kvd/redis';
-import type { ForwardBatchMessage, ForwardBatchReplyMessage, WriteOutcome } from '@kvd/replication';
-import { WHY_OVERTAKEN, WHY_UNCHECKED } from '@kvd/replication/internal';
-import { BODY_NEEDED } from '../../database/scripts/shipping.ts';
+import type { FailureCause, ForwardBatchMessage, ForwardBatchReplyMessage, WriteOutcome } from '@kvd/replication';
 import { MEMORY_IN_USE } from '../../resources/request-budget.ts';
 
 export type Refusal = Extract<WriteOutcome, { readonly status: 'failed' }>;
 
-export function failed(reason: Refusal['reason'], detail: string): Refusal {
-  return { status: 'failed', reason, detail };
+export function failed(reason: Refusal['reason'], detail: string, cause?: FailureCause): Refusal {
+  return { status: 'failed', reason, detail, cause };
 }
 
 /**
@@ -31,7 +28,7 @@ export const NO_OWNER = failed(
   'the node that was asked does not own the slot; only owners run commands that read',
 );
 /** The entry node waits for a permit, and sends the request again. */
-export const NO_MEMORY = failed('rejected', MEMORY_IN_USE);
+export const NO_MEMORY = failed('rejected', MEMORY_IN_USE, 'memory-in-use');
 export const DISK_FULL = failed('overload', 'the disk of the coordinator is full');
 export const NOT_ACROSS = failed(
   'rejected',
@@ -45,6 +42,7 @@ export const NOT_IN_SYNC = failed(
 export const COMPARING = failed(
   'filling',
   'the coordinator is still comparing its copy of a large collection with those of other owners; try again in a few seconds',
+  'comparing',
 );
 export const SCRIPTS_WAITING = failed(
   'outdated',
@@ -60,7 +58,7 @@ export const OTHER_GENERATION = failed(
   'the database was emptied meanwhile, or a member has not heard of it yet; try again',
 );
 export const OTHER_RING = failed('outdated', 'the slot has other owners now; try again');
-export const PASSED_OVER = failed('outdated', 'another owner coordinates the slot now; try again');
+export const PASSED_OVER = failed('outdated', 'another owner coordinates the slot now; try again', 'passed-over');
 export const HANDING_OVER = failed('late', 'another owner is still handing the slot over; try again');
 export const UNSURE_AND_ALONE = failed(
   'outdated',
@@ -90,22 +88,4 @@ export function withoutMajority(deciders: readonly string[], reached: readonly s
 /** The reply that refuses every write of the batch. */
 export function refusalOfAll({ stream, writes }: ForwardBatchMessage, outcome: Refusal): ForwardBatchReplyMessage {
   return { kind: 'forward-batch-reply', stream, outcomes: writes.map((_, item) => ({ item, outcome })), isLast: true };
-}
-
-/** The failures on which an entry node acts in a way of its own. */
-export type Cause = 'memory-in-use' | 'script-unknown' | 'passed-over' | 'comparing' | 'conflict' | 'value-too-long';
-
-/** On the wire, these texts stand for their causes. They must stay as 0.5.0 has them. */
-const CAUSES: ReadonlyMap<string | undefined, Cause> = new Map([
-  [MEMORY_IN_USE, 'memory-in-use'],
-  [BODY_NEEDED, 'script-unknown'],
-  [PASSED_OVER.detail, 'passed-over'],
-  [COMPARING.detail, 'comparing'],
-  [WHY_OVERTAKEN, 'conflict'],
-  [WHY_UNCHECKED, 'conflict'],
-  [errorOf(TOO_LONG), 'value-too-long'],
-]);
-
-export function causeOf({ detail }: { readonly status: string; readonly detail?: string }): Cause | undefined {
-  return CAUSES.get(detail);
 }

@@ -105,8 +105,6 @@ export interface RequestOptions {
   readonly trace?: Trace;
   /** A read answers only with a record that has seen all of it, or fails. */
   readonly includes?: VersionVector;
-  /** @deprecated It has no effect: a connection orders its commands before they become requests. */
-  readonly pipeline?: object;
   /** Receives the database generation of the request's last attempt. */
   readonly madeIn?: { generation: number };
   /**

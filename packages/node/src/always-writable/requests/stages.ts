@@ -8,7 +8,7 @@
 import {
   type Consistency,
   datacenterOf,
-  type FailureReason,
+  type Failure,
   type Message,
   type Millis,
   type RequestId,
@@ -128,7 +128,7 @@ export interface RunningBatch {
   idsToRemember(write: Received): number;
   /** The coordinator's reason not to run a write that has waited. */
   refusalOf(write: Received): Refusal | undefined;
-  refused(write: RunningWrite, reason: FailureReason, detail: string): void;
+  refused(write: RunningWrite, failure: Failure): void;
   /** The writes will run later. They may get another `batch`. */
   postponed(writes: readonly RunningWrite[]): void;
   /** These writes have their `effect`, and are in the memtable. Called at most once, and never without a write. */

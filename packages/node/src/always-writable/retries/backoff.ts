@@ -2,8 +2,8 @@
  * Repeats a request that certainly changed nothing, and failed for a reason that passes by itself. All attempts together
  * stay within the request's timeout. After a pause of this node, or a member's long work, the timeout begins again.
  */
+import type { FailureCause } from '@kvd/replication';
 import type { Runtime } from '../../runtime/runtime.ts';
-import { causeOf } from '../requests/refusals.ts';
 
 const FIRST_DELAY_MS = 5;
 const DELAY_MS_MAX = 160;
@@ -27,6 +27,7 @@ interface Outcome {
   readonly status: string;
   readonly reason?: string;
   readonly detail?: string;
+  readonly cause?: FailureCause | undefined;
 }
 
 /**
@@ -76,7 +77,7 @@ export function retryOrEnd<Result extends Outcome>(
   const wasPaused =
     mayBeDueToPause(outcome) &&
     ((tries < OUTDATED_TRIES_MAX && pauses.resumedMs > begunMs) ||
-      (tries < BUSY_TRIES_MAX && pauses.busyMs(timeoutMs, causeOf(outcome) === 'comparing') > begunMs));
+      (tries < BUSY_TRIES_MAX && pauses.busyMs(timeoutMs, outcome.cause === 'comparing') > begunMs));
   const deadline = wasPaused ? clock.monotonicMs() + timeoutMs : attempt.deadline;
   const isShortage = outcome.status === 'failed' && outcome.reason === 'unreachable';
   if (!wasPaused && !(isShortage ? pauses.isShortageBrief : isTemporary(outcome, attempt))) return done(outcome);
@@ -96,7 +97,7 @@ function isTemporary(outcome: Outcome, { tries, operation }: Attempt<never>): bo
   if (status !== 'failed') return false;
   return (
     reason === 'filling' ||
-    causeOf(outcome) === 'passed-over' ||
+    outcome.cause === 'passed-over' ||
     (reason === 'outdated' && tries < OUTDATED_TRIES_MAX) ||
     (reason === 'quorum' && operation !== undefined)
   );

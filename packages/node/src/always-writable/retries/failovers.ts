@@ -17,6 +17,7 @@ import {
   DeadlineQueue,
   type HybridTime,
   restsOnHeld,
+  type Failure,
   type Wakeups,
   type WriteOperation,
   type WriteOutcome,
@@ -35,6 +36,9 @@ const PATIENCE = 0.25;
 const LATE_MAX = 3;
 /** A coordinator whose engine has no space is asked again after this time: it is writing out what it has taken. */
 const BUSY_MS = 25;
+
+/** Why the last coordinator has not run the write. */
+type Why = Omit<Failure, 'reason'>;
 
 export interface Coordinators {
   reachable(node: string): boolean;
@@ -133,7 +137,7 @@ export class Failovers {
       if (from === failover.unwarned || failover.hasRun || mayHaveRun(failover)) return this.#settle(failover, now);
       failover.answer = undefined;
       failover.tried = without(failover.tried, from);
-      this.#next(failover, now, `${from} could not rule out an earlier run`);
+      this.#next(failover, now, { detail: `${from} could not rule out an earlier run` });
     }
   }
 
@@ -141,7 +145,9 @@ export class Failovers {
   silent(failover: Failover, now: number): void {
     const { deadline, open, at, write } = failover;
     if (now >= deadline)
-      this.#timeOut(failover, now, `no coordinator answered in ${Math.round(write.consistency.timeoutMs)} ms`);
+      this.#timeOut(failover, now, {
+        detail: `no coordinator answered in ${Math.round(write.consistency.timeoutMs)} ms`,
+      });
     else if (open.includes(at) && (changesElements(write.operation) || this.#reach.isResponsive(at)))
       this.#giveUp(failover, deadline);
     else this.#reroute(failover, now);
@@ -159,7 +165,8 @@ export class Failovers {
       if (!close(failover, node)) continue;
       failover.doubtful = true;
       // The lost node may have applied the write, although another node found nothing to do.
-      if (certainty(failover.answer) === NOTHING_DONE) failover.answer = unknown(`the connection to ${node} was lost`);
+      if (certainty(failover.answer) === NOTHING_DONE)
+        failover.answer = unknown({ detail: `the connection to ${node} was lost` });
       const awaitsOther = failover.at !== node && failover.open.length > 0;
       if (failover.answer !== undefined || awaitsOther) this.#settle(failover, now);
       else this.#reroute(failover, now);
@@ -189,9 +196,9 @@ export class Failovers {
     if (isLast && (outcome.reason === 'late' || (isStale && !mayHaveRun(failover))))
       this.#sendAnew(failover, from, now);
     else if (isLast && isBusy(outcome) && this.#isToWaitFor(failover, now)) this.#askAgainSoon(failover, from, now);
-    else if (isLast && GOES_ELSEWHERE.has(outcome.reason)) this.#next(failover, now, outcome.detail);
+    else if (isLast && GOES_ELSEWHERE.has(outcome.reason)) this.#next(failover, now, outcome);
     else if (failover.open.length > 0 || failover.answer !== undefined) this.#settle(failover, now);
-    else if (failover.doubtful) this.#end(failover, outcome.detail);
+    else if (failover.doubtful) this.#end(failover, outcome);
     else this.#finish(failover, outcome);
   }
 
@@ -207,7 +214,7 @@ export class Failovers {
   #sendAnew(failover: Failover, node: string, now: number): void {
     failover.lateCount++;
     failover.tried = without(failover.tried, node);
-    this.#next(failover, now, `${node} has been written to by others meanwhile`);
+    this.#next(failover, now, { detail: `${node} has been written to by others meanwhile` });
   }
 
   #askAgainSoon(failover: Failover, node: string, now: number): void {
@@ -218,27 +225,27 @@ export class Failovers {
   /** The node that was asked last is silent or gone. */
   #reroute(failover: Failover, now: number): void {
     this.counters.rerouted++;
-    this.#next(failover, now, `${failover.at} did not answer`);
+    this.#next(failover, now, { detail: `${failover.at} did not answer` });
   }
 
   /** Gives the answer, or waits for the nodes that may still run the request. */
   #settle(failover: Failover, now: number): void {
-    if (failover.open.length === 0) this.#end(failover, 'the connection to the coordinator was lost');
+    if (failover.open.length === 0) this.#end(failover, { detail: 'the connection to the coordinator was lost' });
     else if (failover.giveUpAt < failover.deadline && failover.answer !== undefined)
       this.#giveUp(failover, failover.deadline);
-    else if (now >= failover.deadline) this.#timeOut(failover, now, 'no coordinator answered in time');
+    else if (now >= failover.deadline) this.#timeOut(failover, now, { detail: 'no coordinator answered in time' });
   }
 
-  #next(failover: Failover, now: number, detail = 'none was asked'): void {
+  #next(failover: Failover, now: number, why: Why = { detail: 'none was asked' }): void {
     const { write, deadline } = failover;
-    if (now >= deadline) return this.#timeOut(failover, now, detail);
+    if (now >= deadline) return this.#timeOut(failover, now, why);
     const node = write.candidates.find((id) => !failover.tried.includes(id) && this.#reach.reachable(id));
     if (node === undefined) {
-      this.#noneLeft(failover, now, detail);
+      this.#noneLeft(failover, now, why);
       return;
     }
     const mayHaveBegun = mayHaveRun(failover);
-    if (!mayHaveBegun && this.#needsMoreTime(failover, now)) return this.#end(failover, detail);
+    if (!mayHaveBegun && this.#needsMoreTime(failover, now)) return this.#end(failover, why);
     if (!mayHaveBegun) {
       failover.since = this.#out.hybridNow();
       failover.unwarned = node;
@@ -277,10 +284,10 @@ export class Failovers {
   }
 
   /** Ends the write, unless a node still has it and the cluster is only busy. */
-  #timeOut(failover: Failover, now: number, detail: string): void {
+  #timeOut(failover: Failover, now: number, why: Why): void {
     if (failover.open.length > 0 && this.#out.mayOverrun(failover.deadline, failover.write.timeoutMs, now))
       this.#giveUp(failover, now + OVERRUN_STEP_MS);
-    else this.#end(failover, detail);
+    else this.#end(failover, why);
   }
 
   #giveUp(failover: Failover, at: number): void {
@@ -289,7 +296,7 @@ export class Failovers {
   }
 
   /** Nobody else can be asked. Those who have the request may still answer. */
-  #noneLeft(failover: Failover, now: number, detail: string): void {
+  #noneLeft(failover: Failover, now: number, why: Why): void {
     if (failover.tried.length === 0) {
       const { candidates, isDecision } = failover.write;
       const none = failed('unreachable', `none of ${candidates.join(', ')} can be reached`);
@@ -297,14 +304,14 @@ export class Failovers {
     } else if (failover.open.length > 0 && now < failover.deadline) {
       this.#giveUp(failover, failover.deadline);
     } else if (failover.doubtful || failover.open.length > 0) {
-      this.#end(failover, `${detail}, and no other coordinator can be reached`);
+      this.#end(failover, { detail: `${why.detail}, and no other coordinator can be reached` });
     } else if (isBusy(failover.shortage) && now + BUSY_MS < failover.deadline) {
       // Certainly nobody has run it: all are asked anew.
       failover.tried = NOBODY;
       failover.shortage = undefined;
       this.#giveUp(failover, now + BUSY_MS);
     } else {
-      this.#finish(failover, failover.shortage ?? failed('refused', detail));
+      this.#finish(failover, failover.shortage ?? failed('refused', why.detail, why.cause));
     }
   }
 
@@ -312,19 +319,19 @@ export class Failovers {
    * Ends with the known answer. The outcome is indeterminate if there is none and some node may have run the write, or
    * if one node found nothing to do and another may still apply it.
    */
-  #end(failover: Failover, detail: string): void {
+  #end(failover: Failover, why: Why): void {
     const { answer, open } = failover;
     // Read-only commands are harmless when they run twice, or late.
     const mayHaveChanged = mayHaveRun(failover) && !isReadOnly(failover.write.operation);
-    if (answer === undefined && !mayHaveChanged) return this.#finish(failover, failed('quorum', detail));
+    if (answer === undefined && !mayHaveChanged) return this.#finish(failover, failed('quorum', why.detail, why.cause));
     // The lost node may come back with an addition that no node knows to be a duplicate.
     const mayAddAgain = failover.doubtful && !failover.isMarked && isAddition(failover.write.operation);
     const isKnown = answer !== undefined && !mayAddAgain && (open.length === 0 || certainty(answer) !== NOTHING_DONE);
     // A decider's refusal says that nothing was done, which holds only for that node.
-    const why = failover.write.isDecision
-      ? `${failover.unwarned} did not answer, and no other decider could take over`
-      : detail;
-    this.#finish(failover, isKnown ? answer : unknown(why));
+    const told = failover.write.isDecision
+      ? { detail: `${failover.unwarned} did not answer, and no other decider could take over` }
+      : why;
+    this.#finish(failover, isKnown ? answer : unknown(told));
   }
 
   #finish(failover: Failover, outcome: WriteOutcome): void {
@@ -350,8 +357,8 @@ function close(failover: Failover, node: string): boolean {
   return true;
 }
 
-function unknown(detail: string): WriteOutcome {
-  return { status: 'indeterminate', reason: 'quorum', detail };
+function unknown({ detail, cause }: Why): WriteOutcome {
+  return { status: 'indeterminate', reason: 'quorum', detail, cause };
 }
 
 const NOTHING_DONE = 1;

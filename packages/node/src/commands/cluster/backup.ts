@@ -64,7 +64,6 @@ async function begin({ services, session }: Call): Promise<RespValue> {
     member: services.config.id,
     clusterId: services.stats().clusterId,
     version: KVD_VERSION,
-    // An older kvctl then refuses the backup, instead of leaving these databases out.
     format: DATA_FORMAT,
     consistent,
     shardCounts: Object.fromEntries(consistent.map((each) => [each, shardsOf(services.inDatabase(each).generation())])),

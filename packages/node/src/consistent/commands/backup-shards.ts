@@ -64,11 +64,11 @@ function whenCaughtUp(call: Call, shardsAt: number, work: (groups: readonly Grou
     });
 }
 
-/** An older kvctl names none, and could not read the checkpoint of several. Throws Refused. */
+/** The shards that the command names. It may leave out the only shard of a database. Throws Refused. */
 function namedShards({ services, args }: Call, shardsAt: number): readonly Group[] {
   const [{ groups }, named] = [hostOf(services), new Set(args.slice(shardsAt).map((each) => integerOf(each)))];
   if (named.size === 0 && groups.length > 1)
-    throw new Refused(`ERR kvd: the database has ${groups.length} shards; name them, or use kvctl ${KVD_VERSION}`);
+    throw new Refused(`ERR kvd: the database has ${groups.length} shards; name them`);
   if ([...named].some((shard) => groups[shard] === undefined))
     throw new Refused(`ERR kvd: the shards of the database are 0 to ${groups.length - 1}`);
   return groups.filter(({ shard }) => named.size === 0 || named.has(shard));

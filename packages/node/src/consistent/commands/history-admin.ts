@@ -25,7 +25,7 @@ export function reportHistory(call: Call): void {
       }),
     );
   };
-  // Members of an earlier release could not answer, and there is nothing to ask.
+  // The database has never had a change log, so there is nothing to ask.
   if (version === 0) return report([]);
   const holds = (answer: ShardAnswer): boolean => answer.version >= version;
   awaitLogs(call, { question: { awaits: 'confirmation' }, holds, problem: NOT_ADOPTED }, report);

@@ -12,13 +12,13 @@ import { IN_SHARD, keysNamed } from '../../database/executor/internal-commands.t
 import { afterEarlierMessages } from '../../database/messages/publish.ts';
 import { TRACE } from '../../database/node-stats.ts';
 import { CLIENT_HAS_GONE, STOPPING } from '../../database/reply-errors.ts';
-import { BODY_NEEDED, isScript, ship } from '../../database/scripts/shipping.ts';
+import { isScript, ship } from '../../database/scripts/shipping.ts';
 import { COMMAND, PackedList, some } from '../../resources/packed-list.ts';
 import type { ConsistentDatabases } from '../databases.ts';
 import type { Host } from '../host/host.ts';
 import { type OpenPipelines, REQUESTS_PER_TRANSACTION } from '../host/open-pipelines.ts';
 import type { Outcome, Pending } from '../pending.ts';
-import { ONE_BY_ONE, type Request, type Result, type Transaction } from '../protocol.ts';
+import { causeOf, type Request, type Result, type Transaction } from '../protocol.ts';
 import { ReadPlan } from './read-plan.ts';
 
 export const NOT_WATCHED: Transaction['watched'] = [];
@@ -259,11 +259,11 @@ function send(transactions: readonly ClientTransaction[], sent: readonly Transac
       return runRest(transactions.slice(failed));
     }
     const last = outcome.at(-1) as Result;
-    const error = last.status === 'aborted' ? errorOf(encoded(last.replies.at(0) as Buffer)) : undefined;
+    const cause = causeOf(last);
     // Halving finds the command that has failed, or a size that fits. The coordinator may also lack a script.
-    if (error === ONE_BY_ONE) return runRest(transactions, Math.ceil(sent.length / 2), true);
+    if (cause === 'one-by-one') return runRest(transactions, Math.ceil(sent.length / 2), true);
     if (last.status === 'trace') call.session.lastTrace = last.replies.at(0);
-    const needsBodies = error === BODY_NEEDED;
+    const needsBodies = cause === 'script-unknown';
     const count = outcome.length - Number(needsBodies || last.status === 'trace');
     for (let i = 0; i < count; i++) settle(transactions[i] as ClientTransaction, outcome[i] as Result, shard);
     if (count === transactions.length) return;

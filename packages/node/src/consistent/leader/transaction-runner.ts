@@ -8,6 +8,7 @@ import { ColdRead, type DiskWait, prepareCursor } from '@kvd/lsm/internal';
 import { type Command, type RespProtocol, TooMuch, TrimPauses } from '@kvd/redis';
 import { encoded, isNothing } from '../../database/encoded-replies.ts';
 import { keysNamed } from '../../database/executor/internal-commands.ts';
+import { causeOfError } from '../../database/failure-causes.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { COMMAND, type List, PackedList } from '../../resources/packed-list.ts';
 import { checkDuration, MemoryInUse, TAKES_LONG } from '../../resources/request-budget.ts';
@@ -23,7 +24,7 @@ import type { Records } from '../pages/changes.ts';
 import type { KeyTable } from '../pages/key-table.ts';
 import { RecordCache } from '../pages/record-cache.ts';
 import type { Header } from '../pages/records.ts';
-import { bytesOfAll, bytesOfCommands, CHANGED, type Result, type Transaction } from '../protocol.ts';
+import { aborted, bytesOfAll, bytesOfCommands, CHANGED, type Result, type Transaction } from '../protocol.ts';
 import { type StepSizes, stepSizesOf } from '../step-sizes.ts';
 import { KEYS_AT_ONCE, removeSomeExpired, StillExpiring, sweep } from '../store/expiry.ts';
 import { PagedStore } from '../store/paged-store.ts';
@@ -513,7 +514,7 @@ export class TransactionRunner {
 
   aborted(error: unknown): Result {
     this.#onError(error);
-    return { status: 'aborted', replies: [this.#context.commands.replyOfError(error)] };
+    return aborted(this.#context.commands.replyOfError(error), causeOfError(error));
   }
 }
 

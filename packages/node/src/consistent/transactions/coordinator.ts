@@ -139,8 +139,7 @@ export class Coordinator {
     overlay.advanceTo(nowMs);
     if (!overlay.needs.isEmpty) return this.#fetch();
     if (this.#pattern !== undefined) return this.#list();
-    if (++time.runs > PIPELINE_RUNS_MAX && this.#request.transactions.length > 1)
-      return this.#giveUp(refusal(ONE_BY_ONE));
+    if (++time.runs > PIPELINE_RUNS_MAX && this.#request.transactions.length > 1) return this.#giveUp(ONE_BY_ONE);
     if (this.#task.memory !== undefined) this.#home.context.runtime.relieveMemory?.();
     this.#home.large.start(this.#run());
   }
@@ -357,7 +356,7 @@ export class Coordinator {
   /** Only an error ends the request. That of a pipeline must not hit its other commands. */
   #failed(result: Result): void {
     if (result.status !== 'aborted') this.#restart();
-    else this.#giveUp(this.#request.transactions.length > 1 ? refusal(ONE_BY_ONE) : result);
+    else this.#giveUp(this.#request.transactions.length > 1 ? ONE_BY_ONE : result);
   }
 
   #restart(delayMs = 0): void {

@@ -27,8 +27,12 @@ import { catalogOf, currentCatalog } from './libraries.ts';
 
 /** `reply-error text` takes the place of a script that cannot run. */
 export const REPLY_ERROR = 'reply-error';
-/** On the wire: a coordinator or leader rejects a request with this text, before it runs any of it. */
-export const BODY_NEEDED = 'ERR kvd: the coordinator does not have the script';
+/** The entry node then sends the script again, with its body. */
+export class ScriptUnknown extends Refused {
+  constructor() {
+    super('ERR kvd: the coordinator does not have the script');
+  }
+}
 
 export const WRITE_FLAG = 'ERR Can not execute a script with write flag using *_ro command.';
 
@@ -214,7 +218,7 @@ function wordsOf(argument: Buffer): readonly string[] {
 
 const DIGEST_OF_NOTHING = 'da39a3ee5e6b4b0d3255bfef95601890afd80709';
 
-/** The coordinator's side. Throws Refused with BODY_NEEDED. */
+/** The coordinator's side. Throws ScriptUnknown. */
 export function decodeShipped(services: NodeServices, command: Command): ScriptCall {
   const { scripts } = services;
   const { 1: name, 2: body, 3: mode, 4: seed, 5: login } = command as [Buffer, Buffer, Buffer, Buffer, Buffer, Buffer];
@@ -223,7 +227,7 @@ export function decodeShipped(services: NodeServices, command: Command): ScriptC
   const { 0: access, 1: functionName } = wordsOf(mode);
   const library = functionName === undefined ? undefined : catalogOf(services.keyspaces()).byDigest.get(digest);
   const script = library ?? scripts.get(digest) ?? (hasBody ? scripts.keep(digest, body) : undefined);
-  if (script === undefined) throw new Refused(BODY_NEEDED);
+  if (script === undefined) throw new ScriptUnknown();
   const { 0: seedText, 1: node, 2: clientId, 3: monitoredAt } = wordsOf(seed);
   const reader = node ? { node, clientId: Number(clientId) } : undefined;
   const space = login.length === 0 ? -1 : login.indexOf(' ');

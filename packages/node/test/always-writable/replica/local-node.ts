@@ -6,7 +6,6 @@ import { Engine, type EngineOptions, WriteBatch } from '@kvd/lsm';
 import { InlineRunner, ManualTimers, MemoryFileSystem, SeededRandom } from '@kvd/lsm/testing';
 import {
   addHashes,
-  type CoordinateRequest,
   decodeRecord,
   encodeAddress,
   type Hash128,
@@ -19,6 +18,7 @@ import {
   winner,
   ZERO_HASH,
 } from '@kvd/replication';
+import type { CoordinateRequest } from '../../../../replication/test/coordinator/writes/single-writes.ts';
 import { NOT_RUN } from '@kvd/replication/internal';
 import { parseInitialMembers, Ring, slotOf } from '@kvd/ring';
 import { LocalReplicaStore } from '../../../src/always-writable/maintenance/anti-entropy/local-replica-store.ts';

@@ -76,9 +76,8 @@ describe('commands on all keys', () => {
     }
   });
 
-  test('a cursor of version 0.1 begins its slot again', () => {
-    expect(readCursor(Buffer.from(String((12_345n << 50n) | 77n)))).toEqual({ slot: 12_345, mark: 0 });
-    expect(readCursor(Buffer.from(String(2n ** 64n)))).toBeUndefined();
+  test('a cursor from 2^53 on is invalid', () => {
+    expect(readCursor(Buffer.from(String(2n ** 53n)))).toBeUndefined();
   });
 });
 

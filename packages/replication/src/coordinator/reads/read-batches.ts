@@ -20,6 +20,7 @@
 import { DeadlineQueue, remainingMs } from '../../deadline-queue.ts';
 import type { Millis, Reachability, Sender, Wakeups } from '../../effects.ts';
 import {
+  type FailureCause,
   type FailureReason,
   type FetchMessage,
   type FetchReplyMessage,
@@ -499,15 +500,16 @@ export class ReadBatches<Read extends BatchedRead> {
     const { tally, request } = entry;
     // An owner uses a later ring. The read can be retried with the owners of that ring.
     if (entry.isOutdated) this.#fail(entry, 'outdated', NO_OWNER);
-    else if (tally.owners === 0 && request.includes === undefined) this.#fail(entry, 'unreachable', NO_OWNER);
+    else if (tally.owners === 0 && request.includes === undefined)
+      this.#fail(entry, 'unreachable', NO_OWNER, 'no-copy');
     else this.#fail(entry, 'quorum', whyBehind(entry));
   }
 
-  #fail(entry: ReadEntry<Read>, reason: FailureReason, detail: string): void {
+  #fail(entry: ReadEntry<Read>, reason: FailureReason, detail: string, cause?: FailureCause): void {
     const { request } = entry;
     this.counters.failed += request.reads.length;
     this.#release(entry, request.stream);
-    this.#tell(request, { status: 'failed', reason, detail });
+    this.#tell(request, { status: 'failed', reason, detail, cause });
   }
 
   #tell({ reads }: ReadBatchRequest<Read>, failure: ReadOutcome): void {

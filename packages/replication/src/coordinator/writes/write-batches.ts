@@ -22,6 +22,7 @@
 import { DeadlineQueue } from '../../deadline-queue.ts';
 import type { Millis, Sender, Wakeups } from '../../effects.ts';
 import {
+  type Failure,
   type FailureReason,
   FENCED,
   type FetchReplyMessage,
@@ -39,7 +40,6 @@ import { ByteBudget } from '../byte-budget.ts';
 import { newWriteCounters, type WriteCounters } from '../counters.ts';
 import { EntryTable } from '../entry-table.ts';
 import { PreReads, type PreReadsDependencies } from './pre-reads.ts';
-import { siblingsLeft } from '../../compat/siblings-left.ts';
 import { Waits } from '../waits.ts';
 import type { BatchedWrite, Holders, WriteBatchRequest } from './write-batch.ts';
 import { isConditional, isCovered, isDoubted, isOnItsWay, type Place, WriteEntry } from './write-entry.ts';
@@ -171,14 +171,14 @@ export class WriteBatches<Write extends BatchedWrite> {
    * The local replica did not take the write. Nothing has changed, except after an `engine` error (the log may yet hold
    * it) and for an `unclear` write (an earlier coordinator may have run it).
    */
-  refused(stream: number, write: Write, reason: FailureReason, detail: string): void {
+  refused(stream: number, write: Write, failure: Failure): void {
     const entry = this.#entries.get(stream);
     if (entry?.phase !== 'coordinating') return;
     const isAnswered = !entry.unanswered.includes(write);
     entry.remove([write]);
     if (entry.writes.length === 0) this.#entries.release(entry, stream);
-    const status = reason === 'engine' || reason === 'unclear' ? 'indeterminate' : 'failed';
-    if (!isAnswered) this.#report([write], { status, reason, detail });
+    const status = failure.reason === 'engine' || failure.reason === 'unclear' ? 'indeterminate' : 'failed';
+    if (!isAnswered) this.#report([write], { ...failure, status });
   }
 
   /** The local replica will run these writes later, as a batch of their own on the stream `to`. */
@@ -593,14 +593,12 @@ export class WriteBatches<Write extends BatchedWrite> {
     for (const write of writes) {
       if ((overtaken.includes(write) || isUnsure) && this.#mayConflict(write)) {
         const detail = overtaken.includes(write) ? WHY_OVERTAKEN : WHY_UNCHECKED;
-        this.#report([write], { status: 'indeterminate', reason: 'quorum', detail });
+        this.#report([write], { status: 'indeterminate', reason: 'quorum', detail, cause: 'conflict' });
         continue;
       }
       this.counters.ok++;
-      const { state, context, result } = write.effect;
-      const outcome = { status: 'ok', context, acknowledged, hinted, result } as const;
-      const siblings = siblingsLeft(write.operation, state as Uint8Array);
-      this.#out.finish(write, siblings === undefined ? outcome : { ...outcome, siblings });
+      const { context, result } = write.effect;
+      this.#out.finish(write, { status: 'ok', context, acknowledged, hinted, result });
     }
   }
 

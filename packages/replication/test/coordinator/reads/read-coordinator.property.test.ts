@@ -5,8 +5,8 @@
  */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { NO_STREAM, ReadCoordinator } from '../../../src/compat/read-coordinator.ts';
-import type { ReadEffects } from '../../../src/effects.ts';
+import { NO_STREAM, SingleReads } from './single-reads.ts';
+import type { ReadEffects } from './single-reads.ts';
 import type { Message, NodeId, ReadOutcome } from '../../../src/wire/messages.ts';
 import { ADDRESS, FakeReach, fetchReply, HEADER, QUORUM } from '../fixtures.ts';
 import { BOTH, DAMAGED, DELETED, mergeEncoded, NEW, OLD, SIBLING } from '../records.ts';
@@ -46,7 +46,7 @@ const setups: fc.Arbitrary<Setup> = fc
 
 class World implements ReadEffects {
   readonly reach = new FakeReach();
-  readonly coordinator: ReadCoordinator;
+  readonly coordinator: SingleReads;
   readonly setup: Setup;
   readonly outcomes: ReadOutcome[] = [];
   readonly asked: NodeId[] = [];
@@ -63,7 +63,7 @@ class World implements ReadEffects {
   constructor(setup: Setup) {
     this.setup = setup;
     for (const node of setup.away) if (node !== setup.self) this.reach.away.add(node);
-    this.coordinator = new ReadCoordinator({ self: setup.self, reach: this.reach, out: this });
+    this.coordinator = new SingleReads({ self: setup.self, reach: this.reach, out: this });
     const { r, pr, mode, self, repair } = setup;
     const consistency = { ...QUORUM, r, pr, mode };
     const base = { stream: 1, header: HEADER, consistency, address: ADDRESS, row: ROW, fallbacks: NODES.slice(3) };

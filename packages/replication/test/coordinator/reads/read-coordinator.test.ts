@@ -1,6 +1,6 @@
 /** The goldens beside this file are the specification of a read; each test tells one story and compares. */
 import { describe, expect, test } from 'vitest';
-import { ReadCoordinator } from '../../../src/compat/read-coordinator.ts';
+import { SingleReads } from './single-reads.ts';
 import type { Message, NodeId, ReadOutcome } from '../../../src/wire/messages.ts';
 import { decodeRecordContext } from '../../../src/records/record-codec.ts';
 import { ADDRESS, FakeReach, fetchReply, HEADER, QUORUM } from '../fixtures.ts';
@@ -249,7 +249,7 @@ test('sinks that answer within the call are served: entries reused, each outcome
     };
     coordinator.start({ ...base, repair: stream % 2 === 0, done }, 0);
   };
-  const coordinator = new ReadCoordinator({
+  const coordinator = new SingleReads({
     self: 'A',
     reach: new FakeReach(),
     out: { send, wakeAt: () => {} },
@@ -277,7 +277,7 @@ describe('the memory that answers take', () => {
   function scene(readBytesMax: number) {
     const outcomes = new Map<number, ReadOutcome>();
     const sent = new Set<number>();
-    const coordinator = new ReadCoordinator({
+    const coordinator = new SingleReads({
       self: 'A',
       reach: new FakeReach(),
       options: { readBytesMax },

@@ -1,6 +1,6 @@
 /** Drives a read coordinator by hand and writes down, in words, what it is told (`>`) and what it wants done. */
-import { ReadCoordinator, type ReadRequest } from '../../../src/compat/read-coordinator.ts';
-import type { ReadEffects } from '../../../src/effects.ts';
+import { SingleReads, type ReadRequest } from './single-reads.ts';
+import type { ReadEffects } from './single-reads.ts';
 import type { Consistency, FetchReplyMessage, Message, NodeId, ReadOutcome } from '../../../src/wire/messages.ts';
 import type { CoordinatorOptions } from '../../../src/options.ts';
 import { ADDRESS, FakeReach, fetchReply, HEADER, QUORUM } from '../fixtures.ts';
@@ -8,7 +8,7 @@ import { nameOf } from '../records.ts';
 
 export class ReadScene implements ReadEffects {
   readonly reach = new FakeReach();
-  readonly coordinator: ReadCoordinator;
+  readonly coordinator: SingleReads;
   readonly #self: NodeId;
   readonly #lines: string[];
   now = 0;
@@ -16,7 +16,7 @@ export class ReadScene implements ReadEffects {
   constructor(title: string, self: NodeId = 'A', options: CoordinatorOptions = {}) {
     this.#lines = [`# ${title}`, ''];
     this.#self = self;
-    this.coordinator = new ReadCoordinator({ self, reach: this.reach, out: this, options });
+    this.coordinator = new SingleReads({ self, reach: this.reach, out: this, options });
   }
 
   get transcript(): string {

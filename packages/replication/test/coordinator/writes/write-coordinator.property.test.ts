@@ -5,8 +5,8 @@
  */
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { WriteCoordinator } from '../../../src/compat/write-coordinator.ts';
-import type { CoordinateRequest, WriteEffects } from '../../../src/effects.ts';
+import { SingleWrites } from './single-writes.ts';
+import type { CoordinateRequest, WriteEffects } from './single-writes.ts';
 import type { Consistency, Message, NodeId, ReplicateMessage, WriteOutcome } from '../../../src/wire/messages.ts';
 import { ADDRESS, FakeReach, fetchReply, HEADER, QUORUM, replicateReply } from '../fixtures.ts';
 
@@ -26,7 +26,7 @@ interface Setup {
 
 class World implements WriteEffects {
   readonly reach = new FakeReach();
-  readonly coordinator: WriteCoordinator;
+  readonly coordinator: SingleWrites;
   readonly self: NodeId;
   readonly row: readonly NodeId[];
   readonly outcomes: WriteOutcome[] = [];
@@ -45,7 +45,7 @@ class World implements WriteEffects {
   localRefused = false;
   wake = Infinity;
   #wire: { readonly to: NodeId; readonly message: Message }[] = [];
-  #replies: { readonly from: NodeId; readonly message: Parameters<WriteCoordinator['receive']>[1] }[] = [];
+  #replies: { readonly from: NodeId; readonly message: Parameters<SingleWrites['receive']>[1] }[] = [];
 
   constructor(setup: Setup) {
     this.setup = setup;
@@ -53,7 +53,7 @@ class World implements WriteEffects {
     this.fallbacks = NODES.slice(setup.n, setup.n + setup.fallbacks);
     this.self = [...this.row, ...this.fallbacks][setup.selfIndex % (setup.n + setup.fallbacks)] as NodeId;
     for (const index of setup.away) if (NODES[index] !== this.self) this.reach.away.add(NODES[index] as NodeId);
-    this.coordinator = new WriteCoordinator({ self: this.self, reach: this.reach, out: this });
+    this.coordinator = new SingleWrites({ self: this.self, reach: this.reach, out: this });
   }
 
   start(): void {

@@ -1,6 +1,6 @@
 /** The goldens beside this file are the specification of a write; each test tells one story and compares. */
 import { describe, expect, test } from 'vitest';
-import { WriteCoordinator } from '../../../src/compat/write-coordinator.ts';
+import { SingleWrites } from './single-writes.ts';
 import type { WriteOutcome } from '../../../src/wire/messages.ts';
 import { ADDRESS, FakeReach, fetchReply, HEADER, QUORUM, replicateReply } from '../fixtures.ts';
 import { DAMAGED, NEW } from '../records.ts';
@@ -302,7 +302,7 @@ test('sinks that answer within the call are served: entries reused, each outcome
     };
     coordinator.start({ ...base, preRead: stream % 2 === 0, done }, 0);
   };
-  const coordinator: WriteCoordinator = new WriteCoordinator({
+  const coordinator: SingleWrites = new SingleWrites({
     self: 'A',
     reach,
     out: {
@@ -406,7 +406,7 @@ test('a damaged record is never handed to the write that asked for contexts', ()
 
 test('answered writes await silent owners within a bound in bytes: beyond it the owner gets its hint at once', () => {
   const hints: number[] = [];
-  const coordinator: WriteCoordinator = new WriteCoordinator({
+  const coordinator: SingleWrites = new SingleWrites({
     self: 'A',
     reach: new FakeReach(),
     options: { awaitingBytesMax: 250 },

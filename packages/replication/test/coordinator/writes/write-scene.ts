@@ -1,6 +1,6 @@
 /** Drives a write coordinator by hand and writes down, in words, what it is told (`>`) and what it wants done. */
-import { WriteCoordinator, type WriteRequest } from '../../../src/compat/write-coordinator.ts';
-import type { CoordinateRequest, WriteEffects } from '../../../src/effects.ts';
+import { SingleWrites, type WriteRequest } from './single-writes.ts';
+import type { CoordinateRequest, WriteEffects } from './single-writes.ts';
 import type { Consistency, Message, NodeId, WriteOutcome } from '../../../src/wire/messages.ts';
 import type { CoordinatorOptions } from '../../../src/options.ts';
 import { ADDRESS, FakeReach, fetchReply, HEADER, QUORUM, replicateReply } from '../fixtures.ts';
@@ -9,13 +9,13 @@ const STATE = new TextEncoder().encode('state');
 
 export class WriteScene implements WriteEffects {
   readonly reach = new FakeReach();
-  readonly coordinator: WriteCoordinator;
+  readonly coordinator: SingleWrites;
   readonly #lines: string[];
   now = 0;
 
   constructor(title: string, self: NodeId = 'A', options: CoordinatorOptions = {}) {
     this.#lines = [`# ${title}`, ''];
-    this.coordinator = new WriteCoordinator({ self, reach: this.reach, out: this, options });
+    this.coordinator = new SingleWrites({ self, reach: this.reach, out: this, options });
   }
 
   get transcript(): string {

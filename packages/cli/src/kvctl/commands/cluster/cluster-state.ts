@@ -43,18 +43,18 @@ export interface ClusterState {
   readonly change?: {
     readonly state: 'staged' | 'moving' | 'paused';
     readonly members: readonly Pick<MemberOfRing, 'id' | 'weight' | 'zone'>[];
-    /** The names of the members before the change. Older versions do not report them. */
-    readonly before?: readonly string[];
+    /** The names of the members before the change. */
+    readonly before: readonly string[];
     /** Copies of slots that have not reached their new owners yet; absent while the change is staged. */
     readonly left?: number;
     readonly moving?: number;
     /** 0: no limit. */
     readonly mibPerSecond: number;
     readonly waitsFor: readonly string[];
-    /** The members that the asked node cannot reach. Older versions do not report them. */
-    readonly silent?: readonly string[];
-    /** The silent members that are new and have asked to join a moment ago. Older versions do not report them. */
-    readonly starting?: readonly string[];
+    /** The members that the asked node cannot reach. */
+    readonly silent: readonly string[];
+    /** The silent members that are new and have asked to join a moment ago. */
+    readonly starting: readonly string[];
     /** The progress of each data centre that joins or leaves as a whole. */
     readonly datacenters?: Readonly<Record<string, keyof typeof STANDINGS>>;
   };

@@ -81,12 +81,12 @@ interface Plan {
   readonly copies: number;
   readonly keys: number;
   readonly bytes: number;
-  /** Copies that each key should have. Older versions report none of these three fields. */
-  readonly replicas?: number;
+  /** Copies that each key should have. */
+  readonly replicas: number;
   /** Slots that would have two copies in one zone. */
-  readonly slotsSharingZone?: number;
+  readonly slotsSharingZone: number;
   /** 0: no limit. */
-  readonly mibPerSecond?: number;
+  readonly mibPerSecond: number;
   readonly consistent?: readonly VoterChange[];
   readonly members: readonly {
     readonly id: string;
@@ -215,7 +215,7 @@ export function describe(state: ClusterState): readonly string[] {
 function describeChange(members: readonly MemberOfRing[], change: ClusterState['change']): readonly string[] {
   if (change === undefined) return ['no change is under way'];
   const wanted = new Map(change.members.map((member) => [member.id, member]));
-  const known = new Set(change.before ?? members.map(({ id }) => id));
+  const known = new Set(change.before);
   const words = [
     ...change.members.filter(({ id }) => !known.has(id)).map(({ id }) => `${id} joins`),
     ...members.flatMap(({ id, weight, zone }) => {
@@ -240,8 +240,8 @@ function describeChange(members: readonly MemberOfRing[], change: ClusterState['
     `${how}: ${what}`,
     ...whole,
     `  ${change.left ?? 0} copies of slots are still to move${pace}${waits}`,
-    ...(change.silent ?? [])
-      .filter((id) => change.starting?.includes(id) !== true)
+    ...change.silent
+      .filter((id) => !change.starting.includes(id))
       .map((id) => {
         const first = isReplacement(id) ? `kvctl cluster abort, so that ${leavers.join(', ')} can stay, then ` : '';
         return `  start ${id} again; if it is gone for good: ${first}kvctl cluster lost ${id}`;
@@ -313,7 +313,7 @@ function timeOf({ copies, bytes, members, mibPerSecond = 0, consistent = [] }: P
   return [`that takes about ${roughly(fetchMs)}, if each node fetches ${rate} MiB a second`];
 }
 
-function dangersOf({ members, replicas = 0, slotsSharingZone = 0 }: Plan): readonly string[] {
+function dangersOf({ members, replicas, slotsSharingZone }: Plan): readonly string[] {
   const copies = Math.round(members.reduce((sum, { planned }) => sum + planned, 0) / SLOTS);
   const few = `each key would have ${copies} ${copies === 1 ? 'copy' : 'copies'} and not ${replicas}: there are too few members for more`;
   const near = `${percentOfSlots(slotsSharingZone)} of the slots would have two copies in one zone, which can fail together`;

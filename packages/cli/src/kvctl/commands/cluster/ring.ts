@@ -35,9 +35,7 @@ export async function slotRunsOf(
   // Loaded here, so that the other commands start without it.
   const { clusterIdOf } = await import('@kvd/node/internal');
   const names = new Map(members.map(({ id }) => [clusterIdOf(id), id]));
-  // An older node lacks the first command. The second shows the ring unless the database has shards.
-  const reply = await connection.command('KVD.CLUSTER', 'RING').catch(() => connection.command('CLUSTER', 'SHARDS'));
-  return parseShards(reply, names);
+  return parseShards(await connection.command('KVD.CLUSTER', 'RING'), names);
 }
 
 export function sharesOf(runs: readonly SlotRun[], ids: readonly string[]): readonly Share[] {

@@ -2,7 +2,7 @@
 import { CliError } from '../../../errors.ts';
 import { EXIT_CODES } from '../../../exit-codes.ts';
 import { suggestOrList } from '../../../suggest.ts';
-import { type ConnectionTarget, isLoginRefused } from '../../connection.ts';
+import type { ConnectionTarget } from '../../connection.ts';
 import { majoritiesAtRisk } from '../../consistent.ts';
 import { type CommandContext, print } from '../../context.ts';
 import { MemberConnections, membersOf } from '../../member-connections.ts';
@@ -14,7 +14,6 @@ import { type ClusterState, movingShardsLine } from './cluster-state.ts';
 
 /** A member that is slow to answer is a reason to wait. */
 const MEMBER_TIMEOUT_MS = 3000;
-const SAME_LOGIN = '; with nodes before 0.3.0, use a --user and --cacert that work for all members';
 
 export interface StopFacts {
   /** The member to stop, and the other cores of its node. */
@@ -119,8 +118,7 @@ export function reasonsToWait(facts: StopFacts): readonly string[] {
 function faultsOf({ stopping, others, views, stats, nowMs }: StopFacts): readonly string[] {
   const ofOthers = others.flatMap(({ id }) => {
     const view = views.get(id) ?? [];
-    if (view instanceof CliError)
-      return [`${id} does not answer: ${view.message}${isLoginRefused(view) ? SAME_LOGIN : ''}`];
+    if (view instanceof CliError) return [`${id} does not answer: ${view.message}`];
     const own = view.find(({ isSelf }) => isSelf);
     const health = own?.health ?? 'UNKNOWN';
     const unreached = view.filter(

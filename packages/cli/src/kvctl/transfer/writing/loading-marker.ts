@@ -1,7 +1,7 @@
 /** While a large key is written in chunks, a marker key says that it is incomplete. The marker's value is that key. */
 import { LOADING_PREFIX, loadingMarkerOf } from '@kvd/node/internal';
 import { shown } from '../../../byte-text.ts';
-import { MARKER_PREFIX, oldMarkerOf } from '../../compat/old-loading-marker.ts';
+import { MARKER_PREFIX, oldMarkerOf } from '../old-formats/old-loading-marker.ts';
 import { printable } from '../../../output.ts';
 import { ErrorReply } from '../../wire.ts';
 import type { Channel } from '../channel.ts';

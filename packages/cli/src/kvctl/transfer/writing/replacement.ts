@@ -16,8 +16,7 @@ const RESTORED_AT_ONCE = { elements: 16_000, bytes: 8 * 2 ** 20 } as const;
 /** Each batch renews the lifetime of the staged key, so that of a killed run expires. */
 const STAGED_FOR_MS = 120_000;
 const NEEDS_SPACE = 'The old value was kept, because replacing so large a key needs space for both values';
-const NOT_STAGED =
-  'The old value was kept. If a member is older than 0.5.0, finish the upgrade; or delete the key, and run it again';
+const NOT_STAGED = 'The old value was kept. Delete the key, and run it again';
 const HALF_RENAMED =
   'ERR a node failed while it was replaced, and the database is full, so it ends with its old value or its new one; raise the size limit, and run it again';
 const STAGED_KEY_LOST = 'ERR its new value was flushed or has expired before it was complete; run it again';

@@ -6,7 +6,7 @@ import { cappedExpiry, type Element, type KeyData } from '../key-data.ts';
 import { VALUE_BYTES_MAX } from './large-strings.ts';
 
 const NOT_AT_ONCE =
-  'ERR its siblings cannot be written at once, so the old value was kept; allow KVD.PUT and finish any upgrade to 0.5.0, or delete the key, and run it again';
+  'ERR its siblings cannot be written at once, so the old value was kept; allow KVD.PUT, or delete the key, and run it again';
 
 /** A consistent database refuses all commands on siblings. */
 export async function holdsSiblings(channel: Channel, key: Buffer): Promise<boolean> {
@@ -26,7 +26,7 @@ export async function writeSiblings(channel: Channel, data: KeyData, mustKeep: b
     if (!(reply instanceof ErrorReply)) return reply === 1;
     if (reply.message.includes(' exceeds max-value')) throw reply;
   }
-  // The user may not run the command, a member is older than 0.5.0, or the siblings are too large for one write.
+  // The user may not run the command, or the siblings are too large for one write.
   const latest = siblings.at(-1) as Element;
   const isSet = await channel.send(['SET', key, latest.value, ...lifetimeOf(latest), 'NX']);
   if (isSet === null && !mustKeep) throw new ErrorReply(NOT_AT_ONCE);

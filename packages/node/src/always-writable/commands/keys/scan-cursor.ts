@@ -11,7 +11,6 @@
 import type { Buffer } from 'node:buffer';
 import { murmur3 } from '@kvd/replication';
 import type { ScanPlace } from '../../quorum/reads/scan-reader.ts';
-import { readOldCursor } from './compat/old-scan-cursor.ts';
 
 /** The number of possible marks in a slot. */
 const MARKS = 2 ** 39;
@@ -31,8 +30,7 @@ export function readCursor(word: Buffer): ScanCursor | undefined {
   const text = word.toString('latin1', 0, CURSOR_DIGITS_MAX + 1);
   if (!/^\d{1,20}$/.test(text)) return undefined;
   const number = Number(text);
-  if (Number.isSafeInteger(number)) return { slot: Math.floor(number / MARKS), mark: number % MARKS };
-  return readOldCursor(BigInt(text));
+  return Number.isSafeInteger(number) ? { slot: Math.floor(number / MARKS), mark: number % MARKS } : undefined;
 }
 
 /** Returns '0' when the scan is complete. */

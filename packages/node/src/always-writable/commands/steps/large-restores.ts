@@ -24,7 +24,7 @@ import { type Call, derivedCall, type Handler } from '../../../database/database
 import { withKeyPinned } from '../../../database/eviction/cache-use.ts';
 import { replyOfError } from '../../../database/reply-errors.ts';
 import { type ErrorReply, errorIn, isOverLimit, tooMuch } from '../../../resources/error-reply.ts';
-import { isOldPayload } from '../../replica/compat/old-dump-payloads.ts';
+import { isOldPayload } from '../../replica/old-formats/old-dump-payloads.ts';
 import { fitsEngine } from '../../replica/records/known-address.ts';
 import { MARK_BYTES } from '../../replica/store/list-positions.ts';
 import { checked, storedElements } from '../../replica/store/restored-values.ts';

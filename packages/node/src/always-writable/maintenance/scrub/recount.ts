@@ -15,7 +15,7 @@ import { Buffer } from 'node:buffer';
 import { type Cursor, WriteBatch } from '@kvd/lsm';
 import { FAMILY, LOCAL_SLOT, localKey, SLOT_MAX, slotPrefix } from '@kvd/replication';
 import { clearSlot, recountSlot } from '../../replica/records/slot-recount.ts';
-import { adoptLeaves, countRecords, nextSlotInUse } from '../compat/format-1-counts.ts';
+import { adoptLeaves, countRecords, nextSlotInUse } from '../old-formats/format-1-counts.ts';
 import { BackgroundJob } from '../../../resources/background.ts';
 import type { JobDependencies } from '../../replica/dependencies.ts';
 

@@ -9,6 +9,7 @@
 import {
   type Answer,
   buildsOnHeld,
+  type ConflictRule,
   type Consistency,
   type ConsultMessage,
   type ConsultReplyMessage,
@@ -16,14 +17,14 @@ import {
   type HeldThere,
   holdsState,
   isBehind,
-  type Millis,
   mergeAnswers,
+  type Millis,
   type ReadOutcome,
-  type ReadRequest,
   RemoteWrites,
   type RemoteWritesDependencies,
   type RequestHeader,
   slotOfAddress,
+  type VersionVector,
   type WaitingHere,
   type WriteOperation,
   type WriteOutcome,
@@ -80,9 +81,15 @@ export interface WriteAcross {
   readonly operation: WriteOperation;
 }
 
-export type ReadAcross = Pick<ReadRequest, 'header' | 'consistency' | 'address' | 'rule' | 'done'> & {
-  readonly includes: ReadRequest['includes'];
-};
+export interface ReadAcross {
+  readonly header: RequestHeader;
+  readonly consistency: Consistency;
+  readonly address: Uint8Array;
+  readonly rule?: ConflictRule;
+  /** The read answers only with a record that has seen all of it. */
+  readonly includes: VersionVector | undefined;
+  readonly done: (outcome: ReadOutcome) => void;
+}
 
 export class AcrossDatacenters {
   readonly writes: RemoteWrites;

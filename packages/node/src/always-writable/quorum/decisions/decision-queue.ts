@@ -32,7 +32,7 @@ import { TAKES_LONG } from '../../../resources/request-budget.ts';
 import type { PrivateRun, Rejection } from '../../replica/decisions/private-run.ts';
 import { LeaseUsedUp } from '../../replica/dot-issuer.ts';
 import type { LongRun } from '../../replica/long-writes/long-run.ts';
-import { detailOfError, reasonOfError, reasonOfRefusal } from '../../replica/replica-contract.ts';
+import { refusalOfError, reasonOfRefusal } from '../../replica/replica-contract.ts';
 import { PLACE_BYTES } from '../../replica/records/known-address.ts';
 import { addsData } from '../../requests/command-classes.ts';
 import { failed, type Refusal, STOPPING } from '../../requests/refusals.ts';
@@ -241,7 +241,7 @@ export class DecisionQueue implements DeciderListener {
       if (!isFirst) return 'later';
       if (error === TAKES_LONG) this.#startLong(line, queued);
       else if (error instanceof LeaseUsedUp) replica.dots.leaseMore(this.#park(line));
-      else return this.#answer(queued, failed(reasonOfError(error), detailOfError(error)));
+      else return this.#answer(queued, refusalOfError(error));
       return 'later';
     }
     if ('result' in ran || 'rejected' in ran) {
@@ -251,7 +251,7 @@ export class DecisionQueue implements DeciderListener {
     }
     replica.undone(write);
     if (!isFirst) return 'later';
-    if ('refused' in ran) return this.#answer(queued, failed(ran.refused, ran.detail));
+    if ('refused' in ran) return this.#answer(queued, ran.refused);
     (ran as Extract<typeof ran, { isToRunAgain: true }>).diskWait.whenLoaded(this.#park(line));
     return 'later';
   }
@@ -272,7 +272,7 @@ export class DecisionQueue implements DeciderListener {
     if (!repeated && earlier === 'unknown' && this.#isBelievable(chain.head.time)) return LATE;
     if (received.origin.isAbandoned?.(operation)) return ABANDONED;
     const stale = this.#deps.replica.commands.refusalAfterWait(write, batch.header.ringEpoch);
-    return stale && failed(stale.refused, stale.detail);
+    return stale?.refused;
   }
 
   /** The stored context of the key, which includes that of the request's first run. */
@@ -323,7 +323,7 @@ export class DecisionQueue implements DeciderListener {
     try {
       changes = run.changes();
     } catch (error) {
-      return this.#abort(line, running, failed(reasonOfError(error), detailOfError(error)));
+      return this.#abort(line, running, refusalOfError(error));
     }
     line.running = running;
     const durability = localDurability(first.batch.consistency);

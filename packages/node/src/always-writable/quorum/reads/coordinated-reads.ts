@@ -10,8 +10,8 @@ import type { OperationResult, RequestHeader, WriteOutcome } from '@kvd/replicat
 import { type PreRead, PreReads, type WriteBatchRequest } from '@kvd/replication/internal';
 import { STREAM_WRITE } from '../../../cluster/driver/stream-ids.ts';
 import type { NotRun } from '../../replica/commands/command-runner.ts';
-import { buildLongReply, detailOfError, reasonOfError } from '../../replica/replica-contract.ts';
-import { failed, PASSED_OVER } from '../../requests/refusals.ts';
+import { buildLongReply, refusalOfError } from '../../replica/replica-contract.ts';
+import { PASSED_OVER } from '../../requests/refusals.ts';
 import type { Planned, Received } from '../../requests/stages.ts';
 import { type PathDependencies, PlannedBatches } from '../planned-batches.ts';
 
@@ -146,13 +146,10 @@ export class CoordinatedReads {
     }
     if ('refused' in ran) {
       replica.summaries.endWait(read.address);
-      this.#answer(read, failed(ran.refused, ran.detail));
+      this.#answer(read, ran.refused);
     } else if ('unfinished' in ran)
       buildLongReply(scheduler, ran.unfinished, (value, error) =>
-        this.#answer(
-          read,
-          value ? answerOf(ran.context, { applied: false, value }) : failed(reasonOfError(error), detailOfError(error)),
-        ),
+        this.#answer(read, value ? answerOf(ran.context, { applied: false, value }) : refusalOfError(error)),
       );
     else {
       if (now() >= terms.deadline) this.#answer(read, TOO_LATE);

@@ -3,7 +3,7 @@
  * The batches of one event share a commit, but each keeps its own tally. The replica may call back synchronously, so
  * reports go through the event queue.
  */
-import { type Durability, type FailureReason, hintTargetOf } from '@kvd/replication';
+import { type Durability, type Failure, hintTargetOf } from '@kvd/replication';
 import { localDurability, type WriteBatches, type WriteBatchRequest } from '@kvd/replication/internal';
 import type { Refusal } from '../../requests/refusals.ts';
 import type { PlannedWrite, Received, RunningBatch, RunningWrite, WriteMessages } from '../../requests/stages.ts';
@@ -83,7 +83,7 @@ class LocalBatch implements RunningBatch {
     for (let i = 0; i < planned.length; i++) {
       const write = planned[i] as PlannedWrite;
       const refusal = refusalOf(write.received);
-      if (refusal !== undefined) batches.refused(stream, write, refusal.reason, refusal.detail);
+      if (refusal !== undefined) batches.refused(stream, write, refusal);
     }
     const writes = batches.awaitingReplica(stream);
     if (writes === undefined) return [];
@@ -106,9 +106,9 @@ class LocalBatch implements RunningBatch {
     return this.#context.refusalOf(write);
   }
 
-  refused(write: RunningWrite, reason: FailureReason, detail: string): void {
+  refused(write: RunningWrite, failure: Failure): void {
     this.#size--;
-    this.#context.run(() => this.#context.batches.refused(this.request.stream, write, reason, detail));
+    this.#context.run(() => this.#context.batches.refused(this.request.stream, write, failure));
   }
 
   postponed(writes: readonly RunningWrite[]): void {

@@ -13,6 +13,7 @@ import {
   decodeRecordContext,
   encodeBundle,
   encodeResults,
+  type FailureCause,
   type FailureReason,
   type HybridTime,
   itemsOf,
@@ -37,7 +38,7 @@ import {
   WORK_BYTES_MAX,
 } from '../../../resources/request-budget.ts';
 import { areRepeatable, isOfPipeline } from '../../requests/internal-operations.ts';
-import { NOT_IN_SYNC } from '../../requests/refusals.ts';
+import { failed, NOT_IN_SYNC, type Refusal } from '../../requests/refusals.ts';
 import { type Effect, hintTargets, isStrict, type Planned, requestIdOf } from '../../requests/stages.ts';
 import type { ReceivedRun } from '../../retries/receipts.ts';
 import type { ReplicaDependencies } from '../dependencies.ts';
@@ -47,10 +48,11 @@ import { logBundle } from '../long-writes/unapplied-bundles.ts';
 import { isCurrent } from '../records/known-address.ts';
 import { recentBytes } from '../records/old-values.ts';
 import type { RecordStore } from '../records/record-store.ts';
-import { detailOfError, isKeepAliveDue, reasonOfError, type UnfinishedCommands } from '../replica-contract.ts';
+import { isKeepAliveDue, refusalOfError, type UnfinishedCommands } from '../replica-contract.ts';
 import { ReplicatedStore } from '../store/replicated-store.ts';
 import { changedSince, STILL_COMPARING, StillCounting } from '../transactions/transaction-limits.ts';
 import type { Changed, TransactionDependencies } from '../transactions/working-set.ts';
+import { causeOfError } from '../../../database/failure-causes.ts';
 
 /**
  * The most records that a group of pipelined writes may change. The group runs in one turn of the event loop and blocks
@@ -62,29 +64,32 @@ const PIPELINED_PASSED_MAX = 5000;
 /** The work that they may do together: some milliseconds. */
 const PIPELINED_WORK_BYTES_MAX = 32 * 1024 * 1024;
 
-export interface Refusal {
-  readonly refused: FailureReason;
-  readonly detail: string;
+/** A request that the replica has not run, and will not. */
+export interface Declined {
+  readonly refused: Refusal;
 }
 
-const refusal = (refused: FailureReason, detail: string): Refusal => ({ refused, detail });
-const FLUSHED = refusal('outdated', 'the database was emptied while the write was on its way; try again');
-const CORRUPTED = refusal('outdated', 'the key was found corrupt while the request was in flight; try again');
-const MOVED = refusal('outdated', 'the slot has other owners now; try again');
-const REBUILDING = refusal(
+export function declined(reason: FailureReason, detail: string, cause?: FailureCause): Declined {
+  return { refused: failed(reason, detail, cause) };
+}
+
+const FLUSHED = declined('outdated', 'the database was emptied while the write was on its way; try again');
+const CORRUPTED = declined('outdated', 'the key was found corrupt while the request was in flight; try again');
+const MOVED = declined('outdated', 'the slot has other owners now; try again');
+const REBUILDING = declined(
   'filling',
   'the coordinator is rebuilding its replica, and has not heard from an owner that is in sync',
 );
-const UNDECLARED = refusal('outdated', 'the script keeps using new keys that it has not declared; pass them in KEYS');
-const BEHIND = refusal('outdated', 'others have written to the collection meanwhile; try again');
-export const UNCOMPARED: Refusal = refusal('filling', NOT_IN_SYNC.detail);
-const OUTRUN = refusal('outdated', 'others may have written to the key while the request waited here; try again');
+const UNDECLARED = declined('outdated', 'the script keeps using new keys that it has not declared; pass them in KEYS');
+const BEHIND = declined('outdated', 'others have written to the collection meanwhile; try again');
+export const UNCOMPARED: Declined = declined('filling', NOT_IN_SYNC.detail);
+const OUTRUN = declined('outdated', 'others may have written to the key while the request waited here; try again');
 
 /** Commands that have no results yet, or never will. */
 export type NotRun =
   | { readonly isToRunAgain: true; readonly diskWait: DiskWait }
   | { readonly unfinished: UnfinishedCommands; readonly context: Buffer }
-  | Refusal;
+  | Declined;
 
 interface CommandsRun {
   readonly result: OperationResult;
@@ -102,12 +107,9 @@ export interface LoggedEffect extends Effect {
 }
 
 /** The write may have been given to another coordinator too, and others may have built on it there. It is sent again. */
-export const LATE: Ran = {
-  refused: 'late',
-  detail: 'another node has written to the slot since the write was sent; try again',
-};
+export const LATE: Ran = declined('late', 'another node has written to the slot since the write was sent; try again');
 
-const CONFLICTED: Ran = { refused: 'unclear', detail: WHY_OVERTAKEN };
+const CONFLICTED: Ran = declined('unclear', WHY_OVERTAKEN, 'conflict');
 
 export class CommandRunner {
   readonly #deps: ReplicaDependencies;
@@ -132,7 +134,7 @@ export class CommandRunner {
       this.observeSeen(request, this.#scratch);
       return this.run(request, request.operation as CommandsOperation, this.#scratch);
     } catch (error) {
-      return { refused: reasonOfError(error), detail: detailOfError(error) };
+      return { refused: refusalOfError(error) };
     } finally {
       if (this.#scratch.count > 0) {
         this.#deps.dots.unsaved(request.slot);
@@ -289,7 +291,7 @@ export class CommandRunner {
       }
       if (error === STILL_COMPARING) return UNCOMPARED;
       if (error instanceof Refused && error !== TAKES_LONG)
-        return { refused: error.isUnclear ? 'unclear' : 'rejected', detail: error.message };
+        return declined(error.isUnclear ? 'unclear' : 'rejected', error.message, causeOfError(error));
       throw error;
     }
     if (transaction.fate !== undefined) transaction.fate.isKept = true;
@@ -304,13 +306,13 @@ export class CommandRunner {
   }
 
   /** For a request that has waited here since the ring of `epoch`: the local copy may no longer be a sufficient base. */
-  refusalAfterWait({ slot, operation, freshness }: Planned, epoch: number): Refusal | undefined {
+  refusalAfterWait({ slot, operation, freshness }: Planned, epoch: number): Declined | undefined {
     const mayLack =
       (freshness === 'current' && this.#store.events.isApart(slot)) || this.#deps.placement.isOutdated(slot, epoch);
     return mayLack && buildsOnHeld(operation) ? OUTRUN : undefined;
   }
 
-  refusalOf(write: Planned): Refusal | undefined {
+  refusalOf(write: Planned): Declined | undefined {
     const [{ generations, copies, placement }, { slot }] = [this.#deps, write];
     const isCommands = write.operation.type === 'commands';
     // After corruption, a sorted set would seem to have fewer members than it has.
@@ -321,7 +323,7 @@ export class CommandRunner {
     }
     const closer = this.#deps.closers[databaseOfAddress(write.address)];
     if (closer !== undefined && !(write.operation.type === 'commands' && write.operation.isReadOnly))
-      return refusal('outdated', `${whyClosed(closer)}; try again`);
+      return declined('outdated', `${whyClosed(closer)}; try again`);
     // Lost data would look deleted, and the delete would spread to the nodes that still have it.
     if (copies.isMissing(slot) && write.freshness !== 'incomplete' && write.freshness !== 'rebuilding')
       return CORRUPTED;

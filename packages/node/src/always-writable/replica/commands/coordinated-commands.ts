@@ -28,7 +28,7 @@ import type { OpenReads } from '../../../database/executor/open-reads.ts';
 import { isShipped } from '../../../database/scripts/shipping.ts';
 import { RunCounts } from '../../../stats/run-counts.ts';
 import { RESULT_BYTES, resultOfMessage } from '../../requests/internal-operations.ts';
-import { isOldPayload, restoreOld } from '../compat/old-dump-payloads.ts';
+import { isOldPayload, restoreOld } from '../old-formats/old-dump-payloads.ts';
 import type { OpenRead, UnfinishedCommands } from '../replica-contract.ts';
 import type { ReplicatedStore } from '../store/replicated-store.ts';
 import { changedSince } from '../transactions/transaction-limits.ts';

@@ -10,11 +10,12 @@ import { databaseOfAddress, decodeAddress, type SequenceOperation, type SingleOp
 import { addsData } from '../../requests/command-classes.ts';
 import type { Effect, Planned } from '../../requests/stages.ts';
 import { STILL_COMPARING, StillCounting } from '../transactions/transaction-limits.ts';
-import { type CommandRunner, type NotRun, UNCOMPARED } from '../commands/command-runner.ts';
+import { declined, type CommandRunner, type NotRun, UNCOMPARED } from '../commands/command-runner.ts';
 import type { ReplicaDependencies } from '../dependencies.ts';
 import type { LongRun } from '../long-writes/long-run.ts';
 import type { Changed, SharedRecords } from '../transactions/working-set.ts';
 import type { OwnChanges } from './open-intents.ts';
+import { causeOfError } from '../../../database/failure-causes.ts';
 
 /** Takes the changes of a slot's tenure. It is never committed: the intent saves them. */
 const SCRATCH = new WriteBatch();
@@ -74,7 +75,7 @@ export class PrivateRun {
     const { key } = decodeAddress(address);
     const cache = this.#deps.caches[databaseOfAddress(address)];
     const full = cache?.refusal();
-    if (full !== undefined && addsData(operation)) return { refused: 'rejected', detail: full };
+    if (full !== undefined && addsData(operation)) return declined('rejected', full);
     cache?.noteUse(key);
     const transaction = this.#commands.transactionOf(request, SCRATCH, this.#shared.nowMs, this.#shared);
     try {
@@ -90,7 +91,7 @@ export class PrivateRun {
       if (error instanceof StillCounting || error instanceof ColdRead)
         return { isToRunAgain: true, diskWait: transaction.diskWait };
       if (error === STILL_COMPARING) return UNCOMPARED;
-      if (error instanceof TooMuch) return { refused: 'rejected', detail: error.message };
+      if (error instanceof TooMuch) return declined('rejected', error.message, causeOfError(error));
       if (error instanceof Refused) return { rejected: error.message };
       throw error;
     }

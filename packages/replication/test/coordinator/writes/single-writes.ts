@@ -1,22 +1,79 @@
-/** Coordinates client writes one at a time: an adapter over write-batches.ts, in which each write is a batch of one. */
-import type { CoordinateRequest, Millis, Reachability, WriteEffects } from '../effects.ts';
+/** Drives `WriteBatches` with batches of one write, so that a test or a transcript follows a single request. */
+import type { Millis, Reachability, Sender, Wakeups } from '../../../src/effects.ts';
 import type {
   Consistency,
+  Durability,
   FailureReason,
   FetchReplyMessage,
   NodeId,
   OperationResult,
   ReplicateReplyMessage,
   RequestHeader,
+  RequestId,
   Sending,
   WriteOperation,
   WriteOutcome,
-} from '../wire/messages.ts';
-import type { CoordinatorOptions } from '../options.ts';
-import type { WriteCounters } from '../coordinator/counters.ts';
-import { type BatchedWrite, MADE, type PreRead, NOT_RUN, type WriteEffect } from '../coordinator/writes/write-batch.ts';
-import { WriteBatches } from '../coordinator/writes/write-batches.ts';
-import { localDurability } from '../coordinator/writes/write-plan.ts';
+} from '../../../src/wire/messages.ts';
+import type { CoordinatorOptions } from '../../../src/options.ts';
+import type { WriteCounters } from '../../../src/coordinator/counters.ts';
+import {
+  type BatchedWrite,
+  MADE,
+  type PreRead,
+  NOT_RUN,
+  type WriteEffect,
+} from '../../../src/coordinator/writes/write-batch.ts';
+import { WriteBatches } from '../../../src/coordinator/writes/write-batches.ts';
+import { localDurability } from '../../../src/coordinator/writes/write-plan.ts';
+
+export interface CoordinateRequest {
+  /** The id of the client's request. A request that has already run is not run again, if the operation can tell. */
+  readonly requestId: RequestId;
+  readonly address: Uint8Array;
+  readonly operation: WriteOperation;
+  readonly sending?: Sending | undefined;
+  /** Others may be writing the record without this node. */
+  readonly isApart?: boolean;
+  /** Writes of the slot that the coordinator runs and has not answered, this one among them: any of them may be run elsewhere, too. */
+  readonly unanswered?: number | undefined;
+  /** What a client is told of the record must be held by W owners: a condition that does not hold is spread like a write. */
+  readonly strict?: boolean;
+  /** The commands read more than the records in `seen`, so those must not know more of the key than this node does. */
+  readonly isWhole?: boolean;
+  /** Other nodes may hold parts of the collection that are not here. Having no parts here does not make it empty. */
+  readonly isPartial?: boolean;
+  /**
+   * The coordinator's copy lacked data when the request began, and other nodes supplied it. If the copy has begun to
+   * lack data only since then, the request is refused.
+   */
+  readonly isLacking?: boolean;
+  /**
+   * Gets the addresses of all keys that the commands have touched: at their end, and earlier if there are many. If it
+   * returns false, their run is discarded.
+   */
+  readonly acceptsKeys?: ((addresses: readonly Uint8Array[], isUnfinished?: boolean) => boolean) | undefined;
+  /** Records read from other replicas, to be merged in before the write is applied. */
+  readonly seen: readonly Uint8Array[];
+  readonly durability: Durability;
+  /**
+   * At this time the client is told that the outcome is unknown, and may write again. A write that still waits at the
+   * replica is then dropped.
+   */
+  readonly deadline: Millis;
+  /** Owners that are known to be out of reach: keep a hint for each in the same batch. */
+  readonly hintFor: readonly NodeId[];
+}
+
+export interface WriteEffects extends Sender, Wakeups {
+  /**
+   * Read the local record, run the operation on it, store. The driver answers with `coordinator.merged` (as soon as the state
+   * is in the memtable: may be called within this call) and then `coordinator.stored` (once durable as asked); or, when there
+   * was nothing to write, with `coordinator.unchanged`.
+   */
+  coordinate(stream: number, request: CoordinateRequest): void;
+  /** Keep a durable hint for `target` here: it has not acknowledged. */
+  keepHint(target: NodeId, address: Uint8Array, record: Uint8Array): void;
+}
 
 export interface WriteRequest {
   /** Not 0, and not in use: the driver must not give one again while replies to its earlier use may still come. */
@@ -57,7 +114,7 @@ export interface WriteRequest {
   readonly done: (outcome: WriteOutcome) => void;
 }
 
-export interface WriteCoordinatorDependencies {
+export interface SingleWritesDependencies {
   readonly self: NodeId;
   readonly options?: CoordinatorOptions;
   readonly reach: Reachability;
@@ -73,11 +130,11 @@ interface LoneWrite extends BatchedWrite {
   request: WriteRequest;
 }
 
-export class WriteCoordinator {
+export class SingleWrites {
   readonly counters: WriteCounters;
   readonly #batches: WriteBatches<LoneWrite>;
 
-  constructor({ self, options, reach, out, reroute }: WriteCoordinatorDependencies) {
+  constructor({ self, options, reach, out, reroute }: SingleWritesDependencies) {
     this.#batches = new WriteBatches<LoneWrite>({
       self,
       options,
@@ -88,8 +145,7 @@ export class WriteCoordinator {
         keepHint: (target, address, record) => out.keepHint(target, address, record),
         coordinate: ({ stream, writes }, hintFor, deadline) =>
           out.coordinate(stream, coordinateRequest(writes[0] as LoneWrite, hintFor, deadline)),
-        finish: ({ request: { done, stream } }, outcome) =>
-          done === undefined ? out.finish?.(stream, outcome) : done(outcome),
+        finish: ({ request }, outcome) => request.done(outcome),
       },
       nextStream: () => {
         throw new RangeError('a batch of one write is never split');
@@ -148,7 +204,7 @@ export class WriteCoordinator {
   coordinateFailed(stream: number, reason: FailureReason, detail: string, now: Millis): void {
     const write = this.#batches.awaitingReplica(stream)?.[0];
     if (write === undefined) this.stored(stream, new Error(detail), now);
-    else this.#batches.refused(stream, write, reason, detail);
+    else this.#batches.refused(stream, write, { reason, detail });
   }
 
   /** The local copy is as durable as asked, or never will be. */

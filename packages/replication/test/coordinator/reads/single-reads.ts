@@ -1,14 +1,16 @@
-/** Coordinates client reads one at a time: an adapter over read-batches.ts, in which each read is a batch of one. */
-import type { Millis, Reachability, ReadEffects } from '../effects.ts';
-import type { ConflictRule } from '../keyspaces/settings.ts';
-import type { FetchReplyMessage, NodeId, ReadOutcome, ReplicateReplyMessage } from '../wire/messages.ts';
-import type { CoordinatorOptions } from '../options.ts';
-import type { VersionVector } from '../clocks/version-vector.ts';
-import type { ReadCounters } from '../coordinator/counters.ts';
-import { ReadBatches } from '../coordinator/reads/read-batches.ts';
-import type { BatchedRead, ReadBatchRequest } from '../coordinator/reads/read-entry.ts';
+/** Drives `ReadBatches` with batches of one read, so that a test or a transcript follows a single request. */
+import type { Millis, Reachability, Sender, Wakeups } from '../../../src/effects.ts';
+import type { ConflictRule } from '../../../src/keyspaces/settings.ts';
+import type { FetchReplyMessage, NodeId, ReadOutcome, ReplicateReplyMessage } from '../../../src/wire/messages.ts';
+import type { CoordinatorOptions } from '../../../src/options.ts';
+import type { VersionVector } from '../../../src/clocks/version-vector.ts';
+import type { ReadCounters } from '../../../src/coordinator/counters.ts';
+import { ReadBatches } from '../../../src/coordinator/reads/read-batches.ts';
+import type { BatchedRead, ReadBatchRequest } from '../../../src/coordinator/reads/read-entry.ts';
 
-export { isBehind, NO_STREAM } from '../coordinator/reads/read-batches.ts';
+export { NO_STREAM } from '../../../src/coordinator/reads/read-batches.ts';
+
+export type ReadEffects = Sender & Wakeups;
 
 export interface ReadRequest extends Omit<ReadBatchRequest, 'includes' | 'reads'> {
   readonly address: Uint8Array;
@@ -25,7 +27,7 @@ export interface ReadRequest extends Omit<ReadBatchRequest, 'includes' | 'reads'
   readonly done: (outcome: ReadOutcome) => void;
 }
 
-export interface ReadCoordinatorDependencies {
+export interface SingleReadsDependencies {
   readonly self: NodeId;
   readonly options?: CoordinatorOptions;
   readonly reach: Reachability;
@@ -36,11 +38,11 @@ interface LoneRead extends BatchedRead {
   readonly request: ReadRequest;
 }
 
-export class ReadCoordinator {
+export class SingleReads {
   readonly counters: ReadCounters;
   readonly #batches: ReadBatches<LoneRead>;
 
-  constructor({ self, options, reach, out }: ReadCoordinatorDependencies) {
+  constructor({ self, options, reach, out }: SingleReadsDependencies) {
     this.#batches = new ReadBatches<LoneRead>({
       self,
       options,
@@ -48,8 +50,7 @@ export class ReadCoordinator {
       out: {
         send: (to, message) => out.send(to, message),
         wakeAt: (at) => out.wakeAt(at),
-        finish: ({ request: { done, stream } }, outcome) =>
-          done === undefined ? out.finish?.(stream, outcome) : done(outcome),
+        finish: ({ request }, outcome) => request.done(outcome),
       },
       nextStream: () => {
         throw new RangeError('a batch of one read is never split');
