@@ -2,7 +2,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { startCluster } from '../benchmarks/work/cluster.ts';
 import { ReadPath } from '../packages/lsm/src/reads/read-path.ts';
-import { Changes } from '../packages/node/src/consistent/pages/changes.ts';
+import { Changes } from '../packages/node/src/consistent/pages/page-changes.ts';
 import { connectIn } from './inline-client.ts';
 import { SeedRandom } from './simulation/world/random.ts';
 

@@ -1,7 +1,7 @@
 /** One shard beside the most: the CPU time of idle nodes, and the time until all keys are writable after a failure. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SHARDS_MAX } from '@kvd/ring/internal';
-import { shardOfKey } from '../../packages/node/src/cluster/keyspaces/database-layout.ts';
+import { shardOfKey } from '../../packages/node/src/cluster/databases/database-layout.ts';
 import type { Service } from '../shared/processes.ts';
 import { table } from '../shared/report.ts';
 import { median } from '../shared/results.ts';

@@ -78,7 +78,7 @@ export const DATACENTER_MUTANTS: readonly TestMutant[] = [
   {
     name: 'former-home-not-merged',
     bug: 'DC: a new home decides without the last decisions of the former one',
-    edits: [{ file: 'packages/node/src/cluster/deciders.ts', find: ', ...former]);', replace: ']);' }],
+    edits: [{ file: 'packages/node/src/cluster/decider-sets.ts', find: ', ...former]);', replace: ']);' }],
     test: 'test/simulation/scenarios/cluster/home.medium.test.ts',
     only: 'there and back',
   },

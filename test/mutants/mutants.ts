@@ -235,12 +235,12 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'B18: a member that has not heard of a flush is taken for one that has, and what was emptied comes back from it',
     edits: [
       {
-        file: 'packages/node/src/cluster/keyspaces/flush.ts',
+        file: 'packages/node/src/cluster/databases/flush.ts',
         find: "      else if (missing.length > 0) done({ status: 'failed', detail: notAllAnswer(missing) });\n",
         replace: '',
       },
       {
-        file: 'packages/node/src/cluster/keyspaces/flush.ts',
+        file: 'packages/node/src/cluster/databases/flush.ts',
         find: '  if (missing.length === 0) return',
         replace: '  if (missing.length >= 0) return',
       },

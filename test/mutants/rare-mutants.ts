@@ -112,7 +112,7 @@ export const RARE_MUTANTS: readonly TestMutant[] = [
     edits: [
       {
         file: 'packages/node/src/always-writable/maintenance/scrub/corruption-repair.ts',
-        find: '    if (!this.#isMending && !this.#nextRepair.isDue) this.#nextRepair.after(delayMs);\n',
+        find: '    if (!this.#isRepairing && !this.#nextRepair.isDue) this.#nextRepair.after(delayMs);\n',
         replace: '    if (delayMs >= 0) return;\n',
       },
     ],

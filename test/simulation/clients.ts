@@ -2,7 +2,7 @@
  * Clients. Each is one connection's worth of a program: it enters a node at the command table, waits for the reply, its own timeout
  * or the end of the connection, and goes on with its next operation when that is due, at that node or another.
  */
-import { resolveFor } from '../../packages/node/src/clients/queued-commands.ts';
+import { resolveFor } from '../../packages/node/src/clients/command-intake.ts';
 import { run } from '../../packages/node/src/commands/dispatch.ts';
 import type { NodeServices } from '../../packages/node/src/database/database.ts';
 import { ClientRegistry } from '../../packages/node/src/sessions/client-registry.ts';

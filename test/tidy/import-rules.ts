@@ -79,6 +79,7 @@ export function checkArrows(sources: readonly SourceFile[]): string[] {
 const LAYERS = [
   'runtime',
   'settings',
+  'key-formats',
   'resources',
   'peers',
   'stats',

@@ -7,7 +7,7 @@
  */
 import { BlobCollector, type Collection, type Goal } from './blob/collector.ts';
 import { DoubtedTables } from './checks/doubted-tables.ts';
-import { rangesOf } from './checks/table-damage.ts';
+import { rangesOf } from './checks/table-corruption.ts';
 import { runChecked } from './compaction/checked-run.ts';
 import { type Job, type JobResult, outputsOf, type WritingJob } from './compaction/job.ts';
 import { type ExpectedCounts, expectedOf } from './compaction/job-check.ts';

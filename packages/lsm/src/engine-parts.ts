@@ -132,10 +132,10 @@ async function openLocked(locked: Locked): Promise<EngineParts> {
   const blocks = new BlockCache(options.blockCacheSizeBytes);
   const counters = createReadCounters();
   const rewrites = new Rewrites();
-  const onFilterDamaged = (number: number) => rewrites.add(number);
+  const onCorruptFilter = (number: number) => rewrites.add(number);
   const latency = new ReadLatency(dependencies.timers);
   const loader = new PageLoader({ fileSystem, directory, counters, latency });
-  const cache = { fileSystem, directory, counters, latency, loader, blockCache: blocks, onFilterDamaged };
+  const cache = { fileSystem, directory, counters, latency, loader, blockCache: blocks, onCorruptFilter };
   const openTablesMax = Math.min(options.openTablesMax, openTableShares(fileSystem).cache);
   const tables = new TableCache(cache, openTablesMax, options.openTablesSizeBytes);
   const open: OpenTableOf = (table) => tables.get(table);

@@ -35,9 +35,9 @@ export {
   PAGE_MAX,
 } from './backup/load-format.ts';
 export { FORMAT_FILE, parseFormat } from './cluster/directory/directory-format.ts';
-export { shardsOf } from './cluster/keyspaces/database-layout.ts';
-export { LOADING_PREFIX, loadingMarkerOf } from './cluster/keyspaces/loading-markers.ts';
-export { isStagedKey, stagedKeyOf } from './cluster/keyspaces/staged-keys.ts';
+export { layoutOf } from './cluster/databases/database-layout.ts';
+export { LOADING_PREFIX, loadingMarkerOf } from './key-formats/loading-markers.ts';
+export { isStagedKey, stagedKeyOf } from './key-formats/staged-keys.ts';
 export { clusterIdOf } from './commands/cluster/cluster-id.ts';
 export type { MachineReport } from './commands/cluster/machine-report.ts';
 export {

@@ -25,7 +25,7 @@ import {
 import { dialledHost, whoIsThere } from './cluster/member-addresses.ts';
 import { readHealth } from './cluster/replicas/rebuild-progress.ts';
 import { announcePort } from './commands/cluster/cluster-ports.ts';
-import { takeSettings } from './commands/server/config.ts';
+import { takeSettings } from './commands/server/config-command.ts';
 import { keysHere } from './commands/server/info.ts';
 import type { NodeServices } from './database/database.ts';
 import type { NodeStats } from './database/node-stats.ts';
@@ -42,7 +42,7 @@ import {
   waitWhile,
 } from './lifecycle/node-context.ts';
 import type { NodeParts } from './lifecycle/node-parts.ts';
-import { nodeStats } from './lifecycle/node-stats.ts';
+import { nodeStats } from './lifecycle/collect-stats.ts';
 import {
   DISK_RETRY_MS,
   isDiskFull,

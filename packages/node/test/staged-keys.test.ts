@@ -1,7 +1,7 @@
 import { slotOf } from '@kvd/ring';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { isStagedKey, stagedKeyOf } from '../src/cluster/keyspaces/staged-keys.ts';
+import { isStagedKey, stagedKeyOf } from '../src/key-formats/staged-keys.ts';
 
 test('a staged key is in the slot of its target, whatever braces that has', async () => {
   const names = fc.array(fc.constantFrom('{', '}', 'a', '\0', 'b'.repeat(127)), { maxLength: 8 });

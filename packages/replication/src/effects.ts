@@ -23,7 +23,7 @@ export interface Wakeups {
 export interface Reachability {
   reachable(node: NodeId): boolean;
   /** Whether the node says that its copies lack data. Reads ask such a node last. Absent: no node does. */
-  isFilling?(node: NodeId): boolean;
+  isKnownToRebuild?(node: NodeId): boolean;
   /** Whether the node answers much more slowly than the others. Only a quorum waits for it. Absent: no node does. */
   isSlow?(node: NodeId): boolean;
   /** Measured values for the waits that CoordinatorOptions leaves unset: `hedgeAfterMs`, and the other two. */

@@ -1,5 +1,5 @@
 /** The clients of a consistent database and their history. Seeds, scenarios and the test with real processes share it. */
-import { shardOfKey } from '../../../packages/node/src/cluster/keyspaces/database-layout.ts';
+import { shardOfKey } from '../../../packages/node/src/cluster/databases/database-layout.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { checkQueue, type QueueHistory } from '../models/exact-queue.ts';
 import { type Access, checkSerializable, checkValues, type Transaction } from '../models/list-append.ts';

@@ -2,7 +2,7 @@
  * FLUSHDB and FLUSHALL, as clients were told of them (I24): what was written before a flush that succeeded is never found again, what was
  * acknowledged after it stays, and one that was refused has dropped nothing.
  */
-import type { FlushOutcome } from '../../../packages/node/src/cluster/keyspaces/flush.ts';
+import type { FlushOutcome } from '../../../packages/node/src/cluster/databases/flush.ts';
 import type { WriteRecord } from './history.ts';
 import { examined } from '../observers/examined.ts';
 import { InvariantViolation } from '../invariant.ts';

@@ -4,7 +4,7 @@
  */
 import { databaseOfAddress, decodeAddress, encodeAddress, generationOfAddress } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
-import { onlySlotOf } from '../../../packages/node/src/cluster/keyspaces/database-layout.ts';
+import { onlySlotOf } from '../../../packages/node/src/cluster/databases/database-layout.ts';
 
 export function keyName(database: number, key: Uint8Array): string {
   const text = Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1');

@@ -7,7 +7,7 @@ import {
 } from '../../../packages/node/src/always-writable/replica/collections/element-cache.ts';
 import { OrderCache } from '../../../packages/node/src/always-writable/replica/collections/order-cache.ts';
 import { SCORED, scoreOf } from '../../../packages/node/src/always-writable/replica/collections/score-index.ts';
-import { orderOfScore } from '../../../packages/node/src/cluster/keyspaces/score-order.ts';
+import { orderOfScore } from '../../../packages/node/src/key-formats/score-order.ts';
 import { elementValue, removedIn } from '../../../packages/node/src/always-writable/replica/collections/visibility.ts';
 import { RecordKeeper } from '../../../packages/node/src/always-writable/replica/records/record-keeper.ts';
 import { InvariantViolation } from '../invariant.ts';

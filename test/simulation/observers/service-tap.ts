@@ -28,7 +28,7 @@ import { AlwaysWritableDatabase } from '../../../packages/node/src/always-writab
 import { entryOf } from '../../../packages/node/src/always-writable/commands/key-requests.ts';
 import type { RequestOptions } from '../../../packages/node/src/always-writable/requests/request.ts';
 import { fitted } from '../../../packages/node/src/cluster/keyspaces/consistency.ts';
-import type { FlushOutcome } from '../../../packages/node/src/cluster/keyspaces/flush.ts';
+import type { FlushOutcome } from '../../../packages/node/src/cluster/databases/flush.ts';
 import type { NodeServices } from '../../../packages/node/src/database/database.ts';
 import { idOfRequest } from '../../../packages/replication/src/crdt/delta.ts';
 import type { ClientsWorld } from '../clients.ts';

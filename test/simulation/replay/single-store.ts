@@ -1,5 +1,5 @@
 /** The reference of the serial replay: one store without shards, locks or a log, which runs one request at a time. */
-import { NO_HISTORY } from '../../../packages/node/src/cluster/keyspaces/history-settings.ts';
+import { NO_HISTORY } from '../../../packages/node/src/cluster/databases/history-settings.ts';
 import { CommandsAtLeader } from '../../../packages/node/src/consistent/commands/leader-commands.ts';
 import { splitAddress } from '../../../packages/node/src/consistent/pages/addresses.ts';
 import { RecordCache } from '../../../packages/node/src/consistent/pages/record-cache.ts';

@@ -13,7 +13,7 @@ import type { NodeProcess, NodeProcessEvents } from './supervisor.ts';
 /** `kvd.ts` when this runs from sources, `kvd.js` when it runs from dist. */
 const program = fileURLToPath(new URL(`../bin/kvd${extname(import.meta.url)}`, import.meta.url));
 
-type Refusal = Extract<NodeMessage, { readonly kvd: 'refused' }>;
+type StartRefusal = Extract<NodeMessage, { readonly kvd: 'refused' }>;
 
 /** The events of a core, in addition to those of every node. */
 interface CoreEvents extends NodeProcessEvents {
@@ -86,7 +86,7 @@ function withoutSettings(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
 }
 
 function watch(child: ChildProcess, events: CoreEvents): void {
-  let refusal: Refusal | undefined;
+  let refusal: StartRefusal | undefined;
   let spawnError: string | undefined;
   for (const input of [child.stdout, child.stderr]) {
     if (input !== null) createInterface({ input }).on('line', (line) => events.output(line));
@@ -115,7 +115,7 @@ function watch(child: ChildProcess, events: CoreEvents): void {
  */
 const ADVICE = 'give --nodes, --cores, --zones, --host and --port as when this cluster was made, or another --data';
 
-function reasonOf(refusal: Refusal | undefined): string | undefined {
+function reasonOf(refusal: StartRefusal | undefined): string | undefined {
   if (refusal?.advice === undefined) return refusal?.message;
   const what = refusal.message.slice(0, -refusal.advice.length);
   return what.replace(/ --(host|port|peer-port) /g, ' $1 ') + ADVICE;

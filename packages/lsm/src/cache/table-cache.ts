@@ -34,7 +34,7 @@ export interface TableCacheDependencies {
   readonly loader?: PageLoader;
   readonly blockCache?: BlockCache;
   /** Called with the number of a table whose filter cannot be read. */
-  readonly onFilterDamaged?: (tableNumber: number) => void;
+  readonly onCorruptFilter?: (tableNumber: number) => void;
 }
 
 class OpenTable extends CacheNode {
@@ -133,7 +133,7 @@ export class TableCache {
 
   #openTable(identity: TableIdentity): TableReader {
     const { number, globalSequence = 0 } = identity;
-    const { blockCache, onFilterDamaged } = this.#dependencies;
+    const { blockCache, onCorruptFilter } = this.#dependencies;
     const table = new OpenTable(number);
     try {
       const reader = TableReader.openSync({
@@ -141,7 +141,7 @@ export class TableCache {
         globalSequence,
         ...(blockCache === undefined ? {} : { blockCache }),
         onOpen: () => table.reader && this.#opened(table),
-        ...(onFilterDamaged === undefined ? {} : { onFilterDamaged: () => onFilterDamaged(number) }),
+        ...(onCorruptFilter === undefined ? {} : { onCorruptFilter: () => onCorruptFilter(number) }),
       });
       table.reader = reader;
       table.weight = reader.memoryBytes;

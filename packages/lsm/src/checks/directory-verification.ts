@@ -21,7 +21,7 @@ import { fileNameOf, isBlobFile, type TableMeta } from '../version/version.ts';
 import { checkBatch } from '../wal/log-check.ts';
 import { RECORD_BATCH } from '../wal/log-format.ts';
 import { readLogs } from '../wal/log-history.ts';
-import { lossesInSlices } from './table-damage.ts';
+import { lossesInSlices } from './table-corruption.ts';
 
 export interface DirectoryVerifyOptions {
   /** Told after each part of each table. */

@@ -6,11 +6,11 @@ import { LsmError } from '../errors.ts';
 import { numberOfFile } from '../file-system/file-names.ts';
 import { isLostForGood } from '../file-system/io-error.ts';
 import type { TimerHandle } from '../runtime/timers.ts';
-import { checkVersion, lossesOf, type TableDamageDependencies } from './table-damage.ts';
+import { checkVersion, lossesOf, type TableCorruptionDependencies } from './table-corruption.ts';
 
 const LOOK_AGAIN_MS = 10_000;
 
-export interface DoubtedTablesDependencies extends TableDamageDependencies {
+export interface DoubtedTablesDependencies extends TableCorruptionDependencies {
   /** Called for each damaged place. */
   readonly found: (error: LsmError) => void;
 }

@@ -16,7 +16,7 @@ import { TolerantIterator, WithoutLostValues } from '../salvage/tolerant-iterato
 import { createReadCounters } from '../sstable/read-counters.ts';
 import { TableReader } from '../sstable/table-reader.ts';
 import type { TableMeta, Version } from '../version/version.ts';
-import { checkVersion, fileOf, lossesInSlices, rangesOf } from './table-damage.ts';
+import { checkVersion, fileOf, lossesInSlices, rangesOf } from './table-corruption.ts';
 
 const ENTRIES_PER_SLICE = 1024;
 

@@ -20,7 +20,7 @@ import { readManifest } from '../version/manifest.ts';
 import type { LogState } from '../version/version-edit.ts';
 import { fileNameOf, isBlobFile, type TableMeta } from '../version/version.ts';
 import { logInSlices } from '../wal/log-check.ts';
-import { lossesInSlices } from './table-damage.ts';
+import { lossesInSlices } from './table-corruption.ts';
 
 export interface VerifyOptions {
   /**

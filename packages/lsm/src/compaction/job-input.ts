@@ -37,7 +37,7 @@ export interface JobInput {
 /** Throws LSM_CORRUPTION, LSM_IO, LSM_INCOMPATIBLE_FORMAT of a table that cannot be opened. */
 export function openInput(job: WritingJob, fileSystem: FileSystem): JobInput {
   if (job.type === 'flush') return openMemtable(job);
-  return job.mends ? openDamaged(job, fileSystem) : openTables(job, fileSystem);
+  return job.mends ? openCorrupt(job, fileSystem) : openTables(job, fileSystem);
 }
 
 function openMemtable(job: FlushJob): JobInput {
@@ -95,7 +95,7 @@ function openTables(job: CompactJob, fileSystem: FileSystem): JobInput {
 }
 
 /** One damaged table. Where not even its index can be read, there is nothing left of it. */
-function openDamaged(job: CompactJob, fileSystem: FileSystem): JobInput {
+function openCorrupt(job: CompactJob, fileSystem: FileSystem): JobInput {
   const { fileNumber, sizeBytes, salt } = job.runs.flat()[0] as TableInput;
   const counters = createReadCounters();
   const path = `${job.directory}/${tableFileName(fileNumber)}`;

@@ -17,7 +17,7 @@
 import { Buffer } from 'node:buffer';
 import { LsmError } from '../errors.ts';
 import { numberOfFile, tableFileName } from '../file-system/file-names.ts';
-import { PROPERTY_DAMAGE } from '../sstable/properties.ts';
+import { PROPERTY_CORRUPTION } from '../sstable/properties.ts';
 import type { VersionEdit } from '../version/version-edit.ts';
 import type { TableMeta, Version } from '../version/version.ts';
 import { isSpanWithin, type KeySpan, spanOf, spansOverlap } from './key-span.ts';
@@ -57,8 +57,8 @@ export class Quarantine {
     for (const { number, corruption } of version.blobs)
       if (corruption !== undefined) this.blobs.set(number, corruption);
     for (const { number, properties } of version.tables()) {
-      const damage = properties.get(PROPERTY_DAMAGE);
-      if (damage !== undefined) this.#tables.set(number, decodeDamage(damage, tableFileName(number)));
+      const damage = properties.get(PROPERTY_CORRUPTION);
+      if (damage !== undefined) this.#tables.set(number, decodeCorruption(damage, tableFileName(number)));
     }
   }
 
@@ -74,8 +74,8 @@ export class Quarantine {
     if (this.#isRecorded) return undefined;
     const changed = version.levels.flatMap((tables, level) =>
       tables
-        .filter((table) => this.has(table) !== table.properties.has(PROPERTY_DAMAGE))
-        .map((table) => ({ level, table: withDamage(table, this.#tables.get(table.number)) })),
+        .filter((table) => this.has(table) !== table.properties.has(PROPERTY_CORRUPTION))
+        .map((table) => ({ level, table: withCorruption(table, this.#tables.get(table.number)) })),
     );
     const blobsAdded = version.blobs
       .filter(({ number, corruption }) => corruption !== this.blobs.get(number))
@@ -166,14 +166,15 @@ export class Quarantine {
   }
 }
 
-function withDamage(table: TableMeta, error: LsmError | undefined): TableMeta {
+function withCorruption(table: TableMeta, error: LsmError | undefined): TableMeta {
   const properties = new Map(table.properties);
-  properties.delete(PROPERTY_DAMAGE);
-  if (error !== undefined) properties.set(PROPERTY_DAMAGE, Buffer.from(`${error.kind ?? 'table'} ${error.message}`));
+  properties.delete(PROPERTY_CORRUPTION);
+  if (error !== undefined)
+    properties.set(PROPERTY_CORRUPTION, Buffer.from(`${error.kind ?? 'table'} ${error.message}`));
   return { ...table, properties };
 }
 
-function decodeDamage(bytes: Buffer, file: string): LsmError {
+function decodeCorruption(bytes: Buffer, file: string): LsmError {
   const [kind = '', ...message] = bytes.toString().split(' ');
   return new LsmError('LSM_CORRUPTION', message.join(' '), { file, kind });
 }

@@ -15,7 +15,7 @@ import { openToRead, withFile } from '../file-system/io-error.ts';
 import type { ArenaPool } from '../memtable/arena-pool.ts';
 import type { Memtable } from '../memtable/memtable.ts';
 import { nextTurn } from '../promises.ts';
-import { PROPERTY_DAMAGE } from '../sstable/properties.ts';
+import { PROPERTY_CORRUPTION } from '../sstable/properties.ts';
 import { decodeCurrent } from '../version/current-file.ts';
 import { assertHasIngestions, EMPTY_STATE, type EngineState, stateOf } from '../version/engine-state.ts';
 import { readManifest } from '../version/manifest.ts';
@@ -169,7 +169,7 @@ async function checkTables(dependencies: RecoveryDependencies, tables: readonly 
       .at(-TABLES_OPENED_MAX) ?? 0;
   for (const [index, table] of tables.entries()) {
     checkSize(dependencies, table);
-    const opens = table.number >= numberMin || table.properties.has(PROPERTY_DAMAGE);
+    const opens = table.number >= numberMin || table.properties.has(PROPERTY_CORRUPTION);
     if (opens) dependencies.open(table);
     if (opens || index % SIZES_PER_TURN === 0) await nextTurn(dependencies.timers);
   }

@@ -6,7 +6,7 @@ import { Buffer } from 'node:buffer';
 import { TRAILER_BYTES } from '../encoding/internal-key.ts';
 import type { InternalIterator } from '../iterator/iterator.ts';
 import { compareKeyRange } from '../encoding/key-order.ts';
-import { type Block, damagedBlock, EntryHeader, restartOf } from './block.ts';
+import { type Block, corruptBlock, EntryHeader, restartOf } from './block.ts';
 import { searchStart } from './key-directory.ts';
 
 /** Below this many bytes, a loop beats a call into the runtime. */
@@ -99,7 +99,7 @@ export class BlockIterator implements InternalIterator {
     const header = this.#header;
     header.decode(block, at);
     if (header.shared + TRAILER_BYTES > this.#keyLength)
-      throw damagedBlock(`entry at ${at} shares more bytes than the previous key has`);
+      throw corruptBlock(`entry at ${at} shares more bytes than the previous key has`);
     this.#at = at;
     this.#setKey(block.bytes, header.keyAt, header.shared, header.unshared + TRAILER_BYTES);
   }

@@ -35,7 +35,7 @@ export class Block extends CacheNode {
     this.bytes = bytes;
     this.restarts = bytes.length < 4 ? 0 : bytes.readUInt32LE(bytes.length - 4);
     this.entriesEnd = bytes.length - 4 - 4 * this.restarts;
-    if (this.restarts === 0 || this.entriesEnd <= 0) throw damagedBlock(`has ${this.restarts} restart points`);
+    if (this.restarts === 0 || this.entriesEnd <= 0) throw corruptBlock(`has ${this.restarts} restart points`);
   }
 
   /** Offset of the entry at a restart point. */
@@ -47,7 +47,7 @@ export class Block extends CacheNode {
   }
 }
 
-export function damagedBlock(what: string): LsmError {
+export function corruptBlock(what: string): LsmError {
   return new LsmError('LSM_CORRUPTION', `block ${what}`, { kind: 'block' });
 }
 
@@ -90,7 +90,7 @@ export class EntryHeader {
     this.valueAt = keyAt + unshared + TRAILER_BYTES;
     this.end = this.valueAt + valueLength;
     if (this.end > block.entriesEnd)
-      throw damagedBlock(`entry before ${keyAt} ends at ${this.end}, past the end of its block`);
+      throw corruptBlock(`entry before ${keyAt} ends at ${this.end}, past the end of its block`);
   }
 }
 

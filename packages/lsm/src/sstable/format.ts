@@ -97,13 +97,13 @@ export function encodeFooter(footer: Footer, hasReferences = false): Buffer {
 
 /** Throws LSM_CORRUPTION, or LSM_INCOMPATIBLE_FORMAT for a table of a newer version. `file` is for the message. */
 export function decodeFooter(bytes: Buffer, file: string): Footer {
-  if (!bytes.subarray(MAGIC_AT).equals(TABLE_MAGIC)) throw damagedFooter(file, 'has no table magic');
+  if (!bytes.subarray(MAGIC_AT).equals(TABLE_MAGIC)) throw corruptFooter(file, 'has no table magic');
   const expected = bytes.readUInt32LE(CHECKSUM_AT);
   const found = crc32(bytes.subarray(0, CHECKSUM_AT));
-  if (found !== expected) throw damagedFooter(file, `has checksum ${found}, expected ${expected}`);
+  if (found !== expected) throw corruptFooter(file, `has checksum ${found}, expected ${expected}`);
   checkCompatible(bytes, file);
   const indexLevels = bytes[44];
-  if (indexLevels !== 1 && indexLevels !== 2) throw damagedFooter(file, `says ${indexLevels} index levels`);
+  if (indexLevels !== 1 && indexLevels !== 2) throw corruptFooter(file, `says ${indexLevels} index levels`);
   return {
     salt: [bytes.readUInt32LE(0), bytes.readUInt32LE(4)],
     index: readHandle(bytes, 8),
@@ -129,7 +129,7 @@ function checkCompatible(bytes: Buffer, file: string): void {
   }
 }
 
-function damagedFooter(file: string, what: string): LsmError {
+function corruptFooter(file: string, what: string): LsmError {
   return new LsmError('LSM_CORRUPTION', `footer of ${file} ${what}`, { file, kind: 'footer' });
 }
 

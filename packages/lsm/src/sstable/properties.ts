@@ -41,7 +41,7 @@ export const PROPERTY_DATA_BYTES = 'kvd.data-bytes';
 /** In the MANIFEST only: entries that were kept for snapshots alone. */
 export const PROPERTY_SUPERSEDED = 'kvd.superseded';
 /** In the MANIFEST only: the table was found damaged, and how (compaction/quarantine.ts). UTF-8: kind, a space, message. */
-export const PROPERTY_DAMAGE = 'kvd.damage';
+export const PROPERTY_CORRUPTION = 'kvd.damage';
 /** Range deletes: sequences of all fragments; only in a table that has some. In the MANIFEST too. */
 export const PROPERTY_RANGE_DELETES = 'kvd.range-deletes';
 /** Handle of their block: offset varint, length varint. */

@@ -14,7 +14,7 @@ import {
 } from '../encoding/internal-key.ts';
 import { compareUserKeys, type Fragment } from '../range-delete/fragment.ts';
 import { compareKeys } from '../encoding/key-order.ts';
-import { type Block, damagedBlock } from './block.ts';
+import { type Block, corruptBlock } from './block.ts';
 import { BlockBuilder } from './block-builder.ts';
 import { BlockIterator } from './block-iterator.ts';
 import { DATA_RESTART_INTERVAL } from './format.ts';
@@ -78,7 +78,7 @@ export function tableBounds(entries: KeyBounds | undefined, fragments: readonly 
 }
 
 function disorder(): LsmError {
-  return damagedBlock('holds range deletes that are out of order');
+  return corruptBlock('holds range deletes that are out of order');
 }
 
 function unknownKind(kind: number): LsmError {

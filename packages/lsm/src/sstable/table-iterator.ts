@@ -6,7 +6,7 @@
  * all tables at each seek, also at those far behind what is sought.
  */
 import type { InternalIterator } from '../iterator/iterator.ts';
-import { type Block, damagedBlock } from './block.ts';
+import { type Block, corruptBlock } from './block.ts';
 import { BlockIterator } from './block-iterator.ts';
 import type { BlockHandle } from './format.ts';
 import type { IndexCursor } from './index-cursor.ts';
@@ -111,7 +111,7 @@ export class TableIterator implements InternalIterator {
     this.#lone = undefined;
     this.#readBlock();
     this.#entries.seekToFirst();
-    if (!this.#entries.key().equals(key)) throw damagedBlock('holds another key than the index says');
+    if (!this.#entries.key().equals(key)) throw corruptBlock('holds another key than the index says');
   }
 
   #run(place: () => void): void {

@@ -28,7 +28,7 @@ import { GlobalSequenceIterator } from '../iterator/global-sequence-iterator.ts'
 import type { InternalIterator } from '../iterator/iterator.ts';
 import type { Lookup } from '../reads/lookup.ts';
 import { FragmentList } from '../range-delete/fragment-list.ts';
-import { Block, damagedBlock, FIND_CONTINUES, FIND_DONE, FIND_ENDED, findInBlock } from './block.ts';
+import { Block, corruptBlock, FIND_CONTINUES, FIND_DONE, FIND_ENDED, findInBlock } from './block.ts';
 import { BlockIterator } from './block-iterator.ts';
 import type { BlockHandle, Footer } from './format.ts';
 import { decodeHandle } from './index-builder.ts';
@@ -48,7 +48,7 @@ export interface TableReaderDependencies extends TableFileDependencies {
   /** Without one, each block is read anew. */
   readonly blockCache?: BlockCache;
   /** Called when the filter cannot be read: all else can, and a rewrite of the table makes a new one. */
-  readonly onFilterDamaged?: () => void;
+  readonly onCorruptFilter?: () => void;
 }
 
 /** What the table says of itself. */
@@ -312,7 +312,7 @@ export class TableReader implements BlockSource {
     try {
       const fragments = decodeRangeDeletes(new Block(this.#file.readBlock(handle)));
       if (countSequences(fragments) === this.properties.rangeDeletes) return new FragmentList(fragments);
-      throw damagedBlock(`holds ${countSequences(fragments)} range deletes, not ${this.properties.rangeDeletes}`);
+      throw corruptBlock(`holds ${countSequences(fragments)} range deletes, not ${this.properties.rangeDeletes}`);
     } catch (error) {
       throw this.#located(error, handle.offset);
     }
@@ -324,7 +324,7 @@ export class TableReader implements BlockSource {
     const probe = unlessLost(() => FilterProbe.open(this.#file.readBlock(handle)));
     if (probe !== undefined) return probe;
     this.#dependencies.counters.filtersDamaged++;
-    this.#dependencies.onFilterDamaged?.();
+    this.#dependencies.onCorruptFilter?.();
     return undefined;
   }
 

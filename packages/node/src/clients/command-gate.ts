@@ -6,7 +6,7 @@ import type { Command } from '@kvd/redis';
 import { isHeldBack } from '../commands/dispatch.ts';
 import * as limits from '../settings/client-limits.ts';
 import type { CommandScheduler, SchedulerContext } from './command-scheduler.ts';
-import { isOnKeys } from './queued-commands.ts';
+import { isOnKeys } from './command-intake.ts';
 
 /** A connection that has waited for admission may start this many commands, so that pipelines still form batches. */
 const ADMITTED_AT_ONCE = 16;

@@ -15,7 +15,7 @@ import { Fifo } from '../runtime/fifo.ts';
 import { isLarge, type Place } from '../sessions/large-requests.ts';
 import { REFUSED_REPLY_BYTES } from '../settings/client-limits.ts';
 import { PostponedCommands } from './postponed-commands.ts';
-import { resolveFor } from './queued-commands.ts';
+import { resolveFor } from './command-intake.ts';
 import { RankOrder } from './rank-order.ts';
 import type { ReplyContext, ReplyQueue } from './reply-queue.ts';
 import { type CommandOwner, measure, RunningCommand } from './running-command.ts';

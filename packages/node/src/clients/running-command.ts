@@ -2,7 +2,7 @@
 import { type Command, errorOf, isArray, type LongReply, type RespProtocol, type RespValue } from '@kvd/redis';
 import { slotOf } from '@kvd/ring';
 import type { ConsistencyOverrides } from '../cluster/keyspaces/consistency.ts';
-import { commonSlot, layoutOf, shardOfKey, shardsOf, slotIn } from '../cluster/keyspaces/database-layout.ts';
+import { commonSlot, layoutOf, shardOfKey, slotIn } from '../cluster/databases/database-layout.ts';
 import { commandChain, commandTable, type Resolved } from '../database/command-table.ts';
 import { isReadOnly, keysOf, onlyKeyOf, takesKeys } from '../database/command-traits.ts';
 import type { CommandSpec, Grouping, NodeServices, PipelinedCall, Stage } from '../database/database.ts';
@@ -135,10 +135,10 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     if (this.order !== 'slot') return;
     this.slot = onlyKey === undefined ? commonSlot(this.services, this.keys) : slotIn(this.services, onlyKey);
     // All commands of a consistent database share one queue, unless the client gives up their order across shards.
-    const shards = this.session.isOrdered === false ? shardsOf(this.services.generation()) : 1;
+    const shards = this.session.isOrdered === false ? layoutOf(this.services.generation()).shards : 1;
     if (shards > 1) this.slot = shardOfKey(onlyKey ?? (this.keys[0] as Buffer), shards);
     const hasRanks = rank !== undefined && this.session.isOrdered === undefined;
-    if (hasRanks && layoutOf(this.services.generation()) === 'spread') this.rank = rank;
+    if (hasRanks && layoutOf(this.services.generation()).name === 'spread') this.rank = rank;
     const queue = this.session.isOrdered ? ONLY_QUEUE : this.slot;
     if (queue !== undefined) this.#addEntry(queue);
     else for (const slot of [...new Set(this.keys.map((key) => slotOf(key)))].reverse()) this.#addEntry(slot);

@@ -4,7 +4,7 @@
  */
 import { encodeReply, failure, RespWriter } from '@kvd/redis';
 import type { RingChanged } from '../cluster/placement.ts';
-import { memberReport } from '../commands/cluster/kvd.ts';
+import { memberReport } from '../commands/cluster/reports.ts';
 import type { NodeServices } from '../database/database.ts';
 import { runDetached } from '../database/scripts/node-commands.ts';
 import { NodeError } from '../errors.ts';

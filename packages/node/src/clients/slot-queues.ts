@@ -6,8 +6,8 @@
  *   slot of {t}   SET {t}a (under way) ◄─ HSET {t}b ◄─ GET {t}a ◄─ MGET {t}a x
  *   slot of x     GET x (under way) ◄────────────────────────────────┘
  *
- * The first command may take those behind it along (always-writable/commands/pipeline.ts). Those have then begun, and are
- * answered in order.
+ * The first command may take those behind it along (always-writable/commands/pipelined-requests.ts). Those have then
+ * begun, and are answered in order.
  */
 import type { Stage } from '../database/database.ts';
 

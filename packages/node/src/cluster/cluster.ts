@@ -24,7 +24,7 @@ import { RingAdmin } from './consensus/ring-admin.ts';
 import { type RingChangeParts, RingChanges } from './consensus/ring-changes.ts';
 import { Driver, type Participant } from './driver/driver.ts';
 import { STREAM_BACKGROUND } from './driver/stream-ids.ts';
-import { ClosedDatabases } from './keyspaces/closed-databases.ts';
+import { ClosedDatabases } from './databases/closed-databases.ts';
 import { OrderedChanges } from './keyspaces/ordered-changes.ts';
 import type { TableChange } from './keyspaces/registry.ts';
 import { KeyspaceSpread, type SpreadDone } from './keyspaces/spread.ts';

@@ -104,9 +104,6 @@ export class MemberStatus {
     return reportsRebuild(this.#membership().member(node)?.health);
   }
 
-  /** The name that `Reachability` has for `isKnownToRebuild`. */
-  readonly isFilling = this.isKnownToRebuild;
-
   /**
    * Whether some node of the data centre may have data: it is reachable, has been heard of, or has not been dialled
    * yet. While this node's own data centre is new, that is certain even if no node there was ever heard: the ring came

@@ -1,7 +1,7 @@
 /** What the parts of a consistent database need from their node. */
 import type { Engine, EngineOptions } from '@kvd/lsm';
 import type { Ring } from '@kvd/ring';
-import type { HistorySettings } from '../cluster/keyspaces/history-settings.ts';
+import type { HistorySettings } from '../cluster/databases/history-settings.ts';
 import type { Caches } from '../database/eviction/cache.ts';
 import type { KeyspaceEvents } from '../messaging/keyspace-events.ts';
 import type { Invalidations } from '../messaging/tracking/invalidations.ts';
@@ -97,7 +97,7 @@ export interface GroupContext extends DatabaseContext {
   readonly forwarderOf: (shard: number) => ShardRoute;
   /** Shards move a few at a time. */
   readonly maySendSnapshot: () => boolean;
-  readonly mayFillReplica: () => boolean;
+  readonly mayRebuildReplica: () => boolean;
   /** False if the message certainly does not arrive. One for this node is delivered after the current event. */
   readonly send: (to: string, body: Body) => boolean;
   /** Asks for `endTurn`. */

@@ -2,7 +2,7 @@
 import type { EngineStats } from '@kvd/lsm';
 import { DATABASES, type Message } from '@kvd/replication';
 import { ByteReader, type MemberId, nodeOf } from '@kvd/replication/internal';
-import { layoutOf, mayHaveBeenConsistent, shardsOf } from '../cluster/keyspaces/database-layout.ts';
+import { layoutOf, mayHaveBeenConsistent } from '../cluster/databases/database-layout.ts';
 import type { KeyspaceRegistry } from '../cluster/keyspaces/registry.ts';
 import type { DatabaseStatus } from '../database/node-stats.ts';
 import { hasCode } from '../errors.ts';
@@ -68,7 +68,7 @@ export class ConsistentDatabases {
   /** Ascending, and without the unused ones. */
   get numbers(): readonly number[] {
     const all = Array.from({ length: DATABASES }, (_, database) => database).filter((each) => !this.#unused.has(each));
-    return all.filter((database) => layoutOf(this.#deps.keyspaces.generationOf(database)) === 'consistent');
+    return all.filter((database) => layoutOf(this.#deps.keyspaces.generationOf(database)).kind === 'consistent');
   }
 
   get statuses(): readonly DatabaseStatus[] {
@@ -89,8 +89,8 @@ export class ConsistentDatabases {
   /** Whether a voter on this node lacks entries that its leader had committed at its last announcement. */
   get isBehind(): boolean {
     return this.groups.some(
-      ({ replica: { member, isFilling }, announcement }) =>
-        member !== undefined && !isFilling && member.log.appliedIndex < (announcement?.index ?? 0),
+      ({ replica: { member, isRebuilding }, announcement }) =>
+        member !== undefined && !isRebuilding && member.log.appliedIndex < (announcement?.index ?? 0),
     );
   }
 
@@ -163,7 +163,7 @@ export class ConsistentDatabases {
     this.#unused.delete(database);
     const log: Log = (level, event, more) => facilities.runtime.log(level, event, { database, ...more });
     this.#close(database, 'TRYAGAIN', `the layout of database ${database} has changed`);
-    if (layoutOf(generation) !== 'consistent') {
+    if (layoutOf(generation).kind !== 'consistent') {
       this.#closing = this.#closing
         .then(() => this.#removeEarlier(database, generation))
         .catch((error: Error) => log('error', 'database-failed', { error: error.message }));
@@ -184,7 +184,7 @@ export class ConsistentDatabases {
       self,
       database,
       generation,
-      shards: shardsOf(generation),
+      shards: layoutOf(generation).shards,
       log,
       shares,
       ledShards: () => this.groups.filter(({ replica }) => replica.member?.steering !== undefined).length,

@@ -9,7 +9,7 @@
  * counts as open while this node's replies fill its memory, so that the leader does not make the next one yet.
  */
 import { nodeOf } from '@kvd/replication/internal';
-import { shardOfKey } from '../cluster/keyspaces/database-layout.ts';
+import { shardOfKey } from '../cluster/databases/database-layout.ts';
 import { SMALL_REQUEST_BYTES } from '../resources/memory-account.ts';
 import { type GroupContext, randomId, TICK_MS } from './context.ts';
 import { type KnownLeader, type Outcome, Pending, type ShardRoute } from './pending.ts';

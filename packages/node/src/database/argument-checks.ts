@@ -11,7 +11,7 @@ import {
   unlessRefused,
   valueTooLarge,
 } from '@kvd/redis';
-import { isConsistent } from '../cluster/keyspaces/database-layout.ts';
+import { isConsistent } from '../cluster/databases/database-layout.ts';
 import { overLimit } from '../resources/error-reply.ts';
 import { memoryPlan } from '../resources/memory-plan.ts';
 import { MANY_ARGUMENTS } from '../settings/client-limits.ts';

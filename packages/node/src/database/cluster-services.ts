@@ -10,11 +10,11 @@ import type { Checkpoints } from '../backup/checkpoints.ts';
 import type { Applicants } from '../cluster/applicants.ts';
 import type { ForcedPlan } from '../cluster/consensus/forced-ring.ts';
 import type { ConsistencyOverrides } from '../cluster/keyspaces/consistency.ts';
-import type { DatabaseLayout } from '../cluster/keyspaces/database-layout.ts';
-import type { ClosedDatabases, Closers } from '../cluster/keyspaces/closed-databases.ts';
+import type { LayoutName } from '../cluster/databases/database-layout.ts';
+import type { ClosedDatabases, Closers } from '../cluster/databases/closed-databases.ts';
 import type { ChangeOutcome } from '../cluster/keyspaces/ordered-changes.ts';
 import type { Protection } from '../cluster/protection.ts';
-import type { FlushOutcome } from '../cluster/keyspaces/flush.ts';
+import type { FlushOutcome } from '../cluster/databases/flush.ts';
 import type { TableChange } from '../cluster/keyspaces/registry.ts';
 import type { KeyspaceSpread } from '../cluster/keyspaces/spread.ts';
 import type { Messaging } from '../messaging/node-messaging.ts';
@@ -117,7 +117,7 @@ export interface ClusterServices extends Pick<Messaging, Messages> {
   flush(
     databases: readonly number[],
     done: (outcome: FlushOutcome) => void,
-    layout?: DatabaseLayout,
+    layout?: LayoutName,
     shards?: number,
   ): void;
 }

@@ -108,7 +108,7 @@ export function commandTable(): CommandTable {
 }
 
 /** The error to reply with instead of running the command. */
-export interface Refusal {
+export interface Unresolved {
   readonly spec: undefined;
   /** '' when there is no such command. */
   readonly name: string;
@@ -118,7 +118,7 @@ export interface Refusal {
 }
 
 /** A command that can be run, or what to say instead. */
-export type Resolved = FoundSpec | Refusal;
+export type Resolved = FoundSpec | Unresolved;
 
 /** Finds the spec, that of the subcommand if there is one, and checks the number of arguments. */
 export function resolve(args: readonly Buffer[]): Resolved {
@@ -152,12 +152,12 @@ function resolveSubcommand(command: FoundSpec, args: readonly Buffer[]): Resolve
   return arityFits(found.spec, args.length) ? found : refusal(found.name, wrongArity(found.name));
 }
 
-function notFound(name: string, args: readonly Buffer[], unknown: RespValue): Refusal {
+function notFound(name: string, args: readonly Buffer[], unknown: RespValue): Unresolved {
   const byDesign = refusedByDesign(args);
   return { ...refusal(name, byDesign ?? unknown), isUnknown: byDesign === undefined };
 }
 
-function refusal(name: string, refusal: RespValue): Refusal {
+function refusal(name: string, refusal: RespValue): Unresolved {
   return { spec: undefined, name, refusal };
 }
 

@@ -3,7 +3,7 @@
  * the replies of COMMAND. The text for people is in docs.json.
  */
 import type { DataCommand, RespValue, Run } from '@kvd/redis';
-import type { DatabasePlace } from '../cluster/keyspaces/database-layout.ts';
+import type { DatabasePlace } from '../cluster/databases/database-layout.ts';
 import type { Waiter } from '../messaging/waiting-clients.ts';
 import type { Rank } from './write-ranks.ts';
 

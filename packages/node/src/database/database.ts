@@ -2,7 +2,7 @@ import type { Command, RespProtocol, RespValue } from '@kvd/redis';
 import type { Durability } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
 import type { ConsistencyOverrides } from '../cluster/keyspaces/consistency.ts';
-import { layoutOf, shardOfKey, shardsOf } from '../cluster/keyspaces/database-layout.ts';
+import { layoutOf, shardOfKey } from '../cluster/databases/database-layout.ts';
 import type { Session } from '../sessions/session.ts';
 import type { WatchedKey } from '../sessions/watched-key.ts';
 import type { ClusterServices } from './cluster-services.ts';
@@ -59,7 +59,9 @@ export interface NodeServices extends ClusterServices {
 }
 
 export function kindOf(services: NodeServices): Database {
-  return layoutOf(services.generation()) === 'consistent' ? services.kinds.consistent : services.kinds.alwaysWritable;
+  return layoutOf(services.generation()).kind === 'consistent'
+    ? services.kinds.consistent
+    : services.kinds.alwaysWritable;
 }
 
 /** The consistent databases that are in use, in ascending order. */
@@ -181,5 +183,5 @@ export interface Shard {
 
 /** Undefined unless the database is consistent and in use. */
 export function shardWithKey(services: NodeServices, key: Uint8Array): Shard | undefined {
-  return kindOf(services).shards[shardOfKey(key, shardsOf(services.generation()))];
+  return kindOf(services).shards[shardOfKey(key, layoutOf(services.generation()).shards)];
 }

@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import { type Consistency, DATABASES, KeyspaceTable, leafBytes, type MemberAddress, murmur3 } from '@kvd/replication';
 import { parseInitialMembers, Ring } from '@kvd/ring';
-import { nextGeneration } from '../cluster/keyspaces/database-layout.ts';
+import { nextGeneration } from '../cluster/databases/database-layout.ts';
 import { placeOf } from '../cluster/applicants.ts';
 import { advertisedAddress, databasesOf, type NodeConfig, replicasOf } from '../settings/config.ts';
 import { NodeError } from '../errors.ts';

@@ -6,7 +6,7 @@ import { KeptFlushes } from '../backup/kept-flushes.ts';
 import { estimateKeys } from '../backup/readers/paged-keys.ts';
 import type { NodeFacilities } from '../consistent/context.ts';
 import type { NodeParts } from './node-parts.ts';
-import { layoutOf } from '../cluster/keyspaces/database-layout.ts';
+import { layoutOf } from '../cluster/databases/database-layout.ts';
 import { mayLackWrites } from '../cluster/replicas/rebuild-progress.ts';
 import { type NodeContext, reportHealth } from './node-context.ts';
 
@@ -33,7 +33,7 @@ export function keepFlushes(node: NodeContext, parts: Parts, onReleased: () => v
     prepared.clear();
     for (let database = 0; database < DATABASES; database++) {
       const generation = keyspaces.generationOf(database);
-      if (table.generationOf(database) === generation || layoutOf(generation) === 'consistent') continue;
+      if (table.generationOf(database) === generation || layoutOf(generation).kind === 'consistent') continue;
       const note = describe(node, parts, database);
       prepared.set(database, note);
       putNote(batch, note);
@@ -95,7 +95,7 @@ function keysOf({ databases, placement, keeper, keyspaces }: Parts, database: nu
   if (!databases.list.includes(database)) return 0;
   const runs = placement.ring.runs().filter(({ row }) => row.includes(placement.self));
   const { keys } = keeper.keysInMemory(database, runs);
-  if (keys === 0 || layoutOf(keyspaces.generationOf(database)) !== 'spread') return keys;
+  if (keys === 0 || layoutOf(keyspaces.generationOf(database)).name !== 'spread') return keys;
   return Math.round((keys * SLOT_COUNT) / runs.reduce((sum, { from, to }) => sum + to - from + 1, 0));
 }
 

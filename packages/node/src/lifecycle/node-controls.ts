@@ -2,8 +2,8 @@
 import { Buffer } from 'node:buffer';
 import { errorOf, NO_ARRAY, type RespValue } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
-import { layoutOf } from '../cluster/keyspaces/database-layout.ts';
-import { historyOf } from '../cluster/keyspaces/history-settings.ts';
+import { layoutOf } from '../cluster/databases/database-layout.ts';
+import { historyOf } from '../cluster/databases/history-settings.ts';
 import { resolve, run } from '../database/command-table.ts';
 import type { NodeServices } from '../database/database.ts';
 import { detachedCall } from '../database/scripts/node-commands.ts';
@@ -24,7 +24,7 @@ export class NodeControls {
   }
 
   isConsistent(database: number): boolean {
-    return layoutOf(this.#services.inDatabase(database).generation()) === 'consistent';
+    return layoutOf(this.#services.inDatabase(database).generation()).kind === 'consistent';
   }
 
   /** Whether requests can go to the member now. */

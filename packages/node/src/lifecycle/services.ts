@@ -10,7 +10,7 @@ import {
   consistencyOver,
   inheritedBy,
 } from '../cluster/keyspaces/consistency.ts';
-import { flush } from '../cluster/keyspaces/flush.ts';
+import { flush } from '../cluster/databases/flush.ts';
 import { ConsistentDatabase } from '../consistent/commands/consistent-database.ts';
 import type { ClusterServices } from '../database/cluster-services.ts';
 import type { NodeServices } from '../database/database.ts';

@@ -9,7 +9,7 @@
  * coordinator and as a leader. The other members' requests then return in portions, and its own clients come once it has
  * time to spare. Members that have just started themselves do not count, so a whole cluster starts without a warm-up.
  */
-import { layoutOf, shardsOf } from '../cluster/keyspaces/database-layout.ts';
+import { layoutOf } from '../cluster/databases/database-layout.ts';
 import type { NodeServices } from '../database/database.ts';
 import type { WarmUpWork } from '../runtime/runtime.ts';
 import { type NodeContext, pause, reportHealth, waitWhile } from './node-context.ts';
@@ -149,8 +149,13 @@ export class WarmUp {
 
   #kindsInUse(): Pick<WarmUpWork, 'isAlwaysWritable' | 'shards'> {
     const { keyspaces, databases, consistent } = this.#parts;
-    const shards = Math.max(0, ...consistent.numbers.map((database) => shardsOf(keyspaces.generationOf(database))));
-    const hasRecords = databases.list.some((database) => layoutOf(keyspaces.generationOf(database)) !== 'consistent');
+    const shards = Math.max(
+      0,
+      ...consistent.numbers.map((database) => layoutOf(keyspaces.generationOf(database)).shards),
+    );
+    const hasRecords = databases.list.some(
+      (database) => layoutOf(keyspaces.generationOf(database)).kind !== 'consistent',
+    );
     return { shards, isAlwaysWritable: hasRecords || shards === 0 };
   }
 

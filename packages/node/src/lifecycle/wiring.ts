@@ -38,10 +38,10 @@ import { ForcedRing } from '../cluster/consensus/forced-ring.ts';
 import { RingVotes } from '../cluster/consensus/ring-votes.ts';
 import { hasWrittenNothing, type LocalState, saveLocalState } from '../cluster/directory/local-state.ts';
 import { Origin } from '../cluster/directory/origin.ts';
-import { followClosers } from '../cluster/keyspaces/closed-databases.ts';
-import { followHistories } from '../cluster/keyspaces/history-settings.ts';
+import { followClosers } from '../cluster/databases/closed-databases.ts';
+import { followHistories } from '../cluster/databases/history-settings.ts';
 import { KeyspaceRegistry } from '../cluster/keyspaces/registry.ts';
-import { currentLimit, transferPace } from '../cluster/keyspaces/transfer-limit.ts';
+import { currentLimit, transferPace } from '../cluster/transfer-limit.ts';
 import { KnownIncarnations } from '../cluster/known-incarnations.ts';
 import { presentAddresses } from '../cluster/member-addresses.ts';
 import { isPlannedMove, Placement } from '../cluster/placement.ts';
@@ -338,7 +338,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   const backlogOfTransfer = (isPlanned: boolean): OwnBacklog =>
     transferPace(keyspaces.table) === 'fast' ? 'blocking' : isPlanned ? 'planned' : 'repair';
   const tableParts = {
-    backlogOfFill: (slots: readonly number[]) =>
+    backlogOfRebuild: (slots: readonly number[]) =>
       backlogOfTransfer(slots.every((slot) => isPlannedMove(placement.ring, slot))),
     ...{ ...storeParts, store: backgroundStore, counting, isUncounted, fileTransfer },
     probe: (name: string) => runtime.probe?.(name),

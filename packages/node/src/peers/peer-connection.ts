@@ -36,7 +36,7 @@ import { MessageAssembly, type MessageSink } from './frames/message-assembly.ts'
 import { OutgoingQueue } from './frames/outgoing-queue.ts';
 import type { MessageBytes } from './frames/scattered-bytes.ts';
 import type { AcceptedPeer, Handshake } from './handshake/handshake.ts';
-import { encodeRefusal, HELLO_BYTES_MAX, type Refusal } from './handshake/hello.ts';
+import { encodeRefusal, HELLO_BYTES_MAX, type HandshakeRefusal } from './handshake/hello.ts';
 import type { TransportOptions } from './options.ts';
 
 export type CloseReason =
@@ -47,7 +47,7 @@ export type CloseReason =
   | {
       readonly kind: 'refused';
       readonly by: 'here' | 'peer';
-      readonly refusal: Refusal;
+      readonly refusal: HandshakeRefusal;
       readonly peer: string | undefined;
     };
 
@@ -400,7 +400,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   }
 
   /** The socket is not closed at once, so that the reason arrives. `tick` makes sure that it does close. */
-  #refuse(refusal: Refusal, peer: string | undefined): void {
+  #refuse(refusal: HandshakeRefusal, peer: string | undefined): void {
     this.#become('refused');
     this.#decoder.stop();
     this.#socket?.write(controlFrame(TYPE_REFUSAL, encodeRefusal(refusal)));

@@ -30,7 +30,7 @@ import { isAnsweredAtLength } from './deferred-requests.ts';
 import { CHUNK_BYTES, MESSAGE_BYTES_MAX } from './frames/frame.ts';
 import type { MessageBytes } from './frames/scattered-bytes.ts';
 import { type AcceptedPeer, Handshake, type Identity, refuse } from './handshake/handshake.ts';
-import { type Hello, NONCE_BYTES, type Refusal } from './handshake/hello.ts';
+import { type Hello, NONCE_BYTES, type HandshakeRefusal } from './handshake/hello.ts';
 import { PeerSecret } from './handshake/peer-proof.ts';
 import { LinkPace } from './link-pace.ts';
 import { resolveTransportOptions, type TransportOptions } from './options.ts';
@@ -648,7 +648,7 @@ export class Transport implements ConnectionOwner {
   #connection(dialled: NodeId | undefined): PeerConnection {
     const nonce = Buffer.alloc(NONCE_BYTES);
     this.#setup.runtime.secrets.fill(nonce);
-    const objection = (hello: Hello): Refusal | undefined => this.#objection(hello);
+    const objection = (hello: Hello): HandshakeRefusal | undefined => this.#objection(hello);
     const handshake = new Handshake({
       self: this.#identity,
       nonce,
@@ -663,7 +663,7 @@ export class Transport implements ConnectionOwner {
   }
 
   /** While a newer incarnation is connected, an older one is a process that was thought dead, or an old copy of its disk. */
-  #objection(hello: Hello): Refusal | undefined {
+  #objection(hello: Hello): HandshakeRefusal | undefined {
     for (const connection of [this.#accepted.get(hello.from), this.#links.get(hello.from)?.open]) {
       const known = connection?.isOpen ? (connection.peer?.incarnation ?? 0) : 0;
       if (known > hello.incarnation) {

@@ -12,7 +12,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { decodeRecordContext, type HybridTime, leafBytes, murmur3, VersionVector } from '@kvd/replication';
-import type { DatabasePlace } from '../cluster/keyspaces/database-layout.ts';
+import type { DatabasePlace } from '../cluster/databases/database-layout.ts';
 
 /** Keys whose context a session remembers. */
 const KEYS_MAX = 4096;

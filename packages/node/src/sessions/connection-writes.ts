@@ -1,7 +1,7 @@
 /** The last acknowledged write of a connection, which WAIT asks about. */
 import { Buffer } from 'node:buffer';
 import type { Consistency, WriteOutcome } from '@kvd/replication';
-import type { DatabasePlace } from '../cluster/keyspaces/database-layout.ts';
+import type { DatabasePlace } from '../cluster/databases/database-layout.ts';
 
 export interface LastWrite {
   readonly key: Uint8Array;

@@ -13,7 +13,7 @@ import { whole } from '../../../../test/simulation/world/encoded-reply.ts';
 import { errorOf, type RespValue } from '../../../redis/src/resp/value.ts';
 import { AlwaysWritableDatabase } from '../../src/always-writable/commands/always-writable-database.ts';
 import { commandsAtCoordinator } from '../../src/always-writable/replica/commands/coordinated-commands.ts';
-import { resolveFor } from '../../src/clients/queued-commands.ts';
+import { resolveFor } from '../../src/clients/command-intake.ts';
 import { type CommandOwner, RunningCommand } from '../../src/clients/running-command.ts';
 import { SlotQueues } from '../../src/clients/slot-queues.ts';
 import { run } from '../../src/commands/dispatch.ts';

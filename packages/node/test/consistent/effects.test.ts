@@ -2,7 +2,7 @@ import { VALUE_BYTES_MAX, WriteBatch } from '@kvd/lsm';
 import { ByteWriter } from '@kvd/replication/internal';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { EffectsReader, encodeEffects, STEP_BYTES } from '../../src/consistent/pages/effects.ts';
+import { EffectsReader, encodeEffects, STEP_BYTES } from '../../src/consistent/pages/page-effects.ts';
 import { newKey } from '../../src/consistent/pages/records.ts';
 
 function batchesOf(pieces: Iterable<Uint8Array>): WriteBatch[] {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Engine, WriteBatch } from '@kvd/lsm';
 import { SPLICE_OPERATOR } from '@kvd/lsm/internal';
 import { DATA_COMMANDS, type DataCommand, failure, wrongArity } from '@kvd/redis';
-import { EffectsReader } from '../../src/consistent/pages/effects.ts';
+import { EffectsReader } from '../../src/consistent/pages/page-effects.ts';
 import { RecordCache } from '../../src/consistent/pages/record-cache.ts';
 import { PagedStore } from '../../src/consistent/store/paged-store.ts';
 

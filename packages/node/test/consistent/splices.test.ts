@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { mergeOperator } from '../../../lsm/src/merge-operator.ts';
 import { LogStore, piecesOf } from '../../src/consistent/log/log-store.ts';
 import { bufferOf } from '../../src/consistent/pages/binary.ts';
-import { encodeEffects } from '../../src/consistent/pages/effects.ts';
+import { encodeEffects } from '../../src/consistent/pages/page-effects.ts';
 import { writePagedRecord } from '../../src/consistent/pages/record-codec.ts';
 import { newKey, pageOf } from '../../src/consistent/pages/records.ts';
 import { spliceOf } from '../../src/consistent/pages/splices.ts';

@@ -46,7 +46,7 @@ import {
   consistencyOver,
   inheritedBy,
 } from '../../src/cluster/keyspaces/consistency.ts';
-import type { FlushOutcome } from '../../src/cluster/keyspaces/flush.ts';
+import type { FlushOutcome } from '../../src/cluster/databases/flush.ts';
 import type { TableChange } from '../../src/cluster/keyspaces/registry.ts';
 import { ConsistentDatabase } from '../../src/consistent/commands/consistent-database.ts';
 import type {} from '../../src/database/cluster-services.ts';

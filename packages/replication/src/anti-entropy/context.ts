@@ -44,8 +44,8 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
   /** Absent: slots are fetched and sent only as records. */
   readonly tables?: TableTransfer;
   /** The most bytes per second that are fetched to fill copies. 0 or absent: no limit. */
-  readonly fillBytesPerSecond?: () => number;
-  /** A limit that other transfers of the node share. It replaces `fillBytesPerSecond`. */
+  readonly rebuildBytesPerSecond?: () => number;
+  /** A limit that other transfers of the node share. It replaces `rebuildBytesPerSecond`. */
   readonly throttle?: Pick<TransferThrottle, 'pieceBytesMax' | 'charge'>;
   /**
    * How many questions about slots may be on their way to the peer at the same time. More: a long link is used better.

@@ -51,8 +51,10 @@ const QUICK_SHARE = 1 / 3;
 /** After this many refusals in a row, the peer is assumed to refuse everything. */
 const REFUSALS_MAX = 8;
 
-export function newRebuildState(deps: Pick<AntiEntropyDependencies, 'throttle' | 'fillBytesPerSecond'>): RebuildState {
-  const throttle = deps.throttle ?? new TransferThrottle(() => deps.fillBytesPerSecond?.() ?? 0);
+export function newRebuildState(
+  deps: Pick<AntiEntropyDependencies, 'throttle' | 'rebuildBytesPerSecond'>,
+): RebuildState {
+  const throttle = deps.throttle ?? new TransferThrottle(() => deps.rebuildBytesPerSecond?.() ?? 0);
   return { claimed: new Set(), throttle, windowBytes: WINDOW_BYTES.max };
 }
 

@@ -57,7 +57,7 @@ function threeSlots(deps: Partial<AntiEntropyDependencies>) {
 }
 
 it('a limit of bytes a second holds back the next page, and no longer than it must', () => {
-  const { context, asked, merged, ended, fill, tick, answer } = threeSlots({ fillBytesPerSecond: () => 1000 });
+  const { context, asked, merged, ended, fill, tick, answer } = threeSlots({ rebuildBytesPerSecond: () => 1000 });
   fill.next();
   answer(1);
   expect([asked, merged, fill.atMs]).toEqual([[1], [1], 500]);

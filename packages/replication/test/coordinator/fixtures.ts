@@ -61,7 +61,7 @@ export class FakeReach {
     return !this.away.has(node);
   }
 
-  isFilling(node: NodeId): boolean {
+  isKnownToRebuild(node: NodeId): boolean {
     return this.filling.has(node);
   }
 }

@@ -180,7 +180,7 @@ export class ClusterCheckpoints implements Disposable {
     return found;
   }
 
-  #beginDatabase(database: number, shards: readonly number[]): Promise<readonly BegunDatabase[]> {
+  #checkpointDatabase(database: number, shards: readonly number[]): Promise<readonly BegunDatabase[]> {
     return this.#findSuppliers(
       database,
       shards,
@@ -206,8 +206,9 @@ export class ClusterCheckpoints implements Disposable {
   }
 
   async beginAtOneMoment(database: number, count: number): Promise<readonly BegunDatabase[]> {
-    if (count === 1) return this.#beginDatabase(database, []);
-    const beginAll = (): Promise<readonly BegunDatabase[]> => this.#beginDatabase(database, missingShards(count, []));
+    if (count === 1) return this.#checkpointDatabase(database, []);
+    const beginAll = (): Promise<readonly BegunDatabase[]> =>
+      this.#checkpointDatabase(database, missingShards(count, []));
     const { id } = this.cluster.members.find((each) => !this.absent.has(each.id)) as MemberStatus;
     const begun = await this.connections.ask(id, (connection) =>
       withRetries(() =>

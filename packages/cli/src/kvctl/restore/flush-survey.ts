@@ -1,6 +1,6 @@
 /** Joins what the members say about their kept flushes, and decides which flush a restore undoes. */
 import type { StoredShard } from '@kvd/node/backup';
-import { type FlushNote, nameOfNote, shardsOf } from '@kvd/node/internal';
+import { type FlushNote, nameOfNote, layoutOf } from '@kvd/node/internal';
 import { CliError } from '../../errors.ts';
 import { formatTime } from '../../past-time.ts';
 import { missingShards, shardNames } from '../shards.ts';
@@ -92,7 +92,7 @@ function ofOneReplica({ generation }: FlushNote, held: readonly Copy[], copies: 
     },
   );
   const known = [...chosen, ...copies.filter(({ note }) => note.isEmpty)].map(({ note }) => note);
-  const missing = missingShards(shardsOf(generation), known);
+  const missing = missingShards(layoutOf(generation).shards, known);
   const why = 'not kept by a member that answers, or not reached by the flush';
   const absent = missing.length === 0 ? [] : [{ member: shardNames(missing), why }];
   return { keys: known.reduce((sum, { keys }) => sum + keys, 0), sources, absent, isComplete: missing.length === 0 };

@@ -39,7 +39,7 @@ export type PickerOptions = Pick<
   readonly freeBytes?: number;
 };
 
-const NOTHING_DAMAGED = new Quarantine();
+const NOTHING_CORRUPT = new Quarantine();
 
 /** A table may overlap this many tables' worth of the level below it, or its own compaction becomes too long. */
 const OVERLAP_TABLES_MAX = 10;
@@ -64,7 +64,7 @@ export function pickCompaction(
   version: Version,
   pointers: readonly (Buffer | undefined)[],
   options: PickerOptions,
-  quarantine: Quarantine = NOTHING_DAMAGED,
+  quarantine: Quarantine = NOTHING_CORRUPT,
 ): CompactionPlan | undefined {
   const scaled = { ...options, levelSizeRatio: fittedRatio(version, options) };
   const level = quarantine.isUrgent(version) ? 0 : worstLevel(version, scaled, quarantine);
@@ -178,7 +178,7 @@ export function levelTargetBytes(level: number, options: PickerOptions): number 
 export function compactionDebtBytes(
   version: Version,
   options: PickerOptions,
-  quarantine: Quarantine = NOTHING_DAMAGED,
+  quarantine: Quarantine = NOTHING_CORRUPT,
 ): number {
   const level0 = quarantine.pressing(version, 0);
   let debt = level0.length > options.level0CompactionTables ? sizeOf(level0) : 0;
@@ -216,7 +216,7 @@ export function planOf(
   version: Version,
   descent: Descent,
   options: PickerOptions,
-  quarantine: Quarantine = NOTHING_DAMAGED,
+  quarantine: Quarantine = NOTHING_CORRUPT,
 ): CompactionPlan {
   const splits = quarantine.splits(version, descent);
   if (splits.length > 0) return splitOf(descent.upper, splits);

@@ -1,7 +1,7 @@
 /** An always-writable database, as commands see it. It chooses how each command travels through the cluster. */
 import { COUNTED_KEYS, countOfSketches, setOf, union } from '@kvd/redis';
 import { SLOT_COUNT } from '@kvd/ring';
-import { addressIn, layoutOf } from '../../cluster/keyspaces/database-layout.ts';
+import { addressIn, layoutOf } from '../../cluster/databases/database-layout.ts';
 import { type ClusterServices, isReachable, slotsOwnedBy } from '../../database/cluster-services.ts';
 import { isReadOnly } from '../../database/command-traits.ts';
 import type {
@@ -31,7 +31,7 @@ import { entryOf } from './key-requests.ts';
 import { LOAD_ROUTES } from './keys/load.ts';
 import { keysInSlot, loadingMarkers, SCAN_ROUTES } from './keys/scan.ts';
 import { VERSION_ROUTES } from './keys/versions.ts';
-import { sendPipeline } from './pipeline.ts';
+import { sendPipeline } from './pipelined-requests.ts';
 import { evaluating } from './scripts.ts';
 import { withLargeRestores } from './steps/large-restores.ts';
 import { trimmingInSteps } from './steps/large-trims.ts';
@@ -142,7 +142,7 @@ export class AlwaysWritableDatabase implements Database {
   /** Keys are spread evenly over the slots, unless the database has only one. */
   estimatedKeys(): KeyCounts {
     const [{ keys, expiring }, slots] = [this.keysHeld(), slotsOwnedBy(this.#services)];
-    if (layoutOf(this.#services.generation()) !== 'spread') return { keys, expiring };
+    if (layoutOf(this.#services.generation()).name !== 'spread') return { keys, expiring };
     const ofAll = (count: number): number => (slots === 0 ? 0 : Math.round((count * SLOT_COUNT) / slots));
     return { keys: ofAll(keys), expiring: ofAll(expiring) };
   }

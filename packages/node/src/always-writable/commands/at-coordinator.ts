@@ -14,7 +14,7 @@ import {
   VersionVector,
 } from '@kvd/replication';
 import { compactCommands, valueBytesOf } from '@kvd/replication/internal';
-import { commonSlot } from '../../cluster/keyspaces/database-layout.ts';
+import { commonSlot } from '../../cluster/databases/database-layout.ts';
 import { argumentProblem, keyProblem } from '../../database/argument-checks.ts';
 import { isReadOnly, keysOf } from '../../database/command-traits.ts';
 import { type Call, type CommandSpec, derivedCall, type Handler } from '../../database/database.ts';

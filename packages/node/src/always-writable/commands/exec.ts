@@ -1,6 +1,6 @@
 import { failure, NOTHING, type RespValue } from '@kvd/redis';
 import { compactCommands, compactSeenKeys } from '@kvd/replication/internal';
-import { onlySlotOf, slotIn } from '../../cluster/keyspaces/database-layout.ts';
+import { onlySlotOf, slotIn } from '../../cluster/databases/database-layout.ts';
 import { keyProblem } from '../../database/argument-checks.ts';
 import { isReadOnly } from '../../database/command-traits.ts';
 import type { Call, Queued, QueuedTransaction } from '../../database/database.ts';

@@ -7,7 +7,7 @@ import { collectPieces, errorOf, fieldMap, isInPieces, mapOf, NOTHING, type Resp
 import { type Consistency, type ReadOutcome, type TraceStep, VersionVector, type WriteOutcome } from '@kvd/replication';
 import { fields } from '@kvd/replication/internal';
 import { preferenceList } from '@kvd/ring';
-import { slotIn } from '../../cluster/keyspaces/database-layout.ts';
+import { slotIn } from '../../cluster/databases/database-layout.ts';
 import { resolve, run } from '../../database/command-table.ts';
 import { keysOf } from '../../database/command-traits.ts';
 import { type Call, type CommandSpec, derivedCall, type NodeServices, shardWithKey } from '../../database/database.ts';

@@ -1,7 +1,7 @@
 import { failure, OK, type RespValue } from '@kvd/redis';
 import { type ReadOutcome, type SeenKey, shownUntilMs, VersionVector } from '@kvd/replication';
 import { addressOfKey, decodeOutline } from '@kvd/replication/internal';
-import { slotIn } from '../../cluster/keyspaces/database-layout.ts';
+import { slotIn } from '../../cluster/databases/database-layout.ts';
 import { keyProblem } from '../../database/argument-checks.ts';
 import type { Call } from '../../database/database.ts';
 import { overLimit } from '../../resources/error-reply.ts';

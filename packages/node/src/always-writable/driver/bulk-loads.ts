@@ -13,7 +13,7 @@ import { type Consistency, DATABASES, ReplicationError } from '@kvd/replication'
 import type { LoadKeysMessage, LoadMessage, LoadOutcome, LoadTableMessage } from '@kvd/replication/internal';
 import { STREAM_BACKGROUND } from '../../cluster/driver/stream-ids.ts';
 import { inheritedBy } from '../../cluster/keyspaces/consistency.ts';
-import { layoutOf } from '../../cluster/keyspaces/database-layout.ts';
+import { layoutOf } from '../../cluster/databases/database-layout.ts';
 import { NextStep } from '../../runtime/next-step.ts';
 import { slotsOf } from '../maintenance/bulk-load/load-tables.ts';
 import type { PlacedKey } from '../maintenance/bulk-load/new-records.ts';
@@ -57,7 +57,7 @@ export class BulkLoads {
   /** Why the database cannot be loaded in bulk at present. */
   obstacleOf(database: number, generation: number): string | undefined {
     const { placement, caches } = this.#parts;
-    if (layoutOf(generation) === 'consistent') return 'the database is consistent';
+    if (layoutOf(generation).kind === 'consistent') return 'the database is consistent';
     if (caches[database] !== undefined) return 'the database has a size limit';
     if (placement.ring.datacenters.size > 1) return 'the cluster has several data centres';
     return this.#deps.hasEvents() ? 'keyspace notifications are on' : undefined;

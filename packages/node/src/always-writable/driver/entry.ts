@@ -16,7 +16,7 @@ import {
 } from '@kvd/replication';
 import { addressOfKey } from '@kvd/replication/internal';
 import { preferenceList, slotOf } from '@kvd/ring';
-import { layoutOf, onlySlotOf, slotIn } from '../../cluster/keyspaces/database-layout.ts';
+import { layoutOf, onlySlotOf, slotIn } from '../../cluster/databases/database-layout.ts';
 import type { ClusterServices } from '../../database/cluster-services.ts';
 import type { Copies, KeyCounts, WantedCopies } from '../../database/database.ts';
 import type { Cache } from '../../database/eviction/cache.ts';
@@ -80,7 +80,7 @@ export class Entry implements KeyRequests {
     failed?: Read,
   ): void {
     const generation = this.#services.generation();
-    if (layoutOf(generation) === 'consistent') return done(BECAME_CONSISTENT);
+    if (layoutOf(generation).kind === 'consistent') return done(BECAME_CONSISTENT);
     const read = new Read(this.#addressOf(key, generation), consistency, done);
     if (failed === undefined) this.#services.hot.note(this.#services.database, read.slot, key);
     else read.follows(failed);
@@ -143,7 +143,7 @@ export class Entry implements KeyRequests {
     const services = this.#services;
     const { ids, router, toHome } = this.#machines;
     const generation = services.generation();
-    if (layoutOf(generation) === 'consistent') return done(BECAME_CONSISTENT);
+    if (layoutOf(generation).kind === 'consistent') return done(BECAME_CONSISTENT);
     const id = failed?.hasWaitedForMemory ? failed.n : ids.reserve(requestsIn(operation));
     const request = new Routed(this.#addressOf(key, generation), consistency, done, operation, id);
     if (failed === undefined) services.hot.note(services.database, request.slot, key);

@@ -88,7 +88,7 @@ export class Machines {
     const shared = {
       self,
       out: { send, wakeAt },
-      reach: { reachable, isFilling: (node: string) => this.status.isKnownToRebuild(node) },
+      reach: { reachable, isKnownToRebuild: (node: string) => this.status.isKnownToRebuild(node) },
       reachable,
       isSlow: (node: string) => status.isSlow(node),
       random: runtime.random,

@@ -16,7 +16,7 @@ import {
   slotOfAddress,
   storageKey,
 } from '@kvd/replication';
-import { addressIn } from '../../cluster/keyspaces/database-layout.ts';
+import { addressIn } from '../../cluster/databases/database-layout.ts';
 import type { NodeServices } from '../../database/database.ts';
 import type { Cache, Candidate, Sample } from '../../database/eviction/cache.ts';
 import type { EvictorNeeds } from '../../database/eviction/node-caches.ts';

@@ -15,7 +15,7 @@ import {
 } from '@kvd/replication';
 import { SLOT_COUNT } from '@kvd/ring';
 import type { LocalSize, RangeSize } from '../../database/eviction/cache.ts';
-import { onlySlotOf } from '../../cluster/keyspaces/database-layout.ts';
+import { onlySlotOf } from '../../cluster/databases/database-layout.ts';
 import type { ReplicaParts } from '../replica/dependencies.ts';
 
 /** A step takes a millisecond or two. */

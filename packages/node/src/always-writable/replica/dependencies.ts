@@ -1,6 +1,6 @@
 /** What the local replica is built from. */
 import type { CommandsOperation, HybridTime, SequenceResult } from '@kvd/replication';
-import type { Closers } from '../../cluster/keyspaces/closed-databases.ts';
+import type { Closers } from '../../cluster/databases/closed-databases.ts';
 import type { Caches } from '../../database/eviction/cache.ts';
 import type { BackgroundGroup } from '../../resources/background.ts';
 import type { Timers } from '../../runtime/runtime.ts';

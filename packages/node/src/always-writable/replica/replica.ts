@@ -35,7 +35,7 @@ import {
   unlessHeld,
 } from '@kvd/replication/internal';
 import { slotOf } from '@kvd/ring';
-import { onlySlotOf } from '../../cluster/keyspaces/database-layout.ts';
+import { onlySlotOf } from '../../cluster/databases/database-layout.ts';
 import { CommandRunner } from './commands/command-runner.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
 import { LongWrites } from './long-writes/long-writes.ts';

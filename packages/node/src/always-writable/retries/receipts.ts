@@ -20,7 +20,7 @@ import {
   type RequestId,
   slotOfAddress,
 } from '@kvd/replication';
-import { onlySlotOf } from '../../cluster/keyspaces/database-layout.ts';
+import { onlySlotOf } from '../../cluster/databases/database-layout.ts';
 import type { Received } from '../requests/stages.ts';
 
 /** Between one and two times this much is kept. Only the requests that were in flight last are ever asked for. */

@@ -8,10 +8,10 @@ import { SPLICE_OPERATOR } from '@kvd/lsm/internal';
 import { DATABASES, type KeyspaceSettings, KeyspaceTable } from '@kvd/replication';
 import { SLOT_COUNT } from '@kvd/ring';
 import { MERGE_OPERATOR } from '../../always-writable/replica/records/slot-sums.ts';
-import { type DatabaseLayout, layoutOf, shardOfKey, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
-import { LOADING_PREFIX } from '../../cluster/keyspaces/loading-markers.ts';
+import { type LayoutName, layoutOf, shardOfKey } from '../../cluster/databases/database-layout.ts';
+import { LOADING_PREFIX } from '../../key-formats/loading-markers.ts';
 import { loadKeyspaces } from '../../cluster/keyspaces/registry.ts';
-import { NO_LIMIT, sizeLimitOf } from '../../cluster/keyspaces/size-limits.ts';
+import { NO_LIMIT, sizeLimitOf } from '../../cluster/databases/size-limits.ts';
 import { storedState } from '../../consistent/history/change-log.ts';
 import { cutOf } from '../../consistent/history/log-records.ts';
 import type { Cut } from '../../database/change-positions.ts';
@@ -112,7 +112,7 @@ export class BackupReader implements AsyncDisposable {
 
   /** 1 unless the database is consistent and has several shards. */
   shardCount(database: number): number {
-    return shardsOf(this.#generationOf(database) ?? 0);
+    return layoutOf(this.#generationOf(database) ?? 0).shards;
   }
 
   /** Each function library with the code for FUNCTION LOAD. */
@@ -144,10 +144,10 @@ export class BackupReader implements AsyncDisposable {
     return this.databasesWith('single-slot');
   }
 
-  databasesWith(layout: DatabaseLayout): readonly number[] {
+  databasesWith(layout: LayoutName): readonly number[] {
     return ALL_DATABASES.filter((database) => {
       const generation = this.#generationOf(database);
-      return generation !== undefined && layoutOf(generation) === layout;
+      return generation !== undefined && layoutOf(generation).name === layout;
     });
   }
 

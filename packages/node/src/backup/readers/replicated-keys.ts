@@ -25,7 +25,7 @@ import {
   winner,
   withoutFirstRuns,
 } from '@kvd/replication';
-import { addressIn } from '../../cluster/keyspaces/database-layout.ts';
+import { addressIn } from '../../cluster/databases/database-layout.ts';
 import { scoreOf } from '../../always-writable/replica/collections/score-index.ts';
 import { elementValue, removedAt } from '../../always-writable/replica/collections/visibility.ts';
 import { PLACE_BYTES } from '../../always-writable/replica/records/known-address.ts';

@@ -7,7 +7,7 @@
  * The first reachable member drives the change. If it is lost, the next one continues from the state in the ring. It is
  * harmless if two members both believe that they are first: only one next ring is decided.
  */
-import { decidersOf, slotsDecidedBy } from '../deciders.ts';
+import { decidersOf, slotsDecidedBy } from '../decider-sets.ts';
 import { isDeepStrictEqual } from 'node:util';
 import {
   type BackgroundDependencies,

@@ -16,7 +16,7 @@ import {
   type Store,
   SYNTAX,
 } from '@kvd/redis';
-import { type DatabasePlace, slotIn } from '../../cluster/keyspaces/database-layout.ts';
+import { type DatabasePlace, slotIn } from '../../cluster/databases/database-layout.ts';
 import { resolve } from '../../database/command-table.ts';
 import { type Attempt, keysOf, type Wait } from '../../database/command-traits.ts';
 import type { CommandSpec } from '../../database/database.ts';

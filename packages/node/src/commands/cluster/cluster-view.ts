@@ -7,7 +7,7 @@
  */
 import type { Member, Ring } from '@kvd/ring';
 import { firstSlotOfShard } from '@kvd/ring/internal';
-import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { layoutOf } from '../../cluster/databases/database-layout.ts';
 import { isReachable } from '../../database/cluster-services.ts';
 import { kindOf, type NodeServices, type Shard } from '../../database/database.ts';
 import { clusterIdOf } from './cluster-id.ts';
@@ -40,7 +40,7 @@ export interface ClusterView {
 
 /** For the database of `services`. */
 export function clusterView(services: NodeServices): ClusterView {
-  const [view, shards] = [ringView(services), shardsOf(services.generation())];
+  const [view, shards] = [ringView(services), layoutOf(services.generation()).shards];
   const groups = kindOf(services).shards;
   if (groups.length < 2) return view;
   const byId = new Map(view.nodes.map((node) => [node.member.id, node]));

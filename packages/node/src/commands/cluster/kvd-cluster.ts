@@ -35,14 +35,14 @@ import {
   unstage,
 } from '@kvd/ring';
 import { type Applicant, parseApplication, placeOf } from '../../cluster/applicants.ts';
-import { layoutOf } from '../../cluster/keyspaces/database-layout.ts';
+import { layoutOf } from '../../cluster/databases/database-layout.ts';
 import {
   currentLimit,
   lastingLimit,
   setLastingLimit,
   setTransferPace,
   transferPace,
-} from '../../cluster/keyspaces/transfer-limit.ts';
+} from '../../cluster/transfer-limit.ts';
 import { isReachable, slotsOwnedBy } from '../../database/cluster-services.ts';
 import {
   type Call,
@@ -56,7 +56,7 @@ import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/handshake
 import type { Feature } from '../../peers/member-versions.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
 import { container, family } from '../spec-builders.ts';
-import { shardsReply } from './cluster.ts';
+import { shardsReply } from './cluster-command.ts';
 import { ringView } from './cluster-view.ts';
 
 const NO_WEIGHT = failure('ERR kvd: a weight is a number above 0, and at most 1000');
@@ -464,7 +464,7 @@ function plan(call: Call): void {
   const keys = services
     .databases()
     .map((database) => services.inDatabase(database))
-    .filter((each) => layoutOf(each.generation()) !== 'consistent')
+    .filter((each) => layoutOf(each.generation()).kind !== 'consistent')
     .reduce((sum, each) => sum + kindOf(each).keysHeld().keys, 0);
   call.reply(
     JSON.stringify({

@@ -19,7 +19,7 @@ import { clientInfo } from '../../database/rights/client-info.ts';
 import type { Session } from '../../sessions/session.ts';
 import { container, family } from '../spec-builders.ts';
 import { hasType, kill } from './client-kill.ts';
-import { checkedName } from './connection.ts';
+import { checkedName } from './connection-commands.ts';
 import { TRACKING_SUBCOMMANDS } from './tracking.ts';
 
 function setName(call: Call): void {

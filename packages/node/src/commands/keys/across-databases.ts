@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import { type Command, errorOf, NOTHING, Refused, type RespValue } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
-import { historyOf, refusalOfRole } from '../../cluster/keyspaces/history-settings.ts';
+import { historyOf, refusalOfRole } from '../../cluster/databases/history-settings.ts';
 import { type Call, derivedCall, type KeyTransaction, kindOf } from '../../database/database.ts';
 import { bulkStrings, bytesOfReply, isNothing, numberAt } from '../../database/encoded-replies.ts';
 

@@ -32,7 +32,7 @@ import {
 } from '../../database/scripts/libraries.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
 import { container, family } from '../spec-builders.ts';
-import { kill } from './scripts.ts';
+import { kill } from './script-commands.ts';
 
 const POLICIES = ['APPEND', 'REPLACE', 'FLUSH'] as const;
 const BROADCAST_MS = 30_000;

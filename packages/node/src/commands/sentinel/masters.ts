@@ -4,7 +4,7 @@
  */
 import { DATABASES } from '@kvd/replication';
 import type { Member, Ring } from '@kvd/ring';
-import { SLOT_OF_DATABASE } from '../../cluster/keyspaces/database-layout.ts';
+import { SLOT_OF_DATABASE } from '../../cluster/databases/database-layout.ts';
 import { takesWrites } from '../../cluster/replicas/rebuild-progress.ts';
 import { isReachable } from '../../database/cluster-services.ts';
 import { kindOf, type NodeServices } from '../../database/database.ts';

@@ -7,7 +7,7 @@ import { catalogOf } from '../../database/scripts/libraries.ts';
 import { KVD_VERSION, REDIS_VERSION } from '../../settings/config.ts';
 import { allocatedBytes, memoryParts } from '../../stats/memory-parts.ts';
 import { clusterIdOf } from '../cluster/cluster-id.ts';
-import { cacheStatusOf, limitOf } from '../cluster/size-limit.ts';
+import { cacheStatusOf, limitOf } from '../databases/size-limit.ts';
 import { mastersOf, otherSentinels } from '../sentinel/masters.ts';
 import { family } from '../spec-builders.ts';
 

@@ -3,7 +3,7 @@
 import { readScanOptions } from '@kvd/redis';
 import { slotOf } from '@kvd/ring';
 import { shardOfSlot } from '@kvd/ring/internal';
-import { onlySlotOf, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { onlySlotOf, layoutOf } from '../../cluster/databases/database-layout.ts';
 import { ask } from '../../database/command-table.ts';
 import type { Call, Handler } from '../../database/database.ts';
 import { bulkStrings, encoded, isNothing } from '../../database/encoded-replies.ts';
@@ -12,7 +12,7 @@ import { cursorOf, SCAN_COUNT_MAX } from './all-keys.ts';
 import { askShard } from './requests.ts';
 
 function shardCount({ services }: Call): number {
-  return shardsOf(services.generation());
+  return layoutOf(services.generation()).shards;
 }
 
 /** A page goes on into the next shards while they are small. */

@@ -1,6 +1,6 @@
 import { integerOf, Refused, type RespValue } from '@kvd/redis';
 import { DATA_FORMAT } from '../../cluster/directory/directory-format.ts';
-import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { layoutOf } from '../../cluster/databases/database-layout.ts';
 import { type Call, derivedCall, type Handler } from '../../database/database.ts';
 import { whenTrue } from '../../database/poll.ts';
 import { answering } from '../../database/reply-errors.ts';
@@ -10,18 +10,18 @@ import { checkpointAtCut, expectCut } from './backup-cut.ts';
 import { cut, cutNumberOf, freeze, thaw } from './backup-freeze.ts';
 import { askShard, hostOf } from './requests.ts';
 
-/** The checkpoints of a consistent database for KVD.BACKUP (commands/cluster/backup.ts). */
+/** The checkpoints of a consistent database for KVD.BACKUP (commands/server/kvd-backup.ts). */
 
 const CATCH_UP_MS = 5000;
 const BEHIND = 'TRYAGAIN kvd: the replica on this member is behind';
 
 /** `DATABASE n [shard …]`. */
-function beginDatabase(call: Call): void {
+function checkpointDatabase(call: Call): void {
   whenCaughtUp(call, 3, (groups) => checkpointShards(call, groups));
 }
 
 /** `EXPECT n cut shard …`. */
-function expectDatabase(call: Call): void {
+function checkpointAtNextCut(call: Call): void {
   const number = cutNumberOf(call);
   call.session.forgetCut();
   whenCaughtUp(call, 4, async (groups) => {
@@ -76,7 +76,7 @@ function namedShards({ services, args }: Call, shardsAt: number): readonly Group
 
 /** The reply names the shards that the checkpoint holds. */
 async function checkpointShards({ services, session }: Call, groups: readonly Group[]): Promise<RespValue> {
-  const [{ database, config }, isSharded] = [services, shardsOf(services.generation()) > 1];
+  const [{ database, config }, isSharded] = [services, layoutOf(services.generation()).shards > 1];
   const current = groups.flatMap((group) => {
     const partition = group.partitionAt(0);
     return partition === undefined ? [] : { group, partition };
@@ -101,8 +101,8 @@ async function checkpointShards({ services, session }: Call, groups: readonly Gr
 }
 
 export const BACKUP_ROUTES: Readonly<Record<string, Handler>> = {
-  'kvd.backup|database': beginDatabase,
-  'kvd.backup|expect': expectDatabase,
+  'kvd.backup|database': checkpointDatabase,
+  'kvd.backup|expect': checkpointAtNextCut,
   'kvd.backup|collect': answering(checkpointAtCut),
   'kvd.backup|cut': cut,
   'kvd.backup|freeze': freeze,

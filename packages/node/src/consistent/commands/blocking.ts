@@ -6,7 +6,7 @@
  * An attempt runs the command on all its keys, because the key that wakes the client may not be the one that it prefers.
  */
 import { type Command, errorOf, failure, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
-import { shardOfKey, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { shardOfKey, layoutOf } from '../../cluster/databases/database-layout.ts';
 import type { Attempt, Wait } from '../../database/command-traits.ts';
 import { type Call, derivedCall } from '../../database/database.ts';
 import { bytesOfReply, encoded, isNothing } from '../../database/encoded-replies.ts';
@@ -39,7 +39,7 @@ function timeOf(clock: Clock): number {
 function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
   const { session, services, protocol } = call;
   const { clock, timers, clientTimers = timers } = services.runtime;
-  const shards = new Set(wait.keys.map((key) => shardOfKey(key, shardsOf(services.generation()))));
+  const shards = new Set(wait.keys.map((key) => shardOfKey(key, layoutOf(services.generation()).shards)));
   /** By shard. Only the wait of a single shard can have an effect. */
   let waits = new Map<number, Pending | undefined>();
   let ending: RespValue | undefined;

@@ -13,8 +13,8 @@ import {
   SYNTAX,
   timeoutOf,
 } from '@kvd/redis';
-import { historyOf } from '../../cluster/keyspaces/history-settings.ts';
-import { targetOfStaged } from '../../cluster/keyspaces/staged-keys.ts';
+import { historyOf } from '../../cluster/databases/history-settings.ts';
+import { targetOfStaged } from '../../key-formats/staged-keys.ts';
 import {
   afterStamp,
   comparePositions,

@@ -1,6 +1,6 @@
 import { slotOf } from '@kvd/ring';
-import { shardOfKey, shardsOf, slotIn } from '../../cluster/keyspaces/database-layout.ts';
-import { LOADING_PREFIX } from '../../cluster/keyspaces/loading-markers.ts';
+import { shardOfKey, layoutOf, slotIn } from '../../cluster/databases/database-layout.ts';
+import { LOADING_PREFIX } from '../../key-formats/loading-markers.ts';
 import { runsOnKeys, takesKeys } from '../../database/command-traits.ts';
 import {
   type Call,
@@ -64,7 +64,8 @@ export class ConsistentDatabase implements Database {
   run(call: Call, spec: CommandSpec): void {
     const { args, services } = call;
     const wait = spec.mayBlock?.(args) ? spec.waitOf?.(args, services) : undefined;
-    const onAllShards = spec.usesAllKeys && shardsOf(services.generation()) > 1 ? ON_ALL_SHARDS[spec.name] : undefined;
+    const onAllShards =
+      spec.usesAllKeys && layoutOf(services.generation()).shards > 1 ? ON_ALL_SHARDS[spec.name] : undefined;
     if (wait !== undefined) block(call, wait);
     else if (onAllShards !== undefined) onAllShards(call);
     else if (spec.group !== 'kvd' || runsOnKeys(spec)) runAtLeader(transactionOf(call, spec));
@@ -77,7 +78,7 @@ export class ConsistentDatabase implements Database {
     noteHot(first);
     if (first.next === undefined || !mayLead(first)) return false;
     const transactions: ClientTransaction[] = [];
-    const shards = shardsOf(first.services.generation());
+    const shards = layoutOf(first.services.generation()).shards;
     gather(first, (call) => {
       const spec = specOfCall(call);
       const transaction = transactionOf(call, spec);
@@ -127,7 +128,7 @@ function noteHot(call: PipelinedCall): void {
   const { services } = call;
   const key = call.slot !== undefined && services.hot.takesSample() ? call.keys[0] : undefined;
   if (key === undefined) return;
-  const [{ database, hot }, shards] = [services, shardsOf(services.generation())];
+  const [{ database, hot }, shards] = [services, layoutOf(services.generation()).shards];
   hot.count(database, shards === 1 ? slotIn(services, key) : slotOf(key), key);
   if (shards > 1) hot.countShard({ database, shard: shardOfKey(key, shards), shards });
 }

@@ -1,6 +1,6 @@
 /** KVD.DATABASE HISTORY and ROLE at their entry node, once the settings are stored: they wait for all shards. */
 import { fieldMap } from '@kvd/redis';
-import { historyOf } from '../../cluster/keyspaces/history-settings.ts';
+import { historyOf } from '../../cluster/databases/history-settings.ts';
 import type { Call } from '../../database/database.ts';
 import type { ShardAnswer } from '../history/merge.ts';
 import { awaitLogs } from './log-rounds.ts';

@@ -12,8 +12,8 @@ import {
   TooMuch,
   weightOf,
 } from '@kvd/redis';
-import { whyClosed } from '../../cluster/keyspaces/closed-databases.ts';
-import { refusalOfRole } from '../../cluster/keyspaces/history-settings.ts';
+import { whyClosed } from '../../cluster/databases/closed-databases.ts';
+import { refusalOfRole } from '../../cluster/databases/history-settings.ts';
 import { isReadOnly } from '../../database/command-traits.ts';
 import type { CommandSpec, NodeServices } from '../../database/database.ts';
 import type { CacheUse } from '../../database/eviction/cache-use.ts';

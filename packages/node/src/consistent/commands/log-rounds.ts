@@ -1,7 +1,7 @@
 /** Asks the leaders of all shards about their change logs. */
 import { failure, type RespValue } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
-import { historyOf } from '../../cluster/keyspaces/history-settings.ts';
+import { historyOf } from '../../cluster/databases/history-settings.ts';
 import { type Call, derivedCall } from '../../database/database.ts';
 import { encoded } from '../../database/encoded-replies.ts';
 import { LOG_STATUS, type LogRequest } from '../history/log-messages.ts';

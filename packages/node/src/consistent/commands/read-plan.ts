@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import type { Command } from '@kvd/redis';
 import type { ShardRead } from '../reads/messages.ts';
-import { shardOfKey } from '../../cluster/keyspaces/database-layout.ts';
+import { shardOfKey } from '../../cluster/databases/database-layout.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { keysOf } from '../../database/command-traits.ts';
 import { resolve } from '../../database/command-table.ts';

@@ -2,7 +2,7 @@
 import { type Command, errorOf, failure, notAvailable, Refused, type RespValue, type RestOfReply } from '@kvd/redis';
 import type { Consistency } from '@kvd/replication';
 import { fields } from '@kvd/replication/internal';
-import { shardOfKey, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { shardOfKey, layoutOf } from '../../cluster/databases/database-layout.ts';
 import { argumentProblem, flushProblem } from '../../database/argument-checks.ts';
 import { ownCall, resolve } from '../../database/command-table.ts';
 import { isReadOnly } from '../../database/command-traits.ts';
@@ -106,13 +106,16 @@ export function runAtLeader(transaction: ClientTransaction): void {
 }
 
 function shardOf(transaction: ClientTransaction): number {
-  return (transaction.shard ??= shardOfTransaction(transaction, shardsOf(transaction.call.services.generation())));
+  return (transaction.shard ??= shardOfTransaction(
+    transaction,
+    layoutOf(transaction.call.services.generation()).shards,
+  ));
 }
 
 /** How many of the transactions come before the first of another shard. */
 function countInFirstShard(transactions: readonly ClientTransaction[]): number {
   const first = transactions[0] as ClientTransaction;
-  if (shardsOf(first.call.services.generation()) === 1) return transactions.length;
+  if (layoutOf(first.call.services.generation()).shards === 1) return transactions.length;
   const other = transactions.findIndex((each) => shardOf(each) !== shardOf(first));
   return other < 0 ? transactions.length : other;
 }
@@ -344,7 +347,7 @@ export function askShard(
   done: (reply: Buffer) => void,
 ): void {
   const own = ownCall(call, words, done);
-  const commands = [shardsOf(call.services.generation()) > 1 ? [Buffer.from(IN_SHARD), ...own.args] : own.args];
+  const commands = [layoutOf(call.services.generation()).shards > 1 ? [Buffer.from(IN_SHARD), ...own.args] : own.args];
   runAtLeader({ ...transactionOf(own, resolve(own.args).spec as CommandSpec), commands, shard, isForShard: true });
 }
 

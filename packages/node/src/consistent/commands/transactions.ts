@@ -1,6 +1,6 @@
 import { OK, type RespValue } from '@kvd/redis';
 import { nodeOf } from '@kvd/replication/internal';
-import { shardOfKey, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { shardOfKey, layoutOf } from '../../cluster/databases/database-layout.ts';
 import { isReadOnly } from '../../database/command-traits.ts';
 import type { Call, Copies, Database, Queued } from '../../database/database.ts';
 import { bytesOfReply } from '../../database/encoded-replies.ts';
@@ -17,7 +17,7 @@ import { hostOf, runAtLeader, toLeaders } from './requests.ts';
 
 export function watchAtLeader(call: Call, keys: readonly WatchedKey[]): void {
   const unseen = keys.filter(({ isSeen }) => !isSeen);
-  const byShard = Map.groupBy(unseen, ({ key }) => shardOfKey(key, shardsOf(call.services.generation())));
+  const byShard = Map.groupBy(unseen, ({ key }) => shardOfKey(key, layoutOf(call.services.generation()).shards));
   const requests = new Map<number, Request>();
   for (const [shard, own] of byShard) requests.set(shard, { kind: 'watch', keys: own.map(({ key }) => key) });
   toLeaders(call, requests, (results, error) => {

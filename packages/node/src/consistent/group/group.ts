@@ -101,8 +101,8 @@ export class Group {
     return member?.steering && { shard: this.shard, epoch, term: member.term };
   }
 
-  get isFilling(): boolean {
-    return this.forwarder.leader !== undefined && this.replica.isFilling;
+  get isRebuilding(): boolean {
+    return this.forwarder.leader !== undefined && this.replica.isRebuilding;
   }
 
   /** A database with one shard does not mention it. */

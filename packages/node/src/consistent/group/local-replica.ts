@@ -97,7 +97,7 @@ export class LocalReplica implements StorageUser {
   }
 
   /** Whether it has been created, and is not a voter yet. */
-  get isFilling(): boolean {
+  get isRebuilding(): boolean {
     return this.#isCreating || this.member?.log.lastChange.membership.voters.includes(this.member.id) === false;
   }
 
@@ -166,7 +166,7 @@ export class LocalReplica implements StorageUser {
     const isWanted = announcement.wanted.includes(self);
     if (this.#identity === undefined && !isUnfit) {
       if (!isWanted || !this.#storage.takesReplicas) return;
-      if (announcement.dataBytes > SMALL_BYTES && !this.#context.mayFillReplica()) return;
+      if (announcement.dataBytes > SMALL_BYTES && !this.#context.mayRebuildReplica()) return;
       this.#isCreating = true;
       return this.#step(() => this.#create(this.epoch).finally(() => (this.#isCreating = false)));
     }

@@ -183,8 +183,8 @@ export class Steering {
     const best = successors.find((member) => !isSlow(nodeOf(member))) ?? (mayStay ? undefined : successors[0]);
     if (best === undefined) return false;
     // A new leader would have to start the snapshot again.
-    const isFilling = this.#leadership.raft.progress.some(({ mode }) => mode === 'snapshot');
-    if ((mayStay || isFilling) && shards === 1 && leaderRamp.isFutile(ledShards)) this.#steadyMs = new Map();
+    const isRebuilding = this.#leadership.raft.progress.some(({ mode }) => mode === 'snapshot');
+    if ((mayStay || isRebuilding) && shards === 1 && leaderRamp.isFutile(ledShards)) this.#steadyMs = new Map();
     const isDue =
       this.#isBetterLeader(best) &&
       (this.#steadyMs.get(best) ?? 0) >= STEADY_MS &&

@@ -1,7 +1,7 @@
 /** Decides which members of the ring should be the voters of a database. */
 import type { Member, Ring } from '@kvd/ring';
 import { placeShards } from '@kvd/ring/internal';
-import { SLOT_OF_DATABASE } from '../../cluster/keyspaces/database-layout.ts';
+import { SLOT_OF_DATABASE } from '../../cluster/databases/database-layout.ts';
 
 /** With this many data centres, a majority survives the loss of one. */
 const SPREAD_OVER = 3;

@@ -11,12 +11,12 @@
  *   come after the later ones of other shards.
  */
 import { ByteWriter, fields } from '@kvd/replication/internal';
-import { type HistorySettings, NO_HISTORY } from '../../cluster/keyspaces/history-settings.ts';
+import { type HistorySettings, NO_HISTORY } from '../../cluster/databases/history-settings.ts';
 import { STAMPS_PER_MS } from '../../database/change-positions.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import { type Binary, bufferOf } from '../pages/binary.ts';
-import type { RawChange } from '../pages/effects.ts';
+import type { RawChange } from '../pages/page-effects.ts';
 import { type LoggedChange, PIECE_BYTES } from './change-list.ts';
 import {
   LOG_STATE,

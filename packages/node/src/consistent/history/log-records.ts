@@ -7,7 +7,7 @@
  * An entry is a transaction, or one piece of a large one.
  */
 import { ByteReader, type ByteWriter, fields } from '@kvd/replication/internal';
-import { type HistorySettings, ROLES } from '../../cluster/keyspaces/history-settings.ts';
+import { type HistorySettings, ROLES } from '../../cluster/databases/history-settings.ts';
 import { afterStamp, type Cut, logName, STAMPS_PER_MS } from '../../database/change-positions.ts';
 import { type Binary, binaryOfNumber, writeBinary } from '../pages/binary.ts';
 import { CAUSES, type Cause, type LoggedChange } from './change-list.ts';

@@ -26,7 +26,7 @@ import { HandOverRamp } from '../../resources/hand-over-ramp.ts';
 import { OpenPipelines } from './open-pipelines.ts';
 import { Outbox } from './outbox.ts';
 import { SharedStep } from './shared-step.ts';
-import { summaryOf } from './summary.ts';
+import { summaryOf } from './shard-summary.ts';
 
 const MOVES_MAX = { outgoing: 2, incoming: 3 };
 /** Idle shards are woken in turn, one after this many ticks, so that what they announce does not grow old. */
@@ -97,7 +97,7 @@ export class Host {
       forwarderOf: (shard: number) => (this.groups[shard] as Group).forwarder,
       maySendSnapshot: () =>
         shards === 1 || this.#sum(({ replica }) => replica.member?.outgoingSnapshots ?? 0) < MOVES_MAX.outgoing,
-      mayFillReplica: () => this.#sum(({ isFilling }) => Number(isFilling)) < MOVES_MAX.incoming,
+      mayRebuildReplica: () => this.#sum(({ isRebuilding }) => Number(isRebuilding)) < MOVES_MAX.incoming,
     };
     this.groups = Array.from(
       { length: shards },

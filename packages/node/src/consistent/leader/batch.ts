@@ -1,6 +1,6 @@
 /** The requests that one log entry, or one round of heartbeats, confirms. */
 import type { Command } from '@kvd/redis';
-import type { RawChange } from '../pages/effects.ts';
+import type { RawChange } from '../pages/page-effects.ts';
 import type { Task } from './sessions.ts';
 
 export interface Batch {

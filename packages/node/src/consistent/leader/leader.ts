@@ -14,7 +14,7 @@
  * the log, until its last part has.
  */
 import { backlogOf, DiskWait } from '@kvd/lsm/internal';
-import type { HistorySettings } from '../../cluster/keyspaces/history-settings.ts';
+import type { HistorySettings } from '../../cluster/databases/history-settings.ts';
 import { keysNamed } from '../../database/executor/internal-commands.ts';
 import { FLUSH, LongWork } from '../../database/executor/long-work.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
@@ -29,7 +29,7 @@ import type { PieceKind } from '../log/log-store.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import { HEADER_ADDRESS, keyAddress } from '../pages/addresses.ts';
 import { bufferOf } from '../pages/binary.ts';
-import type { EffectsPart, RawChange } from '../pages/effects.ts';
+import type { EffectsPart, RawChange } from '../pages/page-effects.ts';
 import type { Header } from '../pages/records.ts';
 import {
   type Answer,

@@ -12,7 +12,7 @@ import { keysNamed } from '../../database/executor/internal-commands.ts';
 import { type Accounting, accounted, type Job } from '../../database/executor/long-work.ts';
 import type { GroupContext } from '../context.ts';
 import { HEADER_ADDRESS } from '../pages/addresses.ts';
-import { encodeEffects } from '../pages/effects.ts';
+import { encodeEffects } from '../pages/page-effects.ts';
 import { CHANGED, type Result, type Transaction } from '../protocol.ts';
 import type { PagedStore } from '../store/paged-store.ts';
 import type { HeldKeys } from './held-keys.ts';

@@ -9,7 +9,7 @@ import { ByteReader, ByteWriter, fields } from '@kvd/replication/internal';
 import { COMMAND, type List, PackedList } from '../../resources/packed-list.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import { afterPrefix, type Binary, binaryOf, binaryOfNumber, bufferOf, numberAt } from '../pages/binary.ts';
-import { type RawChange, STEP_BYTES } from '../pages/effects.ts';
+import { type RawChange, STEP_BYTES } from '../pages/page-effects.ts';
 import { RESULT, type Result } from '../protocol.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 

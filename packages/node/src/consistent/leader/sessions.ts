@@ -9,7 +9,7 @@ import type { List } from '../../resources/packed-list.ts';
 import { ANSWER_BYTES_MAX } from '../../settings/transaction-sizes.ts';
 import { TICK_MS } from '../context.ts';
 import type { Partition } from '../log/replica-storage.ts';
-import type { RawChange } from '../pages/effects.ts';
+import type { RawChange } from '../pages/page-effects.ts';
 import type { Answer, OpenRequests, Request, Result, WaitRequest } from '../protocol.ts';
 import { type ReceiptRecord, Receipts, type Stamp } from './receipts.ts';
 

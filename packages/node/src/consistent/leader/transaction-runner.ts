@@ -20,7 +20,7 @@ import { ChangeLog } from '../history/change-log.ts';
 import type { Partition } from '../log/replica-storage.ts';
 import { HEADER_ADDRESS, splitAddress } from '../pages/addresses.ts';
 import { binaryOf } from '../pages/binary.ts';
-import type { Records } from '../pages/changes.ts';
+import type { Records } from '../pages/page-changes.ts';
 import type { KeyTable } from '../pages/key-table.ts';
 import { RecordCache } from '../pages/record-cache.ts';
 import type { Header } from '../pages/records.ts';

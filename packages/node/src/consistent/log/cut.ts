@@ -5,7 +5,7 @@
 import type { Buffer } from 'node:buffer';
 import { fields } from '@kvd/replication/internal';
 import { bufferOf } from '../pages/binary.ts';
-import type { RawChange } from '../pages/effects.ts';
+import type { RawChange } from '../pages/page-effects.ts';
 import type { Partition } from './replica-storage.ts';
 
 /** On disk: the number of the latest cut. */

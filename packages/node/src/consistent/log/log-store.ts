@@ -30,7 +30,7 @@ import {
 import { badState, hasCode } from '../../errors.ts';
 import type { FlushedPages } from '../context.ts';
 import { type Binary, binaryOfNumber, bufferOf } from '../pages/binary.ts';
-import { EffectsReader } from '../pages/effects.ts';
+import { EffectsReader } from '../pages/page-effects.ts';
 import { latestCut } from './cut.ts';
 import type { Partition } from './replica-storage.ts';
 

@@ -7,7 +7,7 @@
  *   d | generation | x | time | key                   the key, or one of its fields, expires then
  */
 import { Buffer } from 'node:buffer';
-import { LOADING_PREFIX } from '../../cluster/keyspaces/loading-markers.ts';
+import { LOADING_PREFIX } from '../../key-formats/loading-markers.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { type Binary, binaryOfNumber, NUMBER_BYTES, numberAt } from './binary.ts';
 

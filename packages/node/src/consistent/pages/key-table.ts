@@ -17,7 +17,7 @@ import {
   splitAddress,
 } from './addresses.ts';
 import { type Binary, NUMBER_BYTES, numberAt } from './binary.ts';
-import type { Changes } from './changes.ts';
+import type { Changes } from './page-changes.ts';
 import { ALL_COUNTED, estimatedBytes, rootBytesOf, sizeOfKey } from './key-size.ts';
 import {
   copyOf,

@@ -12,7 +12,7 @@ import type { Engine } from '@kvd/lsm';
 import { SizedCache } from '../../runtime/sized-cache.ts';
 import { FAMILY_AT } from './addresses.ts';
 import { type Binary, binaryOf, bufferOf } from './binary.ts';
-import { type Change, type Effects, type EffectsPart, encodeEffects, pacedBy, type RawChange } from './effects.ts';
+import { type Change, type Effects, type EffectsPart, encodeEffects, pacedBy, type RawChange } from './page-effects.ts';
 import { isLargeLeaf } from './page.ts';
 import { decodePagedRecord, outlineOfLeaf } from './record-codec.ts';
 import { type KeyRecord, memoryOf, type Page, type PagedRecord, type PageOutline } from './records.ts';

@@ -27,7 +27,7 @@ import {
   valueTooLarge,
   WRONG_TYPE,
 } from '@kvd/redis';
-import { NO_HISTORY } from '../../cluster/keyspaces/history-settings.ts';
+import { NO_HISTORY } from '../../cluster/databases/history-settings.ts';
 import type { Runnable } from '../../database/executor/executor.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import type { ChangeList } from '../history/change-list.ts';

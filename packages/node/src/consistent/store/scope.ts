@@ -1,12 +1,12 @@
 /** What the collections of one transaction share: its keys, its time and its limits. */
 import { bytesIn, type Fate, type Limits, type Rest, refuse, TooMuch, valueTooLarge } from '@kvd/redis';
-import { NO_HISTORY, type Role } from '../../cluster/keyspaces/history-settings.ts';
+import { NO_HISTORY, type Role } from '../../cluster/databases/history-settings.ts';
 import { type BudgetLimits, RequestBudget, TAKES_LONG, tooManyChanges } from '../../resources/request-budget.ts';
 import type { RunCounts } from '../../stats/run-counts.ts';
 import { ChangeList } from '../history/change-list.ts';
 import type { LogState, Progress } from '../history/log-records.ts';
 import { type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
-import { Changes, type Records } from '../pages/changes.ts';
+import { Changes, type Records } from '../pages/page-changes.ts';
 import { KeyTable } from '../pages/key-table.ts';
 import { STEP_SIZES, type StepSizes } from '../step-sizes.ts';
 

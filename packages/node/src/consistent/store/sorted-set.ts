@@ -12,7 +12,7 @@ import {
   type ScoreEdge,
   type SortedSet,
 } from '@kvd/redis';
-import { memberAt, orderOfScore } from '../../cluster/keyspaces/score-order.ts';
+import { memberAt, orderOfScore } from '../../key-formats/score-order.ts';
 import { afterPrefix, type Binary, binaryOf, bufferOf } from '../pages/binary.ts';
 import { lengthOf } from '../pages/records.ts';
 import { type Item, type Tree, UPDATES_PER_ITEM } from '../pages/tree.ts';

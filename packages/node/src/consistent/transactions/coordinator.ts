@@ -12,7 +12,7 @@
  */
 import type { Command } from '@kvd/redis';
 import { fields } from '@kvd/replication/internal';
-import { shardOfKey } from '../../cluster/keyspaces/database-layout.ts';
+import { shardOfKey } from '../../cluster/databases/database-layout.ts';
 import { keysNamed } from '../../database/executor/internal-commands.ts';
 import type { Job } from '../../database/executor/long-work.ts';
 import { TRACE, type TransactionTrace } from '../../database/node-stats.ts';
@@ -25,7 +25,7 @@ import { noSpace } from '../commands/leader-commands.ts';
 import type { ChangeList } from '../history/change-list.ts';
 import { clockOf } from '../history/log-messages.ts';
 import type { Task } from '../leader/sessions.ts';
-import { pacedBy } from '../pages/effects.ts';
+import { pacedBy } from '../pages/page-effects.ts';
 import { bytesOfAll, CHANGED, ONE_BY_ONE, type Result, type TransactionsRequest } from '../protocol.ts';
 import { Attempt } from './attempt.ts';
 import { AttemptTime } from './attempt-time.ts';

@@ -6,7 +6,7 @@
  */
 import type { Buffer } from 'node:buffer';
 import { TooMuch } from '@kvd/redis';
-import { shardOfKey } from '../../cluster/keyspaces/database-layout.ts';
+import { shardOfKey } from '../../cluster/databases/database-layout.ts';
 import { type Binary, binaryOf } from '../pages/binary.ts';
 import { type Access, ELSEWHERE, type Guard } from '../store/scope.ts';
 import type { AttemptId, LockStep } from './steps.ts';

@@ -9,7 +9,7 @@
  */
 import type { Buffer } from 'node:buffer';
 import { Refused } from '@kvd/redis';
-import { shardOfKey } from '../../cluster/keyspaces/database-layout.ts';
+import { shardOfKey } from '../../cluster/databases/database-layout.ts';
 import {
   familyIn,
   HEADER_ADDRESS,
@@ -19,8 +19,8 @@ import {
   splitPageAddress,
 } from '../pages/addresses.ts';
 import { type Binary, bufferOf } from '../pages/binary.ts';
-import type { Records } from '../pages/changes.ts';
-import type { Effects } from '../pages/effects.ts';
+import type { Records } from '../pages/page-changes.ts';
+import type { Effects } from '../pages/page-effects.ts';
 import type { Header, KeyRecord, PagedRecord, PageNeed, PageOutline } from '../pages/records.ts';
 import { FetchedPages, type FetchLimits } from './fetched-pages.ts';
 import { Lookalikes } from './lookalikes.ts';

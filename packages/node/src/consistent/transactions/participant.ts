@@ -21,7 +21,7 @@ import type { Task } from '../leader/sessions.ts';
 import { markerOf } from '../log/cut.ts';
 import { keyAddress } from '../pages/addresses.ts';
 import { type Binary, binaryOf, binaryOfNumber, numberAt } from '../pages/binary.ts';
-import { STEP_BYTES } from '../pages/effects.ts';
+import { STEP_BYTES } from '../pages/page-effects.ts';
 import { CHANGED, type Result } from '../protocol.ts';
 import { listKeys } from './key-list.ts';
 import { type Blocker, Holder, Locks } from './locks.ts';

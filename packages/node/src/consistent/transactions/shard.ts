@@ -9,7 +9,7 @@ import type { GroupContext } from '../context.ts';
 import type { Task } from '../leader/sessions.ts';
 import type { TransactionRunner } from '../leader/transaction-runner.ts';
 import type { Partition } from '../log/replica-storage.ts';
-import type { RawChange } from '../pages/effects.ts';
+import type { RawChange } from '../pages/page-effects.ts';
 import type { Pending, ShardRoute } from '../pending.ts';
 import { costOfRequest, type Result } from '../protocol.ts';
 import type { Step } from './steps.ts';

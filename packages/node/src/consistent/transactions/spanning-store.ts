@@ -1,7 +1,7 @@
 /** The store of a transaction across shards. It differs only in the commands that need more than the records of their keys. */
 import { Buffer } from 'node:buffer';
 import { atOnce, type Glob, type Store, type DataCommand, type RespProtocol, type RespValue } from '@kvd/redis';
-import { shardOfKey } from '../../cluster/keyspaces/database-layout.ts';
+import { shardOfKey } from '../../cluster/databases/database-layout.ts';
 import { familyIn, splitAddress } from '../pages/addresses.ts';
 import { binaryOf, bufferOf } from '../pages/binary.ts';
 import { liveAddress } from '../store/expiry.ts';

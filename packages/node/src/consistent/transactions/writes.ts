@@ -5,7 +5,7 @@
 import type { Buffer } from 'node:buffer';
 import { fields } from '@kvd/replication/internal';
 import { SHARDS_MAX } from '@kvd/ring/internal';
-import { shardOfKey } from '../../cluster/keyspaces/database-layout.ts';
+import { shardOfKey } from '../../cluster/databases/database-layout.ts';
 import { BUFFER } from '../../resources/packed-list.ts';
 import { addressIn, familyIn, pageAddress, splitAddress, splitPageAddress } from '../pages/addresses.ts';
 import { bufferOf } from '../pages/binary.ts';

@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { SLOT_COUNT } from '@kvd/ring';
-import type { SizeLimit } from '../../cluster/keyspaces/size-limits.ts';
+import type { SizeLimit } from '../../cluster/databases/size-limits.ts';
 import type { Broker } from '../../messaging/broker.ts';
 import type { Cache, Caches } from './cache.ts';
 

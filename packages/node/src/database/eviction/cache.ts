@@ -8,9 +8,9 @@
  */
 import type { KeyUsage } from '@kvd/redis';
 import { murmur3 } from '@kvd/replication';
-import { LOADING_PREFIX } from '../../cluster/keyspaces/loading-markers.ts';
-import { isStagedKey } from '../../cluster/keyspaces/staged-keys.ts';
-import { NO_LIMIT, type SizeLimit } from '../../cluster/keyspaces/size-limits.ts';
+import { LOADING_PREFIX } from '../../key-formats/loading-markers.ts';
+import { isStagedKey } from '../../key-formats/staged-keys.ts';
+import { NO_LIMIT, type SizeLimit } from '../../cluster/databases/size-limits.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
 import type { AccessTable, KeyHash } from './access-table.ts';
 import { EvictionBar, NO_CANDIDATES } from './eviction-bar.ts';

@@ -4,8 +4,8 @@
  */
 import { DATABASES } from '@kvd/replication';
 import type { ClusterParts } from '../../cluster/cluster.ts';
-import { isConsistent, slotIn } from '../../cluster/keyspaces/database-layout.ts';
-import { NO_LIMIT, sizeLimitOf } from '../../cluster/keyspaces/size-limits.ts';
+import { isConsistent, slotIn } from '../../cluster/databases/database-layout.ts';
+import { NO_LIMIT, sizeLimitOf } from '../../cluster/databases/size-limits.ts';
 import type { Broker } from '../../messaging/broker.ts';
 import { type BackgroundGroup, BackgroundJob } from '../../resources/background.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';

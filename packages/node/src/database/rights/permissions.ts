@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import { Glob, integerOf, nameOf, readCopyOptions, readDecimal, readsKeysByPattern, unlessRefused } from '@kvd/redis';
 import { DATABASES, type KeyspaceTable, type UserEntry } from '@kvd/replication';
-import { targetOfStaged } from '../../cluster/keyspaces/staged-keys.ts';
+import { targetOfStaged } from '../../key-formats/staged-keys.ts';
 import type { Session } from '../../sessions/session.ts';
 import { commandChain, commandTable, type FoundSpec } from '../command-table.ts';
 import { keysOf, takesKeys } from '../command-traits.ts';

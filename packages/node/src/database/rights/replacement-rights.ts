@@ -1,7 +1,7 @@
 /** A user who may replace a key in several commands may also use the commands that replace it safely. */
 import { Buffer } from 'node:buffer';
 import type { Command } from '@kvd/redis';
-import { targetOfStaged } from '../../cluster/keyspaces/staged-keys.ts';
+import { targetOfStaged } from '../../key-formats/staged-keys.ts';
 
 /** A command with the same power, whose rights suffice for this one. `name` is its full name. */
 export function equivalentOf(name: string, args: Command): Command | undefined {

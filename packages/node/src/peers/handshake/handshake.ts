@@ -16,7 +16,7 @@ import {
   encodeHello,
   type Hello,
   REFUSAL,
-  type Refusal,
+  type HandshakeRefusal,
   splitProof,
   withProof,
 } from './hello.ts';
@@ -53,9 +53,9 @@ export type HandshakeResult =
   /** The hello is fine; `hello` is to be answered, and the next frame must be the proof. */
   | { readonly status: 'challenged'; readonly peer: AcceptedPeer }
   /** `refusal` is to be sent; `peer` is the name it gave, if it could be read. */
-  | { readonly status: 'refused'; readonly refusal: Refusal; readonly peer: string | undefined }
+  | { readonly status: 'refused'; readonly refusal: HandshakeRefusal; readonly peer: string | undefined }
   /** The other end has refused this node. The refusal has evidence only if its proof is valid. */
-  | { readonly status: 'rejected'; readonly refusal: Refusal };
+  | { readonly status: 'rejected'; readonly refusal: HandshakeRefusal };
 
 export interface HandshakeOptions {
   readonly self: Identity;
@@ -66,7 +66,7 @@ export interface HandshakeOptions {
   /**
    * Returns a reason to refuse this peer that the hellos alone do not show, if any: for example an older incarnation.
    */
-  readonly objection?: (hello: Hello) => Refusal | undefined;
+  readonly objection?: (hello: Hello) => HandshakeRefusal | undefined;
   /** The secret that both ends must have; `undefined`: no proof is asked for or given. */
   readonly secret?: PeerSecret | undefined;
   /** Whether a peer of another generation should prove that generation when it refuses. */
@@ -138,7 +138,7 @@ export class Handshake {
     }
   }
 
-  #readRefusal(payload: Buffer): Refusal {
+  #readRefusal(payload: Buffer): HandshakeRefusal {
     const { code, reason, evidence } = decodeRefusal(payload);
     const { self, expected, secret } = this.#options;
     if (evidence !== undefined && expected !== undefined) {
@@ -214,7 +214,7 @@ interface Expectation {
 }
 
 /** The first reason not to talk to the sender of `hello`. Texts name both sides: an operator reads them on either. */
-function objectionTo(hello: Hello, { self, auth, expected }: Expectation): Refusal | undefined {
+function objectionTo(hello: Hello, { self, auth, expected }: Expectation): HandshakeRefusal | undefined {
   return (
     objectionToCluster(hello, self) ??
     objectionToProtocol(hello, self) ??
@@ -223,7 +223,7 @@ function objectionTo(hello: Hello, { self, auth, expected }: Expectation): Refus
   );
 }
 
-function objectionToCluster(hello: Hello, self: Identity): Refusal | undefined {
+function objectionToCluster(hello: Hello, self: Identity): HandshakeRefusal | undefined {
   if (!Buffer.from(self.clusterId).equals(hello.clusterId)) {
     // Report the sender's own cluster id, not ours: a node that does not know our id must not learn it.
     const both = `${hello.from} is of cluster ${hex(hello.clusterId)}, ${self.id} is of another one`;
@@ -239,7 +239,7 @@ function objectionToCluster(hello: Hello, self: Identity): Refusal | undefined {
   return undefined;
 }
 
-function objectionToProtocol(hello: Hello, self: Identity): Refusal | undefined {
+function objectionToProtocol(hello: Hello, self: Identity): HandshakeRefusal | undefined {
   const { from: id, versionMin, versionMax } = hello;
   const mismatch = versionMismatch(self.id, { id, versionMin, versionMax });
   if (mismatch !== undefined) return refuse('version', mismatch);
@@ -248,7 +248,7 @@ function objectionToProtocol(hello: Hello, self: Identity): Refusal | undefined 
   return undefined;
 }
 
-function objectionToAuth(hello: Hello, self: Identity, auth: number): Refusal | undefined {
+function objectionToAuth(hello: Hello, self: Identity, auth: number): HandshakeRefusal | undefined {
   if (hello.auth === auth) return undefined;
   if (hello.auth > AUTH_SECRET) {
     return refuse('auth', `${hello.from} uses the unknown authentication method ${hello.auth}`);
@@ -260,7 +260,7 @@ function objectionToAuth(hello: Hello, self: Identity, auth: number): Refusal | 
   );
 }
 
-function objectionToName(hello: Hello, self: Identity, expected: string | undefined): Refusal | undefined {
+function objectionToName(hello: Hello, self: Identity, expected: string | undefined): HandshakeRefusal | undefined {
   if (hello.from === self.id) {
     const same = hello.incarnation === self.incarnation;
     return refuse('self', same ? `${self.id} has dialled itself` : `another running node also has the id ${self.id}`);
@@ -273,7 +273,7 @@ function objectionToName(hello: Hello, self: Identity, expected: string | undefi
   return undefined;
 }
 
-export function refuse(code: keyof typeof REFUSAL, reason: string): Refusal {
+export function refuse(code: keyof typeof REFUSAL, reason: string): HandshakeRefusal {
   return { code: REFUSAL[code], reason };
 }
 

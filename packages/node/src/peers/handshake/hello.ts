@@ -92,7 +92,7 @@ export const REFUSAL = {
   onlyAsked: 11,
 } as const;
 
-export interface Refusal {
+export interface HandshakeRefusal {
   readonly code: number;
   readonly reason: string;
   /** The refuser's generation of the cluster, for a node that has asked for it. Without a secret, the proof is empty. */
@@ -189,7 +189,7 @@ function readBlock(bytes: Buffer, at: number): number {
   return end;
 }
 
-export function encodeRefusal(refusal: Refusal): Buffer {
+export function encodeRefusal(refusal: HandshakeRefusal): Buffer {
   const reason = Buffer.from(refusal.reason, 'utf8').subarray(0, REASON_BYTES_MAX);
   const bytes = Buffer.concat([Buffer.of(refusal.code), reason]);
   if (refusal.evidence === undefined) return bytes;
@@ -204,7 +204,7 @@ export function encodeGeneration(generation: number): Buffer {
 }
 
 /** Never throws: an unreadable refusal is still a refusal. Control characters are removed to protect the log. */
-export function decodeRefusal(bytes: Buffer): Refusal {
+export function decodeRefusal(bytes: Buffer): HandshakeRefusal {
   const reasonEnd = bytes[0] === REFUSAL.generation ? bytes.indexOf(0) : -1;
   const rest = bytes.subarray(reasonEnd + 1);
   if (reasonEnd > 0 && rest.length >= GENERATION_BYTES) {

@@ -1,6 +1,6 @@
 import { encodeAddress, elementAddress } from '@kvd/replication';
 import { beforeEach, expect, test } from 'vitest';
-import { nextGeneration } from '../../../src/cluster/keyspaces/database-layout.ts';
+import { nextGeneration } from '../../../src/cluster/databases/database-layout.ts';
 import { Receipts } from '../../../src/always-writable/retries/receipts.ts';
 
 const SLOT = 200;

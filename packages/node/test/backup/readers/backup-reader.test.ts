@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { BackupReader } from '../../../src/backup/readers/backup-reader.ts';
 import { commandsAtCoordinator } from '../../../src/always-writable/replica/commands/coordinated-commands.ts';
-import { loadingMarkerOf } from '../../../src/cluster/keyspaces/loading-markers.ts';
+import { loadingMarkerOf } from '../../../src/key-formats/loading-markers.ts';
 import { OpenReads } from '../../../src/database/executor/open-reads.ts';
 import { bareServices } from '../../fakes/bare-services.ts';
 import { LocalNode } from '../../always-writable/replica/local-node.ts';

@@ -189,7 +189,7 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   /** The local copy answers a sloppy read without waiting for its disk. */
   #isLastChoice(node: NodeId, self: NodeId, reach: Reachability): boolean {
     if (node === self) return !this.sloppy && reach.isSlow?.(node) === true;
-    return reach.isFilling?.(node) === true || reach.isSlow?.(node) === true;
+    return reach.isKnownToRebuild?.(node) === true || reach.isSlow?.(node) === true;
   }
 
   /** Any owner of that row that can be reached and has no part in the read yet, slow ones last. False if there is none. */

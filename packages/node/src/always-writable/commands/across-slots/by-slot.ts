@@ -4,7 +4,7 @@
  */
 import { bytesIn, errorOf, type RespValue } from '@kvd/redis';
 import type { Keyspace } from '@kvd/replication';
-import { slotIn } from '../../../cluster/keyspaces/database-layout.ts';
+import { slotIn } from '../../../cluster/databases/database-layout.ts';
 import { type Call, derivedCall, type NodeServices } from '../../../database/database.ts';
 import { type Round, writeJointly } from './joint-write.ts';
 import { type Settled, scatter } from './scatter.ts';

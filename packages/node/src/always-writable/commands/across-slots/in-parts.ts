@@ -13,7 +13,7 @@ import {
   spells,
   wrongArity,
 } from '@kvd/redis';
-import { commonSlot } from '../../../cluster/keyspaces/database-layout.ts';
+import { commonSlot } from '../../../cluster/databases/database-layout.ts';
 import { argumentProblem, keyProblem } from '../../../database/argument-checks.ts';
 import { keysOf } from '../../../database/command-traits.ts';
 import { type Call, type CommandSpec, derivedCall, type Handler } from '../../../database/database.ts';

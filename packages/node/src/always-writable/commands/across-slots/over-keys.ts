@@ -12,7 +12,7 @@ import {
   type RespValue,
   TOO_LARGE_TO_COLLECT,
 } from '@kvd/redis';
-import { commonSlot } from '../../../cluster/keyspaces/database-layout.ts';
+import { commonSlot } from '../../../cluster/databases/database-layout.ts';
 import type { Call, Handler } from '../../../database/database.ts';
 import { bulkStrings, bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
 import { overLimit } from '../../../resources/error-reply.ts';

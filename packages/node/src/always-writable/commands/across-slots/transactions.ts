@@ -3,7 +3,7 @@
  * DEL or EXISTS do across slots. With `--transactions per-slot` it is for all, and a slot may fail alone.
  */
 import { errorOf, failure, OK, type RespValue, spells } from '@kvd/redis';
-import { commonSlot, slotIn } from '../../../cluster/keyspaces/database-layout.ts';
+import { commonSlot, slotIn } from '../../../cluster/databases/database-layout.ts';
 import { argumentProblem, keyProblem } from '../../../database/argument-checks.ts';
 import { isReadOnly, keysOf } from '../../../database/command-traits.ts';
 import { type Call, derivedCall, type Queued } from '../../../database/database.ts';

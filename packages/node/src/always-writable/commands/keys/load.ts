@@ -6,7 +6,7 @@ import { failure, integerOf, optionName, Refused, type RespValue, SYNTAX } from 
 import type { LoadOutcome } from '@kvd/replication/internal';
 import { SLOT_COUNT } from '@kvd/ring';
 import { type LoadPlan, PAGE_MAX } from '../../../backup/load-format.ts';
-import { onlySlotOf } from '../../../cluster/keyspaces/database-layout.ts';
+import { onlySlotOf } from '../../../cluster/databases/database-layout.ts';
 import type { Handler } from '../../../database/database.ts';
 import { PUT_SIBLINGS } from '../../replica/commands/record-commands.ts';
 import { runOneThere } from '../at-coordinator.ts';

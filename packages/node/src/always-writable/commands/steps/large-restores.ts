@@ -18,8 +18,8 @@ import {
   restoreDeadline,
 } from '@kvd/redis';
 import { elementAddress, KEY_TYPES } from '@kvd/replication';
-import { addressIn } from '../../../cluster/keyspaces/database-layout.ts';
-import { stagedKeyOf } from '../../../cluster/keyspaces/staged-keys.ts';
+import { addressIn } from '../../../cluster/databases/database-layout.ts';
+import { stagedKeyOf } from '../../../key-formats/staged-keys.ts';
 import { type Call, derivedCall, type Handler } from '../../../database/database.ts';
 import { withKeyPinned } from '../../../database/eviction/cache-use.ts';
 import { replyOfError } from '../../../database/reply-errors.ts';

@@ -6,8 +6,8 @@
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
 import { type Command, errorOf, type RespValue } from '@kvd/redis';
-import { isConsistent, slotIn } from '../../../cluster/keyspaces/database-layout.ts';
-import { loadingMarkerOf } from '../../../cluster/keyspaces/loading-markers.ts';
+import { isConsistent, slotIn } from '../../../cluster/databases/database-layout.ts';
+import { loadingMarkerOf } from '../../../key-formats/loading-markers.ts';
 import type { NodeServices } from '../../../database/database.ts';
 import { bulkStrings, bytesOfReply } from '../../../database/encoded-replies.ts';
 import { detachedCall } from '../../../database/scripts/node-commands.ts';

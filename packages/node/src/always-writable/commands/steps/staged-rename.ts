@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { sha256 } from '../../../runtime/node-mac.ts';
-import { isStagedKey, stagedKeyOf } from '../../../cluster/keyspaces/staged-keys.ts';
+import { isStagedKey, stagedKeyOf } from '../../../key-formats/staged-keys.ts';
 
 /** The intents of a database are neighbours in the slot of its loading markers. */
 export const INTENT_PREFIX: Buffer = Buffer.from('kvd:renaming:{kvd}');

@@ -7,9 +7,9 @@
  */
 import { Buffer } from 'node:buffer';
 import { BUSY_KEY, type Command, errorOf, failure, NOTHING, OK, type RespValue } from '@kvd/redis';
-import { addressIn } from '../../../cluster/keyspaces/database-layout.ts';
-import { loadingMarkerOf } from '../../../cluster/keyspaces/loading-markers.ts';
-import { isStagedKey } from '../../../cluster/keyspaces/staged-keys.ts';
+import { addressIn } from '../../../cluster/databases/database-layout.ts';
+import { loadingMarkerOf } from '../../../key-formats/loading-markers.ts';
+import { isStagedKey } from '../../../key-formats/staged-keys.ts';
 import { type Call, derivedCall, type Handler } from '../../../database/database.ts';
 import { bulkStrings, bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
 import { withKeyPinned } from '../../../database/eviction/cache-use.ts';

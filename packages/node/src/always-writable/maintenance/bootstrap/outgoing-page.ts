@@ -24,7 +24,7 @@ export type OutgoingPageDependencies = PageDependencies &
   JobDependencies<'unreadable' | 'scheduler' | 'clock'> & {
     readonly fileTransfer: FileTransfer;
     /** How urgent it is to fill replicas of these slots. */
-    readonly backlogOfFill: (slots: readonly number[]) => OwnBacklog;
+    readonly backlogOfRebuild: (slots: readonly number[]) => OwnBacklog;
   };
 
 export class OutgoingPage {
@@ -43,7 +43,7 @@ export class OutgoingPage {
     this.#deps = deps;
     this.#request = request;
     this.#done = done;
-    this.#backlog = deps.backlogOfFill(request.slots);
+    this.#backlog = deps.backlogOfRebuild(request.slots);
     const [{ clients }, nowMs] = [deps.scheduler, deps.clock.monotonicMs()];
     const allowance = this.#backlog === 'blocking' ? 1 : clients.transferAllowance(this.#backlog, nowMs);
     const share = Math.max(TABLE_SHARE_MIN, allowance) * (clients.isQuiet(nowMs) ? 1 : Math.max(1 / 4, clients.cores));

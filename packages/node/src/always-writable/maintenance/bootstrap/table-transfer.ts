@@ -42,7 +42,7 @@ export class BootstrapTables implements Omit<TableTransfer, 'isSupported'> {
   }
 
   merge(page: TablePage, done: (error?: Error) => void, spans: readonly SlotSpan[]): void {
-    this.#deps.background.noteBacklog(this.#deps.backlogOfFill(spans.map(({ slot }) => slot)));
+    this.#deps.background.noteBacklog(this.#deps.backlogOfRebuild(spans.map(({ slot }) => slot)));
     this.#merge(page, spans).then(
       () => done(),
       (error: Error) => {

@@ -18,7 +18,7 @@ import {
 import { addressOfKey, asBuffer, fields, type LoadTable } from '@kvd/replication/internal';
 import { slotOf } from '@kvd/ring';
 import { decodeLoadedKeys, entriesOf, PAGE_MAX } from '../../../backup/load-format.ts';
-import { onlySlotOf } from '../../../cluster/keyspaces/database-layout.ts';
+import { onlySlotOf } from '../../../cluster/databases/database-layout.ts';
 import type { Secrets } from '../../../runtime/runtime.ts';
 import { KEY_BYTES_MAX } from '../../../settings/config.ts';
 import { textOf } from '../../replica/collections/order-cache.ts';

@@ -35,8 +35,8 @@ import {
 } from '@kvd/replication';
 import { decodeOutline, hasOmitted } from '@kvd/replication/internal';
 import { slotOf } from '@kvd/ring';
-import { layoutOf, onlySlotOf } from '../../../cluster/keyspaces/database-layout.ts';
-import { flushTimeOf } from '../../../cluster/keyspaces/flush-times.ts';
+import { layoutOf, onlySlotOf } from '../../../cluster/databases/database-layout.ts';
+import { flushTimeOf } from '../../../cluster/databases/flush-times.ts';
 import type { KeyspaceRegistry } from '../../../cluster/keyspaces/registry.ts';
 import { BackgroundJob } from '../../../resources/background.ts';
 import type { Runtime } from '../../../runtime/runtime.ts';
@@ -121,7 +121,7 @@ export class LateWrites {
       if (generation === generations.generationOf(database)) continue;
       const flush = flushTimeOf(table, database);
       // A consistent database takes only what its Raft log has.
-      if (flush !== undefined && layoutOf(generation) !== 'consistent' && dots.takeTimes() > flush.answeredBy) {
+      if (flush !== undefined && layoutOf(generation).kind !== 'consistent' && dots.takeTimes() > flush.answeredBy) {
         const time = Buffer.alloc(8);
         time.writeBigUInt64BE(BigInt(flush.at));
         batch.put(markOf(database), time);

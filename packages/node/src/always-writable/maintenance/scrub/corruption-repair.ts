@@ -31,7 +31,7 @@ const DIRECTORY_LOOK_MS = 1000;
  * Corruption that is repaired at once is still reported for this long, so that a monitor that polls every few seconds
  * learns that a disk is failing.
  */
-const MENDED_MS = 15_000;
+const REPAIRED_NOTICE_MS = 15_000;
 
 export interface CorruptionRepairDependencies extends Pick<ReplicaParts, 'engine' | 'copies' | 'dots'> {
   readonly counting: Recount;
@@ -58,7 +58,7 @@ export class CorruptionRepair {
   #placesFound = 0;
   /** The number of corrupt places found before the copies were last rebuilt. */
   #placesHealed = 0;
-  #isMending = false;
+  #isRepairing = false;
   readonly #nextScrub: NextStep;
   readonly #nextDirectoryCheck: NextStep;
   readonly #nextRepair: NextStep;
@@ -128,14 +128,14 @@ export class CorruptionRepair {
 
   /** Mending begins in a turn of its own, not inside the read that found the corruption. */
   #repairLater(delayMs = 0): void {
-    if (!this.#isMending && !this.#nextRepair.isDue) this.#nextRepair.after(delayMs);
+    if (!this.#isRepairing && !this.#nextRepair.isDue) this.#nextRepair.after(delayMs);
   }
 
   /** If other nodes have the data, removes the corrupt ranges. Otherwise only finds out which they are. */
   async #repair(): Promise<void> {
     const { engine, runtime, changed, counting, hasOtherCopies } = this.#deps;
     this.#isMoreFound = false;
-    this.#isMending = true;
+    this.#isRepairing = true;
     counting.isHeld = true;
     let isAnyLost = false;
     let isDone = false;
@@ -151,7 +151,7 @@ export class CorruptionRepair {
     } catch (error) {
       if (!this.#nextRepair.isStopped) runtime.log('error', 'mend-failed', { error: (error as Error).message });
     }
-    this.#isMending = false;
+    this.#isRepairing = false;
     counting.isHeld = false;
     if (this.#nextRepair.isStopped) return;
     if (!isDone || this.#isMoreFound) this.#repairLater(isDone ? 0 : TRY_AGAIN_MS);
@@ -221,7 +221,7 @@ export class CorruptionRepair {
 
   #reportRepaired(): void {
     this.#repairedNotice.cancel();
-    this.#repairedNotice.after(MENDED_MS);
+    this.#repairedNotice.after(REPAIRED_NOTICE_MS);
   }
 
   #scrub(): void {

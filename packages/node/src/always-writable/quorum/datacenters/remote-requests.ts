@@ -17,7 +17,7 @@ import {
   type WriteOutcome,
 } from '@kvd/replication';
 import { ByteReader, FETCHED_SLOTS } from '@kvd/replication/internal';
-import { decidersOf } from '../../../cluster/deciders.ts';
+import { decidersOf } from '../../../cluster/decider-sets.ts';
 import { fitted } from '../../../cluster/keyspaces/consistency.ts';
 import { isCurrent } from '../../replica/records/known-address.ts';
 import { failed, NOT_UNDERSTOOD, type Refusal } from '../../requests/refusals.ts';

@@ -6,7 +6,7 @@ import type { ReplicaStore } from '@kvd/replication';
 import { type DecideMessage, decisions, FETCHED_SLOTS, firstAddressOf, SlotPulls } from '@kvd/replication/internal';
 import { SLOT_COUNT } from '@kvd/ring';
 import type { RingChanges } from '../../../cluster/consensus/ring-changes.ts';
-import { decidersOf, isGone, slotsToEnrol, sourcesOf } from '../../../cluster/deciders.ts';
+import { decidersOf, isGone, slotsToEnrol, sourcesOf } from '../../../cluster/decider-sets.ts';
 import { STREAM_GROUP, STREAM_READ } from '../../../cluster/driver/stream-ids.ts';
 import type { ReplicaStates } from '../../../cluster/replicas/replica-states.ts';
 import type { MemberVersions } from '../../../peers/member-versions.ts';

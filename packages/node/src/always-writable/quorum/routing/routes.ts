@@ -4,7 +4,7 @@
  *
  * Only the routes of in-sync copies are kept by slot. The state of any other copy changes without notice.
  */
-import { decidersOf } from '../../../cluster/deciders.ts';
+import { decidersOf } from '../../../cluster/decider-sets.ts';
 import { type Ring, SLOT_COUNT } from '@kvd/ring';
 import type { CurrentSlots } from '../../../cluster/replicas/current-slots.ts';
 import type { Placement } from '../../../cluster/placement.ts';

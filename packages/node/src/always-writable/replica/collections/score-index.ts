@@ -6,7 +6,7 @@
 import { Buffer } from 'node:buffer';
 import type { WriteBatch } from '@kvd/lsm';
 import { type Actor, type Dot, type DottedRecord, FAMILY, KEY_TYPES, storageKey, winner } from '@kvd/replication';
-import { orderOfScore } from '../../../cluster/keyspaces/score-order.ts';
+import { orderOfScore } from '../../../key-formats/score-order.ts';
 import { BY_SCORE, type OrderCache } from './order-cache.ts';
 import { SKIPPED_MAX, type Summary } from './summary.ts';
 

@@ -27,7 +27,7 @@ import {
   type WriteOperation,
 } from '@kvd/replication';
 import { WHY_OVERTAKEN } from '@kvd/replication/internal';
-import { whyClosed } from '../../../cluster/keyspaces/closed-databases.ts';
+import { whyClosed } from '../../../cluster/databases/closed-databases.ts';
 import { MOVE_FROM } from '../../../database/executor/internal-commands.ts';
 import type { Job } from '../../../database/executor/long-work.ts';
 import {

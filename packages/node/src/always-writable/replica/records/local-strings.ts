@@ -11,7 +11,7 @@ import {
   storageKey,
   winner,
 } from '@kvd/replication';
-import { addressIn, type DatabasePlace } from '../../../cluster/keyspaces/database-layout.ts';
+import { addressIn, type DatabasePlace } from '../../../cluster/databases/database-layout.ts';
 
 /** In an address, these bytes end the key. */
 const TERMINATOR_BYTES = 2;

@@ -18,7 +18,7 @@ import {
 } from '@kvd/redis';
 import { type Bound, deadlineMsOf, prefixEnd } from '@kvd/replication';
 import { lengthOfValue } from '@kvd/replication/internal';
-import { memberAt, orderOfScore, type ScoredMember } from '../../../cluster/keyspaces/score-order.ts';
+import { memberAt, orderOfScore, type ScoredMember } from '../../../key-formats/score-order.ts';
 import { AS_OPERATION } from '../../../database/executor/key-operations.ts';
 import { SMALL_COLLECTION } from '../collections/element-cache.ts';
 import { scoreOf } from '../collections/score-index.ts';

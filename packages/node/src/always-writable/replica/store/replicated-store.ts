@@ -4,7 +4,7 @@ import { deadlineMsOf, type DottedRecord, siblings, typeOfValue } from '@kvd/rep
 import type { Cache } from '../../../database/eviction/cache.ts';
 import { contentOf, deadlineOfKey, writeContent } from './contents.ts';
 import { restoreContent, storedElements } from './restored-values.ts';
-import { StoredStream } from './streams/group.ts';
+import { StoredStream } from './streams/consumer-group.ts';
 import type { StoredCollection } from '../transactions/collection.ts';
 import { Transaction } from '../transactions/transaction.ts';
 import { keyWriter, putDocument } from '../../../database/executor/key-operations.ts';

@@ -23,7 +23,7 @@ import {
   siblings,
   visibleElement,
 } from '@kvd/replication';
-import { memberAt, orderOfScore, type ScoredMember } from '../../../cluster/keyspaces/score-order.ts';
+import { memberAt, orderOfScore, type ScoredMember } from '../../../key-formats/score-order.ts';
 import { blindPut } from '../../../database/executor/key-operations.ts';
 import { isShown } from '../collections/element-types.ts';
 import type { ExpiredFields } from '../collections/expired-fields.ts';

@@ -2,7 +2,7 @@
 import { Buffer } from 'node:buffer';
 import type { Range } from '@kvd/redis';
 import { decodeTrustedRecord } from '@kvd/replication';
-import { memberAt, orderOfScore } from '../../../cluster/keyspaces/score-order.ts';
+import { memberAt, orderOfScore } from '../../../key-formats/score-order.ts';
 import { scoreOf } from '../collections/score-index.ts';
 import type { OrderKind } from '../collections/summaries.ts';
 import { type Sorted, type StoredElement, sortKeyOf } from './touched-order.ts';

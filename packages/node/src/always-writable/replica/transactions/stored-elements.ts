@@ -16,7 +16,7 @@ import {
   withoutFirstRuns,
 } from '@kvd/replication';
 import { decodeOutline } from '@kvd/replication/internal';
-import { memberAt, orderOfScore, type ScoredMember } from '../../../cluster/keyspaces/score-order.ts';
+import { memberAt, orderOfScore, type ScoredMember } from '../../../key-formats/score-order.ts';
 import { isReadOnly } from '../../requests/stages.ts';
 import { NO_DEADLINES, SMALL_COLLECTION, stringsIn, unpacked } from '../collections/element-cache.ts';
 import { findNames, namesWithin } from '../collections/live-names.ts';

@@ -5,7 +5,7 @@
 import { Buffer } from 'node:buffer';
 import type { DottedRecord, LiveValue, VersionVector } from '@kvd/replication';
 import type { Element, Range } from '@kvd/redis';
-import type { ScoredMember } from '../../../cluster/keyspaces/score-order.ts';
+import type { ScoredMember } from '../../../key-formats/score-order.ts';
 import { placeIn, type PositionIndex } from '../collections/position-index.ts';
 import { isOmitted } from '@kvd/replication/internal';
 

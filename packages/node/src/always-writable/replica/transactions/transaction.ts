@@ -23,7 +23,7 @@ import {
 } from '@kvd/replication';
 import { addressOfKey, hasShortKey, WHY_NO_COPY } from '@kvd/replication/internal';
 import { slotOf } from '@kvd/ring';
-import { onlySlotOf } from '../../../cluster/keyspaces/database-layout.ts';
+import { onlySlotOf } from '../../../cluster/databases/database-layout.ts';
 import { isReadOnly, isStrict, mayLackElements } from '../../requests/stages.ts';
 import { hasHeader } from '../collections/visibility.ts';
 import type { Extent } from '../records/record-store.ts';

@@ -1,8 +1,8 @@
-/** FLUSHDB and FLUSHALL: at all members, or refused with nothing done (cluster/keyspaces/flush.ts). */
+/** FLUSHDB and FLUSHALL: at all members, or refused with nothing done (cluster/databases/flush.ts). */
 
 import { errorOf, failure, OK, type RespValue } from '@kvd/redis';
-import { isConsistent } from '../../cluster/keyspaces/database-layout.ts';
-import type { FlushOutcome } from '../../cluster/keyspaces/flush.ts';
+import { isConsistent } from '../../cluster/databases/database-layout.ts';
+import type { FlushOutcome } from '../../cluster/databases/flush.ts';
 import { checkFlushOptions, flushProblem } from '../../database/argument-checks.ts';
 import { ask } from '../../database/command-table.ts';
 import {

@@ -63,7 +63,7 @@ function* lostParts(file: CheckedTable): Generator<number, readonly Loss[]> {
   }
 }
 
-export interface TableDamageDependencies {
+export interface TableCorruptionDependencies {
   readonly fileSystem: FileSystem;
   readonly directory: string;
   readonly timers: Timers;
@@ -73,7 +73,7 @@ export interface TableDamageDependencies {
 
 /** Runs a check of the current version, whose files stay meanwhile. Other work runs between two slices. */
 export async function checkVersion<Result>(
-  { timers, health, versions }: TableDamageDependencies,
+  { timers, health, versions }: TableCorruptionDependencies,
   check: (version: Version) => Generator<number, Result>,
 ): Promise<Result> {
   const version = versions.current;

@@ -14,7 +14,24 @@ import { encodeAddress } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
 import { shardOfSlot, SHARDS_MAX } from '@kvd/ring/internal';
 
-export type DatabaseLayout = 'spread' | 'single-slot' | 'consistent';
+export type LayoutName = 'spread' | 'single-slot' | 'consistent';
+
+/** What a generation says about its database. `layoutOf` is the only code that decodes it. */
+export interface DatabaseLayout {
+  readonly name: LayoutName;
+  readonly kind: 'always-writable' | 'consistent';
+  /** 1 unless the database is consistent and has several shards. */
+  readonly shards: number;
+}
+
+const SPREAD: DatabaseLayout = { name: 'spread', kind: 'always-writable', shards: 1 };
+const SINGLE_SLOT: DatabaseLayout = { name: 'single-slot', kind: 'always-writable', shards: 1 };
+/** Indexed by the number of shards less one. */
+const CONSISTENT: readonly DatabaseLayout[] = Array.from({ length: SHARDS_MAX }, (_, i) => ({
+  name: 'consistent',
+  kind: 'consistent',
+  shards: i + 1,
+}));
 
 /** On disk and on the wire. */
 const FIRST_GENERATIONS = { spread: 0, 'single-slot': 2 ** 30, consistent: 2 ** 31 } as const;
@@ -35,13 +52,9 @@ export interface DatabasePlace {
 }
 
 export function layoutOf(generation: number): DatabaseLayout {
-  if (generation < FIRST_GENERATIONS['single-slot'] || (generation & 1) === 0) return 'spread';
-  return mayHaveBeenConsistent(generation) && (generation & 3) === 3 ? 'consistent' : 'single-slot';
-}
-
-/** 1 unless the database is consistent and has several shards. */
-export function shardsOf(generation: number): number {
-  return generation > FIRST_SHARDED_GENERATION && (generation & 3) === 3 ? 1 + ((generation >>> 2) % SHARDS_MAX) : 1;
+  if (generation < FIRST_GENERATIONS['single-slot'] || (generation & 1) === 0) return SPREAD;
+  if (!mayHaveBeenConsistent(generation) || (generation & 3) !== 3) return SINGLE_SLOT;
+  return CONSISTENT[generation > FIRST_SHARDED_GENERATION ? (generation >>> 2) % SHARDS_MAX : 0] as DatabaseLayout;
 }
 
 export function shardOfKey(key: Uint8Array, shards: number): number {
@@ -54,19 +67,19 @@ export function mayHaveBeenConsistent(generation: number): boolean {
 }
 
 export function isConsistent(place: DatabasePlace): boolean {
-  return layoutOf(place.generation()) === 'consistent';
+  return layoutOf(place.generation()).kind === 'consistent';
 }
 
 /** The lowest generation above this one that has the layout. */
-export function nextGeneration(generation: number, layout = layoutOf(generation), shards = 1): number {
+export function nextGeneration(generation: number, layout = layoutOf(generation).name, shards = 1): number {
   let next = Math.max(generation, shards > 1 ? FIRST_SHARDED_GENERATION : FIRST_GENERATIONS[layout]) + 1;
-  while (layoutOf(next) !== layout || shardsOf(next) !== shards) next++;
+  while (layoutOf(next).name !== layout || layoutOf(next).shards !== shards) next++;
   return next;
 }
 
 /** The slot of all keys of the database; undefined if they are spread. */
 export function onlySlotOf(database: number, generation: number): number | undefined {
-  return layoutOf(generation) === 'spread' ? undefined : SLOT_OF_DATABASE[database];
+  return layoutOf(generation) === SPREAD ? undefined : SLOT_OF_DATABASE[database];
 }
 
 /** The slot of the key in the database. */

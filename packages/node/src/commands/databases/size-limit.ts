@@ -6,7 +6,7 @@ import {
   type SizeLimit,
   setSizeLimit,
   sizeLimitOf,
-} from '../../cluster/keyspaces/size-limits.ts';
+} from '../../cluster/databases/size-limits.ts';
 import type { Call, NodeServices } from '../../database/database.ts';
 import type { CacheStatus } from '../../database/eviction/cache-reports.ts';
 import { readSize } from '../../settings/encoding-thresholds.ts';

@@ -11,9 +11,9 @@
  *
  * A member that misses the flush all the same keeps the writes from after its time (maintenance/expiry/late-writes.ts).
  */
-import { type DatabaseLayout, layoutOf, nextGeneration, shardsOf } from './database-layout.ts';
+import { type LayoutName, layoutOf, nextGeneration } from './database-layout.ts';
 import { withFlushTime } from './flush-times.ts';
-import type { KeyspaceSpread, SpreadResult } from './spread.ts';
+import type { KeyspaceSpread, SpreadResult } from '../keyspaces/spread.ts';
 
 /** What became of a FLUSH. `failed`: nothing was dropped; `indeterminate`: it is on its way, and reaches all in the end. */
 export type FlushOutcome =
@@ -25,7 +25,7 @@ export interface FlushRequest {
   /** Milliseconds for each of the two steps. */
   readonly timeoutMs: number;
   /** @default the layout that each database has */
-  readonly layout?: DatabaseLayout | undefined;
+  readonly layout?: LayoutName | undefined;
   /** For the layout `consistent`. */
   readonly shards?: number | undefined;
 }
@@ -58,8 +58,10 @@ function raise(spread: KeyspaceSpread, request: FlushRequest, done: (outcome: Fl
 
 /** A database that stays consistent keeps its Raft groups, and is emptied by their leaders. */
 function flushed(generation: number, { layout, shards = 1 }: FlushRequest): number {
-  const isUnchanged = layout === undefined || (layout === 'consistent' && shards === shardsOf(generation));
-  return layoutOf(generation) === 'consistent' && isUnchanged ? generation : nextGeneration(generation, layout, shards);
+  const isUnchanged = layout === undefined || (layout === 'consistent' && shards === layoutOf(generation).shards);
+  return layoutOf(generation).kind === 'consistent' && isUnchanged
+    ? generation
+    : nextGeneration(generation, layout, shards);
 }
 
 function raised({ missing, holders }: SpreadResult): FlushOutcome {

@@ -12,8 +12,8 @@ import {
   SYNTAX,
   spells,
 } from '@kvd/redis';
-import { isConsistent } from '../../cluster/keyspaces/database-layout.ts';
-import { historyOf, ROLES, type Role, setHistory } from '../../cluster/keyspaces/history-settings.ts';
+import { isConsistent } from '../../cluster/databases/database-layout.ts';
+import { historyOf, ROLES, type Role, setHistory } from '../../cluster/databases/history-settings.ts';
 import type { TableChange } from '../../cluster/keyspaces/registry.ts';
 import { ask } from '../../database/command-table.ts';
 import { type Call, type CommandSpec, derivedCall, type Handler } from '../../database/database.ts';

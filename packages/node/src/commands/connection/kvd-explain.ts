@@ -4,7 +4,7 @@ import { type Resolved, resolve } from '../../database/command-table.ts';
 import { keysOf } from '../../database/command-traits.ts';
 import type { Call, CommandSpec } from '../../database/database.ts';
 import { inKind } from '../spec-builders.ts';
-import { commandBehindOptions, keysOfInner, notAllowedBehind, prefix } from './kvd.ts';
+import { commandBehindOptions, keysOfInner, notAllowedBehind, prefix } from '../cluster/reports.ts';
 
 /** Each key adds one or two requests to the report, each with its steps. */
 const KEYS_MAX = 16;

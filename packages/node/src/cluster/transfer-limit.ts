@@ -6,7 +6,7 @@
  */
 import type { KeyspaceTable } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
-import type { TableChange } from './registry.ts';
+import type { TableChange } from './keyspaces/registry.ts';
 
 /** On disk and on the wire. Its definition is the number in decimal. */
 const NAME = 'transfer-mib-per-second';

@@ -3,7 +3,7 @@ import { Buffer, isUtf8 } from 'node:buffer';
 import { failure, notAvailable, optionName, type RespValue, simple, unlessRefused, wrongArity } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
 import { preferenceList, slotOf } from '@kvd/ring';
-import { shardsOf, slotIn } from '../../cluster/keyspaces/database-layout.ts';
+import { layoutOf, slotIn } from '../../cluster/databases/database-layout.ts';
 import { type ReportedHealth, readHealth } from '../../cluster/replicas/rebuild-progress.ts';
 import { isReachable } from '../../database/cluster-services.ts';
 import { commandTable, type Resolved, resolve, run } from '../../database/command-table.ts';
@@ -21,7 +21,7 @@ import { heavyClients } from '../../sessions/heavy-clients.ts';
 import { KVD_VERSION } from '../../settings/config.ts';
 import { TIME_BOUNDS_SECONDS } from '../../stats/histograms.ts';
 import { readOptions } from '../common/consistency-options.ts';
-import { ONE_COUNT } from '../connection/session.ts';
+import { ONE_COUNT } from '../connection/kvd-session.ts';
 import { commandDocs } from '../docs.ts';
 import { family, helpEntry } from '../spec-builders.ts';
 import { votersOf } from './cluster-view.ts';
@@ -147,7 +147,7 @@ function locate(call: Call): void {
 
 /** The ring does not place the keys of a database with several shards. */
 function locationInShard(services: NodeServices, key: Buffer): object | undefined {
-  const group = shardsOf(services.generation()) === 1 ? undefined : shardWithKey(services, key);
+  const group = layoutOf(services.generation()).shards === 1 ? undefined : shardWithKey(services, key);
   if (group === undefined) return undefined;
   const row = votersOf(group, services.ring());
   const firstReachable = row.find((id) => isReachable(services, id)) ?? null;

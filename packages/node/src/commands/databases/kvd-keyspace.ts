@@ -20,7 +20,7 @@ import type { Call, CommandSpec, NodeServices } from '../../database/database.ts
 import { givenTwice, SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import { readOptions } from '../common/consistency-options.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
-import { consistencyFields, NO_SUCH_PRESET, presetOverrides } from '../connection/session.ts';
+import { consistencyFields, NO_SUCH_PRESET, presetOverrides } from '../connection/kvd-session.ts';
 import { container, family } from '../spec-builders.ts';
 
 /** The most bytes of a word that are logged. Only a prefix can be longer. */

@@ -5,15 +5,15 @@
  *   DBSIZE is 0 ─► all members refuse writes ─► still empty, at every member ─► flush ─► writes are taken again
  */
 import { failure, type RespValue } from '@kvd/redis';
-import { type DatabaseLayout, isConsistent } from '../../cluster/keyspaces/database-layout.ts';
-import type { FlushOutcome } from '../../cluster/keyspaces/flush.ts';
+import { type LayoutName, isConsistent } from '../../cluster/databases/database-layout.ts';
+import type { FlushOutcome } from '../../cluster/databases/flush.ts';
 import { ask } from '../../database/command-table.ts';
 import { type Call, derivedCall, kindOf, type NodeServices } from '../../database/database.ts';
 import { numberAt } from '../../database/encoded-replies.ts';
 import { GROUP_MS, whenTrue } from '../../database/poll.ts';
 import type { Feature } from '../../peers/member-versions.ts';
 import { ErrorReply } from '../../resources/error-reply.ts';
-import { flushReply } from '../keys/flush.ts';
+import { flushReply } from '../keys/flush-commands.ts';
 
 const CLOSING: Feature = { name: 'a change of the layout beside writers', version: 9 };
 /** How long the members get to finish and deliver the writes that they took before the database was closed. */
@@ -27,7 +27,7 @@ interface Holdings {
   readonly longWrites: number;
 }
 
-export function changeLayout(call: Call, layout: DatabaseLayout, shards: number | undefined): void {
+export function changeLayout(call: Call, layout: LayoutName, shards: number | undefined): void {
   const { services, session } = call;
   const { database, closedDatabases } = services;
   const open = (then: () => void): void => closedDatabases.open(database, then);

@@ -37,17 +37,17 @@ import type { Consistency } from '@kvd/replication';
 import type { FileOfCheckpoint } from '../../backup/checkpoints.ts';
 import { awaitsCheckpoint } from '../../backup/flush-notes.ts';
 import { DATA_FORMAT } from '../../cluster/directory/directory-format.ts';
-import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
-import { historyOf } from '../../cluster/keyspaces/history-settings.ts';
+import { layoutOf } from '../../cluster/databases/database-layout.ts';
+import { historyOf } from '../../cluster/databases/history-settings.ts';
 import { mayLackWrites, readHealth } from '../../cluster/replicas/rebuild-progress.ts';
 import { type Call, type CommandSpec, consistentDatabases, type NodeServices } from '../../database/database.ts';
 import { whenTrue } from '../../database/poll.ts';
 import { answering } from '../../database/reply-errors.ts';
 import { ALL_DATABASES } from '../../database/rights/permissions.ts';
 import { KVD_VERSION } from '../../settings/config.ts';
-import { keysIn } from '../keys/flush.ts';
+import { keysIn } from '../keys/flush-commands.ts';
 import { container, family, inKind } from '../spec-builders.ts';
-import { inNamedDatabase } from './database.ts';
+import { inNamedDatabase } from '../databases/kvd-database.ts';
 
 const FLUSH_CHECKPOINT_MS = 10_000;
 
@@ -66,7 +66,9 @@ async function begin({ services, session }: Call): Promise<RespValue> {
     version: KVD_VERSION,
     format: DATA_FORMAT,
     consistent,
-    shardCounts: Object.fromEntries(consistent.map((each) => [each, shardsOf(services.inDatabase(each).generation())])),
+    shardCounts: Object.fromEntries(
+      consistent.map((each) => [each, layoutOf(services.inDatabase(each).generation()).shards]),
+    ),
     loading: consistent.filter((each) => historyOf(services.keyspaces(), each).role === 'loading'),
     hasCuts: true,
     timeMs: services.nowMs(),

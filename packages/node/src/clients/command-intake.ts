@@ -3,8 +3,8 @@
  * pipelined commands arrive faster than they run.
  */
 import { type Command, errorOf, failure, NOTHING, nameOf, REQUEST_BYTES_MAX, type RespValue, simple } from '@kvd/redis';
-import { execSpec, whyNotInside } from '../commands/connection/transactions.ts';
-import { watchSpec } from '../commands/connection/watch.ts';
+import { execSpec, whyNotInside } from '../commands/connection/multi-exec.ts';
+import { watchSpec } from '../commands/connection/watch-command.ts';
 import { type Resolved, resolve } from '../commands/dispatch.ts';
 import { whyNotWhileSubscribed } from '../commands/pubsub/pubsub.ts';
 import { onOwnPort } from '../commands/sentinel/port-commands.ts';

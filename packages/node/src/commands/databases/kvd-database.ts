@@ -2,9 +2,9 @@
 import { failure, fieldMap, integerOf, OK, optionName, Refused, type RespValue } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
 import { SHARDS_MAX } from '@kvd/ring/internal';
-import { type DatabaseLayout, layoutOf, onlySlotOf, shardsOf } from '../../cluster/keyspaces/database-layout.ts';
-import { historyOf } from '../../cluster/keyspaces/history-settings.ts';
-import type { SizeLimit } from '../../cluster/keyspaces/size-limits.ts';
+import { type LayoutName, layoutOf, onlySlotOf } from '../../cluster/databases/database-layout.ts';
+import { historyOf } from '../../cluster/databases/history-settings.ts';
+import type { SizeLimit } from '../../cluster/databases/size-limits.ts';
 import {
   type Call,
   type CommandSpec,
@@ -19,7 +19,7 @@ import { history, role } from './history.ts';
 import { changeLayout } from './layout-change.ts';
 import { cacheStatusOf, changeLimit, limitOf, readLimitField } from './size-limit.ts';
 
-const LAYOUTS: Readonly<Record<string, DatabaseLayout>> = {
+const LAYOUTS: Readonly<Record<string, LayoutName>> = {
   CONSISTENT: 'consistent',
   'SINGLE-SLOT': 'single-slot',
   SPREAD: 'spread',
@@ -38,10 +38,10 @@ function described(services: NodeServices): RespValue {
   const { keepMs, role: present } = historyOf(services.keyspaces(), database);
   return fieldMap({
     database,
-    layout: layoutOf(generation),
+    layout: layoutOf(generation).name,
     slot: slot ?? null,
     owners: slot === undefined ? [] : services.ring().row(slot),
-    ...(status && { ...statusFields(status), shards: shardsOf(generation) }),
+    ...(status && { ...statusFields(status), shards: layoutOf(generation).shards }),
     ...(status?.shards && shardedFields(kindOf(services).shards, status.shards)),
     ...{ bytes, ...limitOf(services), hits, misses, evictions },
     ...(services.caches[database]?.refusal() !== undefined && { full: 1 }),
@@ -68,13 +68,13 @@ function set(call: Call): void {
   if (layout === undefined) return reply(NO_LAYOUT);
   const shards = shardsIn(args, layout);
   // Without SHARDS, a consistent database keeps those that it has.
-  const hasShards = shards === undefined || shards === shardsOf(services.generation());
-  if (layoutOf(services.generation()) === layout && hasShards) return reply(OK);
+  const hasShards = shards === undefined || shards === layoutOf(services.generation()).shards;
+  if (layoutOf(services.generation()).name === layout && hasShards) return reply(OK);
   changeLayout(call, layout, shards);
 }
 
 /** Throws Refused. */
-function shardsIn(args: readonly Buffer[], layout: DatabaseLayout): number | undefined {
+function shardsIn(args: readonly Buffer[], layout: LayoutName): number | undefined {
   if (args.length === 4) return undefined;
   if (args.length !== 6 || optionName(args[4]) !== 'SHARDS' || layout !== 'consistent')
     throw new Refused('ERR syntax error: the only option is SHARDS count, after CONSISTENT');

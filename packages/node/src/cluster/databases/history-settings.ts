@@ -1,6 +1,6 @@
 /** Whether a consistent database keeps a change log, and whether it is a standby. It is a cluster setting. */
 import { DATABASES, type KeyspaceTable } from '@kvd/replication';
-import type { KeyspaceRegistry, TableChange } from './registry.ts';
+import type { KeyspaceRegistry, TableChange } from '../keyspaces/registry.ts';
 
 /**
  * On disk and on the wire. A `standby` refuses the writes of clients, and neither expires nor evicts keys. While it is

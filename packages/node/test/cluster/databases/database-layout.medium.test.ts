@@ -1,6 +1,6 @@
 import { parseInitialMembers, Ring } from '@kvd/ring';
 import { describe, expect, it } from 'vitest';
-import { layoutOf, nextGeneration, onlySlotOf } from '../../../src/cluster/keyspaces/database-layout.ts';
+import { layoutOf, nextGeneration, onlySlotOf } from '../../../src/cluster/databases/database-layout.ts';
 import { databasesOf } from '../../../src/settings/config.ts';
 import { Client } from '../../client.ts';
 import { DriverCluster } from '../../driver-cluster.ts';
@@ -8,7 +8,7 @@ import { DriverCluster } from '../../driver-cluster.ts';
 describe('generations', () => {
   it('those of earlier releases are spread, and a flush raises them by one', () => {
     for (const generation of [0, 1, 2, 3, 1001]) {
-      expect([layoutOf(generation), nextGeneration(generation)]).toEqual(['spread', generation + 1]);
+      expect([layoutOf(generation).name, nextGeneration(generation)]).toEqual(['spread', generation + 1]);
     }
   });
 
@@ -17,7 +17,7 @@ describe('generations', () => {
     for (const asked of ['single-slot', undefined, undefined, 'spread', undefined, 'single-slot', 'single-slot']) {
       const next = nextGeneration(generation, asked);
       layout = asked ?? layout;
-      expect([next > generation, layoutOf(next)]).toEqual([true, layout]);
+      expect([next > generation, layoutOf(next).name]).toEqual([true, layout]);
       generation = next;
     }
   });

@@ -8,9 +8,9 @@
 import { DATABASES, type KeyspaceTable } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
 import type { Placement } from '../placement.ts';
-import { memberWords, OwnLine, type OwnLineDependencies } from './member-lines.ts';
-import type { KeyspaceRegistry } from './registry.ts';
-import type { SpreadDone } from './spread.ts';
+import { memberWords, OwnLine, type OwnLineDependencies } from '../keyspaces/member-lines.ts';
+import type { KeyspaceRegistry } from '../keyspaces/registry.ts';
+import type { SpreadDone } from '../keyspaces/spread.ts';
 
 /** By database: the member that has closed it. Undefined if it is open. */
 export type Closers = readonly (string | undefined)[];

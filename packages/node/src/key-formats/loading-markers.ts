@@ -3,7 +3,7 @@
  * key. The markers of a database share a prefix with a hash tag, so they are neighbours in one slot, and are found without
  * a scan of the database. A marker outlives a DEL of its key, so it counts only while that key exists.
  */
-import { sha256 } from '../../runtime/node-mac.ts';
+import { sha256 } from '../runtime/node-mac.ts';
 
 export const LOADING_PREFIX = 'kvd:loading:{kvd}';
 

@@ -1,6 +1,6 @@
 /** MULTI, EXEC and DISCARD. The database runs the commands on keys as one, and the others then run at the entry node. */
 import { type Command, failure, isArray, NO_ARRAY, notAvailable, OK, type RespValue } from '@kvd/redis';
-import { isConsistent } from '../../cluster/keyspaces/database-layout.ts';
+import { isConsistent } from '../../cluster/databases/database-layout.ts';
 import { resolve, run } from '../../database/command-table.ts';
 import { isReadOnly, keysOf, runsOnKeys } from '../../database/command-traits.ts';
 import { type Call, type CommandSpec, derivedCall, kindOf, type Queued } from '../../database/database.ts';
@@ -13,7 +13,7 @@ import type { WatchedKey } from '../../sessions/watched-key.ts';
 import { ORDERED_KEYS_MAX } from '../../settings/client-limits.ts';
 import { usesTwoDatabases } from '../keys/move.ts';
 import { earlyCommands, keylessProblem, orderProblem } from './transaction-order.ts';
-import { transactional, WATCH_COMMANDS } from './watch.ts';
+import { transactional, WATCH_COMMANDS } from './watch-command.ts';
 
 const CHANGED = NO_ARRAY;
 const OTHER_DATABASE = failure('ERR kvd: a watched key is not in the database of the transaction');

@@ -3,7 +3,7 @@
 import { applyWrite, encodeRecord, makeActor, VersionVector } from '@kvd/replication';
 import { expect, it } from 'vitest';
 import { AlwaysWritableDatabase } from '../../../src/always-writable/commands/always-writable-database.ts';
-import { resolveFor } from '../../../src/clients/queued-commands.ts';
+import { resolveFor } from '../../../src/clients/command-intake.ts';
 import { run } from '../../../src/commands/dispatch.ts';
 import { MemoryAccount } from '../../../src/resources/memory-account.ts';
 import { Session } from '../../../src/sessions/session.ts';

@@ -6,7 +6,7 @@ import type { Engine, Snapshot } from '@kvd/lsm';
 import type { RequestBudget } from '../../resources/request-budget.ts';
 import type { ChangeList } from '../history/change-list.ts';
 import type { Binary } from './binary.ts';
-import type { Effects } from './effects.ts';
+import type { Effects } from './page-effects.ts';
 import type { EngineReader, RecordCache } from './record-cache.ts';
 import { copyOf, memoryOf, type PagedRecord, type PageNeed, type PageOutline } from './records.ts';
 

@@ -1,6 +1,6 @@
 /** The size limit and the eviction policy of a database. They are a cluster setting in the keyspace table. */
 import type { KeyspaceTable } from '@kvd/replication';
-import type { TableChange } from './registry.ts';
+import type { TableChange } from '../keyspaces/registry.ts';
 
 /** On disk and on the wire. These are the names of Redis. */
 export const EVICTION_POLICIES = [

@@ -22,7 +22,7 @@ import {
   unlessRefused,
 } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
-import type { SizeLimit } from '../../cluster/keyspaces/size-limits.ts';
+import type { SizeLimit } from '../../cluster/databases/size-limits.ts';
 import { otherMachines } from '../../cluster/protection.ts';
 import { type Call, type CommandSpec, derivedCall, type NodeServices } from '../../database/database.ts';
 import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
@@ -31,7 +31,7 @@ import { PASSWORD_CHARACTERS_MAX } from '../../settings/config.ts';
 import { ENCODING_THRESHOLDS, type EncodingThreshold, readSize } from '../../settings/encoding-thresholds.ts';
 import { EVENT_FLAGS, readEventFlags, shortEventFlags } from '../../settings/event-flags.ts';
 import { LIVE_SETTINGS } from '../../settings/live-settings.ts';
-import { changeLimit, limitOf, readLimitField } from '../cluster/size-limit.ts';
+import { changeLimit, limitOf, readLimitField } from '../databases/size-limit.ts';
 import { container, family } from '../spec-builders.ts';
 import { expiredKeys } from './info.ts';
 

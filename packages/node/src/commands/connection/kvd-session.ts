@@ -2,7 +2,7 @@
 import { failure, mapOf, notAvailable, OK, optionName, type RespValue } from '@kvd/redis';
 import { applyPreset, type Consistency, isPresetName, PRESETS, type PresetName } from '@kvd/replication';
 import { type ConsistencyOverrides, scopeOf } from '../../cluster/keyspaces/consistency.ts';
-import { shardsOf } from '../../cluster/keyspaces/database-layout.ts';
+import { layoutOf } from '../../cluster/databases/database-layout.ts';
 import type { Call, CommandSpec, NodeServices } from '../../database/database.ts';
 import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import { CausalSession } from '../../sessions/causal-session.ts';
@@ -30,7 +30,7 @@ function show(call: Call): void {
     mapOf([
       ...consistencyFields(services, made),
       ['causal', session.causal === undefined ? 'off' : 'on'],
-      ['ordered', (session.isOrdered ?? shardsOf(call.services.generation()) > 1) ? 'on' : 'off'],
+      ['ordered', (session.isOrdered ?? layoutOf(call.services.generation()).shards > 1) ? 'on' : 'off'],
       ['set', Object.keys(session.overrides).map((name) => (name === 'timeoutMs' ? 'timeout' : name))],
     ]),
   );
