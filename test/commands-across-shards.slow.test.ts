@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, test, vi } from 'vitest';
 import { startCluster } from '../benchmarks/work/cluster.ts';
-import { commandTable } from '../packages/node/src/database/command-table.ts';
 import { Attempt } from '../packages/node/src/consistent/transactions/attempt.ts';
 import { Overlay } from '../packages/node/src/consistent/transactions/overlay.ts';
 import { memoryOfFound } from '../packages/node/src/consistent/transactions/reads.ts';
+import { COMMAND_TABLE } from '../packages/node/test/fakes/command-table.ts';
 import { connectIn } from './inline-client.ts';
 import { sized } from './size.ts';
 
@@ -148,7 +148,7 @@ ZMPOP 2 none z1 MIN COUNT 20000
 BZMPOP 0 2 none z2 MAX COUNT 20`.split('\n');
 
 test('the forms cover the command table', () => {
-  const onSeveralKeys = commandTable().specs.filter(
+  const onSeveralKeys = COMMAND_TABLE.specs.filter(
     ({ group, flags, firstKey, lastKey }) => group !== 'kvd' && (lastKey !== firstKey || flags.includes('movablekeys')),
   );
   const covered = FORMS.map((form) => form.split(' ')[0].toLowerCase());

@@ -3,7 +3,7 @@ import { delimiter } from 'node:path';
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { takesKeys } from '../../packages/node/src/database/command-traits.ts';
-import { commandTable } from '../../packages/node/src/commands/dispatch.ts';
+import { COMMAND_TABLE } from '../../packages/node/test/fakes/command-table.ts';
 import { start } from '../simulation/scenarios/commands/cache-scenario.ts';
 import { textOf } from '../simulation/workloads/kind.ts';
 import { KEY_COMMANDS, KEY_SETUP } from './support/key-commands.ts';
@@ -55,7 +55,7 @@ async function startRedis(program) {
 const isUnsupported = (replies) => /unknown (redis )?command|not allowed (with|from)|CROSSSLOT/i.test(replies.join());
 
 test('there is an example of each command on keys', () => {
-  const names = commandTable().specs.flatMap((spec) =>
+  const names = COMMAND_TABLE.specs.flatMap((spec) =>
     (spec.subcommands ?? [spec])
       .filter(takesKeys)
       .map(({ name }) => (spec.subcommands ? `${spec.name}|${name}` : name)),

@@ -329,7 +329,7 @@ export const CONSISTENT_MUTANTS: readonly TestMutant[] = [
   {
     name: 'shards-joined-error-spreads',
     bug: "SHARDS: a script's error in a joined pipeline goes to another command",
-    edits: [{ file: `${SRC}/transactions/coordinator.ts`, find: '? refusal(ONE_BY_ONE)', replace: '? result' }],
+    edits: [{ file: `${SRC}/transactions/coordinator.ts`, find: '? ONE_BY_ONE', replace: '? result' }],
     test: commandsTest,
     only: 'break up',
   },

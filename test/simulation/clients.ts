@@ -3,8 +3,8 @@
  * or the end of the connection, and goes on with its next operation when that is due, at that node or another.
  */
 import { resolveFor } from '../../packages/node/src/clients/command-intake.ts';
-import { run } from '../../packages/node/src/commands/dispatch.ts';
-import type { NodeServices } from '../../packages/node/src/database/database.ts';
+import type { DatabaseServices } from '../../packages/node/src/database/database.ts';
+import { run } from '../../packages/node/src/database/run-command.ts';
 import { ClientRegistry } from '../../packages/node/src/sessions/client-registry.ts';
 import { Session } from '../../packages/node/src/sessions/session.ts';
 import type { History } from './models/history.ts';
@@ -50,7 +50,7 @@ export interface Connection {
   readonly machine: Machine;
   readonly process: HostProcess;
   readonly session: Session;
-  readonly services: NodeServices;
+  readonly services: DatabaseServices;
 }
 
 interface WaitingCall {

@@ -11,7 +11,7 @@ import type { Phase } from './admin/http.ts';
 import type { MetricSources } from './admin/metrics.ts';
 import { RenameRecovery } from './always-writable/commands/steps/rename-recovery.ts';
 import { QuorumDriver } from './always-writable/driver/quorum-driver.ts';
-import { RespServer } from './clients/server.ts';
+import { RespServer, SERVER_VIEWS } from './clients/server.ts';
 import { Applicants } from './cluster/applicants.ts';
 import { Cluster } from './cluster/cluster.ts';
 import { checkFormat } from './cluster/directory/directory-format.ts';
@@ -24,10 +24,12 @@ import {
 } from './cluster/directory/local-state.ts';
 import { dialledHost, whoIsThere } from './cluster/member-addresses.ts';
 import { readHealth } from './cluster/replicas/rebuild-progress.ts';
+import { buildCommandTable } from './commands/all-commands.ts';
 import { announcePort } from './commands/cluster/cluster-ports.ts';
-import { takeSettings } from './commands/server/config-command.ts';
+import { withViews } from './commands/grants.ts';
+import { CONFIG_VIEWS, takeSettings } from './commands/server/config-command.ts';
 import { keysHere } from './commands/server/info.ts';
-import type { NodeServices } from './database/database.ts';
+import type { CommandTable } from './database/database.ts';
 import type { NodeStats } from './database/node-stats.ts';
 import { NodeError } from './errors.ts';
 import { FirstLeaders } from './lifecycle/first-leaders.ts';
@@ -35,9 +37,10 @@ import { FirstStarts, refuseTwin } from './lifecycle/first-start.ts';
 import {
   NODE_CONTEXTS,
   type NodeContext,
+  type NodeServices,
   pause,
-  type Running,
   reportHealth,
+  type Running,
   throwIfStopped,
   waitWhile,
 } from './lifecycle/node-context.ts';
@@ -108,6 +111,7 @@ export class KvdNode {
   /** Changes by CONFIG SET last until the process ends, even if the node restarts within the process. */
   readonly #liveSettings: LiveSettings;
   readonly #access: Access;
+  readonly #commandTable: CommandTable = buildCommandTable(() => this.#services.grants);
   #startedMs = 0;
   #files: FileShares = { tables: DEFAULTS.openTablesMax, clients: CONNECTIONS_MAX };
   #firstLeaders: FirstLeaders | undefined;
@@ -187,9 +191,9 @@ export class KvdNode {
 
   /** The sources of the metrics; `undefined` while the node is not running. */
   metricSources(): MetricSources | undefined {
-    const services = this.#running.services;
     const server = this.#running.server;
-    if (services === undefined || server === undefined || this.#phase === 'stopped') return undefined;
+    if (server === undefined || this.#phase === 'stopped') return undefined;
+    const { services } = this;
     const others = services.ring().members.filter(({ id }) => id !== this.config.id);
     return {
       stats: () => services.stats(),
@@ -209,8 +213,12 @@ export class KvdNode {
     };
   }
 
-  /** What commands are run against. Throws NODE_NOT_STARTED. */
-  get services(): NodeServices {
+  /** Database 0, with every view of the node. Throws NODE_NOT_STARTED. */
+  get services(): NodeServices['unrestricted'] {
+    return this.#services.unrestricted;
+  }
+
+  get #services(): NodeServices {
     if (this.#running.services === undefined) throw new NodeError('NODE_NOT_STARTED', 'the node has not been started');
     return this.#running.services;
   }
@@ -303,7 +311,8 @@ export class KvdNode {
       access: this.#access,
       applicants: this.#applicants,
       beganEmpty: this.#beganEmpty,
-      services: () => this.services,
+      commandTable: this.#commandTable,
+      servicesOf: (database) => this.#services.executorServices(database),
       // The delay lets its last messages to the others go out.
       onLeft: (ring) => this.#leftCluster(ring, LEAVE_MS),
       onOutgrown: (known, hasLostData) => this.#outgrown(engine, known, hasLostData, state),
@@ -344,8 +353,8 @@ export class KvdNode {
     const sentinel = new SentinelState(messaging.broker, this.#runtime.timers, this.config.sentinelPort);
     parts.stable.adopt(this.#outdatedBy);
     const stats = (): NodeStats => nodeStats(parts, machines, this.#running, this.#startedMs);
-    const { services, nodeCaches } = buildServices(parts, machines, stats);
-    this.#running.services = services;
+    this.#running.services = buildServices(parts, machines, stats);
+    const { services, grants, nodeCaches } = this.#running.services;
     engine.onFailure((error) => {
       if (this.#phase === 'ready' && isDiskFull(error)) this.#starting = this.#openAgain(engine, error);
       else this.#engineFailed(error);
@@ -381,11 +390,13 @@ export class KvdNode {
     parts.expiry.start();
     parts.emptiedCollections.start();
     this.#running.corruptionRepair?.start();
-    const server = new RespServer(services, this.#files.clients, this.#liveSettings);
+    const server = new RespServer(withViews(services, grants, SERVER_VIEWS), this.#files.clients, this.#liveSettings);
     this.#running.server = server;
     parts.keyspaces.onChange(() => server.closeUnprotected());
     cluster.protection.onChange(() => void reportHealth(this.#running));
-    this.#runtime.sharedSettings?.take((settings) => takeSettings(services, server.clients, settings));
+    this.#runtime.sharedSettings?.take((settings) =>
+      takeSettings(withViews(services, grants, CONFIG_VIEWS), server.clients, settings),
+    );
     await server.start();
     throwIfStopped(this.#context);
     await server.startSentinel(sentinel);
@@ -393,7 +404,7 @@ export class KvdNode {
     this.#firstLeaders = new FirstLeaders(this.#context);
     this.#phase = 'ready';
     if (this.#outgrownBy !== undefined) return this.#beginAgain(first, engine);
-    this.#running.warmUp = this.#warmUp = new WarmUp(this.#context, parts, services);
+    this.#running.warmUp = this.#warmUp = new WarmUp(this.#context, parts, messaging.reports);
     this.#warmUp.start();
   }
 

@@ -117,8 +117,11 @@ it.each(
     const cluster = await DriverCluster.start(NODES.length);
     cluster.isExact = isExact;
     cluster.agree();
-    for (const { local, entry } of cluster.nodes.values()) {
-      local.commands = commandsAtCoordinator(() => entry, new OpenReads({ timers: cluster.time, clock: cluster.time }));
+    for (const { local, executorServices } of cluster.nodes.values()) {
+      local.commands = commandsAtCoordinator(
+        executorServices,
+        new OpenReads({ timers: cluster.time, clock: cluster.time }),
+      );
     }
     const [first = '', , , fallback = ''] = cluster.rowOf('hits');
     const { entry } = cluster.node(fallback);

@@ -80,10 +80,13 @@ it.each(['DEL h', 'DEL h {h}s', 'HDEL h f', 'DEL {h}s'])(
     const cluster = await DriverCluster.start(1);
     const {
       local,
-      entry,
+      executorServices,
       cluster: { membership },
     } = cluster.node('n1');
-    local.commands = commandsAtCoordinator(() => entry, new OpenReads({ timers: cluster.time, clock: cluster.time }));
+    local.commands = commandsAtCoordinator(
+      executorServices,
+      new OpenReads({ timers: cluster.time, clock: cluster.time }),
+    );
     const client = new ClusterClient(cluster, 'n1');
     client.say('HSET', 'h', 'f', '', 'g', '');
     client.say('SET', '{h}s', '');

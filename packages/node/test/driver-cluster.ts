@@ -27,6 +27,7 @@ import type { Driver } from '../src/cluster/driver/driver.ts';
 import { KnownIncarnations } from '../src/cluster/known-incarnations.ts';
 import { CurrentSlots } from '../src/cluster/replicas/current-slots.ts';
 import { StableTime } from '../src/cluster/replicas/stable-time.ts';
+import { buildCommandTable } from '../src/commands/all-commands.ts';
 import { interpreterFor } from '../src/database/scripts/script-run.ts';
 import type { NodeParts } from '../src/lifecycle/node-parts.ts';
 import { buildServices } from '../src/lifecycle/services.ts';
@@ -56,7 +57,9 @@ export class DriverNode {
   readonly quorum: QuorumDriver;
   readonly machines;
   readonly stable: StableTime;
-  readonly services;
+  readonly grants;
+  readonly executorServices;
+  /** The services of database 0, with the requests of its `Entry`. */
   readonly entry;
   readonly currentSlots: CurrentSlots;
   isFailed = false;
@@ -97,7 +100,7 @@ export class DriverNode {
     const parts = {
       versions: ALL_CURRENT,
       consistent: NO_CONSISTENT_DATABASES,
-      messages: new TransactionMessages(() => this.entry),
+      messages: new TransactionMessages(() => this.executorServices(0)),
       self,
       incarnation: local.state.incarnation,
       life: local.state.life,
@@ -117,6 +120,7 @@ export class DriverNode {
       votes: local.votes,
       applicants: new Applicants(cluster.time),
       formerSlots: local.formerSlots,
+      commandTable: buildCommandTable(() => this.grants),
       replica: local.replica,
       holdsShards: () => false,
       isEnrolled: (slot) => local.replica.decisions.isEnrolled(slot),
@@ -165,13 +169,16 @@ export class DriverNode {
     const messaging = new Messaging(parts, this.cluster);
     this.quorum = new QuorumDriver(parts, this.cluster, messaging);
     this.machines = this.quorum.machines;
-    const { services } = buildServices(
+    const { unrestricted, executorServices, grants } = buildServices(
       parts,
       { cluster: this.cluster, messaging, quorum: this.quorum },
       () => ({}) as never,
     );
-    this.services = services;
-    this.entry = entryOf(services);
+    this.grants = grants;
+    this.executorServices = executorServices;
+    const entry = entryOf(unrestricted);
+    const requests = ['countKeys', 'read', 'readLocal', 'scan', 'write'].map((name) => [name, entry[name].bind(entry)]);
+    this.entry = { ...unrestricted, ...Object.fromEntries(requests) };
   }
 
   /** Both connections to the peer are there, or gone. */
@@ -221,7 +228,7 @@ export class DriverNode {
   }
 
   #consistency(more: Partial<Consistency>): Consistency {
-    const consistency = this.services.consistency(more);
+    const consistency = this.entry.consistency(more);
     if (typeof consistency === 'string') throw new Error(consistency);
     return consistency;
   }

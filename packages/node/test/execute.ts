@@ -1,7 +1,8 @@
 import type { RespValue } from '../../redis/src/resp/value.ts';
-import { resolve, run } from '../src/commands/dispatch.ts';
-import type { NodeServices } from '../src/database/database.ts';
+import type { DatabaseServices } from '../src/database/database.ts';
+import { run } from '../src/database/run-command.ts';
 import type { Session } from '../src/sessions/session.ts';
+import { COMMAND_TABLE } from './fakes/command-table.ts';
 
 /**
  * Runs one command. `reply` is called exactly once, now or later; until then `args` must not change. For callers
@@ -9,12 +10,12 @@ import type { Session } from '../src/sessions/session.ts';
  * reply.
  */
 export function execute(
-  services: NodeServices,
+  services: DatabaseServices,
   session: Session,
   args: readonly Buffer[],
   reply: (value: RespValue) => void,
 ): void {
-  run(resolve(args), {
+  run(COMMAND_TABLE.resolve(args), {
     services: session.servicesOf(services),
     session,
     protocol: session.protocol,

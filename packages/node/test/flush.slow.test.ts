@@ -180,7 +180,7 @@ describe('FLUSHDB', () => {
 
   it('of a node that forbids it by its setting is refused and says which', async () => {
     const { cluster, at } = await started();
-    Object.assign(cluster.node('n1').services.config, { flush: 'no' });
+    Object.assign(cluster.node('n1').entry.config, { flush: 'no' });
     expect(at('n1').say('FLUSHDB')).toBe(
       '-ERR kvd: FLUSHDB is not available: flushing is disabled on this node; enable it with kvd start --flush yes',
     );

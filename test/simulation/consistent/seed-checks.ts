@@ -8,7 +8,7 @@
 import { nodeOf } from '@kvd/replication/internal';
 import { isFromRecovery } from '../../../packages/node/src/consistent/group/survey.ts';
 import type { Envelope } from '../../../packages/node/src/consistent/protocol.ts';
-import type { NodeServices } from '../../../packages/node/src/database/database.ts';
+import type { DatabaseServices } from '../../../packages/node/src/database/database.ts';
 import type { Clients } from '../clients.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { checkSerializable } from '../models/list-append.ts';
@@ -134,7 +134,7 @@ export class SeedChecks {
   }
 
   /** Only a recovery may end the log that the reader has followed. Lost disks may have taken the log or its end with them. */
-  async endFollower(check: (link: Link, services: NodeServices) => Promise<boolean>): Promise<void> {
+  async endFollower(check: (link: Link, services: DatabaseServices) => Promise<boolean>): Promise<void> {
     const { cluster } = this.#world;
     const machine = cluster.up.at(-1);
     this.#isFollowed = false;

@@ -8,7 +8,7 @@ import {
   formatDot,
   siblings,
 } from '@kvd/replication';
-import type { NodeServices } from '../../../packages/node/src/database/database.ts';
+import type { DatabaseServices } from '../../../packages/node/src/database/database.ts';
 import { CLOCKS_APART_MS } from '../../../packages/node/src/peers/agreed-clock.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { isSame, type WriteRecord } from '../models/history.ts';
@@ -22,7 +22,7 @@ export function theTimeIsRight({ machines, cluster }: FinalState): void {
 }
 
 /** Where most clocks are right, all nodes that have heard others go by the right time, those with a wrong clock too. */
-export function checkTime(cluster: Cluster, machine: Machine, services: NodeServices): void {
+export function checkTime(cluster: Cluster, machine: Machine, services: DatabaseServices): void {
   const { runtime, clockFault } = machine;
   if (!cluster.areClocksKept || runtime === undefined || !services.isTimeAgreed()) return;
   const aheadMs = services.nowMs() - (runtime.clock.wallMs() - clockFault.skewMs);

@@ -9,6 +9,7 @@
  *   I24  what was written before a FLUSH that succeeded is not read after it, and all members know of it when it is answered
  */
 
+import { clusterOf } from '../../../packages/node/src/always-writable/commands/cluster-access.ts';
 import { decides } from '../../../packages/node/src/always-writable/requests/command-classes.ts';
 import {
   type Consistency,
@@ -29,7 +30,8 @@ import { entryOf } from '../../../packages/node/src/always-writable/commands/key
 import type { RequestOptions } from '../../../packages/node/src/always-writable/requests/request.ts';
 import { fitted } from '../../../packages/node/src/cluster/keyspaces/consistency.ts';
 import type { FlushOutcome } from '../../../packages/node/src/cluster/databases/flush.ts';
-import type { NodeServices } from '../../../packages/node/src/database/database.ts';
+import type { DatabaseServices } from '../../../packages/node/src/database/database.ts';
+import { COMMAND_TABLE } from '../../../packages/node/test/fakes/command-table.ts';
 import { idOfRequest } from '../../../packages/replication/src/crdt/delta.ts';
 import type { ClientsWorld } from '../clients.ts';
 import { checkTime } from '../final/deadlines.ts';
@@ -49,7 +51,7 @@ type Seen = Map<string, VersionVector> | undefined;
 const NOT_TAPPED = { status: 'failed', reason: 'limit', detail: 'not through this tap' } as const;
 
 interface Tapped {
-  readonly services: NodeServices;
+  readonly services: DatabaseServices;
   readonly machine: Machine;
   readonly seen: Seen;
 }
@@ -75,13 +77,13 @@ export class ServiceTap {
   }
 
   /** The node's services as one connection has them. */
-  tapped(services: NodeServices, machine: Machine, isCausal: boolean): NodeServices {
+  tapped(services: DatabaseServices, machine: Machine, isCausal: boolean): DatabaseServices {
     return this.#tapped({ services, machine, seen: isCausal ? new Map() : undefined });
   }
 
-  #tapped(tapped: Tapped): NodeServices {
+  #tapped(tapped: Tapped): DatabaseServices {
     const { services } = tapped;
-    const others = new Map<number, NodeServices>();
+    const others = new Map<number, DatabaseServices>();
     const inner = entryOf(services);
     const entry = withReplaced(inner, {
       read: (key, consistency, done, options) => this.#read(tapped, { key, consistency, options }, done),
@@ -93,10 +95,13 @@ export class ServiceTap {
         this.#write(tapped, { key, consistency, options }, operation, done),
     });
     return withReplaced(services, {
-      kinds: { ...services.kinds, alwaysWritable: new AlwaysWritableDatabase(services, entry) },
+      kinds: { ...services.kinds, alwaysWritable: new AlwaysWritableDatabase(clusterOf(services), entry) },
       nowMs: () => this.#checkedNowMs(tapped),
       inDatabase: (database) => {
-        const known = others.get(database) ?? this.#tapped({ ...tapped, services: services.inDatabase(database) });
+        // The other database keeps the views of the node, so that its flushes are tapped too.
+        const known =
+          others.get(database) ??
+          this.#tapped({ ...tapped, services: { ...services, ...services.inDatabase(database) } });
         others.set(database, known);
         return known;
       },
@@ -127,7 +132,7 @@ export class ServiceTap {
     const ring = latestRing(cluster);
     const write = history.begin({
       ...meaningOf(operation),
-      decides: decides(operation),
+      decides: decides(COMMAND_TABLE, operation),
       key: keyName(services.database, key),
       entry: machine.index,
       // A cluster that has yet to grow keeps fewer copies, and promises no more.

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import { resolve } from '../../../packages/node/src/commands/dispatch.ts';
-import { commandTable } from '../../../packages/node/src/database/command-table.ts';
+import { COMMAND_TABLE } from '../../../packages/node/test/fakes/command-table.ts';
 import { RandomStream } from '../world/random.ts';
 import { CommandDraw, FAMILIES } from './commands.ts';
 
@@ -10,14 +9,14 @@ test('the serial replay draws every command that a consistent database runs on k
     const draw = new CommandDraw(new RandomStream(1, 0, 0), family, () => 0);
     for (let i = 0; i < 1500; i++) {
       const command = (i % 10 === 0 && draw.blocking()) || (i % 10 === 1 ? draw.script() : draw.plain());
-      const { name, spec } = resolve(command.map((word) => Buffer.from(word)));
+      const { name, spec } = COMMAND_TABLE.resolve(command.map((word) => Buffer.from(word)));
       if (spec === undefined) expect.fail(`${command} is malformed`);
       drawn.add(name);
       for (const [, called] of String(command[1]).matchAll(/redis\.call\('(\w+)'/g)) drawn.add(called.toLowerCase());
     }
   }
-  const missing = commandTable()
-    .specs.flatMap((spec) => spec.subcommands?.map((each) => ({ ...each, name: `${spec.name}|${each.name}` })) ?? spec)
+  const missing = COMMAND_TABLE.specs
+    .flatMap((spec) => spec.subcommands?.map((each) => ({ ...each, name: `${spec.name}|${each.name}` })) ?? spec)
     .filter(
       ({ name, group, handler, usesAllKeys }) =>
         (handler === undefined || usesAllKeys) && group !== 'kvd' && !drawn.has(name),

@@ -6,7 +6,7 @@ import { Raft } from '@kvd/replication/internal';
 import { CommandsAtLeader } from '../../../packages/node/src/consistent/commands/leader-commands.ts';
 import { ChangeLog } from '../../../packages/node/src/consistent/history/change-log.ts';
 import { readPosition } from '../../../packages/node/src/database/change-positions.ts';
-import type { NodeServices } from '../../../packages/node/src/database/database.ts';
+import type { DatabaseServices } from '../../../packages/node/src/database/database.ts';
 import { withLink } from '../consistent/simulated-link.ts';
 import type { Link } from '../consistent/workload.ts';
 import { InvariantViolation } from '../invariant.ts';
@@ -113,7 +113,7 @@ export class Follower {
   }
 
   /** Runs the requests on a single store in the log's order, and compares it with the mirror at each position. */
-  checkEachPosition(services: NodeServices, steps: readonly ReplayStep[], ended: SingleStore): void {
+  checkEachPosition(services: DatabaseServices, steps: readonly ReplayStep[], ended: SingleStore): void {
     const [reference, mirror] = [new SingleStore(services), new SingleStore(services, 'standby')];
     const byNumber = Map.groupBy(steps, ({ number }) => number);
     let [latestMs, lastSentMs] = [0, 0];
@@ -136,7 +136,7 @@ export class Follower {
   }
 
   /** Compares the mirror with the database itself. Returns false if a request has failed. */
-  async checkEnd(services: NodeServices, link: Link): Promise<boolean> {
+  async checkEnd(services: DatabaseServices, link: Link): Promise<boolean> {
     if (!(await this.catchUp(link))) return false;
     if (this.isGone) return true;
     const commands = [['EVAL', READ_VALUES, '0']];

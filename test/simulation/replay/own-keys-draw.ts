@@ -5,7 +5,7 @@
  * No reply may depend on the exact time. So a deadline is hours away or has passed, except in the last command of a
  * request, after which the client waits for it.
  */
-import { resolve } from '../../../packages/node/src/commands/dispatch.ts';
+import { COMMAND_TABLE } from '../../../packages/node/test/fakes/command-table.ts';
 import type { RandomStream } from '../world/random.ts';
 import { ANY_TYPE, type Command, CommandDraw, FAMILIES, type Family } from './commands.ts';
 
@@ -69,7 +69,7 @@ export class OwnKeysDraw extends CommandDraw {
       if (!this.#knows(name) || name === 'DBSIZE' || (name === 'KEYS' && place.isAtomic)) continue;
       // JSON.MSET is atomic only within a slot, and may fail in one.
       if (name === 'JSON.MSET' && command.includes(this.remoteKey)) continue;
-      const { spec } = resolve(command.map((word) => Buffer.from(word)));
+      const { spec } = COMMAND_TABLE.resolve(command.map((word) => Buffer.from(word)));
       if (!place.isReadOnly || spec?.flags.includes('readonly')) return command;
     }
   }

@@ -1,7 +1,7 @@
 /** What clients can read of a key. The copies that are made from a change log must agree with their source in all of it. */
-import { resolve } from '../../../packages/node/src/database/command-table.ts';
 import type { PagedStore } from '../../../packages/node/src/consistent/store/paged-store.ts';
 import { encodeReply } from '@kvd/redis';
+import { COMMAND_TABLE } from '../../../packages/node/test/fakes/command-table.ts';
 import { InvariantViolation } from '../invariant.ts';
 import type { SingleStore } from './single-store.ts';
 
@@ -37,7 +37,7 @@ export function contentOf(store: SingleStore, name: string, nowMs: number): stri
 
 function read(view: PagedStore, command: readonly (string | Buffer)[]): string {
   const args = command.map((word) => Buffer.from(word));
-  const text = encodeReply(view.execute(resolve(args).spec, args), 2).toString('latin1');
+  const text = encodeReply(view.execute(COMMAND_TABLE.resolve(args).spec, args), 2).toString('latin1');
   if (!/^[+:$*](?!-1\r\n$)|^:-1/.test(text)) throw new Error(`${command.slice(0, 3)} has answered ${text}`);
   return text;
 }

@@ -1,4 +1,5 @@
 /** One connection of the serial replay. It sends requests, and says what the single store must answer to them. */
+import { COMMAND_TABLE } from '../../../packages/node/test/fakes/command-table.ts';
 import type { Link } from '../consistent/workload.ts';
 import { examined } from '../observers/examined.ts';
 import { isError, type Reply, textOf } from '../workloads/kind.ts';
@@ -6,7 +7,6 @@ import type { Command, CommandDraw } from './commands.ts';
 import type { Moment } from './moments.ts';
 import { difference, fail, type ReplayStep, type SerialReplay } from './serial-replay.ts';
 import type { SingleStore } from './single-store.ts';
-import { resolve } from '../../../packages/node/src/database/command-table.ts';
 
 interface Request {
   readonly commands: readonly Command[];
@@ -64,7 +64,9 @@ export class ReplayClient {
 
   #read(): Command {
     const command = this.#setup.draw.plain();
-    return resolve(command.map((word) => Buffer.from(word))).spec?.flags.includes('readonly') ? command : this.#read();
+    return COMMAND_TABLE.resolve(command.map((word) => Buffer.from(word))).spec?.flags.includes('readonly')
+      ? command
+      : this.#read();
   }
 
   #request(isMulti = this.#setup.draw.random.chance(0.25)): Request {

@@ -5,7 +5,7 @@
  */
 import { commandsOf } from '../../../packages/cli/src/kvctl/history/first-copy.ts';
 import { UpToMoment } from '../../../packages/cli/src/kvctl/history/moment.ts';
-import type { NodeServices } from '../../../packages/node/src/database/database.ts';
+import type { DatabaseServices } from '../../../packages/node/src/database/database.ts';
 import { examined } from '../observers/examined.ts';
 import type { RandomStream } from '../world/random.ts';
 import { apply, type Transaction } from './follower.ts';
@@ -27,7 +27,7 @@ export function timesToRestore(transactions: readonly Transaction[], random: Ran
 }
 
 interface Restore {
-  readonly services: NodeServices;
+  readonly services: DatabaseServices;
   readonly transactions: readonly Transaction[];
   readonly random: RandomStream;
 }

@@ -4,7 +4,7 @@
  *
  * A request's time must also lie between its sending and its reply, so the order agrees with real time.
  */
-import type { NodeServices } from '../../../packages/node/src/database/database.ts';
+import type { DatabaseServices } from '../../../packages/node/src/database/database.ts';
 import { InvariantViolation } from '../invariant.ts';
 import { examined } from '../observers/examined.ts';
 import { type Reply, textOf } from '../workloads/kind.ts';
@@ -41,7 +41,7 @@ export class SerialReplay {
   }
 
   /** Throws InvariantViolation. */
-  check(services: NodeServices, follower?: Follower): void {
+  check(services: DatabaseServices, follower?: Follower): void {
     const store = new SingleStore(services);
     const steps = this.#steps.toSorted((a, b) => a.nowMs - b.nowMs || a.number - b.number);
     const times = follower === undefined ? [] : timesToRestore(follower.transactions, follower.random);

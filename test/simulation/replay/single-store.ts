@@ -1,11 +1,12 @@
 /** The reference of the serial replay: one store without shards, locks or a log, which runs one request at a time. */
+import { clusterOf } from '../../../packages/node/src/always-writable/commands/cluster-access.ts';
 import { NO_HISTORY } from '../../../packages/node/src/cluster/databases/history-settings.ts';
 import { CommandsAtLeader } from '../../../packages/node/src/consistent/commands/leader-commands.ts';
 import { splitAddress } from '../../../packages/node/src/consistent/pages/addresses.ts';
 import { RecordCache } from '../../../packages/node/src/consistent/pages/record-cache.ts';
 import { removeAllExpired } from '../../../packages/node/src/consistent/store/expiry.ts';
 import { PagedStore } from '../../../packages/node/src/consistent/store/paged-store.ts';
-import type { NodeServices } from '../../../packages/node/src/database/database.ts';
+import type { DatabaseServices } from '../../../packages/node/src/database/database.ts';
 import { ship } from '../../../packages/node/src/database/scripts/shipping.ts';
 import { Session } from '../../../packages/node/src/sessions/session.ts';
 import type { Reply } from '../workloads/kind.ts';
@@ -17,7 +18,7 @@ const EMPTY_ENGINE = { getSync: () => undefined, cursor: () => ({ next: () => fa
 const UNLIMITED = { memoryBytes: 2 ** 32, workBytes: Infinity };
 
 export class SingleStore {
-  readonly #services: NodeServices;
+  readonly #services: DatabaseServices;
   readonly #commands: CommandsAtLeader;
   readonly #records = new RecordCache(EMPTY_ENGINE, 2 ** 20);
   readonly #changes = new Map<string, number>();
@@ -26,10 +27,10 @@ export class SingleStore {
   nowMs = 0;
 
   /** The services supply the settings and the interpreter for scripts. */
-  constructor(services: NodeServices, role: 'primary' | 'standby' = 'primary') {
+  constructor(services: DatabaseServices, role: 'primary' | 'standby' = 'primary') {
     this.#history = { settings: { ...NO_HISTORY, role } };
     this.#services = services;
-    this.#commands = new CommandsAtLeader(() => services);
+    this.#commands = new CommandsAtLeader(clusterOf(services).executorServices);
   }
 
   /** Moves the time on, and removes what has expired. */

@@ -1,6 +1,6 @@
 /** A client's connection that stays open: real bytes through the node's own parser, queues and encoder. */
 import { Connection, type ConnectionOwner } from '../../../packages/node/src/clients/connection.ts';
-import type { NodeServices } from '../../../packages/node/src/database/database.ts';
+import type { DatabaseServices } from '../../../packages/node/src/database/database.ts';
 import type { Socket, SocketHandlers } from '../../../packages/node/src/runtime/runtime.ts';
 import type { ClientRegistry } from '../../../packages/node/src/sessions/client-registry.ts';
 import { Session } from '../../../packages/node/src/sessions/session.ts';
@@ -11,7 +11,7 @@ import type { HostProcess } from './host-process.ts';
 
 export interface SocketPlace {
   readonly process: Pick<HostProcess, 'enter' | 'alive'>;
-  readonly services: NodeServices;
+  readonly services: DatabaseServices;
   readonly clients: ClientRegistry;
 }
 
@@ -67,7 +67,7 @@ export class ClientSocket {
     process.enter(() => new Connection(owner, socket, this.session));
   }
 
-  get services(): NodeServices {
+  get services(): DatabaseServices {
     return this.#place.services;
   }
 

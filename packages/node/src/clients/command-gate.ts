@@ -3,10 +3,10 @@
  * clients are paused (client-pause.ts), or while the node is overloaded (admission.ts).
  */
 import type { Command } from '@kvd/redis';
-import { isHeldBack } from '../commands/dispatch.ts';
 import * as limits from '../settings/client-limits.ts';
 import type { CommandScheduler, SchedulerContext } from './command-scheduler.ts';
 import { isOnKeys } from './command-intake.ts';
+import { isHeldBack } from './paused-commands.ts';
 
 /** A connection that has waited for admission may start this many commands, so that pipelines still form batches. */
 const ADMITTED_AT_ONCE = 16;
@@ -50,13 +50,18 @@ export class CommandGate {
     const { admission, pause } = session.clients;
     // An unauthenticated client gets its error at once.
     if (!session.authenticated) return true;
-    if (pause.isOn && isHeldBack(pause.mode, args, session.queued?.commands, services)) {
+    if (pause.isOn && isHeldBack(services, pause.mode, args, session.queued?.commands)) {
       pause.hold(this.#onUnpaused);
       return false;
     }
     if (this.#credit > 0) this.#credit--;
     // Commands without keys never wait here, so PING, INFO and administration work under any load.
-    else if (scheduler.load === 0 && !this.#isWithinShare && !session.isClientGone && isOnKeys(session, args)) {
+    else if (
+      scheduler.load === 0 &&
+      !this.#isWithinShare &&
+      !session.isClientGone &&
+      isOnKeys(services.commandTable, session, args)
+    ) {
       this.awaitsAdmission = true;
       admission.wait(this.#onAdmitted, services, Math.min(session.usage.cost, ADMITTED_AT_ONCE));
     }

@@ -5,14 +5,12 @@
 import { type Command, errorOf, failure, NOTHING, nameOf, REQUEST_BYTES_MAX, type RespValue, simple } from '@kvd/redis';
 import { execSpec, whyNotInside } from '../commands/connection/multi-exec.ts';
 import { watchSpec } from '../commands/connection/watch-command.ts';
-import { type Resolved, resolve } from '../commands/dispatch.ts';
 import { whyNotWhileSubscribed } from '../commands/pubsub/pubsub.ts';
 import { onOwnPort } from '../commands/sentinel/port-commands.ts';
 import { showToMonitors } from '../commands/server/monitor.ts';
 import { withoutOwnDatabase } from '../database/argument-checks.ts';
-import { commandChain } from '../database/command-table.ts';
 import { onlyKeyOf, takesKeys } from '../database/command-traits.ts';
-import type { NodeServices } from '../database/database.ts';
+import type { CommandTable, DatabaseServices, Resolved } from '../database/database.ts';
 import { TOO_MANY_REQUESTS } from '../database/reply-errors.ts';
 import { changesRights, whyNotPermitted } from '../database/rights/authorization.ts';
 import { isScript, storeEarly } from '../database/scripts/shipping.ts';
@@ -37,19 +35,19 @@ const REFUSED_WATCH = 'refused';
 const ABOUT_IT: ReadonlySet<string> = new Set(['multi', 'discard', 'watch', 'reset', 'quit']);
 
 /** Whether the command would start work on keys now. Within a transaction, only EXEC does. */
-export function isOnKeys(session: Session, args: Command): boolean {
-  const { spec, name } = resolve(args);
+export function isOnKeys(table: CommandTable, session: Session, args: Command): boolean {
+  const { spec, name } = table.resolve(args);
   if (session.queued !== undefined) return name === 'exec';
   return spec !== undefined && takesKeys(spec);
 }
 
 /** Decides what to run for the command. `bytes`: the size of its arguments, overhead included. */
-export function resolveFor(services: NodeServices, session: Session, args: Command, bytes: number): Resolved {
-  let resolved = onOwnPort(services, session, args, resolve(args));
+export function resolveFor(services: DatabaseServices, session: Session, args: Command, bytes: number): Resolved {
+  let resolved = onOwnPort(services, session, args, services.commandTable.resolve(args));
   if (resolved.name !== '') session.lastCommand = resolved.name;
   // The client will get NOAUTH, and nothing may be queued for it.
   if (!session.authenticated) return resolved;
-  if (args.length > MANY_ARGUMENTS && !takesMany(args))
+  if (args.length > MANY_ARGUMENTS && !takesMany(services.commandTable, args))
     resolved = { spec: undefined, name: resolved.name, refusal: TOO_MANY_ARGUMENTS };
   if (session.user !== undefined) resolved = authorized(services, session, args, resolved);
   const refusal = resolved.spec && whyNotWhileSubscribed(session, resolved.name);
@@ -69,7 +67,7 @@ export function resolveFor(services: NodeServices, session: Session, args: Comma
   if (resolved.spec === undefined || ABOUT_IT.has(nameOf(args[0] as Buffer))) return resolved;
   if (isEnd) {
     session.forgetTransaction();
-    return { ...resolved, spec: execSpec(queued, [...watched.values()], services.scheduler.keepAlive) };
+    return { ...resolved, spec: execSpec(services, queued, [...watched.values()]) };
   }
   const problem =
     whyNotInside(session.servicesOf(services), queued, resolved.spec, args) ??
@@ -84,10 +82,10 @@ export function resolveFor(services: NodeServices, session: Session, args: Comma
 }
 
 /** Other commands keep much more than a Buffer for each argument, such as an open collection or a subscription. */
-function takesMany(args: Command): boolean {
-  return commandChain(args).every(
-    ([{ spec, name }, own]) => spec.behind || onlyKeyOf(spec, own) || isScript(own) || KEY_BY_KEY.has(name),
-  );
+function takesMany(table: CommandTable, args: Command): boolean {
+  return table
+    .chain(args)
+    .every(([{ spec, name }, own]) => spec.behind || onlyKeyOf(spec, own) || isScript(own) || KEY_BY_KEY.has(name));
 }
 
 /** None of the transaction's commands will run, so other clients get their memory. */
@@ -96,7 +94,7 @@ function abandon(session: Session, queued: QueuedCommands): void {
 }
 
 /** The user may have lost a right since a command was queued, so EXEC checks them all again. */
-function authorized(services: NodeServices, session: Session, args: Command, resolved: Resolved): Resolved {
+function authorized(services: DatabaseServices, session: Session, args: Command, resolved: Resolved): Resolved {
   const context = session.queued === undefined ? 'toplevel' : 'multi';
   let refusal = whyNotPermitted(services, session, args, context);
   if (resolved.name === 'exec')

@@ -7,9 +7,9 @@
  */
 
 import { type Command, errorOf, isInPieces, type RespValue, weightOf } from '@kvd/redis';
-import { run } from '../database/command-table.ts';
 import { kindOf } from '../database/database.ts';
 import * as errors from '../database/reply-errors.ts';
+import { run } from '../database/run-command.ts';
 import { KIB_SHIFT } from '../resources/client-usage.ts';
 import { Fifo } from '../runtime/fifo.ts';
 import { isLarge, type Place } from '../sessions/large-requests.ts';

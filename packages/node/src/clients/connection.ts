@@ -9,7 +9,7 @@
  * node stops, every command that was received gets a reply (server.ts).
  */
 import { errorOf, failure, isHttp, NO_ARRAY, type RespValue, type RespWriter } from '@kvd/redis';
-import type { NodeServices } from '../database/database.ts';
+import type { DatabaseServices } from '../database/database.ts';
 import { TOO_MANY_REQUESTS } from '../database/reply-errors.ts';
 import { hasLostAccess } from '../database/rights/authorization.ts';
 import { NodeError } from '../errors.ts';
@@ -39,7 +39,7 @@ const FAILOVER_MS = 1900;
 const HTTP_REFUSAL = failure('ERR kvd: this port speaks the Redis protocol (RESP), not HTTP; try redis-cli or kvctl');
 
 export interface ConnectionOwner {
-  readonly services: NodeServices;
+  readonly services: DatabaseServices;
   /** Shared by all connections: what is written is taken at once. */
   readonly writer: RespWriter;
   /** Calls `flush` once, later in this turn. */
@@ -55,7 +55,7 @@ export class Connection {
   /** Set by the owner while the connection is on its list of those to flush. */
   isFlushAwaited = false;
   isPumping = false;
-  readonly services: NodeServices;
+  readonly services: DatabaseServices;
   readonly session: Session;
   readonly input: ConnectionInput;
   readonly output: ConnectionOutput;

@@ -4,27 +4,29 @@
  * them back later. But every node serves every database, so a client has to leave only when its own node is lost.
  */
 import { directPortOf } from '../commands/cluster/cluster-ports.ts';
+import type { Granted } from '../commands/grants.ts';
 import { addressOf, SWITCH_MASTER } from '../commands/sentinel/events.ts';
 import { type Master, usableMembers } from '../commands/sentinel/masters.ts';
-import type { NodeServices } from '../database/database.ts';
 import { clientHostOf, isIoredis, type Referral, type SentinelState } from '../messaging/sentinel-state.ts';
 import { CHANNEL, type Subscriber } from '../messaging/subscriptions.ts';
 import type { ClientRegistry } from '../sessions/client-registry.ts';
 import type { Session } from '../sessions/session.ts';
+
+type Services = Granted<'membership'>;
 
 const TOPIC = CHANNEL + SWITCH_MASTER;
 /** How often this node withdraws the referrals of hosts that have no connection to it. */
 const PRUNE_MS = 5000;
 
 export class FailoverDetectors {
-  readonly #services: NodeServices;
+  readonly #services: Services;
   readonly #clients: ClientRegistry<Session>;
   readonly #state: SentinelState;
   /** By member: its address and its referrals when it was last usable. */
   readonly #known = new Map<string, { readonly address: string; readonly referrals: readonly Referral[] }>();
   #prunedMs = 0;
 
-  constructor(services: NodeServices, clients: ClientRegistry<Session>, state: SentinelState) {
+  constructor(services: Services, clients: ClientRegistry<Session>, state: SentinelState) {
     this.#services = services;
     this.#clients = clients;
     this.#state = state;

@@ -9,11 +9,14 @@ import type { RespValue } from '@kvd/redis';
 import type { Member, Ring } from '@kvd/ring';
 import { directPortOf } from '../commands/cluster/cluster-ports.ts';
 import { clusterView } from '../commands/cluster/cluster-view.ts';
-import type { NodeServices } from '../database/database.ts';
+import type { Granted } from '../commands/grants.ts';
+import type { DatabaseServices } from '../database/database.ts';
 import { addressText } from '../runtime/address.ts';
 
+type Services = Granted<'membership'>;
+
 /** Whether the change from `before` to `after` is about to close a client port of this node. */
-export function beginsToLeave(services: NodeServices, before: Ring, after: Ring): boolean {
+export function beginsToLeave(services: DatabaseServices, before: Ring, after: Ring): boolean {
   const closing = (ring: Ring): number => {
     const self = ring.member(services.config.id);
     return self === undefined ? 0 : closingPorts(services, ring, self).length;
@@ -25,7 +28,7 @@ export function beginsToLeave(services: NodeServices, before: Ring, after: Ring)
  * The notice by this node's ring. It gives all slots to nodes that stay, since the client's own map may be of any age.
  * Undefined if none of them can be named.
  */
-export function leaveNotice(services: NodeServices): RespValue | undefined {
+export function leaveNotice(services: Services): RespValue | undefined {
   const { ring, nodes, ranges } = clusterView(services);
   const staying = nodes.filter(({ member, port }) => stays(ring, member, port === member.port ? 'shared' : 'direct'));
   // Clients split an address at its first colon.
@@ -49,7 +52,7 @@ export function leaveNotice(services: NodeServices): RespValue | undefined {
 }
 
 /** The member's client ports that are about to close: all cores behind them are leaving, and own no slot any more. */
-function closingPorts(services: NodeServices, ring: Ring, member: Member): readonly number[] {
+function closingPorts(services: DatabaseServices, ring: Ring, member: Member): readonly number[] {
   const ownsSlots = (ids: readonly string[]): boolean =>
     ring.runs().some(({ row }) => row.some((owner) => ids.includes(owner)));
   const cores = [member.id, ...(ring.cores.get(member.id) ?? [])];

@@ -11,7 +11,7 @@ import {
   type ValueInPieces,
   weightOf,
 } from '@kvd/redis';
-import type { NodeServices } from '../database/database.ts';
+import type { DatabaseServices } from '../database/database.ts';
 import { KIB_SHIFT } from '../resources/client-usage.ts';
 import { Fifo } from '../runtime/fifo.ts';
 import type { Session } from '../sessions/session.ts';
@@ -24,7 +24,7 @@ import { guardAgainstResend } from './resends.ts';
 import type { RunningCommand } from './running-command.ts';
 
 export interface ReplyContext {
-  readonly services: NodeServices;
+  readonly services: DatabaseServices;
   readonly session: Session;
   readonly input: Pick<ConnectionInput, 'flow' | 'hasMore'>;
   readonly output: ConnectionOutput;

@@ -3,9 +3,8 @@ import { type Command, errorOf, isArray, type LongReply, type RespProtocol, type
 import { slotOf } from '@kvd/ring';
 import type { ConsistencyOverrides } from '../cluster/keyspaces/consistency.ts';
 import { commonSlot, layoutOf, shardOfKey, slotIn } from '../cluster/databases/database-layout.ts';
-import { commandChain, commandTable, type Resolved } from '../database/command-table.ts';
 import { isReadOnly, keysOf, onlyKeyOf, takesKeys } from '../database/command-traits.ts';
-import type { CommandSpec, Grouping, NodeServices, PipelinedCall, Stage } from '../database/database.ts';
+import type { CommandSpec, DatabaseServices, Grouping, PipelinedCall, Resolved, Stage } from '../database/database.ts';
 import { isScript } from '../database/scripts/shipping.ts';
 import type { Rank } from '../database/write-ranks.ts';
 import { type Admitted, type Cohort, loadOf } from '../sessions/admission.ts';
@@ -28,7 +27,7 @@ export interface CommandOwner {
 
 export class RunningCommand implements PipelinedCall, QueuedCommand<RunningCommand>, Admitted {
   readonly #owner: CommandOwner;
-  readonly services: NodeServices;
+  readonly services: DatabaseServices;
   readonly session: Session;
   readonly args: Command;
   readonly resolved: Resolved;
@@ -76,7 +75,7 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   /** The rest of a long reply of which a part may have been sent. */
   rest: LongReply | ReplyInPieces | undefined = undefined;
 
-  constructor(owner: CommandOwner, services: NodeServices, args: Command, resolved: Resolved, requestBytes = 0) {
+  constructor(owner: CommandOwner, services: DatabaseServices, args: Command, resolved: Resolved, requestBytes = 0) {
     this.#owner = owner;
     this.services = services;
     this.session = owner.session;
@@ -125,7 +124,7 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     const hasKeys = isLong ? takesKeys(spec) : onlyKey !== undefined || this.keys.length > 0;
     if (hasKeys) this.kind = isReadOnly(spec) ? 'read' : 'write';
     // KVD.WITH is ordered like the command that it runs. A script that declares no keys may use any.
-    const inner = spec.behind && commandChain(this.args).at(-1);
+    const inner = spec.behind && this.services.commandTable.chain(this.args).at(-1);
     const { alone, mayBlock, rank } = inner?.[0].spec ?? spec;
     const args = inner?.[1] ?? this.args;
     const mayUseAny = isLong || (!hasKeys && isScript(args));
@@ -171,9 +170,12 @@ export function measure(entry: RunningCommand, nowMs: number): number {
 const REJECTIONS = /^(?:NOAUTH|OOM|CROSSSLOT) /;
 
 /** As in Redis, an unknown command or subcommand has no entry. */
-function countFailure({ resolved: { name, spec }, args, value, session }: RunningCommand, elapsedMs: number): void {
+function countFailure(
+  { resolved: { name, spec }, args, value, session, services }: RunningCommand,
+  elapsedMs: number,
+): void {
   const { commandStats } = session.clients;
-  if (name === '' || (args.length > 1 && commandTable().find(name)?.spec.subcommands !== undefined)) return;
+  if (name === '' || (args.length > 1 && services.commandTable.find(name)?.spec.subcommands !== undefined)) return;
   const isWithinCall = spec?.group === 'scripting' || spec?.queuedNames !== undefined || name === 'hello';
   const isRejected = spec === undefined || (!isWithinCall && REJECTIONS.test(errorOf(value as RespValue) as string));
   if (isRejected) commandStats.reject(name);
@@ -191,8 +193,11 @@ function countQueued({ value, session: { clients } }: RunningCommand, names: rea
 }
 
 /** Passwords and unknown commands are not logged. */
-function noteSlow(entry: RunningCommand, tookMs: number, session: Session, services: NodeServices): void {
-  if (entry.resolved.spec === undefined || commandChain(entry.args).some(([{ name }]) => SECRET_COMMANDS.has(name)))
+function noteSlow(entry: RunningCommand, tookMs: number, session: Session, services: DatabaseServices): void {
+  if (
+    entry.resolved.spec === undefined ||
+    services.commandTable.chain(entry.args).some(([{ name }]) => SECRET_COMMANDS.has(name))
+  )
     return;
   // It waits for other members, and an open console polls it. That would push out the entries that matter.
   if (entry.resolved.name === 'kvd.stats') return;

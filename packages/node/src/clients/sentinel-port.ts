@@ -11,9 +11,9 @@
  *   ask only the first sentinel that accepts them.
  */
 import { DATABASES } from '@kvd/replication';
+import type { Granted } from '../commands/grants.ts';
 import { CHECK_MS, MasterEvents, publishTo, SentinelEvents } from '../commands/sentinel/events.ts';
 import { type Master, mastersOf } from '../commands/sentinel/masters.ts';
-import type { NodeServices } from '../database/database.ts';
 import { isIoredis, type SentinelState } from '../messaging/sentinel-state.ts';
 import { hostOf } from '../runtime/address.ts';
 import type { Listener, Socket, TimerHandle } from '../runtime/runtime.ts';
@@ -21,11 +21,13 @@ import type { ClientRegistry } from '../sessions/client-registry.ts';
 import type { Session } from '../sessions/session.ts';
 import { FailoverDetectors } from './failover-detectors.ts';
 
+type Services = Granted<'membership'>;
+
 /** How long a database must be down. In this time a lost link can return, and the other nodes can choose another master. */
 const CUT_OFF_MS = 2000;
 
 export class SentinelPort {
-  readonly #services: NodeServices;
+  readonly #services: Services;
   readonly #clients: ClientRegistry<Session>;
   readonly #state: SentinelState;
   readonly #downSinceMs = new Map<number, number>();
@@ -38,7 +40,7 @@ export class SentinelPort {
   #isStopped = false;
 
   constructor(
-    services: NodeServices,
+    services: Services,
     clients: ClientRegistry<Session>,
     state: SentinelState,
     accept: (socket: Socket) => void,

@@ -5,7 +5,8 @@
 import { encodeReply, failure, RespWriter } from '@kvd/redis';
 import type { RingChanged } from '../cluster/placement.ts';
 import { memberReport } from '../commands/cluster/reports.ts';
-import type { NodeServices } from '../database/database.ts';
+import type { Granted } from '../commands/grants.ts';
+import type { DatabaseServices } from '../database/database.ts';
 import { runDetached } from '../database/scripts/node-commands.ts';
 import { NodeError } from '../errors.ts';
 import type { SentinelState } from '../messaging/sentinel-state.ts';
@@ -53,8 +54,14 @@ const DENIED = encodeReply(
   2,
 );
 
+/** The server admits clients, answers other members' requests for statistics, and runs the Sentinel port. */
+export const SERVER_VIEWS = ['backups', 'membership', 'observers', 'security', 'status'] as const;
+type ServerServices = Granted<(typeof SERVER_VIEWS)[number]>;
+
 export class RespServer implements ConnectionOwner {
-  readonly services: NodeServices;
+  /** What the connections get. */
+  readonly services: DatabaseServices;
+  readonly #node: ServerServices;
   readonly writer = new RespWriter();
   readonly clients: ClientRegistry<Session>;
   readonly #connections = new Set<Connection>();
@@ -74,8 +81,9 @@ export class RespServer implements ConnectionOwner {
   #emptied: (() => void) | undefined;
 
   /** `clientsMax`: the most clients connected at once. `settings`: the settings of this node's previous server. */
-  constructor(services: NodeServices, clientsMax = CONNECTIONS_MAX, settings = liveSettings()) {
-    this.services = services;
+  constructor(services: ServerServices, clientsMax = CONNECTIONS_MAX, settings = liveSettings()) {
+    this.#node = services;
+    this.services = services.inDatabase(0);
     this.clients = new ClientRegistry<Session>(clientsMax, services.config.maxMemoryBytes, settings, services);
     services.scriptBridge.inspect = (database, args) => runDetached(services.inDatabase(database), this.clients, args);
     this.#look = new NextStep(services.runtime.timers, () => {
@@ -93,15 +101,15 @@ export class RespServer implements ConnectionOwner {
 
   /** Listens. Rejects with NODE_PORT_IN_USE or NODE_LISTEN. */
   start(): Promise<void> {
-    const { host, port } = this.services.config;
+    const { host, port } = this.#node.config;
     return new Promise((resolve, reject) => {
-      this.services.runtime.network.listen(
+      this.#node.runtime.network.listen(
         { host, port, isForClients: true },
         (socket) => this.accept(socket),
         (error, listener) => {
           if (listener === undefined) return reject(listenError(error, host, port));
           this.#listener = listener;
-          this.services.reports.own = () => memberReport(this.services, this.clients);
+          this.#node.reports.own = () => memberReport(this.#node, this.clients);
           resolve();
         },
       );
@@ -110,8 +118,8 @@ export class RespServer implements ConnectionOwner {
 
   /** Call it after `start`. Listens on the Sentinel port, if there is one. Rejects with NODE_PORT_IN_USE or NODE_LISTEN. */
   async startSentinel(state: SentinelState): Promise<void> {
-    const { host, sentinelPort: port } = this.services.config;
-    this.#sentinelPort = new SentinelPort(this.services, this.clients, state, (socket) => this.accept(socket, state));
+    const { host, sentinelPort: port } = this.#node.config;
+    this.#sentinelPort = new SentinelPort(this.#node, this.clients, state, (socket) => this.accept(socket, state));
     await this.#sentinelPort.start().catch((error: Error) => {
       throw listenError(error, host, port, '--sentinel-port');
     });
@@ -123,9 +131,9 @@ export class RespServer implements ConnectionOwner {
     const listener = this.#listener;
     if (listener === undefined) return;
     this.#listener = undefined;
-    this.services.reports.own = undefined;
+    this.#node.reports.own = undefined;
     await new Promise<void>((resolve) => listener.close(resolve));
-    const { clock, timers } = this.services.runtime;
+    const { clock, timers } = this.#node.runtime;
     const startedMs = clock.monotonicMs();
     const look = (): void => {
       timer = timers.set(STOP.lookEveryMs, look);
@@ -143,7 +151,7 @@ export class RespServer implements ConnectionOwner {
     const { pause } = this.clients;
     // What CLIENT PAUSE holds back must not run, but it gets a reply.
     if (elapsedMs >= STOP.refuseMs || pause.isOn) for (const each of this.#connections) each.refuseCommands();
-    pause.end(this.services.runtime);
+    pause.end(this.#node.runtime);
     for (const connection of [...this.#connections]) {
       if (elapsedMs >= STOP.abandonMs) connection.scheduler.abandon();
       connection.finishIfCaughtUp();
@@ -153,14 +161,14 @@ export class RespServer implements ConnectionOwner {
 
   /** Tells the clients that have asked for it when this node is about to leave the cluster. */
   ringChanged({ before, after }: RingChanged): void {
-    const notice = beginsToLeave(this.services, before, after) ? leaveNotice(this.services) : undefined;
+    const notice = beginsToLeave(this.#node, before, after) ? leaveNotice(this.#node) : undefined;
     if (notice !== undefined) for (const connection of this.#connections) connection.notify(notice);
     this.closeUnprotected();
   }
 
   /** Closes the connections that have less protection than another member requires. */
   closeUnprotected(): void {
-    const { protection } = this.services;
+    const { protection } = this.#node;
     if (protection.refusalOf(true) === undefined) return;
     for (const connection of [...this.#connections])
       if (protection.refusalOf(this.#inPlainText.has(connection)) !== undefined) connection.destroy();
@@ -171,7 +179,7 @@ export class RespServer implements ConnectionOwner {
     if (connection.isFlushAwaited) return;
     connection.isFlushAwaited = true;
     this.#toFlush.push(connection);
-    if (this.#toFlush.length === 1) this.services.runtime.timers.defer(this.#flush);
+    if (this.#toFlush.length === 1) this.#node.runtime.timers.defer(this.#flush);
   }
 
   authenticationChanged(connection: Connection): void {
@@ -182,7 +190,7 @@ export class RespServer implements ConnectionOwner {
   closed(connection: Connection): void {
     this.#forgetUnauthenticated(connection);
     this.clients.remove(connection.session);
-    void this.services.checkpoints.end(connection.session);
+    void this.#node.checkpoints.end(connection.session);
     this.#connections.delete(connection);
     if (this.#connections.size > 0) return;
     this.#look.cancel();
@@ -190,7 +198,7 @@ export class RespServer implements ConnectionOwner {
   }
 
   readonly #flush = (): void => {
-    const { scheduler, runtime } = this.services;
+    const { scheduler, runtime } = this.#node;
     const nowMs = runtime.clock.monotonicMs();
     // The connections that are added meanwhile wait for the next turn.
     let done = 0;
@@ -209,7 +217,7 @@ export class RespServer implements ConnectionOwner {
     if (this.#connections.size >= this.clients.most || this.#listener === undefined) {
       return this.#turnAway(socket, TOO_MANY);
     }
-    const { access, runtime } = this.services;
+    const { access, runtime } = this.#node;
     if (this.#lacksMemory()) {
       const fields = { clients: this.#connections.size, todo: 'raise max-memory-bytes, or use fewer connections' };
       this.clients.warnings.warn(runtime, 'client-memory-exhausted', '', fields);
@@ -217,13 +225,13 @@ export class RespServer implements ConnectionOwner {
     }
     if (access.isDenied(socket.remoteAddress)) return this.#turnAway(socket, DENIED);
     const isPlainText = socket.isPlainText === true;
-    const refusal = this.services.protection.refusalOf(isPlainText);
+    const refusal = this.#node.protection.refusalOf(isPlainText);
     if (refusal !== undefined) {
       this.clients.warnings.warn(runtime, 'client-unprotected', '', { client: socket.remoteAddress, why: refusal });
       return this.#turnAway(socket, encodeReply(failure(refusal), 2));
     }
     if (access.needsPassword && this.#unauthenticated.size >= UNAUTHENTICATED_MAX) this.#endOldestUnauthenticated();
-    const memberNumber = this.services.ring().member(this.services.config.id)?.number ?? 1;
+    const memberNumber = this.#node.ring().member(this.#node.config.id)?.number ?? 1;
     const number = sentinel === undefined ? (socket.number ?? this.clients.nextId()) : --this.#sentinelNumber;
     const session = new Session({
       id: (memberNumber - 1) * IDS_PER_MEMBER + number,
@@ -243,7 +251,7 @@ export class RespServer implements ConnectionOwner {
   }
 
   #lacksMemory(): boolean {
-    const { config, runtime } = this.services;
+    const { config, runtime } = this.#node;
     const { assuredTlsClients, crowdedBytes } = memoryPlan(config);
     if (config.tlsCertFile === '' || this.#connections.size < Math.max(assuredTlsClients, this.#connectionsPeak))
       return false;
@@ -255,7 +263,7 @@ export class RespServer implements ConnectionOwner {
   }
 
   #addUnauthenticated(connection: Connection): void {
-    const timer = this.services.runtime.timers.set(AUTHENTICATION_MS, () => connection.destroy());
+    const timer = this.#node.runtime.timers.set(AUTHENTICATION_MS, () => connection.destroy());
     this.#unauthenticated.set(connection, timer);
   }
 
@@ -269,14 +277,14 @@ export class RespServer implements ConnectionOwner {
     this.#forgetUnauthenticated(oldest);
     this.clients.connectionsRefused++;
     const { address } = oldest.session;
-    this.clients.warnings.warn(this.services.runtime, 'client-logins-too-many', '', { client: address });
+    this.clients.warnings.warn(this.#node.runtime, 'client-logins-too-many', '', { client: address });
     oldest.destroy();
   }
 
   #forgetUnauthenticated(connection: Connection): void {
     const timer = this.#unauthenticated.get(connection);
     if (timer === undefined) return;
-    this.services.runtime.timers.clear(timer);
+    this.#node.runtime.timers.clear(timer);
     this.#unauthenticated.delete(connection);
   }
 
@@ -288,7 +296,7 @@ export class RespServer implements ConnectionOwner {
     socket.end();
     // Wait less when many are rejected: each holds a file descriptor that somebody else may need.
     const waitMs = this.#turnedAway > TURNED_AWAY_MAX ? CROWD_AWAY_MS : TURNED_AWAY_MS;
-    this.services.runtime.timers.set(waitMs, () => socket.destroy());
+    this.#node.runtime.timers.set(waitMs, () => socket.destroy());
   }
 }
 

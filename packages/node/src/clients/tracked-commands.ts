@@ -1,7 +1,7 @@
 /** Notes what a client with CLIENT TRACKING ON reads and writes. */
 import { type Command, nameOf, spells } from '@kvd/redis';
 import { isReadOnly, keysOf } from '../database/command-traits.ts';
-import { commandChain } from '../database/command-table.ts';
+import type { CommandTable } from '../database/database.ts';
 import { textOf } from '../messaging/broker.ts';
 import type { Tracker } from '../messaging/tracking/tracker.ts';
 import { some } from '../resources/packed-list.ts';
@@ -33,10 +33,10 @@ export function trackCommand(entry: RunningCommand, queued: Iterable<Command> = 
 
 function trackAccesses(
   tracker: Tracker,
-  { resolved: { name }, services: { tracking }, session, order }: RunningCommand,
+  { resolved: { name }, services: { commandTable, tracking }, session, order }: RunningCommand,
   commands: Iterable<Command>,
 ): () => void {
-  const { read, written, hasScript } = accessesOf(commands, (command) => {
+  const { read, written, hasScript } = accessesOf(commandTable, commands, (command) => {
     tracker.isReversed ||= reversesDefault(tracker, command);
     return tracker.tracksReads;
   });
@@ -59,11 +59,15 @@ function trackAccesses(
 }
 
 /** `tracksReads` gets each command, in order. */
-function accessesOf(commands: Iterable<Command>, tracksReads: (command: Command) => boolean): Accesses {
+function accessesOf(
+  table: CommandTable,
+  commands: Iterable<Command>,
+  tracksReads: (command: Command) => boolean,
+): Accesses {
   const accesses: Accesses = { read: new Set(), written: new Set(), hasScript: false };
   for (const command of commands) {
     const isTracked = tracksReads(command);
-    for (const [{ spec }, own] of commandChain(command).slice(-1)) {
+    for (const [{ spec }, own] of table.chain(command).slice(-1)) {
       const isScript = spec.group === 'scripting';
       accesses.hasScript ||= isTracked && isScript;
       for (const key of keysOf(spec, own)) {
@@ -77,11 +81,11 @@ function accessesOf(commands: Iterable<Command>, tracksReads: (command: Command)
 
 /** CLIENT TRACKING in a transaction takes effect only after its reads, so their keys may have changed unnoticed. */
 function invalidateReads(
-  { services: { tracking }, session: { tracker } }: RunningCommand,
+  { services: { commandTable, tracking }, session: { tracker } }: RunningCommand,
   commands: Iterable<Command>,
 ): void {
   if (tracker === undefined) return;
-  const { read, hasScript } = accessesOf(commands, () => true);
+  const { read, hasScript } = accessesOf(commandTable, commands, () => true);
   if (read.size > 0 || hasScript) tracker.client.invalidate(hasScript ? null : [...read]);
   // That message may overtake the reply.
   if (tracker.options.redirect !== 0 && tracker.options.mode !== 'bcast') tracking.track(tracker, read);

@@ -3,15 +3,19 @@
  * arity and a function. A command with subcommands gets a HELP in the format of Redis.
  */
 import { type RespValue, simple } from '@kvd/redis';
-import { resolve } from '../database/command-table.ts';
-import type { Call, CommandSpec, Handler, NodeServices } from '../database/database.ts';
+import type { Call, CommandSpec, Handler, DatabaseServices } from '../database/database.ts';
 import { type ArgumentDoc, type CommandDocs, commandDocs } from './docs.ts';
 
-/** The fields of a spec other than its name and arity. */
-type Traits = Omit<CommandSpec, 'name' | 'arity'>;
+/** The fields of a spec that the commands of a family can share. */
+type Traits = Omit<CommandSpec, 'name' | 'arity' | 'subcommands' | 'handler'>;
 
 /** Builds the spec of one command of a family. `own` overrides the traits of the family. */
-export type SpecBuilder = (name: string, arity: number, handler?: Handler, own?: Partial<Traits>) => CommandSpec;
+export type SpecBuilder = <Services = DatabaseServices>(
+  name: string,
+  arity: number,
+  handler?: Handler<Services>,
+  own?: Partial<Traits>,
+) => CommandSpec<Services>;
 
 /** A command without a handler goes to the client's database. */
 export function family(shared: Traits): SpecBuilder {
@@ -19,19 +23,23 @@ export function family(shared: Traits): SpecBuilder {
 }
 
 /** A command with these subcommands and HELP. It belongs to the group of its first subcommand. */
-export function container(name: string, subcommands: readonly CommandSpec[], own?: Partial<CommandSpec>): CommandSpec {
-  const { group, categories } = subcommands[0] as CommandSpec;
+export function container<Services = DatabaseServices>(
+  name: string,
+  subcommands: readonly CommandSpec<Services>[],
+  own?: Partial<CommandSpec<Services>>,
+): CommandSpec<Services> {
+  const { group, categories } = subcommands[0] as CommandSpec<Services>;
   const lines = helpLines(name, subcommands);
   const helping = family({
     flags: ['loading', 'stale'],
     group,
     categories: categories?.filter((each) => each !== 'clusteradmin') ?? [],
   });
-  const help = helping('help', 2, (call) => call.reply(lines));
+  const help = helping<Services>('help', 2, (call) => call.reply(lines));
   return { name, arity: -2, flags: [], group, subcommands: [...subcommands, help], ...own };
 }
 
-function helpLines(command: string, subcommands: readonly CommandSpec[]): readonly RespValue[] {
+function helpLines(command: string, subcommands: readonly { readonly name: string }[]): readonly RespValue[] {
   const title = `${command.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
   const entries = subcommands.flatMap(({ name }) => helpEntry(name, commandDocs(`${command}|${name}`)));
   return [title, ...entries, 'HELP', '    Print this help.'].map(simple);
@@ -58,9 +66,9 @@ function inner(doc: ArgumentDoc): string {
 }
 
 /** The handler of a command that only one kind of database has, whatever the kind of the call's database is. */
-export function inKind(kind: keyof NodeServices['kinds'], placed = (call: Call): Call => call): Handler {
+export function inKind(kind: keyof DatabaseServices['kinds'], placed = (call: Call): Call => call): Handler {
   return (given) => {
     const call = placed(given);
-    call.services.kinds[kind].run(call, resolve(call.args).spec as CommandSpec);
+    call.services.kinds[kind].run(call, call.services.commandTable.resolve(call.args).spec as CommandSpec);
   };
 }

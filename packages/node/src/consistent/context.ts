@@ -2,6 +2,7 @@
 import type { Engine, EngineOptions } from '@kvd/lsm';
 import type { Ring } from '@kvd/ring';
 import type { HistorySettings } from '../cluster/databases/history-settings.ts';
+import type { CommandTable } from '../database/database.ts';
 import type { Caches } from '../database/eviction/cache.ts';
 import type { KeyspaceEvents } from '../messaging/keyspace-events.ts';
 import type { Invalidations } from '../messaging/tracking/invalidations.ts';
@@ -47,6 +48,7 @@ export interface NodeFacilities {
   /** It changes when the data directory is found to be an old copy. */
   readonly directoryNumber: number;
   readonly commands: CommandsAtLeader;
+  readonly commandTable: CommandTable;
   readonly fileTransfer: FileTransfer;
   /** How urgent a transfer is. A planned one is part of a membership change, and mends no lack of replicas. */
   readonly backlogOfTransfer: (isPlanned: boolean) => Backlog;

@@ -1,12 +1,18 @@
-import type { Command, RespProtocol, RespValue } from '@kvd/redis';
+import type { Command, Interpreter, RespProtocol, RespValue } from '@kvd/redis';
 import type { Durability } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
+import type { Closers } from '../cluster/databases/closed-databases.ts';
 import type { ConsistencyOverrides } from '../cluster/keyspaces/consistency.ts';
-import { layoutOf, shardOfKey } from '../cluster/databases/database-layout.ts';
+import { type DatabasePlace, layoutOf, shardOfKey } from '../cluster/databases/database-layout.ts';
+import type { Messaging } from '../messaging/node-messaging.ts';
 import type { Session } from '../sessions/session.ts';
 import type { WatchedKey } from '../sessions/watched-key.ts';
-import type { ClusterServices } from './cluster-services.ts';
+import type { CommandStats } from '../stats/command-stats.ts';
+import type { DenialLog } from '../stats/denial-log.ts';
+import type { HotKeys } from '../stats/hot-keys.ts';
+import type { KeyspaceSettings, NodeResources } from './collaborators.ts';
 import type { CommandTraits } from './command-traits.ts';
+import type { Caches } from './eviction/cache.ts';
 import type { DatabaseStatus } from './node-stats.ts';
 
 /** The one interface through which commands reach a database, and the values that pass through it. */
@@ -51,35 +57,94 @@ export interface Database {
   readonly status: DatabaseStatus | undefined;
 }
 
-/** The services of a node for one database: that of SELECT. */
-export interface NodeServices extends ClusterServices {
+/** What every command gets: its database, and what a request on keys needs of the node. */
+export interface DatabaseServices extends DatabasePlace, NodeResources, KeyspaceSettings {
   /** The database as either kind. A flush can change which one applies, so ask `kindOf` for each request. */
   readonly kinds: Readonly<Record<'alwaysWritable' | 'consistent', Database>>;
-  inDatabase(database: number): NodeServices;
+  inDatabase(database: number): DatabaseServices;
+  /** The databases in which this node stores anything, or has done so, in ascending order. */
+  databases(): readonly number[];
+  readonly commandTable: CommandTable;
+  /** The time that deadlines go by, in milliseconds since 1970. Most members' clocks agree on it. */
+  nowMs(): number;
+  /** The start of a new time to live. It is later than now while this node's clock may be behind. */
+  livesFromMs(): number;
+  ring(): Ring;
+  readonly caches: Caches;
+  /** The keys that the clients of this node use most. */
+  readonly hot: HotKeys;
+  readonly lua: Interpreter;
+  readonly scripts: Messaging['scripts'];
+  readonly subscriptions: Messaging['subscriptions'];
+  readonly tracking: Messaging['tracking'];
 }
 
-export function kindOf(services: NodeServices): Database {
+/** What the executor gets in addition, at the coordinator or leader where a command runs. */
+export interface ExecutorServices
+  extends DatabaseServices,
+    Pick<Messaging, 'events' | 'scriptBridge' | 'waitingClients'> {
+  readonly commandStats: CommandStats;
+  readonly denials: DenialLog;
+  readonly closers: Closers;
+}
+
+export function kindOf(services: DatabaseServices): Database {
   return layoutOf(services.generation()).kind === 'consistent'
     ? services.kinds.consistent
     : services.kinds.alwaysWritable;
 }
 
 /** The consistent databases that are in use, in ascending order. */
-export function consistentDatabases(services: NodeServices): readonly NodeServices[] {
+export function consistentDatabases(services: DatabaseServices): readonly DatabaseServices[] {
   const all = services.databases().map((database) => services.inDatabase(database));
   return all.filter((each) => kindOf(each).shards.length > 0);
 }
 
-export interface CommandSpec extends CommandTraits {
-  readonly subcommands?: readonly CommandSpec[];
+export interface CommandSpec<Services = DatabaseServices> extends CommandTraits {
+  readonly subcommands?: readonly CommandSpec<Services>[];
   readonly variant?: CommandSpec;
   /** Runs the command at the entry node. Without one, the command goes to the client's database. */
-  readonly handler?: Handler | undefined;
+  readonly handler?: Handler<Services> | undefined;
+}
+
+/** A command that can be run, with its full name (`client|info`). */
+export interface FoundSpec {
+  readonly spec: CommandSpec;
+  readonly name: string;
+  readonly refusal: undefined;
+}
+
+/** The error to reply with instead of running the command. */
+export interface Unresolved {
+  readonly spec: undefined;
+  /** Empty if there is no such command. */
+  readonly name: string;
+  readonly refusal: RespValue;
+  /** True if Redis would not know the command or its subcommand either. */
+  readonly isUnknown?: boolean;
+}
+
+export type Resolved = FoundSpec | Unresolved;
+
+/** The commands of a node. commands/all-commands.ts builds it. */
+export interface CommandTable {
+  /** Sorted by name. */
+  readonly specs: readonly CommandSpec[];
+  /** The number of names, including those of subcommands. */
+  readonly nameCount: number;
+  /** Finds a spec by its full name in lower case: `get`, `client|id`. */
+  find(name: string): FoundSpec | undefined;
+  /** Finds the command that a client names, in any case. */
+  lookUp(name: Buffer): FoundSpec | undefined;
+  /** Finds the spec, that of the subcommand if there is one, and checks the number of arguments. */
+  resolve(args: Command): Resolved;
+  /** The command and those that it runs, each with its arguments. The list ends before one that cannot be run. */
+  chain(args: Command): readonly (readonly [FoundSpec, Command])[];
 }
 
 /** One command as it runs. */
-export interface Call {
-  readonly services: NodeServices;
+export interface Call<Services = DatabaseServices> {
+  readonly services: Services;
   readonly session: Session;
   /** The protocol of the reply. The session may have another by now: HELLO and RESET overtake waiting commands. */
   readonly protocol: RespProtocol;
@@ -97,10 +162,10 @@ export interface Call {
   readonly reply: (value: RespValue) => void;
 }
 
-export type Handler = (call: Call) => void;
+export type Handler<Services = DatabaseServices> = (call: Call<Services>) => void;
 
 /** A call like `call`, with the given fields replaced. */
-export function derivedCall(call: Call, changes: Partial<Call>): Call {
+export function derivedCall<Services>(call: Call<Services>, changes: Partial<Call<Services>>): Call<Services> {
   const { services, session, protocol, args, overrides, requestToken, local, via, reply } = call;
   return { services, session, protocol, args, overrides, requestToken, local, via, reply, ...changes };
 }
@@ -182,6 +247,6 @@ export interface Shard {
 }
 
 /** Undefined unless the database is consistent and in use. */
-export function shardWithKey(services: NodeServices, key: Uint8Array): Shard | undefined {
+export function shardWithKey(services: DatabaseServices, key: Uint8Array): Shard | undefined {
   return kindOf(services).shards[shardOfKey(key, layoutOf(services.generation()).shards)];
 }

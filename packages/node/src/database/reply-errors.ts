@@ -49,7 +49,7 @@ export const CLIENT_HAS_GONE = ErrorReply.parse(
 );
 
 /** A handler that replies with the result of the work, or with its error. */
-export function answering(work: (call: Call) => Promise<RespValue>): Handler {
+export function answering<Services>(work: (call: Call<Services>) => Promise<RespValue>): Handler<Services> {
   return (call) => void work(call).catch(replyOfError).then(call.reply);
 }
 

@@ -19,8 +19,8 @@ export class FirstLeaders {
 
   /** What the node waits for. Once all databases have served, a later election does not count. */
   awaited(): string | undefined {
-    const { services, transport, consistent } = this.#node.running;
-    if (!services || !transport || !consistent || this.#node.runtime.clock.monotonicMs() >= this.#untilMs)
+    const { parts, transport, consistent } = this.#node.running;
+    if (!parts || !transport || !consistent || this.#node.runtime.clock.monotonicMs() >= this.#untilMs)
       return undefined;
     const outages = consistent.numbers.flatMap<Omit<Outage, 'advice'>>(
       (database) =>
@@ -29,7 +29,8 @@ export class FirstLeaders {
         },
     );
     if (outages.length === 0) this.#untilMs = -Infinity;
-    if (services.ring().members.some(({ id }) => !transport.reachable(id) && transport.hasFailed(id))) return undefined;
+    if (parts.placement.ring.members.some(({ id }) => !transport.reachable(id) && transport.hasFailed(id)))
+      return undefined;
     return outages.find(({ needsOperator }) => !needsOperator)?.problem;
   }
 }

@@ -7,8 +7,10 @@ import type { Cluster } from '../cluster/cluster.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import { NOT_REBUILT, type RebuildWatch, UNPROTECTED, warmUpHealth } from '../cluster/replicas/rebuild-progress.ts';
 import type { ReplicaStates } from '../cluster/replicas/replica-states.ts';
+import type { Granted, Grants } from '../commands/grants.ts';
 import type { ConsistentDatabases } from '../consistent/databases.ts';
-import type { NodeServices } from '../database/database.ts';
+import type { DatabaseServices, ExecutorServices } from '../database/database.ts';
+import type { NodeCaches } from '../database/eviction/node-caches.ts';
 import { NodeError } from '../errors.ts';
 import type { Messaging } from '../messaging/node-messaging.ts';
 import type { Transport } from '../peers/transport.ts';
@@ -39,6 +41,18 @@ export interface Running {
   jobs: readonly { stop(): void }[];
   /** Why the engine takes no more writes. */
   failure?: Error;
+}
+
+/** What commands see of the node. services.ts builds it. */
+export interface NodeServices {
+  /** Those of database 0. */
+  readonly services: DatabaseServices;
+  readonly executorServices: (database: number) => ExecutorServices;
+  readonly grants: Grants;
+  /** Database 0 with every view, for the node's own metrics and health. */
+  readonly unrestricted: ExecutorServices & Granted<keyof Grants>;
+  /** The job that follows the size limits of all databases. */
+  readonly nodeCaches: NodeCaches;
 }
 
 /** The state machines of a node, which share one driver. */

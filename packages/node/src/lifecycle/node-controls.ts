@@ -4,8 +4,8 @@ import { errorOf, NO_ARRAY, type RespValue } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
 import { layoutOf } from '../cluster/databases/database-layout.ts';
 import { historyOf } from '../cluster/databases/history-settings.ts';
-import { resolve, run } from '../database/command-table.ts';
-import type { NodeServices } from '../database/database.ts';
+import type { DatabaseServices } from '../database/database.ts';
+import { run } from '../database/run-command.ts';
 import { detachedCall } from '../database/scripts/node-commands.ts';
 import { NodeError } from '../errors.ts';
 import { NODE_CONTEXTS, type NodeContext, type Running } from './node-context.ts';
@@ -105,8 +105,8 @@ export class NodeControls {
     return this.#node.running as Required<Running>;
   }
 
-  get #services(): NodeServices {
-    return this.#running.services;
+  get #services(): DatabaseServices {
+    return this.#running.services.services;
   }
 
   #command(words: readonly (string | Buffer)[], database = 0): Promise<RespValue> {
@@ -118,7 +118,7 @@ export class NodeControls {
         else fail(new NodeError('NODE_BAD_STATE', `${words[0]} has failed: ${error}`));
       };
       run(
-        resolve(args),
+        this.#services.commandTable.resolve(args),
         detachedCall(this.#services.inDatabase(database), this.#running.server.clients, { args, reply }),
       );
     });

@@ -142,7 +142,7 @@ export async function openDatabaseEngine(node: NodeContext, path: string, option
   };
   const engine = await Engine.open(path, { ...all, mergeOperatorName: SPLICE_OPERATOR }, engineDependencies(node));
   diskSharesOf(node).add(engine);
-  const ring = node.running.services?.ring();
+  const ring = node.running.parts?.placement.ring;
   if (ring !== undefined) staggerAmongMembers(engine, ring, node.config.id);
   return engine;
 }

@@ -10,7 +10,7 @@
  * time to spare. Members that have just started themselves do not count, so a whole cluster starts without a warm-up.
  */
 import { layoutOf } from '../cluster/databases/database-layout.ts';
-import type { NodeServices } from '../database/database.ts';
+import type { Messaging } from '../messaging/node-messaging.ts';
 import type { WarmUpWork } from '../runtime/runtime.ts';
 import { type NodeContext, pause, reportHealth, waitWhile } from './node-context.ts';
 import type { NodeParts } from './node-parts.ts';
@@ -49,15 +49,15 @@ export class WarmUp {
   #state: 'asking' | 'running' | 'taking-over' | 'over' = 'asking';
   readonly #node: NodeContext;
   readonly #parts: NodeParts;
-  readonly #services: NodeServices;
+  readonly #reports: Messaging['reports'];
   #beganMs = 0;
   #share = 0;
   #ended: Promise<void> | undefined;
 
-  constructor(node: NodeContext, parts: NodeParts, services: NodeServices) {
+  constructor(node: NodeContext, parts: NodeParts, reports: Messaging['reports']) {
     this.#node = node;
     this.#parts = parts;
-    this.#services = services;
+    this.#reports = reports;
   }
 
   get isAsking(): boolean {
@@ -184,7 +184,7 @@ export class WarmUp {
   #reportOf(member: string): Promise<LoadReport | undefined> {
     if (this.#state === 'over') return Promise.resolve(undefined);
     return new Promise((resolve) =>
-      this.#services.reports.fetch(member, (report) => resolve(report === undefined ? undefined : JSON.parse(report))),
+      this.#reports.fetch(member, (report) => resolve(report === undefined ? undefined : JSON.parse(report))),
     );
   }
 }

@@ -52,7 +52,7 @@ import { StableTime } from '../cluster/replicas/stable-time.ts';
 import { CommandsAtLeader } from '../consistent/commands/leader-commands.ts';
 import { TICK_MS } from '../consistent/context.ts';
 import { ConsistentDatabases } from '../consistent/databases.ts';
-import type { NodeServices } from '../database/database.ts';
+import type { CommandTable, ExecutorServices } from '../database/database.ts';
 import { OpenReads } from '../database/executor/open-reads.ts';
 import { interpreterFor } from '../database/scripts/script-run.ts';
 import { AgreedClock } from '../peers/agreed-clock.ts';
@@ -80,7 +80,9 @@ export interface Host {
   readonly applicants: Applicants;
   /** True if this process has found the data directory empty. */
   readonly beganEmpty: boolean;
-  readonly services: () => NodeServices;
+  readonly commandTable: CommandTable;
+  /** Call it only once the node runs. The services are built from the parts. */
+  readonly servicesOf: (database: number) => ExecutorServices;
   /** The ring no longer has this node. */
   readonly onLeft: (ring: Ring) => void;
   /** The node must restart with a later incarnation than `known`. */
@@ -158,9 +160,9 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   const emptiedCollections = new EmptiedCollections({
     ...{ ...known, timers, background, emptied, summaries, placement },
     write: (database, key, operation, done) => {
-      const consistency = host.services().consistency(AFTER_ALL_OWNERS, key);
+      const consistency = host.servicesOf(0).consistency(AFTER_ALL_OWNERS, key);
       if (typeof consistency === 'string') done();
-      else entryOf(host.services().inDatabase(database)).write(key, operation, consistency, done);
+      else entryOf(host.servicesOf(database)).write(key, operation, consistency, done);
     },
     nowMs: () => clock.wallMs(),
     stable: () => stable.now,
@@ -222,7 +224,7 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   hints.load();
   const rules = new RecordRules(keyspaces);
   const openReads = new OpenReads<OpenRead>(runtime);
-  const cores = (): number => 1 + (host.services().ring().cores.get(config.id)?.length ?? 0);
+  const cores = (): number => 1 + (placement.ring.cores.get(config.id)?.length ?? 0);
   const spareBytes = (): number => runtime.spareMemoryBytes?.(cores()) ?? 0;
   const plan = memoryPlan(config);
   const memory = new MemoryAccount(plan.accountBytes, timers, spareBytes);
@@ -254,7 +256,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     isUncounted,
     isRebuildingCounts: () => counting.isRebuilding,
     countNow: (slot) => counting.countNow(slot),
-    commands: commandsAtCoordinator(() => host.services(), openReads),
+    commands: commandsAtCoordinator(host.servicesOf, openReads),
+    commandTable: host.commandTable,
     onUndone: () => lua.resetLibraries(),
     hasDeadlineOrigins: () => !versions.hasMemberBelow(MERGES_VERSION),
     sendsOutlines: () => placement.ring.datacenters.size <= 1,
@@ -346,7 +349,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   const consistent = new ConsistentDatabases({
     facilities: {
       ...{ config, runtime, clusterId: identity.clusterId.toString('hex'), directoryNumber: votes.directory },
-      commands: new CommandsAtLeader(host.services),
+      commands: new CommandsAtLeader(host.servicesOf),
+      commandTable: host.commandTable,
       fileTransfer,
       backlogOfTransfer,
       isSlow: (id) => running.cluster?.status.isSlow(id) === true,
@@ -354,8 +358,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
       memory,
       caches,
       histories: followHistories(keyspaces),
-      events: () => host.services().events,
-      invalidations: () => host.services().tracking.invalidations,
+      events: () => host.servicesOf(0).events,
+      invalidations: () => host.servicesOf(0).tracking.invalidations,
       ring: () => placement.ring,
       nowMs: () => clock.wallMs(),
       keepAlive: () => keepAlive(running, TICK_MS),
@@ -391,8 +395,9 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
     votes,
     formerSlots,
     applicants: host.applicants,
+    commandTable: host.commandTable,
     replica,
-    messages: new TransactionMessages(() => host.services()),
+    messages: new TransactionMessages(() => host.servicesOf(0)),
     lua,
     store,
     backgroundStore,

@@ -48,13 +48,13 @@ export class CausalSession {
    * Notes a record that was read at a coordinator, in that generation of its database. Returns false if the record may
    * lack something that the session has seen.
    */
-  observe(services: Marks, generation: number, key: Uint8Array, record: Uint8Array | undefined): boolean {
-    const name = nameOf(services.database, generation, key);
+  observe(marks: Marks, generation: number, key: Uint8Array, record: Uint8Array | undefined): boolean {
+    const name = nameOf(marks.database, generation, key);
     const seen = this.#seen.get(name);
     const context = record === undefined ? VersionVector.EMPTY : decodeRecordContext(record);
-    if (seen === undefined ? this.isForgetful : !services.isStable(seen.mark) && !context.includes(seen.context))
+    if (seen === undefined ? this.isForgetful : !marks.isStable(seen.mark) && !context.includes(seen.context))
       return false;
-    if (record !== undefined) this.#note(services, name, context);
+    if (record !== undefined) this.#note(marks, name, context);
     return true;
   }
 
@@ -64,15 +64,15 @@ export class CausalSession {
   }
 
   /** Notes a record that one of the session's requests has read or written. */
-  saw(services: Marks, generation: number, key: Uint8Array, context: VersionVector): void {
-    this.#note(services, nameOf(services.database, generation, key), context);
+  saw(marks: Marks, generation: number, key: Uint8Array, context: VersionVector): void {
+    this.#note(marks, nameOf(marks.database, generation, key), context);
   }
 
-  #note(services: Marks, name: string, context: VersionVector): void {
+  #note(marks: Marks, name: string, context: VersionVector): void {
     const before = this.#seen.get(name);
     this.#seen.delete(name);
-    const isKnown = before !== undefined && !services.isStable(before.mark);
-    this.#seen.set(name, { context: isKnown ? before.context.join(context) : context, mark: services.mark() });
+    const isKnown = before !== undefined && !marks.isStable(before.mark);
+    this.#seen.set(name, { context: isKnown ? before.context.join(context) : context, mark: marks.mark() });
     if (this.#seen.size <= this.#keysMax) return;
     const [oldest] = this.#seen.keys();
     this.#seen.delete(oldest as string);

@@ -2,10 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { RespServer } from '../../src/clients/server.ts';
-import { commandTable } from '../../src/commands/dispatch.ts';
 import { CATEGORIES, categoriesOf, counterpartOf } from '../../src/database/rights/rule-names.ts';
 import { BURST, REFILL_MS } from '../../src/sessions/login-limit.ts';
 import { PUSHED_BYTES_MAX, STALL_LOOK_MS } from '../../src/settings/client-limits.ts';
+import { COMMAND_TABLE } from '../fakes/command-table.ts';
 import { MemoryNetwork } from '../fakes/memory-network.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
 
@@ -55,7 +55,7 @@ beforeEach(async () => {
 });
 
 describe('permissions', () => {
-  const specs = commandTable().specs.flatMap((spec) =>
+  const specs = COMMAND_TABLE.specs.flatMap((spec) =>
     spec.subcommands === undefined
       ? [[spec.name, spec]]
       : spec.subcommands.map((sub) => [`${spec.name}|${sub.name}`, sub]),
@@ -68,7 +68,7 @@ describe('permissions', () => {
       for (const [name, spec] of specs.filter(([, { flags }]) => !flags.includes('no_auth'))) {
         const words = name.split('|');
         const line = [...words, ...Array(Math.max(0, Math.abs(spec.arity) - words.length)).fill('1')].join(' ');
-        const counterpart = commandTable().find(counterpartOf({ name, spec }))?.spec ?? spec;
+        const counterpart = COMMAND_TABLE.find(counterpartOf({ name, spec }))?.spec ?? spec;
         if (![spec, counterpart].flatMap(categoriesOf).includes(category))
           expect([line, admin.ask(`ACL DRYRUN app ${line}`)]).toEqual([line, '+OK']);
         else expect(client.ask(line)).toContain(`NOPERM User app has no permissions to run the '${name}' command`);
@@ -260,10 +260,7 @@ test('no user in the docs has an administrative command of Redis, and applicatio
     const rules = (inCommand ?? inTable).replace(/['\\]/g, '');
     const client = userWith(rules);
     for (const name of commands) {
-      const words = [...name.split('|'), ...Array(9).fill('1')].slice(
-        0,
-        Math.abs(commandTable().find(name).spec.arity),
-      );
+      const words = [...name.split('|'), ...Array(9).fill('1')].slice(0, Math.abs(COMMAND_TABLE.find(name).spec.arity));
       expect(admin.ask(`ACL DRYRUN app ${words.join(' ')}`), `${rules}: ${name}`).toContain('no permissions');
     }
     if (rules.startsWith('~')) expect(client.ask(`PUBLISH ${rules.split(' ')[0].slice(1)} hello`)).toBe(':0');

@@ -16,14 +16,15 @@ import { commandsAtCoordinator } from '../../src/always-writable/replica/command
 import { resolveFor } from '../../src/clients/command-intake.ts';
 import { type CommandOwner, RunningCommand } from '../../src/clients/running-command.ts';
 import { SlotQueues } from '../../src/clients/slot-queues.ts';
-import { run } from '../../src/commands/dispatch.ts';
-import { kindOf, type NodeServices } from '../../src/database/database.ts';
+import { kindOf, type DatabaseServices } from '../../src/database/database.ts';
 import { OpenReads } from '../../src/database/executor/open-reads.ts';
+import { run } from '../../src/database/run-command.ts';
 import { MemoryAccount } from '../../src/resources/memory-account.ts';
 import { Scheduler } from '../../src/resources/scheduler.ts';
 import { Session } from '../../src/sessions/session.ts';
 import { CommandStats } from '../../src/stats/command-stats.ts';
 import { addressOf, LocalNode, type LocalNodeOptions } from '../always-writable/replica/local-node.ts';
+import { COMMAND_TABLE } from '../fakes/command-table.ts';
 import { ALL_CURRENT } from '../fakes/member-versions.ts';
 
 /** In a key of the engine, the family follows slot, database and generation. */
@@ -140,7 +141,7 @@ export class LocalEntry {
     };
   }
 
-  #services(): NodeServices {
+  #services(): DatabaseServices {
     const { time, ring } = this.node;
     const write = (key, operation, _consistency, done) => this.#write(key, operation, done);
     const read = (key, _consistency, done, options) => {
@@ -155,6 +156,7 @@ export class LocalEntry {
       config: { maxMemoryBytes: 512 * 1024 * 1024, id: 'n1', maxValueBytes: 2 ** 23, transactions: 'per-slot' },
       runtime: { clock: time, timers: time },
       scheduler: new Scheduler({ clock: time, timers: time }),
+      commandTable: COMMAND_TABLE,
       versions: ALL_CURRENT,
       database: 0,
       generation: () => 0,
@@ -170,9 +172,10 @@ export class LocalEntry {
       hot: { note: () => {} },
       events: { isOn: false },
       inDatabase: () => services,
+      executorServices: () => services,
     };
     services.kinds = { alwaysWritable: new AlwaysWritableDatabase(services, { read, query: write, write }) };
-    return services as unknown as NodeServices;
+    return services as unknown as DatabaseServices;
   }
 
   #write(key: Uint8Array, operation: WriteOperation, done: (outcome: WriteOutcome) => void): void {

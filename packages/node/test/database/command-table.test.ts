@@ -1,19 +1,19 @@
 import { describe, expect, test } from 'vitest';
 import { globMatches } from '../../../redis/src/arguments/glob.ts';
 import { encodeReply } from '../../../redis/src/resp/encoder.ts';
-import { commandTable } from '../../src/commands/dispatch.ts';
 import documented from '../../src/commands/docs.json' with { type: 'json' };
 import { commandDocs } from '../../src/commands/docs.ts';
 import jsonDocs from '../../src/commands/json-docs.json' with { type: 'json' };
 import scriptDocs from '../../src/commands/scripts/docs.json' with { type: 'json' };
 import sentinelDocs from '../../src/commands/sentinel/docs.json' with { type: 'json' };
 import streamDocs from '../../src/commands/stream-docs.json' with { type: 'json' };
-import { CommandTable } from '../../src/database/command-table.ts';
+import { HashedCommandTable } from '../../src/database/command-table.ts';
 import { arityFits, takesKeys } from '../../src/database/command-traits.ts';
 import type { CommandSpec } from '../../src/database/database.ts';
 import { keySpecsOf } from '../../src/database/rights/key-specs.ts';
 import { Session } from '../../src/sessions/session.ts';
 import { execute } from '../execute.ts';
+import { COMMAND_TABLE } from '../fakes/command-table.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
 
 const services = new MemoryServices();
@@ -32,7 +32,7 @@ function wire(words: string, protocol: 2 | 3 = 2): string {
 }
 
 function everyRow(): readonly CommandSpec[] {
-  return commandTable().specs.flatMap((spec) => [spec, ...(spec.subcommands ?? [])]);
+  return COMMAND_TABLE.specs.flatMap((spec) => [spec, ...(spec.subcommands ?? [])]);
 }
 
 /** Each kind of database has its own way for the commands of these groups. */
@@ -56,7 +56,7 @@ describe('specs', () => {
   });
 
   test('each is documented, and nothing else is', () => {
-    const names = commandTable().specs.flatMap(({ name, subcommands = [] }) => [
+    const names = COMMAND_TABLE.specs.flatMap(({ name, subcommands = [] }) => [
       name,
       ...subcommands.filter((sub) => sub.name !== 'help').map((sub) => `${name}|${sub.name}`),
     ]);
@@ -87,12 +87,12 @@ describe('specs', () => {
   });
 
   test('no name is given twice', () => {
-    const [spec] = commandTable().specs as [CommandSpec];
-    expect(() => new CommandTable().add([spec, spec])).toThrow('two commands');
+    const [spec] = COMMAND_TABLE.specs as [CommandSpec];
+    expect(() => new HashedCommandTable(() => [spec, spec])).toThrow('two commands');
   });
 
   test('every command answers too few words with its arity error', () => {
-    for (const spec of commandTable().specs) {
+    for (const spec of COMMAND_TABLE.specs) {
       const least = Math.abs(spec.arity);
       if (least < 2) continue;
       const words = [spec.name, ...new Array(least - 2).fill('x')].join(' ');
@@ -151,7 +151,7 @@ describe('COMMAND, in the bytes of Redis', () => {
   });
 
   test('COUNT, LIST and COMMAND agree', () => {
-    expect(wire('COMMAND COUNT')).toBe(`:${commandTable().size}`);
+    expect(wire('COMMAND COUNT')).toBe(`:${COMMAND_TABLE.specs.length}`);
     expect(wire('COMMAND LIST')).toMatch(new RegExp(`^\\*${everyRow().length} \\$3 acl \\$8 acl\\|list `));
     expect(wire('COMMAND')).toBe(wire('COMMAND INFO'));
     expect(wire('COMMAND LIST FILTERBY ACLCAT string')).toMatch(/^\*31 \$6 append .* \$6 strlen \$6 substr$/);

@@ -7,7 +7,7 @@ it('where too few replicas took a write, those without room on their disks are n
   const told = (reason: 'quorum' | 'unreachable') =>
     writeFailed(
       { status: 'indeterminate', reason, detail: 'wrote to 1 of W=2' },
-      { members: () => members, runtime: { fileSystem: {} } },
+      { kinds: { alwaysWritable: { cluster: { members: () => members } } }, runtime: { fileSystem: {} } },
     );
   expect(told('quorum')).toMatchObject({
     text: 'UNCERTAIN kvd: wrote to 1 of W=2; the disk is full on n2, n3; the write may still appear',

@@ -1,6 +1,6 @@
 /**
- * NodeServices over a map: one replica, no cluster. Answers come at once, unless the test holds them back with `hold` and lets
- * them go one by one; an outcome may be planted for the next requests.
+ * DatabaseServices over a map: one replica, no cluster. Answers come at once, unless the test holds them back with
+ * `hold` and lets them go one by one; an outcome may be planted for the next requests.
  */
 
 import {
@@ -49,8 +49,7 @@ import {
 import type { FlushOutcome } from '../../src/cluster/databases/flush.ts';
 import type { TableChange } from '../../src/cluster/keyspaces/registry.ts';
 import { ConsistentDatabase } from '../../src/consistent/commands/consistent-database.ts';
-import type {} from '../../src/database/cluster-services.ts';
-import type { Copies, NodeServices } from '../../src/database/database.ts';
+import type { Copies, DatabaseServices } from '../../src/database/database.ts';
 import { keyWriter } from '../../src/database/executor/key-operations.ts';
 import { OpenReads } from '../../src/database/executor/open-reads.ts';
 import type { NodeStats } from '../../src/database/node-stats.ts';
@@ -71,6 +70,7 @@ import { type NodeConfig, resolveConfig } from '../../src/settings/config.ts';
 import { CommandStats } from '../../src/stats/command-stats.ts';
 import { DenialLog } from '../../src/stats/denial-log.ts';
 import { HotKeys } from '../../src/stats/hot-keys.ts';
+import { COMMAND_TABLE } from './command-table.ts';
 import { ManualTime } from './manual-time.ts';
 import { ALL_CURRENT } from './member-versions.ts';
 import { NO_CONSISTENT_DATABASES } from './no-consistent-databases.ts';
@@ -85,12 +85,13 @@ export interface Request {
   readonly finish: () => void;
 }
 
-export class MemoryServices implements NodeServices {
+export class MemoryServices implements DatabaseServices {
   readonly config: Required<NodeConfig>;
   readonly runtime: Runtime;
   readonly scheduler: Scheduler;
   readonly memory: MemoryAccount;
   readonly access: Access;
+  readonly commandTable = COMMAND_TABLE;
   readonly reports = {};
   readonly denials = new DenialLog();
   readonly commandStats: CommandStats;
@@ -136,6 +137,9 @@ export class MemoryServices implements NodeServices {
     options: { config?: Partial<NodeConfig>; runtime?: Partial<Runtime> } = {},
     of?: { readonly database: number; readonly first: MemoryServices },
   ) {
+    // A command that is granted views gets a copy of these services, so the methods must be own properties.
+    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(MemoryServices.prototype)))
+      if (typeof value === 'function' && name !== 'constructor') this[name] = value.bind(this);
     this.time = of?.first.time ?? new ManualTime();
     this.database = of?.database ?? 0;
     this.#all = of === undefined ? [this] : of.first.#all;
@@ -172,7 +176,7 @@ export class MemoryServices implements NodeServices {
       of?.first.tracking ?? new TrackingTable({ broker, timers: this.time, bytesMax: 1e6, view: () => '' });
     this.kinds = {
       alwaysWritable: new AlwaysWritableDatabase(this, this),
-      consistent: new ConsistentDatabase(NO_CONSISTENT_DATABASES, this.database),
+      consistent: new ConsistentDatabase(NO_CONSISTENT_DATABASES, this.database, this.checkpoints),
     };
     this.lua = of?.first.lua ?? interpreterFor(this.config);
     this.access = of?.first.access ?? new Access(this.config, this.runtime);
@@ -184,6 +188,10 @@ export class MemoryServices implements NodeServices {
     const { config, runtime } = first;
     this.#all[database] ??= new MemoryServices({ config, runtime }, { database, first });
     return this.#all[database];
+  }
+
+  executorServices(database: number): MemoryServices {
+    return this.inDatabase(database);
   }
 
   generation(): number {
@@ -266,7 +274,7 @@ export class MemoryServices implements NodeServices {
   }
 
   reachable(id: string): boolean {
-    return !this.unreachable.has(id);
+    return id === this.config.id || !this.unreachable.has(id);
   }
 
   isTimeAgreed(): boolean {

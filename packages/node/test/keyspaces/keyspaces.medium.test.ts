@@ -70,8 +70,8 @@ describe('what is set for a prefix', () => {
     cluster.settle();
     expect(told).toMatchObject({ error: undefined, result: { holders: ['n2', 'n1', 'n3'], missing: [] } });
     for (const id of cluster.nodes.keys()) {
-      expect(cluster.node(id).services.consistency({}, Buffer.from('c:1'))).toMatchObject({ n: 3, r: 1, w: 3 });
-      expect(cluster.node(id).services.consistency({}, Buffer.from('other'))).toMatchObject({ r: 2, w: 2 });
+      expect(cluster.node(id).entry.consistency({}, Buffer.from('c:1'))).toMatchObject({ n: 3, r: 1, w: 3 });
+      expect(cluster.node(id).entry.consistency({}, Buffer.from('other'))).toMatchObject({ r: 2, w: 2 });
       cluster.node(id).local.crash();
       await cluster.node(id).local.open();
       expect(cluster.node(id).local.keyspaces.table.equals(told.result?.table as KeyspaceTable)).toBe(true);
@@ -156,7 +156,7 @@ describe('what is set for a prefix', () => {
       ['d:', { timeoutMs: 31_000 }],
     ] as const) {
       const outcomes = [];
-      cluster.node('n1').services.changeKeyspaces(
+      cluster.node('n1').entry.changeKeyspaces(
         (table, stamp) => table.withSettings({ prefix: Buffer.from(prefix), settings, ...stamp }),
         (outcome) => outcomes.push(outcome),
       );

@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
-import { commandTable } from '../../src/commands/dispatch.ts';
 import { ClientUsage } from '../../src/resources/client-usage.ts';
 import { Scheduler } from '../../src/resources/scheduler.ts';
+import { COMMAND_TABLE } from '../fakes/command-table.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 
 /** The recent cost of a connection whose commands have each taken 100 ms. */
 function costOf(name) {
   const [time, usage] = [new ManualTime(), new ClientUsage()];
   const scheduler = new Scheduler({ clock: time, timers: time });
-  const { spec } = commandTable().find(name);
+  const { spec } = COMMAND_TABLE.find(name);
   for (let nowMs = 100; nowMs <= 20_000; nowMs += 100) {
     usage.total++;
     usage.answered(scheduler, spec, 100, nowMs, true);

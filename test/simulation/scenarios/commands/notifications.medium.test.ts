@@ -1,7 +1,7 @@
 /** Keyspace notifications and Sentinel events on whole nodes. Keys begin with u: see key-names.ts. */
 import { describe, expect, test } from 'vitest';
-import { commandTable } from '../../../../packages/node/src/commands/dispatch.ts';
 import { EVENT_RULES } from '../../../../packages/node/src/database/messages/event-rules.ts';
+import { COMMAND_TABLE } from '../../../../packages/node/test/fakes/command-table.ts';
 import { textOf } from '../../workloads/kind.ts';
 import { DatabaseScenario } from '../consistent/database-scenario.ts';
 
@@ -25,7 +25,7 @@ async function start(database = 0) {
 }
 
 test('every command that writes has its events', () => {
-  const all = commandTable().specs.flatMap(
+  const all = COMMAND_TABLE.specs.flatMap(
     (spec) => spec.subcommands?.map((each) => ({ ...each, name: `${spec.name}|${each.name}` })) ?? spec,
   );
   const silent = all.filter(

@@ -2,7 +2,7 @@
 import { COUNTED_KEYS, countOfSketches, setOf, union } from '@kvd/redis';
 import { SLOT_COUNT } from '@kvd/ring';
 import { addressIn, layoutOf } from '../../cluster/databases/database-layout.ts';
-import { type ClusterServices, isReachable, slotsOwnedBy } from '../../database/cluster-services.ts';
+import { slotsOwnedBy } from '../../database/collaborators.ts';
 import { isReadOnly } from '../../database/command-traits.ts';
 import type {
   Call,
@@ -25,6 +25,7 @@ import { asOperation } from './as-operation.ts';
 import { atCoordinator, type OnReplies, runThere } from './at-coordinator.ts';
 import { atEntry, lookUpAtEntry } from './at-entry.ts';
 import { BlockedCommand } from './blocked-command.ts';
+import { type ClusterAccess, clusterOf } from './cluster-access.ts';
 import { execInSlot } from './exec.ts';
 import { explain } from './explain.ts';
 import { entryOf } from './key-requests.ts';
@@ -102,10 +103,10 @@ export class AlwaysWritableDatabase implements Database {
   readonly keysInSlot = keysInSlot;
   readonly loadingMarkers = loadingMarkers;
   readonly entry: Entry;
-  readonly #services: ClusterServices;
+  readonly cluster: ClusterAccess;
 
-  constructor(services: ClusterServices, entry: Entry) {
-    this.#services = services;
+  constructor(cluster: ClusterAccess, entry: Entry) {
+    this.cluster = cluster;
     this.entry = entry;
   }
 
@@ -141,8 +142,8 @@ export class AlwaysWritableDatabase implements Database {
 
   /** Keys are spread evenly over the slots, unless the database has only one. */
   estimatedKeys(): KeyCounts {
-    const [{ keys, expiring }, slots] = [this.keysHeld(), slotsOwnedBy(this.#services)];
-    if (layoutOf(this.#services.generation()).name !== 'spread') return { keys, expiring };
+    const [{ keys, expiring }, slots] = [this.keysHeld(), slotsOwnedBy(this.cluster.ring(), this.cluster.config.id)];
+    if (layoutOf(this.cluster.generation()).name !== 'spread') return { keys, expiring };
     const ofAll = (count: number): number => (slots === 0 ? 0 : Math.round((count * SLOT_COUNT) / slots));
     return { keys: ofAll(keys), expiring: ofAll(expiring) };
   }
@@ -154,7 +155,7 @@ export class AlwaysWritableDatabase implements Database {
  */
 function reachableCopies({ services, session }: Call): Copies {
   const { members } = services.ring().near(services.config.id);
-  const reachable = members.filter(({ id }) => isReachable(services, id)).length;
+  const reachable = members.filter(({ id }) => clusterOf(services).reachable(id)).length;
   const consistency = session.consistency(services);
   return { nodes: Math.min(reachable, typeof consistency === 'string' ? 1 : consistency.n), here: true };
 }

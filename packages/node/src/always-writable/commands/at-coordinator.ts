@@ -33,6 +33,7 @@ import { REMOVALS } from '../replica/commands/large-removals.ts';
 import { MERGES_VERSION } from '../requests/command-classes.ts';
 import { hasScripts, PIPELINED } from '../requests/internal-operations.ts';
 import type { QueryOutcome, RequestOptions, WriteFailure } from '../requests/request.ts';
+import { clusterOf } from './cluster-access.ts';
 import { CROSS_SLOT_ERROR, readFailed, writeFailed } from './failures.ts';
 import { consistencyOf, ofReads, requestsOf, watchOf } from './key-requests.ts';
 import { collect, REST_LOST, replyInPieces } from './reply-pieces.ts';
@@ -74,7 +75,7 @@ export function atCoordinator(spec: CommandSpec): Handler {
 /** Adds many elements in steps. A few large ones are added atomically if there is the memory for that. */
 function addLarge(call: Call, { name }: CommandSpec, keys: readonly Buffer[], steps: Steps): void {
   const { args, services } = call;
-  const isPush = name in PUSHES && !services.versions.hasMemberBelow(MERGES_VERSION);
+  const isPush = name in PUSHES && !clusterOf(services).versions.hasMemberBelow(MERGES_VERSION);
   const inSteps = (): void => stepwise(call, keys, steps, isPush ? pushInSteps : runInSteps);
   if (needsSteps(args, steps) || !services.memory.affords(bytesIn(args), 0)) return inSteps();
   runOneThere(call, { commands: [args], keys, isReadOnly: false }, (reply) =>

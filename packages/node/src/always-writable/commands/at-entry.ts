@@ -29,6 +29,7 @@ import { READ_OUTLINES, READ_RECORDS, recordsIn } from '../replica/commands/reco
 import type { RequestOptions } from '../requests/request.ts';
 import { type Settled, scatter } from './across-slots/scatter.ts';
 import { atCoordinator, orElse, runOneThere } from './at-coordinator.ts';
+import { clusterOf } from './cluster-access.ts';
 import { readFailed } from './failures.ts';
 import {
   areOneKey,
@@ -157,7 +158,7 @@ export function readRecords(
     if (errorOf(reply) !== undefined) return settled(undefined, reply);
     const records = recordsIn(reply);
     const isStale = keys.some(
-      (key, i) => session.causal?.observe(services, madeIn.generation, key, records[i]) === false,
+      (key, i) => session.causal?.observe(clusterOf(services), madeIn.generation, key, records[i]) === false,
     );
     if (isStale) return otherwise();
     for (const [i, key] of keys.entries()) noteIfWatched(call, key, records[i]);

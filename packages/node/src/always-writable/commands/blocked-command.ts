@@ -8,6 +8,7 @@
  * Invariants: at most one attempt is under way, and the command ends only between attempts. So it takes at most once,
  * and a timeout never hides what was taken.
  */
+import { clusterOf } from './cluster-access.ts';
 import { entryOf } from './key-requests.ts';
 import { errorOf, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
 import type { Attempt, Wait } from '../../database/command-traits.ts';
@@ -104,7 +105,7 @@ export class BlockedCommand implements Waiter, Blocked {
     if (!session.mayWait()) return this.#end(NO_ARRAY);
     session.blocked = this;
     this.#isWaiting = true;
-    services.waitingClients.enter(this);
+    clusterOf(services).waitingClients.enter(this);
     // No node signals a key that was deleted between the first attempt and the announcement.
     if (this.#wait.endsWithKey) for (const index of this.keys.keys()) this.wake(index);
   }
@@ -119,7 +120,9 @@ export class BlockedCommand implements Waiter, Blocked {
     const consistency = consistencyOf(this.#call, keys[0]);
     // An exact pop has taken nothing until it is committed.
     const isFinal = isReadOnly || 'refusal' in consistency || entryOf(services).isExact(consistency);
-    const early = isFinal ? undefined : services.waitingClients.listenForReply((reply) => (earlyReply = reply));
+    const early = isFinal
+      ? undefined
+      : clusterOf(services).waitingClients.listenForReply((reply) => (earlyReply = reply));
     const finished = (next: () => void): void => {
       early?.stop();
       this.#isRunning = false;
@@ -194,7 +197,7 @@ export class BlockedCommand implements Waiter, Blocked {
     this.#isRunning = true;
     if (this.#isWaiting) {
       session.blocked = undefined;
-      services.waitingClients.leave(this);
+      clusterOf(services).waitingClients.leave(this);
     }
     this.#call.reply(reply);
   }

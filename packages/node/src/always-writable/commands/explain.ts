@@ -8,10 +8,16 @@ import { type Consistency, type ReadOutcome, type TraceStep, VersionVector, type
 import { fields } from '@kvd/replication/internal';
 import { preferenceList } from '@kvd/ring';
 import { slotIn } from '../../cluster/databases/database-layout.ts';
-import { resolve, run } from '../../database/command-table.ts';
 import { keysOf } from '../../database/command-traits.ts';
-import { type Call, type CommandSpec, derivedCall, type NodeServices, shardWithKey } from '../../database/database.ts';
+import {
+  type Call,
+  type CommandSpec,
+  derivedCall,
+  type DatabaseServices,
+  shardWithKey,
+} from '../../database/database.ts';
 import { statusFields, TRACE } from '../../database/node-stats.ts';
+import { run } from '../../database/run-command.ts';
 import { type KeyRequests, type QueryOutcome, type RequestOptions, type Via, wrapping } from '../requests/request.ts';
 import { Trace } from '../requests/request-traces.ts';
 import { entryOf } from './key-requests.ts';
@@ -58,11 +64,11 @@ export function explain(call: Call, spec: CommandSpec): void {
     isInPieces(value) ? collectPieces(value, (whole) => tell(whole ?? REST_LOST)) : tell(value);
   const via: Via = (inner) => traced(services, inner, requests);
   session.lastTrace = undefined;
-  run(resolve(args), derivedCall(call, { via, args, reply }));
+  run(call.services.commandTable.resolve(args), derivedCall(call, { via, args, reply }));
 }
 
 /** Each request is put into `requests`, in order. */
-function traced({ runtime, config }: NodeServices, inner: KeyRequests, requests: ExplainedRequest[]): KeyRequests {
+function traced({ runtime, config }: DatabaseServices, inner: KeyRequests, requests: ExplainedRequest[]): KeyRequests {
   const begin = <Outcome extends ReadOutcome | QueryOutcome>(
     asked: Pick<ExplainedRequest, 'kind' | 'key' | 'consistency'>,
     done: (outcome: Outcome) => void,
@@ -105,7 +111,7 @@ interface ReplicaPart {
   note: string;
 }
 
-function explained(services: NodeServices, request: ExplainedRequest): RespValue {
+function explained(services: DatabaseServices, request: ExplainedRequest): RespValue {
   const { kind, key, consistency, trace } = request;
   const slot = slotIn(services, key);
   const { owners, fallbacks } = preferenceList(services.ring().near(services.config.id), slot, consistency.n);

@@ -1,11 +1,12 @@
 import { failure, type RespValue } from '@kvd/redis';
 import type { FailureReason, ReadOutcome } from '@kvd/replication';
 import { WHY_NO_COPY } from '@kvd/replication/internal';
-import type { NodeServices } from '../../database/database.ts';
+import type { DatabaseServices } from '../../database/database.ts';
 import { ErrorReply } from '../../resources/error-reply.ts';
 import { CROSS_SLOT } from '../replica/transactions/transaction-limits.ts';
 import { failed } from '../requests/refusals.ts';
 import type { WriteFailure } from '../requests/request.ts';
+import { clusterOf } from './cluster-access.ts';
 
 /** The error replies for requests that have failed, and those of commands that only an always-writable database refuses. */
 
@@ -21,9 +22,13 @@ type ReadFailure = Exclude<ReadOutcome, { readonly status: 'ok' }>;
 /**
  * The error says whether the write may have happened. It names members that refuse writes because their disks are full.
  */
-export function writeFailed(outcome: WriteFailure, services: Pick<NodeServices, 'members' | 'runtime'>): RespValue {
+export function writeFailed(outcome: WriteFailure, services: Pick<DatabaseServices, 'kinds' | 'runtime'>): RespValue {
   const isFewerThanAsked = outcome.reason === 'quorum' || outcome.reason === 'refused';
-  const full = isFewerThanAsked ? services.members().filter(({ health }) => health === 'READ_ONLY') : [];
+  const full = isFewerThanAsked
+    ? clusterOf(services)
+        .members()
+        .filter(({ health }) => health === 'READ_ONLY')
+    : [];
   const names = full.map(({ id }) => id).join(', ');
   const more = full.length === 0 ? '' : `; ${services.runtime.fileSystem.whyFull ?? `the disk is full on ${names}`}`;
   if (outcome.status === 'failed') return readFailed(outcome, more);

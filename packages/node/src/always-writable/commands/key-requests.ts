@@ -14,7 +14,7 @@ import {
 import { decodeOutline } from '@kvd/replication/internal';
 import { scopeOf } from '../../cluster/keyspaces/consistency.ts';
 import { keyProblem } from '../../database/argument-checks.ts';
-import type { Call, Database, NodeServices } from '../../database/database.ts';
+import type { Call, Database, DatabaseServices } from '../../database/database.ts';
 import { replyOfError } from '../../database/reply-errors.ts';
 import { textOf } from '../../messaging/broker.ts';
 import { type WatchedKey, watchName } from '../../sessions/watched-key.ts';
@@ -59,11 +59,11 @@ export function ofReads(consistency: Consistency): Consistency {
 }
 
 /** Whether requests with this consistency wait for other data centres. Those compare and merge only one record. */
-export function spansDatacenters(services: NodeServices, consistency: Consistency): boolean {
+export function spansDatacenters(services: DatabaseServices, consistency: Consistency): boolean {
   return services.ring().datacenters.size > 1 && scopeOf(consistency) !== 'local';
 }
 
-export function entryOf({ kinds }: NodeServices): Entry {
+export function entryOf({ kinds }: Pick<DatabaseServices, 'kinds'>): Entry {
   return (kinds.alwaysWritable as Database & { readonly entry: Entry }).entry;
 }
 

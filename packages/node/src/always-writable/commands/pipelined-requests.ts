@@ -15,7 +15,13 @@ import { failure, type KeyOperation, type Read, type RespValue, unlessRefused } 
 import { type Consistency, type SingleOperation, sequenceResults } from '@kvd/replication';
 import { argumentProblem } from '../../database/argument-checks.ts';
 import { isReadOnly } from '../../database/command-traits.ts';
-import { type CommandSpec, derivedCall, type Grouping, type PipelinedCall } from '../../database/database.ts';
+import {
+  type CommandSpec,
+  type CommandTable,
+  derivedCall,
+  type Grouping,
+  type PipelinedCall,
+} from '../../database/database.ts';
 import { countedByReply } from '../../database/executor/key-lookups.ts';
 import { beginGroup, gather, specOfCall } from '../../database/pipeline.ts';
 import { CLIENT_HAS_GONE, replyFrom } from '../../database/reply-errors.ts';
@@ -111,8 +117,8 @@ function sendSequence(group: Group, operations: readonly SingleOperation[], cons
     const maySucceedAlone =
       outcome.status !== 'ok' &&
       lacksOwner(outcome) &&
-      operations.some(isPlainMerge) &&
-      !operations.every(isPlainMerge);
+      operations.some((each) => isPlainMerge(first.services.commandTable, each)) &&
+      !operations.every((each) => isPlainMerge(first.services.commandTable, each));
     if (outcome.status !== 'ok' && (isRejected(outcome) || maySucceedAlone)) return regroup(group, 'none');
     const error = settleWrite(first, key, consistency, outcome);
     const results = outcome.status === 'ok' ? sequenceResults(outcome.result) : [];
@@ -131,8 +137,8 @@ function sendSequence(group: Group, operations: readonly SingleOperation[], cons
 }
 
 /** Whether a fallback accepts it, even without a copy of the key. */
-function isPlainMerge(operation: SingleOperation): boolean {
-  return !decides(operation) && operation.type !== 'expire';
+function isPlainMerge(table: CommandTable, operation: SingleOperation): boolean {
+  return !decides(table, operation) && operation.type !== 'expire';
 }
 
 function sendReads(group: Group): void {
@@ -199,12 +205,13 @@ function commandsOf(call: PipelinedCall): readonly (readonly Buffer[])[] {
 }
 
 function isDeciding(call: PipelinedCall): boolean {
-  return !isRead(call) && decidesTogether(commandsOf(call));
+  return !isRead(call) && decidesTogether(call.services.commandTable, commandsOf(call));
 }
 
 /** Commands may succeed apart from those that decide, and the ones that merge also without an owner. */
 function hasMergesAndOthers(group: Group): boolean {
-  const merges = (call: PipelinedCall): boolean => commandsOf(call).every(onlyMerges);
+  const merges = (call: PipelinedCall): boolean =>
+    commandsOf(call).every((command) => onlyMerges(call.services.commandTable, command));
   return [isDeciding, merges].some((test) => group.some(test) && !group.every(test));
 }
 

@@ -6,6 +6,7 @@ import { runScript } from '../../database/scripts/script-run.ts';
 import { declaredKeys, fetchScripts, scriptCallOf } from '../../database/scripts/shipping.ts';
 import { tooMuch } from '../../resources/error-reply.ts';
 import { runOneThere } from './at-coordinator.ts';
+import { clusterOf } from './cluster-access.ts';
 
 /** Sends EVAL, EVALSHA and FCALL to the coordinator of their keys. */
 
@@ -37,7 +38,8 @@ export function evaluating(isReadOnly: boolean): Handler {
 
 /** A script that declares no keys starts at the entry node. If it uses a key, it starts again at that key's coordinator. */
 function runWithoutKeys(call: Call, seed: number): RespValue | NeedsSlot {
-  const { services, protocol } = call;
+  const { protocol } = call;
+  const services = clusterOf(call.services).executorServices(call.services.database);
   const runOnKeys = (_spec: unknown, _args: unknown, [key = NOTHING]: readonly Buffer[]): never => {
     throw new NeedsSlot(key);
   };

@@ -9,6 +9,7 @@ import { memoryPlan } from '../../resources/memory-plan.ts';
 import { SHORT_OF_MEMORY } from '../../resources/request-budget.ts';
 import type { WatchedKey } from '../../sessions/watched-key.ts';
 import { scatter } from './across-slots/scatter.ts';
+import { clusterOf } from './cluster-access.ts';
 import { readFailed } from './failures.ts';
 import { consistencyOf, OUTLINE, requestsOf } from './key-requests.ts';
 
@@ -54,7 +55,7 @@ export function isAnyGone({ services }: Call, watched: readonly WatchedKey[]): b
   const [generation, nowMs] = [services.generation(), services.nowMs()];
   if (watched.some((key) => key.untilMs > 0 && (key.generation !== generation || key.untilMs <= nowMs))) return true;
   // The key may have been deleted since, with no tombstone left to show it.
-  return watched.some(({ sinceMs }) => sinceMs < services.collectedUntilMs());
+  return watched.some(({ sinceMs }) => sinceMs < clusterOf(services).collectedUntilMs());
 }
 
 /** Why the keys cannot go to the coordinator of the slot. They take more copies than written values do. */

@@ -1,6 +1,7 @@
 import type { ReplicaStore } from '@kvd/replication';
 import type { TransferThrottle } from '@kvd/replication/internal';
 import type { ClusterParts } from '../../cluster/cluster.ts';
+import type { CommandTable } from '../../database/database.ts';
 import type { Cache } from '../../database/eviction/cache.ts';
 import type { BackgroundGroup } from '../../resources/background.ts';
 import type { FormerSlots } from '../maintenance/bootstrap/former-slots.ts';
@@ -17,6 +18,7 @@ import type { WriteMessages } from '../requests/stages.ts';
 export interface DriverParts extends ClusterParts, Pick<ReplicaParts, 'databases' | 'hints' | 'keeper' | 'rules'> {
   readonly background: BackgroundGroup;
   readonly formerSlots: FormerSlots;
+  readonly commandTable: CommandTable;
   readonly replica: Replica;
   readonly clusterId: Buffer;
   readonly messages: WriteMessages;

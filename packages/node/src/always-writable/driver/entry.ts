@@ -17,8 +17,7 @@ import {
 import { addressOfKey } from '@kvd/replication/internal';
 import { preferenceList, slotOf } from '@kvd/ring';
 import { layoutOf, onlySlotOf, slotIn } from '../../cluster/databases/database-layout.ts';
-import type { ClusterServices } from '../../database/cluster-services.ts';
-import type { Copies, KeyCounts, WantedCopies } from '../../database/database.ts';
+import type { Copies, DatabaseServices, KeyCounts, WantedCopies } from '../../database/database.ts';
 import type { Cache } from '../../database/eviction/cache.ts';
 import type { LastWrite } from '../../sessions/connection-writes.ts';
 import type { KeyCountOutcome } from '../quorum/reads/key-count.ts';
@@ -53,9 +52,11 @@ export interface CopiesRequest extends WantedCopies, Pick<LastWrite, 'key' | 'co
 /** Returns true if a write has to wait for eviction. It then calls `send` later. */
 type Delays = (cache: Cache, send: () => void) => boolean;
 
+type Dependencies = Pick<DatabaseServices, 'database' | 'generation' | 'hot' | 'keyspaceOf' | 'lua'>;
+
 export class Entry implements KeyRequests {
   readonly bulkLoads: BulkLoads;
-  readonly #services: ClusterServices;
+  readonly #services: Dependencies;
   readonly #driver: QuorumDriver;
   readonly #parts: DriverParts;
   readonly #machines: Machines;
@@ -63,7 +64,7 @@ export class Entry implements KeyRequests {
   #contextKey: Uint8Array | undefined;
 
   /** `services` are those of the entry's database. */
-  constructor(services: ClusterServices, driver: QuorumDriver, delays: Delays) {
+  constructor(services: Dependencies, driver: QuorumDriver, delays: Delays) {
     this.#services = services;
     this.#driver = driver;
     this.#parts = driver.parts;
@@ -148,7 +149,8 @@ export class Entry implements KeyRequests {
     const request = new Routed(this.#addressOf(key, generation), consistency, done, operation, id);
     if (failed === undefined) services.hot.note(services.database, request.slot, key);
     else request.follows(failed);
-    request.isDecision = (options?.decides === true || decides(operation)) && this.isExact(consistency);
+    request.isDecision =
+      (options?.decides === true || decides(this.#parts.commandTable, operation)) && this.isExact(consistency);
     request.hasWaitedForMemory = failed?.hasWaitedForMemory ?? false;
     request.keyspaceVersion = services.keyspaceOf(key).version;
     request.onFailure = this.#retryRouted;

@@ -17,7 +17,7 @@ import {
   storageKey,
 } from '@kvd/replication';
 import { addressIn } from '../../cluster/databases/database-layout.ts';
-import type { NodeServices } from '../../database/database.ts';
+import type { DatabaseServices } from '../../database/database.ts';
 import type { Cache, Candidate, Sample } from '../../database/eviction/cache.ts';
 import type { EvictorNeeds } from '../../database/eviction/node-caches.ts';
 import { EVICT } from '../../database/executor/internal-commands.ts';
@@ -50,11 +50,13 @@ interface Victim {
   readonly address: Buffer;
 }
 
+type Dependencies = Pick<DatabaseServices, 'consistency' | 'generation' | 'kinds'>;
+
 export class Evictor implements SizeObserver {
   readonly meter: SizeMeter;
   readonly generation: number;
   readonly #cache: Cache;
-  readonly #services: NodeServices;
+  readonly #services: Dependencies;
   readonly #deps: Parts & LocalDatabase;
   readonly #counting: BackgroundJob;
   #pool: KeyPool | undefined;
@@ -63,7 +65,7 @@ export class Evictor implements SizeObserver {
   #nextRoundMs = 0;
   #lastRoundMs = -Infinity;
 
-  constructor(cache: Cache, services: NodeServices, parts: Parts) {
+  constructor(cache: Cache, services: Dependencies, parts: Parts) {
     const [{ runtime, background }, generation] = [parts, services.generation()];
     const isUncounted = (slot: number): boolean => parts.counting.isDue(slot);
     const dependencies = { ...parts, database: cache.database, generation, isUncounted };

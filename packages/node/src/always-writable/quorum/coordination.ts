@@ -52,7 +52,7 @@ export class Coordination {
     if (!prefetches.isNeeded) return this.#receive(header, writes, origin);
     this.#prefetching += writes.length;
     const reads = writes.flatMap(({ address, operation }) =>
-      operation.type === 'commands' ? lookedAt(operation, address) : [],
+      operation.type === 'commands' ? lookedAt(this.#deps.commandTable, operation, address) : [],
     );
     const addresses = [...writes.map(({ address }) => address), ...reads.flatMap(({ records }) => records)];
     const bytes = writes.reduce((sum, { operation }) => sum + valueBytesOf(operation), 0);
@@ -113,7 +113,10 @@ export class Coordination {
     if (operation.type !== 'commands' || !across.crosses(operation.isReadOnly ? 'read' : 'write', consistency, address))
       return undefined;
     // The client asks for an answer from all data centres, and these commands answer from only one.
-    const readsHere = operation.isReadOnly || operation.watched.length > 0 || lookedAt(operation, address).isTaking;
+    const readsHere =
+      operation.isReadOnly ||
+      operation.watched.length > 0 ||
+      lookedAt(this.#deps.commandTable, operation, address).isTaking;
     return readsHere ? NOT_ACROSS : undefined;
   }
 

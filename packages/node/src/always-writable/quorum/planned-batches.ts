@@ -202,7 +202,7 @@ export class PlannedBatches {
   /** Other fallbacks may have hints of the records that the commands name. Collections are not compared. */
   #planAtFallback(request: Received, replicas: WriteReplicas): CommandPlan | undefined {
     const { operation, consistency, isDecision } = request;
-    if (isDecision || consistency.mode === 'strict' || !needsNoOwner(operation))
+    if (isDecision || consistency.mode === 'strict' || !needsNoOwner(this.#deps.commandTable, operation))
       return void this.#out.refuse(request, NO_OWNER);
     if (!this.#deps.replica.memory.admitsPreRead(request, operation as CommandsOperation))
       return void this.#out.refuse(request, NO_MEMORY);
@@ -210,7 +210,10 @@ export class PlannedBatches {
   }
 
   #look(request: Received): LookedAt {
-    return this.undeclared.withFound(request, lookedAt(request.operation as CommandsOperation, request.address));
+    return this.undeclared.withFound(
+      request,
+      lookedAt(this.#deps.commandTable, request.operation as CommandsOperation, request.address),
+    );
   }
 
   /** Brings collections up to date before commands read them: other nodes may have written to them without this one. */

@@ -3,6 +3,7 @@ import type { KeyspaceRegistry } from '../../cluster/keyspaces/registry.ts';
 import type { KeyspaceSpread } from '../../cluster/keyspaces/spread.ts';
 import type { MemberStatus } from '../../cluster/member-status.ts';
 import type { Placement } from '../../cluster/placement.ts';
+import type { CommandTable } from '../../database/database.ts';
 import type { AgreedClock } from '../../peers/agreed-clock.ts';
 import type { Scheduler } from '../../resources/scheduler.ts';
 import type { Runtime } from '../../runtime/runtime.ts';
@@ -24,6 +25,7 @@ export interface StageDependencies extends RequestEffects {
   readonly clock: AgreedClock;
   readonly placement: Placement;
   readonly keyspaces: KeyspaceRegistry;
+  readonly commandTable: CommandTable;
   readonly replica: Replica;
   readonly status: MemberStatus;
   readonly routes: Routes;

@@ -1,6 +1,7 @@
 /** What the local replica is built from. */
 import type { CommandsOperation, HybridTime, SequenceResult } from '@kvd/replication';
 import type { Closers } from '../../cluster/databases/closed-databases.ts';
+import type { CommandTable } from '../../database/database.ts';
 import type { Caches } from '../../database/eviction/cache.ts';
 import type { BackgroundGroup } from '../../resources/background.ts';
 import type { Timers } from '../../runtime/runtime.ts';
@@ -28,6 +29,7 @@ export interface ReplicaDependencies extends ReplicaParts {
   readonly isRebuildingCounts: () => boolean;
   /** Recounts such a slot, if that is possible right now. */
   readonly countNow: (slot: number) => void;
+  readonly commandTable: CommandTable;
   /** Runs the commands of an operation on what the transaction shows: their replies, in their order. */
   readonly commands: (
     transaction: ReplicatedStore,

@@ -69,7 +69,8 @@ export class OperationRunner {
     const cache = this.#deps.caches[databaseOfAddress(request.address)];
     const full = cache?.refusal();
     // A repeated write may have taken effect already.
-    if (full !== undefined && addsData(operation) && !request.sending?.repeated) return declined('rejected', full);
+    if (full !== undefined && addsData(this.#deps.commandTable, operation) && !request.sending?.repeated)
+      return declined('rejected', full);
     if (cache !== undefined && !isDel(operation) && operation.type !== 'merge')
       cache.noteUse(decodeAddress(request.address).key);
     try {

@@ -2,6 +2,7 @@
  * The two classes of writes. One that merges is accepted by any W nodes. One that decides has an effect or a reply that
  * depends on what the key held, so it must be an exact decision of its slot. A write decides unless it is listed here.
  */
+import type { CommandTable } from '../../database/database.ts';
 import { isScript } from '../../database/scripts/shipping.ts';
 import type { Buffer } from 'node:buffer';
 import { type Command, spells } from '@kvd/redis';
@@ -73,9 +74,9 @@ const MERGES: ReadonlyMap<string, Test> = new Map([
 ]);
 
 /** `reads` is for commands that only read keys. */
-function classOf(command: Command): 'merges' | 'decides' | 'reads' {
+function classOf(table: CommandTable, command: Command): 'merges' | 'decides' | 'reads' {
   const args = unwrapped(command);
-  const spec = specOf(args);
+  const spec = specOf(table, args);
   if (spec !== undefined && MERGES.get(spec.fullName ?? spec.name)?.(args) === true) return 'merges';
   if (isShipped(command) || isScript(command)) return 'decides';
   if (spec === undefined || isPublish(spec)) return 'merges';
@@ -83,20 +84,20 @@ function classOf(command: Command): 'merges' | 'decides' | 'reads' {
 }
 
 /** Whether a MULTI with these commands decides. What it writes may rest on what it reads. */
-export function decidesTogether(commands: readonly Command[]): boolean {
-  const classes = new Set(commands.map(classOf));
+export function decidesTogether(table: CommandTable, commands: readonly Command[]): boolean {
+  const classes = new Set(commands.map((each) => classOf(table, each)));
   return classes.has('decides') || classes.size > 1;
 }
 
-function commandsDecide(operation: CommandsOperation): boolean {
+function commandsDecide(table: CommandTable, operation: CommandsOperation): boolean {
   const commands = operation.commands as readonly Command[];
   if (operation.isReadOnly) return false;
   if (operation.watched.length > 0) return true;
-  if (isOfPipeline(operation)) return commands.some((command) => classOf(command) === 'decides');
-  return commands.some((command) => classOf(command) !== 'merges');
+  if (isOfPipeline(operation)) return commands.some((command) => classOf(table, command) === 'decides');
+  return commands.some((command) => classOf(table, command) !== 'merges');
 }
 
-export function decides(operation: WriteOperation): boolean {
+export function decides(table: CommandTable, operation: WriteOperation): boolean {
   switch (operation.type) {
     case 'put':
       return operation.supersedes === 'held' && (operation.condition !== undefined || operation.answer === undefined);
@@ -108,9 +109,9 @@ export function decides(operation: WriteOperation): boolean {
     case 'merge':
       return false;
     case 'sequence':
-      return operation.operations.some(decides);
+      return operation.operations.some((each) => decides(table, each));
     case 'commands':
-      return commandsDecide(operation);
+      return commandsDecide(table, operation);
     default:
       return true;
   }
@@ -120,24 +121,26 @@ export function decides(operation: WriteOperation): boolean {
 const RETURN_VALUES: ReadonlySet<string> = new Set(['getex', 'hgetex']);
 
 /** Whether a fallback may run the command, which merges and reads nothing but a count. */
-export function onlyMerges(command: Command): boolean {
-  return classOf(command) === 'merges' && !RETURN_VALUES.has(specOf(unwrapped(command))?.name ?? '');
+export function onlyMerges(table: CommandTable, command: Command): boolean {
+  return classOf(table, command) === 'merges' && !RETURN_VALUES.has(specOf(table, unwrapped(command))?.name ?? '');
 }
 
 /** Whether a fallback may coordinate the write, unless it is strict or an exact decision. */
-export function needsNoOwner(operation: WriteOperation): boolean {
-  if (operation.type === 'sequence') return operation.operations.every(needsNoOwner);
+export function needsNoOwner(table: CommandTable, operation: WriteOperation): boolean {
+  if (operation.type === 'sequence') return operation.operations.every((each) => needsNoOwner(table, each));
   if (operation.type === 'expire') return operation.answer === 'presence';
   if (operation.type !== 'commands') return true;
   const { isReadOnly, watched, commands } = operation;
-  return !isReadOnly && watched.length === 0 && (commands as readonly Command[]).every(onlyMerges);
+  return (
+    !isReadOnly && watched.length === 0 && (commands as readonly Command[]).every((each) => onlyMerges(table, each))
+  );
 }
 
 /** Whether a nearly full disk should refuse the write. As in Redis, it takes pops and other commands that free space. */
-export function addsData(operation: WriteOperation): boolean {
-  if (operation.type === 'sequence') return operation.operations.some(addsData);
+export function addsData(table: CommandTable, operation: WriteOperation): boolean {
+  if (operation.type === 'sequence') return operation.operations.some((each) => addsData(table, each));
   if (operation.type !== 'commands') return !['delete', 'expire', 'merge'].includes(operation.type);
   const mayAdd = (command: Command): boolean =>
-    isShipped(command) || specOf(unwrapped(command))?.flags.includes('denyoom') === true;
+    isShipped(command) || specOf(table, unwrapped(command))?.flags.includes('denyoom') === true;
   return (operation.commands as readonly Command[]).some(mayAdd);
 }

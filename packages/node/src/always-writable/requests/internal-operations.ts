@@ -10,8 +10,8 @@ import {
   type WriteOperation,
 } from '@kvd/replication';
 import { addressOfKey } from '@kvd/replication/internal';
-import { resolve } from '../../database/command-table.ts';
 import { keysOf } from '../../database/command-traits.ts';
+import type { CommandTable } from '../../database/database.ts';
 import { EVICT, specOf, unwrapped } from '../../database/executor/internal-commands.ts';
 import { isPublish } from '../../database/messages/publish.ts';
 import { isShipped } from '../../database/scripts/shipping.ts';
@@ -49,9 +49,9 @@ export function isPermitRequest(operation: WriteOperation): boolean {
   return first?.length === 1 && AWAIT_MEMORY.equals(first[0] as Uint8Array);
 }
 
-export function areRepeatable({ commands, watched }: CommandsOperation): boolean {
+export function areRepeatable(table: CommandTable, { commands, watched }: CommandsOperation): boolean {
   const mayRepeat = (args: readonly Buffer[]): boolean =>
-    spells(args[0] as Buffer, PIPELINED) || isRepeatable(resolve(args).spec, args);
+    spells(args[0] as Buffer, PIPELINED) || isRepeatable(table.resolve(args).spec, args);
   return watched.length === 0 && commands.every((command) => mayRepeat(unwrapped(command as Command)));
 }
 
@@ -59,7 +59,7 @@ export function areRepeatable({ commands, watched }: CommandsOperation): boolean
 const TAKES = ['access', 'delete'] as const;
 
 /** The records and collections that the commands read. `address`: the record of their first key. */
-export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): LookedAt {
+export function lookedAt(table: CommandTable, { commands }: CommandsOperation, address: Uint8Array): LookedAt {
   const { slot, keyspace, generation } = decodeAddress(address);
   const records = new Map<string, Uint8Array>();
   const keys = new Map<string, Uint8Array>();
@@ -68,7 +68,7 @@ export function lookedAt({ commands }: CommandsOperation, address: Uint8Array): 
   let needsValues = false;
   for (const command of commands) {
     const args = unwrapped(command as Command);
-    const spec = specOf(args);
+    const spec = specOf(table, args);
     if (spec === undefined || isPublish(spec)) continue;
     const isWhole = spec.elementsOf === undefined;
     hasWhole ||= isWhole;

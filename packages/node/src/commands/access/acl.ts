@@ -17,8 +17,7 @@ import {
 } from '@kvd/redis';
 import type { KeyspaceTable } from '@kvd/replication';
 import type { TableChange } from '../../cluster/keyspaces/registry.ts';
-import { resolve } from '../../database/command-table.ts';
-import type { Call, CommandSpec, NodeServices } from '../../database/database.ts';
+import type { Call, CommandSpec } from '../../database/database.ts';
 import { currentPermissions, explainDenial, permissionsOf } from '../../database/rights/permissions.ts';
 import { CATEGORIES } from '../../database/rights/rule-names.ts';
 import {
@@ -34,9 +33,12 @@ import {
   withRules,
 } from '../../database/rights/user.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
+import type { Granted } from '../grants.ts';
 import { namesBy } from '../server/introspection.ts';
 import { container, family } from '../spec-builders.ts';
 import { DEFAULT_USER, USER_NAME_BYTES_MAX } from './login.ts';
+
+type Services = Granted<'security' | 'settingChanges'>;
 
 const RULES_MAX = 1024;
 /** Every command of the user is matched against its patterns, so they are few. */
@@ -49,7 +51,7 @@ const latin1 = (bytes: Buffer | undefined): string => (bytes as Buffer).toString
 const quoted = (bytes: Buffer | undefined): string => (bytes as Buffer).toString('utf8', 0, 128);
 const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
 
-function userOf(services: NodeServices, name: string): User | undefined {
+function userOf(services: Services, name: string): User | undefined {
   if (name !== DEFAULT_USER) return permissionsOf(services.keyspaces(), name)?.user;
   // The hash of requirepass is not shown: other users could search for the password offline.
   return { ...newUser(0), isEnabled: true, takesAnyPassword: !services.access.needsPassword, root: ALL_RIGHTS };
@@ -60,7 +62,7 @@ function namesIn(table: KeyspaceTable): readonly string[] {
   return [DEFAULT_USER, ...present.map(({ name }) => name)].sort();
 }
 
-function setUser(call: Call): void {
+function setUser(call: Call<Services>): void {
   const { args } = call;
   const name = latin1(args[2]);
   if (hasSpace(name)) throw new Refused("ERR Usernames can't contain spaces or null characters");
@@ -73,7 +75,7 @@ function setUser(call: Call): void {
   if (name === DEFAULT_USER) return call.reply(leavesDefaultUnchanged(call, rules) ? OK : failure(DEFAULT_IS_FIXED));
   const make: TableChange = (table, stamp) => {
     const before = permissionsOf(table, name)?.user ?? newUser(stamp.hybridTime);
-    const user = withRules(before, rules);
+    const user = withRules(call.services.commandTable, before, rules);
     const definition = JSON.stringify(user);
     if (definition.length > DEFINITION_BYTES_MAX) throw new Refused(tooLong);
     return table.withUser({ name, definition, ...stamp });
@@ -82,15 +84,15 @@ function setUser(call: Call): void {
 }
 
 /** Every ACL LIST has a line for `default`. Other users must not learn from the reply whether they have guessed its password. */
-function leavesDefaultUnchanged({ services, session }: Call, rules: readonly string[]): boolean {
+function leavesDefaultUnchanged({ services, session }: Call<Services>, rules: readonly string[]): boolean {
   if (session.user !== undefined) return false;
   const { needsPassword, password } = services.access;
   const passwords = needsPassword ? [passwordHash(Buffer.from(password))] : [];
   const user = { ...(userOf(services, DEFAULT_USER) as User), passwords };
-  return rulesOf(withRules(user, rules)).join(' ') === rulesOf(user).join(' ');
+  return rulesOf(withRules(services.commandTable, user, rules)).join(' ') === rulesOf(user).join(' ');
 }
 
-function deleteUsers(call: Call): void {
+function deleteUsers(call: Call<Services>): void {
   if (call.args.length > RULES_MAX) throw new Refused(`ERR kvd: ACL DELUSER takes at most ${RULES_MAX - 2} users`);
   const names = [...new Set(call.args.slice(2).map(latin1))];
   if (names.includes(DEFAULT_USER)) throw new Refused("ERR The 'default' user cannot be removed");
@@ -110,7 +112,7 @@ function deleteUsers(call: Call): void {
   });
 }
 
-function change(call: Call, make: TableChange, names: readonly string[], succeeded: () => RespValue): void {
+function change(call: Call<Services>, make: TableChange, names: readonly string[], succeeded: () => RespValue): void {
   const { services, session } = call;
   const onStored = (): void => {
     const users = names.map((name) => name.slice(0, USER_NAME_BYTES_MAX)).join(' ');
@@ -119,7 +121,7 @@ function change(call: Call, make: TableChange, names: readonly string[], succeed
   changeAtMajority(call, { subject: 'users', make, onStored, succeeded });
 }
 
-function getUser({ services, args, reply }: Call): void {
+function getUser({ services, args, reply }: Call<Services>): void {
   const user = userOf(services, latin1(args[2]));
   if (user === undefined) return reply(null);
   const fields = (selector: Selector): Record<string, Buffer> =>
@@ -128,26 +130,26 @@ function getUser({ services, args, reply }: Call): void {
   reply(fieldMap({ flags: setOf(flagsOf(user)), passwords: user.passwords, ...fields(user.root), selectors }));
 }
 
-function list({ services, reply }: Call): void {
+function list({ services, reply }: Call<Services>): void {
   const line = (name: string): string => ['user', name, ...rulesOf(userOf(services, name) as User)].join(' ');
   reply(namesIn(services.keyspaces()).map(line).map(bytesOf));
 }
 
-function categories({ args, reply }: Call): void {
+function categories({ services, args, reply }: Call): void {
   if (args.length > 3) return reply(wrongUse('acl', args[1] as Buffer));
   if (args.length === 2) return reply(CATEGORIES);
   const category = nameOf(args[2]);
   if (!CATEGORIES.includes(category)) throw new Refused(`ERR Unknown category '${quoted(args[2])}'`);
-  reply(namesBy('aclcat', category));
+  reply(namesBy(services.commandTable, 'aclcat', category));
 }
 
-function dryRun({ services, args, reply }: Call): void {
+function dryRun({ services, args, reply }: Call<Services>): void {
   const [name, command] = [latin1(args[2]).slice(0, USER_NAME_BYTES_MAX + 1), args.slice(3)];
   if (userOf(services, name) === undefined) return reply(failure(`ERR User '${name}' not found`));
-  const resolved = resolve(command);
+  const resolved = services.commandTable.resolve(command);
   if (resolved.spec === undefined)
     return reply(resolved.isUnknown ? failure(`ERR Command '${quoted(args[3])}' not found`) : resolved.refusal);
-  const denial = permissionsOf(services.keyspaces(), name)?.denialOf(command, services.database);
+  const denial = permissionsOf(services.keyspaces(), name)?.denialOf(services.commandTable, command, services.database);
   reply(denial === undefined ? OK : explainDenial(name, denial));
 }
 
@@ -197,7 +199,7 @@ const NO_FILE = notAvailable(
 const anyone = family({ flags: ['noscript', 'loading', 'stale'], group: 'server' });
 const admin = family({ flags: ['admin', 'noscript', 'loading', 'stale'], group: 'server' });
 
-export const ACL_COMMAND: CommandSpec = container('acl', [
+export const ACL_COMMAND: CommandSpec<Services> = container('acl', [
   admin('list', 2, list),
   admin('users', 2, (call) => call.reply(namesIn(call.services.keyspaces()).map(bytesOf))),
   anyone('whoami', 2, (call) => call.reply(bytesOf(call.session.userName))),

@@ -8,6 +8,9 @@ import { passwordHash } from '../../database/rights/user.ts';
 import { hostOf } from '../../runtime/address.ts';
 import { isSameSecret } from '../../runtime/constant-time.ts';
 import type { Session } from '../../sessions/session.ts';
+import type { Granted } from '../grants.ts';
+
+type Services = Granted<'security'>;
 
 export const DEFAULT_USER = 'default';
 export const USER_NAME_BYTES_MAX = 128;
@@ -18,7 +21,11 @@ const TOO_MANY_FAILURES: RespValue = failure(
 );
 
 /** Returns who has logged in; undefined for the user `default`. Throws Refused. */
-export function logIn({ services, session, args }: Call, nameBytes: Buffer, password: Buffer): Session['user'] {
+export function logIn(
+  { services, session, args }: Call<Services>,
+  nameBytes: Buffer,
+  password: Buffer,
+): Session['user'] {
   const { clients, address } = session;
   const { runtime } = services;
   const [name, host] = [nameBytes.toString('latin1', 0, USER_NAME_BYTES_MAX + 1), hostOf(address)];

@@ -17,9 +17,8 @@ import {
   SYNTAX,
 } from '@kvd/redis';
 import { type DatabasePlace, slotIn } from '../../cluster/databases/database-layout.ts';
-import { resolve } from '../../database/command-table.ts';
 import { type Attempt, keysOf, type Wait } from '../../database/command-traits.ts';
-import type { CommandSpec } from '../../database/database.ts';
+import type { CommandSpec, CommandTable } from '../../database/database.ts';
 import { bulkStrings } from '../../database/encoded-replies.ts';
 
 type Args = readonly Buffer[];
@@ -50,13 +49,13 @@ function timeoutMsOf(argument: Buffer | undefined): number {
   return ms;
 }
 
-function runPlain(store: Store, args: Args): RespValue {
-  const run = resolve(args).spec?.run as Run;
+function runPlain(table: CommandTable, store: Store, args: Args): RespValue {
+  const run = table.resolve(args).spec?.run as Run;
   return run(store, args) as RespValue;
 }
 
 /** `key … timeout`: the reply is the first key that has an element, and what `plain` takes from it. */
-function firstOf(type: 'list' | 'zset', plain: string): Pop {
+function firstOf(table: CommandTable, type: 'list' | 'zset', plain: string): Pop {
   const [name, sources] = [word(plain), (args: Args): Args => args.slice(1, -1)];
   return {
     type,
@@ -65,14 +64,14 @@ function firstOf(type: 'list' | 'zset', plain: string): Pop {
     narrowed: (args, keys) => [args[0] as Buffer, ...keys, args.at(-1) as Buffer],
     run: (store, args) => {
       const key = sources(args).find((each) => store.collection(each, type).size > 0);
-      return key === undefined ? NO_ARRAY : ([key, runPlain(store, [name, key])].flat() as RespValue);
+      return key === undefined ? NO_ARRAY : ([key, runPlain(table, store, [name, key])].flat() as RespValue);
     },
     isLeft: () => plain === 'lpop',
   };
 }
 
 /** `timeout numkeys key … end [COUNT count]`. */
-function several(type: 'list' | 'zset', plain: string, ends: readonly string[]): Pop {
+function several(table: CommandTable, type: 'list' | 'zset', plain: string, ends: readonly string[]): Pop {
   const name = word(plain);
   const sources = (args: Args): Args => numberedKeys(args, 2);
   const endOf = (args: Args): string => optionName(args[3 + sources(args).length]);
@@ -91,13 +90,13 @@ function several(type: 'list' | 'zset', plain: string, ends: readonly string[]):
       ...keys,
       ...args.slice(3 + sources(args).length),
     ],
-    run: (store, args) => runPlain(store, [name, ...args.slice(2)]),
+    run: (store, args) => runPlain(table, store, [name, ...args.slice(2)]),
     isLeft: (args) => endOf(args) === 'LEFT',
   };
 }
 
 /** `source destination … timeout`. */
-function move(plain: string): Pop {
+function move(table: CommandTable, plain: string): Pop {
   const name = word(plain);
   return {
     type: 'list',
@@ -107,7 +106,7 @@ function move(plain: string): Pop {
     },
     sources: (args) => args.slice(1, 2),
     narrowed: (args) => args,
-    run: (store, args) => runPlain(store, [name, ...args.slice(1, -1)]),
+    run: (store, args) => runPlain(table, store, [name, ...args.slice(1, -1)]),
   };
 }
 
@@ -168,13 +167,15 @@ const COUNTED = {
   flags: ['write', 'blocking', 'movablekeys'],
 } as const;
 
-export const BLOCKING_POPS: readonly CommandSpec[] = [
-  blocking('blpop', -3, firstOf('list', 'lpop'), LISTED),
-  blocking('brpop', -3, firstOf('list', 'rpop'), LISTED),
-  blocking('bzpopmin', -3, firstOf('zset', 'zpopmin'), FAST),
-  blocking('bzpopmax', -3, firstOf('zset', 'zpopmax'), FAST),
-  blocking('blmpop', -5, several('list', 'lmpop', ['LEFT', 'RIGHT']), COUNTED),
-  blocking('bzmpop', -5, several('zset', 'zmpop', ['MIN', 'MAX']), COUNTED),
-  blocking('blmove', 6, move('lmove'), MOVES),
-  blocking('brpoplpush', 4, move('rpoplpush'), MOVES),
-];
+export function blockingPops(table: CommandTable): readonly CommandSpec[] {
+  return [
+    blocking('blpop', -3, firstOf(table, 'list', 'lpop'), LISTED),
+    blocking('brpop', -3, firstOf(table, 'list', 'rpop'), LISTED),
+    blocking('bzpopmin', -3, firstOf(table, 'zset', 'zpopmin'), FAST),
+    blocking('bzpopmax', -3, firstOf(table, 'zset', 'zpopmax'), FAST),
+    blocking('blmpop', -5, several(table, 'list', 'lmpop', ['LEFT', 'RIGHT']), COUNTED),
+    blocking('bzmpop', -5, several(table, 'zset', 'zmpop', ['MIN', 'MAX']), COUNTED),
+    blocking('blmove', 6, move(table, 'lmove'), MOVES),
+    blocking('brpoplpush', 4, move(table, 'rpoplpush'), MOVES),
+  ];
+}

@@ -3,9 +3,12 @@ import type { Buffer } from 'node:buffer';
 import { failure, fieldMap, mapOf, NOT_AN_INTEGER, type RespValue, readDecimal, verbatim } from '@kvd/redis';
 import { preferenceList, SLOT_COUNT, slotOf } from '@kvd/ring';
 import { type Call, type CommandSpec, kindOf } from '../../database/database.ts';
+import type { Granted } from '../grants.ts';
 import { container, family } from '../spec-builders.ts';
 import { clusterIdOf } from './cluster-id.ts';
 import { type ClusterNode, type ClusterView, clusterView, joined, ringView, type SlotRange } from './cluster-view.ts';
+
+type Services = Granted<'membership'>;
 
 const NO_METADATA = mapOf([]);
 
@@ -13,7 +16,7 @@ const NO_METADATA = mapOf([]);
  * Lists only the coordinator of each slot. If a node were also listed as a replica of another slot, some clients would
  * treat it as a replica and send it neither writes nor commands for all primaries. CLUSTER SHARDS lists all owners.
  */
-function slots(call: Call): void {
+function slots(call: Call<Services>): void {
   const { ranges } = clusterView(call.services);
   const byFirst = joined(ranges.map((range) => ({ ...range, nodes: range.nodes.slice(0, 1) })));
   call.reply(byFirst.map(({ from, to, nodes }) => [from, to, ...nodes.map(nodeOfSlots)]));
@@ -50,7 +53,7 @@ function nodeOfShard({ member, port, clusterId, isReachable }: ClusterNode, isFi
 }
 
 /** One line per node. A node is the master of the slots for which it is asked first. */
-function nodes(call: Call): void {
+function nodes(call: Call<Services>): void {
   const view = clusterView(call.services);
   call.reply(verbatim(view.nodes.map((node) => lineOf(node, view)).join('')));
 }
@@ -70,7 +73,7 @@ function rangeText({ from, to }: SlotRange): string {
   return from === to ? String(from) : `${from}-${to}`;
 }
 
-function info(call: Call): void {
+function info(call: Call<Services>): void {
   const { services } = call;
   const { ring, nodes: all, ranges } = ringView(services);
   const count = (wanted: (range: SlotRange) => boolean): number =>
@@ -131,7 +134,7 @@ function getKeysInSlot(call: Call): void {
 }
 
 /** One link to each other member that can be reached, as dialled by this node. */
-function links(call: Call): void {
+function links(call: Call<Services>): void {
   const { nodes: all } = clusterView(call.services);
   const linked = all.filter((node) => node.isReachable && !node.isSelf);
   call.reply(
@@ -149,7 +152,7 @@ function links(call: Call): void {
 }
 
 /** Calls `answer` with the node whose id is the subcommand's argument. */
-function aboutNode(answer: (node: ClusterNode, call: Call) => RespValue): (call: Call) => void {
+function aboutNode(answer: (node: ClusterNode, call: Call<Services>) => RespValue): (call: Call<Services>) => void {
   return (call) => {
     const id = (call.args[2] as Buffer).toString('latin1', 0, ID_CHARACTERS_SHOWN);
     const node = clusterView(call.services).nodes.find(({ clusterId }) => clusterId === id);
@@ -172,7 +175,7 @@ const INVALID_COUNT = failure('ERR Invalid slot or number of keys');
 const anyone = family({ flags: ['stale'], group: 'cluster' });
 const admin = family({ flags: ['admin', 'stale'], group: 'cluster' });
 
-export const CLUSTER_COMMAND: CommandSpec = container('cluster', [
+export const CLUSTER_COMMAND: CommandSpec<Services> = container('cluster', [
   anyone('countkeysinslot', 3, countKeysInSlot, { alone: 'behind-keys' }),
   anyone('getkeysinslot', 4, getKeysInSlot, { alone: 'behind-keys' }),
   anyone('links', 2, links),

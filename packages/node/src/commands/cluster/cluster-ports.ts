@@ -4,7 +4,7 @@
  * (docs/internals/protocol.md "Notices"). So it is stored nowhere, and may change with any restart.
  */
 import type { Member } from '@kvd/ring';
-import type { NodeServices } from '../../database/database.ts';
+import type { DatabaseServices } from '../../database/database.ts';
 import type { Broker } from '../../messaging/broker.ts';
 
 /** The topic whose value is the port. On the wire. */
@@ -17,7 +17,7 @@ export function announcePort(broker: Broker, port: number): void {
 }
 
 /** The port that leads to this member alone. Undefined if it has only the port in the ring. */
-export function directPortOf(services: NodeServices, member: Member): number | undefined {
+export function directPortOf(services: DatabaseServices, member: Member): number | undefined {
   const announced = services.subscriptions.interestedIn(DIRECT_PORT);
   const own = announced.get(member.id);
   if (own !== undefined || announced.size === 0) return own;

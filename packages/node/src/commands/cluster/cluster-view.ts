@@ -8,10 +8,12 @@
 import type { Member, Ring } from '@kvd/ring';
 import { firstSlotOfShard } from '@kvd/ring/internal';
 import { layoutOf } from '../../cluster/databases/database-layout.ts';
-import { isReachable } from '../../database/cluster-services.ts';
-import { kindOf, type NodeServices, type Shard } from '../../database/database.ts';
+import { kindOf, type Shard } from '../../database/database.ts';
+import type { Granted } from '../grants.ts';
 import { clusterIdOf } from './cluster-id.ts';
 import { directPortOf } from './cluster-ports.ts';
+
+type Services = Granted<'membership'>;
 
 export interface ClusterNode {
   readonly member: Member;
@@ -39,7 +41,7 @@ export interface ClusterView {
 }
 
 /** For the database of `services`. */
-export function clusterView(services: NodeServices): ClusterView {
+export function clusterView(services: Services): ClusterView {
   const [view, shards] = [ringView(services), layoutOf(services.generation()).shards];
   const groups = kindOf(services).shards;
   if (groups.length < 2) return view;
@@ -58,7 +60,7 @@ export function votersOf(group: Shard, ring: Ring): readonly string[] {
   return voters.length > 0 ? voters : group.votersIn(ring);
 }
 
-export function ringView(services: NodeServices): ClusterView {
+export function ringView(services: Services): ClusterView {
   const ring = services.ring();
   const states = new Map(services.members().map(({ id, state }) => [id, state]));
   const byId = new Map<string, ClusterNode>();
@@ -68,7 +70,7 @@ export function ringView(services: NodeServices): ClusterView {
       port: directPortOf(services, member) ?? member.port,
       clusterId: clusterIdOf(member.id),
       isSelf: member.id === services.config.id,
-      isReachable: isReachable(services, member.id),
+      isReachable: services.reachable(member.id),
       state: states.get(member.id) ?? 'alive',
     });
   }

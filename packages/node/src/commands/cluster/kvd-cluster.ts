@@ -43,21 +43,24 @@ import {
   setTransferPace,
   transferPace,
 } from '../../cluster/transfer-limit.ts';
-import { isReachable, slotsOwnedBy } from '../../database/cluster-services.ts';
+import { slotsOwnedBy } from '../../database/collaborators.ts';
 import {
   type Call,
   type CommandSpec,
   consistentDatabases,
   derivedCall,
   kindOf,
-  type NodeServices,
+  type DatabaseServices,
 } from '../../database/database.ts';
 import { JOIN_VERSIONS, speakerOf, versionMismatch } from '../../peers/handshake/protocol-version.ts';
 import type { Feature } from '../../peers/member-versions.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
+import type { Granted } from '../grants.ts';
 import { container, family } from '../spec-builders.ts';
 import { shardsReply } from './cluster-command.ts';
 import { ringView } from './cluster-view.ts';
+
+type Services = Granted<'membership' | 'ringControl' | 'settingChanges' | 'status'>;
 
 const NO_WEIGHT = failure('ERR kvd: a weight is a number above 0, and at most 1000');
 const MIB_PER_SECOND_MAX = 65_535;
@@ -72,7 +75,7 @@ const NOT_MEANT = failure(
 const NO_APPLICATION = failure('ERR invalid join request; use kvd start --join HOST:PORT');
 
 /** Derives a new ring from the current one, and answers once this member uses it. */
-function change(call: Call, make: (ring: Ring) => Ring): void {
+function change(call: Call<Services>, make: (ring: Ring) => Ring): void {
   const { services } = call;
   services.changeRing(make, (error) => {
     if (error !== undefined) return call.reply(failure(`ERR kvd: ${error.message}${majorityAdvice(services)}`));
@@ -88,9 +91,9 @@ function logChange({ services, session, args }: Call): void {
 }
 
 /** Without a majority no change can be decided, so the error names the only way out. */
-function majorityAdvice(services: NodeServices): string {
+function majorityAdvice(services: Services): string {
   const { members } = services.ring();
-  if (members.filter(({ id }) => isReachable(services, id)).length * 2 > members.length) return '';
+  if (members.filter(({ id }) => services.reachable(id)).length * 2 > members.length) return '';
   return '; start the missing members, or if they are gone for good, see what kvctl cluster force would do';
 }
 
@@ -100,7 +103,7 @@ function wanted(ring: Ring): readonly Member[] {
   return members.filter(({ id }) => ring.member(id)?.isLost !== true);
 }
 
-function stage(call: Call, edit: (members: readonly Member[], ring: Ring) => readonly Member[]): void {
+function stage(call: Call<Services>, edit: (members: readonly Member[], ring: Ring) => readonly Member[]): void {
   change(call, (ring) => {
     const next = stageMembers(ring, edit(wanted(ring), ring));
     if (ring.home === undefined || next.standings.get(ring.home.name) !== 'dropped') return next;
@@ -120,7 +123,7 @@ function edited(members: readonly Member[], id: string, change: Partial<Member>)
 }
 
 /** Refuses if a joining node has gone, because the whole change would wait for it. */
-function commit(call: Call): void {
+function commit(call: Call<Services>): void {
   const { applicants } = call.services;
   change(call, (ring) => {
     const gone = ring.change?.members.find(({ id }) => ring.member(id) === undefined && applicants.hasGone(id));
@@ -133,7 +136,7 @@ function commit(call: Call): void {
 }
 
 /** While there is a change, a limit is for that change alone. 0 lifts both kinds of limit. */
-function throttle(call: Call): void {
+function throttle(call: Call<Services>): void {
   const { services } = call;
   const text = textAt(call, 2);
   const limit = Number(text);
@@ -144,7 +147,7 @@ function throttle(call: Call): void {
   throttleAll(derivedCall(call, { reply: (reply) => (isFailure(reply) ? call.reply(reply) : throttleRing()) }), 0);
 }
 
-function throttleAll(call: Call, limit: number): void {
+function throttleAll(call: Call<Services>, limit: number): void {
   const { services } = call;
   changeAtMajority(call, {
     subject: 'the throttle',
@@ -154,7 +157,7 @@ function throttleAll(call: Call, limit: number): void {
   });
 }
 
-function pace(call: Call): void {
+function pace(call: Call<Services>): void {
   const { services } = call;
   const word = textAt(call, 2).toLowerCase();
   if (word !== 'fast' && word !== 'gentle') return call.reply(NO_PACE);
@@ -170,7 +173,7 @@ function textAt({ args }: Call, place: number): string {
   return (args[place] as Buffer).toString('utf8');
 }
 
-function applicant({ applicants }: NodeServices, id: string): Applicant {
+function applicant({ applicants }: Services, id: string): Applicant {
   const found = applicants.find(id);
   if (found !== undefined) return found;
   const waiting = applicants.list().map((each) => each.id);
@@ -187,7 +190,7 @@ function numbered(newcomer: Applicant, members: readonly Member[], ring: Ring): 
   return { ...newcomer, number: staged?.number ?? next };
 }
 
-function join(call: Call): void {
+function join(call: Call<Services>): void {
   const id = textAt(call, 2);
   stage(call, (members, ring) => {
     if (ring.member(id) !== undefined) throw new Error(`'${id}' is already a member`);
@@ -214,7 +217,7 @@ function whyNotToJoin({ id, datacenter, zone }: Applicant, ring: Ring, members: 
 }
 
 /** All named members leave in one change: the members of a data centre that is given up cannot leave one by one. */
-function leave(call: Call): void {
+function leave(call: Call<Services>): void {
   const leavers = call.args.slice(2).map((id) => id.toString('utf8'));
   stage(call, (members, ring) => {
     const unknown = leavers.find((id) => ring.member(id) === undefined && !members.some((member) => member.id === id));
@@ -223,7 +226,7 @@ function leave(call: Call): void {
   });
 }
 
-function name(call: Call): void {
+function name(call: Call<Services>): void {
   const datacenter = textAt(call, 2);
   if (!isDatacenterName(datacenter)) return call.reply(NO_DATACENTER);
   change(call, (ring) => nameDatacenter(ring, datacenter));
@@ -232,7 +235,7 @@ function name(call: Call): void {
 const HOME_FEATURE: Feature = { name: 'a home data centre', version: 9 };
 
 /** Refuses while a member of either home is away, because its slots could not decide until it is back. */
-function home(call: Call): void {
+function home(call: Call<Services>): void {
   const { services } = call;
   const datacenter = textAt(call, 2);
   const refusal = services.versions.refusalOf(HOME_FEATURE);
@@ -242,7 +245,7 @@ function home(call: Call): void {
     const next = moveHome(ring, datacenter);
     const away = ring.members
       .filter((member) => member.datacenter === datacenter || member.datacenter === ring.home?.name)
-      .flatMap(({ id, isLost }) => (isLost === true || isReachable(services, id) ? [] : id));
+      .flatMap(({ id, isLost }) => (isLost === true || services.reachable(id) ? [] : id));
     if (away.length === 0) return next;
     throw new Error(
       `the move needs all members of both data centres, and ${away.join(', ')} cannot be reached: start each, or if it is gone for good, run kvctl cluster lost`,
@@ -251,7 +254,7 @@ function home(call: Call): void {
 }
 
 /** The new member takes the weight of the old one, and also its data centre and zone unless it names its own. */
-function replace(call: Call): void {
+function replace(call: Call<Services>): void {
   const [old, id] = [textAt(call, 2), textAt(call, 3)];
   stage(call, (members, ring) => {
     const before = members.find((member) => member.id === old) ?? ring.member(old);
@@ -269,30 +272,30 @@ function replace(call: Call): void {
   });
 }
 
-function weigh(call: Call): void {
+function weigh(call: Call<Services>): void {
   const weight = Number(textAt(call, 3));
   if (!(weight > 0 && weight <= 1000)) return call.reply(NO_WEIGHT);
   stage(call, (members) => edited(members, textAt(call, 2), { weight }));
 }
 
-function moveToZone(call: Call): void {
+function moveToZone(call: Call<Services>): void {
   const zone = textAt(call, 3);
   if (!isZoneName(zone)) return call.reply(NO_ZONE);
   stage(call, (members) => edited(members, textAt(call, 2), { zone }));
 }
 
 /** Refuses a member that answers: its copies would be given up with it. */
-function lose(call: Call): void {
+function lose(call: Call<Services>): void {
   const { services } = call;
   const id = textAt(call, 2);
-  if (isReachable(services, id)) {
+  if (services.reachable(id)) {
     return call.reply(failure(`ERR kvd: '${id}' is reachable, so it is not lost: remove it with kvctl cluster leave`));
   }
   change(call, (ring) => loseMember(ring, id));
 }
 
 /** YES confirms the command. Without it, the reply only says what would be lost. */
-function force(call: Call): void {
+function force(call: Call<Services>): void {
   const word = call.args[2]?.toString('latin1').toUpperCase();
   if (call.args.length > 3 || (word !== undefined && word !== 'YES')) return call.reply(NOT_MEANT);
   const isForced = word === 'YES';
@@ -304,7 +307,7 @@ function force(call: Call): void {
 }
 
 /** The consistent databases that would have other voters in the planned ring. Undefined in a cluster that has none. */
-function affectedDatabases(services: NodeServices, plannedRing: () => Ring): readonly object[] | undefined {
+function affectedDatabases(services: DatabaseServices, plannedRing: () => Ring): readonly object[] | undefined {
   const databases = consistentDatabases(services);
   if (databases.length === 0) return undefined;
   const ring = plannedRing();
@@ -329,7 +332,7 @@ function completed(ring: Ring): Ring {
 }
 
 /** Sent by a node that wants to join. Once it is a member, the reply has what it needs to start. */
-function apply(call: Call): void {
+function apply(call: Call<Services>): void {
   const { services } = call;
   const application = parseApplication(textAt(call, 2));
   if (application === undefined) return call.reply(NO_APPLICATION);
@@ -361,14 +364,14 @@ function apply(call: Call): void {
   call.reply(JSON.stringify({ members: addresses, ...accepted, obstacle, ...JOIN_VERSIONS }));
 }
 
-function stateOf(services: NodeServices): object {
+function stateOf(services: Services): object {
   const ring = services.ring();
   const owned = new Map<string, number>();
   for (const { from, to, row } of ring.runs())
     for (const id of row) owned.set(id, (owned.get(id) ?? 0) + to - from + 1);
   const { change: under } = ring;
   const waitsFor = services.ringWaitsFor();
-  const silent = waitsFor.filter((id) => !isReachable(services, id));
+  const silent = waitsFor.filter((id) => !services.reachable(id));
   return {
     epoch: ring.epoch,
     replicas: ring.replicas,
@@ -402,12 +405,12 @@ function stateOf(services: NodeServices): object {
 }
 
 /** Shards move at their own pace, also after the ring's change has ended. One without a majority cannot move. */
-function movingShards(services: NodeServices): number {
+function movingShards(services: Services): number {
   return consistentDatabases(services)
     .flatMap((each) => kindOf(each).shards)
     .filter((group) => {
       const [{ voters }, planned] = [group, group.votersIn(services.ring())];
-      const hasMajority = 2 * voters.filter((id) => isReachable(services, id)).length > voters.length;
+      const hasMajority = 2 * voters.filter((id) => services.reachable(id)).length > voters.length;
       return hasMajority && voters.toSorted().join() !== planned.toSorted().join();
     }).length;
 }
@@ -421,7 +424,7 @@ function slotsSharingNode(ring: Ring): number {
 }
 
 /** What each member would own, and which copies would move. */
-function plan(call: Call): void {
+function plan(call: Call<Services>): void {
   const { services } = call;
   const ring = services.ring();
   let next: Ring;
@@ -458,7 +461,7 @@ function plan(call: Call): void {
   }
   const moves = [...members.values()].reduce((sum, { gains }) => sum + gains, 0);
   const { engine } = services.stats();
-  const slots = slotsOwnedBy(services);
+  const slots = slotsOwnedBy(services.ring(), services.config.id);
   const perCopy = slots === 0 ? 0 : 1 / slots;
   // Consistent databases move by shards, and are listed apart.
   const keys = services
@@ -478,14 +481,14 @@ function plan(call: Call): void {
   );
 }
 
-function abort(call: Call): void {
+function abort(call: Call<Services>): void {
   change(call, (ring) => (ring.change?.state === 'staged' ? unstage(ring) : abortChange(ring)));
 }
 
 const admin = family({ flags: ['admin'], categories: ['clusteradmin'], group: 'kvd' });
 const anyone = family({ flags: ['stale'], group: 'kvd' });
 
-export const KVD_CLUSTER_COMMAND: CommandSpec = container('kvd.cluster', [
+export const KVD_CLUSTER_COMMAND: CommandSpec<Services> = container('kvd.cluster', [
   admin('abort', 2, abort),
   admin('apply', 3, apply),
   admin('commit', 2, commit),

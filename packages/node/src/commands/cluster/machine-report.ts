@@ -1,5 +1,4 @@
-/** The fields of KVD.STATS about the node's machine: its disk, memory and CPU, its last backup and its console. */
-import type { NodeServices } from '../../database/database.ts';
+import type { Granted } from '../grants.ts';
 
 export interface MachineReport {
   readonly diskFreeBytes: number | undefined;
@@ -16,7 +15,7 @@ export interface MachineReport {
   readonly console: { readonly host: string; readonly port: number; readonly isSecure: boolean } | undefined;
 }
 
-export function machineReport({ config, runtime, checkpoints }: NodeServices): MachineReport {
+export function machineReport({ config, runtime, checkpoints }: Granted<'backups'>): MachineReport {
   const { adminHost: host, adminPort: port, maxMemoryBytes } = config;
   return {
     diskFreeBytes: ifReadable(() => runtime.fileSystem.space?.(config.dataDirectory)?.freeBytes),

@@ -7,6 +7,9 @@ import type { TableChange } from '../../cluster/keyspaces/registry.ts';
 import type { SpreadResult } from '../../cluster/keyspaces/spread.ts';
 import type { Call } from '../../database/database.ts';
 import { internalError } from '../../database/reply-errors.ts';
+import type { Granted } from '../grants.ts';
+
+type Services = Granted<'settingChanges'>;
 
 export interface MajorityChange {
   /** Completes "changing …". */
@@ -19,7 +22,7 @@ export interface MajorityChange {
 }
 
 export function changeAtMajority(
-  { services, reply }: Call,
+  { services, reply }: Call<Services>,
   { subject, make, onStored, succeeded }: MajorityChange,
 ): void {
   services.changeKeyspaces(make, (outcome) => {

@@ -6,7 +6,10 @@ import type { Call, CommandSpec } from '../../database/database.ts';
 import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import { REDIS_VERSION } from '../../settings/config.ts';
 import { logIn } from '../access/login.ts';
+import type { Granted } from '../grants.ts';
 import { family } from '../spec-builders.ts';
+
+type Services = Granted<'security'>;
 
 const PONG = simple('PONG');
 const NO_PASSWORD_IS_SET = failure(
@@ -35,7 +38,7 @@ function quit(call: Call): void {
   call.reply(OK);
 }
 
-function reset(call: Call): void {
+function reset(call: Call<Services>): void {
   call.session.reset();
   call.session.authenticated = !call.services.access.needsPassword;
   call.reply(simple('RESET'));
@@ -50,7 +53,7 @@ function select(call: Call): void {
 }
 
 /** `AUTH [user] password`. If no password is set, any password is accepted for the default user, as in Redis. */
-function auth(call: Call): void {
+function auth(call: Call<Services>): void {
   const { args } = call;
   if (args.length > 3) return call.reply(SYNTAX_ERROR);
   if (args.length === 2 && !call.services.access.needsPassword) return call.reply(NO_PASSWORD_IS_SET);
@@ -61,7 +64,7 @@ function auth(call: Call): void {
 }
 
 /** `HELLO [protocol [AUTH user password] [SETNAME name]]`: nothing is changed unless all of it is right. */
-function hello(call: Call): void {
+function hello(call: Call<Services>): void {
   const { args, session } = call;
   const protocol = args.length > 1 ? int64Of(args[1], BAD_PROTOCOL) : BigInt(session.protocol);
   if (protocol !== 2n && protocol !== 3n) return call.reply(failure('NOPROTO unsupported protocol version'));
@@ -116,7 +119,13 @@ export const CONNECTION_COMMANDS: readonly CommandSpec[] = [
   basic('echo', 2, echo),
   basic('select', 2, select, { outermost: true }),
   beforeAuth('quit', -1, quit, { outermost: true }),
-  // Earlier commands that still wait must run with the user, database and consistency that they were sent with.
+];
+
+/**
+ * Each runs alone, since earlier commands that still wait must run with the user, database and consistency that they
+ * were sent with.
+ */
+export const LOGIN_COMMANDS: readonly CommandSpec<Services>[] = [
   beforeAuth('hello', -1, hello, { alone: true }),
   beforeAuth('auth', -2, auth, { alone: true }),
   beforeAuth('reset', 1, reset, { alone: true, outermost: true }),

@@ -1,25 +1,25 @@
 /** KVD.EXPLAIN: checks which commands can be traced. always-writable/commands/explain.ts runs and reports them. */
 import { nameOf, type RespValue } from '@kvd/redis';
-import { type Resolved, resolve } from '../../database/command-table.ts';
 import { keysOf } from '../../database/command-traits.ts';
-import type { Call, CommandSpec } from '../../database/database.ts';
+import type { Call, CommandSpec, CommandTable } from '../../database/database.ts';
 import { inKind } from '../spec-builders.ts';
-import { commandBehindOptions, keysOfInner, notAllowedBehind, prefix } from '../cluster/reports.ts';
+import { commandBehindOptions, keysOfInner, notAllowedBehind, prefix } from './prefixes.ts';
 
 /** Each key adds one or two requests to the report, each with its steps. */
 const KEYS_MAX = 16;
 
 function explain(call: Call): void {
   const args = call.args.slice(1);
-  const problem = whyNot(resolve(args), args);
+  const problem = whyNot(call.services.commandTable, args);
   if (problem === undefined) inKind('alwaysWritable')(call);
   else call.reply(problem);
 }
 
-function whyNot(resolved: Resolved, args: readonly Buffer[]): RespValue | undefined {
+function whyNot(table: CommandTable, args: readonly Buffer[]): RespValue | undefined {
+  const resolved = table.resolve(args);
   if (resolved.spec === undefined) return resolved.refusal;
   const command = commandOf(args);
-  const inner = resolve(command);
+  const inner = table.resolve(command);
   const { spec } = inner;
   if (spec === undefined) return undefined;
   const keys = spec.outermost || spec.group === 'cluster' ? [] : keysOf(spec, command);
@@ -34,9 +34,9 @@ function commandOf(args: readonly Buffer[]): readonly Buffer[] {
   return inner.length > 0 ? inner : args;
 }
 
-export const EXPLAIN_COMMANDS: readonly CommandSpec[] = [
-  prefix('kvd.explain', -2, explain, {
-    findKeys: (args) => keysOfInner(commandOf(args.slice(1))),
+export function explainCommand(table: CommandTable): CommandSpec {
+  return prefix('kvd.explain', -2, explain, {
+    findKeys: (args) => keysOfInner(table, commandOf(args.slice(1))),
     behind: (args) => args.slice(1),
-  }),
-];
+  });
+}

@@ -3,7 +3,7 @@ import { failure, mapOf, notAvailable, OK, optionName, type RespValue } from '@k
 import { applyPreset, type Consistency, isPresetName, PRESETS, type PresetName } from '@kvd/replication';
 import { type ConsistencyOverrides, scopeOf } from '../../cluster/keyspaces/consistency.ts';
 import { layoutOf } from '../../cluster/databases/database-layout.ts';
-import type { Call, CommandSpec, NodeServices } from '../../database/database.ts';
+import type { Call, CommandSpec, DatabaseServices } from '../../database/database.ts';
 import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import { CausalSession } from '../../sessions/causal-session.ts';
 import { readOptions } from '../common/consistency-options.ts';
@@ -65,7 +65,7 @@ function adopt(call: Call, overrides: ConsistencyOverrides): void {
 
 /** The fields that show a consistency. Those of data centres and of decisions are left out where they say nothing new. */
 export function consistencyFields(
-  services: NodeServices,
+  services: DatabaseServices,
   made: Consistency,
 ): readonly (readonly [string, RespValue])[] {
   return [
@@ -77,7 +77,11 @@ export function consistencyFields(
 }
 
 /** The settings by which the preset changes `base`: R, W, PR, PW, DW, and perhaps durability and data centres. */
-export function presetOverrides(services: NodeServices, base: Consistency, preset: PresetName): ConsistencyOverrides {
+export function presetOverrides(
+  services: DatabaseServices,
+  base: Consistency,
+  preset: PresetName,
+): ConsistencyOverrides {
   const { r, w, pr, pw, dw, durability, datacenters } = applyPreset(base, preset);
   return {
     ...{ r, w, pr, pw, dw },

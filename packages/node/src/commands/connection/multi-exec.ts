@@ -1,10 +1,18 @@
 /** MULTI, EXEC and DISCARD. The database runs the commands on keys as one, and the others then run at the entry node. */
 import { type Command, failure, isArray, NO_ARRAY, notAvailable, OK, type RespValue } from '@kvd/redis';
 import { isConsistent } from '../../cluster/databases/database-layout.ts';
-import { resolve, run } from '../../database/command-table.ts';
 import { isReadOnly, keysOf, runsOnKeys } from '../../database/command-traits.ts';
-import { type Call, type CommandSpec, derivedCall, kindOf, type Queued } from '../../database/database.ts';
+import {
+  type Call,
+  type CommandSpec,
+  type CommandTable,
+  type DatabaseServices,
+  derivedCall,
+  kindOf,
+  type Queued,
+} from '../../database/database.ts';
 import { whyNotPermitted } from '../../database/rights/authorization.ts';
+import { run } from '../../database/run-command.ts';
 import { isScript } from '../../database/scripts/shipping.ts';
 import { rankOfExec } from '../../database/write-ranks.ts';
 import { COMMAND, PackedList } from '../../resources/packed-list.ts';
@@ -56,7 +64,7 @@ export function whyNotInside(
   return notAvailable(name, advice, 'in a transaction');
 }
 
-function queuedOf(args: readonly Buffer[], spec = resolve(args).spec as CommandSpec): Queued {
+function queuedOf(args: readonly Buffer[], spec: CommandSpec): Queued {
   return { args, spec, keys: usesTwoDatabases(args) ? [] : keysOf(spec, args) };
 }
 
@@ -66,10 +74,10 @@ class PackedCommand implements Queued {
   readonly #commandAt: (index: number) => Command;
   readonly #index: number;
 
-  constructor(commandAt: (index: number) => Command, index: number) {
+  constructor(table: CommandTable, commandAt: (index: number) => Command, index: number) {
     this.#commandAt = commandAt;
     this.#index = index;
-    this.spec = resolve(this.args).spec as CommandSpec;
+    this.spec = table.resolve(this.args).spec as CommandSpec;
   }
 
   get args(): readonly Buffer[] {
@@ -83,20 +91,20 @@ class PackedCommand implements Queued {
 
 /** The spec for an EXEC of these commands. Its keys are their keys and the watched keys. */
 export function execSpec(
+  { commandTable, scheduler }: Pick<DatabaseServices, 'commandTable' | 'scheduler'>,
   transaction: QueuedCommands,
   watched: readonly WatchedKey[],
-  keepAlive: () => void,
 ): CommandSpec {
   const { commands, isBroken, overrides } = transaction;
   // The passes over a very long transaction take seconds.
   const commandAt = (index: number): Command => {
-    if (index % 256 === 0) keepAlive();
+    if (index % 256 === 0) scheduler.keepAlive();
     return commands.at(index) as Command;
   };
   const queued: readonly Queued[] =
     commands.packedBytes === 0
-      ? Array.from(commands, (args) => queuedOf(args))
-      : Array.from({ length: commands.length }, (_, i) => new PackedCommand(commandAt, i));
+      ? Array.from(commands, (args) => queuedOf(args, commandTable.resolve(args).spec as CommandSpec))
+      : Array.from({ length: commands.length }, (_, i) => new PackedCommand(commandTable, commandAt, i));
   const keys = watched.slice(0, ORDERED_KEYS_MAX + 1).map(({ key }) => key);
   for (const each of queued) for (const key of keys.length > ORDERED_KEYS_MAX ? [] : each.keys) keys.push(key);
   const isLong = keys.length > ORDERED_KEYS_MAX;
@@ -163,7 +171,7 @@ function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, Re
         if (!isWithinCall) goOn();
       };
       const denial = whyNotPermitted(services, call.session, args, 'multi');
-      if (denial === undefined) run(resolve(args), derivedCall(call, { args, reply }));
+      if (denial === undefined) run(services.commandTable.resolve(args), derivedCall(call, { args, reply }));
       else reply(denial);
       isWithinCall = false;
       if (!replies.has(next)) return;

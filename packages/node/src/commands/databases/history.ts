@@ -15,12 +15,15 @@ import {
 import { isConsistent } from '../../cluster/databases/database-layout.ts';
 import { historyOf, ROLES, type Role, setHistory } from '../../cluster/databases/history-settings.ts';
 import type { TableChange } from '../../cluster/keyspaces/registry.ts';
-import { ask } from '../../database/command-table.ts';
 import { type Call, type CommandSpec, derivedCall, type Handler } from '../../database/database.ts';
 import { numberAt } from '../../database/encoded-replies.ts';
+import { ask } from '../../database/run-command.ts';
 import { readSize } from '../../settings/encoding-thresholds.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
+import type { Granted } from '../grants.ts';
 import { inKind } from '../spec-builders.ts';
+
+type Services = Granted<'settingChanges'>;
 
 const KEEP_MS = { min: 1000, max: 3650 * 86_400_000 };
 const LOG_BYTES_MIN = 1024 * 1024;
@@ -37,7 +40,7 @@ function checkKind({ services }: Call): void {
 }
 
 /** `KVD.DATABASE HISTORY n [KEEP ms] [MAXBYTES size]`. Throws Refused. */
-export function history(call: Call): void {
+export function history(call: Call<Services>): void {
   const { args } = call;
   const change: { keepMs?: number; bytesMax?: number } = {};
   for (let i = 3; i < args.length; i += 2) {
@@ -64,7 +67,7 @@ function bytesMaxOf(argument: Buffer): number {
 }
 
 /** `KVD.DATABASE ROLE n PRIMARY|LOADING|STANDBY [FROM role]`. Throws Refused. */
-export function role(call: Call): void {
+export function role(call: Call<Services>): void {
   const { services, args, reply } = call;
   const [wanted, from] = [args[3], args[5]].map((word) => ROLES.find((each) => word && spells(word, each)));
   const hasFrom = args.length === 6 && spells(args[4] as Buffer, 'from') && from !== undefined;
@@ -86,10 +89,10 @@ export function role(call: Call): void {
 }
 
 /** Stores the settings, and replies once all shards follow them. */
-function apply(call: Call, make: TableChange): void {
+function apply(call: Call<Services>, make: TableChange): void {
   const { services, session } = call;
   const { database, runtime } = services;
-  const reply: Call['reply'] = (value) => (value === OK ? inConsistent(call) : call.reply(value));
+  const reply: Call<Services>['reply'] = (value) => (value === OK ? inConsistent(call) : call.reply(value));
   changeAtMajority(derivedCall(call, { reply }), {
     subject: 'the history of a database',
     make,

@@ -8,16 +8,19 @@ import type { SizeLimit } from '../../cluster/databases/size-limits.ts';
 import {
   type Call,
   type CommandSpec,
+  type DatabaseServices,
   derivedCall,
   kindOf,
-  type NodeServices,
   type Shard,
 } from '../../database/database.ts';
 import { largestLag, type ShardsSummary, statusFields } from '../../database/node-stats.ts';
+import type { Granted } from '../grants.ts';
 import { container, family, inKind } from '../spec-builders.ts';
 import { history, role } from './history.ts';
 import { changeLayout } from './layout-change.ts';
 import { cacheStatusOf, changeLimit, limitOf, readLimitField } from './size-limit.ts';
+
+type Services = Granted<'flushing' | 'membership' | 'settingChanges' | 'status'>;
 
 const LAYOUTS: Readonly<Record<string, LayoutName>> = {
   CONSISTENT: 'consistent',
@@ -26,11 +29,13 @@ const LAYOUTS: Readonly<Record<string, LayoutName>> = {
 };
 const NO_LAYOUT = failure('ERR syntax error: the layout is CONSISTENT, SINGLE-SLOT or SPREAD');
 
-function list({ services, reply }: Call): void {
-  reply(Array.from({ length: DATABASES }, (_, database) => described(services.inDatabase(database))));
+function list({ services, reply }: Call<Services>): void {
+  reply(
+    Array.from({ length: DATABASES }, (_, database) => described({ ...services, ...services.inDatabase(database) })),
+  );
 }
 
-function described(services: NodeServices): RespValue {
+function described(services: Services): RespValue {
   const [database, generation] = [services.database, services.generation()];
   const status = kindOf(services).status;
   const slot = status?.shards === undefined ? onlySlotOf(database, generation) : undefined;
@@ -55,14 +60,14 @@ function shardedFields(shards: readonly Shard[], { voters, unavailable }: Shards
 }
 
 /** The call in the database that its argument names. Throws Refused. */
-export function inNamedDatabase(call: Call): Call {
+export function inNamedDatabase<Own extends DatabaseServices>(call: Call<Own>): Call<Own> {
   const database = integerOf(call.args[2]);
   if (database < 0 || database >= DATABASES)
     throw new Refused(`ERR DB index is out of range: the databases are 0 to ${DATABASES - 1}`);
-  return derivedCall(call, { services: call.services.inDatabase(database) });
+  return derivedCall(call, { services: { ...call.services, ...call.services.inDatabase(database) } });
 }
 
-function set(call: Call): void {
+function set(call: Call<Services>): void {
   const { services, args, reply } = call;
   const layout = LAYOUTS[optionName(args[3])];
   if (layout === undefined) return reply(NO_LAYOUT);
@@ -83,7 +88,7 @@ function shardsIn(args: readonly Buffer[], layout: LayoutName): number | undefin
   return shards;
 }
 
-function limit(call: Call): void {
+function limit(call: Call<Services>): void {
   const { args } = call;
   const change: Partial<SizeLimit> = {};
   for (let i = 3; i < args.length; i += 2) {
@@ -98,7 +103,7 @@ function limit(call: Call): void {
 const reads = family({ flags: ['loading', 'stale', 'fast'], group: 'kvd', outermost: true });
 const changes = family({ flags: ['admin'], categories: ['clusteradmin'], group: 'kvd', outermost: true, alone: true });
 
-export const DATABASE_COMMAND: CommandSpec = container(
+export const DATABASE_COMMAND: CommandSpec<Services> = container(
   'kvd.database',
   [
     changes('history', -3, (call) => history(inNamedDatabase(call))),

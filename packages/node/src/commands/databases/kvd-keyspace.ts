@@ -16,12 +16,15 @@ import {
 import { consistencyIn, inheritedBy } from '../../cluster/keyspaces/consistency.ts';
 import type { TableChange } from '../../cluster/keyspaces/registry.ts';
 import type { SpreadResult } from '../../cluster/keyspaces/spread.ts';
-import type { Call, CommandSpec, NodeServices } from '../../database/database.ts';
+import type { Call, CommandSpec, DatabaseServices } from '../../database/database.ts';
 import { givenTwice, SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import { readOptions } from '../common/consistency-options.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
 import { consistencyFields, NO_SUCH_PRESET, presetOverrides } from '../connection/kvd-session.ts';
+import type { Granted } from '../grants.ts';
 import { container, family } from '../spec-builders.ts';
+
+type Services = Granted<'settingChanges'>;
 
 /** The most bytes of a word that are logged. Only a prefix can be longer. */
 const WORD_BYTES_LOGGED = 128;
@@ -65,7 +68,7 @@ function show(call: Call): void {
 }
 
 /** `key`: any key of the keyspace; undefined for the default keyspace. */
-function shown(services: NodeServices, keyspace: Keyspace, key: Uint8Array | undefined): RespValue {
+function shown(services: DatabaseServices, keyspace: Keyspace, key: Uint8Array | undefined): RespValue {
   const made = services.consistency({}, key);
   if (typeof made === 'string') return failure(`ERR ${made}`);
   const settings = services.keyspaces().entryOf(keyspace.prefix)?.settings ?? {};
@@ -82,7 +85,7 @@ function shown(services: NodeServices, keyspace: Keyspace, key: Uint8Array | und
 }
 
 /** What is not named stays as it was. */
-function set(call: Call): void {
+function set(call: Call<Services>): void {
   const { prefix, at } = readTarget(call.args);
   const given = readSettings(call.args, at);
   checkCopies(call.services, given.settings);
@@ -94,7 +97,7 @@ function set(call: Call): void {
   });
 }
 
-function checkCopies(services: NodeServices, { copiesIn = {} }: KeyspaceSettings): void {
+function checkCopies(services: DatabaseServices, { copiesIn = {} }: KeyspaceSettings): void {
   const { datacenters } = services.ring();
   for (const [name, n] of Object.entries(copiesIn)) {
     const there = datacenters.get(name);
@@ -104,14 +107,14 @@ function checkCopies(services: NodeServices, { copiesIn = {} }: KeyspaceSettings
   }
 }
 
-function unset(call: Call): void {
+function unset(call: Call<Services>): void {
   const { prefix, at } = readTarget(call.args);
   if (at < call.args.length) return call.reply(SYNTAX_ERROR);
   if (call.services.keyspaces().entryOf(prefix) === undefined) return call.reply(NOT_SET);
   change(call, prefix, (table, stamp) => table.withUnset({ prefix, ...stamp }));
 }
 
-function change(call: Call, prefix: Buffer, make: TableChange): void {
+function change(call: Call<Services>, prefix: Buffer, make: TableChange): void {
   const { services, session, args } = call;
   const onStored = (): void => {
     const words = args
@@ -164,7 +167,7 @@ function isRule(word: string): word is ConflictRule {
 
 /** R, W, PR, PW, DW and durability as the preset has them for the keyspace's N. */
 function withPreset(
-  services: NodeServices,
+  services: DatabaseServices,
   inherited: KeyspaceSettings,
   settings: KeyspaceSettings,
   preset: PresetName | undefined,
@@ -179,7 +182,7 @@ function withPreset(
 const reads = family({ flags: ['loading', 'stale', 'fast'], group: 'kvd', outermost: true });
 const changes = family({ flags: ['admin'], categories: ['clusteradmin'], group: 'kvd', outermost: true });
 
-export const KEYSPACE_COMMAND: CommandSpec = container(
+export const KEYSPACE_COMMAND: CommandSpec<Services> = container(
   'kvd.keyspace',
   [reads('list', 2, list), reads('show', 3, show), changes('set', -4, set), changes('unset', -3, unset)],
   { outermost: true },

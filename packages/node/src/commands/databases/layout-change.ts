@@ -7,13 +7,16 @@
 import { failure, type RespValue } from '@kvd/redis';
 import { type LayoutName, isConsistent } from '../../cluster/databases/database-layout.ts';
 import type { FlushOutcome } from '../../cluster/databases/flush.ts';
-import { ask } from '../../database/command-table.ts';
-import { type Call, derivedCall, kindOf, type NodeServices } from '../../database/database.ts';
+import { type Call, derivedCall, kindOf } from '../../database/database.ts';
 import { numberAt } from '../../database/encoded-replies.ts';
 import { GROUP_MS, whenTrue } from '../../database/poll.ts';
+import { ask } from '../../database/run-command.ts';
 import type { Feature } from '../../peers/member-versions.ts';
 import { ErrorReply } from '../../resources/error-reply.ts';
+import type { Granted } from '../grants.ts';
 import { flushReply } from '../keys/flush-commands.ts';
+
+type Services = Granted<'flushing' | 'membership' | 'status'>;
 
 const CLOSING: Feature = { name: 'a change of the layout beside writers', version: 9 };
 /** How long the members get to finish and deliver the writes that they took before the database was closed. */
@@ -27,7 +30,7 @@ interface Holdings {
   readonly longWrites: number;
 }
 
-export function changeLayout(call: Call, layout: LayoutName, shards: number | undefined): void {
+export function changeLayout(call: Call<Services>, layout: LayoutName, shards: number | undefined): void {
   const { services, session } = call;
   const { database, closedDatabases } = services;
   const open = (then: () => void): void => closedDatabases.open(database, then);
@@ -65,7 +68,7 @@ function ifNoKeys(call: Call, then: () => void): void {
  * DBSIZE asks one owner of each slot, and an acknowledged write may still be on its way to that one. So all members are
  * asked, twice: a hint that is delivered during the first round shows at its owner in the second.
  */
-function ifNoReplicaHasKeys(call: Call, untilMs: number, then: () => void): void {
+function ifNoReplicaHasKeys(call: Call<Services>, untilMs: number, then: () => void): void {
   const { services } = call;
   const { clock, timers } = services.runtime;
   const again = (holders: readonly string[]): void =>
@@ -80,7 +83,7 @@ function ifNoReplicaHasKeys(call: Call, untilMs: number, then: () => void): void
 }
 
 /** Finds the members that may hold a key of the database. One that does not answer counts as such. */
-function findHolders(services: NodeServices, done: (holders: readonly string[]) => void): void {
+function findHolders(services: Services, done: (holders: readonly string[]) => void): void {
   const members = services.ring().members.map(({ id }) => id);
   const holders: string[] = [];
   let awaited = members.length;

@@ -7,16 +7,19 @@ import {
   setSizeLimit,
   sizeLimitOf,
 } from '../../cluster/databases/size-limits.ts';
-import type { Call, NodeServices } from '../../database/database.ts';
+import type { Call, DatabaseServices } from '../../database/database.ts';
 import type { CacheStatus } from '../../database/eviction/cache-reports.ts';
 import { readSize } from '../../settings/encoding-thresholds.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
+import type { Granted } from '../grants.ts';
 
-export function limitOf(services: NodeServices): SizeLimit {
+type Services = Granted<'settingChanges' | 'status'>;
+
+export function limitOf(services: DatabaseServices): SizeLimit {
   return sizeLimitOf(services.keyspaces(), services.database);
 }
 
-export function cacheStatusOf(services: NodeServices): CacheStatus | undefined {
+export function cacheStatusOf(services: Granted<'status'>): CacheStatus | undefined {
   return services.cacheStatuses().find(({ database }) => database === services.database);
 }
 
@@ -34,7 +37,7 @@ export function readLimitField(field: keyof SizeLimit, value: Buffer, errorPrefi
 }
 
 /** Changes the limit of the call's database at all members, and replies. Throws Refused. */
-export function changeLimit(call: Call, change: Partial<SizeLimit>): void {
+export function changeLimit(call: Call<Services>, change: Partial<SizeLimit>): void {
   const { services, session } = call;
   const { database, runtime } = services;
   // Tools set the defaults just to be sure. That needs no majority.

@@ -5,9 +5,9 @@
 import type { Buffer } from 'node:buffer';
 import { readCopyOptions } from '@kvd/redis';
 import { isCopyWithDatabase, REPLACE, withoutOwnDatabase } from '../../database/argument-checks.ts';
-import { resolve, run } from '../../database/command-table.ts';
 import { type Call, type CommandSpec, derivedCall } from '../../database/database.ts';
 import { COPY_TO } from '../../database/executor/internal-commands.ts';
+import { run } from '../../database/run-command.ts';
 import { ABSTTL, callIn, contentsIn, readsOf, transact } from './across-databases.ts';
 
 export function withCopyToDatabase(spec: CommandSpec): CommandSpec {
@@ -19,7 +19,7 @@ function copyToDatabase(call: Call): void {
   const { services } = call;
   const args = withoutOwnDatabase(call.args, services.database);
   const { database, replaces } = readCopyOptions(args);
-  if (database === undefined) return run(resolve(args), derivedCall(call, { args }));
+  if (database === undefined) return run(call.services.commandTable.resolve(args), derivedCall(call, { args }));
   const inTarget = callIn(call, database);
   const [, from, to] = args as readonly [Buffer, Buffer, Buffer];
   transact(call, { commands: readsOf(from), key: from, isReadOnly: true }, (replies) => {

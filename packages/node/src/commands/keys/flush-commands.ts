@@ -4,20 +4,23 @@ import { errorOf, failure, OK, type RespValue } from '@kvd/redis';
 import { isConsistent } from '../../cluster/databases/database-layout.ts';
 import type { FlushOutcome } from '../../cluster/databases/flush.ts';
 import { checkFlushOptions, flushProblem } from '../../database/argument-checks.ts';
-import { ask } from '../../database/command-table.ts';
 import {
   type Call,
   type CommandSpec,
   consistentDatabases,
   derivedCall,
   kindOf,
-  type NodeServices,
+  type DatabaseServices,
 } from '../../database/database.ts';
 import { ALL_DATABASES } from '../../database/rights/permissions.ts';
+import { ask } from '../../database/run-command.ts';
+import type { Granted } from '../grants.ts';
 import { family, inKind } from '../spec-builders.ts';
 import { checkTakesWrites } from './across-databases.ts';
 
-function flushDatabases(call: Call, name: string, databases: readonly number[]): void {
+type Services = Granted<'flushing'>;
+
+function flushDatabases(call: Call<Services>, name: string, databases: readonly number[]): void {
   const { args, services, session } = call;
   checkFlushOptions(args);
   const problem = flushProblem(services, args);
@@ -39,12 +42,12 @@ function flushDatabases(call: Call, name: string, databases: readonly number[]):
 }
 
 /** A consistent database is emptied by a transaction, which needs only a majority. */
-function flushSelected(call: Call): void {
+function flushSelected(call: Call<Services>): void {
   if (isConsistent(call.services)) inKind('consistent')(call);
   else flushDatabases(call, 'FLUSHDB', [call.services.database]);
 }
 
-function flushAtLeaders(call: Call, [services, ...rest]: readonly NodeServices[], done: () => void): void {
+function flushAtLeaders(call: Call, [services, ...rest]: readonly DatabaseServices[], done: () => void): void {
   if (services === undefined) return done();
   const reply = (error: RespValue): void =>
     call.reply(failure(`UNCERTAIN kvd: only some databases were emptied: ${errorOf(error)}`));
@@ -52,7 +55,7 @@ function flushAtLeaders(call: Call, [services, ...rest]: readonly NodeServices[]
 }
 
 /** The number of keys in the databases, estimated from what this node holds. */
-export function keysIn(services: NodeServices, databases: readonly number[]): number {
+export function keysIn(services: DatabaseServices, databases: readonly number[]): number {
   const used = services.databases().filter((database) => databases.includes(database));
   return used.reduce((sum, database) => sum + kindOf(services.inDatabase(database)).estimatedKeys().keys, 0);
 }
@@ -77,7 +80,7 @@ const flush = family({
   outermost: true,
 });
 
-export const FLUSH_COMMANDS: readonly CommandSpec[] = [
+export const FLUSH_COMMANDS: readonly CommandSpec<Services>[] = [
   flush('flushdb', -1, flushSelected, { usesAllKeys: true }),
   flush('flushall', -1, (call) => flushDatabases(call, 'FLUSHALL', ALL_DATABASES)),
 ];

@@ -1,7 +1,7 @@
 /** The commands of pub/sub. They work through any node, and see the subscribers of the whole cluster (messaging/). */
 import { Buffer } from 'node:buffer';
 import { checkedPattern, encodeReply, failure, Glob, nameOf, type RespValue, wrongUse } from '@kvd/redis';
-import type { Call, CommandSpec, Handler, NodeServices } from '../../database/database.ts';
+import type { Call, CommandSpec, Handler, DatabaseServices } from '../../database/database.ts';
 import { channelName, checkedPublish, publishAtEntry } from '../../database/messages/publish.ts';
 import { currentPermissions } from '../../database/rights/permissions.ts';
 import {
@@ -15,8 +15,11 @@ import {
 } from '../../messaging/subscriptions.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
 import type { Session } from '../../sessions/session.ts';
+import type { Granted } from '../grants.ts';
 import { watchMasters } from '../sentinel/events.ts';
 import { container, family } from '../spec-builders.ts';
+
+type Services = Granted<'membership'>;
 
 const TOO_MANY = failure(
   'ERR kvd: the subscriptions of this node take an eighth of --max-memory-bytes; unsubscribe, or use another node',
@@ -41,7 +44,7 @@ function subscriptionsOf({ services, session }: Call): Subscriptions {
   return session.sentinel?.events ?? services.subscriptions;
 }
 
-function subscribe(kind: SubscriptionKind): Handler {
+function subscribe(kind: SubscriptionKind): Handler<Services> {
   return (call) => {
     const { session, services } = call;
     const { config } = services;
@@ -59,11 +62,13 @@ function subscribe(kind: SubscriptionKind): Handler {
 }
 
 /** A subscriber that loses a right is disconnected only within seconds. No message may reach it meanwhile. */
-function mayReceive(services: NodeServices, { user }: Session, topic: string): boolean {
+function mayReceive(services: DatabaseServices, { user }: Session, topic: string): boolean {
   if (user === undefined) return true;
   const permissions = currentPermissions(services.keyspaces(), user);
   const args = [SUBSCRIBE_TO[topic[0] as SubscriptionKind], Buffer.from(topic.slice(1), 'latin1')];
-  return permissions !== undefined && permissions.denialOf(args, services.database) === undefined;
+  return (
+    permissions !== undefined && permissions.denialOf(services.commandTable, args, services.database) === undefined
+  );
 }
 
 function unsubscribe(kind: SubscriptionKind): Handler {
@@ -118,10 +123,13 @@ const inspects = family({ group: 'pubsub', flags: ['pubsub', 'loading', 'stale']
 const publishes = family({ group: 'pubsub', flags: ['pubsub', 'loading', 'stale', 'fast'], alone: 'behind-keys' });
 const publishNow: Handler = (call) => call.reply(publishAtEntry(call, checkedPublish(call.services, call.args)));
 
-export const PUBSUB_COMMANDS: readonly CommandSpec[] = [
+export const SUBSCRIBE_COMMANDS: readonly CommandSpec<Services>[] = [
   subscribes('subscribe', -2, subscribe(CHANNEL)),
   subscribes('psubscribe', -2, subscribe(PATTERN)),
   subscribes('ssubscribe', -2, subscribe(SHARD_CHANNEL)),
+];
+
+export const PUBSUB_COMMANDS: readonly CommandSpec[] = [
   subscribes('unsubscribe', -1, unsubscribe(CHANNEL)),
   subscribes('punsubscribe', -1, unsubscribe(PATTERN)),
   subscribes('sunsubscribe', -1, unsubscribe(SHARD_CHANNEL)),

@@ -31,8 +31,11 @@ import {
   lineOf,
 } from '../../database/scripts/libraries.ts';
 import { changeAtMajority } from '../common/majority-change.ts';
+import type { Granted } from '../grants.ts';
 import { container, family } from '../spec-builders.ts';
 import { kill } from './script-commands.ts';
+
+type Services = Granted<'settingChanges'>;
 
 const POLICIES = ['APPEND', 'REPLACE', 'FLUSH'] as const;
 const BROADCAST_MS = 30_000;
@@ -44,14 +47,14 @@ function isBroadcast(entry: LibraryEntry, { actor, hybridTime }: KeyspaceStamp):
   return entry.actor !== actor && wallMsOf(hybridTime) - wallMsOf(entry.hybridTime) < BROADCAST_MS;
 }
 
-function load(call: Call): void {
+function load(call: Call<Services>): void {
   const unknown = call.args.slice(2, -1).find((option) => optionName(option) !== 'REPLACE');
   if (unknown !== undefined) throw new Refused(`ERR Unknown option given: ${quoted(unknown)}`);
   const library = checkedLibrary(call, call.args.at(-1) as Buffer);
   change(call, adding(call, [library], call.args.length > 3 ? 'REPLACE' : 'APPEND'), library.name);
 }
 
-function restore(call: Call): void {
+function restore(call: Call<Services>): void {
   const { args, services } = call;
   if (args.length > 4) refuse(wrongUse('function', args[1] as Buffer));
   const policy = args.length === 3 ? 'APPEND' : POLICIES.find((each) => each === optionName(args[3]));
@@ -111,7 +114,7 @@ function without(
 
 const withoutAll: TableChange = (table, stamp) => without(table, catalogOf(table).libraries, stamp);
 
-function deleteLibrary(call: Call): void {
+function deleteLibrary(call: Call<Services>): void {
   const make: TableChange = (table, stamp) => {
     const entry = table.libraries.get(String(call.args[2]));
     if (entry?.definition) return without(table, [entry], stamp);
@@ -121,7 +124,7 @@ function deleteLibrary(call: Call): void {
   change(call, make, OK);
 }
 
-function flush(call: Call): void {
+function flush(call: Call<Services>): void {
   const { args } = call;
   if (args.length > 3) refuse(wrongUse('function', args[1] as Buffer));
   if (args.length === 3 && !['SYNC', 'ASYNC'].includes(optionName(args[2])))
@@ -129,7 +132,7 @@ function flush(call: Call): void {
   change(call, withoutAll, OK);
 }
 
-function change(call: Call, make: TableChange, result: RespValue): void {
+function change(call: Call<Services>, make: TableChange, result: RespValue): void {
   const fields = { client: call.session.described, command: nameOf(call.args[1]) };
   const onStored = (): void => call.services.runtime.log('warn', 'functions-changed', fields);
   changeAtMajority(call, { subject: 'functions', make, onStored, succeeded: () => result });
@@ -188,7 +191,7 @@ const adds = family({ group: 'scripting', flags: ['write', 'denyoom', 'noscript'
 const removes = family({ group: 'scripting', flags: ['write', 'noscript'], alone: true });
 const reads = family({ group: 'scripting', flags: ['noscript'] });
 
-export const FUNCTION_COMMAND: CommandSpec = container('function', [
+export const FUNCTION_COMMAND: CommandSpec<Services> = container('function', [
   adds('load', -3, load),
   adds('restore', -3, restore),
   removes('delete', 3, deleteLibrary),

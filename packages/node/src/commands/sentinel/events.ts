@@ -1,9 +1,11 @@
 /** The events of Sentinel. Each node publishes them to its own subscribers, from its own view of the cluster. */
 import { Buffer } from 'node:buffer';
-import type { NodeServices } from '../../database/database.ts';
 import type { SentinelState } from '../../messaging/sentinel-state.ts';
 import type { Subscriber, Subscriptions } from '../../messaging/subscriptions.ts';
+import type { Granted } from '../grants.ts';
 import { type Master, mastersOf, otherSentinels } from './masters.ts';
+
+type Services = Granted<'membership'>;
 
 export const CHECK_MS = 100;
 export const SWITCH_MASTER = '+switch-master';
@@ -18,7 +20,7 @@ export class MasterEvents {
   /** By name: the addresses that clients may have been given since the last event, the oldest first. */
   readonly #given: Map<string, Set<string>>;
 
-  constructor(services: NodeServices, publish: Publish) {
+  constructor(services: Services, publish: Publish) {
     this.#publish = publish;
     this.#given = new Map(mastersOf(services).map((master) => [master.name, new Set([addressOf(master)])]));
   }
@@ -40,12 +42,12 @@ export class MasterEvents {
 
 /** Reports that another sentinel is new, down or back. As in Redis, there is one event for each name. */
 export class SentinelEvents {
-  readonly #services: NodeServices;
+  readonly #services: Services;
   readonly #state: SentinelState;
   readonly #publish: Publish;
   readonly #wasReachable = new Map<string, boolean>();
 
-  constructor(services: NodeServices, state: SentinelState, publish: Publish) {
+  constructor(services: Services, state: SentinelState, publish: Publish) {
     this.#services = services;
     this.#state = state;
     this.#publish = publish;
@@ -84,7 +86,7 @@ export function publishTo(subscriptions: Subscriptions, { accepts = () => true, 
 const WATCHED = new WeakSet<Subscriptions>();
 
 /** Call it with the channels or patterns of each subscription on the client port. It runs while one wants the events. */
-export function watchMasters(services: NodeServices, names: readonly string[]): void {
+export function watchMasters(services: Services, names: readonly string[]): void {
   const { subscriptions, runtime, config } = services;
   // An application that subscribes to `*` expects only its own messages, so a pattern must contain `+`.
   const accepts = (topic: string): boolean => topic.includes('+') && subscriptions.interestedIn(topic).has(config.id);

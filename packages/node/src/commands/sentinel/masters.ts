@@ -6,12 +6,14 @@ import { DATABASES } from '@kvd/replication';
 import type { Member, Ring } from '@kvd/ring';
 import { SLOT_OF_DATABASE } from '../../cluster/databases/database-layout.ts';
 import { takesWrites } from '../../cluster/replicas/rebuild-progress.ts';
-import { isReachable } from '../../database/cluster-services.ts';
-import { kindOf, type NodeServices } from '../../database/database.ts';
+import { kindOf } from '../../database/database.ts';
 import type { SentinelState } from '../../messaging/sentinel-state.ts';
 import { sentinelNamesOf } from '../../settings/config.ts';
 import { clusterIdOf } from '../cluster/cluster-id.ts';
 import { directPortOf } from '../cluster/cluster-ports.ts';
+import type { Granted } from '../grants.ts';
+
+type Services = Granted<'membership'>;
 
 export interface Master {
   readonly name: string;
@@ -33,20 +35,20 @@ export interface OtherSentinel {
 }
 
 /** `db0` to `db15`, and then the names that the operator has given. */
-export function mastersOf(services: NodeServices): readonly Master[] {
+export function mastersOf(services: Services): readonly Master[] {
   const masters = mastersByDatabase(services);
   const named = [...sentinelNamesOf(services.config.sentinelNames)];
   return [...masters, ...named.map(([name, database]) => ({ ...(masters[database] as Master), name }))];
 }
 
 /** The members of the ring that are up, take writes, and are not leaving. */
-export function usableMembers(services: NodeServices, { members, change }: Ring = services.ring()): readonly Member[] {
-  const up = services.members().filter(({ id, state }) => state === 'alive' && isReachable(services, id));
+export function usableMembers(services: Services, { members, change }: Ring = services.ring()): readonly Member[] {
+  const up = services.members().filter(({ id, state }) => state === 'alive' && services.reachable(id));
   const staying = change === undefined || change.state === 'staged' ? members : change.members;
   return staying.filter(({ id }) => up.some((each) => each.id === id && takesWrites(each.health)));
 }
 
-function mastersByDatabase(services: NodeServices): readonly Master[] {
+function mastersByDatabase(services: Services): readonly Master[] {
   const { id: self } = services.config;
   const ring = services.ring();
   const near = ring.near(self);
@@ -58,7 +60,7 @@ function mastersByDatabase(services: NodeServices): readonly Master[] {
     const leader = groups.length === 1 ? groups[0]?.leaderNode : undefined;
     const owners = near.row(SLOT_OF_DATABASE[database] as number);
     const [member = usable[0] ?? (near.members[0] as Member)] = [
-      ...ring.members.filter(({ id }) => id === leader && isReachable(services, id)),
+      ...ring.members.filter(({ id }) => id === leader && services.reachable(id)),
       ...owners.flatMap((owner) => usable.filter(({ id }) => id === owner)),
     ];
     const isInterim = groups.length > 0 && groups.every(({ leaderNode }) => leaderNode === undefined);
@@ -75,28 +77,28 @@ function nodeOf({ host, port }: Member): string {
 }
 
 /** If each replica can have a node of its own, the cores of a node count once. Otherwise it would be a quorum by itself. */
-function reachesQuorum(services: NodeServices, members: readonly Member[]): boolean {
+function reachesQuorum(services: Services, members: readonly Member[]): boolean {
   const consistency = services.consistency({});
   if (typeof consistency === 'string') return true;
-  const reached = members.filter(({ id }) => isReachable(services, id));
+  const reached = members.filter(({ id }) => services.reachable(id));
   const countNodes = (some: readonly Member[]): number => new Set(some.map(nodeOf)).size;
   const count = countNodes(members) >= consistency.n ? countNodes(reached) : reached.length;
   return count >= Math.min(consistency.r, consistency.w);
 }
 
-function reachesMajority(services: NodeServices, voters: readonly string[]): boolean {
-  return 2 * voters.filter((id) => isReachable(services, id)).length > voters.length;
+function reachesMajority(services: Services, voters: readonly string[]): boolean {
+  return 2 * voters.filter((id) => services.reachable(id)).length > voters.length;
 }
 
 /**
  * The other nodes of this data centre. The cores of a node count once. With `state`, they are those that have a Sentinel
  * port; without it, all of them with their client ports.
  */
-export function otherSentinels(services: NodeServices, state: SentinelState | undefined): readonly OtherSentinel[] {
+export function otherSentinels(services: Services, state: SentinelState | undefined): readonly OtherSentinel[] {
   const { id: self } = services.config;
   const nodes = Map.groupBy(services.ring().near(self).members, nodeOf);
   const describe = ({ id, host, port: clientPort }: Member): readonly OtherSentinel[] => {
-    const reachable = isReachable(services, id);
+    const reachable = services.reachable(id);
     const port = state === undefined ? clientPort : state.portOf(id, reachable);
     return port === undefined ? [] : [{ runId: clusterIdOf(id), host, port, isReachable: reachable }];
   };

@@ -1,10 +1,8 @@
 /** Which commands each port has. The Sentinel port has only those of a Redis Sentinel, and no access to data. */
 import type { Buffer } from 'node:buffer';
 import { failure, nameOf, unknownCommand } from '@kvd/redis';
-import type { Resolved } from '../../database/command-table.ts';
-import type { Handler, NodeServices } from '../../database/database.ts';
+import type { DatabaseServices, Handler, Resolved } from '../../database/database.ts';
 import type { Session } from '../../sessions/session.ts';
-import { mastersOf } from './masters.ts';
 
 const ON_SENTINEL_PORT: ReadonlySet<string> = new Set(
   'acl auth client command hello info ping psubscribe publish punsubscribe quit role sentinel shutdown subscribe unsubscribe'.split(
@@ -12,21 +10,18 @@ const ON_SENTINEL_PORT: ReadonlySet<string> = new Set(
   ),
 );
 
-/** The commands that mean something else on a Sentinel. */
-const SENTINEL_HANDLERS: ReadonlyMap<string, Handler> = new Map<string, Handler>([
-  ['role', ({ services, reply }) => reply(['sentinel', mastersOf(services).map(({ name }) => name)])],
-  ['publish', ({ reply }) => reply(failure('ERR Only HELLO messages are accepted by Sentinel instances.'))],
-]);
+const refusePublish: Handler = ({ reply }) =>
+  reply(failure('ERR Only HELLO messages are accepted by Sentinel instances.'));
 
 /** Whether the port of the client has the command. `name` is in lower case, without a subcommand. */
-export function isOffered({ config }: NodeServices, { sentinel }: Session, name: string): boolean {
+export function isOffered({ config }: DatabaseServices, { sentinel }: Session, name: string): boolean {
   if (sentinel !== undefined) return ON_SENTINEL_PORT.has(name);
   return name !== 'sentinel' || config.clientPortSentinel !== 'no';
 }
 
 /** What the command resolves to on the port of the client. */
 export function onOwnPort(
-  services: NodeServices,
+  services: DatabaseServices,
   session: Session,
   args: readonly Buffer[],
   resolved: Resolved,
@@ -34,7 +29,6 @@ export function onOwnPort(
   if (session.sentinel === undefined && services.config.clientPortSentinel !== 'no') return resolved;
   if (!isOffered(services, session, nameOf(args[0])))
     return { spec: undefined, name: '', refusal: unknownCommand(args) };
-  const handler = session.sentinel && SENTINEL_HANDLERS.get(resolved.name);
-  if (handler === undefined || resolved.spec === undefined) return resolved;
-  return { ...resolved, spec: { ...resolved.spec, handler } };
+  if (session.sentinel === undefined || resolved.name !== 'publish' || resolved.spec === undefined) return resolved;
+  return { ...resolved, spec: { ...resolved.spec, handler: refusePublish } };
 }

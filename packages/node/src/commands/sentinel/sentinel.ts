@@ -8,8 +8,11 @@ import type { Call, CommandSpec } from '../../database/database.ts';
 import { SILENCE_MS } from '../../peers/peer-connection.ts';
 import { SENTINEL_NAME_LENGTH_MAX } from '../../settings/config.ts';
 import { clusterIdOf } from '../cluster/cluster-id.ts';
+import type { Granted } from '../grants.ts';
 import { container, family } from '../spec-builders.ts';
 import { type Master, mastersOf, type OtherSentinel, otherSentinels, quorumOf } from './masters.ts';
+
+type Services = Granted<'membership'>;
 
 /** Redis describes its link to each instance. As in CLIENT INFO, what kvd does not have is 0. */
 const LINK_FIELDS = {
@@ -21,12 +24,12 @@ const LINK_FIELDS = {
   'down-after-milliseconds': String(SILENCE_MS),
 };
 
-function findMaster({ services, args }: Call): Master | undefined {
+function findMaster({ services, args }: Call<Services>): Master | undefined {
   const asked = args[2]?.toString('latin1', 0, SENTINEL_NAME_LENGTH_MAX + 1);
   return mastersOf(services).find(({ name }) => name === asked);
 }
 
-function namedMaster(call: Call): Master {
+function namedMaster(call: Call<Services>): Master {
   const master = findMaster(call);
   if (master !== undefined) return master;
   throw new Refused(
@@ -42,18 +45,18 @@ function refer({ services, session }: Call, masters: readonly Master[], name?: s
   for (const member of members) session.sentinel?.refer(session, member, name);
 }
 
-function address(call: Call): void {
+function address(call: Call<Services>): void {
   const master = findMaster(call);
   if (master === undefined || master.isDown) return call.reply(NO_ARRAY);
   refer(call, [master], master.name);
   call.reply([master.host, String(master.port)]);
 }
 
-function othersOf({ services, session }: Call): readonly OtherSentinel[] {
+function othersOf({ services, session }: Call<Services>): readonly OtherSentinel[] {
   return otherSentinels(services, session.sentinel);
 }
 
-function describeMaster(call: Call, { name, id, host, port, isDown }: Master): RespValue {
+function describeMaster(call: Call<Services>, { name, id, host, port, isDown }: Master): RespValue {
   const others = othersOf(call).length;
   return fieldMap({
     ...{ name, ip: host, port: String(port), runid: clusterIdOf(id) },
@@ -71,7 +74,7 @@ function describeMaster(call: Call, { name, id, host, port, isDown }: Master): R
   });
 }
 
-function master(call: Call): void {
+function master(call: Call<Services>): void {
   const found = namedMaster(call);
   // node-redis and Lettuce ignore the flags, and would connect.
   if (found.isDown && call.session.sentinel !== undefined)
@@ -82,13 +85,13 @@ function master(call: Call): void {
   call.reply(describeMaster(call, found));
 }
 
-function masters(call: Call): void {
+function masters(call: Call<Services>): void {
   const all = mastersOf(call.services);
   refer(call, all);
   call.reply(all.map((each) => describeMaster(call, each)));
 }
 
-function sentinels(call: Call): void {
+function sentinels(call: Call<Services>): void {
   namedMaster(call);
   const describe = ({ runId, host, port, isReachable }: OtherSentinel): RespValue =>
     fieldMap({
@@ -101,12 +104,12 @@ function sentinels(call: Call): void {
 }
 
 /** Clients check that a replica says so in ROLE. Every node takes writes, so none is listed, and they read from the master. */
-function replicas(call: Call): void {
+function replicas(call: Call<Services>): void {
   namedMaster(call);
   call.reply([]);
 }
 
-function checkQuorum(call: Call): void {
+function checkQuorum(call: Call<Services>): void {
   const usable = 1 + othersOf(call).filter(({ isReachable }) => isReachable).length;
   const text = `${usable} usable Sentinels`;
   if (namedMaster(call).isDown) call.reply(failure(`NOQUORUM ${text}`));
@@ -115,7 +118,7 @@ function checkQuorum(call: Call): void {
 
 const command = family({ group: 'connection', flags: ['noscript', 'loading', 'stale'] });
 
-export const SENTINEL_COMMAND: CommandSpec = container('sentinel', [
+export const SENTINEL_COMMAND: CommandSpec<Services> = container('sentinel', [
   command('get-master-addr-by-name', 3, address),
   command('masters', 2, masters),
   command('master', 3, master),

@@ -24,7 +24,7 @@ import {
 import { DATABASES } from '@kvd/replication';
 import type { SizeLimit } from '../../cluster/databases/size-limits.ts';
 import { otherMachines } from '../../cluster/protection.ts';
-import { type Call, type CommandSpec, derivedCall, type NodeServices } from '../../database/database.ts';
+import { type Call, type CommandSpec, derivedCall } from '../../database/database.ts';
 import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import type { ClientRegistry } from '../../sessions/client-registry.ts';
 import { PASSWORD_CHARACTERS_MAX } from '../../settings/config.ts';
@@ -32,8 +32,12 @@ import { ENCODING_THRESHOLDS, type EncodingThreshold, readSize } from '../../set
 import { EVENT_FLAGS, readEventFlags, shortEventFlags } from '../../settings/event-flags.ts';
 import { LIVE_SETTINGS } from '../../settings/live-settings.ts';
 import { changeLimit, limitOf, readLimitField } from '../databases/size-limit.ts';
+import type { Granted } from '../grants.ts';
 import { container, family } from '../spec-builders.ts';
 import { expiredKeys } from './info.ts';
+
+export const CONFIG_VIEWS = ['observers', 'security', 'settingChanges', 'status', 'time'] as const;
+type Services = Granted<(typeof CONFIG_VIEWS)[number]>;
 
 const NOT_WHILE_RUNNING =
   'settings are flags of kvd start, KVD_* variables or the config file, and are read when it starts';
@@ -55,7 +59,7 @@ const PASSWORD_OF_ONE_NODE = failure(
 const TOO_MANY_NAMES = failure('ERR kvd: more names than there are settings; CONFIG GET * lists all settings');
 
 /** The Redis settings with kvd's values, then kvd's own settings. */
-function settings(services: NodeServices, clients: ClientRegistry): ReadonlyMap<string, string> {
+function settings(services: Services, clients: ClientRegistry): ReadonlyMap<string, string> {
   const { config, access } = services;
   const live = clients.settings;
   const consistency = Object.entries(config.consistency).map(([name, value]) => [`kvd-${kebab(name)}`, String(value)]);
@@ -108,7 +112,7 @@ function kebab(name: string): string {
 }
 
 /** As in Redis, a name that is not a pattern is returned in the client's spelling. Each setting is returned once. */
-function get(call: Call): void {
+function get(call: Call<Services>): void {
   const all = new Map(settings(call.services, call.session.clients));
   // With it, any user could log in as the administrator.
   if (call.session.user !== undefined) all.delete('requirepass');
@@ -128,7 +132,7 @@ function get(call: Call): void {
 }
 
 /** If one setting cannot be set, none is. */
-function set(call: Call): void {
+function set(call: Call<Services>): void {
   const { args, session } = call;
   if (args.length % 2 !== 0) return call.reply(SYNTAX_ERROR);
   const place = { services: call.services, clients: session.clients, client: session.described };
@@ -166,7 +170,7 @@ function apply(call: Call, changes: readonly Change[], named: ReadonlySet<string
 
 /** Applies settings that were changed in another process of this node. */
 export function takeSettings(
-  services: NodeServices,
+  services: Services,
   clients: ClientRegistry,
   settings: Readonly<Record<string, string>>,
 ): void {
@@ -179,7 +183,7 @@ export function takeSettings(
 type Change = () => void;
 
 interface Place {
-  readonly services: NodeServices;
+  readonly services: Services;
   readonly clients: ClientRegistry;
   /** Who changes it, for the log. */
   readonly client: string;
@@ -248,7 +252,7 @@ function fixedChange({ services, clients }: Place, word: string, value: Buffer):
   refuse(notAvailable(`CONFIG SET ${name}`, NOT_WHILE_RUNNING));
 }
 
-function resetStat(call: Call): void {
+function resetStat(call: Call<Services>): void {
   call.session.clients.resetCounters();
   for (const cache of call.services.caches)
     if (cache) Object.assign(cache.counters, { hits: 0, misses: 0, evictions: 0 });
@@ -264,7 +268,7 @@ const NO_REWRITE = notAvailable(
 
 const admin = family({ flags: ['admin', 'noscript', 'loading', 'stale'], group: 'server' });
 
-export const CONFIG_COMMAND: CommandSpec = container('config', [
+export const CONFIG_COMMAND: CommandSpec<Services> = container('config', [
   admin('get', -3, get),
   admin('set', -4, set, { alone: true }),
   admin('resetstat', 2, resetStat),

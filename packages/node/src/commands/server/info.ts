@@ -1,15 +1,18 @@
 /** INFO: the sections of Redis that tools read, and one of kvd's own. Numbers that a node does not have are left out. */
 import { verbatim } from '@kvd/redis';
 import { readHealth } from '../../cluster/replicas/rebuild-progress.ts';
-import { type Call, type CommandSpec, kindOf, type NodeServices } from '../../database/database.ts';
+import { type Call, type CommandSpec, kindOf, type DatabaseServices } from '../../database/database.ts';
 import type { DatabaseStatus, NodeStats } from '../../database/node-stats.ts';
 import { catalogOf } from '../../database/scripts/libraries.ts';
 import { KVD_VERSION, REDIS_VERSION } from '../../settings/config.ts';
 import { allocatedBytes, memoryParts } from '../../stats/memory-parts.ts';
 import { clusterIdOf } from '../cluster/cluster-id.ts';
 import { cacheStatusOf, limitOf } from '../databases/size-limit.ts';
+import type { Granted } from '../grants.ts';
 import { mastersOf, otherSentinels } from '../sentinel/masters.ts';
 import { family } from '../spec-builders.ts';
+
+type Services = Granted<'membership' | 'status' | 'time'>;
 
 /** A field without a value is left out. */
 type Fields = readonly (readonly [string, string | number | undefined])[];
@@ -18,7 +21,7 @@ interface Section {
   readonly title: string;
   /** The section is shown only when it is asked for by name, or when everything is. */
   readonly isExtra?: boolean;
-  readonly fields: (call: Call, stats: NodeStats) => Fields;
+  readonly fields: (call: Call<Services>, stats: NodeStats) => Fields;
 }
 
 /** By the name that a client asks for, in the order of Redis. */
@@ -46,7 +49,7 @@ const SENTINEL_SECTIONS: ReadonlyMap<string, Section> = new Map([
 const ALL = new Set(['all', 'everything', 'default']);
 const PERCENTILES = [50, 99, 99.9];
 
-function info(call: Call): void {
+function info(call: Call<Services>): void {
   const wanted = new Set(call.args.slice(1).map((word) => word.toString('latin1', 0, 32).toLowerCase()));
   const isAll = wanted.size === 0 || [...wanted].some((name) => ALL.has(name));
   const isEverything = wanted.has('all') || wanted.has('everything');
@@ -82,7 +85,7 @@ function server({ services, session }: Call, stats: NodeStats): Fields {
 }
 
 /** Monitoring tools expect the fields about TILT mode and notification scripts, which kvd does not have. */
-function sentinel({ services, session }: Call): Fields {
+function sentinel({ services, session }: Call<Services>): Fields {
   const masters = mastersOf(services);
   const sentinels = 1 + otherSentinels(services, session.sentinel).length;
   return [
@@ -104,7 +107,7 @@ function cluster({ services }: Call): Fields {
   return [['cluster_enabled', Number(services.database === 0 && services.config.clientMode === 'auto')]];
 }
 
-function clients({ session, services }: Call): Fields {
+function clients({ session, services }: Call<Services>): Fields {
   return [
     ['connected_clients', session.clients.size],
     ['maxclients', session.clients.most],
@@ -117,7 +120,7 @@ function clients({ session, services }: Call): Fields {
 }
 
 /** The parts of kvd add up to `used_memory_rss`. */
-function memory({ services, session }: Call, { engine }: NodeStats): Fields {
+function memory({ services, session }: Call<Services>, { engine }: NodeStats): Fields {
   const usage = services.runtime.processUsage?.();
   const resident = usage?.residentBytes;
   const parts = memoryParts(usage, engine);
@@ -254,7 +257,7 @@ function commandStats({ session }: Call): Fields {
 }
 
 /** The keys of all databases of which this node holds a replica. */
-export function keysHere(services: NodeServices): number {
+export function keysHere(services: DatabaseServices): number {
   return services.databases().reduce((sum, database) => sum + kindOf(services.inDatabase(database)).keysHeld().keys, 0);
 }
 
@@ -273,7 +276,7 @@ function shardFields({ database, shards }: DatabaseStatus, self: string): Fields
   return [[`shards_db${database}`, `count=${count},${troubled},led=${own(leaders)},held=${own(voters)}`]];
 }
 
-function kvd({ services }: Call, stats: NodeStats): Fields {
+function kvd({ services }: Call<Services>, stats: NodeStats): Fields {
   const ring = services.ring();
   const hints = Object.values(stats.hintsPending).reduce((sum, count) => sum + count, 0);
   const { id } = services.config;
@@ -304,4 +307,4 @@ function kvd({ services }: Call, stats: NodeStats): Fields {
 
 const report = family({ flags: ['loading', 'stale'], categories: ['dangerous'], group: 'server' });
 
-export const INFO_COMMANDS: readonly CommandSpec[] = [report('info', -1, info)];
+export const INFO_COMMANDS: readonly CommandSpec<Services>[] = [report('info', -1, info)];

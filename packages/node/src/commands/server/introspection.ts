@@ -10,9 +10,8 @@ import {
   setOf,
   simple,
 } from '@kvd/redis';
-import { commandTable, type FoundSpec } from '../../database/command-table.ts';
 import { arityFits, keysOf, takesKeys } from '../../database/command-traits.ts';
-import type { Call, CommandSpec } from '../../database/database.ts';
+import type { Call, CommandSpec, CommandTable, FoundSpec } from '../../database/database.ts';
 import { SYNTAX_ERROR } from '../../database/reply-errors.ts';
 import { keyFlagsAt, keySpecReply, keySpecsOf, specIndexOf } from '../../database/rights/key-specs.ts';
 import { categoriesOf } from '../../database/rights/rule-names.ts';
@@ -68,8 +67,8 @@ function argumentOf(doc: ArgumentDoc, nextSpec: () => number): RespValue {
   return fieldMap({ name, type, key_spec_index: index, token, since, flags, arguments: inner });
 }
 
-function allSpecs(): readonly FoundSpec[] {
-  return commandTable().specs.map((spec) => ({ spec, name: spec.name, refusal: undefined }));
+function allSpecs(table: CommandTable): readonly FoundSpec[] {
+  return table.specs.map((spec) => ({ spec, name: spec.name, refusal: undefined }));
 }
 
 /** Whether the client's port has the command. `name` may include a subcommand. */
@@ -78,7 +77,7 @@ function isOfferedTo({ services, session }: Call, name: string): boolean {
 }
 
 function offeredSpecs(call: Call): readonly FoundSpec[] {
-  return allSpecs().filter(({ name }) => isOfferedTo(call, name));
+  return allSpecs(call.services.commandTable).filter(({ name }) => isOfferedTo(call, name));
 }
 
 const TOO_MANY_NAMES = 'ERR kvd: more names than there are commands; omit the names to list all commands';
@@ -86,9 +85,11 @@ const TOO_MANY_NAMES = 'ERR kvd: more names than there are commands; omit the na
 /** The commands that the arguments name, or all. Undefined stands for an unknown name. */
 function specsAsked(call: Call): readonly (FoundSpec | undefined)[] {
   const { args } = call;
-  if (args.length - 2 > commandTable().nameCount) throw new Refused(TOO_MANY_NAMES);
+  if (args.length - 2 > call.services.commandTable.nameCount) throw new Refused(TOO_MANY_NAMES);
   if (args.length < 3) return offeredSpecs(call);
-  return args.slice(2).map((word) => (isOfferedTo(call, nameOf(word)) ? commandTable().find(nameOf(word)) : undefined));
+  return args
+    .slice(2)
+    .map((word) => (isOfferedTo(call, nameOf(word)) ? call.services.commandTable.find(nameOf(word)) : undefined));
 }
 
 function info(call: Call): void {
@@ -104,17 +105,17 @@ function docs(call: Call): void {
 function list(call: Call): void {
   const { args } = call;
   const reply = (names: readonly string[]): void => call.reply(names.filter((name) => isOfferedTo(call, name)));
-  if (args.length === 2) return reply(namesBy('pattern', '*'));
+  if (args.length === 2) return reply(namesBy(call.services.commandTable, 'pattern', '*'));
   checkedPattern(args.at(-1) as Buffer);
   const kind = nameOf(args[3]);
   const isKnown = kind === 'module' || kind === 'aclcat' || kind === 'pattern';
   if (args.length !== 5 || nameOf(args[2]) !== 'filterby' || !isKnown) return call.reply(SYNTAX_ERROR);
-  reply(namesBy(kind, (args[4] as Buffer).toString('latin1').toLowerCase()));
+  reply(namesBy(call.services.commandTable, kind, (args[4] as Buffer).toString('latin1').toLowerCase()));
 }
 
-export function namesBy(kind: 'module' | 'aclcat' | 'pattern', value: string): readonly string[] {
+export function namesBy(table: CommandTable, kind: 'module' | 'aclcat' | 'pattern', value: string): readonly string[] {
   if (kind === 'module') return [];
-  const all = allSpecs().flatMap((found) => [
+  const all = allSpecs(table).flatMap((found) => [
     found,
     ...(found.spec.subcommands ?? []).map((sub) => named(found.spec, sub)),
   ]);
@@ -124,10 +125,10 @@ export function namesBy(kind: 'module' | 'aclcat' | 'pattern', value: string): r
 }
 
 /** The spec of the command after COMMAND GETKEYS. Throws Refused unless it is a valid command with keys. */
-function specWithKeys(command: readonly Buffer[]): CommandSpec {
-  const found = commandTable().lookUp(command[0] as Buffer);
+function specWithKeys(table: CommandTable, command: readonly Buffer[]): CommandSpec {
+  const found = table.lookUp(command[0] as Buffer);
   const hasSubcommand = found?.spec.subcommands !== undefined && command[1] !== undefined;
-  const spec = (hasSubcommand ? commandTable().find(`${found.name}|${nameOf(command[1])}`) : found)?.spec;
+  const spec = (hasSubcommand ? table.find(`${found.name}|${nameOf(command[1])}`) : found)?.spec;
   if (spec === undefined) throw new Refused('ERR Invalid command specified');
   if (!takesKeys(spec)) throw new Refused('ERR The command has no key arguments');
   if (!arityFits(spec, command.length)) throw new Refused('ERR Invalid number of arguments specified for command');
@@ -136,12 +137,12 @@ function specWithKeys(command: readonly Buffer[]): CommandSpec {
 
 function getKeys(call: Call): void {
   const command = call.args.slice(2);
-  call.reply(keysOf(specWithKeys(command), command));
+  call.reply(keysOf(specWithKeys(call.services.commandTable, command), command));
 }
 
 function getKeysAndFlags(call: Call): void {
   const command = call.args.slice(2);
-  const spec = specWithKeys(command);
+  const spec = specWithKeys(call.services.commandTable, command);
   call.reply(keysOf(spec, command).map((key, i) => [key, setOf(keyFlagsAt(spec, command, i).map(simple))]));
 }
 

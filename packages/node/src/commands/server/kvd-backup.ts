@@ -40,18 +40,21 @@ import { DATA_FORMAT } from '../../cluster/directory/directory-format.ts';
 import { layoutOf } from '../../cluster/databases/database-layout.ts';
 import { historyOf } from '../../cluster/databases/history-settings.ts';
 import { mayLackWrites, readHealth } from '../../cluster/replicas/rebuild-progress.ts';
-import { type Call, type CommandSpec, consistentDatabases, type NodeServices } from '../../database/database.ts';
+import { type Call, type CommandSpec, consistentDatabases, type DatabaseServices } from '../../database/database.ts';
 import { whenTrue } from '../../database/poll.ts';
 import { answering } from '../../database/reply-errors.ts';
 import { ALL_DATABASES } from '../../database/rights/permissions.ts';
 import { KVD_VERSION } from '../../settings/config.ts';
+import type { Granted } from '../grants.ts';
 import { keysIn } from '../keys/flush-commands.ts';
 import { container, family, inKind } from '../spec-builders.ts';
 import { inNamedDatabase } from '../databases/kvd-database.ts';
 
+type Services = Granted<'backups' | 'status'>;
+
 const FLUSH_CHECKPOINT_MS = 10_000;
 
-async function begin({ services, session }: Call): Promise<RespValue> {
+async function begin({ services, session }: Call<Services>): Promise<RespValue> {
   // The state before counts too: data that leaves during the checkpoint may be in none of its files.
   const wasInTransit = isInTransit(services);
   refuseIfUnfit(services);
@@ -78,7 +81,7 @@ async function begin({ services, session }: Call): Promise<RespValue> {
   });
 }
 
-function listFlushes(call: Call): void {
+function listFlushes(call: Call<Services>): void {
   const { services } = call;
   const [{ flushes }, { keepFlushedMs }] = [services.checkpoints, services.config];
   const reply = (): void =>
@@ -86,25 +89,25 @@ function listFlushes(call: Call): void {
   whenTrue(call, FLUSH_CHECKPOINT_MS, () => !flushes.notes.some(awaitsCheckpoint), reply);
 }
 
-async function openFlushed({ services, session, args }: Call): Promise<RespValue> {
+async function openFlushed({ services, session, args }: Call<Services>): Promise<RespValue> {
   const id = (args[2] as Buffer).toString('latin1', 0, 64);
   return JSON.stringify({ ...services.checkpoints.openFlushed(session, id), format: DATA_FORMAT });
 }
 
-function refuseIfUnfit(services: NodeServices): void {
+function refuseIfUnfit(services: Services): void {
   const { health } = services.stats();
   if (mayLackWrites(health))
     throw new Refused(`TRYAGAIN kvd: its health is ${readHealth(health).word}, so its replicas may lack data`);
 }
 
 /** Whether data may move from here to another member and then be dropped here: hints, and slots that change owners. */
-function isInTransit(services: NodeServices): boolean {
+function isInTransit(services: Services): boolean {
   const { hintsPending } = services.stats();
   return Object.keys(hintsPending).length > 0 || services.ring().change !== undefined || services.holdsFormerSlots();
 }
 
 /** The smallest W of any keyspace: on how many nodes an acknowledged write surely is. */
-function leastCopies(services: NodeServices): number {
+function leastCopies(services: DatabaseServices): number {
   const prefixes = [undefined, ...services.keyspaces().entries.map(({ prefix }) => prefix)];
   const all = prefixes.map((prefix) => services.consistency({}, prefix));
   return Math.min(...all.map((each: Consistency | string) => (typeof each === 'string' ? 1 : each.w)));
@@ -118,7 +121,7 @@ function fileOf({ args }: Call): FileOfCheckpoint {
   };
 }
 
-async function read(call: Call): Promise<RespValue> {
+async function read(call: Call<Services>): Promise<RespValue> {
   const offset = integerOf(call.args[4]);
   if (offset < 0) throw new Refused('ERR offset is out of range');
   if (call.args.length > 6) throw new Refused(SYNTAX);
@@ -127,9 +130,10 @@ async function read(call: Call): Promise<RespValue> {
   return call.services.checkpoints.read(call.session, fileOf(call), offset, length);
 }
 
-const sum = async (call: Call): Promise<RespValue> => call.services.checkpoints.sum(call.session, fileOf(call));
+const sum = async (call: Call<Services>): Promise<RespValue> =>
+  call.services.checkpoints.sum(call.session, fileOf(call));
 
-async function end({ services, session, args }: Call): Promise<RespValue> {
+async function end({ services, session, args }: Call<Services>): Promise<RespValue> {
   if (args.length > 3 || (args.length === 3 && optionName(args[2]) !== 'COMPLETE')) throw new Refused(SYNTAX);
   session.forgetCut();
   await services.checkpoints.end(session);
@@ -141,7 +145,7 @@ async function end({ services, session, args }: Call): Promise<RespValue> {
 
 const admin = family({ flags: ['admin', 'noscript'], categories: ['clusteradmin'], group: 'kvd', outermost: true });
 
-export const BACKUP_COMMAND: CommandSpec = container('kvd.backup', [
+export const BACKUP_COMMAND: CommandSpec<Services> = container('kvd.backup', [
   admin('begin', 2, answering(begin), { alone: true }),
   admin('collect', 2, inKind('consistent'), { alone: true }),
   admin('cut', 4, inKind('consistent', inNamedDatabase), { alone: true }),

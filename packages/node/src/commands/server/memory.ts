@@ -1,18 +1,21 @@
 /** MEMORY: what a key takes, and what this node holds. Numbers that a node does not have are left out. */
 import { mapOf, OK, ONE_KEY, READS_KEY, type RespValue, type Run, verbatim } from '@kvd/redis';
-import type { Call, CommandSpec, NodeServices } from '../../database/database.ts';
+import type { Call, CommandSpec } from '../../database/database.ts';
 import { usageOf } from '../../database/executor/memory-usage.ts';
 import { allocatedBytes, type MemoryParts, memoryParts } from '../../stats/memory-parts.ts';
+import type { Granted } from '../grants.ts';
 import { container, family } from '../spec-builders.ts';
 import { keysHere } from './info.ts';
 
+type Services = Granted<'status'>;
+
 const usage: Run = (store, args) => usageOf(store, args, (key, type) => store.collection(key, type).export());
 
-function partsOf(services: NodeServices): MemoryParts {
+function partsOf(services: Services): MemoryParts {
   return memoryParts(services.runtime.processUsage?.(), services.stats().engine);
 }
 
-function stats(call: Call): void {
+function stats(call: Call<Services>): void {
   const { services } = call;
   const parts = partsOf(services);
   const resident = services.runtime.processUsage?.().residentBytes;
@@ -32,7 +35,7 @@ function stats(call: Call): void {
   call.reply(mapOf(entries));
 }
 
-function diagnosis(services: NodeServices): string {
+function diagnosis(services: Services): string {
   const parts = partsOf(services);
   const resident = allocatedBytes(parts) + parts.program;
   const limit = services.config.maxMemoryBytes;
@@ -50,7 +53,7 @@ function megabytes(bytes: number): string {
 
 const ofNode = family({ flags: [], group: 'server' });
 
-export const MEMORY_COMMAND: CommandSpec = container('memory', [
+export const MEMORY_COMMAND: CommandSpec<Services> = container('memory', [
   ofNode('doctor', 2, (call) => call.reply(verbatim(diagnosis(call.services)))),
   ofNode('malloc-stats', 2, (call) => call.reply('Stats not supported for the current allocator')),
   ofNode('purge', 2, (call) => call.reply(OK)),

@@ -1,15 +1,17 @@
 /** MONITOR: the commands that clients send to this node, as they are taken, and those that their scripts call. */
 import { OK, simple } from '@kvd/redis';
-import { commandChain } from '../../database/command-table.ts';
-import type { CommandSpec, NodeServices } from '../../database/database.ts';
+import type { CommandSpec, DatabaseServices } from '../../database/database.ts';
 import { mayMonitor } from '../../database/rights/authorization.ts';
 import { joined, MONITORED_ARGUMENTS_MAX, quoted } from '../../database/scripts/monitored-script.ts';
 import type { Session } from '../../sessions/session.ts';
+import type { Granted } from '../grants.ts';
 import { family } from '../spec-builders.ts';
 
+type Services = Granted<'observers'>;
+
 /** As in Redis, administrative commands are left out, and credentials are hidden. */
-export function showToMonitors(services: NodeServices, session: Session, args: readonly Buffer[]): void {
-  const chain = commandChain(args);
+export function showToMonitors(services: DatabaseServices, session: Session, args: readonly Buffer[]): void {
+  const chain = services.commandTable.chain(args);
   const [last, own] = chain.at(-1) ?? [];
   // What follows a prefix and is no command may be a mistyped AUTH.
   if (last === undefined || own === undefined || last.spec.behind !== undefined || last.spec.flags.includes('admin'))
@@ -24,7 +26,7 @@ export function showToMonitors(services: NodeServices, session: Session, args: r
   push(services, monitors, [`[${session.database} ${session.address}] ${joined(shown, args.length)}`]);
 }
 
-function push(services: NodeServices, monitors: Iterable<Session>, lines: readonly string[]): void {
+function push(services: DatabaseServices, monitors: Iterable<Session>, lines: readonly string[]): void {
   const time = (services.nowMs() / 1000).toFixed(6);
   for (const monitor of monitors)
     if (mayMonitor(services, monitor)) for (const line of lines) monitor.push(simple(`${time} ${line}`));
@@ -37,7 +39,7 @@ const admin = family({
   alone: true,
 });
 
-export const MONITOR_COMMAND: CommandSpec = admin('monitor', 1, ({ services, session, reply }) => {
+export const MONITOR_COMMAND: CommandSpec<Services> = admin('monitor', 1, ({ services, session, reply }) => {
   const { monitors } = session.clients;
   if (!session.isClientGone) monitors.add(session);
   services.scriptBridge.onMonitored = (lines) => push(services, monitors, lines);

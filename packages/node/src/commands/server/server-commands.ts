@@ -3,6 +3,8 @@ import { integerOf, OK, optionName, verbatim } from '@kvd/redis';
 import type { Call, CommandSpec } from '../../database/database.ts';
 import { timeReply } from '../../database/encoded-replies.ts';
 import { KVD_VERSION, REDIS_VERSION } from '../../settings/config.ts';
+import type { Granted } from '../grants.ts';
+import { mastersOf } from '../sentinel/masters.ts';
 import { container, family } from '../spec-builders.ts';
 
 const ok = (call: Call): void => call.reply(OK);
@@ -29,8 +31,15 @@ export const SERVER_COMMANDS: readonly CommandSpec[] = [
   clusterClient('asking', 1, ok, { flags: ['fast'] }),
   clusterClient('readonly', 1, ok),
   clusterClient('readwrite', 1, ok),
-  status('role', 1, (call) => call.reply(['master', 0, []]), { flags: ['noscript', ...FAST] }),
   status('lastsave', 1, (call) => call.reply(Math.floor(call.services.nowMs() / 1000))),
   server('lolwut', -1, lolwut, { flags: ['readonly', 'fast'] }),
   server('time', 1, time, { flags: FAST }),
 ];
+
+function role({ services, session, reply }: Call<Granted<'membership'>>): void {
+  reply(session.sentinel === undefined ? ['master', 0, []] : ['sentinel', mastersOf(services).map(({ name }) => name)]);
+}
+
+export const ROLE_COMMAND: CommandSpec<Granted<'membership'>> = status('role', 1, role, {
+  flags: ['noscript', ...FAST],
+});

@@ -1,7 +1,6 @@
 /** SLOWLOG and LATENCY: what this node has noted of commands that took long. */
 import { failure, fieldMap, mapOf, OK, type RespValue, readDecimal, verbatim, wrongUse } from '@kvd/redis';
-import { commandTable } from '../../database/command-table.ts';
-import type { Call, CommandSpec } from '../../database/database.ts';
+import type { Call, CommandSpec, CommandTable } from '../../database/database.ts';
 import type { CommandCount } from '../../stats/command-stats.ts';
 import type { SlowCommand } from '../../stats/slow-log.ts';
 import { container, family } from '../spec-builders.ts';
@@ -73,14 +72,16 @@ function doctor(call: Call): void {
 /** `LATENCY HISTOGRAM [command …]`. For a command with subcommands, it shows all of them. */
 function histogram(call: Call): void {
   const { commandStats } = call.session.clients;
-  const names = call.args.slice(2).flatMap((word) => namesOf(word.toString('latin1', 0, 64).toLowerCase()));
+  const names = call.args
+    .slice(2)
+    .flatMap((word) => namesOf(call.services.commandTable, word.toString('latin1', 0, 64).toLowerCase()));
   const counts = call.args.length === 2 ? commandStats.counts() : names.map((name) => commandStats.get(name));
   const shown = new Set(counts.filter((count) => count !== undefined).filter(({ calls }) => calls > 0));
   call.reply(mapOf([...shown].map((count) => [count.name, histogramOf(count)])));
 }
 
-function namesOf(name: string): readonly string[] {
-  const subcommands = commandTable().find(name)?.spec.subcommands ?? [];
+function namesOf(table: CommandTable, name: string): readonly string[] {
+  const subcommands = table.find(name)?.spec.subcommands ?? [];
   return [name, ...subcommands.map((spec) => `${name}|${spec.name}`)];
 }
 

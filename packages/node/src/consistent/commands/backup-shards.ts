@@ -8,7 +8,7 @@ import { KVD_VERSION } from '../../settings/config.ts';
 import type { Group } from '../group/group.ts';
 import { checkpointAtCut, expectCut } from './backup-cut.ts';
 import { cut, cutNumberOf, freeze, thaw } from './backup-freeze.ts';
-import { askShard, hostOf } from './requests.ts';
+import { askShard, checkpointsOf, hostOf } from './requests.ts';
 
 /** The checkpoints of a consistent database for KVD.BACKUP (commands/server/kvd-backup.ts). */
 
@@ -83,7 +83,7 @@ async function checkpointShards({ services, session }: Call, groups: readonly Gr
   });
   const engine = current[0]?.partition.engine;
   if (engine === undefined) throw new Refused(BEHIND);
-  const made = await services.checkpoints.begin(session, engine);
+  const made = await checkpointsOf(services).begin(session, engine);
   // The keys of a replica that was replaced or removed meanwhile may be missing from the checkpoint.
   const shards = current
     .filter(({ group, partition }) => partition.engine === engine && group.replica.member?.log.partition === partition)

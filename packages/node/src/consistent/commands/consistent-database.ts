@@ -1,4 +1,5 @@
 import { slotOf } from '@kvd/ring';
+import type { Checkpoints } from '../../backup/checkpoints.ts';
 import { shardOfKey, layoutOf, slotIn } from '../../cluster/databases/database-layout.ts';
 import { LOADING_PREFIX } from '../../key-formats/loading-markers.ts';
 import { runsOnKeys, takesKeys } from '../../database/command-traits.ts';
@@ -54,10 +55,12 @@ export class ConsistentDatabase implements Database {
   readonly awaitCopies = awaitVoters;
   readonly keysInSlot = keysOfSlot;
   readonly all: ConsistentDatabases;
+  readonly checkpoints: Checkpoints;
   readonly #database: number;
 
-  constructor(all: ConsistentDatabases, database: number) {
+  constructor(all: ConsistentDatabases, database: number, checkpoints: Checkpoints) {
     this.all = all;
+    this.checkpoints = checkpoints;
     this.#database = database;
   }
 

@@ -15,7 +15,7 @@ import {
 import { whyClosed } from '../../cluster/databases/closed-databases.ts';
 import { refusalOfRole } from '../../cluster/databases/history-settings.ts';
 import { isReadOnly } from '../../database/command-traits.ts';
-import type { CommandSpec, NodeServices } from '../../database/database.ts';
+import type { CommandSpec, ExecutorServices } from '../../database/database.ts';
 import type { CacheUse } from '../../database/eviction/cache-use.ts';
 import { Executor, type Runnable } from '../../database/executor/executor.ts';
 import { WATCH_AFTER, type Wrapper } from '../../database/executor/internal-commands.ts';
@@ -67,34 +67,34 @@ export function noSpace({ fileSystem: { whyFull } }: Pick<Runtime, 'fileSystem'>
 }
 
 export class CommandsAtLeader {
-  readonly #services: () => NodeServices;
+  readonly #servicesOf: (database: number) => ExecutorServices;
   readonly #writer = new RespWriter();
   readonly #messageLists: MessageLists;
 
-  constructor(services: () => NodeServices) {
-    this.#services = services;
-    this.#messageLists = new MessageLists(services);
+  constructor(servicesOf: (database: number) => ExecutorServices) {
+    this.#servicesOf = servicesOf;
+    this.#messageLists = new MessageLists(() => servicesOf(0));
   }
 
   /** Returns the encoded replies. An exception aborts the transaction. */
   run(store: PagedStore, execution: Execution): List<Buffer> {
-    return new LeaderExecutor(store, this.#services().inDatabase(execution.database), execution, this.#writer).run();
+    return new LeaderExecutor(store, this.#servicesOf(execution.database), execution, this.#writer).run();
   }
 
   /** The same for a long transaction. It yields after each step. */
   runInSteps(store: PagedStore, execution: Execution): Generator<undefined, List<Buffer>> {
-    return new LeaderExecutor(store, this.#services().inDatabase(execution.database), execution, this.#writer).steps();
+    return new LeaderExecutor(store, this.#servicesOf(execution.database), execution, this.#writer).steps();
   }
 
   /** Call it when transactions that have run may be lost. */
   onUndone(): void {
-    this.#services().lua.resetLibraries();
+    this.#servicesOf(0).lua.resetLibraries();
   }
 
   /** The encoded reply for an exception that has aborted a transaction. */
   replyOfError(error: unknown): Buffer {
     const isBug = !(error instanceof Refused || hasCode(error));
-    return encodeReply(replyOfError(isBug ? reportBug(this.#services().runtime.log, error) : error), 2);
+    return encodeReply(replyOfError(isBug ? reportBug(this.#servicesOf(0).runtime.log, error) : error), 2);
   }
 
   /** Subscribers get the messages once for each id, in the order of the calls. Calls back when they are delivered. */
@@ -125,7 +125,7 @@ class LeaderExecutor extends Executor<PagedStore> {
   #outputBytes = 0;
   #isInScript = false;
 
-  constructor(store: PagedStore, services: NodeServices, execution: Execution, writer: RespWriter) {
+  constructor(store: PagedStore, services: ExecutorServices, execution: Execution, writer: RespWriter) {
     super(store, services, execution.protocol, false);
     this.#execution = execution;
     this.#writer = writer;

@@ -1,11 +1,11 @@
 /** Divides read commands among the shards of their keys, for an optimistic read (consistent/reads/), and joins the replies. */
 import { Buffer } from 'node:buffer';
 import type { Command } from '@kvd/redis';
+import type { CommandTable } from '../../database/database.ts';
 import type { ShardRead } from '../reads/messages.ts';
 import { shardOfKey } from '../../cluster/databases/database-layout.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { keysOf } from '../../database/command-traits.ts';
-import { resolve } from '../../database/command-table.ts';
 
 /** A node runs its part of a plan in one step. */
 const PLAN_MAX = { arguments: 256, bytes: 32 * 1024 };
@@ -50,11 +50,11 @@ export class ReadPlan {
   }
 
   /** The command must only read. Returns 'full' or 'unfit' if it was not added. */
-  add(command: Command): 'added' | 'full' | 'unfit' {
+  add(table: CommandTable, command: Command): 'added' | 'full' | 'unfit' {
     if ((this.#arguments += command.length) > PLAN_MAX.arguments) return 'full';
     for (const { length } of command) this.#bytes += length;
     if (this.#bytes > Math.min(PLAN_MAX.bytes, KEY_BYTES_MAX)) return 'full';
-    const { spec, name } = resolve(command);
+    const { spec, name } = table.resolve(command);
     const keys = spec === undefined ? [] : keysOf(spec, command);
     const shards = keys.map((key) => shardOfKey(key, this.#shards));
     const [shard] = shards;

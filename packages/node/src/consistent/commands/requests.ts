@@ -2,16 +2,17 @@
 import { type Command, errorOf, failure, notAvailable, Refused, type RespValue, type RestOfReply } from '@kvd/redis';
 import type { Consistency } from '@kvd/replication';
 import { fields } from '@kvd/replication/internal';
+import type { Checkpoints } from '../../backup/checkpoints.ts';
 import { shardOfKey, layoutOf } from '../../cluster/databases/database-layout.ts';
 import { argumentProblem, flushProblem } from '../../database/argument-checks.ts';
-import { ownCall, resolve } from '../../database/command-table.ts';
 import { isReadOnly } from '../../database/command-traits.ts';
-import type { Call, CommandSpec, Database, NodeServices } from '../../database/database.ts';
+import type { Call, CommandSpec, Database, DatabaseServices } from '../../database/database.ts';
 import { encoded } from '../../database/encoded-replies.ts';
 import { IN_SHARD, keysNamed } from '../../database/executor/internal-commands.ts';
 import { afterEarlierMessages } from '../../database/messages/publish.ts';
 import { TRACE } from '../../database/node-stats.ts';
 import { CLIENT_HAS_GONE, STOPPING } from '../../database/reply-errors.ts';
+import { ownCall } from '../../database/run-command.ts';
 import { isScript, ship } from '../../database/scripts/shipping.ts';
 import { COMMAND, PackedList, some } from '../../resources/packed-list.ts';
 import type { ConsistentDatabases } from '../databases.ts';
@@ -173,7 +174,10 @@ function planReads(transactions: readonly ClientTransaction[], shards: number): 
   const plan = new ReadPlan(shards);
   for (const { call, commands, isReadOnly, mayHaveScripts, isForShard, done } of transactions) {
     const isPlain = isReadOnly && mayHaveScripts === false && done === undefined && isForShard !== true;
-    const outcome = isPlain && optionProblem(call) === undefined ? plan.add(commands.at(0) as Command) : 'unfit';
+    const outcome =
+      isPlain && optionProblem(call) === undefined
+        ? plan.add(call.services.commandTable, commands.at(0) as Command)
+        : 'unfit';
     if (outcome === 'added') continue;
     if (outcome === 'full') break;
     if (plan.length === 0 || countInFirstShard(transactions) > plan.length) return undefined;
@@ -348,16 +352,25 @@ export function askShard(
 ): void {
   const own = ownCall(call, words, done);
   const commands = [layoutOf(call.services.generation()).shards > 1 ? [Buffer.from(IN_SHARD), ...own.args] : own.args];
-  runAtLeader({ ...transactionOf(own, resolve(own.args).spec as CommandSpec), commands, shard, isForShard: true });
+  runAtLeader({
+    ...transactionOf(own, call.services.commandTable.resolve(own.args).spec as CommandSpec),
+    commands,
+    shard,
+    isForShard: true,
+  });
 }
 
 /** The consistent databases of the node. */
-export function databasesOf({ kinds }: NodeServices): ConsistentDatabases {
+export function databasesOf({ kinds }: DatabaseServices): ConsistentDatabases {
   return (kinds.consistent as Database & { readonly all: ConsistentDatabases }).all;
 }
 
+export function checkpointsOf({ kinds }: DatabaseServices): Checkpoints {
+  return (kinds.consistent as Database & { readonly checkpoints: Checkpoints }).checkpoints;
+}
+
 /** Creates the database if it is unused so far. Throws Refused. */
-export function hostOf(services: NodeServices): Host {
+export function hostOf(services: DatabaseServices): Host {
   const host = databasesOf(services).use(services.database);
   if (host === undefined)
     throw new Refused(`ERR kvd: database ${services.database} is not consistent; see "kvctl database list"`);
@@ -365,9 +378,10 @@ export function hostOf(services: NodeServices): Host {
 }
 
 /** That of its first key, or else the first shard. Its leader coordinates the others, if the commands need them. */
-function shardOfTransaction({ commands, watched }: Transaction, shards: number): number {
+function shardOfTransaction({ call, commands, watched }: ClientTransaction, shards: number): number {
   if (shards === 1) return 0;
   let key = watched[0]?.key;
-  for (let i = 0; i < commands.length && key === undefined; i++) key = keysNamed(commands.at(i) as Command)[0];
+  for (let i = 0; i < commands.length && key === undefined; i++)
+    key = keysNamed(call.services.commandTable, commands.at(i) as Command)[0];
   return key === undefined ? 0 : shardOfKey(key, shards);
 }

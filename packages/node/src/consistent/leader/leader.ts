@@ -549,7 +549,7 @@ export class Leader {
       const addresses: Buffer[] = [];
       for (const { commands } of transactions)
         for (const command of commands)
-          for (const key of keysNamed(command)) {
+          for (const key of keysNamed(this.#context.commandTable, command)) {
             if (key.length <= KEY_BYTES_MAX)
               addresses.push(bufferOf(this.#consensus.prefix + keyAddress(generation, key)));
             if (addresses.length === PREFETCHED_KEYS_MAX) return addresses;

@@ -74,12 +74,12 @@ export function* runLongTransaction(run: LongTransaction): Job<Result> {
   return runner.conclude(task, execution, replies);
 }
 
-function* lockKeys({ runner, transaction, held }: LongTransaction): Job {
+function* lockKeys({ context, runner, transaction, held }: LongTransaction): Job {
   const most = LOCKS_PER_ITEM * runner.sizes.items;
   let count = 0;
   for (const { key } of transaction.watched) held.add(key);
   for (const command of transaction.commands)
-    for (const key of keysNamed(command)) {
+    for (const key of keysNamed(context.commandTable, command)) {
       held.add(key);
       if (++count % most === 0) yield;
     }

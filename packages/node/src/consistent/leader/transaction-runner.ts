@@ -270,7 +270,7 @@ export class TransactionRunner {
 
   /** The rest of a long reply is read later, as of now. */
   #admitRest(store: PagedStore, command: Command): void {
-    for (const key of keysNamed(command)) store.guard?.admit(key, store.access);
+    for (const key of keysNamed(this.#context.commandTable, command)) store.guard?.admit(key, store.access);
     store.guard = undefined;
   }
 

@@ -83,7 +83,10 @@ export class Coordinator {
 
   start(): void {
     const { overlay } = this.#attempt;
-    const needsValues = this.#request.transactions.some(({ commands }) => some(commands, usesValues));
+    const { commandTable } = this.#home.context;
+    const needsValues = this.#request.transactions.some(({ commands }) =>
+      some(commands, (each) => usesValues(commandTable, each)),
+    );
     const onKey = pacedBy(this.#home.context.keepAlive);
     const need = (key: Buffer): void => {
       if (key.length <= KEY_BYTES_MAX) overlay.needKey(key, needsValues ? 'key' : 'head');
@@ -91,7 +94,7 @@ export class Coordinator {
     };
     for (const { key } of this.#watched) overlay.needWatched(key);
     for (const { commands } of this.#request.transactions)
-      for (const command of commands) keysNamed(command).forEach(need);
+      for (const command of commands) keysNamed(commandTable, command).forEach(need);
     if (this.#pattern !== undefined)
       for (let shard = 0; shard < overlay.shards; shard++) overlay.ask(shard, `count ${shard}`, { kind: 'count' });
     this.#advance();

@@ -1,6 +1,6 @@
 /** The reads that an attempt has yet to send, and how the shards share its memory. */
 import { type Command, spells } from '@kvd/redis';
-import { resolve } from '../../database/command-table.ts';
+import type { CommandTable } from '../../database/database.ts';
 import type { Read } from './steps.ts';
 
 /** What is assumed of a key's record. */
@@ -75,8 +75,8 @@ const IGNORING_VALUES = new Set(
 );
 
 /** False if the command uses only the types and deadlines of the keys that it names. */
-export function usesValues(command: Command): boolean {
-  const { name, spec } = resolve(command);
+export function usesValues(table: CommandTable, command: Command): boolean {
+  const { name, spec } = table.resolve(command);
   if (name !== 'set') return !IGNORING_VALUES.has(name);
   // A SET that compares the old value is no operation.
   return spec?.operation === undefined || command.some((each, i) => i > 2 && spells(each, 'get'));

@@ -1,7 +1,6 @@
 /** What commands do in a database with a size limit: they count as uses of their keys, and are refused when it is full. */
 import { type Command, failure, nameOf, type RespValue, type Store, TooMuch } from '@kvd/redis';
 import { keyProblem } from '../argument-checks.ts';
-import { resolve } from '../command-table.ts';
 import { isReadOnly, keysOf } from '../command-traits.ts';
 import { type Call, type CommandSpec, derivedCall } from '../database.ts';
 import { EVICT } from '../executor/internal-commands.ts';
@@ -25,7 +24,7 @@ export function noteLookup(cache: Cache, { args, session }: Call, key: Buffer, i
 export function withKeyPinned(call: Call, key: Buffer, run: (call: Call) => void): void {
   const cache = call.services.caches[call.services.database];
   if (!cache?.limit.maxBytes || keyProblem(key) !== undefined) return run(call);
-  const addsData = resolve(call.args).spec?.flags.includes('denyoom');
+  const addsData = call.services.commandTable.resolve(call.args).spec?.flags.includes('denyoom');
   if (!addsData && !cache.evicts) return run(call);
   const refusal = addsData ? cache.refusal() : undefined;
   if (refusal !== undefined) return call.reply(failure(refusal));

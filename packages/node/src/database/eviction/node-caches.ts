@@ -9,7 +9,7 @@ import { NO_LIMIT, sizeLimitOf } from '../../cluster/databases/size-limits.ts';
 import type { Broker } from '../../messaging/broker.ts';
 import { type BackgroundGroup, BackgroundJob } from '../../resources/background.ts';
 import { memoryPlan } from '../../resources/memory-plan.ts';
-import { type NodeServices, shardWithKey } from '../database.ts';
+import { type DatabaseServices, shardWithKey } from '../database.ts';
 import { AccessTable } from './access-table.ts';
 import { Cache, NOTHING_HERE } from './cache.ts';
 import { CacheReports, type CacheStatus } from './cache-reports.ts';
@@ -49,7 +49,7 @@ export interface CacheParts extends Pick<ClusterParts, 'self' | 'config' | 'runt
 
 export class NodeCaches {
   readonly #parts: CacheParts;
-  readonly #services: NodeServices;
+  readonly #services: DatabaseServices;
   readonly #reports: CacheReports;
   readonly #sizes: SizeReports;
   readonly #pinned: PinnedKeys;
@@ -62,7 +62,7 @@ export class NodeCaches {
   #exchangedMs = -Infinity;
   #tickMs = Infinity;
 
-  constructor(parts: CacheParts, broker: Broker, services: NodeServices) {
+  constructor(parts: CacheParts, broker: Broker, services: DatabaseServices) {
     this.#parts = parts;
     this.#services = services;
     this.#reports = new CacheReports(broker, parts.caches);
@@ -211,7 +211,7 @@ export class NodeCaches {
 }
 
 /** Any owner of a key may evict it, but in a consistent database only the leader of its shard does. */
-function evictorsOf(services: NodeServices, key: Uint8Array): readonly string[] | undefined {
+function evictorsOf(services: DatabaseServices, key: Uint8Array): readonly string[] | undefined {
   if (!isConsistent(services)) return services.ring().row(slotIn(services, key));
   const leader = shardWithKey(services, key)?.leaderNode;
   return leader === undefined || leader === services.config.id ? undefined : [leader];

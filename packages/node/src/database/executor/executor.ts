@@ -19,8 +19,7 @@ import type { List } from '../../resources/packed-list.ts';
 import { type RequestBudget, TAKES_LONG, WORK_BYTES_PER_STEP } from '../../resources/request-budget.ts';
 import type { RunCounts } from '../../stats/run-counts.ts';
 import { flushProblem } from '../argument-checks.ts';
-import { resolve } from '../command-table.ts';
-import type { CommandSpec, NodeServices } from '../database.ts';
+import type { CommandSpec, ExecutorServices } from '../database.ts';
 import { timeReply } from '../encoded-replies.ts';
 import { CacheUse } from '../eviction/cache-use.ts';
 import { observerOf } from '../messages/command-events.ts';
@@ -48,7 +47,7 @@ export interface Runnable extends Pick<DataCommand, 'run' | 'operation' | 'read'
 const NOT_ON_KEYS = failure('ERR kvd: the command does not run on keys');
 
 export abstract class Executor<On extends TransactionStore> implements Surroundings {
-  readonly services: NodeServices;
+  readonly services: ExecutorServices;
   readonly protocol: RespProtocol;
   readonly nowMs: number;
   protected readonly store: On;
@@ -59,7 +58,7 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
   #publishEvents: ((reply: RespValue) => void) | undefined;
 
   /** `isRepeated`: another node may have run the transaction, so it is too late for a quota to refuse it. */
-  constructor(store: On, services: NodeServices, protocol: RespProtocol, isRepeated: boolean) {
+  constructor(store: On, services: ExecutorServices, protocol: RespProtocol, isRepeated: boolean) {
     const cache = services.caches[services.database];
     this.store = store;
     this.services = services;
@@ -111,8 +110,8 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
     if (isShipped(command)) return this.runScript(decodeShipped(this.services, command));
     const wrapper = wrapperOf(command);
     const args = wrapper?.args ?? command;
-    const spec = specOf(args);
-    if (spec === undefined) return resolve(args).refusal as RespValue;
+    const spec = specOf(this.services.commandTable, args);
+    if (spec === undefined) return this.services.commandTable.resolve(args).refusal as RespValue;
     if (isPublish(spec)) return deferPublish(args, this);
     if (spec.name === 'time') return timeReply(this.nowMs);
     // As in Redis, a client that is already blocked is served even if the database has become full.

@@ -46,9 +46,8 @@ import {
   spells,
   textOfId,
 } from '@kvd/redis';
-import { resolve } from '../command-table.ts';
 import { keysOf } from '../command-traits.ts';
-import type { CommandSpec } from '../database.ts';
+import type { CommandSpec, CommandTable } from '../database.ts';
 import { isPublish } from '../messages/publish.ts';
 import { declaredKeys, REPLY_ERROR, RUN_SCRIPT, SHIPPED_COUNT_AT } from '../scripts/shipping.ts';
 
@@ -178,13 +177,13 @@ export function unwrapped(command: Command): Command {
 }
 
 /** The spec of a client's command or an internal one. Undefined if there is none, or the arity is wrong. */
-export function specOf(args: Command): CommandSpec | undefined {
-  return internalSpec(args) ?? resolve(args).spec;
+export function specOf(table: CommandTable, args: Command): CommandSpec | undefined {
+  return internalSpec(args) ?? table.resolve(args).spec;
 }
 
 /** The keys that a client's command or an internal one names. A channel is no key. */
-export function keysNamed(command: Command): readonly Buffer[] {
+export function keysNamed(table: CommandTable, command: Command): readonly Buffer[] {
   const args = unwrapped(command);
-  const spec = specOf(args);
+  const spec = specOf(table, args);
   return spec === undefined || isPublish(spec) ? [] : keysOf(spec, args);
 }

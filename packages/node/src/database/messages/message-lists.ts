@@ -4,7 +4,7 @@
  */
 import { bytesIn, type Command } from '@kvd/redis';
 import { Fifo } from '../../runtime/fifo.ts';
-import type { NodeServices } from '../database.ts';
+import type { DatabaseServices } from '../database.ts';
 import { publish } from './publish.ts';
 
 const SLICE_BYTES = 1024 * 1024;
@@ -18,11 +18,13 @@ interface Unpublished {
   count: number;
 }
 
+type Dependencies = Pick<DatabaseServices, 'scheduler' | 'subscriptions'>;
+
 export class MessageLists {
-  readonly #services: () => NodeServices;
+  readonly #services: () => Dependencies;
   readonly #lists = new Fifo<Unpublished>();
 
-  constructor(services: () => NodeServices) {
+  constructor(services: () => Dependencies) {
     this.#services = services;
   }
 

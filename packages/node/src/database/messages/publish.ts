@@ -2,7 +2,7 @@
 import { Refused, type RespValue, refuse, spells, valueTooLarge } from '@kvd/redis';
 import { type Publishing, SHARD_CHANNEL } from '../../messaging/subscriptions.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
-import type { Call, CommandSpec, NodeServices } from '../database.ts';
+import type { Call, CommandSpec, DatabaseServices } from '../database.ts';
 import { replyOfError } from '../reply-errors.ts';
 
 /** For each client, the nodes that may not have received its latest messages yet. */
@@ -23,14 +23,18 @@ export function isPublishCommand([name]: readonly Uint8Array[]): boolean {
 }
 
 /** Returns the arguments of the command. Throws Refused if one is too long. */
-export function checkedPublish({ config }: NodeServices, args: readonly Buffer[]): readonly Buffer[] {
+export function checkedPublish({ config }: DatabaseServices, args: readonly Buffer[]): readonly Buffer[] {
   const { length } = args[2] as Buffer;
   channelName(args[1] as Buffer);
   return length > config.maxValueBytes ? refuse(valueTooLarge(length, config.maxValueBytes)) : args;
 }
 
 /** Runs the command, and returns the number of receivers. */
-export function publish(services: NodeServices, args: readonly Buffer[], publishing: Publishing): number {
+export function publish(
+  services: Pick<DatabaseServices, 'subscriptions'>,
+  args: readonly Buffer[],
+  publishing: Publishing,
+): number {
   return services.subscriptions.publish(topicsOf(services, args), args[1] as Buffer, args[2] as Buffer, publishing);
 }
 
@@ -54,7 +58,7 @@ export function afterEarlierMessages({ services, session }: Call, done: () => vo
 /** Replies to a PUBLISH of a transaction or a script with the number of receivers that it would have now. */
 export function deferPublish(
   args: readonly Buffer[],
-  transaction: { readonly services: NodeServices; publishLater(args: readonly Buffer[]): void },
+  transaction: { readonly services: DatabaseServices; publishLater(args: readonly Buffer[]): void },
 ): RespValue {
   const { services } = transaction;
   try {
@@ -66,7 +70,10 @@ export function deferPublish(
   return topicsOf(services, args).reduce((sum, topic) => sum + services.subscriptions.count(topic), 0);
 }
 
-function topicsOf({ subscriptions }: NodeServices, args: readonly Buffer[]): readonly string[] {
+function topicsOf(
+  { subscriptions }: Pick<DatabaseServices, 'subscriptions'>,
+  args: readonly Buffer[],
+): readonly string[] {
   const [command, channel] = args as readonly [Buffer, Buffer];
   if (spells(command, 'spublish')) return [SHARD_CHANNEL + channel.toString('latin1')];
   return subscriptions.topicsOf(channel);

@@ -5,7 +5,7 @@
 import { Buffer } from 'node:buffer';
 import { failure, nameOf, type RespValue } from '@kvd/redis';
 import type { Session } from '../../sessions/session.ts';
-import type { NodeServices } from '../database.ts';
+import type { DatabaseServices } from '../database.ts';
 import { clientInfo } from './client-info.ts';
 import { currentPermissions, describeDenial, type Permissions } from './permissions.ts';
 
@@ -15,7 +15,7 @@ const CHECKED = new WeakMap<Session, Permissions>();
 
 /** The error to reply with if the connection's user may not run the command. */
 export function whyNotPermitted(
-  services: NodeServices,
+  services: DatabaseServices,
   session: Session,
   args: readonly Buffer[],
   context: 'toplevel' | 'multi' = 'toplevel',
@@ -27,7 +27,7 @@ export function whyNotPermitted(
     session.closing = true;
     return failure(`NOPERM User ${user.name} was deleted`);
   }
-  const denial = permissions.denialOf(args, session.database);
+  const denial = permissions.denialOf(services.commandTable, args, session.database);
   if (denial === undefined) return undefined;
   clients.denials.note({ ...denial, context, user: user.name }, clientInfo(services, session), services.nowMs());
   clients.warnings.warn(services.runtime, 'client-denied', user.name, {
@@ -39,10 +39,10 @@ export function whyNotPermitted(
   return failure(`NOPERM ${describeDenial(user.name, denial)}`);
 }
 
-export function mayMonitor(services: NodeServices, { user, database }: Session): boolean {
+export function mayMonitor(services: DatabaseServices, { user, database }: Session): boolean {
   if (user === undefined) return true;
   const permissions = currentPermissions(services.keyspaces(), user);
-  return permissions !== undefined && permissions.denialOf(MONITOR, database) === undefined;
+  return permissions !== undefined && permissions.denialOf(services.commandTable, MONITOR, database) === undefined;
 }
 
 /** Whether the command logs in, or changes the connection's own user. `name` is the command's full name. */
@@ -54,13 +54,15 @@ export function changesRights({ user }: Session, name: string, args: readonly Bu
 }
 
 /** True if the connection must end although it sends nothing: its user is gone, or may no longer listen to what it does. */
-export function hasLostAccess(services: NodeServices, session: Session): boolean {
+export function hasLostAccess(services: DatabaseServices, session: Session): boolean {
   if (session.user === undefined) return false;
   const permissions = currentPermissions(services.keyspaces(), session.user);
   if (permissions === undefined) return true;
   if (CHECKED.get(session) === permissions) return false;
   CHECKED.set(session, permissions);
-  return listeningCommands(session).some((args) => permissions.denialOf(args, session.database) !== undefined);
+  return listeningCommands(session).some(
+    (args) => permissions.denialOf(services.commandTable, args, session.database) !== undefined,
+  );
 }
 
 /** The commands that would make a new connection receive what this one does. */

@@ -2,10 +2,10 @@
 import { addressText } from '../../runtime/address.ts';
 import { ClientRegistry } from '../../sessions/client-registry.ts';
 import { Session } from '../../sessions/session.ts';
-import type { NodeServices } from '../database.ts';
+import type { DatabaseServices } from '../database.ts';
 
 /** One line, with the fields and the order of Redis 7.4; what kvd does not have is 0. */
-export function clientInfo(services: NodeServices, session: Session): string {
+export function clientInfo(services: DatabaseServices, session: Session): string {
   const { clock } = services.runtime;
   const { host, port, sentinelPort } = services.config;
   const seconds = (sinceMs: number): number => Math.floor((clock.monotonicMs() - sinceMs) / 1000);
@@ -50,7 +50,7 @@ export function clientInfo(services: NodeServices, session: Session): string {
 const NO_CLIENTS = new ClientRegistry<Session>();
 
 /** For a client of which only the user is known. Client libraries need all fields to parse the line. */
-export function detachedClientInfo(services: NodeServices, user: Session['user']): string {
+export function detachedClientInfo(services: DatabaseServices, user: Session['user']): string {
   const session = new Session({ id: 0, clients: NO_CLIENTS, nowMs: services.runtime.clock.monotonicMs() });
   return clientInfo(services, Object.assign(session, { user, database: services.database }));
 }

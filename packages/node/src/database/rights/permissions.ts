@@ -4,8 +4,8 @@ import { Glob, integerOf, nameOf, readCopyOptions, readDecimal, readsKeysByPatte
 import { DATABASES, type KeyspaceTable, type UserEntry } from '@kvd/replication';
 import { targetOfStaged } from '../../key-formats/staged-keys.ts';
 import type { Session } from '../../sessions/session.ts';
-import { commandChain, commandTable, type FoundSpec } from '../command-table.ts';
 import { keysOf, takesKeys } from '../command-traits.ts';
+import type { CommandTable, FoundSpec } from '../database.ts';
 import { keyFlagsAt } from './key-specs.ts';
 import { equivalentOf } from './replacement-rights.ts';
 import { categoriesOf, counterpartOf } from './rule-names.ts';
@@ -41,13 +41,13 @@ export class Permissions {
   }
 
   /** Undefined if the user may run it, or if it cannot be run at all. A prefix such as KVD.WITH gives no rights. */
-  denialOf(args: readonly Buffer[], database: number): Denial | undefined {
-    for (const [command, own] of commandChain(args)) {
+  denialOf(table: CommandTable, args: readonly Buffer[], database: number): Denial | undefined {
+    for (const [command, own] of table.chain(args)) {
       if (command.spec.flags.includes('no_auth')) continue;
-      const denials = this.#selectors.map((selector) => selector.denialOf(command, own, database));
+      const denials = this.#selectors.map((selector) => selector.denialOf(table, command, own, database));
       if (!denials.every((denial) => denial !== undefined)) continue;
       const equivalent = equivalentOf(command.name, own);
-      if (equivalent === undefined || this.denialOf(equivalent, database) !== undefined)
+      if (equivalent === undefined || this.denialOf(table, equivalent, database) !== undefined)
         return denials.reduce(moreSpecific);
     }
     return undefined;
@@ -84,9 +84,9 @@ class CompiledSelector {
     this.#keys = keys.map((each) => ({ ...each, glob: new Glob(Buffer.from(each.pattern, 'latin1')) }));
   }
 
-  denialOf(command: FoundSpec, args: readonly Buffer[], database: number): Denial | undefined {
+  denialOf(table: CommandTable, command: FoundSpec, args: readonly Buffer[], database: number): Denial | undefined {
     const { spec, name } = command;
-    if (!this.#allows(command, args)) return { reason: 'command', object: name };
+    if (!this.#allows(table, command, args)) return { reason: 'command', object: name };
     if (spec.behind !== undefined) return undefined;
     const other =
       this.#databases && databasesOf(command, args, database).find((each) => !this.#databases?.includes(each));
@@ -105,19 +105,19 @@ class CompiledSelector {
     return this.#databases?.includes(database) !== false && this.#mayAccess(key, ['access']);
   }
 
-  #allows(command: FoundSpec, args: readonly Buffer[]): boolean {
+  #allows(table: CommandTable, command: FoundSpec, args: readonly Buffer[]): boolean {
     const rule = this.#decidingRule(command, args);
     if (!rule.startsWith('+')) {
       // StackExchange.Redis takes kvd for a cluster unless it can read the number of databases, which is a constant. So
       // the right to INFO includes that, unless a rule names CONFIG.
       const isLikeInfo = rule.startsWith('-@') && asksForDatabaseCount(command.name, args);
-      return isLikeInfo && this.#allows(commandTable().find('info') as FoundSpec, []);
+      return isLikeInfo && this.#allows(table, table.find('info') as FoundSpec, []);
     }
     const isByRedisCategory = command.name.startsWith('kvd.') && rule.startsWith('+@') && rule !== '+@clusteradmin';
     const name = isByRedisCategory ? counterpartOf(command) : undefined;
     if (name === undefined) return true;
     // A counterpart that kvd lacks is administrative, so it has the categories of the command itself.
-    return this.#decidingRule(commandTable().find(name) ?? { ...command, name }, args).startsWith('+');
+    return this.#decidingRule(table.find(name) ?? { ...command, name }, args).startsWith('+');
   }
 
   #decidingRule({ spec, name }: FoundSpec, args: readonly Buffer[]): string {

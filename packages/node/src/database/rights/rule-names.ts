@@ -2,8 +2,7 @@
  * The names that a rule may have, so that the users of Redis and Valkey can be loaded with the rights that they had.
  * Unknown names are refused, because a mistyped denial would leave the command allowed.
  */
-import { commandTable, type FoundSpec } from '../command-table.ts';
-import type { CommandSpec } from '../database.ts';
+import type { CommandSpec, CommandTable, FoundSpec } from '../database.ts';
 
 /** The category of a group has the name of the group, except for these. Some groups have no category. */
 const GROUP_CATEGORIES: Readonly<Partial<Record<CommandSpec['group'], string>>> = {
@@ -62,9 +61,9 @@ const FOREIGN: ReadonlySet<string> = new Set([
 const OF_A_MODULE = /^(?!kvd\.)\w+\.[\w.-]+(?:\|[\w-]+)?$/;
 
 /** Whether this is a category with its at-sign, a command or a subcommand. `name` is in lower case. */
-export function isRuleName(name: string): boolean {
+export function isRuleName(table: CommandTable, name: string): boolean {
   if (FOREIGN.has(name) || OF_A_MODULE.test(name)) return true;
-  return name.startsWith('@') ? CATEGORIES.includes(name.slice(1)) : commandTable().find(name) !== undefined;
+  return name.startsWith('@') ? CATEGORIES.includes(name.slice(1)) : table.find(name) !== undefined;
 }
 
 const COUNTERPARTS: ReadonlyMap<string, string> = new Map([

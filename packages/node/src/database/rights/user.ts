@@ -5,7 +5,7 @@
 import { Buffer } from 'node:buffer';
 import { checkedPattern, Refused } from '@kvd/redis';
 import { sha256 } from '../../runtime/node-mac.ts';
-import { commandTable } from '../command-table.ts';
+import type { CommandTable } from '../database.ts';
 import { isRuleName } from './rule-names.ts';
 
 export interface KeyPattern {
@@ -57,7 +57,7 @@ export function passwordHash(password: Uint8Array): string {
 class BadRule extends Error {}
 
 /** Throws Refused, in the words of Redis. No error repeats a password. */
-export function withRules(user: User, rules: readonly string[]): User {
+export function withRules(table: CommandTable, user: User, rules: readonly string[]): User {
   let made = user;
   for (let i = 0; i < rules.length; i++) {
     let rule = rules[i] as string;
@@ -70,7 +70,7 @@ export function withRules(user: User, rules: readonly string[]): User {
       rule += ` ${rules[i]}`;
     }
     try {
-      made = withRule(made, rule);
+      made = withRule(table, made, rule);
     } catch (error) {
       if (!(error instanceof BadRule)) throw error;
       throw new Refused(`ERR Error in ACL SETUSER modifier '${shown(rule)}': ${error.message}`);
@@ -79,7 +79,7 @@ export function withRules(user: User, rules: readonly string[]): User {
   return made;
 }
 
-function withRule(user: User, rule: string): User {
+function withRule(table: CommandTable, user: User, rule: string): User {
   switch (rule.toLowerCase()) {
     case 'on':
     case 'off':
@@ -98,9 +98,12 @@ function withRule(user: User, rule: string): User {
       return user;
   }
   if (/^[><#!]/.test(rule)) return withPassword(user, rule);
-  if (!rule.startsWith('(')) return { ...user, root: withRight(user.root, rule) };
+  if (!rule.startsWith('(')) return { ...user, root: withRight(table, user.root, rule) };
   const inner = rule.slice(1, -1).split(' ').filter(Boolean);
-  return { ...user, selectors: [...user.selectors, inner.reduce(withRight, NO_RIGHTS)] };
+  return {
+    ...user,
+    selectors: [...user.selectors, inner.reduce((selector, right) => withRight(table, selector, right), NO_RIGHTS)],
+  };
 }
 
 function withPassword(user: User, rule: string): User {
@@ -119,11 +122,11 @@ function withPassword(user: User, rule: string): User {
   return { ...user, passwords: others };
 }
 
-function withRight(selector: Selector, written: string): Selector {
+function withRight(table: CommandTable, selector: Selector, written: string): Selector {
   const rule = ALIASES.get(written.toLowerCase()) ?? written;
   if (rule.toLowerCase() === 'resetkeys') return { ...selector, keys: [] };
   if (rule.toLowerCase() === 'resetchannels') return { ...selector, channels: [] };
-  if (/^[+-]/.test(rule)) return { ...selector, commands: withCommand(selector.commands, rule) };
+  if (/^[+-]/.test(rule)) return { ...selector, commands: withCommand(table, selector.commands, rule) };
   if (/^(?:alldbs$|resetdbs$|db=)/i.test(rule)) return { ...selector, databases: databasesOf(rule.toLowerCase()) };
   const [, kind, pattern] = /^(&|~|%(?:R|W|RW|WR)~)(.*)$/is.exec(rule) ?? [];
   if (kind === undefined || pattern === undefined || hasSpace(pattern)) throw new BadRule('Syntax error');
@@ -157,18 +160,18 @@ function isAllKeys({ pattern, access }: KeyPattern): boolean {
   return pattern === '*' && access === 'RW';
 }
 
-function withCommand(rules: readonly string[], written: string): readonly string[] {
+function withCommand(table: CommandTable, rules: readonly string[], written: string): readonly string[] {
   const rule = written.toLowerCase();
   const target = rule.slice(1);
   if (target === '@all') return rule === '+@all' ? [rule] : [];
-  if (!isRuleName(target)) checkFirstArgument(rule);
+  if (!isRuleName(table, target)) checkFirstArgument(table, rule);
   return [...rules.filter((each) => each.slice(1) !== target && !each.startsWith(`${target}|`, 1)), rule];
 }
 
 /** A command without subcommands can be allowed for one first argument, as in `+select|1`. */
-function checkFirstArgument(rule: string): void {
+function checkFirstArgument(table: CommandTable, rule: string): void {
   const [, name = '', argument = ''] = /^\+([^@].*)\|(.*)$/s.exec(rule) ?? [];
-  if (!isRuleName(name) || commandTable().find(name)?.spec.subcommands !== undefined)
+  if (!isRuleName(table, name) || table.find(name)?.spec.subcommands !== undefined)
     throw new BadRule('Unknown command or category name in ACL');
   if (name.includes('|')) throw new BadRule('Allowing first-arg of a subcommand is not supported');
   if (argument === '' || hasSpace(argument)) throw new BadRule('Syntax error');

@@ -1,7 +1,7 @@
 /** Checks the body of a script before a node stores it: its size, its shebang, and that it compiles. */
 import { LimitExceeded, Refused, SCRIPT_FLAGS, sha1Hex, TooMuch } from '@kvd/redis';
 import type { Script } from '../../messaging/script-cache.ts';
-import type { Call, NodeServices } from '../database.ts';
+import type { Call, DatabaseServices } from '../database.ts';
 
 const BODY_BYTES_MAX = 1024 * 1024;
 const HASH = 0x23;
@@ -49,7 +49,7 @@ export function scriptWithBody({ services, session }: Sender, body: Buffer): Scr
 }
 
 /** Throws TooMuch if the interpreter exceeds a limit. */
-export function withinLimits<Result>({ config }: NodeServices, work: () => Result, isLoading = false): Result {
+export function withinLimits<Result>({ config }: DatabaseServices, work: () => Result, isLoading = false): Result {
   try {
     return work();
   } catch (error) {

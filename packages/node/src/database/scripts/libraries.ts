@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import { BAD_LIBRARY_NAME, type FunctionInfo, Refused, type Source, sha1Hex } from '@kvd/redis';
 import type { KeyspaceTable, LibraryEntry } from '@kvd/replication';
 import { asBuffer } from '@kvd/replication/internal';
-import type { Call, NodeServices } from '../database.ts';
+import type { Call, DatabaseServices } from '../database.ts';
 import { identityOf, withinLimits } from './bodies.ts';
 
 /** A coordinator that lacks a library keeps its code in the script cache, so it must fit there. */
@@ -96,7 +96,7 @@ export function catalogOf({ libraries }: KeyspaceTable): Catalog {
 }
 
 /** The catalog from which a client may be answered. Call `keyspaceSync.catchUp` first. Throws Refused. */
-export function currentCatalog(services: NodeServices): Catalog {
+export function currentCatalog(services: DatabaseServices): Catalog {
   if (!services.keyspaceSync.hasHeardMajority()) throw new Refused(NOT_SYNCED);
   return catalogOf(services.keyspaces());
 }

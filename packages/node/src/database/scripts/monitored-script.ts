@@ -1,4 +1,4 @@
-import type { NodeServices } from '../database.ts';
+import type { ExecutorServices } from '../database.ts';
 
 /** Formats commands for MONITOR, and collects those that a script calls. */
 
@@ -18,13 +18,13 @@ const ESCAPES: Readonly<Record<string, string>> = {
 
 /** Collects the commands of one run of a script, for the monitors of its entry node. */
 export class MonitoredScript {
-  readonly #services: NodeServices;
+  readonly #services: Pick<ExecutorServices, 'database' | 'scriptBridge'>;
   readonly #entryNode: string;
   readonly #lines: string[] = [];
   #bytes = 0;
   #omitted = 0;
 
-  constructor(services: NodeServices, entryNode: string) {
+  constructor(services: Pick<ExecutorServices, 'database' | 'scriptBridge'>, entryNode: string) {
     this.#services = services;
     this.#entryNode = entryNode;
   }

@@ -3,8 +3,8 @@ import type { Command, RespValue } from '@kvd/redis';
 import { CHANNEL, SHARD_CHANNEL } from '../../messaging/subscriptions.ts';
 import { ClientRegistry } from '../../sessions/client-registry.ts';
 import { Session } from '../../sessions/session.ts';
-import { resolve, run } from '../command-table.ts';
-import type { Call, NodeServices } from '../database.ts';
+import type { Call, DatabaseServices, ExecutorServices } from '../database.ts';
+import { run } from '../run-command.ts';
 
 /** These commands take longer than those on keys, and a loop of them must reach the limit on steps as soon. */
 const CALL_STEPS = 2000;
@@ -16,27 +16,30 @@ export function isAboutNode(name: string): boolean {
   return name === 'info' || name === 'lolwut' || name.startsWith('pubsub|');
 }
 
-export function stepsOf({ subscriptions }: NodeServices, name: string): number {
+export function stepsOf({ subscriptions }: DatabaseServices, name: string): number {
   if (name === 'info') return INFO_STEPS;
   const channels = subscriptions.topics(CHANNEL).size + subscriptions.topics(SHARD_CHANNEL).size;
   return CALL_STEPS + (name.endsWith('channels') ? CHANNEL_STEPS * channels : 0);
 }
 
 /** A starting node may run scripts before it has clients. */
-export function askNode(services: NodeServices, args: Command): RespValue {
+export function askNode(services: ExecutorServices, args: Command): RespValue {
   return services.scriptBridge.inspect?.(services.database, args) ?? runDetached(services, new ClientRegistry(), args);
 }
 
 /** Runs a command without a connection. Its handler must reply within the call. */
-export function runDetached(services: NodeServices, clients: ClientRegistry<Session>, args: Command): RespValue {
+export function runDetached(services: DatabaseServices, clients: ClientRegistry<Session>, args: Command): RespValue {
   let result: RespValue = null;
-  run(resolve(args), detachedCall(services, clients, { args, reply: (value) => void (result = value) }));
+  run(
+    services.commandTable.resolve(args),
+    detachedCall(services, clients, { args, reply: (value) => void (result = value) }),
+  );
   return result;
 }
 
 /** A call of the node itself, which has no connection. */
 export function detachedCall(
-  services: NodeServices,
+  services: DatabaseServices,
   clients: ClientRegistry<Session>,
   { args, reply }: Pick<Call, 'args' | 'reply'>,
 ): Call {

@@ -19,9 +19,8 @@ import { textOf } from '../../messaging/broker.ts';
 import type { LogLevel } from '../../runtime/runtime.ts';
 import { REDIS_VERSION } from '../../settings/config.ts';
 import { keyProblem, sizeProblem, withoutOwnDatabase } from '../argument-checks.ts';
-import { commandTable, resolve } from '../command-table.ts';
 import { isReadOnly, keysOf, runsOnKeys } from '../command-traits.ts';
-import type { CommandSpec, NodeServices } from '../database.ts';
+import type { CommandSpec, CommandTable, DatabaseServices, ExecutorServices } from '../database.ts';
 import { timeReply } from '../encoded-replies.ts';
 import { deferPublish, isPublish } from '../messages/publish.ts';
 import { refusedByDesign } from '../refused-commands.ts';
@@ -37,7 +36,7 @@ import type { Speculation } from './speculation.ts';
 /** Where a script runs. */
 export interface Surroundings {
   /** Those of the script's database. */
-  readonly services: NodeServices;
+  readonly services: ExecutorServices;
   readonly protocol: RespProtocol;
   /** Time stands still during a script. */
   readonly nowMs: number;
@@ -90,7 +89,7 @@ function integerProblem([, ...args]: readonly Buffer[]): RespValue | undefined {
 }
 
 export function interpreterFor(
-  { scriptStepsMax, scriptMemoryBytes }: NodeServices['config'],
+  { scriptStepsMax, scriptMemoryBytes }: DatabaseServices['config'],
   onBusy: () => void,
 ): Interpreter {
   return new Interpreter({
@@ -151,10 +150,11 @@ class Host implements ScriptHost {
     const { services, speculation } = this.#surroundings;
     speculation?.check(meter);
     let args = given;
-    let found = resolve(args);
-    if (found.name === 'copy') found = resolve((args = withoutOwnDatabase(given, services.database)));
+    let found = services.commandTable.resolve(args);
+    if (found.name === 'copy')
+      found = services.commandTable.resolve((args = withoutOwnDatabase(given, services.database)));
     const { spec, name } = found;
-    if (spec === undefined) return whyNotFound(name, args);
+    if (spec === undefined) return whyNotFound(services.commandTable, name, args);
     if (spec.flags.includes('noscript') && !spec.flags.includes('blocking') && !KEYLESS.has(name)) return NOT_ALLOWED;
     const denial = this.#call.user && this.#denialOf(args);
     if (denial !== undefined) return this.#deny(denial);
@@ -204,7 +204,9 @@ class Host implements ScriptHost {
   }
 
   isPermitted(args: readonly Buffer[]): boolean | undefined {
-    return resolve(args).spec === undefined ? undefined : this.#denialOf(args) === undefined;
+    return this.#surroundings.services.commandTable.resolve(args).spec === undefined
+      ? undefined
+      : this.#denialOf(args) === undefined;
   }
 
   log(level: LogLevel, message: string): void {
@@ -234,21 +236,24 @@ class Host implements ScriptHost {
     if (user === undefined) return undefined;
     const permissions = (this.#permissions ??= currentPermissions(this.#surroundings.services.keyspaces(), user));
     return permissions === undefined
-      ? { reason: 'command', object: resolve(args).name }
-      : permissions.denialOf(args, this.#surroundings.services.database);
+      ? { reason: 'command', object: this.#surroundings.services.commandTable.resolve(args).name }
+      : permissions.denialOf(this.#surroundings.services.commandTable, args, this.#surroundings.services.database);
   }
 }
 
 /** The flags of a function, or those in a shebang. Undefined for a script without a shebang. */
-function declaredFlags(services: NodeServices, { script, functionName }: ScriptCall): readonly string[] | undefined {
+function declaredFlags(
+  services: DatabaseServices,
+  { script, functionName }: ScriptCall,
+): readonly string[] | undefined {
   if (functionName === undefined) return flagsOf(script.body);
   return catalogOf(services.keyspaces()).functions.get(functionName.toLowerCase())?.flags ?? [];
 }
 
 /** `name` is that of the command, if only its subcommand or its number of arguments is wrong. */
-function whyNotFound(name: string, args: readonly Buffer[]): RespValue {
+function whyNotFound(table: CommandTable, name: string, args: readonly Buffer[]): RespValue {
   if (refusedByDesign(args) !== undefined) return NOT_ALLOWED;
-  const spec = commandTable().find(name)?.spec;
+  const spec = table.find(name)?.spec;
   return spec === undefined || (spec.subcommands !== undefined && args.length > 1) ? UNKNOWN : WRONG_ARITY;
 }
 

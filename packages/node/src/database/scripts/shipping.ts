@@ -21,7 +21,7 @@ import {
 } from '@kvd/redis';
 import type { Reader } from '../../messaging/tracking/invalidations.ts';
 import type { Session } from '../../sessions/session.ts';
-import type { Call, NodeServices } from '../database.ts';
+import type { Call, DatabaseServices } from '../database.ts';
 import { identityOf, scriptWithBody } from './bodies.ts';
 import { catalogOf, currentCatalog } from './libraries.ts';
 
@@ -87,7 +87,7 @@ export function digestOf(argument: Buffer): string {
 
 /** Calls back once this node has the scripts and functions that the commands name, if any member has them. */
 export function fetchScripts(
-  { scripts, keyspaceSync }: NodeServices,
+  { scripts, keyspaceSync }: DatabaseServices,
   commands: Iterable<Command>,
   done: () => void,
 ): void {
@@ -107,7 +107,7 @@ export function fetchScripts(
  * Stores the body of an EVAL or a queued SCRIPT LOAD as soon as the connection has read it. The command may have to wait,
  * while an EVALSHA behind it for another slot does not.
  */
-export function storeEarly(services: NodeServices, session: Session, name: string, command: Command): void {
+export function storeEarly(services: DatabaseServices, session: Session, name: string, command: Command): void {
   const isLoad = name === 'script|load' && session.queued !== undefined;
   if (!isLoad && name !== 'eval' && name !== 'eval_ro') return;
   unlessRefused(() => scriptWithBody({ services, session }, command[isLoad ? 2 : 1] as Buffer));
@@ -131,7 +131,7 @@ export function scriptCallOf({ services, session }: Call, command: Command, seed
   return { script, isReadOnly, seed, reader, monitoredAt, user: session.user, keys, args };
 }
 
-function functionCallOf(services: NodeServices, command: Command): Omit<ScriptCall, 'seed' | 'user'> {
+function functionCallOf(services: DatabaseServices, command: Command): Omit<ScriptCall, 'seed' | 'user'> {
   const found = currentCatalog(services).find(command[1] as Buffer);
   if (found === undefined) throw new Refused('ERR Function not found');
   const { keys, args } = keysAndArguments(command, 'ERR Bad number of keys provided');
@@ -219,7 +219,7 @@ function wordsOf(argument: Buffer): readonly string[] {
 const DIGEST_OF_NOTHING = 'da39a3ee5e6b4b0d3255bfef95601890afd80709';
 
 /** The coordinator's side. Throws ScriptUnknown. */
-export function decodeShipped(services: NodeServices, command: Command): ScriptCall {
+export function decodeShipped(services: DatabaseServices, command: Command): ScriptCall {
   const { scripts } = services;
   const { 1: name, 2: body, 3: mode, 4: seed, 5: login } = command as [Buffer, Buffer, Buffer, Buffer, Buffer, Buffer];
   const digest = latin1Of(name);

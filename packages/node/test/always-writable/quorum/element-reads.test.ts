@@ -30,7 +30,7 @@ function store({ local }: DriverNode, key: string, field: string | undefined, co
 /** Reads the keys in one batch, each with its fields. */
 function read(wanted: Readonly<Record<string, readonly string[] | undefined>>): readonly ReadOutcome[] {
   const outcomes: ReadOutcome[] = [];
-  const consistency = reader.services.consistency({}) as Consistency;
+  const consistency = reader.entry.consistency({}) as Consistency;
   reader.together(() => {
     for (const [key, fields] of Object.entries(wanted)) {
       const options = fields && { subkeys: fields.map(subkeyOf) };

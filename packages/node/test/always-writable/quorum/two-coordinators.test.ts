@@ -12,7 +12,7 @@ const GETDEL = { type: 'delete', supersedes: 'held' } as const;
 /** Runs the write at that node, whichever owner is first. */
 function runAt(node: DriverNode, operation: WriteOperation): string[] {
   const statuses: string[] = [];
-  const consistency = node.services.consistency({}) as never;
+  const consistency = node.entry.consistency({}) as never;
   node.entry.write(Buffer.from('a'), operation, consistency, ({ status }) => statuses.push(status), {
     at: node.local.self,
   });

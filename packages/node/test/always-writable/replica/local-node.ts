@@ -47,6 +47,7 @@ import { AgreedClock } from '../../../src/peers/agreed-clock.ts';
 import { MemoryAccount } from '../../../src/resources/memory-account.ts';
 import { Scheduler } from '../../../src/resources/scheduler.ts';
 import { CHANGES_MAX } from '../../../src/settings/memory-shares.ts';
+import { COMMAND_TABLE } from '../../fakes/command-table.ts';
 import { ManualTime } from '../../fakes/manual-time.ts';
 
 export const CLUSTER_ID = Buffer.alloc(16, 7);
@@ -293,6 +294,7 @@ export class LocalNode {
     const parts = { ...known, background, placement, dots, hints, keeper, sums, seed: SEED, stable };
     this.rules = new RecordRules(this.keyspaces);
     this.replica = new Replica({
+      commandTable: COMMAND_TABLE,
       closers: [],
       ...parts,
       scheduler,
@@ -441,7 +443,7 @@ export class LocalNode {
       idsToRemember: () => request.unanswered,
       refusalOf: () => undefined,
       postponed() {},
-      refused: (_, reason, detail) => {
+      refused: (_, { reason, detail }) => {
         told.detail = detail;
         told.events.push(`failed ${reason}`);
       },

@@ -10,8 +10,11 @@ const names = (prefix, count = MANY) => Array.from({ length: count }, (_, i) => 
 
 async function node() {
   const cluster = await DriverCluster.start(1);
-  const { local, entry } = cluster.node('n1');
-  local.commands = commandsAtCoordinator(() => entry, new OpenReads({ timers: cluster.time, clock: cluster.time }));
+  const { local, executorServices } = cluster.node('n1');
+  local.commands = commandsAtCoordinator(
+    executorServices,
+    new OpenReads({ timers: cluster.time, clock: cluster.time }),
+  );
   const client = new ClusterClient(cluster, 'n1');
   const say = (line, ...more) => client.say(...line.split(' '), ...more).replace(/^\{.*"data":\[(.*)\].*$/, decode);
   const setFields = (key, fields, ms) => {

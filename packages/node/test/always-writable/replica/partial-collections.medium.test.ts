@@ -15,6 +15,7 @@ import { commandsAtCoordinator } from '../../../src/always-writable/replica/comm
 import { lookedAt } from '../../../src/always-writable/requests/internal-operations.ts';
 import { OpenReads } from '../../../src/database/executor/open-reads.ts';
 import { bareServices } from '../../fakes/bare-services.ts';
+import { COMMAND_TABLE } from '../../fakes/command-table.ts';
 import { addressOf, type Coordinated, LocalNode } from './local-node.ts';
 
 let [whole, partial] = [undefined, undefined] as unknown as [LocalNode, LocalNode];
@@ -297,8 +298,8 @@ test('is compared with all keys of its transaction, or that is refused until the
   const keys = ['{l}list', '{l}hash', '{l}counter'].map(addressOf);
   const lines = ['RPUSH {l}list a', 'HINCRBY {l}hash f 1', 'INCR {l}counter'];
   const [first] = keys as [Buffer];
-  expect(lookedAt(operation(...lines, 'LRANGE {l}list 0 -1'), first).collections).toEqual(keys);
-  expect(lookedAt(operation('HINCRBY {l}hash f 1', 'INCR {l}counter'), first).collections).toEqual([]);
+  expect(lookedAt(COMMAND_TABLE, operation(...lines, 'LRANGE {l}list 0 -1'), first).collections).toEqual(keys);
+  expect(lookedAt(COMMAND_TABLE, operation('HINCRBY {l}hash f 1', 'INCR {l}counter'), first).collections).toEqual([]);
 });
 
 test('a read of a whole collection is refused if a missed write has begun to arrive since the comparison', () => {

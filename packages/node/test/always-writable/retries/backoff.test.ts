@@ -4,7 +4,7 @@ import { withRetries } from '../../../src/always-writable/retries/backoff.ts';
 import { DriverCluster } from '../../driver-cluster.ts';
 
 /** The request fails for that reason during the first `failsMs`. */
-function run(reason: string, { failsMs, timeoutMs }: { failsMs: number; timeoutMs: number }, detail = '') {
+function run(reason: string, { failsMs, timeoutMs }: { failsMs: number; timeoutMs: number }, cause?) {
   const { time } = new DriverCluster();
   const startMs = time.monotonicMs();
   const elapsedMs = () => time.monotonicMs() - startMs;
@@ -14,7 +14,7 @@ function run(reason: string, { failsMs, timeoutMs }: { failsMs: number; timeoutM
     timeoutMs,
     (leftMs, done) => {
       result.latestDeadlineMs = Math.max(result.latestDeadlineMs, elapsedMs() + leftMs);
-      done(elapsedMs() < failsMs ? { status: 'failed', reason, detail } : { status: 'ok' });
+      done(elapsedMs() < failsMs ? { status: 'failed', reason, cause } : { status: 'ok' });
     },
     ({ status }) => Object.assign(result, { status, atMs: elapsedMs() }),
     { resumedMs: -Infinity, busyMs: () => -Infinity, isShortageBrief: false },
@@ -34,7 +34,7 @@ it.each(['filling', 'outdated'])('a short timeout holds while the failure is %s'
 });
 
 it('a write waits until its entry node and the owners agree on a coordinator', () => {
-  expect(run('outdated', { failsMs: 2000, timeoutMs: 4000 }, PASSED_OVER.detail).status).toBe('ok');
+  expect(run('outdated', { failsMs: 2000, timeoutMs: 4000 }, PASSED_OVER.cause).status).toBe('ok');
 });
 
 it('other failures are final', () => {

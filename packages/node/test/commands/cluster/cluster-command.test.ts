@@ -3,7 +3,7 @@ import { beforeEach, expect, test } from 'vitest';
 import type { RespValue } from '../../../../redis/src/resp/value.ts';
 import { clusterIdOf } from '../../../src/commands/cluster/cluster-id.ts';
 import { clusterView } from '../../../src/commands/cluster/cluster-view.ts';
-import { slotsOwnedBy } from '../../../src/database/cluster-services.ts';
+import { slotsOwnedBy } from '../../../src/database/collaborators.ts';
 import { Session } from '../../../src/sessions/session.ts';
 import { execute } from '../../execute.ts';
 import { MemoryServices } from '../../fakes/memory-services.ts';
@@ -80,7 +80,11 @@ test('KVD.CLUSTER PLAN says how many slots would have two copies in one zone', (
 
 test('KVD.CLUSTER PLAN counts the keys of all databases', () => {
   // One key for each slot that this node owns.
-  services.inDatabase(5).keysHeld = () => ({ keys: slotsOwnedBy(services), expiring: 0, progress: 1 });
+  services.inDatabase(5).keysHeld = () => ({
+    keys: slotsOwnedBy(services.ring(), services.config.id),
+    expiring: 0,
+    progress: 1,
+  });
   run('KVD.CLUSTER LEAVE n3');
   const { copies, keys } = JSON.parse(text('KVD.CLUSTER PLAN'));
   expect([copies > 0, keys]).toEqual([true, copies]);

@@ -23,7 +23,8 @@ const steps = (request: Fields): string[] =>
 describe('KVD.EXPLAIN', () => {
   it('of COPY with DB writes to that database', async () => {
     const cluster = await clusterOf(3);
-    for (const { local, entry } of cluster.nodes.values()) local.commands = commandsAtCoordinator(() => entry);
+    for (const { local, executorServices } of cluster.nodes.values())
+      local.commands = commandsAtCoordinator(executorServices);
     const client = new Client(cluster, 'n1');
     client.run('SET', 'k', 'v');
     const args = 'KVD.EXPLAIN COPY k to DB 1'.split(' ').map((word) => Buffer.from(word));

@@ -4,9 +4,10 @@ import { applyWrite, encodeRecord, makeActor, VersionVector } from '@kvd/replica
 import { expect, it } from 'vitest';
 import { AlwaysWritableDatabase } from '../../../src/always-writable/commands/always-writable-database.ts';
 import { resolveFor } from '../../../src/clients/command-intake.ts';
-import { run } from '../../../src/commands/dispatch.ts';
+import { run } from '../../../src/database/run-command.ts';
 import { MemoryAccount } from '../../../src/resources/memory-account.ts';
 import { Session } from '../../../src/sessions/session.ts';
+import { COMMAND_TABLE } from '../../fakes/command-table.ts';
 import { ALL_CURRENT } from '../../fakes/member-versions.ts';
 
 const actor = makeActor({ memberNumber: 1, tenureHigh: 1, tenureLow: 1 });
@@ -24,6 +25,7 @@ function expectedBy(read: string, answers: readonly (readonly [request: number, 
     scheduler: { isSpent: false },
     database: 0,
     caches: [],
+    commandTable: COMMAND_TABLE,
     generation: () => 0,
     nowMs: () => 1,
     collectedUntilMs: () => 0,

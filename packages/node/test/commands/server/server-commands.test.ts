@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
+import { isHeldBack } from '../../../src/clients/paused-commands.ts';
 import { ClientRegistry } from '../../../src/sessions/client-registry.ts';
-import { isHeldBack } from '../../../src/commands/dispatch.ts';
 import { execute } from '../../execute.ts';
 import { cursorOf, markOf, readCursor } from '../../../src/always-writable/commands/keys/scan-cursor.ts';
 import { encodeReply } from '../../../../redis/src/resp/encoder.ts';
@@ -448,6 +448,7 @@ describe('a command that would keep the node busy or fill its memory is refused:
   test('KVD.EXPLAIN of itself, while writes are paused (the stack overflowed, and the node ended)', () => {
     const isPaused = (words: string): boolean =>
       isHeldBack(
+        new MemoryServices(),
         'write',
         words.split(' ').map((word) => Buffer.from(word)),
       );

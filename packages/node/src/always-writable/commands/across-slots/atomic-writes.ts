@@ -7,6 +7,7 @@ import { bytesOfReply, numberAt } from '../../../database/encoded-replies.ts';
 import { memoryPlan } from '../../../resources/memory-plan.ts';
 import { READ_RECORDS, recordsIn, SEEN_LIVE } from '../../replica/commands/record-commands.ts';
 import { orElse } from '../at-coordinator.ts';
+import { clusterOf } from '../cluster-access.ts';
 import { NO_COPY } from '../failures.ts';
 import { areOneKey, consistencyOf, readOutline, spansDatacenters } from '../key-requests.ts';
 import { type Round, runInRound, writeJointly } from './joint-write.ts';
@@ -54,7 +55,7 @@ export function writeAtomically(
     runInRound(call, round, { commands, keys, isReadOnly: false, options: { madeIn }, recover }, (replies) => {
       const [reply, written] = (replies as RespValue[]).slice(before.length) as [RespValue, RespValue?];
       for (const [i, record] of written === undefined ? [] : recordsIn(written).entries())
-        if (record) causal?.saw(services, madeIn.generation, keys[i] as Buffer, decodeRecordContext(record));
+        if (record) causal?.saw(clusterOf(services), madeIn.generation, keys[i] as Buffer, decodeRecordContext(record));
       call.reply(
         errorOf(reply) !== undefined ? reply : deletesKeys ? numberAt(bytesOfReply(reply)).value : keys.length,
       );

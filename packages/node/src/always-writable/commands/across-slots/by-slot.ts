@@ -5,7 +5,7 @@
 import { bytesIn, errorOf, type RespValue } from '@kvd/redis';
 import type { Keyspace } from '@kvd/replication';
 import { slotIn } from '../../../cluster/databases/database-layout.ts';
-import { type Call, derivedCall, type NodeServices } from '../../../database/database.ts';
+import { type Call, derivedCall, type DatabaseServices } from '../../../database/database.ts';
 import { type Round, writeJointly } from './joint-write.ts';
 import { type Settled, scatter } from './scatter.ts';
 
@@ -90,7 +90,7 @@ function isOneGroup({ args, services }: Call, width: number): boolean {
 
 /** Groups the positions of the keys. Very many keys take several turns. */
 function groupKeys(
-  services: NodeServices,
+  services: DatabaseServices,
   count: number,
   keyAt: (position: number) => Buffer,
   done: (groups: readonly (readonly number[])[]) => void,

@@ -9,10 +9,11 @@
 import { Buffer } from 'node:buffer';
 import { errorOf, type RespValue } from '@kvd/redis';
 import type { HybridTime, Joint } from '@kvd/replication';
-import { type Call, derivedCall, type NodeServices } from '../../../database/database.ts';
+import { type Call, derivedCall, type DatabaseServices } from '../../../database/database.ts';
 import { bulkStrings, bytesOfReply } from '../../../database/encoded-replies.ts';
 import { JOINT_WRITE } from '../../replica/commands/record-commands.ts';
 import { type CommandsThere, type OnReplies, runThere } from '../at-coordinator.ts';
+import { clusterOf } from '../cluster-access.ts';
 import { withoutResend } from '../steps/several-writes.ts';
 
 /** The first protocol version with joint writes. */
@@ -36,7 +37,7 @@ export class Round {
 /** Calls `write` once or twice. It must replace the same keys each time, and reply. Without a round, it writes as usual. */
 export function writeJointly(call: Call, write: (call: Call, round: Round | undefined) => void): void {
   const { services } = call;
-  if (services.versions.lowest < JOINT_VERSION) return write(call, undefined);
+  if (clusterOf(services).versions.lowest < JOINT_VERSION) return write(call, undefined);
   const firstTime = ownTimeAfter(services, 0);
   const first = new Round({ time: firstTime, firstTime });
   const reply = (value: RespValue): void => {
@@ -60,15 +61,15 @@ export function runInRound(call: Call, round: Round | undefined, request: Comman
 }
 
 /** A new time that no other member chooses: each takes those with its own remainder. */
-function ownTimeAfter(services: NodeServices, after: HybridTime): HybridTime {
+function ownTimeAfter(services: DatabaseServices, after: HybridTime): HybridTime {
   const { members } = services.ring();
   const place = Math.max(
     0,
     members.findIndex(({ id }) => id === services.config.id),
   );
-  const least = Math.max(services.mark(), after + 1);
+  const least = Math.max(clusterOf(services).mark(), after + 1);
   const steps = (place + members.length - (least % members.length)) % members.length;
   // The clock must pass the time, or the next write would get it too.
-  for (let i = 0; i < steps; i++) services.mark();
+  for (let i = 0; i < steps; i++) clusterOf(services).mark();
   return least + steps;
 }

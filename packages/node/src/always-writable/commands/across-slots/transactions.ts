@@ -6,7 +6,7 @@ import { errorOf, failure, OK, type RespValue, spells } from '@kvd/redis';
 import { commonSlot, slotIn } from '../../../cluster/databases/database-layout.ts';
 import { argumentProblem, keyProblem } from '../../../database/argument-checks.ts';
 import { isReadOnly, keysOf } from '../../../database/command-traits.ts';
-import { type Call, derivedCall, type Queued } from '../../../database/database.ts';
+import { type Call, type CommandTable, derivedCall, type Queued } from '../../../database/database.ts';
 import { RANK } from '../../../database/write-ranks.ts';
 import { textOf } from '../../../messaging/broker.ts';
 import { decidesTogether } from '../../requests/command-classes.ts';
@@ -35,7 +35,7 @@ export function execAcrossSlots(
   const { services } = call;
   const splits = queued.map((each) => partsIn(services, each));
   if (!splits.every((each) => each !== undefined)) return call.reply(CROSS_SLOT_ERROR);
-  const isPlain = arePlain(queued);
+  const isPlain = arePlain(call.services.commandTable, queued);
   if (!isPlain && services.config.transactions !== 'per-slot') return call.reply(SEVERAL_SLOTS);
   const split = splits.map(({ commands }, i) => {
     const { spec } = queued[i] as Queued;
@@ -94,9 +94,15 @@ function stageOf(part: Part): number {
 }
 
 /** Writes that depend on no value, or checks for existence, but not both. */
-function arePlain(queued: readonly Queued[]): boolean {
+function arePlain(table: CommandTable, queued: readonly Queued[]): boolean {
   const isKnown = ({ spec: { name } }: Queued): boolean => SETS.has(name) || EXPIRES.has(name) || OTHERS.has(name);
-  return queued.every(isKnown) && !decidesTogether(queued.map(({ args }) => args));
+  return (
+    queued.every(isKnown) &&
+    !decidesTogether(
+      table,
+      queued.map(({ args }) => args),
+    )
+  );
 }
 
 /** Whether the result is the same whatever the keys held, and however often the commands run. */

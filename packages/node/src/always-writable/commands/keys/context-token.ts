@@ -12,7 +12,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { decodeSeen, leafBytes, memberNumberOf, murmur3, type VersionVector } from '@kvd/replication';
-import type { NodeServices } from '../../../database/database.ts';
+import type { DatabaseServices } from '../../../database/database.ts';
 import { isSameSecret } from '../../../runtime/constant-time.ts';
 import { entryOf } from '../key-requests.ts';
 
@@ -26,7 +26,7 @@ const VECTOR_AT = 3 + KEY_HASH_BYTES;
 const TOKEN_BYTES_MAX = 16 * 1024;
 
 /** `seen`: as `encodeSeen` of @kvd/replication makes it. */
-export function sealContext(services: NodeServices, key: Uint8Array, seen: Uint8Array): string {
+export function sealContext(services: DatabaseServices, key: Uint8Array, seen: Uint8Array): string {
   const head = Buffer.alloc(VECTOR_AT);
   head.writeUInt8(TOKEN_VERSION, 0);
   head.writeUInt16BE(services.database, 1);
@@ -36,7 +36,7 @@ export function sealContext(services: NodeServices, key: Uint8Array, seen: Uint8
 }
 
 /** What the token says was seen, encoded; or why it is not taken, in words for the client. */
-export function openContext(services: NodeServices, key: Uint8Array, token: Buffer): Uint8Array | string {
+export function openContext(services: DatabaseServices, key: Uint8Array, token: Buffer): Uint8Array | string {
   const bytes = bytesOf(token);
   if (bytes === undefined || bytes.length < VECTOR_AT + 1 + MAC_BYTES) return DAMAGED;
   if (bytes[0] !== TOKEN_VERSION)
@@ -57,7 +57,7 @@ const OF_ANOTHER_KEY = 'kvd: the context belongs to another key; use the one tha
  * Refuses a vector that names a member that was never in the ring: those writes were never made. Members that have left
  * are accepted, because their values still exist.
  */
-function unknownMemberIn(services: NodeServices, vector: VersionVector): string | undefined {
+function unknownMemberIn(services: DatabaseServices, vector: VersionVector): string | undefined {
   const { lastNumber } = services.ring();
   for (let i = 0; i < vector.size; i++) {
     const number = memberNumberOf(vector.actorAt(i));
@@ -76,11 +76,11 @@ function bytesOf(token: Buffer): Buffer | undefined {
   return bytes.toString('base64url') === text ? bytes : undefined;
 }
 
-function keyHash(services: NodeServices, key: Uint8Array): Buffer {
+function keyHash(services: DatabaseServices, key: Uint8Array): Buffer {
   const seed = (KEY_HASH_SEED ^ services.generation()) >>> 0;
   return Buffer.from(leafBytes(murmur3(key, key.length, seed))).subarray(0, KEY_HASH_BYTES);
 }
 
-function macOf(services: NodeServices, body: Uint8Array): Buffer {
+function macOf(services: DatabaseServices, body: Uint8Array): Buffer {
   return services.runtime.mac(entryOf(services).contextKey(), body).subarray(0, MAC_BYTES);
 }

@@ -34,7 +34,7 @@ import {
 } from '@kvd/replication';
 import { isString } from '@kvd/replication/internal';
 import { keyProblem } from '../../../database/argument-checks.ts';
-import { type Call, derivedCall, type Handler, type NodeServices } from '../../../database/database.ts';
+import { type Call, derivedCall, type Handler, type DatabaseServices } from '../../../database/database.ts';
 import { noteLookup } from '../../../database/eviction/cache-use.ts';
 import { DELETE_HELD } from '../../replica/transactions/touched-record.ts';
 import { NO_COPY } from '../failures.ts';
@@ -71,7 +71,7 @@ function kvdSiblings(call: Call): void {
   );
 }
 
-function tokenOf(services: NodeServices, key: Buffer, record: DottedRecord | undefined): string {
+function tokenOf(services: DatabaseServices, key: Buffer, record: DottedRecord | undefined): string {
   return sealContext(services, key, record === undefined ? NOTHING_SEEN : encodeSeen(seenIn(record)));
 }
 
@@ -85,7 +85,7 @@ function replyFromRecord(call: Call, reply: (record: DottedRecord | undefined, k
   );
 }
 
-function describe(services: NodeServices, value: DottedValue): RespValue {
+function describe(services: DatabaseServices, value: DottedValue): RespValue {
   const number = memberNumberOf(value.dot.actor);
   const node = services.ring().members.find((member) => member.number === number)?.id ?? null;
   const liveKind = value.delta ? 'delta' : value.collection === 'mark' ? 'collection' : 'value';

@@ -8,7 +8,7 @@ import type { Engine } from '@kvd/lsm';
 import { type Command, errorOf, type RespValue } from '@kvd/redis';
 import { isConsistent, slotIn } from '../../../cluster/databases/database-layout.ts';
 import { loadingMarkerOf } from '../../../key-formats/loading-markers.ts';
-import type { NodeServices } from '../../../database/database.ts';
+import type { DatabaseServices } from '../../../database/database.ts';
 import { bulkStrings, bytesOfReply } from '../../../database/encoded-replies.ts';
 import { detachedCall } from '../../../database/scripts/node-commands.ts';
 import { NextStep } from '../../../runtime/next-step.ts';
@@ -17,6 +17,7 @@ import { RESUME_COPY } from '../../replica/commands/record-commands.ts';
 import { localStrings } from '../../replica/records/local-strings.ts';
 import type { CopyState } from '../../replica/store/staged-copy.ts';
 import { runOneThere } from '../at-coordinator.ts';
+import { clusterOf } from '../cluster-access.ts';
 import { INTENT_PREFIX, StagedRename } from './staged-rename.ts';
 import { DROPPED_KEPT_MS } from './staged-renames.ts';
 
@@ -24,13 +25,13 @@ const LOOK_EVERY_MS = 10_000;
 const [GET, DEL] = [Buffer.from('GET'), Buffer.from('DEL')];
 
 export class RenameRecovery {
-  readonly #services: NodeServices;
+  readonly #services: DatabaseServices;
   readonly #engine: Engine;
   readonly #timer: NextStep;
   /** The progress of each rename at the last look, by database and intent. */
   #seen = new Map<string, string>();
 
-  constructor(services: NodeServices, engine: Engine) {
+  constructor(services: DatabaseServices, engine: Engine) {
     this.#services = services;
     this.#engine = engine;
     this.#timer = new NextStep(services.runtime.timers, () => this.#look());
@@ -62,12 +63,12 @@ export class RenameRecovery {
     next();
   }
 
-  #renamesIn(services: NodeServices): readonly StagedRename[] {
+  #renamesIn(services: DatabaseServices): readonly StagedRename[] {
     return localStrings(this.#engine, services, INTENT_PREFIX).flatMap((entry) => StagedRename.decode(...entry) ?? []);
   }
 
   /** A step that fails is tried again at a later look. */
-  #resume(services: NodeServices, rename: StagedRename, done: () => void): void {
+  #resume(services: DatabaseServices, rename: StagedRename, done: () => void): void {
     const keptUntil = Buffer.from(`${Math.floor(services.nowMs() + DROPPED_KEPT_MS)}`);
     this.#run(services, [RESUME_COPY, ...rename.keys, keptUntil], rename.keys, (reply) => {
       const state = reply as CopyState | undefined;
@@ -82,7 +83,12 @@ export class RenameRecovery {
   }
 
   /** `done` gets the string in the reply, which is empty if there is none, or undefined after an error. */
-  #run(services: NodeServices, args: Command, keys: readonly Buffer[], done: (text: string | undefined) => void): void {
+  #run(
+    services: DatabaseServices,
+    args: Command,
+    keys: readonly Buffer[],
+    done: (text: string | undefined) => void,
+  ): void {
     if (this.#timer.isStopped) return;
     const reply = (value: RespValue): void =>
       done(errorOf(value) === undefined ? String(bulkStrings(bytesOfReply(value))[0] ?? '') : undefined);
@@ -91,8 +97,8 @@ export class RenameRecovery {
   }
 }
 
-function isResponsible(services: NodeServices): boolean {
+function isResponsible(services: DatabaseServices): boolean {
   const { id } = services.config;
   const owners = isConsistent(services) ? [] : services.ring().row(slotIn(services, INTENT_PREFIX));
-  return owners.find((owner) => owner === id || services.reachable(owner)) === id;
+  return owners.find((owner) => clusterOf(services).reachable(owner)) === id;
 }

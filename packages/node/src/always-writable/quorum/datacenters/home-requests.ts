@@ -13,6 +13,7 @@ import {
   type ReadOutcome,
   VersionVector,
 } from '@kvd/replication';
+import type { CommandTable } from '../../../database/database.ts';
 import { lookedAt } from '../../requests/internal-operations.ts';
 import { Read, type RequestOptions, type Routed } from '../../requests/request.ts';
 import type { ReadRouter } from '../reads/read-router.ts';
@@ -30,12 +31,12 @@ export interface HomeRequestsDependencies extends StageDependencies {
 }
 
 /** The keys that a request names, in the order of their contexts in the message. */
-export function keysOfRequest({
-  address,
-  operation,
-}: Pick<ForwardedWrite, 'address' | 'operation'>): readonly Uint8Array[] {
+export function keysOfRequest(
+  table: CommandTable,
+  { address, operation }: Pick<ForwardedWrite, 'address' | 'operation'>,
+): readonly Uint8Array[] {
   if (operation.type !== 'commands') return [address];
-  const others = lookedAt(operation, address).records.filter((record) => !isElement(record));
+  const others = lookedAt(table, operation, address).records.filter((record) => !isElement(record));
   return [address, ...others, ...Array.from(operation.watched, (watched) => watched.address)];
 }
 
@@ -55,7 +56,7 @@ export class HomeRequests {
   /** The request ends exactly once. */
   route(request: Routed): void {
     const { placement, gateway, router, readRouter, scheduler, now } = this.#deps;
-    const keys = keysOfRequest(request);
+    const keys = keysOfRequest(this.#deps.commandTable, request);
     const contexts = new Array<Uint8Array>(keys.length);
     const consistency: Consistency = { ...request.consistency, mode: 'sloppy', datacenters: 'local' };
     const deadline = now() + consistency.timeoutMs;

@@ -19,6 +19,7 @@ import {
 import { ByteReader, FETCHED_SLOTS } from '@kvd/replication/internal';
 import { decidersOf } from '../../../cluster/decider-sets.ts';
 import { fitted } from '../../../cluster/keyspaces/consistency.ts';
+import type { CommandTable } from '../../../database/database.ts';
 import { isCurrent } from '../../replica/records/known-address.ts';
 import { failed, NOT_UNDERSTOOD, type Refusal } from '../../requests/refusals.ts';
 import { isReadOnly, type Origin, type Received } from '../../requests/stages.ts';
@@ -75,7 +76,7 @@ export class RemoteRequests {
       const fetched = { from: [], merged: 0 };
       const request: RemoteRequest = { datacenter, header, write, item, origin, receivedMs, lacking: [], fetched };
       try {
-        request.lacking = heldOf(write, held?.[item]);
+        request.lacking = heldOf(this.#deps.commandTable, write, held?.[item]);
       } catch {
         this.#refuse(request, NOT_UNDERSTOOD);
         continue;
@@ -175,10 +176,10 @@ export class RemoteRequests {
 }
 
 /** Leaves out the keys of which nothing is held. Throws if the contexts do not match the keys. */
-function heldOf(write: ForwardedWrite, contexts: Uint8Array | undefined): readonly Held[] {
+function heldOf(table: CommandTable, write: ForwardedWrite, contexts: Uint8Array | undefined): readonly Held[] {
   if (contexts === undefined || isReadOnly(write.operation)) return [];
   const reader = new ByteReader(contexts, 'REPLICATION_BAD_CONTEXT');
-  const held = keysOfRequest(write).map((address) => [address, VersionVector.read(reader)] as const);
+  const held = keysOfRequest(table, write).map((address) => [address, VersionVector.read(reader)] as const);
   reader.end();
   return held.filter(([, context]) => !context.isEmpty);
 }

@@ -365,7 +365,7 @@ export class DecisionQueue implements DeciderListener {
     return {
       head: decisions.nextHead(head, self, time),
       previousTime: head.time,
-      isRemoval: !running.some(({ write }) => addsData(write.operation)),
+      isRemoval: !running.some(({ write }) => addsData(this.#deps.commandTable, write.operation)),
       receipts: decisions.encodeReceipts(receipts),
       hasOutlines: items.some(({ record }) => isOutline(record)),
       bundle: items.length === 0 ? NO_RECORDS : encodeBundle(items),

@@ -108,9 +108,11 @@ export class CoordinatorRouter {
 
   /** A fallback knows nothing of a collection, so it gets commands only if no owner can be reached. */
   #mayFallBack({ operation }: Routed, { owners }: Route): boolean {
-    if (operation.type !== 'commands') return needsNoOwner(operation);
+    if (operation.type !== 'commands') return needsNoOwner(this.#deps.commandTable, operation);
     return (
-      owners.coordinator === undefined && needsNoOwner(operation) && !this.#deps.versions.hasMemberBelow(MERGES_VERSION)
+      owners.coordinator === undefined &&
+      needsNoOwner(this.#deps.commandTable, operation) &&
+      !this.#deps.versions.hasMemberBelow(MERGES_VERSION)
     );
   }
 

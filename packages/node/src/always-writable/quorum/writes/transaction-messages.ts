@@ -15,7 +15,7 @@ import {
   sequenceResults,
   type WriteOutcome,
 } from '@kvd/replication';
-import type { NodeServices } from '../../../database/database.ts';
+import type { ExecutorServices } from '../../../database/database.ts';
 import { bulkStrings, bytesOfReply } from '../../../database/encoded-replies.ts';
 import { operationEvents } from '../../../database/messages/operation-events.ts';
 import { isPublishCommand, publish } from '../../../database/messages/publish.ts';
@@ -47,12 +47,14 @@ interface Queued {
   release?: () => void;
 }
 
+type Dependencies = Pick<ExecutorServices, 'events' | 'runtime' | 'scheduler' | 'subscriptions'>;
+
 export class TransactionMessages implements WriteMessages {
-  readonly #services: () => NodeServices;
+  readonly #services: () => Dependencies;
   /** By slot, in the order of the writes. An entry of `afterWrites` is its own key. */
   readonly #queues = new Map<number, Map<Received | Queued, Queued>>();
 
-  constructor(services: () => NodeServices) {
+  constructor(services: () => Dependencies) {
     this.#services = services;
   }
 

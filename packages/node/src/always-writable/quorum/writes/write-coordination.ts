@@ -89,7 +89,7 @@ export class WriteCoordination {
       mayOverrun: deps.mayOverrun,
       headerToCheck: (address) => deps.replica.headerToCheck(address),
       withValues: (item) => deps.replica.store.withValues(item),
-      merges: ({ operation }) => !decides(operation),
+      merges: ({ operation }) => !decides(deps.commandTable, operation),
       ringEpoch: () => placement.ring.epoch,
       reroute: ({ header, consistency }, { slot }) => {
         if (!placement.isOutdated(slot, header.ringEpoch)) return undefined;

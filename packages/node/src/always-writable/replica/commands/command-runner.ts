@@ -407,7 +407,12 @@ export class CommandRunner {
   }
 
   #mayRepeatOn({ operation, sending }: Planned): TransactionDependencies['mayRepeatOn'] {
-    if (sending?.repeated !== true || operation.type !== 'commands' || !areRepeatable(operation)) return undefined;
+    if (
+      sending?.repeated !== true ||
+      operation.type !== 'commands' ||
+      !areRepeatable(this.#deps.commandTable, operation)
+    )
+      return undefined;
     return (keyAddress) => this.#store.receipts.isUnseen(keyAddress, sending.since);
   }
 

@@ -17,7 +17,7 @@ import {
   TooMuch,
 } from '@kvd/redis';
 import { type CommandsOperation, ReplicationError, type SequenceResult } from '@kvd/replication';
-import type { CommandSpec, NodeServices } from '../../../database/database.ts';
+import type { CommandSpec, ExecutorServices } from '../../../database/database.ts';
 import { encoded, isNothing } from '../../../database/encoded-replies.ts';
 import { Executor, type Runnable } from '../../../database/executor/executor.ts';
 import { type Wrapper, wrapperOf } from '../../../database/executor/internal-commands.ts';
@@ -47,12 +47,15 @@ const OWN_RUNS: ReadonlyMap<string, Runnable> = new Map(
 export type RunCommands = (store: ReplicatedStore, operation: CommandsOperation) => Results | UnfinishedCommands;
 type Results = readonly SequenceResult[];
 
-export function commandsAtCoordinator(services: () => NodeServices, openReads: OpenReads<OpenRead>): RunCommands {
+export function commandsAtCoordinator(
+  servicesOf: (database: number) => ExecutorServices,
+  openReads: OpenReads<OpenRead>,
+): RunCommands {
   const writer = new RespWriter();
   return (store, operation) => {
     const all = operation.commands as readonly Command[];
     if (spells(all[0]?.[0] ?? NOTHING, NEXT_PIECE)) return nextPiece(openReads, all[0] as Command);
-    const executor = new CoordinatorExecutor(store, services().inDatabase(store.database), operation, writer);
+    const executor = new CoordinatorExecutor(store, servicesOf(store.database), operation, writer);
     const commands = store.isPipelined ? all.slice(0, -1) : all;
     if (store.onLongWork === 'throw') return executor.run(commands, openReads);
     const steps = executor.steps(commands);
@@ -69,7 +72,7 @@ class CoordinatorExecutor extends Executor<ReplicatedStore> {
   #longRead: LongRead | undefined;
 
   /** Throws Refused. */
-  constructor(store: ReplicatedStore, services: NodeServices, operation: CommandsOperation, writer: RespWriter) {
+  constructor(store: ReplicatedStore, services: ExecutorServices, operation: CommandsOperation, writer: RespWriter) {
     const { commands, protocol } = operation;
     super(store, services, protocol === 3 ? 3 : 2, store.records.isRepeated);
     this.#writer = writer;

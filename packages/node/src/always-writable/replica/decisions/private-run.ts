@@ -75,7 +75,7 @@ export class PrivateRun {
     const { key } = decodeAddress(address);
     const cache = this.#deps.caches[databaseOfAddress(address)];
     const full = cache?.refusal();
-    if (full !== undefined && addsData(operation)) return declined('rejected', full);
+    if (full !== undefined && addsData(this.#deps.commandTable, operation)) return declined('rejected', full);
     cache?.noteUse(key);
     const transaction = this.#commands.transactionOf(request, SCRATCH, this.#shared.nowMs, this.#shared);
     try {

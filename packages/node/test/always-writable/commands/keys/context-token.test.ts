@@ -3,10 +3,10 @@ import type { Ring } from '@kvd/ring';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { openContext, sealContext } from '../../../../src/always-writable/commands/keys/context-token.ts';
-import type { NodeServices } from '../../../../src/database/database.ts';
+import type { DatabaseServices } from '../../../../src/database/database.ts';
 import { MemoryServices } from '../../../fakes/memory-services.ts';
 
-const services: NodeServices = new MemoryServices();
+const services: DatabaseServices = new MemoryServices();
 const numbers = services.ring().members.map((member) => member.number);
 const actor = fc.record({
   memberNumber: fc.constantFrom(...numbers),
@@ -58,7 +58,7 @@ describe('a context token', () => {
   });
 
   it('of another cluster is refused', () => {
-    const other: NodeServices = Object.assign(new MemoryServices(), { contextKey: () => Buffer.from('another') });
+    const other: DatabaseServices = Object.assign(new MemoryServices(), { contextKey: () => Buffer.from('another') });
     const token = sealContext(other, Buffer.from('a'), VersionVector.EMPTY.encode());
     expect(open('a', token)).toMatch(/invalid, or from another cluster/);
   });
@@ -72,7 +72,7 @@ describe('a context token', () => {
 
   it('may name a member that has left: its values are there still (they could be neither replaced nor deleted)', () => {
     const ring = { ...services.ring(), lastNumber: 999 } as Ring;
-    const later: NodeServices = Object.assign(new MemoryServices(), { ring: () => ring });
+    const later: DatabaseServices = Object.assign(new MemoryServices(), { ring: () => ring });
     const seen = VersionVector.of([[makeActor({ memberNumber: 999, tenureHigh: 1, tenureLow: 1 }), 5]]).encode();
     const token = sealContext(later, Buffer.from('a'), seen);
     expect(openContext(later, Buffer.from('a'), Buffer.from(token))).toEqual(seen);
