@@ -1,5 +1,5 @@
 /**
- * The marked tables of docs/manual/reference/limits.md follow from the memory plan.
+ * The marked tables of docs/manual/reference/limits.md and docs/internals/memory.md follow from the memory plan.
  * `npm test -- test/limits-page.test.ts --update` writes them.
  */
 import { readFileSync } from 'node:fs';
@@ -52,7 +52,7 @@ const TABLES = {
 | memtables of all consistent databases | ${size((p) => memtables(p.consistent.engine))} | Writes wait for a flush. |
 | their caches and open tables | ${size(({ consistent: c }) => c.cacheBytes + c.engine.blockCacheSizeBytes + c.engine.openTablesSizeBytes)} | The least recently used are evicted. |
 | their uncommitted changes | ${size((p) => p.consistent.pendingBytes)} | Transactions wait for a commit. |
-| requests of all databases: arguments, changes, messages and replies | ${size((p) => p.accountBytes)} | Large requests [take turns](configuration.md#memory). |
+| requests of all databases: arguments, changes, messages and replies | ${size((p) => p.accountBytes)} | Large requests [take turns](#taking-turns). |
 | of these, unread replies | ${size((p) => p.replyBytes)} | The heaviest clients are paused. At twice the share, commands on keys wait, and long replies to others become \`TRYAGAIN\`. |
 | of these, unanswered requests and watched keys | ${size((p) => p.requestBytes)} | The heaviest clients are paused. Pipelines that are read ahead may use 64 MiB more. At about four times the share, the largest gets \`TRYAGAIN\` and is closed. |
 | running writes of 32 KiB or more | ${size((p) => p.largeRequestBytes)} | Further large writes queue. |
@@ -61,7 +61,7 @@ const TABLES = {
 | hints that wait for the engine | ${size(() => WAITING_HINTS_BYTES)} | The newest are dropped, and repair delivers their writes. |
 | messages queued for one peer | ${size((p) => p.peerQueueBytes)} | Further ones are dropped, and the request uses another node or a hint. |
 | summaries of collections, and the elements of small ones | ${size((p) => p.summariesBytes + p.elementsBytes)} | The least recently used are evicted. |
-| TLS clients: 36 KiB each, and a buffer for their largest reply | ${size((p) => p.tlsClients.shareBytes)} | Buffers stop growing, so long replies leave in [slower steps](configuration.md#clients). |
+| TLS clients: 36 KiB each, and a buffer for their largest reply | ${size((p) => p.tlsClients.shareBytes)} | Buffers stop growing, so long replies leave in [slower steps](#clients). |
 | tracked keys | ${size((p) => p.trackingBytes)} | The oldest are invalidated. |
 | subscriptions | ${size((p) => p.subscriptionBytes)} | Further ones are refused. |
 | uses of keys, while a database has a size limit | ${size((p) => p.keyUsesBytes)} | Old uses are forgotten. |
@@ -69,8 +69,10 @@ const TABLES = {
 `,
 };
 
-test('the manual has the limits of the memory plan', async () => {
-  const path = '../docs/manual/reference/limits.md';
+test.each([
+  { path: '../docs/manual/reference/limits.md', tables: ['every database', 'always-writable', 'consistent', 'shards'] },
+  { path: '../docs/internals/memory.md', tables: ['memory'] },
+])('$path has the figures of the memory plan', async ({ path, tables }) => {
   const names: string[] = [];
   const page = readFileSync(new URL(path, import.meta.url), 'utf8').replace(
     /(<!-- generated: (.+) -->\n\n)(?:\|.*\n)*/g,
@@ -79,6 +81,6 @@ test('the manual has the limits of the memory plan', async () => {
       return marker + TABLES[name];
     },
   );
-  expect(names).toEqual(Object.keys(TABLES));
+  expect(names).toEqual(tables);
   await expect(page).toMatchFileSnapshot(path);
 });

@@ -75,7 +75,7 @@ export const EXPECTED: readonly Difference[] = [
   {
     unit: 'unit/tracking',
     reason: different(
-      'Scripts and blocked commands cause [more or earlier invalidations](notifications.md#client-side-caching).',
+      'Scripts and blocked commands cause [more or earlier invalidations](../manual/reference/notifications.md#client-side-caching).',
     ),
     isSkipped: true,
     tests: [

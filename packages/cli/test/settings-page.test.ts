@@ -74,7 +74,8 @@ test('the page has every setting of kvd start, kvd dev and kvd autoscale with it
   ] as const) {
     const settings = listSettings(schema).filter(({ name }) => !LIVE_SETTINGS.has(name));
     const rows = rowsOf(heading);
-    expect(breaches(settings, rows)).toEqual([]);
+    // The other commands list only the settings that differ from those of kvd start.
+    expect(breaches(settings, new Map([...rowsOf('kvd start'), ...rows]))).toEqual([]);
     const others = ['--supervised', '--config', 'KVD_CONFIG'];
     const names = [...settings.map(({ name }) => name), ...others];
     expect([...rows.keys()].filter((name) => !names.includes(name))).toEqual([]);

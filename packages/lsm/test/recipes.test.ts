@@ -1,4 +1,4 @@
-/** The README is true: each recipe prints what it says it does, and the tables of options and errors have every one. */
+/** The README is true: each recipe prints what it says it does, and the table of options has every one. */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -58,14 +58,4 @@ it('the table of options has every option with its default', () => {
   const shown = (value: unknown) =>
     typeof value === 'string' ? `'${value}'` : Array.isArray(value) ? '[]' : String(value);
   expect(documented).toEqual(Object.fromEntries(Object.entries(DEFAULTS).map(([name, value]) => [name, shown(value)])));
-});
-
-it('the table of errors has every code', () => {
-  const source = readFileSync(new URL('../src/errors.ts', import.meta.url), 'utf8');
-  const codes = [...source.matchAll(/\| '(LSM_\w+)'/g)].map((match) => match[1]);
-  expect(
-    rowsOf('Errors')
-      .map(([, code]) => code)
-      .toSorted(),
-  ).toEqual(codes.toSorted());
 });

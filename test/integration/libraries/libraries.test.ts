@@ -1,6 +1,6 @@
 /**
  * Libraries for Redis as the first examples of their documentation use them, against three real nodes.
- * docs/manual/reference/clients.md has a table of how each ends; `UPDATE_GOLDEN=1 npm test --
+ * docs/internals/tested-libraries.md has a table of how each ends; `UPDATE_GOLDEN=1 npm test --
  * test/integration/libraries` writes it anew.
  */
 import { spawnSync } from 'node:child_process';
@@ -21,8 +21,8 @@ import { transactions } from './transactions.ts';
 const examples = [...sessions, ...caches, ...olderCaches, ...patterns, ...transactions];
 const isMissing = ({ library }: Example) => library === 'redis-py' && python === undefined;
 
-test('docs/manual/reference/clients.md has the table of these examples', () => {
-  const path = join(rootDirectory, 'docs/manual/reference/clients.md');
+test('docs/internals/tested-libraries.md has the table of these examples', () => {
+  const path = join(rootDirectory, 'docs/internals/tested-libraries.md');
   const page = readFileSync(path, 'utf8');
   const made = withTable(page, examples);
   if (process.env['UPDATE_GOLDEN'] === '1') writeFileSync(path, made);

@@ -248,7 +248,11 @@ test('a user who may run INFO can read the number of databases, and no other set
 });
 
 test('no user in the docs has an administrative command of Redis, and applications can publish', () => {
-  const pages = ['production', 'security'].map((page) => readFileSync(`docs/${page}.md`, 'utf8')).join('\n');
+  // The console's users may read the slow log. documented-users.test.ts checks them.
+  const [pages] = ['production', 'security']
+    .map((page) => readFileSync(`docs/manual/${page}.md`, 'utf8'))
+    .join('\n')
+    .split('\n## The web console\n');
   const users = [...pages.matchAll(/acl setuser \w+ on (?:"[^"]*"|'[^']*') (.*)|\| `([~+][^`]* [^`]*)` \|$/gm)];
   expect(users).toHaveLength(6);
   const commands = admin
