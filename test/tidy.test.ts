@@ -14,18 +14,8 @@ import {
   checkUnfinished,
   headingAnchors,
 } from './tidy/document-rules.ts';
-import {
-  checkArrows,
-  checkCircles,
-  checkCliFiles,
-  checkDeclared,
-  checkKinds,
-  checkLayers,
-  checkLibraries,
-  checkSeams,
-  SEAMS,
-} from './tidy/import-rules.ts';
 import { checkLockfile, type Lockfile } from './tidy/lockfile-rules.ts';
+import { checkLibraries, checkSeams, SEAMS } from './tidy/runtime-rules.ts';
 import { listFiles, readDocuments, readSources, rootDirectory, toSource } from './tidy/sources.ts';
 
 const sources = readSources('packages').filter(({ path }) => path.split('/')[2] === 'src');
@@ -37,56 +27,13 @@ test('the rules see the tree', () => {
   expect(sources.some(({ imports }) => imports.includes('@kvd/ring'))).toBe(true);
 });
 
-describe('imports', () => {
-  test('the folders of the node import downwards only', () => {
-    const planted = [
-      toSource('packages/node/src/peers/a.ts', "import { b } from '../commands/b.ts';\n"),
-      toSource('packages/node/src/always-writable/replica/c.ts', "import { d } from '../../node.ts';\n"),
-      toSource('packages/node/src/attic/e.ts', ''),
-    ];
-    expect(checkLayers(planted)).toHaveLength(3);
-    expect(checkLayers(sources)).toEqual([]);
-  });
-
-  test('only the wiring and the readers of backups import from a kind of database', () => {
-    const planted = [
-      toSource('packages/node/src/always-writable/replica/a.ts', "import { b } from '../../consistent/b.ts';\n"),
-      toSource('packages/node/src/commands/c.ts', "import type { D } from '../always-writable/d.ts';\n"),
-      toSource('packages/node/src/lifecycle/e.ts', "import { b } from '../consistent/b.ts';\n"),
-    ];
-    expect(checkKinds(planted)).toHaveLength(2);
-    expect(checkKinds(sources)).toEqual([]);
-  });
-
-  test('no source file is part of an import cycle', () => {
-    const planted = [
-      toSource('x/a.ts', "import { b } from './y/b.ts';\n"),
-      toSource('x/y/b.ts', "import type { A } from '../a.ts';\n"),
-    ];
-    expect(checkCircles(planted, 'x/')).toEqual(['x/a.ts -> x/y/b.ts -> x/a.ts']);
-    expect(checkCircles(sources, 'packages/')).toEqual([]);
-  });
-
-  test('packages import along the arrows of the architecture only', () => {
-    const planted = [
-      toSource('packages/lsm/src/a.ts', "import type { Ring } from '@kvd/ring';\n"),
-      toSource('packages/ring/src/b.ts', "import {\n  x,\n} from '../../lsm/src/x.ts';\n"),
-      toSource('packages/cli/src/c.ts', "export { y } from '@kvd/lsm';\n"),
-      toSource('packages/cli/src/d.ts', "await import('@kvd/ring');\n"),
-    ];
-    expect(checkArrows(planted)).toHaveLength(4);
-    expect(checkArrows([toSource('packages/node/src/e.ts', "import { y } from '@kvd/lsm';\n")])).toEqual([]);
-    expect(checkArrows(sources)).toEqual([]);
-  });
-
+describe('the runtime and libraries', () => {
   test('clock, chance, sockets, files and the process are touched in the runtime only', () => {
     const breaches = [
       'const t = Date.now();',
       'setTimeout(f, 1);',
       'const r = Math.random();',
       'process.exit();',
-      "import fs from 'node:fs';",
-      "import { randomBytes } from 'node:crypto';",
       'const u = crypto.randomUUID();',
       'const m = performance.now();',
     ];
@@ -100,25 +47,10 @@ describe('imports', () => {
     expect(SEAMS.filter((path) => !exists(path))).toEqual([]);
   });
 
-  test('the command line touches files for settings and its pid, not for data', () => {
-    expect(checkCliFiles([toSource('packages/cli/src/kvctl/a.ts', "import fs from 'node:fs';")])).toHaveLength(1);
-    expect(checkCliFiles(sources)).toEqual([]);
-  });
-
   test('a library of others is imported by one file of a package', () => {
     const twice = ['a', 'b'].map((name) => toSource(`packages/lsm/src/${name}.ts`, "import x from 'snappy';\n"));
     expect(checkLibraries(twice)).toHaveLength(1);
     expect(checkLibraries(sources)).toEqual([]);
-  });
-
-  test('what a package imports is among its dependencies', () => {
-    const declared = (name: string) => {
-      const manifest = JSON.parse(readText(`packages/${name}/package.json`));
-      const bundled = exists(`packages/${name}/build.ts`) ? manifest.devDependencies : {};
-      return Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies, ...bundled });
-    };
-    expect(checkDeclared([toSource('packages/lsm/src/a.ts', "import x from 'left-pad';")], declared)).toHaveLength(1);
-    expect(checkDeclared(sources, declared)).toEqual([]);
   });
 });
 

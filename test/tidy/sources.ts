@@ -1,6 +1,6 @@
 /** Reads the tree for the tidy rules: source files with their imports, and documents with their links. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 export const rootDirectory = fileURLToPath(new URL('../..', import.meta.url));
@@ -64,9 +64,4 @@ function importsOf(code: string): readonly string[] {
 /** `packages/lsm/src/wal/log.ts` → `lsm`. */
 export function packageOf(path: string): string {
   return path.split('/')[1] ?? '';
-}
-
-/** Where a relative import leads, from the root. */
-export function resolveImport(path: string, specifier: string): string {
-  return relative(rootDirectory, join(rootDirectory, dirname(path), specifier));
 }

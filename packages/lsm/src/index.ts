@@ -47,4 +47,4 @@ export type { TaskRunner } from './task-runner/task-runner.ts';
 export { WorkerRunner } from './task-runner/worker-runner.ts';
 export type { Random, TimerHandle, Timers } from './runtime/timers.ts';
 export { type Data, KEY_BYTES_MAX, VALUE_BYTES_MAX } from './arguments.ts';
-export { BATCH_BYTES_MAX, WriteBatch } from './writes/write-batch.ts';
+export { WriteBatch } from './writes/write-batch.ts';

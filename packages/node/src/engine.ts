@@ -3,18 +3,14 @@ export {
   type DirectoryVerifyReport,
   directoryKind,
   Engine,
-  type EngineEvent,
   type EngineOptions,
-  type EngineStats,
   type Inspection,
   inspect,
   type Loss,
   LsmError,
-  type LsmErrorCode,
   NodeFileSystem,
   type SalvageReport,
   salvage,
-  type VerifyProgress,
   verifyDirectory,
 } from '@kvd/lsm';
 export {

@@ -11,7 +11,6 @@ export {
   libraryOfCode,
   mayChangeAsText,
   NotInTarget,
-  nameOfType,
   type RdbTarget,
   RdbWriter,
   rdbTargetOf,

@@ -6,7 +6,6 @@ export {
   elementOfItem,
   itemOfElement,
   type RdbElement,
-  type RdbEntry,
   type RdbLibrary,
   type RdbSummary,
   type RdbValue,

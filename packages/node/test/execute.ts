@@ -2,7 +2,6 @@ import type { RespValue } from '../../redis/src/resp/value.ts';
 import type { DatabaseServices } from '../src/database/database.ts';
 import { run } from '../src/database/run-command.ts';
 import type { Session } from '../src/sessions/session.ts';
-import { COMMAND_TABLE } from './fakes/command-table.ts';
 
 /**
  * Runs one command. `reply` is called exactly once, now or later; until then `args` must not change. For callers
@@ -15,7 +14,7 @@ export function execute(
   args: readonly Buffer[],
   reply: (value: RespValue) => void,
 ): void {
-  run(COMMAND_TABLE.resolve(args), {
+  run(services.commandTable.resolve(args), {
     services: session.servicesOf(services),
     session,
     protocol: session.protocol,

@@ -1,15 +1,8 @@
 /** The public surface of @kvd/replication, and nothing else. */
 
-export type {
-  Agreement,
-  AntiEntropyCounters,
-  AntiEntropyDependencies,
-  Filling,
-  RoundEnd,
-} from './anti-entropy/context.ts';
-export { AntiEntropy, type ExchangeMessage } from './anti-entropy/exchange.ts';
-export { LEFT_SLOTS, type SharedSlots, type SlotRun } from './anti-entropy/merkle-leaves.ts';
-export { ANTI_ENTROPY_DEFAULTS, type AntiEntropyOptions } from './anti-entropy/options.ts';
+export type { AntiEntropyDependencies, Filling } from './anti-entropy/context.ts';
+export { AntiEntropy } from './anti-entropy/exchange.ts';
+export type { SharedSlots } from './anti-entropy/merkle-leaves.ts';
 export {
   addHashes,
   type HashedRecord,
@@ -18,50 +11,21 @@ export {
   hashOfCluster,
   LEAF_BYTES,
   leafBytes,
-  leafChange,
   leafOfBytes,
   murmur3,
   recordHash,
-  subtractHashes,
   ZERO_HASH,
 } from './anti-entropy/record-hash.ts';
-export type { BackgroundDependencies, RecordSenderDependencies } from './background.ts';
-export {
-  CounterLease,
-  type CounterLeaseOptions,
-  decodeLease,
-  encodeLease,
-  type LeaseState,
-} from './clocks/counter-lease.ts';
-export {
-  ACTOR_BYTES,
-  type Actor,
-  type ActorParts,
-  COUNTER_MAX,
-  compareDots,
-  type Dot,
-  formatActor,
-  formatDot,
-  makeActor,
-  memberNumberOf,
-  tenureHexOf,
-} from './clocks/dot.ts';
-export {
-  HYBRID_STEPS_PER_MS,
-  HybridClock,
-  type HybridClockOptions,
-  type HybridTime,
-  hybridTimeOf,
-  wallMsOf,
-} from './clocks/hybrid-clock.ts';
-export { type TenureEvidence, type TenureReason, TenureTable, type TenureTableOptions } from './clocks/tenure.ts';
+export type { BackgroundDependencies } from './background.ts';
+export { CounterLease, decodeLease, encodeLease } from './clocks/counter-lease.ts';
+export { type Actor, compareDots, type Dot, formatDot, makeActor, memberNumberOf } from './clocks/dot.ts';
+export { HYBRID_STEPS_PER_MS, HybridClock, type HybridTime, hybridTimeOf, wallMsOf } from './clocks/hybrid-clock.ts';
+export { type TenureReason, TenureTable } from './clocks/tenure.ts';
 export { VersionVector } from './clocks/version-vector.ts';
 export { isBehind } from './coordinator/reads/read-batches.ts';
-export type { VoteStore } from './consensus/ring-acceptor.ts';
-export { type ProposalOutcome, RingDecision, type RingDecisionDependencies } from './consensus/ring-decision.ts';
-export { newReadCounters, newWriteCounters, type ReadCounters, type WriteCounters } from './coordinator/counters.ts';
+export { RingDecision } from './consensus/ring-decision.ts';
 export { type Answer, mergeAnswers } from './coordinator/reads/merge-answers.ts';
-export { holdsState, staleOwners } from './coordinator/reads/read-repair.ts';
+export { holdsState } from './coordinator/reads/read-repair.ts';
 export { WriteGroups } from './coordinator/writes/write-groups.ts';
 export type { Bound } from './crdt/bound.ts';
 export { isCounter } from './crdt/counter.ts';
@@ -82,42 +46,18 @@ export type {
   Sender,
   Wakeups,
 } from './effects.ts';
-export { ReplicationError, type ReplicationErrorCode } from './errors.ts';
-export { type HandoffDependencies, type HandoffProgress, HintedHandoff } from './handoff/hinted-handoff.ts';
-export { HANDOFF_DEFAULTS, type HandoffOptions } from './handoff/options.ts';
+export { ReplicationError } from './errors.ts';
+export { type HandoffDependencies, HintedHandoff } from './handoff/hinted-handoff.ts';
 export { latestTimeOf, reduceRecord } from './keyspaces/conflict-rule.ts';
-export { type KeyspaceEntry, PREFIX_BYTES_MAX } from './keyspaces/entry.ts';
 export type { Keyspace } from './keyspaces/keyspace.ts';
 export type { LibraryEntry } from './keyspaces/libraries.ts';
 export { CONFLICT_RULES, type ConflictRule, type KeyspaceSettings } from './keyspaces/settings.ts';
-export {
-  DATABASES,
-  GENERATION_MAX,
-  KEYSPACE_ENTRIES_MAX,
-  type KeyspaceStamp,
-  KeyspaceTable,
-  type SettingsChange,
-  type UnsetChange,
-} from './keyspaces/table.ts';
+export { DATABASES, type KeyspaceStamp, KeyspaceTable } from './keyspaces/table.ts';
 export type { UserEntry } from './keyspaces/users.ts';
-export { Membership, type MembershipDependencies } from './membership/gossip.ts';
+export { Membership } from './membership/gossip.ts';
 export type { MemberAddress, MemberView } from './membership/member.ts';
-export { MEMBERSHIP_DEFAULTS, type MembershipOptions } from './membership/options.ts';
-export { type KeptStability, type ReportedStability, Stability, type StabilityFacts } from './membership/stability.ts';
-export {
-  applyPreset,
-  type CoordinatorOptions,
-  checkConsistency,
-  DEFAULT_COORDINATOR_OPTIONS,
-  isPresetName,
-  PRESETS,
-  type Preset,
-  type PresetName,
-  type ReplicaCount,
-  resolveCoordinatorOptions,
-} from './options.ts';
-export { ReadTally, type ReplicaRole, type Verdict, WriteTally } from './quorum.ts';
-export { below, type Random } from './random.ts';
+export { type KeptStability, type ReportedStability, Stability } from './membership/stability.ts';
+export { applyPreset, checkConsistency, isPresetName, PRESETS, type PresetName } from './options.ts';
 export {
   addressOfStorageKey,
   databaseOfAddress,
@@ -139,10 +79,8 @@ export {
   LOCAL_SLOT,
   localKey,
   NO_KEYSPACE,
-  type Place,
   parseHintKey,
   prefixEnd,
-  type RecordAddress,
   SLOT_MAX,
   STREAM_ENTRY,
   slotHashKey,
@@ -152,8 +90,8 @@ export {
   storageKey,
 } from './records/address.ts';
 export { decodeBundle, encodeBundle, isBundle, itemsOf, type Receipt, type WatchedState } from './records/bundle.ts';
-export { applyOperation, buildsOnHeld, restsOnHeld, stampOf, UNCLEAR } from './records/operation.ts';
-export type { Applied, OperationContext, Stamp } from './records/operation-context.ts';
+export { applyOperation, buildsOnHeld, restsOnHeld, UNCLEAR } from './records/operation.ts';
+export type { Applied, Stamp } from './records/operation-context.ts';
 export {
   applyDeadline,
   applyWrite,
@@ -166,9 +104,6 @@ export {
   isForgotten,
   isLive,
   mergeRecords,
-  type RecordWrite,
-  recordsEqual,
-  SIBLINGS_MAX,
   shownUntilMs,
   siblings,
   siblingsBytesMax,
@@ -181,23 +116,13 @@ export {
 } from './records/record.ts';
 export {
   decodeRecord,
-  decodeRecordBeside,
   decodeRecordContext,
   decodeTrustedRecord,
   encodeRecord,
   plainValue,
-  recordHeaderBytes,
 } from './records/record-codec.ts';
 export { type DottedRecord, type DottedValue, type LiveValue, RECORD_TYPE_STRING } from './records/record-types.ts';
-export {
-  decodeSeen,
-  encodeSeen,
-  meetSeen,
-  type SeenContext,
-  seenByClient,
-  seenByWriter,
-  seenIn,
-} from './records/seen-context.ts';
+export { decodeSeen, encodeSeen, meetSeen, seenByClient, seenByWriter, seenIn } from './records/seen-context.ts';
 export { encodeResults, type SequenceResult, sequenceResults } from './records/sequence.ts';
 export type { Hint, HintLimits, HintListing, ReplicaStore, SlotListing, SlotSpan } from './replica-store.ts';
 export {
@@ -213,19 +138,16 @@ export { decodeMessage, encodeMessage, messageType } from './wire/message-codec.
 export {
   type AddFloatOperation,
   type AddOperation,
-  type AppendOperation,
   type CommandsOperation,
   type Consistency,
   type ConsultMessage,
   type ConsultReplyMessage,
   type DatacenterScope,
-  type DeleteOperation,
   type Durability,
   type ExchangeKeysMessage,
   type ExchangeKeysReplyMessage,
   type ExchangeLeavesMessage,
   type ExchangeLeavesReplyMessage,
-  type ExpireOperation,
   type Failure,
   type FailureCause,
   type FailureReason,
@@ -240,14 +162,11 @@ export {
   type GossipReplyMessage,
   type Hash128,
   type HealthMessage,
-  type HealthReplyMessage,
   isOutdated,
   type KeyspacesMessage,
   type KeyspacesReplyMessage,
   type LeaseMessage,
   type LeaseReplyMessage,
-  type MemberDigest,
-  type MergeOperation,
   type Message,
   type NodeId,
   type Notice,
@@ -261,7 +180,6 @@ export {
   type RefusedItem,
   type ReplicaItem,
   type ReplicateMessage,
-  type ReplicatePurpose,
   type ReplicateReplyMessage,
   type RequestHeader,
   type RequestId,
@@ -277,7 +195,6 @@ export {
   type SeenKey,
   type Sending,
   type SequenceOperation,
-  type SetRangeOperation,
   type SharedScript,
   type SingleOperation,
   type SlotsOfRun,

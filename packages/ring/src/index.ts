@@ -23,7 +23,7 @@ export { keepHome, moveHome, settleHome } from './home.ts';
 export { RingError, type RingErrorCode } from './errors.ts';
 export { isDatacenterName, isZoneName, parseInitialMembers } from './initial-members.ts';
 export type { Member } from './member.ts';
-export { type InitialRingOptions, parseReplicas, RING_DEFAULTS } from './options.ts';
+export { type InitialRingOptions, parseReplicas } from './options.ts';
 export { type NextRingOptions, planRing } from './planning/next-ring.ts';
 export type { PreferenceList } from './preference-list.ts';
 export type { Move, RingChange, RingParts, RingRun } from './ring-parts.ts';

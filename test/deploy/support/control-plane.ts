@@ -33,6 +33,8 @@ export class ControlPlane {
       ...['etcd', `--data-dir=${file('etcd')}`, '--unsafe-no-fsync', `--listen-peer-urls=${etcdPeers}`],
       ...[`--listen-client-urls=${etcd}`, `--advertise-client-urls=${etcd}`],
     ]);
+    // The API server exits if etcd does not answer within seconds, which a busy machine can exceed.
+    await this.#waitFor(() => fetch(`${etcd}/health`));
     this.#run([
       ...['kube-apiserver', `--etcd-servers=${etcd}`, '--bind-address=127.0.0.1', `--secure-port=${this.port}`],
       ...['--advertise-address=127.0.0.1', '--endpoint-reconciler-type=none', '--service-cluster-ip-range=10.0.0.0/24'],
@@ -40,10 +42,17 @@ export class ControlPlane {
       ...['--authorization-mode=RBAC', `--token-auth-file=${file('tokens')}`, '--service-account-issuer=test'],
       ...['key-file', 'signing-key-file'].map((flag) => `--service-account-${flag}=${file('accounts.key')}`),
     ]);
-    await vi.waitFor(() => this.api('GET', '/readyz'), { timeout: 120_000, interval: 500 });
+    await this.#waitFor(() => this.api('GET', '/readyz'));
     // The strictest pod security standard.
     const labels = { 'pod-security.kubernetes.io/enforce': 'restricted' };
     await this.api('POST', '/api/v1/namespaces', { metadata: { name: NAMESPACE, labels } });
+  }
+
+  /** Waits until the daemon that was started last answers. If it does not, the error has the end of its log. */
+  async #waitFor(ask: () => Promise<unknown>): Promise<void> {
+    await vi.waitFor(ask, { timeout: 120_000, interval: 500 }).catch((cause) => {
+      throw new Error(`the control plane did not start:\n${this.#daemons.at(-1)?.log.slice(-3000)}`, { cause });
+    });
   }
 
   startControllers(): void {

@@ -9,7 +9,6 @@ import type { Installation } from './program.ts';
 export function checkOut(commit: string, root: string): Installation {
   const archive = execFileSync('git', ['archive', commit, 'packages'], { cwd: rootDirectory, maxBuffer: 2 ** 28 });
   execFileSync('tar', ['-x', '-C', root], { input: archive });
-  // Libraries that only earlier releases use, such as zod, are development dependencies for this reason.
   mkdirSync(join(root, 'node_modules'));
   for (const name of readdirSync(join(rootDirectory, 'node_modules'))) {
     symlinkSync(
