@@ -129,7 +129,7 @@ describe.skipIf(!hasRedisCli)('redis-cli', () => {
 
   test('repeats a command, and reads the documentation of the table', async () => {
     expect(await cli('-r', '3', 'PING')).toBe('PONG\nPONG\nPONG');
-    expect(await cli('COMMAND', 'DOCS', 'get')).toContain('Get the value of a key');
+    expect(await cli('COMMAND', 'DOCS', 'get')).toContain('Read a string');
   });
 });
 

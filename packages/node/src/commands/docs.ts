@@ -1,12 +1,11 @@
 /**
- * What COMMAND DOCS, HELP and KVD.HELP say of each command: docs.json, by the name that COMMAND gives it (`get`, `client|id`). Nothing that
- * a command does depends on it.
+ * The texts of COMMAND DOCS, HELP and KVD.HELP. docs.json has one line for each command, under the name that COMMAND
+ * gives it (`get`, `client|id`). No command's behaviour depends on it.
+ *
+ * A complexity is an upper bound for both kinds of database, on one replica. It counts the lookup of a key as O(1),
+ * and the lookup of an element as O(log N), because a consistent database keeps a collection in a tree.
  */
 import docs from './docs.json' with { type: 'json' };
-import jsonDocs from './json-docs.json' with { type: 'json' };
-import scriptDocs from './scripts/docs.json' with { type: 'json' };
-import sentinelDocs from './sentinel/docs.json' with { type: 'json' };
-import streamDocs from './stream-docs.json' with { type: 'json' };
 
 export type ArgumentType =
   'key' | 'string' | 'integer' | 'double' | 'unix-time' | 'pattern' | 'pure-token' | 'block' | 'oneof';
@@ -29,7 +28,7 @@ export interface CommandDocs {
   /** What was added, and since which version of Redis. */
   readonly history?: readonly (readonly [since: string, change: string])[];
   readonly deprecated?: { readonly since: string; readonly replacedBy: string };
-  /** For cluster clients: to whom the command goes, and how replies are put together. */
+  /** For cluster clients: which nodes get the command, and how to combine their replies. */
   readonly tips?: readonly string[];
   readonly keyNotes?: string;
   readonly arguments?: readonly ArgumentDoc[];
@@ -37,13 +36,11 @@ export interface CommandDocs {
 
 /** The documentation of every `<command> HELP`. */
 const HELP: CommandDocs = {
-  summary: 'Show helpful text about the different subcommands',
+  summary: 'List the subcommands with their arguments',
   since: '5.0.0',
   complexity: 'O(1)',
 };
-const DOCS = new Map(
-  Object.entries({ ...docs, ...jsonDocs, ...scriptDocs, ...sentinelDocs, ...streamDocs }) as [string, CommandDocs][],
-);
+const DOCS = new Map(Object.entries(docs) as [string, CommandDocs][]);
 
 /** Throws for a command that is not documented. */
 export function commandDocs(name: string): CommandDocs {

@@ -32,9 +32,9 @@ export function container(name: string, subcommands: readonly CommandSpec[], own
 }
 
 function helpLines(command: string, subcommands: readonly CommandSpec[]): readonly RespValue[] {
-  const title = `${command.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
+  const title = `${command.toUpperCase()} has these subcommands:`;
   const entries = subcommands.flatMap(({ name }) => helpEntry(name, commandDocs(`${command}|${name}`)));
-  return [title, ...entries, 'HELP', '    Print this help.'].map(simple);
+  return [title, ...entries, 'HELP', '    Show this list.'].map(simple);
 }
 
 /** The two lines of HELP for one command: its usage and its summary. */

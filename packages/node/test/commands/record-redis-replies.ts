@@ -2,12 +2,12 @@
 import { writeFileSync } from 'node:fs';
 import { RawClient } from '../../../../test/integration/support/raw-resp.ts';
 import { RedisServer, redisServerVersion } from '../../../../test/integration/support/redis-server.ts';
-import { REDIS_ROWS, REDIS_SCENARIOS, REDIS_SHAPES, shapeOf, wordsOf } from './redis-scenarios.ts';
+import { REDIS_ROWS, REDIS_SCENARIOS, REDIS_SHAPES, shapeOf, withoutProse, wordsOf } from './redis-scenarios.ts';
 
 const version = redisServerVersion()?.match(/v=(7\.0\.\d+)/)?.[1];
 if (version === undefined) throw new Error('redis-server 7.0 is not installed');
 
-/** A server of its own for each scenario and protocol: settings, counts and names are part of what is told. */
+/** Each scenario and protocol gets a new server, because replies depend on settings, counts and names. */
 async function replies(lines: readonly string[], protocol: 2 | 3): Promise<readonly string[]> {
   const server = await RedisServer.start();
   const client = await RawClient.connect(server.port, protocol);
@@ -25,7 +25,8 @@ async function record(lines: readonly string[]): Promise<[string, string, string
 const scenarios: Record<string, unknown> = {};
 for (const [name, lines] of Object.entries(REDIS_SCENARIOS)) scenarios[name] = await record(lines);
 const shapes = (await record(REDIS_SHAPES)).map(([line, ...replies]) => [line, ...replies.map(shapeOf)]);
-const rows = await record(REDIS_ROWS.flatMap((name) => [`COMMAND INFO ${name}`, `COMMAND DOCS ${name}`]));
+const described = await record(REDIS_ROWS.flatMap((name) => [`COMMAND INFO ${name}`, `COMMAND DOCS ${name}`]));
+const rows = described.map(([line, ...replies]) => [line, ...replies.map(withoutProse)]);
 
 // A line for each command, so that a change can be read.
 const text = JSON.stringify({ version, scenarios, shapes, rows }, null, 1).replace(

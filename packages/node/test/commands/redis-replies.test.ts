@@ -9,7 +9,7 @@ import { encodeReply, type RespProtocol } from '../../../redis/src/resp/encoder.
 import type { RespValue } from '../../../redis/src/resp/value.ts';
 import { Session } from '../../src/sessions/session.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
-import { REDIS_ROWS, REDIS_SCENARIOS, REDIS_SHAPES, shapeOf, wordsOf } from './redis-scenarios.ts';
+import { REDIS_ROWS, REDIS_SCENARIOS, REDIS_SHAPES, shapeOf, withoutProse, wordsOf } from './redis-scenarios.ts';
 
 type Recorded = readonly [line: string, resp2: string, resp3: string];
 
@@ -55,8 +55,8 @@ describe.each([2, 3] as const)('RESP%i', (protocol) => {
     expect(got).toEqual(recorded.shapes.map((reply) => [reply[0], reply[protocol - 1]]));
   });
 
-  /** What they say of themselves is not what Redis says: it is done in another way, or for one node, or a promise is not made. */
-  const OWN_WORDS = new Set(
+  /** The COMMAND DOCS of these commands differ from Redis's in more than prose, such as arguments or history. */
+  const OWN_DOCS = new Set(
     [
       'append getrange substr setrange msetnx touch mset',
       'acl|list acl|users asking auth del hello info keys lastsave module|list randomkey readonly readwrite role scan',
@@ -79,9 +79,11 @@ describe.each([2, 3] as const)('RESP%i', (protocol) => {
     const replyTo = connection(protocol);
     for (const reply of recorded.rows) {
       const [line] = reply;
-      if (!line.endsWith(` ${name}`) || (line.includes('DOCS') && OWN_WORDS.has(name))) continue;
+      if (!line.endsWith(` ${name}`) || (line.includes('DOCS') && OWN_DOCS.has(name))) continue;
       const ofRedis = reply[protocol - 1] as string;
-      expect(replyTo(line)).toBe(OF_WHOLE_CLUSTER.has(name) ? ofRedis.replace(ASK_ALL_SHARDS, '1\r\n') : ofRedis);
+      expect(withoutProse(replyTo(line))).toBe(
+        OF_WHOLE_CLUSTER.has(name) ? ofRedis.replace(ASK_ALL_SHARDS, '1\r\n') : ofRedis,
+      );
     }
   });
 });

@@ -676,7 +676,14 @@ export function shapeOf(reply: string): string {
     .replace(/\$\d+\r\n([^\r]*\d[^\r]*)/g, (_, text: string) => `$#\r\n${text.replace(/\d+/g, '#')}`);
 }
 
-/** Rows as Redis tells of them. */
+/** A reply of COMMAND INFO or COMMAND DOCS with `…` for its prose, which kvd writes in its own words. */
+export function withoutProse(reply: string): string {
+  const named = /(\r\n(?:summary|complexity|notes|replaced_by)\r\n)\$\d+\r\n[^\r]*/g;
+  const inHistory = /(\*2\r\n\$\d+\r\n\d+\.\d+\.\d+\r\n)\$\d+\r\n[^\r]*/g;
+  return reply.replace(named, '$1…').replace(inHistory, '$1…');
+}
+
+/** The commands whose COMMAND INFO and COMMAND DOCS are recorded. */
 export const REDIS_ROWS = [
   'set setex psetex setnx getset getdel getex append getrange substr setrange incr incrby decr decrby incrbyfloat msetnx',
   'expire pexpire expireat pexpireat persist ttl pttl expiretime pexpiretime touch time get mget mset strlen exists type',

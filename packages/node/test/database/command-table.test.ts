@@ -4,10 +4,6 @@ import { encodeReply } from '../../../redis/src/resp/encoder.ts';
 import { commandTable } from '../../src/commands/dispatch.ts';
 import documented from '../../src/commands/docs.json' with { type: 'json' };
 import { commandDocs } from '../../src/commands/docs.ts';
-import jsonDocs from '../../src/commands/json-docs.json' with { type: 'json' };
-import scriptDocs from '../../src/commands/scripts/docs.json' with { type: 'json' };
-import sentinelDocs from '../../src/commands/sentinel/docs.json' with { type: 'json' };
-import streamDocs from '../../src/commands/stream-docs.json' with { type: 'json' };
 import { CommandTable } from '../../src/database/command-table.ts';
 import { arityFits, takesKeys } from '../../src/database/command-traits.ts';
 import type { CommandSpec } from '../../src/database/database.ts';
@@ -60,9 +56,7 @@ describe('specs', () => {
       name,
       ...subcommands.filter((sub) => sub.name !== 'help').map((sub) => `${name}|${sub.name}`),
     ]);
-    expect(
-      Object.keys({ ...documented, ...jsonDocs, ...scriptDocs, ...sentinelDocs, ...streamDocs }).toSorted(),
-    ).toEqual(names.toSorted());
+    expect(Object.keys(documented).toSorted()).toEqual(names.toSorted());
     expect(() => commandDocs('nosuch')).toThrow('docs.json');
   });
 
@@ -120,7 +114,7 @@ describe('COMMAND, in the bytes of Redis', () => {
     ],
     [
       'COMMAND DOCS ping',
-      '*2 $4 ping *10 $7 summary $15 Ping the server $5 since $5 1.0.0 $5 group $10 connection $10 complexity $4 O(1) $9 arguments *1 *6 $4 name $7 message $4 type $6 string $5 flags *1 +optional',
+      '*2 $4 ping *10 $7 summary $28 Check that this node replies $5 since $5 1.0.0 $5 group $10 connection $10 complexity $4 O(1) $9 arguments *1 *6 $4 name $7 message $4 type $6 string $5 flags *1 +optional',
     ],
     ['COMMAND DOCS nosuch', '*0'],
     ['COMMAND GETKEYS mset a b c d', '*2 $1 a $1 c'],
@@ -162,9 +156,7 @@ describe('COMMAND, in the bytes of Redis', () => {
   });
 
   test('HELP lists the subcommands', () => {
-    expect(wire('CLIENT HELP')).toMatch(
-      /^\*39 \+CLIENT <subcommand> \[<arg> \[value\] \[opt\] \.\.\.\]\. Subcommands are:/,
-    );
+    expect(wire('CLIENT HELP')).toMatch(/^\*39 \+CLIENT has these subcommands:/);
     expect(wire('CLUSTER HELP')).toContain('+KEYSLOT <key>');
   });
 });

@@ -52,7 +52,7 @@ const ofNode = family({ flags: [], group: 'server' });
 
 export const MEMORY_COMMAND: CommandSpec = container('memory', [
   ofNode('doctor', 2, (call) => call.reply(verbatim(diagnosis(call.services)))),
-  ofNode('malloc-stats', 2, (call) => call.reply('Stats not supported for the current allocator')),
+  ofNode('malloc-stats', 2, (call) => call.reply('kvd has no allocator statistics')),
   ofNode('purge', 2, (call) => call.reply(OK)),
   ofNode('stats', 2, stats),
   { name: 'usage', arity: -3, ...ONE_KEY, ...READS_KEY, group: 'server', run: usage },

@@ -255,7 +255,7 @@ describe('small answers', () => {
       /^\*18 \$15 total\.allocated :2048 .* \$10 keys\.count :\d+ \$5 limit :536870912$/,
     );
     expect(wire('MEMORY DOCTOR')).toContain('There is nothing to report');
-    expect(wire('MEMORY MALLOC-STATS')).toBe('$45 Stats not supported for the current allocator');
+    expect(wire('MEMORY MALLOC-STATS')).toBe('$31 kvd has no allocator statistics');
   });
 
   test.each(['SHUTDOWN', 'DEBUG SLEEP 1', 'SENTINEL FAILOVER db0', 'ACL LOAD', 'SWAPDB 0 1'])(
@@ -393,7 +393,7 @@ describe('INFO', () => {
 test('KVD.HELP lists the commands of kvd alone, each with its words', () => {
   const help = wire('KVD.HELP');
   expect(help).toContain('+KVD.PUT <key> <value> [CONTEXT <context>]');
-  expect(help).toContain('+KVD.HELP +    Print this help.');
+  expect(help).toContain('+KVD.HELP +    List the commands that kvd adds to Redis.');
   expect(help).not.toContain('+GET ');
 });
 
