@@ -1,5 +1,5 @@
 /**
- * Goal: where the addon `snappy` cannot be loaded, the engine works, and says so when it meets what only snappy can read.
+ * Goal: where the addon `snappy` cannot be loaded, the engine works, and reads the blocks that the addon wrote.
  * Method: the modules are loaded twice, once with the addon and once where its import fails; both see one disk.
  */
 import { expect, test, vi } from 'vitest';
@@ -35,7 +35,7 @@ test.each<EngineOptions>([{ codec: 'none' }, { codec: 'snappy' }, { codec: 'zstd
   },
 );
 
-test('without snappy a directory with its blocks is refused by a code that is not that of damage, and stays whole', async () => {
+test('without snappy an engine reads and compacts the blocks that the addon wrote', async () => {
   const before = await machineWith('there');
   const engine = await before.open({ codec: 'snappy' });
   for (let i = 0; i < 100; i++) await engine.put(key(i), VALUE);
@@ -43,11 +43,18 @@ test('without snappy a directory with its blocks is refused by a code that is no
   await engine.close();
   const without = await machineWith('missing');
   Object.assign(without, { disk: before.disk });
-  // Reads through the block cache have a decoder of their own.
-  const read = without.open({ codec: 'none' }).then((opened) => opened.cursor({ fillCache: false }).next());
-  await expect(read).rejects.toMatchObject({
-    code: 'LSM_INCOMPATIBLE_FORMAT',
-    message: expect.stringContaining('snappy'),
-  });
-  expect(before.disk.readdir('/db').filter((name) => name.endsWith('.sst'))).toHaveLength(1);
+  const opened = await without.open({ codec: 'none' });
+  await opened.put(key(50), VALUE);
+  await opened.compactRange();
+  for (let i = 0; i < 100; i++) expect(opened.getSync(key(i))).toEqual(VALUE);
+  await opened.close();
+});
+
+test('without snappy a block decodes to the same bytes, and a truncated one is corruption', async () => {
+  await machineWith('there');
+  const { codec, bytes } = (await import('../src/encoding/compression.ts')).compress('snappy', VALUE)!;
+  await machineWith('missing');
+  const { uncompress } = await import('../src/encoding/compression.ts');
+  expect(uncompress(codec, bytes)).toEqual(VALUE);
+  expect(() => uncompress(codec, bytes.subarray(0, -1))).toThrow(expect.objectContaining({ code: 'LSM_CORRUPTION' }));
 });

@@ -9,10 +9,11 @@ import { Buffer } from 'node:buffer';
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { loadAddon } from './addons.ts';
 import { readVarint, varintLength, writeVarint } from './encoding.ts';
+import { decodeSnappy, Scratch } from './snappy-decoder.ts';
 import { LsmError } from '../errors.ts';
 import type { CodecName } from '../options.ts';
 
-/** An addon: where it cannot be loaded, blocks are stored as they are, and only its own old blocks cannot be read. */
+/** Where the addon cannot be loaded, new blocks are stored uncompressed, and snappy-decoder.ts reads the old ones. */
 const snappy = loadAddon<typeof import('snappy')>('snappy');
 
 /** On disk. */
@@ -82,7 +83,7 @@ function compressedBy(codec: CodecName, bytes: Buffer): Compressed | undefined {
 
 /**
  * The bytes that were given to `compress`, in memory of their own. `codec` is the byte on disk, not CODEC_NONE.
- * Throws LSM_CORRUPTION when they cannot be decoded, LSM_INCOMPATIBLE_FORMAT when the codec is not known or not there.
+ * Throws LSM_CORRUPTION when they cannot be decoded, LSM_INCOMPATIBLE_FORMAT when the codec is not known.
  */
 export function uncompress(codec: number, stored: Buffer): Buffer {
   switch (codec) {
@@ -96,9 +97,8 @@ export function uncompress(codec: number, stored: Buffer): Buffer {
 }
 
 function uncompressSnappy(stored: Buffer): Buffer {
-  if (snappy === undefined)
-    throw new LsmError('LSM_INCOMPATIBLE_FORMAT', 'the block needs snappy, which is not installed');
   const length = snappyLength(stored);
+  if (snappy === undefined) return decodeWithoutAddon(stored, length);
   let bytes: Buffer;
   try {
     bytes = snappy.uncompressSync(stored, { asBuffer: true, copyOutputData: true }) as Buffer;
@@ -107,6 +107,13 @@ function uncompressSnappy(stored: Buffer): Buffer {
   }
   if (bytes.length !== length) throw undecodable(`holds ${bytes.length} bytes, its length says ${length}`);
   return bytes;
+}
+
+function decodeWithoutAddon(stored: Buffer, length: number): Buffer {
+  const [source, target] = [new Scratch(stored.length), new Scratch(length)];
+  source.bytes.set(stored);
+  if (decodeSnappy(source, stored.length, target) !== length) throw undecodable('cannot be decoded');
+  return target.first(length);
 }
 
 /** The length in front bounds what a damaged frame can make us allocate. */
