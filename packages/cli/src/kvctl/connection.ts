@@ -1,10 +1,10 @@
 /** Connections to a node, and what went wrong with them in words. Every failure becomes a CliError. */
 import type { Duplex } from 'node:stream';
 import { kvdModule } from '@kvd/client';
-import type { RedisClientType } from '@redis/client';
+import type { CommandParser, RedisClientType } from '@redis/client';
 import { formatAddress } from '../address.ts';
 import { CliError } from '../errors.ts';
-import { BasicCommandParser, type Endpoint, ErrorReply, Wire } from './wire.ts';
+import { type Endpoint, ErrorReply, Wire } from './wire.ts';
 
 export interface ConnectionTarget extends Endpoint {
   /** @default 0 */
@@ -75,13 +75,17 @@ export function allowReordering(connection: Pick<LoadConnection, 'send'>): void 
 
 type Ask = <Result>(words: readonly (string | Buffer)[], use: (reply: unknown) => Result) => Promise<Result>;
 
+/** The part of node-redis's parser that the commands of @kvd/client use. */
+type Parser = Pick<CommandParser, 'push' | 'pushKey'>;
+
 /** The module for node-redis, run without its client. */
 function kvdCommands(ask: Ask): KvdCommands {
   const commands = Object.entries(kvdModule).map(([name, { parseCommand, transformReply }]) => {
     const run = (...args: readonly unknown[]) => {
-      const parser = new BasicCommandParser();
-      (parseCommand as (parser: BasicCommandParser, ...args: readonly unknown[]) => void)(parser, ...args);
-      return ask(parser.redisArgs, transformReply as (reply: unknown) => unknown);
+      const words: (string | Buffer)[] = [];
+      const parser: Parser = { push: (...more) => words.push(...more), pushKey: (key) => words.push(key) };
+      (parseCommand as (parser: Parser, ...args: readonly unknown[]) => void)(parser, ...args);
+      return ask(words, transformReply as (reply: unknown) => unknown);
     };
     return [name, run];
   });

@@ -1,17 +1,14 @@
 /**
- * One connection to a node: words go out, replies come back in the same order. Only what encodes and decodes is taken from
- * node-redis: loading the several hundred commands of its client would take longer than most commands of kvctl.
+ * One connection to a node: commands go out, and their replies come back in the same order. It does not use node-redis,
+ * because loading that client takes longer than most commands of kvctl.
  */
 import { connect, isIP, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { connect as connectSecurely } from 'node:tls';
-import { BasicCommandParser } from '@redis/client/dist/lib/client/parser.js';
-import { ErrorReply } from '@redis/client/dist/lib/errors.js';
-import { Decoder, RESP_TYPES } from '@redis/client/dist/lib/RESP/decoder.js';
-import encoder from '@redis/client/dist/lib/RESP/encoder.js';
+import { ErrorReply, ReplyDecoder } from './reply-decoder.ts';
 import { type ClientTls, secureContextOf } from './tls-files.ts';
 
-export { BasicCommandParser, ErrorReply };
+export { ErrorReply };
 
 type Word = string | Buffer;
 
@@ -49,7 +46,7 @@ export function keepOpen(socket: Duplex, ping: () => void): void {
 
 export class Wire {
   readonly #socket: Duplex;
-  readonly #decoder: Decoder;
+  readonly #decoder = new ReplyDecoder((reply) => this.#settle(reply));
   /** One for each command that was sent and not answered, the oldest first. */
   readonly #waiting: Waiting[] = [];
   #failure: Error | undefined;
@@ -59,13 +56,6 @@ export class Wire {
   #isInTransaction = false;
 
   constructor(target: Endpoint, socket: Duplex = openSocket(target)) {
-    this.#decoder = new Decoder({
-      onReply: (reply) => this.#waiting.shift()?.resolve(reply),
-      onErrorReply: (error) => this.#waiting.shift()?.reject(error),
-      onPush: () => {},
-      // Bulk strings are bytes: a value need not be text.
-      getTypeMapping: () => ({ [RESP_TYPES.BLOB_STRING]: Buffer }),
-    });
     this.#socket = socket
       .on('data', (chunk: Buffer) => this.#decode(chunk))
       .on('error', (error) => this.#fail(error))
@@ -87,7 +77,7 @@ export class Wire {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ resolve, reject });
       this.#cork();
-      for (const part of encoder.default(words)) this.#socket.write(part);
+      for (const part of encode(words)) this.#socket.write(part);
     });
   }
 
@@ -117,13 +107,35 @@ export class Wire {
     try {
       this.#decoder.write(chunk);
     } catch (error) {
-      this.#fail(new SyntaxError(error instanceof Error ? error.message : String(error)));
+      this.#fail(error as Error);
       this.#socket.destroy();
     }
+  }
+
+  #settle(reply: unknown): void {
+    const waiting = this.#waiting.shift();
+    if (reply instanceof ErrorReply) waiting?.reject(reply);
+    else waiting?.resolve(reply);
   }
 
   #fail(error: Error): void {
     this.#failure ??= error;
     for (const { reject } of this.#waiting.splice(0)) reject(this.#failure);
   }
+}
+
+/** The pieces of a command in RESP. A buffer is a piece of its own, so that a large value is not copied. */
+function encode(words: readonly Word[]): readonly Word[] {
+  const pieces: Word[] = [];
+  let text = `*${words.length}\r\n`;
+  for (const word of words) {
+    text += `$${Buffer.byteLength(word)}\r\n`;
+    if (typeof word === 'string') text += `${word}\r\n`;
+    else {
+      pieces.push(text, word);
+      text = '\r\n';
+    }
+  }
+  pieces.push(text);
+  return pieces;
 }

@@ -323,7 +323,7 @@ test('wrong usage is refused with exit code 2 before any connection', async () =
   }
 });
 
-test('kvctl loads no command of the Redis client: they would take longer than the command that was typed', () => {
+test('kvctl does not load the Redis client, which would take longer than the command that was typed', () => {
   const program = new URL('../../src/kvctl/program.ts', import.meta.url).href;
   // In a process of its own: what other tests have loaded does not count.
   const script = `import { createRequire } from 'node:module';
@@ -331,8 +331,7 @@ test('kvctl loads no command of the Redis client: they would take longer than th
     console.log(JSON.stringify(Object.keys(createRequire('${program}').cache)));`;
   const flags = ['--conditions=source', '--input-type=module', '--eval', script];
   const loaded = JSON.parse(execFileSync(process.execPath, flags, { encoding: 'utf8' })) as readonly string[];
-  expect(loaded.filter((path) => path.includes('@redis/client/dist/lib/RESP/'))).not.toEqual([]);
-  expect(loaded.filter((path) => path.includes('@redis/client/dist/lib/commands/'))).toEqual([]);
+  expect(loaded.filter((path) => path.includes('@redis/client/'))).toEqual([]);
 });
 
 test('get prints what a collection holds, a line for each part', async () => {
