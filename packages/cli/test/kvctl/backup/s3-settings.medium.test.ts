@@ -50,8 +50,9 @@ beforeEach(async () => {
   const resolver = vi.spyOn(dns, 'lookup').mockImplementation((_, ...rest) => lookup('127.0.0.1', ...rest));
   onTestFinished(() => resolver.mockRestore());
   port = await listen(createTlsServer({ cert, key }));
-  const proxy = createServer().on('connect', ({ url }, client) => {
+  const proxy = createServer().on('connect', ({ url, headers }, client) => {
     seen.push(`tunnel to ${url.split(':')[0]}`);
+    if (headers['proxy-authorization']) return client.end('HTTP/1.1 407 Proxy Authentication Required\r\n\r\n');
     client.on('error', () => {}).write('HTTP/1.1 200 OK\r\n\r\n');
     client.pipe(connect(port, '127.0.0.1').on('error', () => {})).pipe(client);
   });
@@ -71,6 +72,22 @@ test('requests go through the proxy, unless NO_PROXY names the server', async ()
   expect(await upload({ AWS_ENDPOINT_URL: `https://s3.localhost:${port}`, NO_PROXY: 'other,.localhost' })).toEqual([
     '/bucket/a',
   ]);
+});
+
+test('ALL_PROXY applies where no other variable does, and never to loopback', async () => {
+  const settings = { HTTPS_PROXY: undefined, ALL_PROXY: `127.0.0.1:${proxyPort}` };
+  expect(await upload(settings)).toEqual(['tunnel to s3.localhost', '/bucket/a']);
+  expect(await upload({ AWS_ENDPOINT_URL: `https://127.0.0.1:${port}` })).toEqual(['/bucket/a']);
+});
+
+test('an unusable proxy and a refused login fail at once, without showing the password', async () => {
+  vi.stubEnv('AWS_MAX_ATTEMPTS', '3');
+  const failure = (scheme: string) =>
+    upload({ HTTPS_PROXY: `${scheme}://me:hidden@127.0.0.1:${proxyPort}` }).catch(String);
+  const messages = [await failure('socks5'), await failure('http')];
+  expect(messages).toEqual([expect.stringContaining('not an http://'), expect.stringContaining('refused the login')]);
+  expect(messages.join()).not.toContain('hidden');
+  expect(seen).toEqual(['tunnel to s3.localhost']);
 });
 
 test('AWS_CA_BUNDLE or the profile names the authorities', async () => {

@@ -25,7 +25,7 @@ const ADVICE: readonly (readonly [problem: RegExp, advice: string])[] = [
     "check that the bucket's KMS key is enabled, and that these credentials have kms:Decrypt and kms:GenerateDataKey",
   ],
   [/ExpiredToken|TokenRefresh/, 'renew the credentials, or use a profile or role that renews them'],
-  [/proxy/, 'check HTTPS_PROXY, HTTP_PROXY and NO_PROXY'],
+  [/proxy|tunnel/, 'check HTTPS_PROXY, HTTP_PROXY and NO_PROXY'],
   [/ProviderError|AccessKey|Signature|Token/, 'check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE'],
   [/AccessDenied/, 'check the permissions of these credentials on the bucket'],
   [/certificate/, 'AWS_CA_BUNDLE names a file with more authorities to trust'],
@@ -68,17 +68,22 @@ export function statusOf(error: unknown): number {
   return (error as { readonly $metadata?: { readonly httpStatusCode?: number } }).$metadata?.httpStatusCode ?? 0;
 }
 
+/** Like `statusOf`, but also the status with which a proxy has refused a tunnel. */
+function replyStatusOf(error: NodeJS.ErrnoException & { readonly statusCode?: number }): number {
+  return error.code === 'ERR_PROXY_TUNNEL' ? (error.statusCode ?? 0) : statusOf(error);
+}
+
 function isTransient(error: NodeJS.ErrnoException): boolean {
   // A reply of any status can break off.
   if (error.code === 'ECONNRESET' || EXPIRED.test(error.name)) return true;
-  const status = statusOf(error);
+  const status = replyStatusOf(error);
   if (status < 300) return !MISCONFIGURED.test(String(error));
   return (status >= 500 && status !== 501) || status === 408 || status === 429 || TRANSIENT.test(error.name);
 }
 
 function explain(what: string, cause: NodeJS.ErrnoException): StorageError {
   const problem =
-    statusOf(cause) === 407
+    replyStatusOf(cause) === 407
       ? 'the proxy has refused the login'
       : `${cause.name === 'Error' ? '' : `${cause.name}: `}${cause.message.split('\n')[0] || cause.code}`;
   const advice = ADVICE.find(([pattern]) => pattern.test(problem))?.[1];

@@ -11,7 +11,7 @@ import {
   type StoredObject,
   type WriteGuard,
 } from './object-storage.ts';
-import { S3Agent } from './s3-agent.ts';
+import { s3Agents } from './s3-agent.ts';
 import type { S3Location } from './s3-location.ts';
 import { S3Retries, statusOf } from './s3-retries.ts';
 import { FRESH_FILES, s3Settings } from './s3-settings.ts';
@@ -195,7 +195,6 @@ async function clientConfig(): Promise<S3ClientConfig> {
   const { style, authorities } = await s3Settings();
   const { config } = new S3({});
   const endpoint = await config.serviceConfiguredEndpoint?.();
-  const agent = new S3Agent(authorities);
   return {
     ...FRESH_FILES,
     region: await config.region().catch(() => process.env['AWS_DEFAULT_REGION'] || 'us-east-1'),
@@ -205,14 +204,11 @@ async function clientConfig(): Promise<S3ClientConfig> {
     // Not all servers know the newer checksums. Uploads have Content-MD5, and backups have checksums of their own.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
-    // With this header, the agent for plain HTTP would send the head of a request to its proxy twice.
-    ...(endpoint?.startsWith('http:') && { expectContinueHeader: false }),
     maxAttempts: 1,
     requestHandler: {
       connectionTimeout: IDLE_TIMEOUT_MS,
       socketTimeout: IDLE_TIMEOUT_MS,
-      httpAgent: agent,
-      httpsAgent: agent,
+      ...s3Agents(authorities),
     },
   };
 }
