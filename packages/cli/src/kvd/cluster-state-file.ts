@@ -50,7 +50,6 @@ export function recordWhenFormed(
 
 function createDurably(path: string): void {
   writeFileSync(path, CONTENT, { flush: true });
-  if (process.platform === 'win32') return;
   const directory = openSync(dirname(path), 'r');
   try {
     fsyncSync(directory);

@@ -30,10 +30,8 @@ export function beginWithHeapFlags(
   variables: Readonly<Record<string, string>>,
 ): void {
   const given = [...process.execArgv, process.env['NODE_OPTIONS'] ?? ''].join(' ');
-  // A channel to the parent would not survive the exec, a profiler's timer would survive and kill the process, and
-  // Windows has no exec.
-  if (/max[-_]old[-_]space|--cpu-prof/.test(given) || process.send !== undefined || process.platform === 'win32')
-    return;
+  // A channel to the parent would not survive the exec, and a profiler's timer would survive and kill the process.
+  if (/max[-_]old[-_]space|--cpu-prof/.test(given) || process.send !== undefined) return;
   const flags = [...heapFlagsOf(settings), ...process.execArgv];
   process.execve?.(process.execPath, [process.execPath, ...flags, ...process.argv.slice(1)], {
     ...processVariables(settings['max-memory-bytes']),

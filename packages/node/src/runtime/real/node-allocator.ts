@@ -2,7 +2,7 @@
 
 let trim: (() => unknown) | undefined;
 
-/** Returns free pages to the system. Does nothing without glibc, or without `node:ffi`. */
+/** Returns free pages to the system. Does nothing without glibc, or under `--no-experimental-ffi`. */
 export function trimAllocator(): void {
   trim ??= loadTrim();
   trim();
