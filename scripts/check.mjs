@@ -1,7 +1,7 @@
 // npm run check: format and lint of all code, types of the source, and the tidy test.
 // Every step runs, so that one call shows all there is to repair.
 import { join } from 'node:path';
-import { ensureInstalled, nodeBinary, rootDirectory, run } from './prepare.mjs';
+import { ensureInstalled, rootDirectory, run } from './prepare.mjs';
 
 ensureInstalled();
 
@@ -11,7 +11,7 @@ const steps = [
   { name: 'format and lint', program: bin('biome'), args: ['check', '--error-on-warnings', '.'] },
   { name: 'types', program: bin('tsc'), args: ['-p', 'tsconfig.json', '--noEmit'] },
   { name: 'types of the console', program: bin('tsc'), args: ['-p', 'packages/cli/web'] },
-  { name: 'tidy', program: nodeBinary(), args: [vitest, 'run', 'test/tidy.test.ts'] },
+  { name: 'tidy', program: process.execPath, args: [vitest, 'run', 'test/tidy.test.ts'] },
 ];
 
 const failed = [];

@@ -2,9 +2,9 @@
 //
 //   run.mjs --build                              builds the packages
 //   run.mjs [NODE FLAGS] FILE.ts [ARGUMENTS]     runs a program from the sources
-import { ensureBuilt, ensureInstalled, nodeBinary, run } from './prepare.mjs';
+import { ensureBuilt, ensureInstalled, run } from './prepare.mjs';
 
 const args = process.argv.slice(2);
 ensureInstalled();
-if (args[0] === '--build') ensureBuilt({ always: true });
-else process.exit(run(nodeBinary(), ['--conditions=source', ...args]));
+if (args[0] === '--build') ensureBuilt();
+else process.exit(run(process.execPath, ['--conditions=source', ...args]));

@@ -4,7 +4,7 @@
 // code becomes its own, and when npm or this script dies, kvd notices by the closed channel and stops its nodes.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { ensureBuilt, ensureInstalled, fail, nodeBinary, rootDirectory } from './prepare.mjs';
+import { ensureBuilt, ensureInstalled, fail, rootDirectory } from './prepare.mjs';
 
 // `npm start --port 8379` leaves 8379 here: npm has taken the flag for itself.
 const [first] = process.argv.slice(2);
@@ -16,7 +16,7 @@ ensureBuilt();
 
 // No setting is given here: a flag would win over the variables and the config file of whoever starts it.
 const program = join(rootDirectory, 'packages/cli/dist/bin/kvd.js');
-const cluster = spawn(nodeBinary(), [program, 'dev', '--supervised', ...process.argv.slice(2)], {
+const cluster = spawn(process.execPath, [program, 'dev', '--supervised', ...process.argv.slice(2)], {
   cwd: rootDirectory,
   stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
 });

@@ -2,7 +2,8 @@
 // --install lets them install and purge the Debian package on this machine, which needs root.
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { ensureBuilt, ensureInstalled, fail, nodeBinary, rootDirectory, run, say } from './prepare.mjs';
+import { installPinnedNode } from './pinned-node/install.mjs';
+import { ensureInstalled, fail, rootDirectory, run, say } from './prepare.mjs';
 
 const DEBIAN = { 'dpkg-deb': 'dpkg', 'systemd-analyze': 'systemd', prometheus: 'prometheus', promtool: 'prometheus' };
 const CONDA_FORGE = {
@@ -31,7 +32,8 @@ if (mayInstall && process.getuid?.() !== 0) fail('--install needs root');
 if (!mayInstall) say('the Debian package is only unpacked; as root, "-- --install" also installs and purges it');
 
 ensureInstalled();
-ensureBuilt();
+// Several tests build the Debian package at the same time, and would each try to install this.
+installPinnedNode();
 const chosen = process.argv.slice(2).filter((argument) => argument !== '--install');
 const args = [join(rootDirectory, 'scripts/test.mjs'), '--config=test/deploy/vitest.config.ts', ...chosen];
-process.exit(run(nodeBinary(), args, { env: { TEST_INSTALL_DEB: mayInstall ? 'yes' : 'no' } }));
+process.exit(run(process.execPath, args, { env: { TEST_INSTALL_DEB: mayInstall ? 'yes' : 'no' } }));

@@ -5,7 +5,7 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
-import { ensureBuilt, ensureInstalled, nodeBinary, rootDirectory, run } from './prepare.mjs';
+import { ensureBuilt, ensureInstalled, rootDirectory, run } from './prepare.mjs';
 
 /** Counts from vitest's JSON report; undefined when it wrote none. */
 function readCounts(path) {
@@ -43,7 +43,7 @@ const env = { NODE_COMPILE_CACHE: join(directory, 'compiled') };
 // One more worker than cores uses the time in which a test waits for a disk or a process.
 const fast = ['--project=!integration*', `--maxWorkers=${availableParallelism() + 1}`];
 const chosen = process.argv.length > 2 ? process.argv.slice(2) : fast;
-const status = run(nodeBinary(), [vitest, 'run', ...reporters, ...chosen], { env });
+const status = run(process.execPath, [vitest, 'run', ...reporters, ...chosen], { env });
 const counts = readCounts(reportPath) ?? { slowest: [], passed: 0, failed: 1, skipped: 0 };
 rmSync(directory, { recursive: true, force: true });
 

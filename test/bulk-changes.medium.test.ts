@@ -1,6 +1,6 @@
 /** Bulk changes, and the shortcuts of reads, against a model in each kind of database. */
 import { describe, expect, test, vi } from 'vitest';
-import { startCluster } from '../benchmarks/work/cluster.ts';
+import { startCluster } from '../benchmarks/requests/work/cluster.ts';
 import { ReadPath } from '../packages/lsm/src/reads/read-path.ts';
 import { Changes } from '../packages/node/src/consistent/pages/changes.ts';
 import { connectIn } from './inline-client.ts';

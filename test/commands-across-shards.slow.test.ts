@@ -1,7 +1,7 @@
 /** Every command on several keys gives one shard's reply on sixteen, in few rounds. Requests that cannot fit move little data. */
 import { createHash } from 'node:crypto';
 import { describe, expect, test, vi } from 'vitest';
-import { startCluster } from '../benchmarks/work/cluster.ts';
+import { startCluster } from '../benchmarks/requests/work/cluster.ts';
 import { commandTable } from '../packages/node/src/database/command-table.ts';
 import { Attempt } from '../packages/node/src/consistent/transactions/attempt.ts';
 import { Overlay } from '../packages/node/src/consistent/transactions/overlay.ts';

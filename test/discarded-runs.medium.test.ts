@@ -1,6 +1,6 @@
 /** A script's run may be discarded and repeated. Nobody can tell, except by the time that it takes. */
 import { describe, expect, test, vi } from 'vitest';
-import { startCluster } from '../benchmarks/work/cluster.ts';
+import { startCluster } from '../benchmarks/requests/work/cluster.ts';
 import { Overlay } from '../packages/node/src/consistent/transactions/overlay.ts';
 import { Machine } from '../packages/redis/src/lua/machine.ts';
 import { connectIn } from './inline-client.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { verdictOf } from '../benchmarks/engine-regressions/verdict.ts';
+import { verdictOf } from '../benchmarks/engine/regressions/verdict.ts';
 
 const around = (ratio) => [0.99, 1, 1.01, 1, 1].map((factor) => ratio * factor);
 

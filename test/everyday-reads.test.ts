@@ -1,7 +1,7 @@
 /** The work of everyday reads, counted on three nodes whose messages take one turn each. */
 import { applyWrite, decodeRecord, encodeRecord, itemsOf } from '@kvd/replication';
 import { expect, test, vi } from 'vitest';
-import { NODES, startCluster } from '../benchmarks/work/cluster.ts';
+import { NODES, startCluster } from '../benchmarks/requests/work/cluster.ts';
 import { ReadPath } from '../packages/lsm/src/reads/read-path.ts';
 import { Outbox } from '../packages/node/src/always-writable/driver/outbox.ts';
 import { CommandRunner } from '../packages/node/src/always-writable/replica/commands/command-runner.ts';

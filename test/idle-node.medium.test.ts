@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
-import { startCluster } from '../benchmarks/work/cluster.ts';
+import { startCluster } from '../benchmarks/requests/work/cluster.ts';
 
 const SECONDS = 60;
 

@@ -1,4 +1,4 @@
-/** A client of the nodes in benchmarks/work/cluster.ts. */
+/** A client of the nodes in benchmarks/requests/work/cluster.ts. */
 
 function lineOf(command) {
   if (!Array.isArray(command)) return command;

@@ -1,6 +1,6 @@
 /** JSON documents meet the commands on keys, in each kind of database on three nodes. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { startCluster } from '../benchmarks/work/cluster.ts';
+import { startCluster } from '../benchmarks/requests/work/cluster.ts';
 import { connectIn } from './inline-client.ts';
 
 const world = await startCluster(1, { consistentDatabases: '1' });

@@ -1,7 +1,7 @@
 /** Commands that need no value neither read, write nor send a large one. Counted on three nodes. */
 import { Engine } from '@kvd/lsm';
 import { afterAll, describe, expect, test, vi } from 'vitest';
-import { NODES, startCluster } from '../benchmarks/work/cluster.ts';
+import { NODES, startCluster } from '../benchmarks/requests/work/cluster.ts';
 import { TableCache } from '../packages/lsm/src/cache/table-cache.ts';
 import { ReadLatency } from '../packages/lsm/src/reads/read-latency.ts';
 import { RecordCache } from '../packages/node/src/consistent/pages/record-cache.ts';

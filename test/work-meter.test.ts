@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { CLIENTS, Clients, NODES, startCluster } from '../benchmarks/work/cluster.ts';
-import { regressions, type Work } from '../benchmarks/work/report.ts';
+import { CLIENTS, Clients, NODES, startCluster } from '../benchmarks/requests/work/cluster.ts';
+import { regressions, type Work } from '../benchmarks/requests/work/report.ts';
 
 const IO = { engineReads: 3, cursors: 0, messages: 0.5, syncs: 0.1, loggedBytes: 600 };
 const SET: Work = { ...IO, kind: 'default', command: 'SET', calls: 1000, heapBytes: 5000 };

@@ -1,6 +1,6 @@
 /** What was measured, as plain data: this is what `--json` writes. */
 import type { Machine } from './machine.ts';
-import type { BenchmarkOptions } from '../suite/options.ts';
+import type { BenchmarkOptions } from '../requests/suite/options.ts';
 
 /** One workload on one subject, once. */
 export interface RunResult {

@@ -1,5 +1,5 @@
 /**
- * npm run test:limits: tries each documented limit just below and just above, on three real nodes.
+ * npm run campaign -- limits: tries each documented limit just below and just above, on three real nodes.
  * It reads the nodes' peak memory from /proc, so it needs Linux.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -33,7 +33,7 @@ const [kvd, kvctl] = ['kvd', 'kvctl'].map((name) => [
 ]);
 const BUILT = { kvd, kvctl };
 
-const HELP = `npm run test:limits -- [flags]
+const HELP = `npm run campaign -- limits [flags]
   --all              every trial, which takes hours: --memory 384,4096 --clients 1,8
   --memory A,B       the nodes' memory in MiB (384)
   --kinds A,B        of database (default,consistent)
@@ -170,5 +170,5 @@ for (const group of Map.groupBy(trials.filter(isOpen), ({ memoryBytes, kind }) =
   await cluster?.stop();
 }
 const failed = trials.filter(isOpen).length;
-console.log(`test:limits: ${trials.length - failed} of ${trials.length} trials passed`);
+console.log(`limits: ${trials.length - failed} of ${trials.length} trials passed`);
 process.exitCode = failed === 0 && trials.length > 0 ? 0 : 1;

@@ -1,5 +1,5 @@
 /**
- * npm run long-runs -- --minutes 60 [--only test:crash,sim] [--workers 1] [--piece 4]
+ * npm run campaign -- long-runs --minutes 60 [--only crash,sim] [--workers 1] [--piece 4]
  *
  * Runs the campaigns of the engine and the simulator in turn, in pieces, on seeds that were never used before, logs what they
  * explored in explored.jsonl, and prints the totals. Exit code 1 when anything was violated.
@@ -13,9 +13,9 @@ import { rootDirectory } from '../tidy/sources.ts';
 import { ofCampaign, ofSimulator, type Piece, readPieces } from './piece.ts';
 import { totalsText } from './totals.ts';
 
-const HELP = `npm run long-runs -- [flags]
+const HELP = `npm run campaign -- long-runs [flags]
   --minutes M    how long, altogether (60)
-  --only NAMES   of test:crash, test:faults, test:corrupt, test:metamorphic, chaos:kill, sim; with commas between them (all)
+  --only NAMES   of crash, faults, corrupt, metamorphic, kill, sim; with commas between them (all)
   --piece M      minutes of each piece (4)
   --workers W    processes of a piece (1)
   --from SEED    seeds from here on, when several run side by side (1000000)
@@ -28,13 +28,13 @@ const APART = 1_000_000;
 const PIECES = join(rootDirectory, 'test/long-runs/explored.jsonl');
 
 const CAMPAIGN = 'packages/lsm/test/faults/run/main.ts';
-/** By npm script: the program, and the flag that names its report. Campaigns go deep. */
+/** By name: the program, and the flag that names its report. */
 const PROGRAMS: Readonly<Record<string, { readonly args: readonly string[]; readonly report: string }>> = {
-  'test:crash': { args: [CAMPAIGN, 'crash', '--long'], report: '--json' },
-  'test:faults': { args: [CAMPAIGN, 'faults', '--long'], report: '--json' },
-  'test:corrupt': { args: [CAMPAIGN, 'corrupt', '--long'], report: '--json' },
-  'test:metamorphic': { args: [CAMPAIGN, 'metamorphic', '--long'], report: '--json' },
-  'chaos:kill': { args: [CAMPAIGN, 'kill', '--long'], report: '--json' },
+  crash: { args: [CAMPAIGN, 'crash', '--long'], report: '--json' },
+  faults: { args: [CAMPAIGN, 'faults', '--long'], report: '--json' },
+  corrupt: { args: [CAMPAIGN, 'corrupt', '--long'], report: '--json' },
+  metamorphic: { args: [CAMPAIGN, 'metamorphic', '--long'], report: '--json' },
+  kill: { args: [CAMPAIGN, 'kill', '--long'], report: '--json' },
   sim: { args: ['test/simulation/main.ts'], report: '--report' },
 };
 

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 
 export interface Piece {
-  /** The npm script. */
+  /** The name of one of the engine's campaigns, or `sim`. */
   readonly command: string;
   /** `2026-12-17`. */
   readonly date: string;

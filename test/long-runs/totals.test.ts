@@ -9,28 +9,28 @@ const report = { firstSeed: 1, lastSeed: 3, realMs: 90_000, counts: { seeds: 3, 
 
 test('the log can be read, and has totals for the simulator and each campaign', () => {
   const totals = totalsText(readPieces(join(rootDirectory, 'test/long-runs/explored.jsonl')));
-  for (const command of ['test:crash', 'test:faults', 'test:corrupt', 'test:metamorphic', 'chaos:kill', 'sim']) {
-    expect(totals).toContain(`| \`npm run ${command}\` |`);
+  for (const command of ['crash', 'faults', 'corrupt', 'metamorphic', 'kill', 'sim']) {
+    expect(totals).toContain(`| \`${command}\` |`);
   }
   expect(totals).not.toMatch(/NaN|undefined/);
 });
 
 test('pieces of a command add up since its last violation, which stays in sight', () => {
-  const clean = { ...at, command: 'test:crash', ...ofCampaign({ ...report, violations: [] }) };
+  const clean = { ...at, command: 'crash', ...ofCampaign({ ...report, violations: [] }) };
   const violations = [{ seed: 5, violation: 'seed 5: P: a | b\nmore' }];
   const violating = {
     ...at,
-    command: 'test:crash',
+    command: 'crash',
     ...ofCampaign({ ...report, firstSeed: 4, lastSeed: 5, violations }),
   };
-  expect(totalsText([clean, violating])).toContain('| `npm run test:crash` | 0.0 min | 0 | nothing yet |');
+  expect(totalsText([clean, violating])).toContain('| `crash` | 0.0 min | 0 | nothing yet |');
   const totals = totalsText([clean, violating, clean, clean]);
-  expect(totals).toContain('| `npm run test:crash` | 3.0 min | 6 | 2,000 points |');
+  expect(totals).toContain('| `crash` | 3.0 min | 6 | 2,000 points |');
   expect(totals).toContain('in seeds 4 to 5 at commit abc:\n  seed 5: P: a | b');
 });
 
 test('real time counts a minute once, whatever ran in it', () => {
-  const piece = { ...at, command: 'test:crash', ...ofCampaign({ ...report, violations: [] }) };
+  const piece = { ...at, command: 'crash', ...ofCampaign({ ...report, violations: [] }) };
   const ended = (time: string) => ({ ...piece, ended: `2026-12-17T${time}Z` });
   const totals = totalsText([piece, ended('10:01:30'), ended('10:02:00'), ended('11:00:00')]);
   expect(totals).toContain("without a violation: the engine's campaigns 3.5 min, the simulator 0.0 min.");

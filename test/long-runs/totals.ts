@@ -12,7 +12,7 @@ export function totalsText(pieces: readonly Piece[]): string {
   const simulator = realTime(pieces, (command) => command === 'sim');
   return [
     'Explored since the last violation:\n',
-    '| command | time | seeds | explored |',
+    '| program | time | seeds | explored |',
     '|---|---:|---:|---|',
     ...commands.map((command) => totalRow(command, sinceViolation(pieces, command))),
     `\nReal time without a violation: the engine's campaigns ${engine}, the simulator ${simulator}.`,
@@ -35,7 +35,7 @@ function totalRow(command: string, pieces: readonly Piece[]): string {
   const sum = (of: (piece: Piece) => number): number => pieces.reduce((total, piece) => total + of(piece), 0);
   const seeds = sum(({ firstSeed, lastSeed }) => lastSeed - firstSeed + 1);
   return row([
-    `\`npm run ${command}\``,
+    `\`${command}\``,
     minutes(sum(({ seconds }) => seconds)),
     seeds.toLocaleString('en'),
     explored.join(', ') || 'nothing yet',

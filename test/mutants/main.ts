@@ -1,4 +1,4 @@
-/** npm run sim:mutants, npm run lsm:mutants: plants each bug in a copy of the sources. Exit code 1 when one is not found. */
+/** npm run campaign -- mutants engine|cluster: plants each bug in a copy of the sources. Exit code 1 when one is not found. */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ const [group, ...args] = process.argv.slice(2);
 const bugs = group === 'engine' ? ENGINE_BUGS : CLUSTER_BUGS;
 const pins = args.includes('--pin');
 const wanted = args.filter((arg) => arg !== '--pin');
-const HELP = `npm run ${group === 'engine' ? 'lsm' : 'sim'}:mutants -- [--pin] [NAME …]
+const HELP = `npm run campaign -- mutants ${group} [--pin] [NAME …]
 Checks that these bugs are found; without a name, all. --pin saves each seed that was needed in place of the pinned one.
 names: ${bugs.map(({ name }) => name).join(', ')}`;
 

@@ -1,4 +1,4 @@
-/** Every planted bug still fits the source. Whether it is found takes longer to check: npm run sim:mutants. */
+/** Every planted bug still fits the source. Whether it is found takes longer to check: npm run campaign -- mutants cluster. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { ENGINE_MUTANTS } from './engine/engine-mutants.ts';

@@ -62,7 +62,7 @@ export function runTestMutant(mutant: TestMutant): Promise<readonly string[]> {
       'test/tiers/long-tests.ts',
       'test/tidy/sources.ts',
       'test/inline-client.ts',
-      'benchmarks/work',
+      'benchmarks/requests/work',
       'packages/node/test',
       'packages/replication/test',
     ];

@@ -1,5 +1,5 @@
 /**
- * `npm run chaos:nodes`: the serial replay of an always-writable database on real processes, beside Redis. Nodes are
+ * `npm run campaign -- nodes`: the serial replay of an always-writable database on real processes, beside Redis. Nodes are
  * killed, stopped and paused one at a time. See simulation/replay/own-keys-client.ts.
  */
 import { delimiter } from 'node:path';
@@ -15,7 +15,7 @@ import { isError, LOST, type Reply, textOf } from '../simulation/workloads/kind.
 import { repliesIn } from '../simulation/world/encoded-reply.ts';
 import { RandomStream } from '../simulation/world/random.ts';
 
-const HELP = `npm run chaos:nodes -- [flags]
+const HELP = `npm run campaign -- nodes [flags]
   --seconds N       how long nodes fail (default 60)
   --clients N       (default 20)
   --calm MS         the longest time between two outages (default 3000)
@@ -39,7 +39,7 @@ if (flags.help) {
 }
 const [, major = 0, minor = 0] = /v=(\d+)\.(\d+)/.exec(redisServerVersion(flags.redis) ?? '')?.map(Number) ?? [];
 if (100 * major + minor < 804) {
-  console.error(`chaos:nodes: ${flags.redis} is not a redis-server 8.4 or later; name one with --redis`);
+  console.error(`nodes: ${flags.redis} is not a redis-server 8.4 or later; name one with --redis`);
   process.exit(2);
 }
 

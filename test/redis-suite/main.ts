@@ -1,4 +1,4 @@
-/** `npm run test:redis-suite`: Redis's own test suite against a kvd node, compared with what is expected of it. */
+/** `npm run campaign -- redis-suite`: Redis's own test suite against a kvd node, compared with what is expected of it. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,12 +11,12 @@ import { type Judged, judge } from './judge.ts';
 import { pageOf } from './page.ts';
 import { loadOutcomes, runUnit, saveOutcomes, Workplace } from './run-unit.ts';
 
-const HELP = `npm run test:redis-suite -- --suite PATH [--only UNIT] [--results DIR] [--port N]
+const HELP = `npm run campaign -- redis-suite --suite PATH [--only UNIT] [--results DIR] [--port N]
 
 Runs Redis's own test suite against one kvd node. It needs tclsh (apt-get install tcl) and the sources of Redis 7.0:
 
   curl -L https://github.com/redis/redis/archive/7.0.15.tar.gz | tar -xz
-  npm run test:redis-suite -- --suite redis-7.0.15
+  npm run campaign -- redis-suite --suite redis-7.0.15
 
   --suite PATH   the unpacked sources; they are not changed
   --only UNIT    one unit, such as unit/type/hash; may be given again. Without it all units are run, which takes

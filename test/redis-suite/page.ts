@@ -4,9 +4,9 @@ import type { Judged } from './judge.ts';
 
 const HEAD = `# Redis test suite
 
-Results of the Redis %VERSION% test suite against one kvd node. \`npm run test:redis-suite -- --suite PATH\` runs the suite from a Redis
+Results of the Redis %VERSION% test suite against one kvd node. \`npm run campaign -- redis-suite --suite PATH\` runs the suite from a Redis
 checkout and generates this page. \`test/redis-suite/expected.ts\` names the tests that do not pass, and
-[Commands](commands.md#differences-from-redis) lists the differences.
+[Commands](../manual/reference/commands.md#differences-from-redis) lists the differences.
 
 The test files are unmodified. The node runs with \`DURABILITY os\`, and all its databases are
 [single-slot](../guide.md#single-slot-databases). The runner ignores encodings and digests, answers \`DEBUG RELOAD\`,

@@ -41,12 +41,12 @@ const STEPS: readonly Step[] = [
     words: ['test:integration', `--shard=${i + 1}/${INTEGRATION_STEPS}`],
   })),
   ...['test', 'check:packages', 'test:deploy'].map((script) => ({ words: [script] })),
-  { words: ['test:limits', '--all'], extras: flags.resume ? ['--resume'] : [] },
-  { words: ['bench:jobs', '--faults'] },
-  { words: ['sim:mutants'] },
-  { words: ['lsm:mutants'] },
+  { words: ['campaign', 'limits', '--all'], extras: flags.resume ? ['--resume'] : [] },
+  { words: ['bench', 'jobs', '--faults'] },
+  { words: ['campaign', 'mutants', 'cluster'] },
+  { words: ['campaign', 'mutants', 'engine'] },
   // Without --seeds, a campaign also checks that it has explored enough.
-  ...ENGINE_CAMPAIGNS.map(({ script }) => ({ words: [script], extras: workers })),
+  ...ENGINE_CAMPAIGNS.map(({ script, flags: own }) => ({ words: [script, ...own], extras: workers })),
   ...SIMULATIONS.flatMap(({ script, flags: own, seeds }) =>
     Array.from({ length: Math.ceil(seeds / SEEDS_PER_STEP) }, (_, i) => {
       const [first, count] = [i * SEEDS_PER_STEP + 1, Math.min(SEEDS_PER_STEP, seeds - i * SEEDS_PER_STEP)];

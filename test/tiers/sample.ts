@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { PLANTED_BUGS, type PlantedBug } from '../mutants/planted-bugs.ts';
+import { ENGINE_BUGS, PLANTED_BUGS, type PlantedBug } from '../mutants/planted-bugs.ts';
 import { rootDirectory } from '../tidy/sources.ts';
 import { changedFiles, commitCount } from './history.ts';
 import { inOrder, startOf } from './rotation.ts';
@@ -41,7 +41,9 @@ process.exitCode = counts.failed === 0 && counts.passed > 0 ? 0 : 1;
 
 async function checkPlantedBugs(): Promise<void> {
   const isChanged = ({ edits }: PlantedBug): boolean => edits.some(({ file }) => changed.has(file));
-  for (const { name } of inOrder(PLANTED_BUGS, isChanged, turn)) await run('sim:mutants', [name]);
+  for (const bug of inOrder(PLANTED_BUGS, isChanged, turn)) {
+    await run('campaign', ['mutants', ENGINE_BUGS.includes(bug) ? 'engine' : 'cluster', bug.name]);
+  }
 }
 
 async function runSeeds(): Promise<void> {

@@ -81,6 +81,6 @@ export const SIMULATIONS: readonly SeedRange[] = [
   { script: 'sim', flags: ['--same-members', '--nodes', '3', '--workloads', 'owned,registers'], seeds: 40 },
 ];
 
-export const ENGINE_CAMPAIGNS: readonly SeedRange[] = Object.values(CAMPAIGNS).map(({ command, seeds }) => {
-  return { script: command, flags: [], seeds: seeds.ci };
+export const ENGINE_CAMPAIGNS: readonly SeedRange[] = Object.values(CAMPAIGNS).map(({ name, seeds }) => {
+  return { script: 'campaign', flags: [name], seeds: seeds.ci };
 });

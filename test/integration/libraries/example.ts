@@ -31,7 +31,7 @@ const HEADER = '| library | what is run | outcome | notes |';
 const dependenciesOf = (manifest: string): Readonly<Record<string, string>> =>
   JSON.parse(readFileSync(new URL(manifest, import.meta.url), 'utf8')).devDependencies;
 const versions: Readonly<Record<string, string>> = {
-  ...dependenciesOf('previous-majors/package.json'),
+  ...dependenciesOf('older-versions/package.json'),
   ...dependenciesOf('../../../package.json'),
   'redis-py': REDIS_PY_VERSION,
 };

@@ -14,7 +14,7 @@ import { rootDirectory } from '../../tidy/sources.ts';
 import { caches } from './caches.ts';
 import { type Example, REDIS_PY_VERSION, withTable } from './example.ts';
 import { patterns } from './patterns.ts';
-import { olderCaches } from './previous-majors/caches.ts';
+import { olderCaches } from './older-versions/caches.ts';
 import { Application, sessions } from './sessions.ts';
 import { transactions } from './transactions.ts';
 

@@ -2,7 +2,7 @@
  * I55: the serial replay of an always-writable database. A client has keys of its own, sends each request through any
  * node, and waits for the replies. Until it gets an error from the cluster, every reply must equal a single store's.
  *
- * The simulator and `npm run chaos:nodes` both run this client.
+ * The simulator and `npm run campaign -- nodes` both run this client.
  */
 import { isError, LOST, type Reply, textOf } from '../workloads/kind.ts';
 import { type Command, SCRIPT_CALLS } from './commands.ts';

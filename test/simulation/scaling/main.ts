@@ -1,9 +1,9 @@
-/** `npm run sim:scaling`: prints the table of docs/manual/scaling.md. */
+/** `npm run campaign -- scaling`: prints the table of cluster sizes in docs/manual/performance.md. */
 import { parseArgs } from 'node:util';
 import { table } from '../../../benchmarks/shared/report.ts';
 import { type IdleTraffic, measureIdle, measureRequests, type RequestCosts, withCluster } from './measure.ts';
 
-const HELP = `npm run sim:scaling -- [--nodes 3,10,30,100] [--json]
+const HELP = `npm run campaign -- scaling [--nodes 3,10,30,100] [--json]
 
 Simulates a cluster of each size, from 1 to 250 nodes, and prints the messages per request, the idle traffic and the
 memory per node.`;

@@ -3,8 +3,8 @@
  * `npm run bench -- bystanders --counted --stacks --systems SYSTEM --events EVENT` shows the counts, and what ran.
  */
 import { expect, test } from 'vitest';
-import { COUNTED_KEYS, countWaits } from '../../../../benchmarks/bystanders/counted/counts.ts';
-import { EVENTS } from '../../../../benchmarks/bystanders/events.ts';
+import { COUNTED_KEYS, countWaits } from '../../../../benchmarks/faults/bystanders/counted/counts.ts';
+import { EVENTS } from '../../../../benchmarks/faults/bystanders/events.ts';
 
 /** Each system has a test file of its own, so that the files can run side by side or in turns. */
 export function testCountedWaits(system) {

@@ -12,8 +12,8 @@ export interface UnitResult {
 }
 
 export interface Campaign {
-  /** The npm script that runs it. */
-  readonly command: string;
+  /** As in `npm run campaign -- NAME`. */
+  readonly name: string;
   readonly title: string;
   /** Seeds of one run, as CI does it and with `--long`. */
   readonly seeds: { readonly ci: number; readonly long: number };

@@ -10,7 +10,7 @@ import type { Campaign, Counts } from './campaign.ts';
 const LARGE_TABLE_EVERY = 4;
 
 const crash: Campaign = {
-  command: 'test:crash',
+  name: 'crash',
   title: 'power failures and deaths of the process at each call to the disk',
   seeds: { ci: 63, long: 1200 },
   targets: { workloads: 60, points: 12_000, images: 100_000, depth2: 10_000, depth3: 1000 },
@@ -25,7 +25,7 @@ const crash: Campaign = {
 };
 
 const faults: Campaign = {
-  command: 'test:faults',
+  name: 'faults',
   title: 'each call to the disk fails, in each way that fits it, once and from then on',
   seeds: { ci: 26, long: 400 },
   targets: { workloads: 25, runs: 10_000 },
@@ -37,7 +37,7 @@ const faults: Campaign = {
 };
 
 const corrupt: Campaign = {
-  command: 'test:corrupt',
+  name: 'corrupt',
   title: 'each byte of each file changed, and the files themselves',
   seeds: { ci: 12, long: 300 },
   targets: { directories: 12, mutations: 40_000 },
@@ -50,7 +50,7 @@ const corrupt: Campaign = {
 };
 
 const kill: Campaign = {
-  command: 'chaos:kill',
+  name: 'kill',
   title: 'real processes on a real disk, killed while they write; some of them on a disk that is full',
   seeds: { ci: 6, long: 400 },
   targets: { cycles: 60 },
@@ -58,7 +58,7 @@ const kill: Campaign = {
 };
 
 const metamorphic: Campaign = {
-  command: 'test:metamorphic',
+  name: 'metamorphic',
   title: 'the same operations under other options, and on a sorted map: equal answers',
   seeds: { ci: 28, long: 1500 },
   targets: { operations: 2_000_000 },

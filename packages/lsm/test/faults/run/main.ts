@@ -1,5 +1,5 @@
 /**
- * npm run test:crash | test:faults | test:corrupt | test:metamorphic | chaos:kill [-- flags]
+ * npm run campaign -- crash|faults|corrupt|metamorphic|kill [flags]
  *
  * Explores seed after seed and tells what was explored. Exit code 1 when anything was violated, or when a whole run at CI size
  * explored less than it must.
@@ -18,7 +18,7 @@ const [name = '', ...args] = process.argv.slice(2);
 const campaign = CAMPAIGNS[name];
 if (campaign === undefined) refuse(`no campaign is called '${name}'; there are ${Object.keys(CAMPAIGNS).join(', ')}`);
 if (args.includes('--help') || args.includes('-h')) {
-  console.log(`npm run ${campaign.command} -- [flags]\n${campaign.title}\n${HELP}`);
+  console.log(`npm run campaign -- ${name} [flags]\n${campaign.title}\n${HELP}`);
   process.exit(0);
 }
 process.exitCode = await run(campaign, flagsOf());
@@ -58,7 +58,7 @@ async function run(campaign: Campaign, flags: Flags): Promise<number> {
   progress.clear();
   const realMs = performance.now() - startedMs;
   const { workers, long: deep } = flags;
-  const common = { campaign: name, command: campaign.command, firstSeed: first, lastSeed: seed - 1, deep, workers };
+  const common = { campaign: name, firstSeed: first, lastSeed: seed - 1, deep, workers };
   const facts = { ...common, realMs, node: process.version };
   console.log(tableText(campaign, counts, facts));
   for (const why of skipped) console.log(`  skipped: ${why}`);

@@ -6,7 +6,6 @@ const SHOWN_MAX = 20;
 
 export interface Facts {
   readonly campaign: string;
-  readonly command: string;
   readonly firstSeed: number;
   readonly lastSeed: number;
   readonly deep: boolean;
@@ -37,14 +36,14 @@ export class Progress {
 /** One line: what was violated, and the command that shows it again. */
 export function violationText(campaign: Campaign, violation: string, seed: number, deep: boolean): string {
   const [first = '', ...more] = violation.split('\n');
-  const again = `npm run ${campaign.command} -- --seed ${seed}${deep ? ' --long' : ''}`;
+  const again = `npm run campaign -- ${campaign.name} --seed ${seed}${deep ? ' --long' : ''}`;
   return [`VIOLATED ${first}`, ...more.map((line) => `  ${line.trim()}`), `  again: ${again}`].join('\n');
 }
 
 export function tableText(campaign: Campaign, counts: Counts, facts: Facts): string {
   const seconds = (facts.realMs / 1000).toFixed(1);
   const lines = [
-    `${campaign.command}: ${campaign.title}`,
+    `${campaign.name}: ${campaign.title}`,
     `seeds ${facts.firstSeed} to ${facts.lastSeed}, ${facts.workers} processes, ${seconds} s`,
   ];
   for (const [name, value] of Object.entries(counts)) {
