@@ -40,9 +40,9 @@ export function container<Services = DatabaseServices>(
 }
 
 function helpLines(command: string, subcommands: readonly { readonly name: string }[]): readonly RespValue[] {
-  const title = `${command.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`;
+  const title = `${command.toUpperCase()} has these subcommands:`;
   const entries = subcommands.flatMap(({ name }) => helpEntry(name, commandDocs(`${command}|${name}`)));
-  return [title, ...entries, 'HELP', '    Print this help.'].map(simple);
+  return [title, ...entries, 'HELP', '    Show this list.'].map(simple);
 }
 
 /** The two lines of HELP for one command: its usage and its summary. */
