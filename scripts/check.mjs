@@ -1,16 +1,19 @@
-// npm run check: format and lint of all code, types of the source, and the tidy test.
+// npm run check: format and lint of all code, types and imports of the source, unused code, and the tidy test.
 // Every step runs, so that one call shows all there is to repair.
-import { join } from 'node:path';
-import { ensureInstalled, rootDirectory, run } from './prepare.mjs';
+import { join, relative } from 'node:path';
+import { ensureInstalled, packageDirectories, rootDirectory, run } from './prepare.mjs';
 
 ensureInstalled();
 
 const bin = (name) => join(rootDirectory, 'node_modules/.bin', name);
 const vitest = join(rootDirectory, 'node_modules/vitest/vitest.mjs');
+const sources = packageDirectories().map((directory) => join(relative(rootDirectory, directory), 'src'));
 const steps = [
   { name: 'format and lint', program: bin('biome'), args: ['check', '--error-on-warnings', '.'] },
   { name: 'types', program: bin('tsc'), args: ['-p', 'tsconfig.json', '--noEmit'] },
   { name: 'types of the console', program: bin('tsc'), args: ['-p', 'packages/cli/web'] },
+  { name: 'imports', program: bin('depcruise'), args: ['--config', 'test/tidy/imports.config.mjs', ...sources] },
+  { name: 'unused files, exports and dependencies', program: bin('knip'), args: ['--no-progress'] },
   { name: 'tidy', program: process.execPath, args: [vitest, 'run', 'test/tidy.test.ts'] },
 ];
 

@@ -1,6 +1,6 @@
 /**
  * The same random commands to redis-server 7.0 and to one node: pipelined, in RESP2 and RESP3, each reply the same bytes. What
- * is left out on purpose stands in docs/manual/reference/commands.md "Differences from Redis". A failure prints the
+ * is left out on purpose stands in docs/internals/edge-cases.md "Differences from Redis". A failure prints the
  * seed and what had been done to the key; KVD_DIFFERENTIAL_SEED and KVD_DIFFERENTIAL_COMMANDS repeat it, or look
  * further.
  */

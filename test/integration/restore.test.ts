@@ -1,4 +1,4 @@
-/** docs/manual/restoring.md on real processes: the undo of a flush, and precise restores. The tests run in order. */
+/** docs/manual/backups.md on real processes: the undo of a flush, and precise restores. The tests run in order. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -13,12 +13,12 @@ import { LEAST_MOVED, type MethodResult, MOVE_NODES, measureMethods, NODE_COUNTS
 
 const HELP = `npm run bench -- ring [flags]
   --json        print JSON instead of tables
-  --out FOLDER  where ring-balance.svg and ring-moved.svg are written (default docs/manual/images)`;
+  --out FOLDER  where ring-balance.svg and ring-moved.svg are written (default docs/internals/images)`;
 
 const { values: flags } = parseArgs({
   options: {
     json: { type: 'boolean', default: false },
-    out: { type: 'string', default: join(rootDirectory, 'docs/manual/images') },
+    out: { type: 'string', default: join(rootDirectory, 'docs/internals/images') },
     help: { type: 'boolean', default: false },
   },
 });

@@ -1,6 +1,6 @@
 /**
- * What `kvd` and `kvctl` say to a shell. The numbers are an interface: scripts test them. docs/internals/glossary.md
- * has the same table.
+ * What `kvd` and `kvctl` say to a shell. The numbers are an interface: scripts test them.
+ * docs/manual/reference/command-line.md has the same table.
  */
 export const EXIT_CODES = Object.freeze({
   /** Done; a node or cluster that was stopped on request has stopped cleanly. */

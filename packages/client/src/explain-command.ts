@@ -1,5 +1,5 @@
 /**
- * KVD.EXPLAIN: what was done for a command, and by whom. Field for field as docs/manual/reference/commands.md has it,
+ * KVD.EXPLAIN: what was done for a command, and by whom. Field for field as docs/internals/tool-commands.md has it,
  * in camelCase.
  */
 import type { CommandParser, ModuleCommands, RedisArgument } from './redis-client.ts';

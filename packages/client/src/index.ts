@@ -1,8 +1,14 @@
+/** @public */
 export { type Change, type ChangeEntry, type ChangesClient, type ChangesOptions, changes } from './changes.ts';
+/** @public */
 export type { Location, Member, NodeStats } from './cluster-commands.ts';
+/** @public */
 export type { ConsistencyOptions, Preset, RequestOptions } from './consistency.ts';
+/** @public */
 export type { SessionChange, SessionSettings } from './consistency-commands.ts';
+/** @public */
 export type { ExplainedReplica, ExplainedRequest, ExplainedStep, Explanation } from './explain-command.ts';
 export type { Keyspace, KeyspaceChange, KeyspaceChanged, KeyspaceTarget } from './keyspace-commands.ts';
 export { kvdModule } from './kvd-module.ts';
+/** @public */
 export type { DelOptions, PutOptions, Sibling, SiblingList, Versions } from './version-commands.ts';

@@ -44,7 +44,7 @@ export type Sibling = {
 export type SiblingList = { readonly context: string; readonly vector: string; readonly siblings: Sibling[] };
 
 /** Puts `KVD.WITH …` before a command when options ask for it. */
-export function pushWith(parser: CommandParser, options: RequestOptions | undefined): void {
+function pushWith(parser: CommandParser, options: RequestOptions | undefined): void {
   const words = options === undefined ? [] : consistencyWords(options);
   if (words.length > 0) parser.push('KVD.WITH', ...words);
 }

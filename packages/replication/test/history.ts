@@ -13,7 +13,7 @@ import { applyDeadline, applyWrite, mergeRecords, stripExpired } from '../src/re
 import { VersionVector } from '../src/clocks/version-vector.ts';
 
 const REPLICAS = 3;
-export const STRIP_AT_MS = 500;
+const STRIP_AT_MS = 500;
 
 export const step = fc.record({
   what: fc.constantFrom(

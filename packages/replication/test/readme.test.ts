@@ -11,7 +11,7 @@ test('the example of the README runs as it stands', async () => {
   const log = vi.spyOn(console, 'log').mockImplementation(() => {});
   try {
     const file = join(directory, 'example.mjs');
-    const index = new URL('../src/index.ts', import.meta.url).href;
+    const index = pathToFileURL(join(import.meta.dirname, '../src/index.ts')).href;
     writeFileSync(file, example.replace("'@kvd/replication'", JSON.stringify(index)));
     await import(/* @vite-ignore */ pathToFileURL(file).href);
     expect(log.mock.calls).toEqual([[2, 'right'], [true]]);

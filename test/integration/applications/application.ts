@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
-export const PROGRAMS = fileURLToPath(new URL('programs/', import.meta.url));
+const PROGRAMS = fileURLToPath(new URL('programs/', import.meta.url));
 /** Debian's modules are for Debian's Python. */
 export const PYTHON = '/usr/bin/python3';
 const HEADER = '| application | what is run | database |';

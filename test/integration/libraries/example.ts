@@ -1,4 +1,4 @@
-/** What an example of a library is, and the table of docs/manual/reference/clients.md that is made of them. */
+/** What an example of a library is, and the table of docs/internals/tested-libraries.md that is made of them. */
 import { readFileSync } from 'node:fs';
 
 /** Where two nodes listen for clients; of a single Redis, twice the same. */

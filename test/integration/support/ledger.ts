@@ -30,7 +30,7 @@ export class Clients {
 }
 
 /** Resolves when the client is connected. */
-export function untilReady(client: Redis): Promise<void> {
+function untilReady(client: Redis): Promise<void> {
   if (client.status === 'ready') return Promise.resolve();
   return new Promise((resolve) => client.once('ready', () => resolve()));
 }

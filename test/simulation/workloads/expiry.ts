@@ -10,7 +10,7 @@ import { examined } from '../observers/examined.ts';
 import { type DrawContext, isOk, oneCommand, type Step, textOf, type WorkloadKind } from './kind.ts';
 
 /** Beyond the end of any seed, and what clocks jump. */
-export const LONG_MS = 3_600_000;
+const LONG_MS = 3_600_000;
 
 function drawTtl({ random }: DrawContext): string {
   if (random.chance(0.3)) return String(LONG_MS + random.below(100_000));

@@ -4,7 +4,7 @@ import { handOver } from './handovers.ts';
 import { type DrawContext, isOk, isUnknown, type Reply, type Step, textOf, type WorkloadKind } from './kind.ts';
 
 /** As `Step.call`, and the history of the register knows of it. `words`: GET, SET or DEL, without settings. */
-export function strictly(step: Step, call: Step['call']): Step['call'] {
+function strictly(step: Step, call: Step['call']): Step['call'] {
   const majority = String(Math.floor(step.settings.n / 2) + 1);
   return (words, done) => {
     const [command, key, written] = words as readonly [string, string, string?];

@@ -8,12 +8,7 @@ function contextOf(reply: Reply): string {
 }
 
 /** Reads, then writes under the context that came. `pauseMs` lies between them. */
-export function readThen(
-  step: Step,
-  key: string,
-  pauseMs: number,
-  write: (context: string) => readonly string[],
-): void {
+function readThen(step: Step, key: string, pauseMs: number, write: (context: string) => readonly string[]): void {
   step.call(['KVD.GET', key], (reply) => {
     if (!isOk(reply)) return step.end(reply);
     const words = write(contextOf(reply));

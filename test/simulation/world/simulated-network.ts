@@ -13,7 +13,7 @@ import type { Address, Listener, Network, Socket } from '../../../packages/node/
 import type { HostProcess } from './host-process.ts';
 import type { RandomStream } from './random.ts';
 import { EVENT, type Scheduler } from './scheduler.ts';
-import { type Segment, SimulatedSocket } from './simulated-socket.ts';
+import { SimulatedSocket } from './simulated-socket.ts';
 
 export interface NetworkFaults {
   /** Of a segment: probabilities. */
@@ -247,5 +247,3 @@ export class SimulatedNetwork {
 export function networkError(code: string, call: string): Error {
   return Object.assign(new Error(`${call} ${code}`), { code });
 }
-
-export type { Segment };

@@ -83,7 +83,7 @@ export function refuseBadDirectPort(settings: NodeSettings): void {
 }
 
 /** Throws CliError if `--sentinel-port` is a port of a later core. The first core checks its own ports. */
-export function refuseBadSentinelPort(settings: NodeSettings): void {
+function refuseBadSentinelPort(settings: NodeSettings): void {
   const { 'sentinel-port': port = 0, cores } = settings;
   const firstPorts = { peer: peerPortOf(settings), admin: adminPortOf(settings), direct: settings['direct-port'] ?? 0 };
   for (const [kind, first] of Object.entries(firstPorts)) {

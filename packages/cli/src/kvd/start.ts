@@ -143,7 +143,7 @@ async function stopOrTell(
   }
 }
 
-export function readyLine(settings: NodeSettings): string {
+function readyLine(settings: NodeSettings): string {
   const { id, host, port, data } = settings;
   return `${id} ready: RESP ${formatAddress(host, port)}, peers ${formatAddress(host, peerPortOf(settings))}, data ${data}`;
 }

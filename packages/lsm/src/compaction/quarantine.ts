@@ -10,7 +10,7 @@
  * overlap no other; those that do are merged into one again and again, as if the level ended there, so that their number
  * stays bounded by what is in them.
  *
- * The MANIFEST keeps the damage as a property of the table, so that the next open knows of it (decision 0015).
+ * The MANIFEST keeps the damage as a property of the table, so that the next open knows of it (decision 0013).
  *
  * A corrupt blob file hinders no compaction. It is only left out of garbage collection.
  */

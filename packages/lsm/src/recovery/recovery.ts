@@ -101,7 +101,7 @@ export async function recover(dependencies: RecoveryDependencies): Promise<Recov
 }
 
 /** Name of the merge operator to use: the one recorded, or the first one given. */
-export function agreeOnMergeOperator(recorded: string, given: string): string {
+function agreeOnMergeOperator(recorded: string, given: string): string {
   if (recorded === '' || recorded === given) return given;
   const found = given === '' ? 'none' : `'${given}'`;
   throw new LsmError(

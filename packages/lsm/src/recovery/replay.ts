@@ -25,7 +25,7 @@ import { hasRoomToOpen } from '../writes/space-watch.ts';
 import { BatchReader, memtableBytesMax } from '../writes/write-batch.ts';
 
 /** After an unclean end the sequence goes on far beyond whatever was issued and lost: it is never issued twice. */
-export const SEQUENCE_GAP = 2 ** 30;
+const SEQUENCE_GAP = 2 ** 30;
 
 /** About a millisecond of work. */
 const ENTRIES_PER_TURN = 500;

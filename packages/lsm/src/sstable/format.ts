@@ -33,7 +33,7 @@ import type { TableSalt } from '../compaction/job.ts';
 import { readUInt64LE, writeUInt64LE } from '../encoding/encoding.ts';
 import { LsmError } from '../errors.ts';
 
-export const TABLE_FORMAT = 1;
+const TABLE_FORMAT = 1;
 export const FOOTER_BYTES = 80;
 /** codec u8 | crc32 u32 */
 export const BLOCK_TRAILER_BYTES = 5;
@@ -51,7 +51,7 @@ export function indexBlockBytesOf(level: number): number {
 
 export const TABLE_MAGIC: Buffer = Buffer.from('kvdtable', 'latin1');
 /** Incompatible feature bit: the table holds range deletes, and perhaps nothing else. */
-export const FEATURE_RANGE_DELETES = 1;
+const FEATURE_RANGE_DELETES = 1;
 /** Incompatible feature bit: the table refers to values in blob files. */
 const FEATURE_REFERENCES = 2;
 const INCOMPATIBLE_FEATURES_KNOWN = FEATURE_RANGE_DELETES | FEATURE_REFERENCES;

@@ -9,7 +9,7 @@
  */
 import { Buffer } from 'node:buffer';
 
-export const PAGE_BYTES = 4096;
+const PAGE_BYTES = 4096;
 const SECTOR_BYTES = 512;
 
 /**

@@ -18,12 +18,12 @@ import { MANIFEST_FEATURES_KNOWN } from './features.ts';
 import { decodeEdit, encodeEdit, type VersionEdit } from './version-edit.ts';
 
 export const MANIFEST_MAGIC = Buffer.from('KVDMAN\r\n', 'latin1');
-export const MANIFEST_FORMAT = 1;
+const MANIFEST_FORMAT = 1;
 export const MANIFEST_HEADER_BYTES = 36;
-export const EDIT_HEADER_BYTES = 28;
+const EDIT_HEADER_BYTES = 28;
 const FEATURES_AT = 16;
 
-export function encodeManifestHeader(number: number, features: number): Buffer {
+function encodeManifestHeader(number: number, features: number): Buffer {
   const bytes = Buffer.alloc(MANIFEST_HEADER_BYTES);
   bytes.set(MANIFEST_MAGIC);
   bytes.writeUInt32LE(MANIFEST_FORMAT, 8);
@@ -33,7 +33,7 @@ export function encodeManifestHeader(number: number, features: number): Buffer {
   return bytes;
 }
 
-export function encodeEditRecord(place: EditPlace, edit: VersionEdit): Buffer {
+function encodeEditRecord(place: EditPlace, edit: VersionEdit): Buffer {
   const payload = encodeEdit(edit);
   const bytes = Buffer.alloc(EDIT_HEADER_BYTES + payload.length);
   bytes.writeUInt32LE(payload.length, 4);

@@ -24,9 +24,9 @@ import { readUInt64LE, writeUInt64LE } from '../encoding/encoding.ts';
 import { LsmError } from '../errors.ts';
 
 export const LOG_MAGIC = Buffer.from('KVDWAL\r\n', 'latin1');
-export const LOG_FORMAT = 1;
+const LOG_FORMAT = 1;
 /** Incompatible feature bits that this version understands. */
-export const LOG_FEATURES_KNOWN = 0;
+const LOG_FEATURES_KNOWN = 0;
 export const LOG_HEADER_BYTES = 60;
 export const RECORD_HEADER_BYTES = 44;
 

@@ -18,7 +18,7 @@ import type { Span } from '../memtable/arena.ts';
 import { ENTRY_OVERHEAD_BYTES_MAX } from '../memtable/memtable.ts';
 
 /** What one batch may hold, encoded: it must fit one WAL record and one arena. */
-export const BATCH_BYTES_MAX = 512 * 1024 * 1024;
+const BATCH_BYTES_MAX = 512 * 1024 * 1024;
 
 const INITIAL_BYTES = 256;
 /** An entry's kind and its two lengths. */

@@ -68,7 +68,7 @@ function failedSync(name: string, dropPages: boolean): Fault {
   };
 }
 
-export const FAULTS: readonly Fault[] = [
+const FAULTS: readonly Fault[] = [
   failing('EIO', 'EIO', ALL_BUT_CLOSE),
   failing('close error', 'EIO', ['close']),
   failing('ENOSPC', 'ENOSPC', ['open', 'write', 'sync', 'rename', 'link', 'mkdir', 'syncDirectory']),

@@ -82,4 +82,4 @@ export class SimulatedProcess {
   }
 }
 
-export class Hang extends Error {}
+class Hang extends Error {}

@@ -360,7 +360,7 @@ function isRefusal(error: Error, wasRefusing: boolean): boolean {
 }
 
 /** The engine shows what was never written, or not what was. */
-export class WrongAnswer extends Error {}
+class WrongAnswer extends Error {}
 
 /** Every key that a workload may write, and some that none does. */
 export const ALL_KEYS: readonly string[] = [

@@ -57,7 +57,7 @@ function whyTooMany(services: Call['services'], count: number): string | undefin
   return `a command that runs atomically can have at most ${most} arguments here; send it in smaller parts, or ${advice}`;
 }
 
-export function keyTooLarge(bytes: number, bytesMax: number): RespValue {
+function keyTooLarge(bytes: number, bytesMax: number): RespValue {
   return failure(`ERR kvd: key of ${bytes} bytes exceeds ${bytesMax} bytes`);
 }
 

@@ -8,7 +8,7 @@ import type { Notice, NotifyMessage } from '@kvd/replication';
 /** A message takes no further item once it has this size. */
 const MESSAGE_BYTES = 1024 * 1024;
 /** Notices for a peer that is this far behind are dropped. */
-export const BACKLOG_BYTES_MAX = 32 * 1024 * 1024;
+const BACKLOG_BYTES_MAX = 32 * 1024 * 1024;
 /** What an item takes in memory beside its bytes. */
 const ITEM_BYTES = 128;
 

@@ -3,7 +3,7 @@
  * replies come back on it, so between two nodes there are two connections, one for each who asks. A peer is reachable while
  * the connection that this node has dialled is open; nothing else decides it.
  *
- * The cores of one host dial each other by local sockets, where the system has them (decision 0033).
+ * The cores of one host dial each other by local sockets, where the system has them (decision 0025).
  *
  * Nothing here is reliable: a message may be dropped (counted) or lost with its connection, and what sent it has a timeout.
  * But a reply goes only to the connection that its request came on, so it can never meet a later incarnation of the asker,

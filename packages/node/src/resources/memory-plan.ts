@@ -1,6 +1,7 @@
 /**
- * Derives every share and limit of a node from its memory budget. Tables of docs/manual/reference/limits.md follow from
- * it. The shares of the engine and the heap are public, and come from settings/memory-shares.ts.
+ * Derives every share and limit of a node from its memory budget. Tables of docs/manual/reference/limits.md and
+ * docs/internals/memory.md follow from it.
+ * The shares of the engine and the heap are public, and come from settings/memory-shares.ts.
  */
 import { consistentShares, type MemoryShares, memoryShares } from '../settings/memory-shares.ts';
 

@@ -1,5 +1,5 @@
 /**
- * Limits of the RESP server (docs/manual/reference/limits.md "Connections"). Exceeding one causes back-pressure or a
+ * Limits of the RESP server (docs/internals/memory.md "Clients"). Exceeding one causes back-pressure or a
  * clear error.
  */
 

@@ -29,11 +29,13 @@ import {
 } from './setting-kinds.ts';
 
 export { isLoopback } from '../runtime/address.ts';
+/** @public The inferred types of the command line's settings name it. */
 export type { LiveDeclaration } from './live-settings.ts';
+/** @public The inferred types of the command line's settings name them. */
+export type { Form, Rule } from './setting-kinds.ts';
 export {
   type Declaration,
   type Declarations,
-  type Form,
   identifier,
   isNumeric,
   type Kind,
@@ -44,7 +46,6 @@ export {
   path,
   port,
   PORT_MAX,
-  type Rule,
   text,
   type ValueOf,
   wholeNumber,

@@ -75,7 +75,7 @@ import { ManualTime } from './manual-time.ts';
 import { ALL_CURRENT } from './member-versions.ts';
 import { NO_CONSISTENT_DATABASES } from './no-consistent-databases.ts';
 
-export const MEMBERS = 'n1=127.0.0.1:7379,n2=127.0.0.1:7380,n3=127.0.0.1:7381';
+const MEMBERS = 'n1=127.0.0.1:7379,n2=127.0.0.1:7380,n3=127.0.0.1:7381';
 const ACTOR = makeActor({ memberNumber: 1, tenureHigh: 0, tenureLow: 1 });
 
 export interface Request {

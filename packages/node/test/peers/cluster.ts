@@ -9,7 +9,7 @@ import { Transport } from '../../src/peers/transport.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 import { MemoryNetwork, type MemoryNetworkOptions } from '../fakes/memory-network.ts';
 
-export const PORT = 17_379;
+const PORT = 17_379;
 
 export interface NodeSetup {
   readonly incarnation?: number;

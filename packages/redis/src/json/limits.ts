@@ -5,9 +5,9 @@ import { Refused } from '../errors.ts';
 import type { Limits } from '../store.ts';
 
 /** Redis does not load a deeper document. */
-export const DEPTH_MAX = 127;
+const DEPTH_MAX = 127;
 /** The values that one command selects, or lists in its reply. */
-export const MATCHES_MAX = 250_000;
+const MATCHES_MAX = 250_000;
 /** A step is the work of scanning one byte. */
 const STEPS = { base: 100_000_000, perInputByte: 8 } as const;
 const WORK_BYTES_PER_STEP = 4;

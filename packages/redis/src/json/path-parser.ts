@@ -39,9 +39,9 @@ export interface Path {
   readonly segments: readonly Segment[];
 }
 
-export const PATH_BYTES_MAX: number = 64 * 1024;
+const PATH_BYTES_MAX: number = 64 * 1024;
 /** The segments and parentheses that lead to any point of a path. Evaluation recurses for each. */
-export const NESTING_MAX = 256;
+const NESTING_MAX = 256;
 
 const LEGACY_ROOT: Path = { isLegacy: true, segments: [] };
 const WILDCARD: Selector = { kind: 'children', filter: undefined };

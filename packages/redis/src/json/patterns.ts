@@ -3,7 +3,7 @@ import { type Pattern, re2js } from '../libraries.ts';
 import { Refused } from '../errors.ts';
 import type { Meter } from './limits.ts';
 
-export const PATTERN_LENGTH_MAX = 1024;
+const PATTERN_LENGTH_MAX = 1024;
 const STEPS = { compile: 20_000, perWideClass: 5_000_000, perInstruction: 1000, match: 200, perState: 4 } as const;
 const INSTRUCTION_BYTES = 256;
 /** A Unicode class, or a range beyond ASCII. Ignoring case, the compiler visits each of its characters. */

@@ -1,6 +1,5 @@
 /** The part of Lua's C API that kvd calls, as the WebAssembly module exports it. Pointers are numbers. */
 
-export const NONE = -1;
 export const NIL = 0;
 export const BOOLEAN = 1;
 export const LIGHT_USERDATA = 2;

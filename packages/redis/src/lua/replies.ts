@@ -12,7 +12,7 @@ import { type Stack, VALUE_STEPS } from './stack.ts';
 const DEPTH_MAX = 1000;
 
 /** The UTF-8 bytes of the text, with one character for each. */
-export function bytesAsText(text: string): string {
+function bytesAsText(text: string): string {
   return Buffer.byteLength(text) === text.length ? text : Buffer.from(text).toString('latin1');
 }
 

@@ -6,14 +6,13 @@ export type { ByteSource } from './rdb-cursor.ts';
 export {
   BadDocument,
   isCollectionType,
-  nameOfType,
   typeOfName,
   type RdbElement,
   type RdbValue,
   StringTooLarge,
   type ValueType,
 } from './rdb-format.ts';
-export { checkRdb, libraryOfCode, type RdbEntry, type RdbLibrary, type RdbSummary, readRdb } from './rdb-reader.ts';
+export { checkRdb, libraryOfCode, type RdbLibrary, type RdbSummary, readRdb } from './rdb-reader.ts';
 export { type DocumentElement, elementOfDocument, mayChangeAsText } from './rdb-json.ts';
 export * from './stream-elements.ts';
 export { chunksOf, commandsToAdd, stringCommands } from './value-commands.ts';

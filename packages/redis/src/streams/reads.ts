@@ -58,12 +58,6 @@ export function keysOfStreamRead(args: readonly Buffer[]): readonly Buffer[] {
   return unlessRefused(() => parseStreamRead(args).keys) ?? [];
 }
 
-/** Whether the command is an XREAD with the ID `+`. */
-export function readsLastEntry(args: readonly Buffer[]): boolean {
-  const count = optionName(args[0]) === 'XREAD' ? keysOfStreamRead(args).length : 0;
-  return args.slice(args.length - count).some((id) => isSign(id, '+'));
-}
-
 /** Reads one stream. Undefined: the reply leaves the stream out. */
 type Reader = () => readonly RespValue[] | undefined;
 

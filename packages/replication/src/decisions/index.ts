@@ -8,9 +8,7 @@ export {
   type DecisionReceipt,
   decodeDecision,
   encodeReceipts,
-  NO_DECISION,
   nextHead,
-  numberOf,
 } from './decision.ts';
 export { Enrolment, runsOf, UNENROLLED } from './enrolment.ts';
 export { bytesOfNote, decodeNotes, encodeNotes, type Confirmation, type Note, type Proposal } from './notes.ts';

@@ -33,9 +33,9 @@ import { type UserEntry, type Users, withUser } from './users.ts';
 /** Databases of `SELECT`: 0 to 15. */
 export const DATABASES = 16;
 /** Lines that can be made by setting, unset ones included. */
-export const KEYSPACE_ENTRIES_MAX = 256;
+const KEYSPACE_ENTRIES_MAX = 256;
 /** No line can be added once the encoded table is larger than this. */
-export const KEYSPACE_TABLE_BYTES_MAX = 64 * 1024;
+const KEYSPACE_TABLE_BYTES_MAX = 64 * 1024;
 /** A generation is a u32 of addresses; the last one stands for none. */
 export const GENERATION_MAX = 0xfffffffe;
 const MERGED_ENTRIES_MAX = 4096;

@@ -7,7 +7,7 @@ import { overLimit } from '../errors.ts';
 import type { NamedLine } from './named-lines.ts';
 
 /** Names that can be in use or deleted. A merge may exceed it, because dropping a deletion could bring a user back. */
-export const USER_NAMES_MAX = 4096;
+const USER_NAMES_MAX = 4096;
 export const USER_DEFINITIONS_BYTES_MAX = 512 * 1024;
 
 export interface UserEntry extends NamedLine {}

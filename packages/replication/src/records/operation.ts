@@ -173,7 +173,7 @@ export function restsOnHeld(operation: WriteOperation): boolean {
  * of this node's clock. An element that the write changes twice has this time too: the time identifies what two
  * coordinators have made of the same write (duplicate-runs.ts).
  */
-export function stampOf(
+function stampOf(
   base: DottedRecord | undefined,
   { stamp, sending, jointTime, stable, isPart: isElement }: OperationContext,
 ): MarkedStamp {

@@ -23,7 +23,7 @@ export function outlineIn(head: Uint8Array): Buffer | undefined {
 }
 
 /** The length of the value that an outline leaves out; 0 for a whole record. */
-export function omittedBytes(record: Uint8Array): number {
+function omittedBytes(record: Uint8Array): number {
   const found = readOutline(record);
   return found?.length === record.length ? found.valueBytes : 0;
 }

@@ -47,7 +47,7 @@ export interface Rerun {
 /** Reruns by the time at which they were first sent. */
 export type Reruns = ReadonlyMap<HybridTime, Rerun>;
 
-export const NO_RERUNS: Reruns = new Map();
+const NO_RERUNS: Reruns = new Map();
 
 /** The value of a collection's mark. `type`: its place among KEY_TYPES. `request`: a hash of the write's id, u32. */
 export function collectionHeaderBytes(type: number, request: number): Buffer {

@@ -71,11 +71,9 @@ export type DatacenterScope = 'local' | 'each' | 'all';
 export type {
   AddFloatOperation,
   AddOperation,
-  AppendOperation,
   CommandsOperation,
   DeleteOperation,
   ExpireOperation,
-  MergeOperation,
   OperationResult,
   Joint,
   PutOperation,

@@ -14,7 +14,7 @@ export function item(slot: number, key: string, letters: string): ReplicaItem {
   return { address: address(slot, key), record: Buffer.from(letters) };
 }
 
-export function mergeLetters(a: string, b: string): string {
+function mergeLetters(a: string, b: string): string {
   return [...new Set(a + b)].sort().join('');
 }
 

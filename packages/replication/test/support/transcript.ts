@@ -25,7 +25,7 @@ function showRing({ value }: { readonly value: Uint8Array | undefined }): string
   return value === undefined ? '' : ` '${latin1(value)}'`;
 }
 
-export function showMessage(message: Message): string {
+function showMessage(message: Message): string {
   switch (message.kind) {
     case 'gossip':
     case 'gossip-reply':

@@ -1,5 +1,5 @@
 export type { ConsistentHash } from './consistent-hash.ts';
-export { JumpHash, jumpBucket } from './jump-hash.ts';
+export { JumpHash } from './jump-hash.ts';
 export { RendezvousHash } from './rendezvous-hash.ts';
 export { SlotRing } from './slot-ring.ts';
 export { TokenRing } from './token-ring.ts';

@@ -8,7 +8,7 @@ import { DatabaseScenario } from '../consistent/database-scenario.ts';
 export type Line = string | readonly string[];
 
 /** With its key, a value counts about 1000 bytes. */
-export const VALUE = 'v'.repeat(930);
+const VALUE = 'v'.repeat(930);
 export const names = (prefix: string, count: number): string[] =>
   Array.from({ length: count }, (_, i) => `u${prefix}${i}`);
 export const sets = (keys: readonly string[], options = ''): string[] =>

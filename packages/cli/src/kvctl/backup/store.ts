@@ -240,7 +240,10 @@ export class BackupStore implements AsyncDisposable {
   }
 }
 
-/** Runs in the worker of the RangeThread. */
+/**
+ * Runs in the worker of the RangeThread.
+ * @public range-worker.ts loads it by its name.
+ */
 export async function openRangeSource(options: StoreOptions): Promise<RangeSource<StoredFile>> {
   const store = await BackupStore.open(options);
   return async (file, offset, length) => {

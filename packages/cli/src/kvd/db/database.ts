@@ -140,7 +140,7 @@ function guardedSync<T>(directory: string, body: () => T): T {
 }
 
 /** An error that is not from the engine is returned unchanged. */
-export function describeDatabaseError(error: unknown, directory: string): unknown {
+function describeDatabaseError(error: unknown, directory: string): unknown {
   if (!(error instanceof LsmError)) return error;
   const { code, message } = error;
   const options = { cause: error };

@@ -35,7 +35,7 @@ const TINY: EngineOptions = {
   blockSizeBytes: 256,
 };
 
-export const OPTION_SETS: Readonly<Record<string, EngineOptions>> = {
+const OPTION_SETS: Readonly<Record<string, EngineOptions>> = {
   'as they are': {},
   tiny: TINY,
   'tiny, blocks of 64 bytes': { ...TINY, blockSizeBytes: 64 },

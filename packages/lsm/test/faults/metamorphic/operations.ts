@@ -38,7 +38,7 @@ export function keyBytes(key: number): Buffer {
   return Buffer.from(`key/${String(key).padStart(4, '0')}`);
 }
 
-export function isMerged(key: number): boolean {
+function isMerged(key: number): boolean {
   return key % MERGED_EVERY === 0;
 }
 

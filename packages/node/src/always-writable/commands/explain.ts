@@ -1,5 +1,5 @@
 /**
- * Traces the requests of a command behind KVD.EXPLAIN, and reports them (docs/manual/reference/commands.md
+ * Traces the requests of a command behind KVD.EXPLAIN, and reports them (docs/internals/tool-commands.md
  * "KVD.EXPLAIN").
  */
 import { Buffer } from 'node:buffer';

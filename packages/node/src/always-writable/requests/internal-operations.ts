@@ -118,7 +118,7 @@ const REPEATABLE: ReadonlySet<string> = new Set([
   ...['publish', 'spublish'],
 ]);
 
-export function isRepeatable(
+function isRepeatable(
   spec: { readonly name: string; readonly flags: readonly string[] } | undefined,
   args: readonly Buffer[],
 ): boolean {

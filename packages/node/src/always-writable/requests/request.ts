@@ -18,7 +18,7 @@ import type { Trace } from './request-traces.ts';
 const NONE: readonly never[] = [];
 const UNSENT: Sending = { since: 0, repeated: false };
 
-export abstract class Request<Outcome extends ReadOutcome | WriteOutcome> {
+abstract class Request<Outcome extends ReadOutcome | WriteOutcome> {
   readonly address: Uint8Array;
   readonly slot: number;
   readonly database: number;

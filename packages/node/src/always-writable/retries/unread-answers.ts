@@ -8,7 +8,7 @@ import { SLOT_COUNT } from '@kvd/ring';
 import type { Received } from '../requests/stages.ts';
 
 /** The most ids that a counter remembers. */
-export const IDS_MAX = 1024;
+const IDS_MAX = 1024;
 
 interface Unread {
   /** The number of ids in the slot's writes that began before this one, or a few more. */

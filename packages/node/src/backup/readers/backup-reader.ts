@@ -22,10 +22,7 @@ import { keysOfShard, type PagedCheckpoint, pagedKey, pagedKeys } from './paged-
 import { NO_SIBLINGS, ReplicatedKeys, type SlotRange, type StoredKey } from './replicated-keys.ts';
 
 export { DATA_FORMAT } from '../../cluster/directory/directory-format.ts';
-export type { StoredElement, StoredKey } from './replicated-keys.ts';
-/** The data formats of release 0.3.0, without and with consistent databases. */
-export const DIRECTORY_FORMAT = 4;
-export const CONSISTENT_FORMAT = 5;
+export type { StoredKey } from './replicated-keys.ts';
 
 /** Every table is read once, in order, so the caches can be small. Blob files are read in turns, and must stay open. */
 const ENGINE_OPTIONS = {

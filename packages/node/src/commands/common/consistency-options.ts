@@ -7,7 +7,7 @@ import type { ConsistencyOverrides } from '../../cluster/keyspaces/consistency.t
 import { givenTwice, SYNTAX_ERROR } from '../../database/reply-errors.ts';
 
 /** Options of KVD.WITH that are followed by a number. */
-export const NUMBERS = {
+const NUMBERS = {
   N: 'n',
   R: 'r',
   W: 'w',

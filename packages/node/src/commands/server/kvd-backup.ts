@@ -1,5 +1,5 @@
 /**
- * KVD.BACKUP: lets `kvctl backup` copy a checkpoint of this member. docs/manual/reference/commands.md "KVD.BACKUP".
+ * KVD.BACKUP: lets `kvctl backup` copy a checkpoint of this member. docs/internals/tool-commands.md "KVD.BACKUP".
  *
  *   `KVD.BACKUP BEGIN`
  *       Makes a checkpoint of this member. JSON: its `number` and `name`, its `files` with `name` and `sizeBytes`, and

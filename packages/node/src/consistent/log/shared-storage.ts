@@ -23,7 +23,7 @@ import {
 import { closeQuietly, openGuarded, type Partition, type ReplicaStorage, type StorageUser } from './replica-storage.ts';
 import type { SpaceGuard } from './space-guard.ts';
 
-export function prefixOf(shard: number, folder: Folder): Binary {
+function prefixOf(shard: number, folder: Folder): Binary {
   return String.fromCharCode(shard) + folder;
 }
 

@@ -39,7 +39,7 @@ export const GROUPS = 1;
 const CONSUMERS = 2;
 const PENDING = 3;
 
-export const packed = (...items: Parameters<typeof pack>[0]): Binary => binaryOf(pack(items));
+const packed = (...items: Parameters<typeof pack>[0]): Binary => binaryOf(pack(items));
 export const unpacked = (value: Binary): Unpacker => new Unpacker(bufferOf(value));
 export const nameOfId = (id: StreamId): Binary => binaryOf(bytesOfId(id));
 export const idAtEnd = (name: Binary): StreamId => idAt(bufferOf(name.slice(-ID_BYTES)));

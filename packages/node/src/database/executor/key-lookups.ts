@@ -27,7 +27,7 @@ const EXCEPTIONS: ReadonlyMap<string, Lookups> = new Map([
   ...all(undefined, 'memory|usage'),
 ]);
 
-export function lookupsOf(spec: CommandSpec, fullName = spec.name): Lookups {
+function lookupsOf(spec: CommandSpec, fullName = spec.name): Lookups {
   if (EXCEPTIONS.has(fullName)) return EXCEPTIONS.get(fullName);
   return isReadOnly(spec) && takesKeys(spec) ? 'all' : undefined;
 }

@@ -34,7 +34,7 @@ export interface User {
   readonly selectors: readonly Selector[];
 }
 
-export const NO_RIGHTS: Selector = { commands: [], keys: [], channels: [] };
+const NO_RIGHTS: Selector = { commands: [], keys: [], channels: [] };
 export const ALL_RIGHTS: Selector = { commands: ['+@all'], keys: [{ pattern: '*', access: 'RW' }], channels: ['*'] };
 
 /** As in Valkey, a rule may name a database that does not exist. */

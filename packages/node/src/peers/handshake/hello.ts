@@ -52,7 +52,6 @@ const REASON_BYTES_MAX = 1024;
 const GENERATION_BYTES = 4;
 /** An empty proof: its length, which is 0. */
 const NO_PROOF = Buffer.alloc(2);
-export const CLUSTER_ID_BYTES = 16;
 export const NONCE_BYTES = 16;
 
 /** How a peer proves what it says: 0 not at all, 1 by a shared secret (peer-proof.ts). */

@@ -40,7 +40,10 @@ export async function mountMemberCheckpoints(
   return Object.assign(new CheckpointFiles(mounted), { [Symbol.asyncDispose]: () => thread[Symbol.asyncDispose]() });
 }
 
-/** Runs in the worker of the RangeThread. The connections end with it. */
+/**
+ * Runs in the worker of the RangeThread. The connections end with it.
+ * @public range-worker.ts loads it by its name.
+ */
 export async function openRangeSource({ target, members }: Cluster): Promise<RangeSource<Address>> {
   const connections = await MemberConnections.open(target, members);
   return async ([member, checkpoint, file], offset, length) => {

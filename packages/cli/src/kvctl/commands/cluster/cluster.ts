@@ -29,7 +29,7 @@ const LOOK_EVERY_MS = 500;
 /** Each look takes some milliseconds of every member, which a busy cluster would take from its clients. */
 const BUSY_LOOK_EVERY_MS = 2000;
 const BAR_WIDTH = 30;
-/** What a node fetches in a second beside its requests, measured on a small machine (decision 0027). */
+/** What a node fetches in a second beside its requests, measured on a small machine (decision 0019). */
 const MIB_PER_SECOND = 10;
 const MIB = 1024 * 1024;
 /** A change may take this long even without data, because it goes through several rings. */
@@ -177,7 +177,7 @@ function printState(context: CommandContext, state: ClusterState): number {
   return EXIT_CODES.ok;
 }
 
-export function describe(state: ClusterState): readonly string[] {
+function describe(state: ClusterState): readonly string[] {
   const { members, change, applicants } = state;
   const rows = members.map(({ id, host, port, weight, datacenter, zone, slots, isLost }) => [
     id,

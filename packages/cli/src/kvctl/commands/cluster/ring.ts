@@ -38,7 +38,7 @@ export async function slotRunsOf(
   return parseShards(await connection.command('KVD.CLUSTER', 'RING'), names);
 }
 
-export function sharesOf(runs: readonly SlotRun[], ids: readonly string[]): readonly Share[] {
+function sharesOf(runs: readonly SlotRun[], ids: readonly string[]): readonly Share[] {
   const count = (wanted: (run: SlotRun) => boolean) =>
     runs.filter(wanted).reduce((sum, { from, to }) => sum + to - from + 1, 0);
   return ids.map((id) => ({

@@ -1,5 +1,5 @@
 /**
- * KVD.LOAD: the bulk path of `kvctl restore`, `import` and `database copy`. docs/manual/reference/commands.md
+ * KVD.LOAD: the bulk path of `kvctl restore`, `import` and `database copy`. docs/internals/tool-commands.md
  * "KVD.LOAD".
  */
 import { failure, integerOf, optionName, Refused, type RespValue, SYNTAX } from '@kvd/redis';

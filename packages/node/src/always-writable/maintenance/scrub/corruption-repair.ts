@@ -168,7 +168,7 @@ export class CorruptionRepair {
     this.#lost = ranges;
     this.#placesFound += news.length;
     for (const range of news)
-      this.#log(range, 'no other node has these keys: docs/manual/operations.md "Corrupted data"');
+      this.#log(range, 'no other node has these keys: docs/manual/recovering.md "Corrupted data"');
     return news.length > 0 || ranges.length !== before.length;
   }
 

@@ -46,7 +46,7 @@ export interface ScanPage {
 }
 
 /** The most records in one page, whatever the request asks for. */
-export const PAGE_RECORDS_MAX = 1000;
+const PAGE_RECORDS_MAX = 1000;
 /** A page ends with the record that exceeds this size. */
 const PAGE_BYTES_MAX = 1024 * 1024;
 /**
