@@ -30,7 +30,7 @@ export const SUBJECTS: readonly (readonly [sources: RegExp, tests: RegExp])[] = 
     /ring-changes|elastic|one-becomes-three|moved-member|old-directories|cluster-state|copied-directories|weaker-member/,
   ],
   [/node\/src\/peers\//, /fault-proxy|slow-member|busy-machines|upgrade|tls/],
-  [/cluster\/keyspaces\//, /flush|commands\/move|staged-renames/],
+  [/cluster\/(keyspaces|databases)\/|key-formats\//, /flush|commands\/move|staged-renames/],
   [/\/eviction\//, /uneven-caches|cache-commands|import-into-cache/],
   [/node\/src\/resources\/|long-work/, /bystanders|busy-node|greedy-requests|large-requests|why-slow/],
   [/node\/src\/(clients|sessions)\/|redis\/src\/resp\//, /clients|crowds|libraries|direct-ports|subscribers/],

@@ -18,7 +18,7 @@ const shards = resp3([
 ]);
 
 test('ring shows the share of each member, and its runs when asked', async () => {
-  const answers = { 'KVD.MEMBERS': members, 'CLUSTER SHARDS': shards };
+  const answers = { 'KVD.MEMBERS': members, 'KVD.CLUSTER RING': shards };
   const { output } = await runKvctl(answers, 'ring', '--runs');
   expect(output).toEqual([
     '16384 slots in 2 runs, 2 members',

@@ -86,6 +86,7 @@ describe('top', () => {
       keys: 7,
       hintsPending: { b: 2, c: 3 },
       engine: { tableBytes: 9 },
+      groups: [],
       counters: { read_repairs: reads[0] },
     },
     clients: {

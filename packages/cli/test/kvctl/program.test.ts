@@ -149,7 +149,13 @@ test('cluster status says whom a change waits for, and what to do when that one 
     waitsFor: ['node-1', 'node-2'],
     mibPerSecond: 0,
   };
-  const state = { epoch: 2, replicas: 1, members: [], applicants: [], change: { ...change, silent: ['node-2'] } };
+  const state = {
+    epoch: 2,
+    replicas: 1,
+    members: [],
+    applicants: [],
+    change: { ...change, silent: ['node-2'], starting: [] },
+  };
   const { output } = await run({ 'KVD.CLUSTER STATUS': bulk(JSON.stringify(state)) }, 'cluster', 'status');
   expect(output.slice(-3)).toEqual([
     '  3 copies of slots are still to move; waits for node-1, node-2, which cannot be reached',
@@ -172,7 +178,7 @@ test('cluster commit does not call a joining node unreachable while it starts', 
 test('cluster status advises to abort first where a member can stay in the place of the node that died', async () => {
   const members = ['node-1', 'node-2', 'node-6'].map((id) => ({ id, host: 'h', port: 1, weight: 1, slots: 0 }));
   const change = {
-    ...{ state: 'moving', left: 3, mibPerSecond: 0, waitsFor: ['node-6'], silent: ['node-6'] },
+    ...{ state: 'moving', left: 3, mibPerSecond: 0, waitsFor: ['node-6'], silent: ['node-6'], starting: [] },
     ...{ before: ['node-1', 'node-2'], members: [members[0], members[2]] },
   };
   const state = { epoch: 2, replicas: 2, members, applicants: [], change };
