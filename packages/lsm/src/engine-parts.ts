@@ -1,4 +1,7 @@
-/** Builds the parts of an engine out of a directory: lock, recovery, first MANIFEST and log, and what works on them. */
+/**
+ * Opens a directory and builds the components of an engine. Takes the lock, runs recovery, creates the first MANIFEST
+ * and log, and then creates the components that use them.
+ */
 import { Background } from './background.ts';
 import { BlockCache } from './cache/block-cache.ts';
 import { TableCache } from './cache/table-cache.ts';
@@ -40,13 +43,13 @@ import { SmallWrites } from './writes/small-writes.ts';
 import { WritePath } from './writes/write-path.ts';
 import { WriteStall } from './writes/write-stall.ts';
 
-/** What an engine needs of the world. Whatever is given is not closed by the engine. */
+/** The external services that an engine needs. The engine does not close any that the caller provides. */
 export interface EngineDependencies {
   readonly fileSystem: FileSystem;
   readonly timers: Timers;
   readonly random: Random;
   readonly tasks: TaskRunner;
-  /** Receives what an operator should know: doubt about the log's tail, failed background work. */
+  /** Receives messages for the operator, such as a possibly incomplete log or failed background work. */
   readonly log?: EngineLog | undefined;
   /** The memory of the machine or container, of which `memoryBytes` takes a share by default. */
   readonly memoryLimitBytes?: number | undefined;
@@ -62,7 +65,7 @@ export interface EngineParts extends Locked, Kept, Writers {
   readonly rows: RowCache | undefined;
   readonly leaks: LeakWatch;
   readonly space: SpaceWatch;
-  /** Set while the disk has no room for writes. It resumes writing when there is room. */
+  /** Set while the disk is too full for writes. It resumes writing when there is space. */
   readonly resumption?: Resumption<EngineParts> | undefined;
 }
 
@@ -78,7 +81,7 @@ export async function openParts(
   try {
     return await openLocked({ directory, options, dependencies: { ...dependencies, tasks }, lock, features });
   } catch (error) {
-    // The reason why the open failed matters more than the reason why the lock file stays.
+    // Ignore a failure to release the lock, because the error of the open matters more.
     await problemOf(() => lock.release());
     throw asLsmError(error, directory);
   }
@@ -106,7 +109,7 @@ async function takeLock(
   }
 }
 
-/** A directory that exists already needs no room. */
+/** Creates the directory. A full disk is not an error if the directory already exists. */
 function makeDirectory(fileSystem: FileSystem, directory: string): void {
   try {
     fileSystem.mkdir(directory);
@@ -180,13 +183,15 @@ interface Kept {
 
 interface Base extends Locked, Kept {
   readonly open: OpenTableOf;
-  /** Raised by a try that found no room: a file number is not used again. */
+  /** Raised after a failed attempt to open, so that the file numbers of that attempt are not reused. */
   fileNumberMin: number;
   /** The names that existed before an unfinished attempt. Set until the files of that attempt are removed. */
   namesBefore?: ReadonlySet<string> | undefined;
 }
 
-/** Builds the parts from the files. Removes what it made if it finds no room or can open no more files. */
+/**
+ * Builds the parts from the files. If it runs out of disk space or file descriptors, it removes the files it created.
+ */
 async function openOnce(base: Base): Promise<EngineParts> {
   removeMade(base);
   const { directory, options, open, fileNumberMin } = base;
@@ -194,7 +199,8 @@ async function openOnce(base: Base): Promise<EngineParts> {
   const before = new Set(fileSystem.readdir(directory));
   if (!options.readOnly) {
     assertRoom(fileSystem, directory);
-    // An open that ended before may have renamed CURRENT, and not synced that. What is made now must not outlive it in a power failure.
+    // An earlier open may have renamed CURRENT without syncing the directory. Sync it now, so that a power failure
+    // cannot keep the new files but lose the rename.
     if (before.has(CURRENT_FILE)) fileSystem.syncDirectory(directory);
   }
   try {
@@ -208,7 +214,10 @@ async function openOnce(base: Base): Promise<EngineParts> {
   }
 }
 
-/** Throws if no file can be opened to see what may be removed. The next attempt then begins with this step. */
+/**
+ * Removes the files of an unfinished attempt. Throws if it cannot open a file to check what may be removed. The next
+ * attempt then begins with this step.
+ */
 function removeMade(base: Base): void {
   const { directory, tables, fileNumberMin, namesBefore } = base;
   const { fileSystem, log } = base.dependencies;
@@ -225,7 +234,9 @@ function assertRoom(fileSystem: FileSystem, directory: string): void {
   throw new LsmError('LSM_NO_SPACE', `${directory}: the disk is full, ${space.freeBytes} bytes are free`);
 }
 
-/** Opens on a full disk: reads work now, and writes once there is room (resumption.ts). Refuses an empty directory. */
+/**
+ * Opens on a full disk. Reads work at once, and writes when there is space (resumption.ts). Refuses an empty directory.
+ */
 async function openFull(base: Base, why: unknown): Promise<EngineParts> {
   const { directory, health, events } = base;
   const { fileSystem, timers, log } = base.dependencies;
@@ -244,7 +255,7 @@ async function openFull(base: Base, why: unknown): Promise<EngineParts> {
     open: () => openOnce(base),
     onOpened: (whole) => {
       reading.space.close();
-      // Stop it: any further work would be based on the old tables.
+      // Stop the read-only background work, because it would be based on the old tables.
       reading.background.stop(() => {});
       whole.versions.replace(reading.versions);
       health.resume();
@@ -259,7 +270,7 @@ async function openFull(base: Base, why: unknown): Promise<EngineParts> {
   return { ...reading, resumption };
 }
 
-/** What writes: the MANIFEST in force and the first log, both new. */
+/** The components that write. They start with a new MANIFEST and a new log. */
 interface Writers {
   readonly health: Health;
   readonly stall: WriteStall;
@@ -319,14 +330,14 @@ async function startWriters(
   const stall = new WriteStall(timers);
   const remover = new FileRemover(fileSystem, directory, dependencies.log);
   const onFileUnused = (number: number, name: string) => {
-    // After close the directory may belong to another opener, who finds the file an orphan.
+    // After close, another engine may own the directory. That engine will find the file as an orphan.
     if (health.status !== 'closed') remover.remove(name, () => tables.remove(number));
   };
   const first = { ...state, logs: [], features: state.features | features };
   const versions = new VersionSet(first, { fileSystem, directory, lock, remover, onFileUnused });
   let logs: LogQueue | undefined;
   try {
-    // A log may only exist once CURRENT does: without CURRENT it would mean that CURRENT was lost.
+    // Create CURRENT before the first log, because recovery takes a log without CURRENT to mean that CURRENT was lost.
     if (report.isNew) await applied(versions, {});
     const { syncIntervalMs } = options;
     const queue = { fileSystem, directory, timers, health, stall, remover, syncIntervalMs };
@@ -353,7 +364,7 @@ function assemble(base: Base, writers: Writers, recovered: Recovered): EnginePar
   snapshots.onOldestReleased = () => background.poke();
   const rows = options.rowCacheSizeBytes === 0 ? undefined : new RowCache(options.rowCacheSizeBytes);
   const reads = new ReadPath(tree, tables, options.mergeOperatorName, rows, new SeekBudget(rewrites));
-  // What a filter drops reads as deleted from then on.
+  // An entry that the compaction filter drops must read as deleted, so each compaction clears the row cache.
   if (options.compactionFilterName !== '') events.subscribe(({ type }) => type === 'compaction' && rows?.clear());
   const leaks = new LeakWatch(log, options.leakWarningMs);
   const onRoom = () => patientWrites.resume();

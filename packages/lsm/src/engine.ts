@@ -1,10 +1,10 @@
 /**
- * An embedded ordered key-value store in one directory. This file is the surface: argument checks, promises around
- * callbacks; the work is in write-path.ts, read-path.ts and background.ts.
+ * An embedded ordered key-value store in one directory. This file is the public API: it checks arguments and wraps
+ * callbacks in promises. The work is done in write-path.ts, read-path.ts and background.ts.
  *
- * A write is visible to every read as soon as the call returns. It survives what its durability says once its promise is
- * fulfilled. After a failed write or sync of the log the engine is `failed`: reads go on, writes get
- * LSM_DURABILITY_LOST.
+ * A write is visible to every read as soon as the call returns. It has the requested durability once its promise is
+ * fulfilled. If a write or sync of the log fails, the engine's state becomes `failed`. Reads then continue, and writes
+ * fail with LSM_DURABILITY_LOST.
  */
 import { Buffer } from 'node:buffer';
 import { boundBytesOf, bytesOf, type Data, keyBytesOf, withOwnBounds } from './arguments.ts';
@@ -74,7 +74,7 @@ export interface IterateOptions extends RangeOptions {
   readonly values?: boolean;
 }
 
-/** Entries, or bytes of values, after which a walk lets the event loop turn. */
+/** An iteration yields to the event loop after this many entries, or this many bytes of values. */
 const ENTRIES_PER_TURN = 1000;
 const BYTES_PER_TURN = 1024 * 1024;
 const EMPTY = Buffer.alloc(0);
@@ -88,9 +88,9 @@ export class Engine implements AsyncDisposable {
     partsOf = (engine) => engine.#parts;
   }
 
-  /** Replaced at most once: when the disk was full at open and later has room. */
+  /** Replaced at most once: when the disk was full at open and later has space. */
   #parts: EngineParts;
-  /** Made by the engine itself, so closed by it. */
+  /** Set if the engine created its own task runner, which it must then close. */
   readonly #ownTasks: WorkerRunner | undefined;
   readonly #cursors = new Set<Cursor>();
   readonly #batch = new WriteBatch();
@@ -110,8 +110,9 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Opens the directory, creating it if it is missing, and brings it to a state that may be served.
-   * On a full disk it is `full`: it reads, and takes writes once there is room; a new directory is refused then.
+   * Opens and recovers the directory, and creates it if it is missing.
+   * On a full disk, the engine's state is `full`: it serves reads, and accepts writes once there is space. A new
+   * directory is refused on a full disk.
    * Rejects with LSM_OPTIONS, LSM_LOCKED, LSM_CORRUPTION, LSM_INCOMPATIBLE_FORMAT, LSM_IO, LSM_NO_SPACE.
    */
   static async open(
@@ -162,9 +163,10 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Calls `done` when `getSync` of these keys is unlikely to wait for the disk: within this call, unless `isDiskSlow` and
-   * a block is not cached. Of a range, it loads the first blocks that a cursor would read. It leaves read errors to the
-   * reads. With `values: false`, it loads no value whose head the tables have (`blobHeadBytes`). `done` must not throw.
+   * Calls `done` when `getSync` of these keys is unlikely to wait for the disk. `done` runs before this call returns,
+   * unless `isDiskSlow` is true and a block is not cached. For a range, loads the first blocks that a cursor would
+   * read. Read errors are left for the later reads to report. With `values: false`, skips each value whose head is
+   * stored in the tables (`blobHeadBytes`). `done` must not throw.
    */
   prefetch(
     keys: readonly (Data | { readonly gte: Data; readonly lt: Data })[],
@@ -202,7 +204,7 @@ export class Engine implements AsyncDisposable {
     });
   }
 
-  /** The caller may change its keys, release its snapshot or close the engine before the result is there. */
+  /** Reads after a prefetch. The caller may change its keys, release its snapshot or close the engine meanwhile. */
   #readFromDisk<T>(
     keys: readonly Data[],
     snapshot: Snapshot | undefined,
@@ -263,7 +265,7 @@ export class Engine implements AsyncDisposable {
     return found.then(([isThere]) => isThere === true);
   }
 
-  /** The values of `keys`, in their order, all as of one state. Rejects as `get`; then there are none. */
+  /** Returns the values of `keys` in order, all from the same state. Rejects like `get`, without a partial result. */
   getMany(keys: readonly Data[], options: ReadOptions & TextOptions): Promise<(string | undefined)[]>;
   getMany(keys: readonly Data[], options?: ReadOptions): Promise<(Buffer | undefined)[]>;
   async getMany(keys: readonly Data[], options?: ReadOptions): Promise<(Buffer | string | undefined)[]> {
@@ -293,8 +295,9 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Sets `key`. Rejects with LSM_DURABILITY_LOST, LSM_CLOSED, LSM_NO_SPACE, LSM_COMPACTION when memory is full and no flush succeeds, or LSM_IO when
-   * the process may open no more files: nothing happened then, and later writes are taken.
+   * Sets `key`. Rejects with LSM_DURABILITY_LOST, LSM_CLOSED or LSM_NO_SPACE. Rejects with LSM_COMPACTION if memory is
+   * full and no flush succeeds. Rejects with LSM_IO if the process cannot open more files. In that case nothing was
+   * written, and the engine accepts later writes.
    */
   put(key: Data, value: Data, options?: WriteOptions): Promise<void> {
     return this.#write(() => this.#batch.clear().put(key, value), options);
@@ -305,8 +308,8 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Removes all keys from `gte` up to `lt`, `lt` not included, in one write, however many they are. What it costs later
-   * reads does not grow with them either.
+   * Removes all keys from `gte` up to but not including `lt`, in one write. The cost of the write, and its cost for
+   * later reads, do not grow with the number of keys.
    */
   deleteRange(gte: Data, lt: Data, options?: WriteOptions): Promise<void> {
     return this.#write(() => this.#batch.clear().deleteRange(gte, lt), options);
@@ -317,15 +320,16 @@ export class Engine implements AsyncDisposable {
     return this.#write(() => this.#batch.clear().merge(key, operand), options);
   }
 
-  /** Applies all of the batch, or nothing. It may be changed when the call returns. */
+  /** Applies the batch atomically. The caller may change the batch as soon as the call returns. */
   write(batch: WriteBatch, options?: WriteOptions): Promise<void> {
     return this.#write(() => batch, options);
   }
 
   /**
-   * As `write`, without a promise. `done` runs once and must not throw: with nothing, with LSM_CLOSED or LSM_BUSY
-   * (certainly nothing happened), LSM_IO as `put`, or with LSM_DURABILITY_LOST. With durability `memory` it may run before the return.
-   * `WriteBatch.waitForRoom` makes it wait instead of failing with LSM_BUSY.
+   * Like `write`, but with a callback. `done` runs once and must not throw. It receives no error on success, LSM_CLOSED
+   * or LSM_BUSY if certainly nothing was written, LSM_IO as for `put`, or LSM_DURABILITY_LOST. With durability
+   * `memory`, `done` may run before this call returns. `WriteBatch.waitForRoom` makes the write wait instead of failing
+   * with LSM_BUSY.
    */
   commit(batch: WriteBatch, durability: Durability, done: Done): void {
     this.#checkBatch(batch);
@@ -334,7 +338,10 @@ export class Engine implements AsyncDisposable {
     this.#parts.patientWrites.commit(batch, durability, done);
   }
 
-  /** Entries in key order. What it shows is the state at the first step. It steps synchronously, a turn at a time. */
+  /**
+   * Iterates over the entries in key order, as they were at the first step. Reads synchronously, and yields to the
+   * event loop at intervals.
+   */
   iterate(options: IterateOptions & TextOptions): AsyncIterable<[string, string]>;
   iterate(options?: IterateOptions): AsyncIterable<[Buffer, Buffer]>;
   iterate(options: IterateOptions = {}): AsyncIterable<[Buffer, Buffer] | [string, string]> {
@@ -357,14 +364,14 @@ export class Engine implements AsyncDisposable {
         yield isText ? [key.toString(), value.toString()] : [key, value];
       }
       if (found && entries < ENTRIES_PER_TURN && bytes < BYTES_PER_TURN) continue;
-      // Promises alone would keep timers and sockets waiting.
+      // Yield to the event loop. Awaiting only promises would starve timers and sockets.
       await this.#turn();
       entries = 0;
       bytes = 0;
     }
   }
 
-  /** A synchronous walk; the caller closes it. Throws LSM_CLOSED. */
+  /** Returns a synchronous cursor, which the caller must close. Throws LSM_CLOSED. */
   cursor(options: RangeOptions = {}): Cursor {
     return this.#cursor('range', options);
   }
@@ -404,10 +411,11 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Compacts all that is in tables within the range, down to the deepest level that holds any of it: deletes and
-   * what they hide are gone then, save for snapshots, and the compaction filter has seen it. Flushes first. Two keys are
-   * `gte` and `lt`, as in `deleteRange`. Tables are compacted whole, so keys near the range may be rewritten too.
-   * Blob files are rewritten if a fifth of them is garbage or, without a range, if they hold any.
+   * Flushes, and then compacts all tables in the range down to the deepest level that holds any of its keys.
+   * Afterwards, deletes and the values that they hide are gone unless a snapshot needs them, and the compaction filter
+   * has seen the range. If two keys are given, they are `gte` and `lt`, as in `deleteRange`. Entire tables are
+   * compacted, so keys near the range may be rewritten too. A blob file is rewritten if a fifth of it is garbage.
+   * Without a range, it is rewritten if it holds any garbage.
    */
   compactRange(gte: Data | undefined, lt: Data | undefined): Promise<void>;
   compactRange(range?: Pick<RangeOptions, 'gte' | 'gt' | 'lte' | 'lt'>): Promise<void>;
@@ -440,8 +448,9 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Makes a copy of the present state in `directory`, which must be missing or empty and on the same file system: an
-   * engine of its own. Tables are linked, not copied. Rejects with LSM_OPTIONS, LSM_IO, LSM_NO_SPACE.
+   * Copies the current state into `directory`, which can then be opened as a separate engine. The directory must be
+   * missing or empty, and on the same file system. Tables are linked, not copied. Rejects with LSM_OPTIONS, LSM_IO,
+   * LSM_NO_SPACE.
    */
   async checkpoint(directory: string): Promise<void> {
     checkPath(directory);
@@ -460,10 +469,10 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Takes in tables that `TableBuilder` wrote, all of them or none. They are read whole first, a piece at a time; then their
-   * keys count as written, after what was written meanwhile. The files are linked: on the same file system, and free to be
-   * removed afterwards. Rejects with LSM_OPTIONS for tables that overlap or were not written by `TableBuilder`,
-   * LSM_CORRUPTION, LSM_IO, LSM_CLOSED.
+   * Atomically adds tables that `TableBuilder` wrote. First reads each table completely, a piece at a time. Their keys
+   * then count as newer than any write that was made meanwhile. The files are linked, so they must be on the same file
+   * system, and the caller may remove them afterwards. Rejects with LSM_OPTIONS if the tables overlap or were not
+   * written by `TableBuilder`. Also rejects with LSM_CORRUPTION, LSM_IO, LSM_CLOSED.
    */
   async ingest(paths: readonly string[]): Promise<void> {
     const { health } = this.#parts;
@@ -471,7 +480,7 @@ export class Engine implements AsyncDisposable {
     await ingestTables(this.#parts, paths);
   }
 
-  /** Reads everything on the disk and reports what is damaged; a damaged table is kept away from compactions. */
+  /** Reads everything on the disk and reports corruption. A corrupt table is excluded from compactions. */
   async verify(options: VerifyOptions = {}): Promise<VerifyReport> {
     checkCallOptions('verify', options);
     this.#parts.health.assertReadable();
@@ -480,19 +489,20 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Reports an error that a read has thrown. A damaged table is kept away from compactions, and a `corruption` event is
-   * sent. A table that the file system has failed to read is read again after ten seconds; what is still unreadable
-   * counts as damaged. Any other error is ignored.
+   * Reports an error that a read has thrown. A corrupt table is excluded from compactions, and a `corruption` event is
+   * sent. A table that the file system has failed to read is read again after ten seconds. Data that is still
+   * unreadable then counts as corrupt. Any other error is ignored.
    */
   report(error: unknown): void {
     if (this.#parts.health.refusal === undefined) this.#parts.background.quarantine(error);
   }
 
   /**
-   * Writes damaged tables and blob files anew without what cannot be read of them, for an owner who can get it from elsewhere. `lost` is told which
-   * user keys that concerns, before the old table goes, and must have noted it when its promise is fulfilled: in these ranges, older values
-   * and deleted keys may come back. What it writes to this engine should use the reserve.
-   * Rejects with LSM_COMPACTION, LSM_CLOSED; a table whose losses could not be noted stays as it is.
+   * Rewrites corrupt tables and blob files without their unreadable parts. Use it if the lost data can be fetched from
+   * elsewhere. Before an old table is removed, `lost` is called with the affected ranges of user keys. It must record
+   * them before its promise is fulfilled, because older values and deleted keys may reappear in these ranges. If `lost`
+   * writes to this engine, it should use the reserve.
+   * Rejects with LSM_COMPACTION, LSM_CLOSED. A table whose losses could not be recorded stays unchanged.
    */
   async mend(lost: (ranges: readonly LostRange[]) => Promise<void>): Promise<void> {
     if (typeof lost !== 'function')
@@ -504,8 +514,8 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Which user keys cannot be read of the tables that are known to be damaged. These stay as they are: for an owner who has the data nowhere
-   * else.
+   * Returns the ranges of user keys that cannot be read from the tables that are known to be corrupt. The tables stay
+   * unchanged. Use it if there is no other copy of the data.
    */
   async lostRanges(): Promise<readonly LostRange[]> {
     this.#parts.health.assertReadable();
@@ -513,8 +523,9 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Looks whether the directory is still there, and this process's. If not, the engine takes no more writes (LSM_DURABILITY_LOST): what it
-   * wrote would be lost with its last open file. Reads one small file, which takes microseconds.
+   * Checks that the directory still exists and belongs to this process. If not, the engine rejects further writes with
+   * LSM_DURABILITY_LOST, because they would be lost when it closes its files. The check reads one small file, which
+   * takes microseconds.
    */
   checkDirectory(): void {
     const { health, lock } = this.#parts;
@@ -538,9 +549,9 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Takes no more calls, waits for the running job, marks the log as closed, and releases the directory. What was
-   * committed before is durable when it is fulfilled. Closing twice is fine. Rejects with LSM_DURABILITY_LOST when the
-   * last sync fails; all is released even so.
+   * Rejects further calls, waits for the running job, marks the log as closed, and releases the directory. All earlier
+   * commits are durable when the promise is fulfilled. It is safe to close twice. Rejects with LSM_DURABILITY_LOST if
+   * the last sync fails, but still releases all resources.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close();
@@ -568,7 +579,8 @@ export class Engine implements AsyncDisposable {
     await called((done) => background.stop(done)).catch(() => undefined);
     // On a full disk the caller could not record the tail doubt, so the next open must report it again.
     if (!hadFailed && !wasFull) await called((done) => logs.finish(done)).catch(() => undefined);
-    // No later log vouches for the last log, so the MANIFEST does. Damage to it is then not taken for a torn tail.
+    // No later log records where the last log ends, so the MANIFEST does. Corruption in the last log is then not
+    // mistaken for a torn tail.
     const untold =
       health.failure === undefined ? await problemOf(() => called((done) => this.#tellLogs(done))) : undefined;
     stall.release();

@@ -1,4 +1,4 @@
-/** Connections to a node, and what went wrong with them in words. Every failure becomes a CliError. */
+/** Connections to a node, and readable messages for their failures. Every failure becomes a CliError. */
 import type { Duplex } from 'node:stream';
 import { kvdModule } from '@kvd/client';
 import type { CommandParser, RedisClientType } from '@redis/client';
@@ -25,14 +25,14 @@ type None = Record<string, never>;
 type KvdCommands = RedisClientType<{ kvd: typeof kvdModule }, None, None, 3, { 36: BufferConstructor }>['kvd'];
 
 export interface Connection extends Disposable {
-  /** Throws CliError CLI_COMMAND_FAILED with the node's own words, or CLI_CANNOT_CONNECT. */
+  /** Throws CliError: CLI_COMMAND_FAILED with the node's error message, or CLI_CANNOT_CONNECT. */
   command(...args: readonly (string | Buffer)[]): Promise<Reply>;
   /** The typed commands of kvd, with the same errors. */
   readonly kvd: KvdCommands;
   close(): void;
 }
 
-/** A connection under load: nothing is timed or explained for a single command. */
+/** A connection for heavy load. Its commands have no timeout, and their errors are not translated. */
 export type LoadConnection = Pick<Wire, 'send' | 'isOpen' | 'close'>;
 
 export async function connect(target: ConnectionTarget): Promise<Connection> {
@@ -68,7 +68,7 @@ export async function openWire(target: ConnectionTarget): Promise<Wire> {
   }
 }
 
-/** Lets pipelined commands of different shards run side by side. If that is refused, they are only slower. */
+/** Lets pipelined commands for different shards run concurrently. If the node refuses, the commands are only slower. */
 export function allowReordering(connection: Pick<LoadConnection, 'send'>): void {
   connection.send(['KVD.SESSION', 'ORDERED', 'OFF']).catch(() => {});
 }
@@ -78,7 +78,7 @@ type Ask = <Result>(words: readonly (string | Buffer)[], use: (reply: unknown) =
 /** The part of node-redis's parser that the commands of @kvd/client use. */
 type Parser = Pick<CommandParser, 'push' | 'pushKey'>;
 
-/** The module for node-redis, run without its client. */
+/** Runs the commands of kvd's node-redis module without a node-redis client. */
 function kvdCommands(ask: Ask): KvdCommands {
   const commands = Object.entries(kvdModule).map(([name, { parseCommand, transformReply }]) => {
     const run = (...args: readonly unknown[]) => {
@@ -107,7 +107,7 @@ async function within<Result>({ timeoutMs }: ConnectionTarget, work: Promise<Res
   }
 }
 
-/** In one line: what the node answered, or why it could not be asked, and what to do. */
+/** Returns a one-line error with the node's reply or the reason why the node was not reached, and with advice. */
 export function explain(error: unknown, { host, port }: ConnectionTarget): CliError {
   const message = reasonOf(error);
   if (error instanceof ErrorReply) {
@@ -120,7 +120,10 @@ export function explain(error: unknown, { host, port }: ConnectionTarget): CliEr
   return new CliError('CLI_CANNOT_CONNECT', `${formatAddress(host, port)}: ${inWords(message)}`, { cause: error });
 }
 
-/** Returns the node's error unchanged, except the one for a missing password, which is long and mentions HELLO. */
+/**
+ * Returns the node's error message. Adds advice for a wrong password. Replaces the message for a missing password,
+ * which is long and mentions HELLO.
+ */
 function repliedInWords(message: string): string {
   const advice = '--password or KVCTL_PASSWORD gives the password';
   if (message.startsWith('NOAUTH')) return `NOAUTH this cluster requires a password; ${advice}`;
@@ -147,7 +150,7 @@ function inWords(message: string): string {
 
 const OTHER_NODE = 'is kvd running there? --host and --port name another node';
 
-/** Node reports a refused name with several addresses as an AggregateError without a message. */
+/** If a host name has several addresses and all refuse, Node.js throws an AggregateError without a message. */
 function reasonOf(error: unknown): string {
   if (error instanceof AggregateError && error.message === '') return error.errors.map(reasonOf).join(', ');
   return error instanceof Error ? error.message : String(error);

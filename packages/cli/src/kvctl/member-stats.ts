@@ -1,4 +1,4 @@
-/** What each member says of itself (`KVD.STATS`). */
+/** The statistics that each member reports about itself (`KVD.STATS`). */
 import type { DatabaseStatus, GroupTotals, MachineReport, TransferProgress } from '@kvd/node/internal';
 import { CliError } from '../errors.ts';
 import { formatSize } from '../size.ts';
@@ -14,7 +14,7 @@ export interface MemberStats extends Partial<MachineReport> {
   readonly version: string;
   readonly certificateExpiresAtMs?: number;
   readonly certificates?: CertificateReport;
-  /** Its reply to KVD.MEMBERS. Only present if another member has fetched these stats. */
+  /** The member's reply to KVD.MEMBERS. Only present if another member has fetched these stats. */
   readonly members?: unknown;
   readonly keys?: number;
   readonly diskBytes?: number;
@@ -58,7 +58,7 @@ export async function statsOfAll(
   return new Map(await Promise.all(members.map(async ({ id }) => [id, await ask(id)] as const)));
 }
 
-/** For a report that must not wait for a silent member. */
+/** Fetches the stats with a short timeout, for a report that must not wait for an unresponsive member. */
 export async function quickStats(target: ConnectionTarget, members: readonly MemberStatus[]): Promise<StatsByMember> {
   const timeoutMs = Math.min(target.timeoutMs, BRIEF_TIMEOUT_MS);
   using connections = await MemberConnections.open({ ...target, timeoutMs }, members);
@@ -73,12 +73,15 @@ export function totalTransfer(stats: StatsByMember): TransferProgress | undefine
   return { bytes: sum('bytes'), bytesPerSecond: sum('bytesPerSecond'), slotsPerSecond: sum('slotsPerSecond') };
 }
 
-/** A clause with a leading comma, or nothing. */
+/** Describes the transfer in a clause with a leading comma. Returns an empty string if there is no transfer. */
 export function transferClause(transfer: TransferProgress | undefined): string {
   return transfer ? `, ${formatSize(transfer.bytes)} moved at ${formatSize(transfer.bytesPerSecond)}/s` : '';
 }
 
-/** A clause with a leading comma if clients hold a planned transfer back at any member, or nothing. */
+/**
+ * Returns a clause with a leading comma if any member slows a planned transfer down for its clients. Otherwise returns
+ * an empty string.
+ */
 export function givingWayClause(stats: StatsByMember): string {
   return [...stats.keys()].some((id) => answered(stats, id)?.isGivingWay) ? ', giving way to clients' : '';
 }

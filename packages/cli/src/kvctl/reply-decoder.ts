@@ -25,7 +25,7 @@ const FORMAT_BYTES = 4;
 
 export class ReplyDecoder {
   readonly #onReply: (reply: unknown) => void;
-  /** The outermost first. */
+  /** The incomplete aggregates, outermost first. */
   readonly #open: Aggregate[] = [];
   /** The chunks of an incomplete line or string. They are joined once they hold `#neededBytes`. */
   #held: Buffer[] = [];

@@ -9,7 +9,7 @@ const CLIENTS_SHOWN = 5;
 
 export interface GroupShare {
   readonly group: GroupTotals['group'];
-  /** Of the time between the two samples. */
+  /** The group's share of the time between the two samples. */
   readonly percent: number;
   /** The mean wait of the steps that were queued. */
   readonly waitMs: number;
@@ -33,7 +33,7 @@ export async function heavyClientsOf(connection: Connection): Promise<readonly H
   return clients;
 }
 
-/** The heaviest clients of all members, in that order. */
+/** Returns the heaviest clients across all members, heaviest first. */
 export function heaviest(
   answers: readonly { readonly member: string; readonly result?: readonly HeavyClient[] }[],
 ): readonly MemberClient[] {

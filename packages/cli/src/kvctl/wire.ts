@@ -20,11 +20,11 @@ interface Waiting {
 export interface Endpoint {
   readonly host: string;
   readonly port: number;
-  /** Absent: plain text. */
+  /** If absent, the connection is not encrypted. */
   readonly tls?: ClientTls | undefined;
 }
 
-/** What is written to the socket leaves once it is connected, and under TLS once the server is verified. */
+/** Opens a socket. It buffers writes until it is connected and, with TLS, until the server is verified. */
 export function openSocket({ host, port, tls }: Endpoint): Socket {
   if (tls === undefined) return connect({ host, port, noDelay: true });
   return connectSecurely({
@@ -52,7 +52,7 @@ export class Wire {
   #failure: Error | undefined;
   #isCorked = false;
   #wasUsed = false;
-  /** A PING would become part of the transaction. */
+  /** No PING is sent during a transaction, because it would become part of the transaction. */
   #isInTransaction = false;
 
   constructor(target: Endpoint, socket: Duplex = openSocket(target)) {
@@ -63,12 +63,12 @@ export class Wire {
     keepOpen(socket, () => this.#pingIfIdle());
   }
 
-  /** False once the connection is lost: there is no second try. */
+  /** False once the connection is lost. A `Wire` does not reconnect. */
   get isOpen(): boolean {
     return this.#failure === undefined;
   }
 
-  /** Rejects with ErrorReply when the node answers with an error, else with why there is no answer. */
+  /** Rejects with ErrorReply if the node replies with an error, or with the connection's error if there is no reply. */
   send(words: readonly Word[]): Promise<unknown> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     const [name] = words;
@@ -92,7 +92,7 @@ export class Wire {
     if (isIdle) this.send(['PING']).catch(() => {});
   }
 
-  /** What is sent in one turn of the event loop leaves in one piece. */
+  /** Combines the commands that are sent in one turn of the event loop into one write. */
   #cork(): void {
     if (this.#isCorked) return;
     this.#isCorked = true;

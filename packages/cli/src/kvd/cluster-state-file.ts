@@ -14,7 +14,7 @@ const CONTENT = `The cluster of this kvd node has formed. While this file exists
 on an empty data directory. Delete the file on every node to found a new one.
 `;
 
-/** Throws CliError if the file cannot be looked up: to guess `new` could found a second cluster. */
+/** Throws CliError if the file cannot be looked up, because assuming `new` could create a second cluster. */
 export function recordedClusterState(path: string | undefined): 'existing' | undefined {
   if (path === undefined) return undefined;
   const file = localPath(path);

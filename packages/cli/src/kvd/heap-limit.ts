@@ -11,19 +11,21 @@ export function heapFlagsOf(settings: SettingsOf<SettingsSchema>): readonly stri
 }
 
 /**
- * Settings for glibc. Without them, it keeps the memory of large buffers after it has seen the first ones, and gives
- * each thread its own arena. Values of a few megabytes would then cost several times their size permanently. The thread
- * pool has room for 16 disk reads beside the syncs. Variables that the user has set take precedence.
+ * Returns environment variables for glibc and libuv. By default, glibc keeps the memory of large buffers once it has
+ * seen the first ones, and gives each thread its own arena. Values of a few megabytes would then permanently cost
+ * several times their size. The thread pool is large enough for 16 disk reads in addition to the syncs. Variables that
+ * the user has set take precedence.
  */
 export function processVariables(maxMemoryBytes: number): Readonly<Record<string, string>> {
-  // A small budget cannot spare what the pages, frames and log entries of large requests would leave behind.
+  // A node with little memory cannot afford to let glibc keep the freed pages, frames and log entries of large
+  // requests.
   const threshold = maxMemoryBytes < 512 * 1024 * 1024 ? '61440' : '327680';
   return { MALLOC_MMAP_THRESHOLD_: threshold, MALLOC_ARENA_MAX: '2', UV_THREADPOOL_SIZE: '20' };
 }
 
 /**
- * Does not return if the process is executed again; it then also gets `variables`. A heap size that the user has given
- * to Node takes precedence.
+ * Executes the process again with the heap flags and with `variables` in its environment, and then does not return. A
+ * heap size that the user has given to Node.js takes precedence.
  */
 export function beginWithHeapFlags(
   settings: SettingsOf<SettingsSchema>,

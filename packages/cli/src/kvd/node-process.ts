@@ -20,13 +20,13 @@ interface CoreEvents extends NodeProcessEvents {
   clientLeft?(): void;
   /** The core takes clients from now on. */
   takesClients?(): void;
-  /** The core has not taken this connection, because it has ended or takes no clients now. */
+  /** The core did not accept this connection, because it has exited or accepts no clients at the moment. */
   notTaken?(socket: Socket): void;
   /** CONFIG SET has changed these settings at the core. */
   settingsChanged?(settings: Readonly<Record<string, string>>): void;
 }
 
-/** Connections that were given to the cores of this node: each has a number of its own, by which CLIENT KILL finds it. */
+/** Counts the connections that were passed to this node's cores. CLIENT KILL finds a connection by its number. */
 let given = 0;
 
 export interface CoreProcess {
@@ -35,8 +35,8 @@ export interface CoreProcess {
 }
 
 /**
- * The child has a process group of its own, so that Ctrl-C in a terminal reaches the supervisor alone and nodes stop in
- * its order. The channel makes sure that it cannot outlive the supervisor (`--supervised`).
+ * The child has its own process group, so that Ctrl-C in a terminal reaches only the supervisor, which chooses the
+ * order in which nodes stop. The IPC channel ensures that the child cannot outlive the supervisor (`--supervised`).
  */
 export function spawnNode(
   flags: readonly string[],
@@ -75,12 +75,15 @@ export function spawnNode(
     for (const socket of onTheirWay.values()) events.notTaken?.(socket);
     onTheirWay.clear();
   });
-  // A core that has just ended is told when it starts again.
+  // Errors are ignored. A core that has just exited gets the information when it starts again.
   const tell = (message: CoreMessage): void => void child.send(message, () => {});
   return { kill: (signal) => void child.kill(signal), give, tell };
 }
 
-/** Every setting but secrets is given as a flag; the supervisor's own variables would mean something else to a node. */
+/**
+ * Removes the `KVD_` variables, because the supervisor's values would mean something else to a node. All settings
+ * except secrets are passed as flags.
+ */
 function withoutSettings(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(environment).filter(([name]) => !name.startsWith('KVD_')));
 }
@@ -104,7 +107,7 @@ function watch(child: ChildProcess, events: CoreEvents): void {
     // Without a process there is no `close` to wait for.
     if (child.pid === undefined) events.exited({ exitCode: null, signal: null, reason: spawnError });
   });
-  // `close`, not `exit`: by then all that it wrote has been read.
+  // Wait for `close` rather than `exit`, because by then all output of the child has been read.
   child.on('close', (exitCode, signal) => {
     if (child.pid !== undefined) events.exited({ exitCode, signal, reason: reasonOf(refusal) ?? spawnError });
   });

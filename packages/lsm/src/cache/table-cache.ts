@@ -1,7 +1,7 @@
 /**
- * Open tables and blob files by number, bounded in count and in memory. Every open descriptor belongs to a node of the list, so the
- * bound holds for descriptors too: a reader that was driven out while an iterator still walks it opens its file again,
- * and that puts it back into the list.
+ * Caches open tables and blob files by number, with limits on their count and their memory. Every open descriptor
+ * belongs to an entry of the cache, so the count limit also applies to descriptors. If a reader is evicted while an
+ * iterator still uses it, the reader reopens its file, which puts it back into the cache.
  */
 import { type BlobMeta, type BlobReference, rangeWith } from '../blob/blob-format.ts';
 import { BlobReader } from '../blob/blob-reader.ts';
@@ -18,7 +18,7 @@ import { TableReader } from '../sstable/table-reader.ts';
 import type { BlockCache } from './block-cache.ts';
 import { ClockCache, CacheNode } from './clock-cache.ts';
 
-/** What the MANIFEST says of a table, as far as opening it goes. */
+/** The fields of a table's MANIFEST entry that are needed to open the table. */
 export interface TableIdentity {
   readonly number: number;
   readonly sizeBytes: number;
@@ -75,7 +75,7 @@ export class TableCache {
     return known?.reader as TableReader | undefined;
   }
 
-  /** The reader of a blob file, for use before the next call. */
+  /** Returns the reader of a blob file. The caller must use it before the next call to the cache. */
   blobReader(file: BlobMeta): BlobReader {
     const known = this.#tables.get(file.number);
     if (known !== undefined) {
@@ -87,14 +87,17 @@ export class TableCache {
     return reader;
   }
 
-  /** A value from the blob files of a version, in memory of its own. Throws as `get`. */
+  /** Reads a value from the blob files of a version into its own buffer. Throws the same errors as `get`. */
   readBlob(files: readonly BlobMeta[], reference: BlobReference, fillCache = true): Buffer {
     const file = rangeWith(files, reference.id);
     if (file !== undefined) return this.blobReader(file).value(reference, fillCache);
     throw new LsmError('LSM_CORRUPTION', `no blob file has value ${reference.id}`, { kind: 'missing' });
   }
 
-  /** Waits for the table's metadata off the main thread, with a descriptor outside the bound. Keeping it opens the table. */
+  /**
+   * Loads the table's metadata off the main thread, with a descriptor that does not count towards the limit. `done`
+   * receives a function that opens the table in the cache.
+   */
   load(table: TableIdentity, done: Loaded): void {
     const file = new TableFile(this.#fileOf(table));
     try {
@@ -155,7 +158,7 @@ export class TableCache {
 
   #opened(table: OpenTable): void {
     if (table.listed) return;
-    // An iterator read on with a reader that had been driven out, and a later read had opened the table a second time.
+    // The table has two readers if it was opened again after an eviction, and an iterator still uses the evicted one.
     const other = this.#tables.get(table.number);
     if (other !== undefined && other !== table) this.#drop(other);
     table.listed = true;

@@ -1,6 +1,7 @@
 /**
- * Files that the file system has failed to read (LSM_IO). The failure may be temporary: a loose cable, a server that
- * restarts. Data that is still unreadable after some seconds counts as lost, and the table is damaged from then on.
+ * Files that the file system has failed to read (LSM_IO). The failure may be temporary, such as a loose cable or a
+ * server that restarts. Data that is still unreadable after some seconds counts as lost, and the table is corrupt from
+ * then on.
  */
 import { LsmError } from '../errors.ts';
 import { numberOfFile } from '../file-system/file-names.ts';
@@ -11,7 +12,7 @@ import { checkVersion, lossesOf, type TableCorruptionDependencies } from './tabl
 const LOOK_AGAIN_MS = 10_000;
 
 export interface DoubtedTablesDependencies extends TableCorruptionDependencies {
-  /** Called for each damaged place. */
+  /** Called for each corrupt part of a file. */
   readonly found: (error: LsmError) => void;
 }
 
@@ -25,7 +26,7 @@ export class DoubtedTables {
     this.#deps = dependencies;
   }
 
-  /** Takes in the table that the error names, if the file system is why it could not be read. */
+  /** Schedules a check of the table or blob file that the error names. Ignores all errors except LSM_IO. */
   add(error: unknown): void {
     if (this.#isStopped || !(error instanceof LsmError) || error.code !== 'LSM_IO') return;
     const number = numberOfFile('table', error.file) ?? numberOfFile('blob', error.file);

@@ -1,6 +1,6 @@
 /**
- * Reads all entries of a table and goes on behind what cannot be read, so that every damaged place is told, with the user keys that may
- * have been in it.
+ * Reads all entries of a table and continues after unreadable parts. Reports every corrupt part, with the range of user
+ * keys that it may have held.
  */
 import { type BlobLoss, blobLosses } from '../blob/blob-check.ts';
 import type { Loss as LossOfJob, LostRange } from '../compaction/job.ts';
@@ -24,8 +24,8 @@ import type { VersionSet } from '../version/version-set.ts';
 const ENTRIES_PER_SLICE = 1024;
 
 /**
- * Yields 0 after each slice, and returns what is damaged. If the table cannot be opened or contradicts the MANIFEST,
- * all of it counts as damaged.
+ * Yields 0 after each slice, and returns the corrupt parts. If the table cannot be opened or contradicts the MANIFEST,
+ * the entire table counts as corrupt.
  */
 export function* lossesInSlices(table: TableMeta, file: CheckedTable): Generator<number, readonly Loss[]> {
   let found: LsmError;
@@ -41,7 +41,7 @@ export function* lossesInSlices(table: TableMeta, file: CheckedTable): Generator
   return parts.length > 0 ? parts : [{ file: file.path, error: found, after: undefined, upTo: undefined }];
 }
 
-/** A second walk, which goes on behind what stopped the first. None when the table cannot be opened. */
+/** Scans the table a second time and continues after errors. Returns no losses if the table cannot be opened. */
 function* lostParts(file: CheckedTable): Generator<number, readonly Loss[]> {
   const losses: Loss[] = [];
   let reader: TableReader;
@@ -71,7 +71,7 @@ export interface TableCorruptionDependencies {
   readonly versions: VersionSet;
 }
 
-/** Runs a check of the current version, whose files stay meanwhile. Other work runs between two slices. */
+/** Runs a check of the current version, and retains its files until the check ends. Other work runs between slices. */
 export async function checkVersion<Result>(
   { timers, health, versions }: TableCorruptionDependencies,
   check: (version: Version) => Generator<number, Result>,
@@ -81,7 +81,7 @@ export async function checkVersion<Result>(
   try {
     return await inTurns(check(version), async () => {
       await nextTurn(timers);
-      // The files may be another opener's by now.
+      // The engine may have been closed, and another engine may own the files by now.
       health.assertReadable();
     });
   } finally {
@@ -101,7 +101,10 @@ export function lossesOf(
   return isBlobFile(file) ? blobLosses(directory, file) : lossesInSlices(file, fileOf(directory, file));
 }
 
-/** Each range runs from after the last readable key to the next one. At the ends, the table's bounds limit it. */
+/**
+ * Returns the key range of each loss, from the last readable key before it to the first readable key after it. If there
+ * is no such key, the table's bound is used.
+ */
 export function rangesOf(losses: readonly LossOfJob[], { smallest, largest }: TableMeta): readonly LostRange[] {
   return losses.map(({ after, upTo }) => ({ gte: after ?? userKeyOf(smallest), lte: upTo ?? userKeyOf(largest) }));
 }

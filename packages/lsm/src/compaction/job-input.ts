@@ -1,4 +1,4 @@
-/** What a job reads: a sealed memtable, or runs of tables; its entries in order, and its range deletes. */
+/** The input of a job: a sealed memtable, or runs of tables. It provides the sorted entries and the range deletes. */
 import { Buffer } from 'node:buffer';
 import { decodeReference } from '../blob/blob-format.ts';
 import { TableCache } from '../cache/table-cache.ts';
@@ -23,7 +23,7 @@ export interface JobInput {
   readonly iterator: InternalIterator;
   /** Work that must be done before the iterator is used, in slices. */
   readonly preparation?: Iterable<number>;
-  /** How many entries the inputs state; undefined for a memtable. */
+  /** The number of entries according to the tables' properties. Undefined for a memtable or a corrupt table. */
   readonly entries: number | undefined;
   readonly rangeDeletes: readonly RangeDelete[];
   /** Collects the unreadable parts as they are met. If absent, an unreadable part is an error. */
@@ -34,7 +34,7 @@ export interface JobInput {
   close(): void;
 }
 
-/** Throws LSM_CORRUPTION, LSM_IO, LSM_INCOMPATIBLE_FORMAT of a table that cannot be opened. */
+/** Throws LSM_CORRUPTION, LSM_IO or LSM_INCOMPATIBLE_FORMAT if a table cannot be opened. */
 export function openInput(job: WritingJob, fileSystem: FileSystem): JobInput {
   if (job.type === 'flush') return openMemtable(job);
   return job.mends ? openCorrupt(job, fileSystem) : openTables(job, fileSystem);
@@ -57,8 +57,8 @@ function openMemtable(job: FlushJob): JobInput {
 }
 
 /**
- * Every table is a source of its own, runs in the order of the job: tables of a run that are not yet begun rest in the
- * heap of the merge and cost no comparisons.
+ * Each table is a separate source of the merge, with the runs in the order of the job. A table that the merge has not
+ * reached yet waits in the heap and costs no comparisons.
  */
 function openTables(job: CompactJob, fileSystem: FileSystem): JobInput {
   const counters = createReadCounters();
@@ -94,7 +94,7 @@ function openTables(job: CompactJob, fileSystem: FileSystem): JobInput {
   };
 }
 
-/** One damaged table. Where not even its index can be read, there is nothing left of it. */
+/** Opens one corrupt table. If its index cannot be read, the entire table is lost. */
 function openCorrupt(job: CompactJob, fileSystem: FileSystem): JobInput {
   const { fileNumber, sizeBytes, salt } = job.runs.flat()[0] as TableInput;
   const counters = createReadCounters();
@@ -121,7 +121,7 @@ function openCorrupt(job: CompactJob, fileSystem: FileSystem): JobInput {
   };
 }
 
-/** What came from another thread is no Buffer any more. */
+/** A Buffer that was sent from another thread arrives as a plain Uint8Array. */
 function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

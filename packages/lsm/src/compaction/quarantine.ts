@@ -1,16 +1,16 @@
 /**
- * Tables that were found damaged, and how compaction goes on around them (decision 0013). A damaged table is never
- * read and stays in its level; what is newer and lies within its keys must stay above it, so that every read finds what
- * it would have found, or the damage.
+ * Tracks corrupt tables, and decides how compaction works around them (decision 0013). Compaction never reads a corrupt
+ * table, and the table stays in its level. Newer data within its key range must stay above it, so that every read
+ * either returns the correct result or reports the corruption.
  *
- *   above    [a ········ f ·· k ········ z]     is cut at f and behind k:
- *   level        [damaged: f ·· k]             a…f and k…z go down, f…k stays above
+ *   above    [a ········ f ·· k ········ z]     is split at f and after k:
+ *   level        [corrupt: f ·· k]             a…f and k…z go down, f…k stays above
  *
- * A table that lies wholly within a damaged one's keys is *settled*: nothing of it can go down. In level 0 it must also
- * overlap no other; those that do are merged into one again and again, as if the level ended there, so that their number
- * stays bounded by what is in them.
+ * A table that lies entirely within the key range of a corrupt table is *settled*: none of its data can move down. In
+ * level 0, a settled table must also overlap no other table. Overlapping tables are repeatedly merged into one, as if
+ * level 0 were the last level, so that the amount of their data bounds their number.
  *
- * The MANIFEST keeps the damage as a property of the table, so that the next open knows of it (decision 0013).
+ * The MANIFEST records the corruption as a property of the table, so that the next open knows of it (decision 0013).
  *
  * A corrupt blob file hinders no compaction. It is only left out of garbage collection.
  */
@@ -33,15 +33,17 @@ export class Quarantine {
   /** Corrupt blob files by number, with the error message. */
   readonly blobs = new Map<number, string>();
   readonly #tables = new Map<number, LsmError>();
-  /** True if nothing has changed since the damage was last recorded in the MANIFEST. */
+  /** True if nothing has changed since the corruption was last recorded in the MANIFEST. */
   #isRecorded = true;
 
-  /** Damaged tables by number, with what was wrong. */
+  /** Corrupt tables by number, with the error. */
   get tables(): ReadonlyMap<number, LsmError> {
     return this.#tables;
   }
 
-  /** Takes in the file that the error names; false when it names none, or one that is in already. */
+  /**
+   * Quarantines the file that a corruption error names. Returns false if it names none, or one that is in quarantine.
+   */
   add(error: unknown): boolean {
     if (!(error instanceof LsmError) || error.code !== 'LSM_CORRUPTION') return false;
     const [table, blob] = [numberOfFile('table', error.file), numberOfFile('blob', error.file)];
@@ -52,7 +54,7 @@ export class Quarantine {
     return true;
   }
 
-  /** Takes in the tables that were found damaged before this open. */
+  /** Quarantines the tables and blob files that the MANIFEST records as corrupt. */
   recall(version: Version): void {
     for (const { number, corruption } of version.blobs)
       if (corruption !== undefined) this.blobs.set(number, corruption);
@@ -69,7 +71,7 @@ export class Quarantine {
     return true;
   }
 
-  /** Damage that is not recorded in the MANIFEST yet. */
+  /** Returns an edit with the quarantine changes that the MANIFEST lacks, or undefined if there are none. */
   unrecorded(version: Version): VersionEdit | undefined {
     if (this.#isRecorded) return undefined;
     const changed = version.levels.flatMap((tables, level) =>
@@ -100,7 +102,7 @@ export class Quarantine {
       for (const number of files.keys()) if (!left.has(number)) files.delete(number);
   }
 
-  /** Tables of a level that a compaction could do something about: they count against the bound of the level. */
+  /** Returns the tables of a level that a compaction can act on. Only these count towards the level's limit. */
   pressing(version: Version, level: number): readonly TableMeta[] {
     if (this.#tables.size === 0) return version.level(level);
     if (level === 0) return this.#groups(version).flat();
@@ -108,25 +110,26 @@ export class Quarantine {
     return version.level(level).filter((table) => !this.has(table) && !isWithinAny(spanOf(table), below));
   }
 
-  /** The pressing tables that may go down now, in the order of the level. Those of level 0 go together. */
+  /** Returns the `pressing` tables that may move down now, in the order of the level. In level 0 they move together. */
   movable(version: Version, level: number): readonly TableMeta[] {
     if (this.#tables.size === 0 || level > 0) return this.pressing(version, level);
-    // What lies above a damaged table of level 0 comes after what lies below it, or older data would be found first.
+    // In level 0, the tables that are older than a corrupt table must move down before the newer ones. Otherwise a read
+    // would find older data first.
     return this.#groups(version).find((group) => group.length > 0) ?? [];
   }
 
-  /** Damaged tables of the output level within whose keys nothing of the upper tables may go down. */
+  /** Returns the corrupt tables of the output level that block the descent. No data may move into their key ranges. */
   blockers(version: Version, { level, upper, outputLevel }: Descent): readonly TableMeta[] {
     if (this.#tables.size === 0 || outputLevel === level) return [];
-    // A damaged table that lies between two upper tables also counts: no output may reach across it.
+    // A corrupt table that lies between two upper tables also counts, because no output may span it.
     const all = hullOf(upper.map(spanOf));
     return this.#damaged(version, outputLevel).filter((table) => spansOverlap(all, spanOf(table)));
   }
 
   /**
-   * The damaged tables of level 0 that have other level-0 tables above them. Those are split at the damaged tables'
-   * edges before anything goes down, because the level-1 data that they would be merged with is older than the damaged
-   * tables.
+   * Returns the corrupt tables of level 0 that lie below tables of `upper`. The upper tables are split at the bounds of
+   * the corrupt tables before anything moves down, because the level-1 data that they would be merged with is older
+   * than the corrupt tables.
    */
   splits(version: Version, { level, upper, outputLevel }: Descent): readonly TableMeta[] {
     if (this.#tables.size === 0 || level > 0 || outputLevel === 0) return [];
@@ -137,14 +140,17 @@ export class Quarantine {
     return tables.slice(oldest + 1).filter((table) => this.has(table) && isBelow(spanOf(table)));
   }
 
-  /** True when tables of level 0 have been split, or lie below a damaged one: they wait for no others to go down. */
+  /**
+   * Returns true if tables of level 0 have been split, or lie below a corrupt table. They then move down without
+   * waiting for more tables.
+   */
   isUrgent(version: Version): boolean {
     if (this.#tables.size === 0 || this.#damaged(version, 0).length === 0) return false;
     const upper = this.movable(version, 0);
     return upper.length > 0 && this.splits(version, { level: 0, upper, outputLevel: 1 }).length === 0;
   }
 
-  /** Tables of level 0 that are not settled, parted by the damaged ones among them, oldest group first. */
+  /** Returns the unsettled tables of level 0 in groups that the corrupt tables separate, oldest group first. */
   #groups(version: Version): TableMeta[][] {
     const below = this.#damaged(version, 1).map(spanOf);
     const groups: TableMeta[][] = [[]];

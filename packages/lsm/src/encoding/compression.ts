@@ -2,8 +2,8 @@
  * Codecs of blocks. The codec byte is in every block's trailer (docs/internals/formats.md "Block trailer"), so that a
  * reader needs no option, and a block that hardly shrinks is stored as it is.
  *
- * The addon is told to copy its result: memory that it hands over itself is freed late in a loop that never yields, and
- * then each call pays for fresh pages.
+ * The addon is called with `copyOutputData`. Otherwise it returns its own memory, which is freed late in a loop that
+ * never yields, and each call then pays for fresh pages.
  */
 import { Buffer } from 'node:buffer';
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
@@ -26,15 +26,15 @@ const SAVING_SHIFT = 3;
 /** After this many blocks in a row that did not shrink, only one in this many is tried. */
 const SAMPLE_BLOCKS = 16;
 /**
- * The densest element of snappy makes 64 bytes of 3, so no honest block claims more than this many bytes per stored
- * byte: the bound on what a damaged length can make us allocate.
+ * The densest snappy element expands 3 bytes to 64, so no valid block has more than this many bytes per stored byte.
+ * This limits the allocation that a corrupt length can cause.
  */
 const SNAPPY_EXPANSION_MAX = 22;
 const SNAPPY_LENGTH_MAX = 0xffffffff;
-/** Quick, and still well ahead of snappy in size. */
+/** Level 1 is fast, and still compresses much better than snappy. */
 const ZSTD_OPTIONS = { params: { [constants.ZSTD_c_compressionLevel]: 1 } };
 
-/** Bytes as they are stored, and the codec that made them so. */
+/** The stored bytes, and the codec that produced them. */
 export interface Compressed {
   readonly codec: number;
   readonly bytes: Buffer;
@@ -82,8 +82,8 @@ function compressedBy(codec: CodecName, bytes: Buffer): Compressed | undefined {
 }
 
 /**
- * The bytes that were given to `compress`, in memory of their own. `codec` is the byte on disk, not CODEC_NONE.
- * Throws LSM_CORRUPTION when they cannot be decoded, LSM_INCOMPATIBLE_FORMAT when the codec is not known.
+ * Returns the bytes that were given to `compress`, in their own buffer. `codec` is the byte on disk, and must not be
+ * CODEC_NONE. Throws LSM_CORRUPTION if the bytes cannot be decoded, or LSM_INCOMPATIBLE_FORMAT for an unknown codec.
  */
 export function uncompress(codec: number, stored: Buffer): Buffer {
   switch (codec) {
@@ -116,7 +116,7 @@ function decodeWithoutAddon(stored: Buffer, length: number): Buffer {
   return target.first(length);
 }
 
-/** The length in front bounds what a damaged frame can make us allocate. */
+/** The length prefix limits the allocation that a corrupt frame can cause. */
 function uncompressZstd(stored: Buffer): Buffer {
   const cursor = { at: 0 };
   const length = readVarint(stored, cursor);
@@ -139,7 +139,7 @@ function withLength(length: number, frame: Buffer): Buffer {
   return bytes;
 }
 
-/** Checks the claim of a snappy block before memory is taken for it. */
+/** Reads and checks the uncompressed length of a snappy block, before memory is allocated for it. */
 function snappyLength(stored: Buffer): number {
   let length = 0;
   for (let at = 0, scale = 1; ; at++, scale *= 0x80) {

@@ -1,11 +1,16 @@
 /**
- * From the files of a directory to a state that may be served, in this order:
+ * Recovers the engine's state from the files of a directory, in this order:
  *
- *   CURRENT → MANIFEST → every table is there, of its size → logs, judged and replayed in order
- *   → what they held goes to synced tables or the new log → a new MANIFEST, put in force → old logs and orphans go
+ *   1. Read CURRENT and the MANIFEST.
+ *   2. Check that every table exists and has the recorded size.
+ *   3. Check the logs, and replay them in order.
+ *   4. Write the replayed data to synced tables or to the new log.
+ *   5. Write a new MANIFEST, and point CURRENT at it.
+ *   6. Remove old logs and orphans.
  *
- * Nothing is removed before its successor is durable. What was read from a log counts only when it is synced again:
- * bytes that a read returns may be in the page cache alone (the re-persist rule of docs/internals/formats.md).
+ * No file is removed before its replacement is durable. Data that was read from a log counts only after it is synced
+ * again, because a read may return bytes that are only in the page cache (the re-persist rule of
+ * docs/internals/formats.md).
  */
 import { Buffer } from 'node:buffer';
 import { corruptFile, LsmError } from '../errors.ts';
@@ -35,7 +40,10 @@ export interface RecoveryReport {
   readonly isNew: boolean;
   /** The engine that had the directory open before was closed properly. */
   readonly cleanShutdown: boolean;
-  /** Writes may be missing that were acknowledged with less than `sync`, or the last synced group if the disk lied. */
+  /**
+   * If true, writes with a durability below `sync` may be missing. So may the last synced group, if the disk falsely
+   * reported the sync as complete.
+   */
   readonly tailDoubt: boolean;
   readonly logsRead: number;
   /** The number of batches replayed. */
@@ -43,18 +51,18 @@ export interface RecoveryReport {
   readonly entriesReplayed: number;
   /** Bytes after the last good record, in logs and in the MANIFEST. */
   readonly bytesTruncated: number;
-  /** Whole records behind a bad one: un-synced writes that reached the disk out of order. */
+  /** The number of intact records after a bad one. They are unsynced writes that reached the disk out of order. */
   readonly recordsDiscarded: number;
   readonly tablesChecked: number;
 }
 
 export interface Recovered {
-  /** Tables of replayed logs included; its `logs` are replaced by the caller's new one. */
+  /** The state, including the tables made from replayed logs. The caller replaces its `logs` with the new log. */
   readonly state: EngineState;
   /** The replayed memtables, oldest first, if they were not flushed. */
   readonly memtables: readonly Memtable[];
   readonly arenas: ArenaPool;
-  /** Their batches, which must be durable in the new log before a MANIFEST lists it. */
+  /** The batches of `memtables`. They must be durable in the new log before a MANIFEST lists that log. */
   readonly carried: readonly LogRecord[];
   /** The names of other programs' files that look like the engine's. */
   readonly foreign: ReadonlySet<string>;
@@ -64,7 +72,7 @@ export interface Recovered {
   readonly report: RecoveryReport;
 }
 
-/** Reads the directory and writes nothing but new tables. Throws when anything durable is damaged. */
+/** Reads the directory, and writes only new tables. Throws if any durable data is corrupt. */
 export async function recover(dependencies: RecoveryDependencies): Promise<Recovered> {
   const { fileSystem, directory } = dependencies;
   const allNames = fileSystem.readdir(directory);
@@ -120,7 +128,8 @@ interface FoundState {
 function readState({ fileSystem, directory, options }: RecoveryDependencies, names: readonly string[]): FoundState {
   if (!names.includes(CURRENT_FILE)) {
     const foreign = foreignFiles(fileSystem, directory, names, EMPTY_STATE.nextFileNumber);
-    // Only a log shows by its content that it is another program's. A table may be all that is left of a large engine.
+    // Only for a log does the content prove that it belongs to another program. A table that looks foreign may be all
+    // that is left of a large engine.
     assertNeverUsed(names.filter((name) => !(foreign.has(name) && parseFileName(name).type === 'log')));
     if (options.readOnly)
       throw new LsmError('LSM_OPTIONS', `${directory} holds no engine, and readOnly does not create one`);
@@ -143,7 +152,10 @@ function readState({ fileSystem, directory, options }: RecoveryDependencies, nam
   });
 }
 
-/** Logs and tables are made only once CURRENT is durable: without it they mean that it was lost. */
+/**
+ * Throws if data files exist without CURRENT. They are created only after CURRENT is durable, so it must have been
+ * lost.
+ */
 function assertNeverUsed(names: readonly string[]): void {
   const data = names.find((name) => ['log', 'table', 'blob'].includes(parseFileName(name).type));
   if (data === undefined) return;

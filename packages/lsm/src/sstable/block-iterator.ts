@@ -1,6 +1,6 @@
 /**
- * Walks one block both ways; given another block, it walks that. Keys are put together in one buffer that is used for
- * all of them. Going back, the keys of one restart interval are put together once and then taken from the end.
+ * Iterates over one block in both directions, and can be reset to another block. All keys are assembled in one reused
+ * buffer. To iterate backwards, it assembles the keys of a restart interval once, and returns them from the end.
  */
 import { Buffer } from 'node:buffer';
 import { TRAILER_BYTES } from '../encoding/internal-key.ts';
@@ -11,7 +11,7 @@ import { searchStart } from './key-directory.ts';
 
 /** Below this many bytes, a loop beats a call into the runtime. */
 const LOOP_COPY_BYTES = 32;
-/** What the keys of one restart interval take at first. */
+/** The initial size of the buffer for the keys of one restart interval. */
 const INTERVAL_BYTES = 1024;
 const NOTHING = Buffer.alloc(0);
 
@@ -24,10 +24,10 @@ export class BlockIterator implements InternalIterator {
   #key = Buffer.allocUnsafe(128);
   #keyLength = TRAILER_BYTES;
   #keyView: Buffer = NOTHING;
-  /** Only walks backwards need it. */
+  /** Only used for backward iteration. */
   #interval: Interval | undefined;
 
-  /** Begins anew, at no entry, in another block or in none. */
+  /** Switches to another block, or to none. The iterator is invalid until the next seek. */
   reset(block: Block | undefined): void {
     this.#block = block;
     this.#valid = false;
@@ -121,7 +121,7 @@ export class BlockIterator implements InternalIterator {
     this.#keyView = larger.subarray(0, this.#keyLength);
   }
 
-  /** Takes in the entries from the restart point before the current entry up to it. */
+  /** Fills `interval` with the entries from the previous restart point up to, but not including, the current entry. */
   #fillInterval(block: Block, interval: Interval): void {
     const end = this.#at;
     interval.begin(end);
@@ -173,7 +173,7 @@ class Interval {
 
   pop(): IntervalEntry {
     const entry = this.#entries[--this.count] as IntervalEntry;
-    // With none left, the next step back must fill the interval before this entry.
+    // If the interval is empty, the next `prev` must load the interval before this entry.
     this.endAt = this.count === 0 ? -1 : entry.at;
     return entry;
   }

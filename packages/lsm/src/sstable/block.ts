@@ -1,6 +1,6 @@
 /**
- * Reads the bytes of a block (block-builder.ts has the drawing): the search of a point read, which makes no copy of any
- * key, and the two searches by restart point that iterators share with it.
+ * Reads a block (block-builder.ts has the layout). Contains the search for point reads, which copies no keys, and the
+ * two searches by restart point, which iterators also use.
  */
 import { CacheNode } from '../cache/clock-cache.ts';
 import { readVarint } from '../encoding/encoding.ts';
@@ -10,8 +10,8 @@ import { compareKeyRange, compareRanges, compareTrailers } from '../encoding/key
 import type { Lookup } from '../reads/lookup.ts';
 
 /**
- * The uncompressed bytes of a block, and where its restart points are. It is its own node in the cache, because
- * each further object on the way of a read costs a miss of the CPU's cache.
+ * The uncompressed bytes of a block, and the position of its restart points. The block is its own cache node, because
+ * each extra object on the read path costs a CPU cache miss.
  */
 export class Block extends CacheNode {
   readonly bytes: Buffer;
@@ -96,13 +96,15 @@ export class EntryHeader {
 
 const header = new EntryHeader();
 
-/** Order of the whole key at a restart point and `key`. */
+/** Compares the full key at a restart point with `key`. */
 export function compareRestart(block: Block, ordinal: number, key: Buffer): number {
   header.decode(block, block.restartAt(ordinal));
   return compareKeyRange(block.bytes, header.keyAt, header.valueAt, key);
 }
 
-/** Number of restart points whose key is before `key`: the first at or behind it, by ordinal. */
+/**
+ * Returns the number of restart points whose key is before `key`. This is the ordinal of the first one at or after it.
+ */
 export function restartsBefore(block: Block, key: Buffer): number {
   let low = 0;
   let high = block.restarts;
@@ -126,20 +128,21 @@ export function restartOf(block: Block, entryAt: number): number {
   return low;
 }
 
-/** The block holds all there is of the key, or none: no later block matters. */
+/** The key has no more entries, so later blocks need not be read. */
 export const FIND_ENDED = 0;
 /** The lookup needs no older entry. */
 export const FIND_DONE = 1;
-/** The block ended while the key might go on in the next. */
+/** The block ended, and the next block may have entries of the key. */
 export const FIND_CONTINUES = 2;
 export type FindResult = 0 | 1 | 2;
 
 /**
- * Gives the entries of the lookup's key to it, newest first. `seekKey` is the internal key that comes before all of
- * them that it may see, and `start` is its `searchStart`.
+ * Passes the entries of the sought key to `lookup`, newest first. `seekKey` is the internal key that sorts before all
+ * entries that the lookup may see, and `start` is its `searchStart`.
  *
- * `matched` is how many bytes of the sought user key the entry before (which is smaller) began with. An entry that
- * shares more than that with it is smaller too; any other is compared from its first own byte. So no key is rebuilt.
+ * The search rebuilds no keys. `matched` is the length of the common prefix of the sought user key and the previous
+ * entry, which is smaller. An entry that shares more than `matched` bytes with the previous entry is also smaller. Any
+ * other entry is compared from its first unshared byte.
  */
 export function findInBlock(block: Block, start: number, seekKey: Buffer, lookup: Lookup): FindResult {
   const bytes = block.bytes;
@@ -164,7 +167,7 @@ export function findInBlock(block: Block, start: number, seekKey: Buffer, lookup
   return FIND_CONTINUES;
 }
 
-/** Length of the common beginning of the decoded entry's user key and the sought one, from `header.shared` on. */
+/** Returns the length of the common prefix of the decoded and the sought user key. Compares from `header.shared` on. */
 function matchedLength(bytes: Buffer, seekKey: Buffer, soughtLength: number): number {
   const limit = Math.min(soughtLength, header.shared + header.unshared);
   const shift = header.keyAt - header.shared;
@@ -195,7 +198,10 @@ function giveEntries(block: Block, seekKey: Buffer, lookup: Lookup): FindResult 
   }
 }
 
-/** The entry before had the sought user key: this one has it too if it adds nothing, or repeats it at a restart point. */
+/**
+ * Returns whether the decoded entry has the sought user key, given that the previous entry had it. This is the case if
+ * the entry adds no bytes to the key, or repeats the key at a restart point.
+ */
 function isSought(bytes: Buffer, seekKey: Buffer): boolean {
   const soughtLength = seekKey.length - TRAILER_BYTES;
   if (header.shared + header.unshared !== soughtLength) return false;

@@ -37,7 +37,7 @@ const TABLE_FORMAT = 1;
 export const FOOTER_BYTES = 80;
 /** codec u8 | crc32 u32 */
 export const BLOCK_TRAILER_BYTES = 5;
-/** Entries between restart points. Index blocks have every entry a restart point. */
+/** The number of entries between restart points. In an index block, every entry is a restart point. */
 export const DATA_RESTART_INTERVAL = 16;
 export const INDEX_RESTART_INTERVAL = 1;
 /** An index that grows over this is cut into partitions below a top index. */
@@ -63,7 +63,7 @@ const MAGIC_AT = 72;
 export interface BlockHandle {
   readonly offset: number;
   readonly length: number;
-  /** In an index: the block holds one entry, a large one, and its key is that of the index. */
+  /** Set in an index if the block holds a single large entry. The index key is then the key of that entry. */
   readonly isLone?: boolean;
 }
 
@@ -71,7 +71,7 @@ export interface Footer {
   readonly salt: TableSalt;
   /** Length 0: the table has no entries, only range deletes. */
   readonly index: BlockHandle;
-  /** Length 0 is no filter. */
+  /** The length is 0 if the table has no filter. */
   readonly filter: BlockHandle;
   readonly properties: BlockHandle;
   /** 1: `index` points at data blocks. 2: it points at index partitions. */
@@ -152,7 +152,10 @@ export function saltChecksum(salt: TableSalt): number {
   return crc32(bytes);
 }
 
-/** Checksum of a block as stored plus its codec byte: of (salt, offset, those bytes), so that a misplaced block fails. */
+/**
+ * Returns the checksum of a stored block and its codec byte. It also covers the salt and the offset, so that a
+ * misplaced block fails the check.
+ */
 export function blockChecksum(saltCrc: number, offset: number, storedWithCodec: Buffer): number {
   writeUInt64LE(offsetBytes, 0, offset);
   return crc32(storedWithCodec, crc32(offsetBytes, saltCrc));

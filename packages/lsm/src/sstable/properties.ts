@@ -1,5 +1,5 @@
 /**
- * The property bag of a table: names and bytes, sorted by name. Readers keep what they do not know
+ * The properties of a table: pairs of a name and bytes, sorted by name. Readers keep unknown properties
  * (docs/internals/formats.md "Properties block").
  *
  *   count varint | (name length varint | name | value length varint | value)*
@@ -40,11 +40,14 @@ export const PROPERTY_LARGEST_SEQUENCE = 'kvd.largest-sequence';
 export const PROPERTY_DATA_BYTES = 'kvd.data-bytes';
 /** In the MANIFEST only: entries that were kept for snapshots alone. */
 export const PROPERTY_SUPERSEDED = 'kvd.superseded';
-/** In the MANIFEST only: the table was found damaged, and how (compaction/quarantine.ts). UTF-8: kind, a space, message. */
+/**
+ * In the MANIFEST only: marks the table as corrupt (compaction/quarantine.ts). The value is UTF-8 text: the kind of
+ * corruption, a space, and the message.
+ */
 export const PROPERTY_CORRUPTION = 'kvd.damage';
-/** Range deletes: sequences of all fragments; only in a table that has some. In the MANIFEST too. */
+/** The number of sequences in all range-delete fragments. Only in a table with range deletes. Also in the MANIFEST. */
 export const PROPERTY_RANGE_DELETES = 'kvd.range-deletes';
-/** Handle of their block: offset varint, length varint. */
+/** The handle of the range-delete block: offset varint, length varint. */
 export const PROPERTY_RANGE_DELETE_BLOCK = 'kvd.range-delete-block';
 /** Only in a table that refers to blob values (blob/table-references.ts). The first is in the MANIFEST too. */
 export const PROPERTY_REFERENCES = 'kvd.references';
@@ -77,7 +80,7 @@ export function encodeNumber(value: number): Buffer {
   return bytes;
 }
 
-/** Throws LSM_CORRUPTION when the property is missing or no number. */
+/** Throws LSM_CORRUPTION if the property is missing or is not a number. */
 export function numberProperty(bag: PropertyBag, name: string): number {
   const value = bytesProperty(bag, name);
   if (value.length !== 8) throw damaged(`${name} is not a valid number`);

@@ -1,6 +1,7 @@
 /**
- * The range deletes of a table: fragments in a block of the common form, one entry for each sequence of each
- * (docs/internals/formats.md "Range-delete block"). The key is the internal key of the start, the value the end.
+ * The range deletes of a table. They are stored as fragments in an ordinary block, with one entry for each sequence of
+ * each fragment (docs/internals/formats.md "Range-delete block"). The entry's key is the internal key of the fragment's
+ * start, and its value is the fragment's end.
  */
 import { Buffer } from 'node:buffer';
 import { LsmError } from '../errors.ts';
@@ -19,7 +20,7 @@ import { BlockBuilder } from './block-builder.ts';
 import { BlockIterator } from './block-iterator.ts';
 import { DATA_RESTART_INTERVAL } from './format.ts';
 
-/** Fragments must be sorted and disjoint, at least one. */
+/** `fragments` must be sorted, disjoint and not empty. */
 export function encodeRangeDeletes(fragments: readonly Fragment[]): Buffer {
   const builder = new BlockBuilder(DATA_RESTART_INTERVAL);
   for (const { start, end, sequences } of fragments) {
@@ -53,7 +54,7 @@ export function decodeRangeDeletes(block: Block): Fragment[] {
   return fragments;
 }
 
-/** Number of entries that fragments make. */
+/** Returns the number of block entries that the fragments need. */
 export function countSequences(fragments: readonly Fragment[]): number {
   return fragments.reduce((sum, { sequences }) => sum + sequences.length, 0);
 }
@@ -63,7 +64,7 @@ export interface KeyBounds {
   readonly largest: Buffer;
 }
 
-/** First and last internal key of a table: of its entries, if it has any, and of its range deletes. */
+/** Returns the first and last internal key of a table, covering both its entries and its range deletes. */
 export function tableBounds(entries: KeyBounds | undefined, fragments: readonly Fragment[]): KeyBounds | undefined {
   const first = fragments[0];
   const last = fragments.at(-1);

@@ -1,9 +1,9 @@
 /**
- * Walks all entries of one table, both ways, block by block. A block that cannot be read is never skipped: the step
- * throws, and so does every use of the iterator after it, until it is placed anew.
+ * Iterates over all entries of one table in both directions, block by block. An unreadable block is never skipped. The
+ * step throws, and so does every later use of the iterator until the next seek.
  *
- * A large value has a block of its own, and its key is in the index: the block is read for the value alone. A merge looks at the keys of
- * all tables at each seek, also at those far behind what is sought.
+ * A large value has its own block, and its key is in the index. That block is read only when the value is needed,
+ * because at each seek a merge looks at a key from every table, even a key far after the target.
  */
 import type { InternalIterator } from '../iterator/iterator.ts';
 import { type Block, corruptBlock } from './block.ts';
@@ -22,9 +22,9 @@ export class TableIterator implements InternalIterator {
   readonly #fillCache: boolean;
   readonly #index: IndexCursor;
   readonly #entries = new BlockIterator();
-  /** The key of the large value that it stands at; its block is not read yet. */
+  /** The current key, if its value is large and the value's block has not been read yet. */
   #lone: Buffer | undefined;
-  /** The block that it is in, and where that lies: a seek within it reads nothing. */
+  /** The current block and its offset. A seek within this block needs no read. */
   #block: Block | undefined;
   #offset = 0;
   /** Set while a step is under way, and left set when it threw. */

@@ -1,10 +1,10 @@
 /**
- * Reads one table. Opening it checks size, footer, format and salt, and keeps the index (or its top level), the filter
- * and the properties in memory; all else is read and checked when it is needed. A reader never changes and may be used
- * for ever: its file descriptor comes and goes (table-file.ts).
+ * Reads one table. Opening the table checks its size, footer, format and salt, and keeps the index (or its top level),
+ * the filter and the properties in memory. Other blocks are read and checked on demand. A reader never changes and
+ * stays usable, because it reopens its file when needed (table-file.ts).
  *
- * Damage: footer, index and properties make opening or reading fail with LSM_CORRUPTION; a damaged filter only costs its
- * use; nothing is ever taken for "absent".
+ * If the footer, the index or the properties are corrupt, opening or reading fails with LSM_CORRUPTION. If the filter
+ * is corrupt, the table is read without it. Corruption is never reported as an absent key.
  */
 import { Buffer } from 'node:buffer';
 import { decodeReference } from '../blob/blob-format.ts';
@@ -45,13 +45,13 @@ export interface TableReaderDependencies extends TableFileDependencies {
    * @default 0
    */
   readonly globalSequence?: number;
-  /** Without one, each block is read anew. */
+  /** Without a block cache, each block is read from the file every time. */
   readonly blockCache?: BlockCache;
-  /** Called when the filter cannot be read: all else can, and a rewrite of the table makes a new one. */
+  /** Called if the filter is unreadable. The table is read without it, and a rewrite of the table creates a new one. */
   readonly onCorruptFilter?: () => void;
 }
 
-/** What the table says of itself. */
+/** The contents of the table's properties block. */
 export interface TableProperties {
   readonly entries: number;
   readonly deletes: number;
@@ -79,7 +79,7 @@ const READER_BYTES = 8 * 1024;
 /** Many larger blocks in flight would take too much memory. */
 const LOADED_BLOCK_BYTES_MAX = 1024 * 1024;
 
-/** Where point reads put the key they seek; they are synchronous, it is never in use twice. */
+/** The buffer for the seek key of point reads. They are synchronous, so they never use it at the same time. */
 let seekBuffer = Buffer.allocUnsafeSlow(1024);
 let seekView = seekBuffer.subarray(0, TRAILER_BYTES);
 
@@ -131,11 +131,11 @@ export class TableReader implements BlockSource {
   }
 
   /**
-   * Gives the entries of the lookup's key that it may see, newest first, to the lookup. True when it needs no older one.
-   * Throws LSM_CORRUPTION, LSM_IO.
+   * Passes the visible entries of the sought key to `lookup`, newest first. Returns true if the lookup needs no older
+   * entry. Throws LSM_CORRUPTION, LSM_IO.
    */
   find(lookup: Lookup): boolean {
-    // Within the table there is one entry for each user key, so where it is stored does not matter.
+    // A table with a global sequence has one entry for each user key, so the stored sequences do not matter.
     if (lookup.sequence < this.#globalSequence) return false;
     if (this.rangeDeletes !== undefined) return this.#findUnderRanges(this.rangeDeletes, lookup);
     return this.#findEntries(lookup);
@@ -159,7 +159,7 @@ export class TableReader implements BlockSource {
     return findInBlock(block, searchStart(block, seekKey), seekKey, lookup) === FIND_DONE;
   }
 
-  /** The first block at the start of a range that is worth a `load`. It looks at one partition of the index. */
+  /** Returns the first block near the start of a range that is worth a `load`. Looks at only one index partition. */
   firstUncached(gte: Buffer, lt: Buffer, blocksMax: number): BlockHandle | undefined {
     const seekKey = makeInternalKey(gte, SEQUENCE_MAX, KIND_SEEK);
     let cursor = new IndexCursor(this.#index, undefined);
@@ -284,7 +284,10 @@ export class TableReader implements BlockSource {
     this.#cached.put(handle.offset, block);
   }
 
-  /** How far into the data a key is, in bytes, roughly: where its block begins, plus the blob values before it. */
+  /**
+   * Estimates a key's position in the data, in bytes: the offset of its block, plus the size of the blob values before
+   * the key.
+   */
   offsetOf(userKey: Buffer): number {
     const cursor = this.indexCursor();
     cursor.seek(makeInternalKey(userKey, SEQUENCE_MAX, KIND_SEEK));
@@ -336,7 +339,7 @@ export class TableReader implements BlockSource {
     }
   }
 
-  /** Says in which file and where a block is damaged. */
+  /** Adds the file and the block's offset to an LsmError that names no file. */
   #located(error: unknown, offset: number): unknown {
     if (!(error instanceof LsmError) || error.file !== undefined) return error;
     const { path } = this.#dependencies;

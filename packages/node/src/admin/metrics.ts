@@ -16,10 +16,10 @@ import type { Session } from '../sessions/session.ts';
 import { KVD_VERSION } from '../settings/config.ts';
 import { TIME_BOUNDS_SECONDS, TimeHistogram } from '../stats/histograms.ts';
 
-/** What is asked at each scrape. */
+/** The sources that each scrape reads. */
 export interface MetricSources {
   stats(): NodeStats;
-  /** Of all consistent databases. */
+  /** The status of each shard of all consistent databases. */
   shards?(): readonly DatabaseStatus[];
   readonly clients: ClientRegistry<Session>;
   /** Other members of the ring, and whether each can be reached. */
@@ -32,7 +32,7 @@ export interface MetricSources {
   /** The keys of which this node holds a replica. */
   keys?(): number;
   lastBackupMs?(): number;
-  /** Per second, of the heaviest connection. */
+  /** The cost per second of the heaviest connection. */
   heaviestCost?(): number;
   /** The counters are this node's own. */
   caches?(): readonly CacheStatus[];
@@ -58,7 +58,7 @@ const ENGINE_COUNTERS = /^(?:log|background(?!LastThreadId)[A-Z]|delayedAnswers$
 /** Statistics of the node that can fall (gauges). The others are counters. */
 const NODE_GAUGES: ReadonlySet<string> = new Set(['swept_databases_pending']);
 
-/** Answers with the text of /metrics; `sources` answers nothing while the node is not there yet. */
+/** Produces the text of /metrics. `sources` returns undefined until the node has started. */
 export class Metrics {
   readonly contentType = Registry.PROMETHEUS_CONTENT_TYPE;
   readonly #process = new Registry();
@@ -190,7 +190,7 @@ function transactionFamilies(databases: readonly DatabaseStatus[]): readonly Met
   ];
 }
 
-/** No metric has a label for the shard, so the number of series does not grow with them. */
+/** No metric has a shard label, so the number of series does not grow with the number of shards. */
 function databaseFamilies(statuses: readonly DatabaseStatus[]): readonly MetricFamily[] {
   type Shards = readonly DatabaseStatus[];
   const databases = [...Map.groupBy(statuses, ({ database }) => String(database))];

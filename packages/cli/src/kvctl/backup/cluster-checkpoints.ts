@@ -1,10 +1,10 @@
 /**
  * Checkpoints on the members that together hold all data of the cluster, for a backup or an export.
  *
- * An acknowledged write is on W nodes, so the backup has it if fewer than W nodes are absent. But a hint, or a slot that
- * changes owners, could leave a member before its checkpoint and reach another after that one's. So there are two rounds.
- * What had left a member before its first checkpoint has arrived before any second one. A first checkpoint is kept only if
- * it has such data.
+ * An acknowledged write is on W nodes, so the backup has it if fewer than W nodes are absent. But a hint, or a slot
+ * that changes owners, could leave one member before its checkpoint and reach another member after its checkpoint. So
+ * each member takes two checkpoints, in two rounds. Data that left a member before its first checkpoint has arrived
+ * before any second checkpoint. A first checkpoint is kept only if it has data in transit.
  */
 import { randomInt } from 'node:crypto';
 import { formatAddress } from '../../address.ts';
@@ -35,10 +35,10 @@ export interface Begun extends Omit<StoredCheckpoint, 'files'> {
   readonly keys: number;
   /** The consistent databases. Each of their shards is taken from one voter. */
   readonly consistent?: readonly number[];
-  /** Those of them that are being filled, and cannot be read. */
+  /** The consistent databases that are being loaded and cannot be read. */
   readonly loading?: readonly number[];
   readonly hasCuts?: boolean;
-  /** By database. */
+  /** The number of shards, by database. */
   readonly shardCounts?: Readonly<Record<number, number>>;
 }
 
@@ -48,7 +48,7 @@ export interface BegunDatabase extends Begun {
 
 interface DatabaseFailure extends MemberFailure {
   readonly database: number;
-  /** The member is not asked again. After a mere refusal, it may still supply other shards. */
+  /** If true, the member is not asked again for this database. A member that only refused may supply other shards. */
   readonly isUnreadable?: boolean;
 }
 
@@ -69,7 +69,7 @@ export interface BegunCheckpoints {
   readonly timeMs: number;
 }
 
-/** The members keep the checkpoints until it is disposed. */
+/** The checkpoints of one backup or export. The members keep them until this object is disposed. */
 export class ClusterCheckpoints implements Disposable {
   readonly connections: MemberConnections;
   readonly cluster: Cluster;
@@ -78,7 +78,7 @@ export class ClusterCheckpoints implements Disposable {
   readonly absent = new Map<string, string>();
   /** Why members could not supply a consistent database. That does not make them absent. */
   readonly failures: DatabaseFailure[] = [];
-  /** Why a database may have only a part of some transactions. */
+  /** By database: the reason why its checkpoints may contain incomplete transactions. */
   readonly #unfrozen = new Map<number, string>();
   #hasCuts = false;
 
@@ -125,7 +125,7 @@ export class ClusterCheckpoints implements Disposable {
     return { ofMembers, latest, ofDatabases, databases, omitted, timeMs };
   }
 
-  /** Runs on all members that are not absent, at once. A member that fails is absent from then on. */
+  /** Runs `work` concurrently on all members that are not absent. A member that fails is absent from then on. */
   async onEach<Result>(work: (connection: Connection, id: string) => Promise<Result>): Promise<Result[]> {
     const ask = async ({ id }: MemberStatus): Promise<readonly Result[]> => {
       const result = await this.connections.ask(id, (connection) => work(connection, id));
@@ -136,7 +136,10 @@ export class ClusterCheckpoints implements Disposable {
     return (await allEnded(this.cluster.members.filter(({ id }) => !this.absent.has(id)).map(ask))).flat();
   }
 
-  /** Returns whether the checkpoints hold every acknowledged write. Throws if they do not and must. */
+  /**
+   * Returns whether the checkpoints hold every acknowledged write. Throws if they may not, unless `allowsIncomplete` is
+   * set. Always throws if no member is present.
+   */
   checkCoverage(present: readonly Begun[]): boolean {
     const absent = this.cluster.members.filter(({ id }) => this.absent.has(id));
     const nodes = new Set(absent.map(({ host, port }) => formatAddress(host, port))).size;
@@ -155,8 +158,9 @@ export class ClusterCheckpoints implements Disposable {
   }
 
   /**
-   * Asks the members in a fixed order, so that successive backups share most files. Each supplies all that it has of the
-   * remaining shards. `shards` is empty if the database has only one.
+   * Finds members that supply the shards of a database. Asks the members in a fixed order, so that successive backups
+   * share most files. Each member supplies all remaining shards that it has. `shards` is empty if the database has only
+   * one shard.
    */
   async #findSuppliers<Supply extends { readonly shards?: readonly { readonly shard: number }[] | undefined }>(
     database: number,
@@ -220,7 +224,10 @@ export class ClusterCheckpoints implements Disposable {
     return this.#options.allowsIncomplete ? beginAll() : [];
   }
 
-  /** Returns what lacks a checkpoint. `databases` has the number of shards of each. Throws if there must be none. */
+  /**
+   * Returns the databases and shards that lack a checkpoint. Throws if there are any, unless `allowsIncomplete` is set.
+   * `databases` maps each database to its number of shards.
+   */
   checkDatabases(
     databases: ReadonlyMap<number, number>,
     checkpoints: readonly Pick<StoredCheckpoint, 'database' | 'shards'>[],
@@ -250,7 +257,7 @@ export class ClusterCheckpoints implements Disposable {
     );
   }
 
-  /** Data could have moved to a member that was not asked. */
+  /** Throws if a member has joined since the backup began. Data could have moved to it, and it has no checkpoint. */
   async #checkMembers(): Promise<void> {
     const views = await this.onEach(membersOf);
     const newcomer = views

@@ -27,7 +27,7 @@ export interface StoredFile {
   readonly name: string;
   readonly sizeBytes: number;
   readonly sha256: string;
-  /** Its name in `files/`, unless that is `sha256`. */
+  /** The file's name in `files/`. Absent if the name is `sha256`. */
   readonly object?: string;
 }
 
@@ -38,9 +38,12 @@ export interface StoredCheckpoint {
   readonly format: number;
   /** Set if this is the member's replica of a consistent database. */
   readonly database?: number | undefined;
-  /** Set if that database has several shards: those to read from this checkpoint. */
+  /** The shards to read from this checkpoint. Set only if the database has several shards. */
   readonly shards?: readonly StoredShard[] | undefined;
-  /** The numbers of the data directories that it was made from. Absent for a consistent database, and before 0.5.0. */
+  /**
+   * The numbers of the data directories that the checkpoint was made from. Absent for a consistent database, and in
+   * backups from before 0.5.0.
+   */
   readonly origins?: readonly number[] | undefined;
   readonly files: readonly StoredFile[];
 }
@@ -49,7 +52,7 @@ export interface StoredCheckpoint {
 export interface StoredCut {
   readonly database: number;
   readonly position: string;
-  /** The earliest moment that a restore from this backup can have. */
+  /** The earliest time to which this backup can restore the database. */
   readonly timeMs: number;
 }
 
@@ -64,9 +67,12 @@ export interface Manifest {
   readonly isComplete: boolean;
   /** Keys that an import or restore had not finished writing. Absent if there are none. */
   readonly incompleteKeys?: readonly { readonly database: number; readonly key: string }[];
-  /** Databases that it leaves out, because a standby's tool or a restore was filling them. Absent if there are none. */
+  /**
+   * The databases that the backup omits, because `kvctl standby` or `kvctl restore` was loading them. Absent if there
+   * are none.
+   */
   readonly loadingDatabases?: readonly number[];
-  /** For each database that keeps its changes. Absent if there is none. */
+  /** One cut for each database that has a change log. Absent if no database has one. */
   readonly cuts?: readonly StoredCut[];
   readonly absent: readonly { readonly member: string; readonly why: string }[];
   /** Set in a compact backup: the members whose checkpoints were merged into one. */
@@ -89,7 +95,7 @@ export function objectOf({ object, sha256 }: StoredFile): string {
   return object ?? sha256;
 }
 
-/** Each file once. */
+/** Returns the files of all checkpoints, without duplicates. */
 export function filesOf({ checkpoints }: Pick<Manifest, 'checkpoints'>): readonly StoredFile[] {
   return [
     ...new Map(checkpoints.flatMap(({ files }) => files.map((file) => [objectOf(file), file] as const))).values(),
@@ -100,7 +106,7 @@ export function bytesOf(files: readonly { readonly sizeBytes: number }[]): numbe
   return files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
 }
 
-/** Names come from a node or a manifest, and become paths. */
+/** Checks the names of a file. They come from a node or a manifest, and are used in paths. */
 export function isValidFile(file: StoredFile): boolean {
   return FILE_NAME.test(file.name) && SHA_256.test(file.sha256) && OBJECT_NAME.test(objectOf(file));
 }

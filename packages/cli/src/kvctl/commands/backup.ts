@@ -1,4 +1,4 @@
-/** The flags of `kvctl backup`. What it does is in ../backup/, which loads the engine. */
+/** The flags of `kvctl backup`. The implementation is in ../backup/, which loads the engine. */
 import { flagKey, type Flags, typedFlags } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
 import { suggestOrList } from '../../suggest.ts';
@@ -77,7 +77,7 @@ export function addBackup({ add, run, terminal, environment }: KvctlBuilder): vo
   });
 }
 
-/** Undefined without a rule. A period with the count 0 is no rule. */
+/** Returns undefined if the flags give no retention rule. A period with the count 0 is ignored. */
 function retentionOf(flags: Flags): Retention | undefined {
   const given = PERIODS.filter(([period]) => (flags[flagKey(`keep-${period}`)] ?? '0') !== '0');
   if (given.length === 0 && flags['keep'] === undefined) return undefined;

@@ -1,4 +1,4 @@
-/** Joins what the members say about their kept flushes, and decides which flush a restore undoes. */
+/** Combines the members' reports of their kept flushes, and decides which flush a restore undoes. */
 import type { StoredShard } from '@kvd/node/backup';
 import { type FlushNote, nameOfNote, layoutOf } from '@kvd/node/internal';
 import { CliError } from '../../errors.ts';
@@ -23,15 +23,15 @@ export type Survey = ReadonlyMap<string, MemberFlushes | string>;
 /** A checkpoint that is to be read. */
 export interface FlushSource {
   readonly member: string;
-  /** For KVD.BACKUP FLUSHED. */
+  /** The name to pass to KVD.BACKUP FLUSHED. */
   readonly name: string;
-  /** Set if the database has several shards: those to read from it. */
+  /** The shards to read from this checkpoint. Set only if the database has several shards. */
   readonly shards?: readonly StoredShard[];
 }
 
 export interface KeptFlush
   extends Pick<FlushNote, 'id' | 'database' | 'generation' | 'pagedGeneration' | 'timeMs' | 'keys'> {
-  /** When the first member removes it. */
+  /** The earliest time at which a member removes its copy of the flushed data. */
   readonly untilMs: number;
   readonly sources: readonly FlushSource[];
   readonly absent: readonly { readonly member: string; readonly why: string }[];
@@ -107,7 +107,10 @@ function whyAbsent(reply: MemberFlushes | string | undefined, id: string): strin
   return note.isEmpty || note.folder !== undefined ? undefined : 'its checkpoint is not ready yet';
 }
 
-/** The flushes of one FLUSHDB or FLUSHALL, or those that `--id` names. It never guesses between several. Throws CliError. */
+/**
+ * Returns the flushes of one FLUSHDB or FLUSHALL, or the flushes that `--id` names. Never guesses between several
+ * candidates. Throws CliError.
+ */
 export function chooseFlushes(
   all: readonly KeptFlush[],
   { id, beforeMs, selection }: RestoreOptions,

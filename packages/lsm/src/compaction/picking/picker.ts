@@ -1,10 +1,10 @@
 /**
- * Which tables to compact next: a pure look at a version. Leveled: level 0 by its number of tables, each deeper level by
- * its size against a target that grows from level to level. The level furthest over its bound goes first; within a level
- * the choice goes round, from where it left off.
+ * Chooses the tables to compact next, as a pure function of a version. Compaction is leveled. Level 0 is scored by its
+ * number of tables. Each deeper level is scored by its size, against a target that grows from level to level. The level
+ * that is furthest over its limit goes first. Within a level, tables are picked round-robin.
  *
- * When no level is over its bound, tables that keep deleted data alive go: those with many deletes, or range deletes
- * (garbage-picker.ts).
+ * If no level is over its limit, garbage-picker.ts picks tables that keep deleted data on disk: tables with many
+ * deletes, or with range deletes.
  */
 import { compareInternalKeys, userKeyOf } from '../../encoding/internal-key.ts';
 import type { ResolvedOptions } from '../../options.ts';
@@ -17,17 +17,17 @@ import type { EngineEvent } from '../../event-hub.ts';
 import type { VersionEdit } from '../../version/version-edit.ts';
 
 export interface CompactionPlan extends Descent {
-  /** Tables of `outputLevel`, none of them damaged. */
+  /** The input tables from `outputLevel`. None of them is corrupt. */
   readonly lower: readonly TableMeta[];
   /** Runs, the newest first; the tables of a run are sorted and do not overlap. */
   readonly runs: readonly (readonly TableMeta[])[];
   /** No level below the output holds any key of the range. */
   readonly bottommost: boolean;
-  /** Nothing to merge with: the one table changes its level and keeps its file. */
+  /** True if there is nothing to merge with. The single input table changes its level and keeps its file. */
   readonly isMove: boolean;
-  /** User keys at which an output table ends at the latest. */
+  /** User keys that no output table may span. */
   readonly cutKeys: readonly Buffer[];
-  /** Damaged tables: an output that lies within the keys of one stays in `level`. */
+  /** Corrupt tables. An output that lies within the key range of one of them stays in `level`. */
   readonly blockers: readonly TableMeta[];
 }
 
@@ -41,20 +41,22 @@ export type PickerOptions = Pick<
 
 const NOTHING_CORRUPT = new Quarantine();
 
-/** A table may overlap this many tables' worth of the level below it, or its own compaction becomes too long. */
+/**
+ * The most data, in table sizes, that a table may overlap in the next level. With more, its compaction takes too long.
+ */
 const OVERLAP_TABLES_MAX = 10;
 /**
- * The most smaller plans tried in a level when the usual plan is too large. Each takes some microseconds, and there may
- * be thousands of tables.
+ * How many smaller plans are tried in a level when the usual plan is too large. Each takes some microseconds, and there
+ * may be thousands of tables.
  */
 const SMALLER_PLANS_MAX = 200;
 /** A compaction below level 0 takes further tables while its inputs stay within this many tables' worth. */
 export const COMPACTION_TABLES = 25;
-/** They must also stay within this share of the free space, because they are removed only at the end. */
+/** The inputs must also stay within this share of the free space, because they are removed only at the end. */
 const FREE_SHARE = 1 / 16;
 /** A compaction opens all its inputs at once, and ingestion can put thousands of tables into level 0. */
 export const LEVEL0_INPUTS_MAX = 128;
-/** About the ratio between levels that writes least. */
+/** Approximately the size ratio between levels that gives the lowest write amplification. */
 const RATIO_LEAST = 4;
 /** The ratio rises so that this level could hold all data, because each further level slows reads down. */
 const FITTED_LEVEL = 4;
@@ -85,8 +87,8 @@ function fittedRatio(version: Version, { level1SizeBytes, levelSizeRatio }: Pick
 }
 
 /**
- * Skips empty levels if all data below them would fit into the first. Ingested tables lie deeper than their size
- * requires: newer values would otherwise gather above them, and never replace the old ones.
+ * Skips empty levels if all data below them would fit into the first of them. Ingested tables lie deeper than their
+ * size requires. Without the skip, newer values would collect above them and never replace the old values.
  */
 function outputLevelOf(version: Version, level: number, options: PickerOptions): number {
   const occupied = version.levels.findIndex((tables, other) => other > level && tables.length > 0);
@@ -122,7 +124,7 @@ function bytesBelow(version: Version, level: number): number {
   return version.levels.slice(level + 1).reduce((sum, tables) => sum + sizeOf(tables), 0);
 }
 
-/** Like `pickCompaction`, when the disk has room for only `bytesMax` of outputs. */
+/** Like `pickCompaction`, for a disk that has space for only `bytesMax` of output. */
 export function pickFitting(
   { version, pointers }: Pick<EngineState, 'version' | 'pointers'>,
   options: PickerOptions,
@@ -134,11 +136,11 @@ export function pickFitting(
 }
 
 /**
- * The plan if its inputs are within `bytesMax`, or else a smaller one that prepares it: inputs are removed only after
- * the outputs are written. In level 0, as many of the oldest tables go down as fit, and the newer ones stay above them.
- * In a deeper level, another table is picked, or one is cut into pieces that overlap less. If none fits, a table of the
- * level below goes first, so that there is less to merge with. Returns the plan itself if there is no smaller one,
- * because its outputs may still fit.
+ * Returns the plan if its inputs are within `bytesMax`. Otherwise returns a smaller plan that prepares for it, because
+ * inputs are removed only after the outputs are written. In level 0, the smaller plan takes as many of the oldest
+ * tables as fit, and the newer ones stay above them. In a deeper level, it takes another table, or splits a table into
+ * pieces that overlap less. If none of these fits, a table of the next level is compacted first, so that there is less
+ * to merge with. If there is no smaller plan, returns the original one, because its outputs may still fit.
  */
 export function fitted(
   version: Version,
@@ -171,9 +173,9 @@ export function levelTargetBytes(level: number, options: PickerOptions): number 
 }
 
 /**
- * Bytes that stand above the targets of their levels, level 0 above its trigger included. What damage keeps where it is
- * does not count: no compaction could bring it down. The targets are those of the full `levelSizeRatio`, so that writes
- * are not delayed when the fitted ratio falls.
+ * Returns the bytes by which the levels exceed their targets, plus the size of level 0 if it is over its trigger.
+ * Tables that corruption holds in place do not count, because no compaction could move them down. The targets use the
+ * full `levelSizeRatio`, so that writes are not delayed when the fitted ratio falls.
  */
 export function compactionDebtBytes(
   version: Version,
@@ -209,8 +211,8 @@ export function nextTable(tables: readonly TableMeta[], pointer: Buffer | undefi
 }
 
 /**
- * `upper` is what goes down together of level 0, or disjoint tables of a deeper one; the level below is the output's, or
- * the same one for a rewrite in place.
+ * Builds the plan for a descent. `upper` holds tables of level 0 that move down together, or disjoint tables of a
+ * deeper level. `outputLevel` is a deeper level, or equals `level` for a rewrite in place.
  */
 export function planOf(
   version: Version,
@@ -241,7 +243,7 @@ export function planOf(
   };
 }
 
-/** Cuts tables of level 0 at the edges of damaged ones and leaves all of them there. */
+/** Plans to split tables of level 0 at the bounds of corrupt tables. All outputs stay in level 0. */
 function splitOf(upper: readonly TableMeta[], damaged: readonly TableMeta[]): CompactionPlan {
   const runs = upper.map((table) => [table]);
   const places = { level: 0, outputLevel: 0, upper, lower: [], runs, blockers: [] };
@@ -264,7 +266,7 @@ export function isBottommost(version: Version, level: number, smallest: Buffer, 
   return true;
 }
 
-/** Where the tables of the level below the output add up to the most that one output may overlap. */
+/** Returns the keys at which to split the output, to limit how much each output table overlaps the next level. */
 function cutKeysOf(version: Version, outputLevel: number, range: KeyBounds, options: PickerOptions): Buffer[] {
   if (outputLevel + 1 >= LEVELS) return [];
   const cutKeys: Buffer[] = [];
@@ -294,7 +296,7 @@ export function sizeOf(tables: readonly Pick<TableMeta, 'sizeBytes'>[]): number 
   return tables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
 }
 
-/** Outputs go to the output level, but for those within the keys of a damaged table. */
+/** Outputs go to the output level, except those that lie within the key range of a corrupt table. */
 export function compactionEdit(plan: CompactionPlan, tables: readonly TableMeta[]): VersionEdit {
   const last = plan.upper.at(-1) as TableMeta;
   const blocked = plan.blockers.map(spanOf);

@@ -46,7 +46,7 @@ function filtering(filter: Filter): Handler {
   return inOneSlotOr(allKeys, (call) => filterAcrossSlots(call, allKeys(call.args), filter));
 }
 
-/** The commands that travel in a way of their own, by their full names. */
+/** The commands that have their own route, by full name. */
 const OWN_HANDLERS: Readonly<Record<string, (call: Call, spec: CommandSpec) => void>> = {
   ...SCAN_ROUTES,
   ...VERSION_ROUTES,
@@ -125,7 +125,7 @@ export class AlwaysWritableDatabase implements Database {
     runThere(call, { commands, keys: [key], isReadOnly, watched }, done);
   }
 
-  /** Asking also makes the copies that are missing. */
+  /** Waits for copies of the connection's last write, and creates the copies that are missing. */
   awaitCopies(call: Call, wanted: WantedCopies, done: (copies: Copies) => void): void {
     const { flushed, last } = call.session.writes;
     if (flushed !== undefined) return done({ nodes: flushed, here: true });
@@ -150,8 +150,8 @@ export class AlwaysWritableDatabase implements Database {
 }
 
 /**
- * The answer for a connection that has written nothing. As in Redis, all replicas that can be reached count. Cluster
- * clients send WAIT to every node and take the smallest answer, so a 0 here would hide the answer that matters.
+ * Returns the count for a connection that has written nothing. As in Redis, all reachable replicas count. Cluster
+ * clients send WAIT to every node and take the smallest reply, so a 0 here would hide the reply that matters.
  */
 function reachableCopies({ services, session }: Call): Copies {
   const { members } = services.ring().near(services.config.id);

@@ -1,6 +1,6 @@
 /**
- * Commands whose whole effect is one operation on one record. Alone, such a command travels as that operation, which a
- * fallback can coordinate too. In a transaction, the same operation is applied there.
+ * Commands whose entire effect is one operation on one record. Outside a transaction, such a command is sent as that
+ * operation, which a fallback can also coordinate. A transaction applies the same operation.
  */
 import { errorOf, TOO_LONG, type KeyOperation, type Read, type RespValue, resultTooLarge } from '@kvd/redis';
 import type { SingleOperation } from '@kvd/replication';
@@ -40,7 +40,9 @@ function send(call: Call, command: KeyOperation, operation: SingleOperation, loo
   });
 }
 
-/** The error of a failed operation. Redis's error for a string that is too long gets the name and size of the limit. */
+/**
+ * Returns the error reply for a failed operation. If a string is too long, the reply gives the limit's name and size.
+ */
 export function withLimit({ services }: Call, outcome: WriteFailure): RespValue {
   return outcome.detail === errorOf(TOO_LONG)
     ? resultTooLarge(services.config.maxValueBytes)

@@ -1,5 +1,5 @@
 /**
- * The entry node's side of commands that run at the coordinator of their slot, on all that it holds.
+ * The entry node's side of commands that run at the coordinator of their slot, with access to all of the slot's data.
  *
  *   a query or a write with the arguments ─► replica/commands/ runs each of them ─► replies in the client's protocol
  */
@@ -72,7 +72,7 @@ export function atCoordinator(spec: CommandSpec): Handler {
   };
 }
 
-/** Adds many elements in steps. A few large ones are added atomically if there is the memory for that. */
+/** Adds many elements in steps. A few large elements are added atomically if there is enough memory. */
 function addLarge(call: Call, { name }: CommandSpec, keys: readonly Buffer[], steps: Steps): void {
   const { args, services } = call;
   const isPush = name in PUSHES && !clusterOf(services).versions.hasMemberBelow(MERGES_VERSION);
@@ -107,7 +107,7 @@ function stepwise<How>(
   });
 }
 
-/** `context`: that of the first key after the commands. */
+/** `context` is the context of the first key after the commands have run. */
 export type OnReplies = (replies: readonly RespValue[] | undefined, context?: Uint8Array) => void;
 
 export interface CommandsThere {
@@ -123,7 +123,7 @@ export interface CommandsThere {
   /** True if the commands can also run separately. The coordinator then refuses them if they are too much for one turn. */
   readonly isPipelined?: boolean;
   readonly options?: RequestOptions;
-  /** For `math.random` in scripts. Absent: each script gets a new one. */
+  /** The seed for `math.random` in scripts. If absent, each script gets a new seed. */
   readonly seed?: number;
   /** Called if the request does not succeed. Returns true if it takes over, so that the client gets no error. */
   readonly recover?: (failure: WriteFailure) => boolean;
@@ -148,7 +148,10 @@ export function orElse(separately: () => void, mayFallBack: boolean): (failure: 
   };
 }
 
-/** `runThere` for one command. `done` gets its reply, or the error of the whole request in place of the client. */
+/**
+ * Like `runThere`, for one command. `done` receives its reply. If the request fails, `done` receives the error instead
+ * of the client.
+ */
 export function runOneThere(call: Call, request: CommandsThere, done: (reply: RespValue) => void): void {
   runThere(derivedCall(call, { reply: done }), request, (replies) => done(replies?.[0] as RespValue));
 }
@@ -165,7 +168,10 @@ export function runThere(call: Call, request: CommandsThere, done: OnReplies): v
   else send(call, request, done);
 }
 
-/** A script or a large request within the limits can take seconds to run, and half as long again to merge. A client's own TIMEOUT stays. */
+/**
+ * Extends the timeout, unless the client has set its own TIMEOUT. A script or a large request within the limits can
+ * take seconds to run, and another half of that time to merge.
+ */
 function withScriptTimeout(call: Call, consistency: Consistency): Consistency {
   if ((call.overrides?.timeoutMs ?? call.session.overrides.timeoutMs) !== undefined) return consistency;
   return { ...consistency, timeoutMs: Math.min(SCRIPT_TIMEOUTS * consistency.timeoutMs, TIMEOUT_MS_MAX) };
@@ -190,7 +196,8 @@ function send(call: Call, request: CommandsThere, done: OnReplies): void {
   const commands = request.isPipelined ? [...request.commands, PIPELINE_END] : request.commands;
   const operation: CommandsOperation = { type: 'commands', commands, protocol, isReadOnly: isRead, watched };
   const [bytes, assuredBytes] = [valueBytesOf(operation), memoryPlan(call.services.config).assuredWrittenBytes];
-  // The coordinator would refuse it only after it has taken that much memory there. A lone RESTORE needs its checks.
+  // Refuse the request here, because the coordinator would refuse it only after allocating the memory. A single command
+  // is exempt, because a RESTORE must run its own checks.
   if (!isRead && commands.length > 1 && !call.services.memory.affords(bytes, assuredBytes))
     return call.reply(replyOfError(tooManyBytes(assuredBytes)));
   const isLong = hasScripts(operation) || bytes > SMALL_REQUEST_BYTES;

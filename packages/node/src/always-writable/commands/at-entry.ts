@@ -1,8 +1,8 @@
 /**
  * Reads that the entry node answers itself: it fetches the records, and runs the command on a view of them.
  *
- * One key is read from R replicas. Several keys of a slot are read in one transaction at its coordinator, so that they
- * show one moment. The same holds for one element of a collection, and for several.
+ * One key is read from R replicas, and so is one element of a collection. Several keys of a slot, or several elements,
+ * are read in one transaction at the coordinator, so that they show a single point in time.
  *
  * A read of one element fetches the collection header too, and repairs nothing. It goes to the coordinator instead with
  * R + W ≤ N, in strict mode, in a causal session, while keys are watched, across data centres, if too few owners
@@ -108,18 +108,21 @@ export function lookUpAtEntry(spec: CommandSpec, lookup: Lookup): Handler {
   };
 }
 
-/** False with STRICT, CAUSAL, WATCH or other data centres, which need more for each key than a shared request gives. */
+/**
+ * Returns false with STRICT, CAUSAL or WATCH, or across data centres. These need more work for each key than a shared
+ * request does.
+ */
 export function isPlainSession({ services, session }: Call, consistency: Consistency): boolean {
   const isPlain = consistency.mode === 'sloppy' && session.causal === undefined && session.watched.size === 0;
   return isPlain && !spansDatacenters(services, consistency);
 }
 
-/** Asks the coordinator whether the collections still have elements. Without an answer, `reply` stands. */
+/** Asks the coordinator whether the collections still have elements. If that fails, the client gets `reply`. */
 function confirmCollections(call: Call, read: Read, keys: readonly Buffer[], reply: RespValue): void {
   runOneThere(call, { commands: [[EXISTS, ...keys]], keys, isReadOnly: true }, (answer) => {
     if (errorOf(answer) !== undefined) return call.reply(reply);
     const { value: count } = numberAt(bytesOfReply(answer));
-    // Of the reads of several keys, only EXISTS and TOUCH look at collections.
+    // EXISTS and TOUCH are the only multi-key reads that look at collections, and both reply with this count.
     if (keys.length > 1) call.reply(count);
     else call.reply(count > 0 ? reply : replyFrom(new RecordView(call, undefined), read, call.args));
   });

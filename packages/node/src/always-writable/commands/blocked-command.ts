@@ -5,8 +5,8 @@
  *   first attempts, slot by slot ─► nothing ─► wait ─► woken (messaging/waiting-clients.ts) ─► attempt ─► reply
  *                                               ▲─────────────────── nothing ─────────────────────┘
  *
- * Invariants: at most one attempt is under way, and the command ends only between attempts. So it takes at most once,
- * and a timeout never hides what was taken.
+ * Invariants: at most one attempt is under way, and the command ends only between attempts. So the command removes
+ * elements at most once, and a timeout never hides a removed element.
  */
 import { clusterOf } from './cluster-access.ts';
 import { entryOf } from './key-requests.ts';
@@ -25,7 +25,7 @@ import { runOneThere, runThere } from './at-coordinator.ts';
 import { writeFailed } from './failures.ts';
 import { consistencyOf } from './key-requests.ts';
 
-/** After an attempt that certainly did nothing because nodes are away or busy. */
+/** The delay after an attempt that certainly did nothing because nodes are unreachable or busy. */
 const RETRY_MS = 100;
 
 export class BlockedCommand implements Waiter, Blocked {
@@ -44,9 +44,9 @@ export class BlockedCommand implements Waiter, Blocked {
   #ending: RespValue | undefined;
   #timeout: TimerHandle | undefined;
   #retry: TimerHandle | undefined;
-  /** By the index of the key. */
+  /** The timers that trigger another attempt, by the index of the key. */
   readonly #wakeTimers = new Map<number, TimerHandle>();
-  /** The error of the attempts that have failed in a row, and since when. */
+  /** Set while consecutive attempts fail: the latest error, and the time of the first failure. */
   #failing: { readonly error: RespValue; readonly sinceMs: number } | undefined;
 
   constructor(call: Call, wait: Wait) {
@@ -110,7 +110,7 @@ export class BlockedCommand implements Waiter, Blocked {
     if (this.#wait.endsWithKey) for (const index of this.keys.keys()) this.wake(index);
   }
 
-  /** `index` is that of the key that has woken the client; undefined for a first attempt. */
+  /** `index` identifies the key that has woken the client. It is undefined for a first attempt. */
   #run({ args, keys, beside }: Attempt, index: number | undefined): void {
     const { services, session } = this.#call;
     const denial = whyNotPermitted(services, session, this.#call.args);
@@ -151,8 +151,8 @@ export class BlockedCommand implements Waiter, Blocked {
     const { clock } = services.runtime;
     const consistency = consistencyOf(this.#call, this.keys[0]);
     if ('refusal' in consistency) return this.#end(consistency.refusal);
-    // The coordinator took an element and could not confirm it. Unless the client gets it, nobody may ever. It may also
-    // come twice. After a conflict, the client of the other coordinator has probably got it.
+    // The coordinator removed an element but could not confirm the write. Return the element, because otherwise it may
+    // be lost. It may then be delivered twice. After a conflict, the other coordinator's client probably has it.
     const isUnconfirmed = failure.status === 'indeterminate' && failure.cause !== 'conflict';
     if (isUnconfirmed && earlyReply !== undefined && consistency.mode === 'sloppy')
       return this.#found({ kind: 'encoded', bytes: earlyReply });
@@ -180,7 +180,7 @@ export class BlockedCommand implements Waiter, Blocked {
       if (error !== undefined) services.runtime.log('warn', 'element-not-returned', { client: session.address, error });
       this.#end(NO_ARRAY);
     };
-    // The client's own session starts no more writes.
+    // Use a new session, because the session of a disconnected client starts no more writes.
     const own = Object.assign(new Session({ id: session.id, clients: session.clients }), {
       overrides: session.overrides,
     });

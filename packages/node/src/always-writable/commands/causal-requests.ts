@@ -5,8 +5,9 @@ import { type KeyRequests, wrapping } from '../requests/request.ts';
 import { clusterOf } from './cluster-access.ts';
 
 /**
- * The requests of a causal session (sessions/causal-session.ts). A read must find a record that has seen all that the
- * session has. Replicas are asked until one does. At the timeout the read fails, and never returns stale data.
+ * The requests of a causal session (sessions/causal-session.ts). A read must find a record whose context includes
+ * everything that the session has seen. It asks replicas until one has such a record. At the timeout the read fails. It
+ * never returns stale data.
  */
 
 /** The delay before a retry, when all reachable replicas were asked and the answer was still stale. */

@@ -33,7 +33,10 @@ interface ExplainedRequest {
   tookUs: number;
 }
 
-/** It serves both kinds, because a command such as MOVE may use an always-writable database from a consistent one. */
+/**
+ * Runs KVD.EXPLAIN in both kinds of database, because a command such as MOVE may use an always-writable database from a
+ * consistent one.
+ */
 export function explain(call: Call, spec: CommandSpec): void {
   const { services, session } = call;
   const [args, requests, startedMs] = [
@@ -57,7 +60,7 @@ export function explain(call: Call, spec: CommandSpec): void {
   };
   const tell = (reply: RespValue): void => {
     const tookUs = Math.round((services.runtime.clock.monotonicMs() - startedMs) * 1000);
-    // Also report what follows the answer in the same turn: repairs.
+    // Defer the report, so that it includes the repairs that follow the reply in the same turn.
     services.runtime.timers.defer(() => call.reply(report(reply, tookUs)));
   };
   const reply = (value: RespValue): void =>
@@ -67,7 +70,7 @@ export function explain(call: Call, spec: CommandSpec): void {
   run(call.services.commandTable.resolve(args), derivedCall(call, { via, args, reply }));
 }
 
-/** Each request is put into `requests`, in order. */
+/** Wraps `inner`, so that each request is traced and appended to `requests`. */
 function traced({ runtime, config }: DatabaseServices, inner: KeyRequests, requests: ExplainedRequest[]): KeyRequests {
   const begin = <Outcome extends ReadOutcome | QueryOutcome>(
     asked: Pick<ExplainedRequest, 'kind' | 'key' | 'consistency'>,
@@ -100,12 +103,12 @@ interface ReportedStep extends TraceStep {
   readonly by: string;
 }
 
-/** What is known of one replica, from the last step that says it. */
+/** The state of one replica. Each field comes from the last step that reported it. */
 interface ReplicaPart {
   state: string;
   role: string;
   context: Uint8Array | undefined;
-  /** Undefined until the replica reports what it holds. A replica that only stored a write does not report that. */
+  /** Null until the replica reports what it holds. A replica that only stored a write does not report that. */
   values: number | null;
   us: number | null;
   note: string;

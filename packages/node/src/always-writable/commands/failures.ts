@@ -8,7 +8,7 @@ import { failed } from '../requests/refusals.ts';
 import type { WriteFailure } from '../requests/request.ts';
 import { clusterOf } from './cluster-access.ts';
 
-/** The error replies for requests that have failed, and those of commands that only an always-writable database refuses. */
+/** Error replies for failed requests, and for commands that only an always-writable database refuses. */
 
 export const CROSS_SLOT_ERROR = failure(CROSS_SLOT);
 
@@ -32,7 +32,8 @@ export function writeFailed(outcome: WriteFailure, services: Pick<DatabaseServic
   const names = full.map(({ id }) => id).join(', ');
   const more = full.length === 0 ? '' : `; ${services.runtime.fileSystem.whyFull ?? `the disk is full on ${names}`}`;
   if (outcome.status === 'failed') return readFailed(outcome, more);
-  // Client libraries retry automatically on the error prefixes below, so an addition would count twice.
+  // Do not use one of the `CODES` below. Client libraries retry automatically on them, so an addition would count
+  // twice.
   const { parts } = ErrorReply.parse(`UNCERTAIN kvd: ${outcome.detail}`);
   return new ErrorReply({ ...parts, advice: `${more}; the write may still appear` });
 }

@@ -24,13 +24,16 @@ import type { Settled } from './across-slots/scatter.ts';
 import { causalRequests } from './causal-requests.ts';
 import { CLIENT_GONE, NOT_HERE_YET, readFailed, writeFailed } from './failures.ts';
 
-/** Requests with the same object join a batch without a comparison. */
+/** Caches the last result of `ofReads`. Requests that share a consistency object join a batch without a comparison. */
 let lastOfReads: Record<'from' | 'made', Consistency> | undefined;
 
 /** The options of a read that needs no value. */
 export const OUTLINE: RequestOptions = { takesOutline: true };
 
-/** The command's consistency for a key, or for the default keyspace if no key is given; or the error for the client. */
+/**
+ * Returns the command's consistency for a key, or for the default keyspace if no key is given. If the consistency is
+ * invalid, returns the error for the client.
+ */
 export function consistencyOf(call: Call, key?: Buffer): Consistency | { readonly refusal: RespValue } {
   const { services, session, overrides } = call;
   const made =
@@ -58,7 +61,10 @@ export function ofReads(consistency: Consistency): Consistency {
   return lastOfReads.made;
 }
 
-/** Whether requests with this consistency wait for other data centres. Those compare and merge only one record. */
+/**
+ * Returns whether requests with this consistency wait for other data centres. Such requests compare and merge only one
+ * record.
+ */
 export function spansDatacenters(services: DatabaseServices, consistency: Consistency): boolean {
   return services.ring().datacenters.size > 1 && scopeOf(consistency) !== 'local';
 }
@@ -130,7 +136,7 @@ export function operate(
   );
 }
 
-/** Reads the key's encoded record. Behind KVD.LOCAL it is the one that this node holds. */
+/** Reads the key's encoded record. With KVD.LOCAL, reads only this node's own replica. */
 export function readBytes(
   call: Call,
   consistency: Consistency,
@@ -193,7 +199,7 @@ export function sizeProblem({ services }: Call, key: Buffer, { length }: Uint8Ar
   return keyProblem(key) ?? (length > maxValueBytes ? valueTooLarge(length, maxValueBytes) : undefined);
 }
 
-/** Whether all name the same key. */
+/** Returns whether all of `keys` are the same key. */
 export function areOneKey(keys: readonly Buffer[]): boolean {
   for (let i = 1; i < keys.length; i++) if (!(keys[i] as Buffer).equals(keys[0] as Buffer)) return false;
   return true;

@@ -1,6 +1,6 @@
 /**
- * Sends the commands that wait in a slot's queue (clients/slot-queues.ts) as few requests. The first one leaves together
- * with as many of those behind it as fit into one of these:
+ * Combines the commands that wait in a slot's queue (clients/slot-queues.ts) into few requests. The first command is
+ * sent together with as many of the following commands as fit into one of these kinds of request:
  *
  *   operations on one key     INCR a, INCR a, EXPIRE a 9     one `sequence`, which a fallback can coordinate too
  *   reads of records          GET {t}a, GET {t}b             one read, answered at the entry node
@@ -40,7 +40,10 @@ import { type EncodedRecords, RecordView } from './record-view.ts';
 const ARGUMENTS_MAX = 1000;
 /** The limit for a sequence that mixes additions and deadlines, because each of them is applied separately. */
 const WITH_DEADLINES_MAX = 64;
-/** This many commands of the first two kinds are worth a request of their own: they cost less there. */
+/**
+ * A run of this many operations on one key, or reads of records, gets its own request. That costs less than a
+ * transaction.
+ */
 const WORTH_A_REQUEST = 16;
 
 const OVERTAKEN = failure(
@@ -94,7 +97,7 @@ function gatherTransaction(first: PipelinedCall, { r, w }: Consistency): Group {
     for (const args of commandsOf(call)) count += argumentProblem(call, args) === undefined ? args.length : Infinity;
     if (count > ARGUMENTS_MAX) return false;
     if (first.grouping === 'key') return hasSameKey(call, first) && !isRead(call) && !needsNoOwner(call);
-    // A read among writes rests on the W replicas that they reach.
+    // A read that shares a transaction with writes relies on the W replicas that the writes reach.
     return r <= w || isRead(call) === isRead(first);
   });
 }
@@ -136,7 +139,7 @@ function sendSequence(group: Group, operations: readonly SingleOperation[], cons
   });
 }
 
-/** Whether a fallback accepts it, even without a copy of the key. */
+/** Returns whether a fallback accepts the operation, even without a copy of the key. */
 function isPlainMerge(table: CommandTable, operation: SingleOperation): boolean {
   return !decides(table, operation) && operation.type !== 'expire';
 }
@@ -208,7 +211,10 @@ function isDeciding(call: PipelinedCall): boolean {
   return !isRead(call) && decidesTogether(call.services.commandTable, commandsOf(call));
 }
 
-/** Commands may succeed apart from those that decide, and the ones that merge also without an owner. */
+/**
+ * Returns whether splitting the group may let some commands succeed. Commands that do not decide may succeed without
+ * those that do, and commands that only merge need no owner.
+ */
 function hasMergesAndOthers(group: Group): boolean {
   const merges = (call: PipelinedCall): boolean =>
     commandsOf(call).every((command) => onlyMerges(call.services.commandTable, command));
@@ -223,13 +229,15 @@ function isRecordRead(call: PipelinedCall): boolean {
   return specOfCall(call).local === true && call.keys.length === 1;
 }
 
-/** Whether the command, sent alone, can be served by fallbacks. Those on strings and whole keys can. */
+/**
+ * Returns whether fallbacks can serve the command if it is sent alone. They can for commands on strings or entire keys.
+ */
 function needsNoOwner(call: PipelinedCall): boolean {
   const spec = specOfCall(call);
   return spec.operation !== undefined || spec.local === true || deletesKeys(spec) || spec.name === 'mset';
 }
 
-/** These also delete a value that only other replicas hold. */
+/** DEL and UNLINK must also delete a value that only other replicas hold. */
 function deletesKeys({ name }: CommandSpec): boolean {
   return name === 'del' || name === 'unlink';
 }

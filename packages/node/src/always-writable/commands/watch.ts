@@ -58,7 +58,10 @@ export function isAnyGone({ services }: Call, watched: readonly WatchedKey[]): b
   return watched.some(({ sinceMs }) => sinceMs < clusterOf(services).collectedUntilMs());
 }
 
-/** Why the keys cannot go to the coordinator of the slot. They take more copies than written values do. */
+/**
+ * Returns an error if the watched keys cannot be sent to the slot's coordinator. Their size counts double, because they
+ * are copied more often in memory than written values.
+ */
 export function watchedProblem(
   { services }: Call,
   watched: readonly WatchedKey[],
@@ -82,7 +85,10 @@ export function* seenKeys({ services }: Call, watched: readonly WatchedKey[], sl
     yield { address: addressOfKey(slot, services.database, services.generation(), key), context };
 }
 
-/** A pass over many long keys takes seconds, and peers must not take the node for failed meanwhile. */
+/**
+ * Yields the keys and sends keep-alives. A pass over many long keys takes seconds, and peers must not consider this
+ * node failed meanwhile.
+ */
 function* keepingAlive({ scheduler }: Call['services'], watched: readonly WatchedKey[]): Generator<WatchedKey, void> {
   for (const [i, key] of watched.entries()) {
     if (i % KEYS_PER_KEEP_ALIVE === KEYS_PER_KEEP_ALIVE - 1) scheduler.keepAlive();

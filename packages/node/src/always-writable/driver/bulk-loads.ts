@@ -1,11 +1,11 @@
 /**
- * Loads a page of new keys as a table, which passes neither the log nor the memtable of any owner.
+ * Loads a page of new keys as a table. The keys bypass the log and the memtable on every owner.
  *
  *   entry node ─ load-keys ─► first owner: builds and ingests the table ─ load-table ─► other owners: ingest it
  *
  * - Only the first owner decides which keys are new, and only while its copy is current. So a load replaces no write.
  * - 'ok' means that W owners have the table on disk, and that hints are kept for the others.
- * - Whatever is unusual is refused, and the client falls back on ordinary commands.
+ * - In any unusual situation the load is refused, and the client falls back on ordinary commands.
  */
 import type { LoadTable } from '@kvd/replication/internal';
 import { Refused } from '@kvd/redis';
@@ -42,7 +42,7 @@ const uncertain = (reason: string): LoadOutcome => ({ status: 'uncertain', reaso
 export class BulkLoads {
   readonly #parts: DriverParts;
   readonly #deps: BulkLoadsDependencies;
-  /** By stream. */
+  /** The callbacks of the requests that wait for a reply, by stream. */
   readonly #asked = new Map<number, (outcome: LoadOutcome) => void>();
   readonly #polls = new Set<() => void>();
   readonly #timer: NextStep;
@@ -119,7 +119,10 @@ export class BulkLoads {
     return { ...STORED, skipped: keys.flatMap(({ address }, i) => (loaded.has(address) ? [] : i)) };
   }
 
-  /** An open intent may create one of the keys, because it has found none. The table is then made anew after it. */
+  /**
+   * Creates the table. An open intent may have found one of the keys absent, and may create it. In that case, waits for
+   * the intent to end and builds the table again.
+   */
   async #create(keys: readonly PlacedKey[], mayInstall: () => boolean): Promise<LoadTable> {
     const { loadTables, replica } = this.#parts;
     const isFree = (): boolean => !keys.some(({ address }) => replica.intents.mayWrite(address));
@@ -152,7 +155,7 @@ export class BulkLoads {
     return row.slice(1);
   }
 
-  /** The keys that belong on all owners, and how many of those must have them. */
+  /** Returns the keys that belong on all owners, and the number of owners that must store them. */
   #byQuorum(keys: readonly PlacedKey[], owners: number): { readonly fitting: PlacedKey[]; readonly copies: number } {
     const { keyspaces, config, placement } = this.#parts;
     let copies = Math.floor(owners / 2) + 1;

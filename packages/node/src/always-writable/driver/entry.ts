@@ -1,6 +1,6 @@
 /**
- * Where requests enter an always-writable database: a key becomes an address, and a router takes the request. An address
- * carries its database's generation at the time of each attempt (backoff.ts).
+ * The entry point of requests to an always-writable database. It turns a key into an address and passes the request to
+ * a router. Each attempt puts the database's current generation into the address (backoff.ts).
  */
 import { decides } from '../requests/command-classes.ts';
 import { Buffer } from 'node:buffer';
@@ -160,8 +160,9 @@ export class Entry implements KeyRequests {
   }
 
   /**
-   * Whether the writes that decide are exact with this consistency. A client that waits for one of several copies wants no
-   * majority. The only copy of a data centre is not the only one of the cluster.
+   * Returns whether writes that decide are exact with this consistency. They are not if the client waits for only one
+   * of several copies, because it does not want a majority. With N=1, the copies in other data centres still require
+   * exact decisions.
    */
   isExact({ n, w, decisions }: Consistency): boolean {
     const hasOthers = w > 1 || (n === 1 && this.#parts.placement.ring.datacenters.size > 1);
@@ -246,7 +247,7 @@ export class Entry implements KeyRequests {
     );
   }
 
-  /** The record is read from whoever holds the write, then given to all owners. */
+  /** Reads the record from a replica that holds the write, sends it to all owners, and counts those that store it. */
   countCopies(copies: CopiesRequest, done: (copies: Copies) => void): void {
     const { key, context, durability, isEnough, timeoutMs } = copies;
     const consistency = { ...copies.consistency, r: 1, pr: 0 };
@@ -272,7 +273,10 @@ export class Entry implements KeyRequests {
     );
   }
 
-  /** The encoded record in this node's own store. Null if there is none, and this copy is being rebuilt. */
+  /**
+   * Returns the encoded record from this node's own store. Returns null if there is none and the replica is being
+   * rebuilt.
+   */
   readLocal(key: Uint8Array): Uint8Array | undefined | null {
     const { replica, copies } = this.#parts;
     const slot = slotIn(this.#services, key);

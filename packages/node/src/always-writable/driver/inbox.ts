@@ -43,7 +43,7 @@ export class Inbox {
   readonly #changes: RingChanges;
   readonly #machines: Machines;
   readonly #effects: RequestEffects;
-  /** In the order in which they came. */
+  /** The requests that wait for a newer ring, in order of arrival. */
   #ahead: AheadOfRing[] = [];
 
   constructor(parts: DriverParts, changes: RingChanges, machines: Machines, effects: RequestEffects) {
@@ -156,7 +156,10 @@ export class Inbox {
     }
   }
 
-  /** A command on a collection may be waiting for it. Background work must stay within its step. */
+  /**
+   * Answers an exchange of keys. Prefetches the records, because a command on a collection may be waiting for the
+   * answer. A background exchange is not prefetched, because it must stay within its step.
+   */
   #compareKeys(from: string, message: ExchangeKeysMessage): void {
     const { prefetches, repair } = this.#machines;
     const { longWrites } = this.#parts.replica;
@@ -174,7 +177,7 @@ export class Inbox {
       );
   }
 
-  /** The node answers for itself, or for its data centre. */
+  /** Passes a reply to handoff. The sender acknowledges hints that were kept for it, or for its data centre. */
   #handedOver(from: string, reply: ReplicateReplyMessage, now: number): void {
     const datacenter = this.#parts.placement.remoteDatacenterOf(from);
     this.#machines.repair.handoff.receive(from, reply, now);
@@ -185,9 +188,9 @@ export class Inbox {
 const NOTHING = Buffer.alloc(0);
 
 /**
- * What this node makes of messages from a peer that runs on an outdated directory and has not noticed yet. Its records
- * may have been deleted since, so nothing that it sends is stored or shown to a client (decision 0037).
- * The refusal of a request that carries records; undefined for any other message.
+ * Handles a message from a peer that runs on an outdated directory and has not noticed yet. The peer's records may have
+ * been deleted since, so nothing that it sends is stored or shown to a client (decision 0037). Returns a refusal for a
+ * request that carries records, and undefined for any other message.
  */
 function refusalOfOutdated(request: Message): Message | undefined {
   const { stream } = request;

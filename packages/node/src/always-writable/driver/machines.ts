@@ -60,7 +60,7 @@ export class Machines {
   readonly readRouter: ReadRouter;
   readonly writes: WriteBatches<PlannedWrite>;
   readonly reads: ReadBatches<Read>;
-  /** Those of commands that only read; `writes` has its own. */
+  /** The pre-reads of read-only commands. `writes` has its own pre-reads. */
   readonly preReads: PreReads<Planned>;
   readonly groups: WriteGroups;
   readonly scans: ScanReader;

@@ -32,12 +32,15 @@ import { type LocalDatabase, SizeMeter } from './size-meter.ts';
 
 /** The pause after a round that has freed nothing here. It doubles with each such round. */
 const BACKOFF_MS = { min: 10, max: 5000 };
-/** The deletes of a round share messages and syncs, so an excess below this share of the size waits for more. */
+/**
+ * The deletes of a round share messages and syncs. So an excess below `share` of the size and below `bytes` waits until
+ * `ms` after the last round, to make a larger round.
+ */
 const GATHERING = { share: 0.01, bytes: 16 * 1024 * 1024, ms: 400 };
 const COUNT_AGAIN_MS = 1000;
 /** Eviction waits while this many deleted collections still have their elements. */
 const UNSWEPT_MAX = 512;
-/** The coordinator reads each victim, so a round has no more than this. */
+/** The most bytes that one round evicts. The limit is needed because the coordinator reads each victim. */
 const ROUND_BYTES_MAX = 4 * 1024 * 1024;
 const KEYS_PER_WRITE = 64;
 
@@ -145,7 +148,9 @@ export class Evictor implements SizeObserver {
     else if (!this.meter.isCounted) this.#counting.after(COUNT_AGAIN_MS);
   }
 
-  /** Returns an estimate of what is still counted, but belongs to deleted collections. */
+  /**
+   * Speeds up the removal of deleted collections. Returns an estimate of their bytes that still count towards the size.
+   */
   #sweep(): number {
     const { gone, database, expiry } = this.#deps;
     const deleted = gone.due(database, AT_ONCE, UNSWEPT_MAX);
@@ -234,7 +239,10 @@ export class Evictor implements SizeObserver {
     });
   }
 
-  /** A replica that the deletes do not reach must not go on until it has emptied the others. */
+  /**
+   * Backs off if the round freed nothing here. Otherwise a replica that the deletes do not reach would keep evicting
+   * until the other replicas are empty.
+   */
   #endRound(hasFreed: boolean): void {
     this.#isInRound = false;
     this.#backoffMs = hasFreed ? 0 : Math.min(BACKOFF_MS.max, Math.max(BACKOFF_MS.min, 2 * this.#backoffMs));

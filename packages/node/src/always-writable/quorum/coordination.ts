@@ -2,7 +2,7 @@
  * Takes the requests that this node coordinates, for its own clients and for other nodes, and gives each to its path.
  *
  *   prefetch ─┬─► reads/coordinated-reads.ts      commands that only read
- *             └─► writes/write-coordination.ts    writes, and strict reads, which give W owners what they have read
+ *             └─► writes/write-coordination.ts    writes, and strict reads, which replicate their result to W owners
  */
 import { type ForwardedWrite, type RequestHeader, slotOfAddress, VersionVector } from '@kvd/replication';
 import { needsNoValue, valueBytesOf } from '@kvd/replication/internal';

@@ -39,12 +39,14 @@ import { UndeclaredKeys } from './undeclared-keys.ts';
 const NONE: readonly never[] = [];
 const ONE_RECORD: Scope = {};
 
-/** Requests of several entry nodes share a batch, and the earliest of their deadlines, if these are this close. */
+/**
+ * Requests from different entry nodes share a batch if their deadlines are this close. The batch uses the earliest one.
+ */
 const DEADLINES_APART_MS = 20;
 
 /**
- * How long a write waits for its collection to be brought up to date; a later write will find it so. No write may wait
- * longer, because its client may have had it run elsewhere.
+ * How long a write waits for its collection to be brought up to date. A later write will find the collection up to
+ * date. No write may wait longer, because its client may have retried it elsewhere by then.
  */
 const COMPARE_WITHIN_MS = 900;
 
@@ -99,7 +101,7 @@ export class PlannedBatches {
     return outcome.status === 'failed' && this.undeclared.runsAgain(request);
   }
 
-  /** For a request that has waited. `seen`: what other data centres hold. */
+  /** Adds a request that has waited. `seen` holds the records from other data centres. */
   addAlone(request: Received, header: RequestHeader, seen: readonly Uint8Array[], made?: CommandPlan): void {
     const now = this.#deps.now();
     this.#deps.noticePause(now);
@@ -153,7 +155,9 @@ export class PlannedBatches {
     if (this.#planned.push(batch) === 1) this.#deps.run(this.#startPlanned);
   }
 
-  /** Undefined if the request is refused, or has to wait. It is then added again with `seen`. */
+  /**
+   * Returns undefined if the request is refused or has to wait. After the wait, the request is added again with `seen`.
+   */
   #planCommands(
     request: Received,
     header: RequestHeader,
@@ -185,7 +189,7 @@ export class PlannedBatches {
     const { records, collections, hasScripts } = seenKeys;
     const acceptsKeys = hasScripts ? undeclared.guard(request, header, collections, () => true) : undefined;
     const stale = collections.filter((each) => replicas.freshness !== 'current' || collectionSync.isBehind(each));
-    // A node with a full disk could not even store what the others have. Another node will answer.
+    // A node with a full disk could not store the records of the other replicas. Another node will answer.
     const isFull = status.healthOf(self) === 'READ_ONLY';
     if (isFull && stale.length > 0) return void this.#out.refuse(request, DISK_FULL);
     const made: CommandPlan = {
@@ -245,7 +249,7 @@ export class PlannedBatches {
     }
   }
 
-  /** For scripts that need another round, or have waited for those that do. */
+  /** Plans a script again when it needs another round, or has waited for scripts that need one. */
   #replan(request: Received, header: RequestHeader, waitedMs: number): void {
     const isLate = waitedMs >= Math.min(COMPARE_WITHIN_MS, header.remainingMs);
     const refusal = this.#deps.refusal() ?? (isLate ? SCRIPTS_WAITING : undefined);
@@ -254,7 +258,10 @@ export class PlannedBatches {
     else this.#out.refuse(request, refusal);
   }
 
-  /** Equal leaves say nothing about what is durable, and nothing about the hints of a fallback. */
+  /**
+   * Compares the slot's leaf with those of the other owners. Reports false where that is not enough: equal leaves do
+   * not show what is durable, or which hints a fallback holds.
+   */
   #compareSlot({ slot, consistency, sending }: Received, done: (isEqual: boolean) => void): void {
     const { routes, status, self, slotComparison } = this.#deps;
     const { holders, suspects, freshness } = routes.of(slot, consistency.n).writes;
@@ -268,7 +275,7 @@ export class PlannedBatches {
   readonly #startPlanned = (): void => {
     const planned = this.#planned;
     this.#planned = [];
-    // Each begins at the time from which its header's timeout leads to its deadline.
+    // Each batch gets the start time at which its header's timeout ends exactly at the batch's deadline.
     for (const batch of planned) this.#start(batch, batch.deadline - batch.header.remainingMs);
   };
 

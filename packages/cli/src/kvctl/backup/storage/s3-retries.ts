@@ -1,6 +1,6 @@
 /**
- * Repeats requests to S3, and explains those that fail for good. The library's own retries are off, because they do
- * not cover a body that breaks off, or a reply that lacks its result.
+ * Retries requests to S3, and explains those that fail permanently. The library's own retries are off, because they do
+ * not cover a truncated body or a reply that lacks its result.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { StorageError } from './object-storage.ts';
@@ -12,7 +12,7 @@ const DELAY_MS_MIN = 100;
 const DELAY_MS_MAX = 4000;
 const TRANSIENT = /^(?:RequestTimeout|RequestTimeTooSkewed|ConditionalRequestConflict|OperationAborted|BadDigest)$/;
 const EXPIRED = /^(?:ExpiredToken|ExpiredTokenException|TokenRefreshRequired)$/;
-/** Failures without a reply that a retry cannot help. */
+/** Matches failures that have no reply and that a retry cannot fix. */
 const MISCONFIGURED = /ProviderError|TypeError|certificate/;
 const ADVICE: readonly (readonly [problem: RegExp, advice: string])[] = [
   [/NoSuchBucket/, 'create the bucket first'],
@@ -34,7 +34,10 @@ const ADVICE: readonly (readonly [problem: RegExp, advice: string])[] = [
 
 export class S3Retries {
   readonly #attemptsMax: number = Number(process.env['AWS_MAX_ATTEMPTS']) || Infinity;
-  /** Then removals get one attempt, so that the clean-up after an outage does not wait all over again. */
+  /**
+   * True from when a request runs out of retries until one succeeds. Meanwhile removals get only one attempt, so that
+   * the clean-up after an outage does not wait again.
+   */
   #hasGivenUp = false;
   readonly #renewCredentials: () => void;
 
@@ -74,7 +77,7 @@ function replyStatusOf(error: NodeJS.ErrnoException & { readonly statusCode?: nu
 }
 
 function isTransient(error: NodeJS.ErrnoException): boolean {
-  // A reply of any status can break off.
+  // The connection can be reset during a reply of any status.
   if (error.code === 'ECONNRESET' || EXPIRED.test(error.name)) return true;
   const status = replyStatusOf(error);
   if (status < 300) return !MISCONFIGURED.test(String(error));

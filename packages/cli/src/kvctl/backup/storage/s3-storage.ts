@@ -53,7 +53,7 @@ export class S3Storage implements ObjectStorage, Bucket {
     do {
       token = await this.#retries.run(`list ${folder}/`, async () => {
         const page = await this.#client.listObjectsV2({ Bucket, Prefix, Delimiter: '/', ContinuationToken: token });
-        // A list that is mistaken for complete would make a prune remove files that are needed.
+        // If a truncated list were taken as complete, a prune would remove files that are needed.
         const next = required(page.IsTruncated) ? required(page.NextContinuationToken) : undefined;
         for (const { Key = Prefix, Size: sizeBytes = 0, LastModified, StorageClass } of page.Contents ?? [])
           if (Key !== Prefix)
@@ -75,7 +75,7 @@ export class S3Storage implements ObjectStorage, Bucket {
       try {
         const { Body, ContentRange = '' } = await this.#client.getObject({ ...this.#at(path), Range });
         const bytes = Buffer.concat(await (Body as Readable).toArray());
-        // A body without a length ends quietly when its connection closes, and would pass for a corrupt file.
+        // A body without a length ends without an error when its connection closes. The file would then look corrupt.
         const [first = 0, last = -1] = ContentRange.match(/\d+/g)?.map(Number) ?? [];
         if (bytes.length <= last - first) throw new Error('the download was aborted');
         return bytes;
@@ -106,7 +106,7 @@ export class S3Storage implements ObjectStorage, Bucket {
         else if (statusOf(error) !== 412) throw error;
       }
     });
-    // An object that was in the way may come from an attempt whose reply was lost.
+    // If the object already existed, an earlier attempt whose reply was lost may have written it.
     return (await this.read(path))?.equals(bytes) ?? true;
   }
 
@@ -171,7 +171,7 @@ export class S3Storage implements ObjectStorage, Bucket {
         return (reply ?? (await this.#client.headObject(object))).ETag;
       });
     } catch (error) {
-      // If this fails too, a later run aborts it.
+      // If the abort fails too, a later run aborts the upload.
       await this.#abort(path, upload.UploadId).catch(() => {});
       throw error;
     }
@@ -199,7 +199,7 @@ async function clientConfig(): Promise<S3ClientConfig> {
     ...FRESH_FILES,
     region: await config.region().catch(() => process.env['AWS_DEFAULT_REGION'] || 'us-east-1'),
     followRegionRedirects: true,
-    // Other servers rarely have a host name for each bucket.
+    // Servers other than AWS rarely have a host name for each bucket.
     forcePathStyle: style === 'auto' ? endpoint !== undefined : style === 'path',
     // Not all servers know the newer checksums. Uploads have Content-MD5, and backups have checksums of their own.
     requestChecksumCalculation: 'WHEN_REQUIRED',

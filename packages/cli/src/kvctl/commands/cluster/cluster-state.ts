@@ -13,7 +13,7 @@ export interface MemberOfRing {
   readonly slots: number;
 }
 
-/** What is said of a data centre that comes or goes. */
+/** The status text for each stage of adding or removing a data centre. */
 export const STANDINGS = {
   planned: 'is to be added',
   coming: 'is being added: its nodes start',
@@ -29,13 +29,13 @@ export interface ClusterState {
   readonly replicas: number;
   /** The data centre that makes the decisions. Absent unless there are several. */
   readonly home?: string;
-  /** The home before it, while the home moves. */
+  /** The previous home data centre. Set only while the home moves. */
   readonly formerHome?: string;
   /** Slots with two copies on the cores of one node. Absent if there are none. */
   readonly slotsSharingNode?: number;
   /** Shards of consistent databases that lack their planned voters, also after a change. Absent if there are none. */
   readonly movingShards?: number;
-  /** The lasting limit on each node's transfers. Absent if there is none. */
+  /** The persistent rate limit on each node's transfers. Absent if there is none. */
   readonly mibPerSecond?: number;
   /** Absent if transfers give way to clients. */
   readonly pace?: 'fast';
@@ -53,7 +53,7 @@ export interface ClusterState {
     readonly waitsFor: readonly string[];
     /** The members that the asked node cannot reach. */
     readonly silent: readonly string[];
-    /** The silent members that are new and have asked to join a moment ago. */
+    /** The unreachable members that are new and asked to join a moment ago. */
     readonly starting: readonly string[];
     /** The progress of each data centre that joins or leaves as a whole. */
     readonly datacenters?: Readonly<Record<string, keyof typeof STANDINGS>>;
@@ -65,7 +65,7 @@ export async function clusterStateOf(connection: Connection): Promise<ClusterSta
   return parseJson(await connection.command('KVD.CLUSTER', 'STATUS')) as ClusterState;
 }
 
-/** No line unless there are several data centres. */
+/** Describes the home data centre. Returns no lines unless there are several data centres. */
 export function homeLines({ home, formerHome }: Pick<ClusterState, 'home' | 'formerHome'>): readonly string[] {
   if (home === undefined) return [];
   return [

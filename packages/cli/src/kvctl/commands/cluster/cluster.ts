@@ -1,4 +1,7 @@
-/** `kvctl cluster …`: members join, leave and are replaced while the cluster serves. Any member can be asked, and asked again. */
+/**
+ * `kvctl cluster …`: members join, leave and are replaced while the cluster serves. A command can be sent to any
+ * member, and can be repeated.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatAddress } from '../../../address.ts';
 import { Argument } from '../../../command-line.ts';
@@ -26,10 +29,10 @@ import { percentOfSlots, SLOTS } from './ring.ts';
 import { runSafeToStop } from './safe-to-stop.ts';
 
 const LOOK_EVERY_MS = 500;
-/** Each look takes some milliseconds of every member, which a busy cluster would take from its clients. */
+/** The polling interval for a busy cluster. Each poll costs every member some milliseconds, which clients need. */
 const BUSY_LOOK_EVERY_MS = 2000;
 const BAR_WIDTH = 30;
-/** What a node fetches in a second beside its requests, measured on a small machine (decision 0019). */
+/** The rate at which a node fetches data while it serves requests, measured on a small machine (decision 0019). */
 const MIB_PER_SECOND = 10;
 const MIB = 1024 * 1024;
 /** A change may take this long even without data, because it goes through several rings. */
@@ -360,7 +363,7 @@ async function watch(context: CommandContext, target: ConnectionTarget): Promise
 }
 
 interface Progress {
-  /** Copies of slots moved since the watch began, out of all that had to move then. */
+  /** The copies of slots that have moved since the watch began. `all` is the number that had to move at that time. */
   readonly moved: number;
   readonly all: number;
   readonly elapsedMs: number;
@@ -373,7 +376,7 @@ function barOf(share: number): string {
   return `${'█'.repeat(done)}${'░'.repeat(BAR_WIDTH - done)} ${Math.floor(share * 100)} %`;
 }
 
-/** Here the progress counts the shards of consistent databases. */
+/** Formats the progress of moving the shards of consistent databases. */
 export function shardsLine({ moved, all, elapsedMs }: Pick<Progress, 'moved' | 'all' | 'elapsedMs'>): string {
   const left = moved === 0 ? '' : `, about ${Math.ceil((elapsedMs * (all - moved)) / moved / 1000)} s left`;
   return `${barOf(moved / all)}, ${movingShardsLine(all - moved)}${left}`;
@@ -381,7 +384,8 @@ export function shardsLine({ moved, all, elapsedMs }: Pick<Progress, 'moved' | '
 
 export function progressLine({ moved, all, elapsedMs, change, transfer }: Progress): string {
   const share = moved / all;
-  // Slots count as moved only in large steps. Before the first, the receivers' own rate is the better estimate.
+  // Slots count as moved only in large steps. Before the first step, the rate that the receivers report is the better
+  // estimate.
   const perSecond = share > 0.02 ? (1000 * moved) / elapsedMs : (transfer?.slotsPerSecond ?? 0);
   const left =
     perSecond > 0 ? `, ${Math.round(perSecond)} slots/s, about ${Math.ceil((all - moved) / perSecond)} s left` : '';

@@ -9,9 +9,9 @@ const BAR_WIDTH = 30;
 
 interface Share {
   readonly id: string;
-  /** Slots whose requests go to it first. */
+  /** The number of slots whose primary is this member. */
   readonly primary: number;
-  /** Slots that it keeps a copy of. */
+  /** The number of slots that this member stores a copy of. */
   readonly kept: number;
 }
 

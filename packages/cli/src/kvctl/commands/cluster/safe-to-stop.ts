@@ -21,10 +21,10 @@ export interface StopFacts {
   readonly others: readonly MemberStatus[];
   /** Each other member's own view of all members. */
   readonly views: ReadonlyMap<string, readonly MemberStatus[] | CliError>;
-  /** With the status of each shard, in place of summaries. */
+  /** The stats of each member. They contain the status of each shard instead of summaries. */
   readonly stats: StatsByMember;
   readonly state: Pick<ClusterState, 'change' | 'movingShards'>;
-  /** Of the default keyspace. */
+  /** The quorums of the default keyspace. */
   readonly quorum: { readonly r: number; readonly w: number };
   readonly nowMs: number;
 }
@@ -66,7 +66,10 @@ export async function runSafeToStop(
   return reasons.length === 0 ? EXIT_CODES.ok : EXIT_CODES.failed;
 }
 
-/** For a member that refuses the login, the first node's view of the shards counts. */
+/**
+ * Fetches the stats of all members, with the status of each shard. If a member refuses the login, the first node's view
+ * of the shards is used.
+ */
 async function statsWithShards(
   connections: MemberConnections,
   members: readonly MemberStatus[],
@@ -85,7 +88,10 @@ async function statsWithShards(
   return stats;
 }
 
-/** Empty if the node can be stopped. Its own health does not matter: a sick node may be stopped to be repaired. */
+/**
+ * Returns the reasons not to stop the node, or an empty list if it can be stopped. The node's own health does not
+ * matter, because an unhealthy node may be stopped for repair.
+ */
 export function reasonsToWait(facts: StopFacts): readonly string[] {
   const { stopping, others, stats, state, quorum } = facts;
   const near = others.filter(({ datacenter }) => datacenter === stopping[0]?.datacenter);
@@ -104,7 +110,7 @@ export function reasonsToWait(facts: StopFacts): readonly string[] {
       : []),
     ...(state.change !== undefined && state.change.state !== 'staged' ? ['a membership change is under way'] : []),
     ...(state.movingShards === undefined ? [] : [movingShardsLine(state.movingShards)]),
-    // With fewer than three voters, waiting would never help, so a rollout may time out on these.
+    // For a shard with fewer than three voters, waiting never helps. So a rollout may time out on these reasons.
     ...majoritiesAtRisk(
       small,
       stopping.map(({ id }) => id),
@@ -114,7 +120,10 @@ export function reasonsToWait(facts: StopFacts): readonly string[] {
   ];
 }
 
-/** The reasons that a rollout must never time out on: another member is out of service, or this node could not return. */
+/**
+ * Returns the reasons that a rollout must not ignore after a timeout: another member is out of service, or this node
+ * could not rejoin.
+ */
 function faultsOf({ stopping, others, views, stats, nowMs }: StopFacts): readonly string[] {
   const ofOthers = others.flatMap(({ id }) => {
     const view = views.get(id) ?? [];

@@ -11,9 +11,9 @@ import { asRefusal, type ClusterClient } from '../cluster-client.ts';
 import { type Batch, ChangedMeanwhile, GuardedKey } from './guarded-key.ts';
 import { cappedExpiry, type Element, hasExpired, type KeyData } from '../key-data.ts';
 
-/** A node with the least memory writes this much atomically. */
+/** The most that a node with the minimum memory can write atomically. */
 const RESTORED_AT_ONCE = { elements: 16_000, bytes: 8 * 2 ** 20 } as const;
-/** Each batch renews the lifetime of the staged key, so that of a killed run expires. */
+/** The lifetime of the staged key. Each batch renews it, so the key expires if the run is killed. */
 const STAGED_FOR_MS = 120_000;
 const NEEDS_SPACE = 'The old value was kept, because replacing so large a key needs space for both values';
 const NOT_STAGED = 'The old value was kept. Delete the key, and run it again';
@@ -23,7 +23,7 @@ const STAGED_KEY_LOST = 'ERR its new value was flushed or has expired before it 
 
 export type Replaced = 'written' | 'expired';
 
-/** `batchesFor` returns the commands that build the value under a name. Throws what a channel does. */
+/** `batchesFor` returns the commands that build the value under a given key. Throws the errors of a channel. */
 export async function replaceKey(
   client: ClusterClient,
   data: KeyData,
@@ -53,7 +53,7 @@ export async function replaceKey(
   }
 }
 
-/** Returns false if the value is too large, or the cluster does not take the command. */
+/** Returns false if the value is a string or too large, or if the cluster rejects the command. */
 async function restoreAtOnce(channel: Channel, data: KeyData): Promise<boolean> {
   if (data.type === 'string') return false;
   const elements: Element[] = [];
@@ -95,6 +95,6 @@ async function rename(client: ClusterClient, database: number, command: Command,
       channel.close();
     }
   });
-  // An attempt without a reply has probably renamed it. The caller writes the key again to be sure.
+  // If an earlier attempt got no reply, it has probably renamed the key. The caller writes the key again to be sure.
   if (isLost) throw attempts > 1 ? new ErrorReply('UNCERTAIN the reply to RENAME was lost') : new ChangedMeanwhile();
 }

@@ -1,4 +1,7 @@
-/** Writes a string with its siblings. They go in one request, because GET would return an outdated one in between. */
+/**
+ * Writes a string with its siblings. They go in one request, because a GET between two requests would return an
+ * outdated sibling.
+ */
 import { ErrorReply } from '../../wire.ts';
 import type { Channel, Command } from '../channel.ts';
 import { asRefusal } from '../cluster-client.ts';
@@ -8,13 +11,16 @@ import { VALUE_BYTES_MAX } from './large-strings.ts';
 const NOT_AT_ONCE =
   'ERR its siblings cannot be written at once, so the old value was kept; allow KVD.PUT, or delete the key, and run it again';
 
-/** A consistent database refuses all commands on siblings. */
+/** Returns whether the database supports siblings. A consistent database refuses all commands on siblings. */
 export async function holdsSiblings(channel: Channel, key: Buffer): Promise<boolean> {
   const reply = await channel.send(['KVD.SIBLINGS', key]).catch(asRefusal);
   return !(reply instanceof ErrorReply && reply.message.includes('consistent database'));
 }
 
-/** Returns false if an existing key was kept. An expired sibling is written too, so that it hides the older ones as it did. */
+/**
+ * Returns false if an existing key was kept. An expired sibling is written too, so that it still hides the older
+ * siblings.
+ */
 export async function writeSiblings(channel: Channel, data: KeyData, mustKeep: boolean): Promise<boolean> {
   const { key, expiresAtMs, laterSiblings = [] } = data;
   const [{ value }] = [...data.elements()] as [Element];
@@ -31,7 +37,7 @@ export async function writeSiblings(channel: Channel, data: KeyData, mustKeep: b
   const isSet = await channel.send(['SET', key, latest.value, ...lifetimeOf(latest), 'NX']);
   if (isSet === null && !mustKeep) throw new ErrorReply(NOT_AT_ONCE);
   if (isSet === null) return false;
-  // If KVD.PUT is refused too, that shows while the key still has its latest value.
+  // Try KVD.PUT with the latest value first. If that command is refused too, the key still has its latest value.
   await channel.send(['KVD.PUT', key, latest.value, ...lifetimeOf(latest)]);
   await channel.sendAll(siblings.map((each, i) => [i === 0 ? 'SET' : 'KVD.PUT', key, each.value, ...lifetimeOf(each)]));
   return true;

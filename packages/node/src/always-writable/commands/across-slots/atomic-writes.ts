@@ -84,8 +84,9 @@ function writeSeparately(
 }
 
 /**
- * A coordinator may have missed a write while it was unreachable, and its DEL would then find nothing. So before a
- * transaction deletes keys, they are read from R replicas. `settled` gets the commands to put first.
+ * Reads keys from R replicas before a transaction deletes them. The coordinator may have missed a write while it was
+ * unreachable, and its DEL would then find nothing. `settled` receives the commands to put at the start of the
+ * transaction.
  */
 export function findLive(
   call: Call,

@@ -1,10 +1,11 @@
 /**
- * A joint write replaces keys with several requests, as an MSET across slots does. Of two at once, the one with the later
- * time wins on every key that they share: a coordinator keeps a key that has a later value (replica/joint-writes.ts).
+ * A joint write replaces several keys with several requests, as an MSET across slots does. If two joint writes are
+ * concurrent, the one with the later time wins on every key that they share. A coordinator ensures this by keeping a
+ * value that has a later time (replica/joint-writes.ts).
  *
- * That later write may have ended before this one began, if this node's clock is behind. So a write that meets one goes
- * out again, with a time beyond all that it has met. Whatever is later still is concurrent, and may win. So there is no
- * third round, however many clients write the keys.
+ * If this node's clock is behind, the write with the later time may have ended before this one began. So a write that
+ * finds a later time is sent again, with a time after all those that it found. Any write with a still later time is
+ * concurrent, and may win. So there is no third round, however many clients write the keys.
  */
 import { Buffer } from 'node:buffer';
 import { errorOf, type RespValue } from '@kvd/redis';
@@ -28,13 +29,16 @@ export class Round {
     this.joint = joint;
   }
 
-  /** Takes what a coordinator has replied. */
+  /** Records the time of a later write that a coordinator has reported. */
   meet(reported: Uint8Array | undefined): void {
     if (reported?.length) this.rival = Math.max(this.rival, Number(String(Buffer.from(reported))));
   }
 }
 
-/** Calls `write` once or twice. It must replace the same keys each time, and reply. Without a round, it writes as usual. */
+/**
+ * Calls `write` once or twice. It must replace the same keys each time, and reply. If its `round` is undefined, it must
+ * make an ordinary write.
+ */
 export function writeJointly(call: Call, write: (call: Call, round: Round | undefined) => void): void {
   const { services } = call;
   if (clusterOf(services).versions.lowest < JOINT_VERSION) return write(call, undefined);
@@ -60,7 +64,10 @@ export function runInRound(call: Call, round: Round | undefined, request: Comman
   });
 }
 
-/** A new time that no other member chooses: each takes those with its own remainder. */
+/**
+ * Returns a new time that no other member can choose. Each member uses only times whose remainder, modulo the number of
+ * members, is its own index.
+ */
 function ownTimeAfter(services: DatabaseServices, after: HybridTime): HybridTime {
   const { members } = services.ring();
   const place = Math.max(
@@ -69,7 +76,7 @@ function ownTimeAfter(services: DatabaseServices, after: HybridTime): HybridTime
   );
   const least = Math.max(clusterOf(services).mark(), after + 1);
   const steps = (place + members.length - (least % members.length)) % members.length;
-  // The clock must pass the time, or the next write would get it too.
+  // Advance the clock past the chosen time, or the next write would get the same time.
   for (let i = 0; i < steps; i++) clusterOf(services).mark();
   return least + steps;
 }

@@ -1,6 +1,7 @@
 /**
- * EXEC on keys of several slots: one transaction for each slot. By default that is only for commands which do what MSET,
- * DEL or EXISTS do across slots. With `--transactions per-slot` it is for all, and a slot may fail alone.
+ * Runs EXEC on keys of several slots, as one transaction for each slot. By default, this is allowed only for commands
+ * that do what MSET, DEL or EXISTS do across slots. With `--transactions per-slot`, all commands are allowed, and one
+ * slot may fail while the others succeed.
  */
 import { errorOf, failure, OK, type RespValue, spells } from '@kvd/redis';
 import { commonSlot, slotIn } from '../../../cluster/databases/database-layout.ts';
@@ -87,13 +88,16 @@ function runStages(
   );
 }
 
-/** As in a pipeline, a slot waits for those with writes of a lower rank: its highest rank counts first, then its lowest. */
+/**
+ * Returns the position of a slot's commands in the order of execution. As in a pipeline, a slot waits for slots with
+ * writes of a lower rank. Slots are ordered by their highest rank, and then by their lowest.
+ */
 function stageOf(part: Part): number {
   const ranks = [...new Set(part.map(({ spec }) => Math.max(spec.rank ?? RANK.value, RANK.value)))];
   return Math.max(...ranks) * (RANK.release + 1) + Math.min(...ranks);
 }
 
-/** Writes that depend on no value, or checks for existence, but not both. */
+/** Returns whether the commands are all writes that depend on no value, or are all checks for existence. */
 function arePlain(table: CommandTable, queued: readonly Queued[]): boolean {
   const isKnown = ({ spec: { name } }: Queued): boolean => SETS.has(name) || EXPIRES.has(name) || OTHERS.has(name);
   return (
@@ -115,7 +119,10 @@ function replaceAllKeys(commands: readonly Queued[]): boolean {
   });
 }
 
-/** The command in parts of one slot each. Undefined if it has no keys, or has several slots and cannot be split. */
+/**
+ * Splits a command into one part for each slot. Returns undefined if it has no keys, or spans slots and cannot be
+ * split.
+ */
 function partsIn(services: Call['services'], { args, spec, keys }: Queued): Parts | undefined {
   if (keys.length === 0) return undefined;
   if (commonSlot(services, keys) === undefined) return partsOf(spec.name, args);

@@ -1,12 +1,13 @@
 /**
- * Cursors of SCAN: a decimal below 2^53, since many clients make a JavaScript number or a double of it, and would come
- * back with another one. A cursor depends on no state that could be lost.
+ * The cursors of SCAN. A cursor is a decimal number below 2^53, because many clients convert it to a double and would
+ * send a larger number back rounded. A cursor depends on no state that could be lost.
  *
  *   slot, 14 bits | mark, 39 bits of a hash of the last address that was looked at; 0: the slot's start
  *
- * Keys are visited slot by slot, and in a slot in the order of addresses. The mark finds the address again: quickly in the
- * memory of the node that gave the cursor, else by looking through the slot for it. When it is no longer there, the slot is begun
- * again: a key may come twice then, and none is missed.
+ * Keys are visited slot by slot, and within a slot in the order of their addresses. The hash (`mark`) identifies the
+ * last address. The node that issued the cursor finds the address quickly in its memory. Otherwise the slot is searched
+ * for it. If the address no longer exists, the scan restarts the slot. It may then return a key twice, but it misses
+ * none.
  */
 import type { Buffer } from 'node:buffer';
 import { murmur3 } from '@kvd/replication';
@@ -19,7 +20,7 @@ const CURSOR_DIGITS_MAX = 20;
 /** An address begins with its slot. A position that is not longer than this has no mark. */
 const SLOT_BYTES = 2;
 
-/** Where a scan goes on; `mark` 0: at the start of the slot. */
+/** The position at which a scan continues. A `mark` of 0 means the start of the slot. */
 export interface ScanCursor {
   readonly slot: number;
   readonly mark: number;
@@ -39,7 +40,7 @@ export function cursorOf(place: ScanPlace | undefined): string {
   return String(place.slot * MARKS + (place.after.length > SLOT_BYTES ? markOf(place.after) : 0));
 }
 
-/** Never 0. */
+/** Returns a 39-bit hash of the address. It is never 0. */
 export function markOf(address: Uint8Array): number {
   const [high, low] = murmur3(address, address.length, 0);
   return (high & HIGH_BITS) * 2 ** 32 + (low >>> 0) || 1;

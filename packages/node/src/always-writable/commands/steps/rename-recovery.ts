@@ -1,7 +1,7 @@
 /**
  * Finishes the staged renames whose entry node has died or given up (staged-renames.ts). The first reachable owner of a
- * database's intents looks for them in its own replica, and resumes those whose progress has stopped. Each step reads
- * and writes the progress atomically, so it does no harm if two nodes resume one rename.
+ * database's intents looks for them in its own replica, and resumes the renames whose progress has stopped. Each step
+ * reads and writes the progress atomically, so it is safe for two nodes to resume the same rename.
  */
 import { Buffer } from 'node:buffer';
 import type { Engine } from '@kvd/lsm';
@@ -28,7 +28,7 @@ export class RenameRecovery {
   readonly #services: DatabaseServices;
   readonly #engine: Engine;
   readonly #timer: NextStep;
-  /** The progress of each rename at the last look, by database and intent. */
+  /** The progress of each rename at the last check, by database and intent. */
   #seen = new Map<string, string>();
 
   constructor(services: DatabaseServices, engine: Engine) {
@@ -67,7 +67,7 @@ export class RenameRecovery {
     return localStrings(this.#engine, services, INTENT_PREFIX).flatMap((entry) => StagedRename.decode(...entry) ?? []);
   }
 
-  /** A step that fails is tried again at a later look. */
+  /** If a step fails, a later check retries it. */
   #resume(services: DatabaseServices, rename: StagedRename, done: () => void): void {
     const keptUntil = Buffer.from(`${Math.floor(services.nowMs() + DROPPED_KEPT_MS)}`);
     this.#run(services, [RESUME_COPY, ...rename.keys, keptUntil], rename.keys, (reply) => {

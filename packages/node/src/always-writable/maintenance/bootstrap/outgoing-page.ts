@@ -15,15 +15,18 @@ const NOTHING = Buffer.alloc(0);
 const RECORDS_PER_STEP = 2048;
 /** After this many unwanted entries in a row, a seek is quicker than going on. */
 const SKIPPED_MAX = 8;
-/** A page that is this full ends with its slot. Before a slot that was not asked for, it ends sooner. */
+/** A page that is `atSlot` full ends after the current slot. If the next slot was not requested, `atGap` is enough. */
 const ENOUGH = { atSlot: 3 / 4, atGap: 1 / 8 };
-/** Both nodes handle a whole page in single steps too, so pages shrink to this share of a table while requests are late. They also shrink with the CPU limit. */
+/**
+ * Pages shrink to this share of a table while requests are late, because both nodes also have steps that process an
+ * entire page at once. Pages also shrink with the CPU limit.
+ */
 const TABLE_SHARE_MIN = 1 / 4;
 
 export type OutgoingPageDependencies = PageDependencies &
   JobDependencies<'unreadable' | 'scheduler' | 'clock'> & {
     readonly fileTransfer: FileTransfer;
-    /** How urgent it is to fill replicas of these slots. */
+    /** Returns how urgent it is to rebuild replicas of these slots. */
     readonly backlogOfRebuild: (slots: readonly number[]) => OwnBacklog;
   };
 
@@ -36,7 +39,7 @@ export class OutgoingPage {
   /** The prefixes of the records of each slot and database, ascending. */
   readonly #places: readonly Buffer[];
   #at = 0;
-  /** A step can be interrupted and taken up again anywhere but within `add`. */
+  /** True during `add`, the only place where a step cannot be interrupted and resumed. */
   #isAdding = false;
 
   constructor(deps: OutgoingPageDependencies, request: TableRequest, done: (page: TablePage | undefined) => void) {
@@ -102,7 +105,10 @@ export class OutgoingPage {
     }
   }
 
-  /** Ends the places before the key, or all. Returns false if the page ends there. */
+  /**
+   * Ends all places before the key, or all remaining places if `key` is undefined. Returns false if the page ends
+   * there.
+   */
   #advanceTo(key: Buffer | undefined): boolean {
     for (let place = this.#places[this.#at] as Buffer; key === undefined || compareToPlace(key, place) > 0;) {
       this.#builder.endPlace(place);

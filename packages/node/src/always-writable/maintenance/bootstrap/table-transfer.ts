@@ -22,7 +22,7 @@ import { type IngestionDependencies, PageIngestion } from './page-ingestion.ts';
 
 /** A table below this share of the usual size is not worth a file. */
 const TABLE_SHARE_MIN = 1 / 32;
-/** The store compares this much with its own records in one turn. */
+/** The most data that the store compares with its own records in one turn. */
 const PIECE_MAX = { records: 768, bytes: 1024 * 1024 };
 
 export interface TableTransferDependencies extends OutgoingPageDependencies, IngestionDependencies {
@@ -70,7 +70,10 @@ export class BootstrapTables implements Omit<TableTransfer, 'isSupported'> {
       await this.#whileHeld(spans, (done) => store.merge(piece.items, done, piece.spans));
   }
 
-  /** The span's records. Its last key may have more elements here than at the source. */
+  /**
+   * Returns the key ranges of the span's records. They include all elements of its last key, because this node may have
+   * more of them than the source.
+   */
   #rangesOf({ slot, after, until }: SlotSpan): KeyRange[] {
     const { databases, generations } = this.#deps;
     const from = after.length === 0 ? undefined : storageKey(after, FAMILY.records, Buffer.of(0));

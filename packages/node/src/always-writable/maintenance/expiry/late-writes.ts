@@ -1,7 +1,7 @@
 /**
- * Keeps the writes that this node has taken after a flush which it had missed, because it was cut off in the middle of
- * the flush or its disk was put back from a snapshot. They are in an older generation, so they are copied into the
- * current one before generation-sweeper.ts drops it.
+ * Preserves the writes that this node accepted after a flush that it had missed. A node misses a flush if it is cut off
+ * during the flush, or if its disk is restored from a snapshot. Such writes are in an older generation, so they are
+ * copied into the current one before generation-sweeper.ts drops the older one.
  *
  *   a flush arrives late ─► marked, in the batch of the table ─► values written after the flush go to their owners ─► unmarked
  *
@@ -66,7 +66,7 @@ export interface LateWritesDependencies extends JobDependencies<'placement' | 'd
 interface Pass {
   readonly database: number;
   readonly generation: number;
-  /** Yields each record and hint, and undefined for a look that finds neither. */
+  /** Yields each record and hint. Yields undefined for a step that finds neither. */
   readonly found: Iterator<ReplicaItem | undefined>;
   records: number;
 }
@@ -75,13 +75,13 @@ export class LateWrites {
   readonly #deps: LateWritesDependencies;
   /** The time of the missed flush, for each marked database. */
   readonly #marks = new Map<number, HybridTime>();
-  /** The marks in the batch of the next table. */
+  /** The marks that were added to the batch that stores the next keyspace table. */
   readonly #prepared = new Map<number, HybridTime>();
   readonly #next: BackgroundJob;
   #pass: Pass | undefined;
   #isBusy = false;
 
-  /** Build it before anything that drops data listens for new generations. */
+  /** Construct this before any component that drops data subscribes to new generations. */
   constructor(dependencies: LateWritesDependencies) {
     const { engine, keyspaces } = dependencies;
     this.#deps = dependencies;
@@ -139,7 +139,10 @@ export class LateWrites {
     this.wake();
   }
 
-  /** A new dot of the same actor would claim to have seen the values that are not copied yet, and so delete them. */
+  /**
+   * Ends the tenure of every slot. A new dot of the same actor would claim to have seen the values that are not copied
+   * yet, and so would delete them.
+   */
   #endTenures(): void {
     const { engine, dots } = this.#deps;
     const batch = new WriteBatch().useReserve();
@@ -275,8 +278,8 @@ interface Page {
 }
 
 /**
- * The record with only its values from after `time`, or undefined if it has none. The context stays whole, so that
- * values which the record has superseded do not come back from another owner.
+ * Returns the record with only its values from after `time`, or undefined if it has none. The full context is kept, so
+ * that values which the record has superseded do not come back from another owner.
  */
 function writtenAfter(time: HybridTime, bytes: Uint8Array): Buffer | undefined {
   // A hint by reference has no record.
@@ -293,7 +296,7 @@ function writtenAfter(time: HybridTime, bytes: Uint8Array): Buffer | undefined {
   }
 }
 
-/** The slot differs too, if the flush has changed the database's layout. */
+/** Returns the address in the new generation. Its slot also changes if the flush has changed the database's layout. */
 function addressIn(generation: number, address: Uint8Array): Buffer {
   const old = decodeAddress(address);
   return encodeAddress({ ...old, generation, slot: onlySlotOf(old.keyspace, generation) ?? slotOf(old.key) });

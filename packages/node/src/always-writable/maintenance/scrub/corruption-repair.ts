@@ -2,14 +2,17 @@
  * Finds and repairs unreadable data. Any reader that hits corruption reports it to the engine. All tables
  * are also scrubbed periodically, to find corruption in data that nobody reads.
  *
- *   corruption ─► the engine finds which keys cannot be read ─► their slots are missing copies, durably ─► it writes the table anew without them
- *          ─► what it holds of them is added up again ─► the copies are rebuilt from the others like any that are not in sync
+ *   1. The engine finds the keys that cannot be read.
+ *   2. The node durably marks its replicas of their slots as missing.
+ *   3. The engine rewrites the table without those keys.
+ *   4. The node recounts what it holds of those slots.
+ *   5. The replicas are rebuilt from other nodes, like any replica that is not in sync.
  *
  * Older data of the lost ranges may reappear. It is merged like any other, and no read sees it before the copy is
  * in sync.
  *
- * Where no other node has the data nothing is healed: the table stays as it is, since somebody may know how to save it. The log and this
- * node's health say which slots are corrupt, for as long as they are.
+ * If no other node has the data, nothing is repaired. The table stays unchanged, because someone may be able to recover
+ * it. The log and this node's health report the corrupt slots for as long as they are corrupt.
  */
 import { Buffer } from 'node:buffer';
 import { type LostRange, WriteBatch } from '@kvd/lsm';
@@ -21,7 +24,7 @@ import { corruptHealth, MENDED } from '../../../cluster/replicas/rebuild-progres
 import { NextStep } from '../../../runtime/next-step.ts';
 import { PLACE_BYTES } from '../../replica/records/known-address.ts';
 
-/** Soon after the start, since a disk is changed or repaired while the node is down. */
+/** The first scrub runs soon after the start, because disks are replaced or repaired while the node is down. */
 const FIRST_SCRUB_MS = 2000;
 const SCRUB_EVERY_MS = 24 * 3600 * 1000;
 const TRY_AGAIN_MS = 5000;
@@ -38,22 +41,22 @@ export interface CorruptionRepairDependencies extends Pick<ReplicaParts, 'engine
   readonly runtime: Pick<Runtime, 'timers' | 'log'>;
   /** Whether other nodes hold what this one holds. */
   readonly hasOtherCopies: () => boolean;
-  /** What `health` says has changed, or copies are not in sync any more and can be rebuilt now. */
+  /** Called when the result of `health` has changed, or when replicas are no longer in sync and can be rebuilt. */
   readonly changed: () => void;
   /**
-   * Called when the node's own state may be lost. Puts all of it into the batch, and calls `done` once the rest is
-   * durable.
+   * Called when the node's own state may be lost. Adds that state to the batch, and calls `done` once any state that is
+   * stored outside the batch is durable.
    */
   readonly saveSelf: (batch: WriteBatch, done: (error?: Error) => void) => void;
 }
 
 export class CorruptionRepair {
   readonly #deps: CorruptionRepairDependencies;
-  /** Something was found corrupt while a table was being repaired: it is next. */
+  /** True if corruption was found since the last repair began. Another repair then follows. */
   #isMoreFound = false;
-  /** What cannot be read and no other node has. */
+  /** The unreadable ranges that no other node has. */
   #lost: readonly LostRange[] = [];
-  /** What was lost here since all copies were in sync. */
+  /** The slots that have lost data here since all replicas were last in sync. */
   #healing: readonly SlotsOfRun[] = [];
   #placesFound = 0;
   /** The number of corrupt places found before the copies were last rebuilt. */
@@ -74,7 +77,7 @@ export class CorruptionRepair {
     this.#repairedNotice = new NextStep(timers, dependencies.changed);
   }
 
-  /** Takes up what was found before the last stop, and begins to look for more. */
+  /** Resumes the repair of corruption that was found before the last stop, and starts the periodic checks. */
   start(): void {
     const { engine } = this.#deps;
     engine.events.subscribe((event) => {
@@ -100,7 +103,7 @@ export class CorruptionRepair {
     this.#repairedNotice.cancel();
   }
 
-  /** Places in the data that could not be read, since the start, and those of them that the other nodes have rebuilt. */
+  /** The number of corrupt places found since the start, and how many of them were rebuilt from other nodes. */
   get counters(): { readonly placesFound: number; readonly placesHealed: number } {
     return { placesFound: this.#placesFound, placesHealed: this.#isAllHealed ? this.#placesFound : this.#placesHealed };
   }
@@ -116,7 +119,7 @@ export class CorruptionRepair {
     return this.#repairedNotice.isDue ? MENDED : undefined;
   }
 
-  /** Where data were corrupt that the other nodes have not rebuilt yet. */
+  /** The slots that had corrupt data and have not been rebuilt from other nodes yet. */
   get healing(): readonly SlotsOfRun[] {
     if (this.#isAllHealed) this.#healing = [];
     return this.#healing;
@@ -126,7 +129,7 @@ export class CorruptionRepair {
     return this.#deps.hasOtherCopies() && this.#deps.copies.progress.missing === 0;
   }
 
-  /** Mending begins in a turn of its own, not inside the read that found the corruption. */
+  /** Schedules a repair in its own turn, so that it does not run inside the read that found the corruption. */
   #repairLater(delayMs = 0): void {
     if (!this.#isRepairing && !this.#nextRepair.isDue) this.#nextRepair.after(delayMs);
   }
@@ -158,7 +161,7 @@ export class CorruptionRepair {
     if (isAnyLost) changed();
   }
 
-  /** True when something has changed. */
+  /** Records and logs the lost ranges. Returns true if they have changed. */
   #reportLosses(ranges: readonly LostRange[]): boolean {
     const before = this.#lost;
     // A blob file can lose thousands of single keys.
@@ -188,7 +191,7 @@ export class CorruptionRepair {
       this.#log(range);
     }
     const isSelfLost = slots.delete(SLOT_MAX + 1);
-    // What the node keeps about itself is in no slot.
+    // The node's own state belongs to no slot.
     this.#healing = [...this.healing, ...ranges.map(slotsOf).filter(({ from }) => from <= SLOT_MAX)];
     // Mark the copies now, for readers in the meantime, and again below, to discard comparisons made since.
     copies.lost(slots);
@@ -228,15 +231,15 @@ export class CorruptionRepair {
     const { engine, hasOtherCopies } = this.#deps;
     const again = (): void => {
       this.#nextScrub.after(SCRUB_EVERY_MS);
-      // A table that stays corrupt may have more corruption than it had.
+      // Corruption may have spread in a table that cannot be repaired.
       if (!hasOtherCopies()) this.#repairLater();
     };
-    // resources/disk-shares.ts sets its pace.
+    // resources/disk-shares.ts sets the pace of the scrub.
     engine.verify().then(again, again);
   }
 }
 
-/** The slot of an engine's key; SLOT_MAX + 1 for the area in which the node keeps what it knows of itself. */
+/** Returns the slot of an engine key, or SLOT_MAX + 1 for the node-local area. */
 function slotOfKey(key: Uint8Array): number {
   if (key.length < 2) return 0;
   return Math.min((key[0] as number) * 256 + (key[1] as number), SLOT_MAX + 1);
@@ -246,7 +249,7 @@ function slotsOf({ gte, lte }: LostRange): SlotsOfRun {
   return { from: slotOfKey(gte), to: slotOfKey(lte) };
 }
 
-/** The client's key, or '-' for what the node keeps for itself. The slot in front of it is reported separately. */
+/** Returns the client's key, or '-' for the node's internal data. The slot prefix is reported separately. */
 function nameOf(key: Uint8Array): string {
   if (key[PLACE_BYTES] !== FAMILY.records) return '-';
   return Buffer.from(key.subarray(PLACE_BYTES + 1))

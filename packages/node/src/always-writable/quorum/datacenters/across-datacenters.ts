@@ -1,8 +1,8 @@
 /**
  * Handles requests that other data centres must answer too, and sends all writes to the other data centres.
  *
- *   write   read what the others hold, where it builds on that ─► coordinate here ─► spread ─► as many as are asked for hold it
- *   read    ask the others as a client there would ─► merge ─► strict: give it to those that are behind
+ *   write   read the remote records if the write depends on them ─► coordinate here ─► replicate ─► await the quorum
+ *   read    read in each data centre as a local client would ─► merge ─► if strict, repair the stale data centres
  *
  * Everything else stays in its data centre: a request with scope `local` neither asks nor waits for another one.
  */
@@ -42,7 +42,7 @@ export interface AcrossDatacentersDependencies extends Omit<MachineDependencies,
   readonly out: RemoteWritesDependencies['out'] & {
     send(to: string, message: ConsultMessage): boolean;
   };
-  /** How many copies of the record the data centre has. */
+  /** Returns how many copies of the record the data centre has. */
   readonly copiesOf: (datacenter: string, address: Uint8Array) => number;
   /** Merges the state into the copies of this data centre, until a quorum of its owners holds it. */
   readonly mergeHere: (address: Uint8Array, record: Uint8Array, done: (outcome: WriteOutcome) => void) => void;
@@ -51,7 +51,7 @@ export interface AcrossDatacentersDependencies extends Omit<MachineDependencies,
 /** What a data centre answered. */
 type Consulted = (datacenter: string, reply: Pick<ConsultReplyMessage, 'status' | 'reason' | 'record'>) => void;
 
-/** The request for which other data centres are asked what they hold. */
+/** A request for which this node asks other data centres for their record. */
 type Consultation = Pick<WriteAcross, 'header' | 'consistency' | 'address'>;
 
 interface Question {
@@ -86,7 +86,7 @@ export interface ReadAcross {
   readonly consistency: Consistency;
   readonly address: Uint8Array;
   readonly rule?: ConflictRule;
-  /** The read answers only with a record that has seen all of it. */
+  /** If set, the read returns only a record whose context includes this version vector. */
   readonly includes: VersionVector | undefined;
   readonly done: (outcome: ReadOutcome) => void;
 }
@@ -95,9 +95,9 @@ export class AcrossDatacenters {
   readonly writes: RemoteWrites;
   readonly #deps: AcrossDatacentersDependencies;
   readonly #questions = new Set<Question>();
-  /** By the stream of each message that is on its way. */
+  /** The question of each message in flight, by stream. */
   readonly #byStream = new Map<number, Question>();
-  /** By the stream of the coordinator. */
+  /** The writes that wait for other data centres, by the coordinator's stream. */
   readonly #awaited = new Map<number, Awaited>();
   /** For each data centre, when one of its nodes was last reachable. */
   readonly #seenMs = new Map<string, Millis>();
@@ -112,7 +112,7 @@ export class AcrossDatacenters {
     });
   }
 
-  /** This node's own data centre; '': there are none. */
+  /** This node's data centre, or '' if the cluster has no data centres. */
   get here(): string {
     const { ring, self } = this.#deps;
     return ring().member(self)?.datacenter ?? '';
@@ -159,7 +159,7 @@ export class AcrossDatacenters {
     return this.#gateways(datacenter, slot)[0];
   }
 
-  /** The owners there that can be reached, the first owner first; then all others there. */
+  /** Returns the reachable nodes of the data centre: first the slot's owners in order, then the other members. */
   #gateways(datacenter: string, slot: number): readonly string[] {
     const { ring, reachable } = this.#deps;
     const there = ring().datacenters.get(datacenter);
@@ -198,8 +198,8 @@ export class AcrossDatacenters {
       this.#awaited.set(stream, awaited);
       go(seen);
     };
-    // Commands run on what the local owners hold: another data centre could return only a collection's record, not its
-    // parts.
+    // Commands run on the local owners' data, because another data centre could return only a collection's key record
+    // and not its elements.
     if (!buildsOnHeld(operation) || operation.type === 'commands' || tally.verdict() === 'met') return begin(NONE);
     const seen: Uint8Array[] = [];
     let isOver = false;
@@ -240,7 +240,7 @@ export class AcrossDatacenters {
     }
   }
 
-  /** The owners here have decided. `done` is given the outcome once the other data centres have, too. */
+  /** Called with the outcome from the local owners. Calls `done` once the other data centres have answered too. */
   settle(stream: number, outcome: WriteOutcome, done: (outcome: WriteOutcome) => void): void {
     const awaited = this.#awaited.get(stream);
     if (awaited === undefined) return done(outcome);
@@ -307,7 +307,7 @@ export class AcrossDatacenters {
     });
   }
 
-  /** What a strict read answers with must be held by a quorum, so that the next one finds it, too. */
+  /** Writes the result of a strict read back until a quorum holds it, so that the next read finds it too. */
   #give(read: ReadAcross, merged: Uint8Array, answers: readonly Answer[], done: (isHeld: boolean) => void): void {
     const { address, consistency } = read;
     const tally = this.#tallyFor('write', consistency, address);

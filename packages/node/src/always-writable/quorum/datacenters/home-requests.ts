@@ -1,6 +1,7 @@
 /**
- * The entry node's part of a decision that another data centre makes. Plain writes reach the home asynchronously, so the
- * decision must not overtake those that its client has made here. remote-requests.ts is the other end.
+ * The entry node's side of a decision that another data centre makes. Plain writes reach the home data centre
+ * asynchronously, and the decision must not overtake the writes that its client has made here. remote-requests.ts is
+ * the other side.
  *
  *   read the outlines of its keys here ─► their contexts go along with the request ─► a decider in the home
  */

@@ -1,6 +1,7 @@
 /**
- * The coordinator's part of a request from another data centre: a decision (home-requests.ts), or a question that follows
- * from one. Its client reads its own writes in both directions.
+ * The coordinator's side of a request from another data centre. The request is a decision (home-requests.ts), or a
+ * query that follows from one. The decision sees the client's earlier writes, and the client's later reads see the
+ * decision.
  *
  *   wait until the local copy has what that data centre holds of the keys ─► decide ─► wait until it has the decision ─► reply
  *
@@ -29,13 +30,16 @@ import type { StageDependencies } from '../stage.ts';
 import type { DatacenterGateway } from './datacenter-gateway.ts';
 import { keysOfRequest } from './home-requests.ts';
 
-/** The local copy is looked at again after this time, and then after twice as long each time. */
+/** The first and the longest delay between checks of the local copy. The delay doubles after each check. */
 const POLL_MS = { first: 2, max: 32 };
 /** Records that have not arrived within this time are fetched. */
 const FETCH_AFTER_MS = 100;
 /** The most slots that are fetched at a time. */
 const FETCHES_MAX = 8;
-/** The shares of a request's time after which it is refused, and after which its reply waits no longer. */
+/**
+ * Shares of a request's timeout. At `before`, a request that still lacks records is refused. At `after`, the reply
+ * stops waiting for the entry node's data centre to store the decision.
+ */
 const SHARES = { before: 0.6, after: 0.7 };
 
 export interface RemoteRequestsDependencies extends StageDependencies {
@@ -50,13 +54,13 @@ interface RemoteRequest {
   readonly datacenter: string;
   readonly header: RequestHeader;
   readonly write: ForwardedWrite;
-  /** Its index in the origin's batch. */
+  /** The request's index in the origin's batch. */
   readonly item: number;
   readonly origin: Origin;
   readonly receivedMs: number;
   /** The keys of which the local copy lacks writes. */
   lacking: readonly Held[];
-  /** The owners there that were asked for the slot, and how many of them were merged. */
+  /** The remote owners that were asked for the slot, and how many of their copies were merged. */
   readonly fetched: { readonly from: string[]; merged: number };
 }
 
@@ -91,12 +95,13 @@ export class RemoteRequests {
     const slot = slotOfAddress(write.address);
     const refusal = this.#deps.refusal();
     if (refusal !== undefined) return this.#refuse(request, refusal);
-    // The coordination refuses these, and tells the entry node what it has missed.
+    // `Coordination` refuses these requests, and reports to the entry node what it has missed.
     if (!decidersOf(placement.ring, slot).includes(self) || !isCurrent(write.address, keyspaces))
       return this.#start(request);
     request.lacking = request.lacking.filter((held) => !this.#has(held));
     const owners = placement.ring.datacenters.get(datacenter)?.row(slot) ?? [];
-    // A context may also name writes whose tombstones are collected. A majority of the owners has all that still count.
+    // A context may also name writes whose tombstones have been collected. A majority of the owners has all writes that
+    // still matter.
     if (request.lacking.length === 0 || 2 * fetched.merged > owners.length)
       return gateway.afterArrived(() => run(() => this.#start(request)));
     const waitedMs = now() - request.receivedMs;
@@ -108,7 +113,10 @@ export class RemoteRequests {
     runtime.timers.set(pollMs, () => run(() => this.#awaitRecords(request, Math.min(2 * pollMs, POLL_MS.max))));
   }
 
-  /** True also if the record is unreadable. The request itself reports that. */
+  /**
+   * Returns whether the local record includes the context. Also returns true if the record is unreadable, because the
+   * request itself reports that error.
+   */
   #has([address, context]: Held): boolean {
     try {
       const record = this.#deps.replica.store.read(address, undefined, 'outline');
@@ -138,7 +146,10 @@ export class RemoteRequests {
     this.#deps.local.coordinate(afterWait(header, this.#deps.now() - receivedMs), [write], here);
   }
 
-  /** The entry node has counted the copies of its own data centre. If this one keeps another number, a majority answers. */
+  /**
+   * Adapts the consistency to this data centre. The entry node has counted the copies in its own data centre. If this
+   * one keeps a different number, a write needs at least a majority.
+   */
   #consistencyHere({ origin: { consistency }, write }: RemoteRequest): Consistency {
     const { gateway, placement } = this.#deps;
     const n = Math.max(1, gateway.copiesOf(placement.datacenter ?? '', write.address));
@@ -175,7 +186,7 @@ export class RemoteRequests {
   }
 }
 
-/** Leaves out the keys of which nothing is held. Throws if the contexts do not match the keys. */
+/** Decodes the contexts, and omits keys with an empty one. Throws if the contexts do not match the keys. */
 function heldOf(table: CommandTable, write: ForwardedWrite, contexts: Uint8Array | undefined): readonly Held[] {
   if (contexts === undefined || isReadOnly(write.operation)) return [];
   const reader = new ByteReader(contexts, 'REPLICATION_BAD_CONTEXT');

@@ -42,12 +42,15 @@ import { type DeciderListener, Deciders, type DecidersDependencies } from './dec
 
 /** The most requests and reply bytes of one decision. */
 const DECISION = { requests: 256, bytes: 128 * 1024 };
-/** A receipt keeps no larger reply. */
+/** The largest reply that a receipt stores. */
 const RECEIPT_BYTES_MAX = 16 * 1024;
-/** Requests wait this long for a gap to close. Then they go to another decider, which may have none. */
+/**
+ * Requests wait this long for a gap in the slot's decisions to close. Then they go to another decider, which may have
+ * no gap.
+ */
 const GAP_WAIT_MS = 250;
 const GAP_POLL_MS = 25;
-/** After so many refused proposals in a row, the entry nodes get their requests back. */
+/** After this many consecutive refused proposals, the waiting requests are returned to their entry nodes. */
 const REFUSALS_MAX = 4;
 const BACKOFF_MS = 8;
 /** A waiting request is refused this much before its deadline, so that its entry node still hears the refusal. */
@@ -70,7 +73,7 @@ export interface QueuedWrite {
   readonly write: PlannedWrite;
   readonly batch: WriteBatchRequest<PlannedWrite>;
   deadline: number;
-  /** What its latest run has made. */
+  /** The result of the request's latest run. */
   ran: Effect | Rejection | undefined;
 }
 
@@ -80,7 +83,7 @@ interface Line {
   waiting: QueuedWrite[];
   /** The requests of the decision under way. */
   running: readonly QueuedWrite[] | undefined;
-  /** It waits for a callback, which clears this. */
+  /** True while the queue waits for a callback, which clears this flag. */
   isParked: boolean;
   notBeforeMs: number;
   refusals: number;
@@ -99,9 +102,9 @@ export class DecisionQueue implements DeciderListener {
   readonly #deps: DecisionQueueDependencies;
   readonly #spread: DecisionSpread;
   readonly #lines = new Map<number, Line>();
-  /** The lines to look at when this turn ends. */
+  /** The queues to process when this turn ends. */
   #due = new Set<Line>();
-  /** By slot, since when requests have met its gap. */
+  /** By slot: the time at which a request first found a gap in the slot's decisions. */
   readonly #behindSinceMs = new Map<number, number>();
   readonly #alarm: Alarm;
 
@@ -112,7 +115,7 @@ export class DecisionQueue implements DeciderListener {
     this.deciders = new Deciders(deps, this);
   }
 
-  /** Why a request of the slot should not even wait for the lease. */
+  /** Returns the reason to refuse a request for the slot before it waits for the lease, if there is one. */
   refusalOf(slot: number): Refusal | undefined {
     const refusal = this.deciders.refusalOf(slot) ?? (this.#isFarBehind(slot) ? BEHIND : undefined);
     if (refusal !== undefined) this.counters.refused++;
@@ -169,7 +172,7 @@ export class DecisionQueue implements DeciderListener {
     hasWaited = true;
   }
 
-  /** Returns the function that lets the line go on. */
+  /** Pauses the slot's queue, and returns the function that resumes it. */
   #park(line: Line): () => void {
     line.isParked = true;
     return () => {
@@ -221,7 +224,7 @@ export class DecisionQueue implements DeciderListener {
     return false;
   }
 
-  /** `later`: the request stays first in line, and has changed nothing. */
+  /** Runs one request. Returns `later` if the request has changed nothing and must stay first in the queue. */
   #run(
     line: Line,
     queued: QueuedWrite,
@@ -285,7 +288,7 @@ export class DecisionQueue implements DeciderListener {
     }
   }
 
-  /** False for a time from when most clocks were far ahead. */
+  /** Returns false for a time that was issued while most clocks were far ahead. */
   #isBelievable(time: HybridTime): boolean {
     return !this.#deps.replica.store.isOfWrongClocks(time);
   }
@@ -294,7 +297,10 @@ export class DecisionQueue implements DeciderListener {
     this.#deps.replica.longWrites.start(line.slot, this.#runLong(line, queued, this.#park(line)));
   }
 
-  /** The slot is held meanwhile, so no decision of another node is applied. If one was accepted, the run is void. */
+  /**
+   * Runs a long request in steps. The slot is held meanwhile, so no decision of another node is applied. If such a
+   * decision was accepted, the run is discarded.
+   */
   *#runLong(line: Line, queued: QueuedWrite, resume: () => void): Job {
     const { replica, run: event } = this.#deps;
     const { write } = queued;
@@ -328,7 +334,8 @@ export class DecisionQueue implements DeciderListener {
     line.running = running;
     const durability = localDurability(first.batch.consistency);
     const terms = { durability, hasPreRead: running.every(({ batch }) => batch.preRead !== undefined) };
-    // A retry takes a number even if it writes nothing. Otherwise the intent of its first run could still be committed.
+    // A retry needs a decision number even if it writes nothing. Otherwise the intent of its first run could still be
+    // committed.
     if (changes.items.length === 0 && !running.some(({ write }) => write.sending?.repeated))
       return decider.confirm(slot, terms, now());
     const decision = this.#decisionOf(slot, running, changes.items);
@@ -405,7 +412,7 @@ export class DecisionQueue implements DeciderListener {
     line.notBeforeMs = now() + 1 + (runtime.random.uint32() % (BACKOFF_MS << Math.min(line.refusals, REFUSALS_MAX)));
     this.#alarm.set(line.notBeforeMs);
     if (++line.refusals < REFUSALS_MAX) return;
-    // A retry stays, because a failure would make its outcome unknown.
+    // A retried request stays in the queue, because a failure would make its outcome unknown.
     for (const queued of line.waiting) if (!queued.write.sending?.repeated) this.#answer(queued, UNDECIDED);
     line.waiting = line.waiting.filter(isOpen);
   }
@@ -499,7 +506,10 @@ function mayShare(first: QueuedWrite, next: QueuedWrite): boolean {
   );
 }
 
-/** The receipts have shown that a retry has not run before. A partner may have refused the last run for lack of a value. */
+/**
+ * Returns the write to run. Clears `repeated`, because the receipts have shown that a retry has not run before. Asks
+ * for values after a refusal, because a partner may have refused the last run for lack of a value.
+ */
 function toRun({ refusals }: Line, { write, batch }: QueuedWrite): PlannedWrite {
   const { sending, scope } = write;
   const needsValues = refusals > 0 || batch.header.traceId !== 0;

@@ -1,6 +1,7 @@
 /**
- * Runs commands that only read at the coordinator of their slot: those that need a whole collection, or several keys at
- * one moment. Nothing is written or replicated. Strict reads are not here: they first give W owners what they have read.
+ * Runs read-only commands at the coordinator of their slot, if they need an entire collection or several keys at one
+ * point in time. Nothing is written or replicated. Strict reads take the write path instead, because they first
+ * replicate what they have read to W owners.
  *
  *   plan ─► pre-read, to meet R ─► the local replica runs the commands, over several turns if need be ─► each outcome
  *
@@ -29,7 +30,7 @@ type Terms = Readonly<Record<'epoch' | 'deadline', number>>;
 
 const CONFIRMATION: PreRead = { isRequired: false, ownCopy: 'in-sync', suspects: undefined };
 
-/** Gets a failure if the write's outcome does not hold. */
+/** Receives a failure if the write's outcome is not confirmed. */
 type Confirmed = (failure?: WriteOutcome) => void;
 
 export class CoordinatedReads {
@@ -40,7 +41,7 @@ export class CoordinatedReads {
   readonly #planned: PlannedBatches;
   /** The writes that wait for another owner's answer. */
   readonly #unconfirmed = new WeakMap<Planned, Confirmed>();
-  /** The writes of this event that need one, by their batch. */
+  /** The writes of this event that need a confirmation, by batch. */
   readonly #toConfirm = new Map<WriteBatchRequest<Planned>, Planned[]>();
   /** The reads that have timed out, and still run. */
   readonly #late = new WeakSet<Planned>();
@@ -78,7 +79,7 @@ export class CoordinatedReads {
     });
   }
 
-  /** Its origin gets one answer. */
+  /** Starts a read. Its origin gets exactly one answer. */
   begin(read: Received, header: RequestHeader, now: number): void {
     const refusal = this.#deps.refusalOf(read);
     this.inFlight++;
@@ -98,7 +99,7 @@ export class CoordinatedReads {
     if (!this.#planned.runsAgain(received, outcome)) this.finish(received, outcome);
   }
 
-  /** For a write of that batch: asks another owner whether this node was passed over (fence.ts). */
+  /** Confirms a write of `batch` by asking another owner whether this node was bypassed as coordinator (fence.ts). */
   confirm(write: Planned, batch: WriteBatchRequest<Planned>, done: Confirmed): void {
     const deps = this.#deps;
     this.#unconfirmed.set(write, done);
@@ -153,7 +154,7 @@ export class CoordinatedReads {
       );
     else {
       if (now() >= terms.deadline) this.#answer(read, TOO_LATE);
-      // A late read goes on counting, so that less is left for the next request.
+      // A read that has timed out keeps counting elements, so that less work is left for the next request.
       ran.diskWait.whenLoaded(() => this.#runLater([read], terms));
     }
     return 0;

@@ -1,6 +1,7 @@
 /**
- * The entry node's part of a write or a query, which the coordinator of its slot runs. The requests of one turn that have the same coordinator leave as one batch: in one
- * message, under one deadline. A write whose coordinator fails, is lost or is slow goes on alone (failovers.ts).
+ * The entry node's side of a write or a query, which the coordinator of its slot runs. The requests of one turn that
+ * have the same coordinator are sent as one batch, in one message and with one deadline. If a write's coordinator
+ * fails, disconnects or is slow, the write continues on its own (failovers.ts).
  *
  *   write ─► pending batch ─► end of the turn, or full ─┬─► coordination.ts
  *                                                       └─► forward-batch ─► another node ─► forward-batch-reply
@@ -118,7 +119,7 @@ export class CoordinatorRouter {
 
   #refuse(write: Routed, refusal: Refusal): void {
     write.deadline = this.#deps.now() + write.consistency.timeoutMs;
-    // As an event: otherwise each refusal would start the pipeline's next write, and recurse.
+    // Refuse in a separate event. Otherwise each refusal would start the pipeline's next write recursively.
     this.#deps.run(() => {
       if (refusal === UNSURE_AND_ALONE) this.#deps.spread.exchangeWithAll();
       this.#finish(write, refusal);
@@ -137,7 +138,7 @@ export class CoordinatorRouter {
     else if (now >= deadline || !status.reachable(node) || this.#hasJustResumed(now))
       for (const write of writes) this.#routeAlone(write);
     else {
-      // Each write has a time of its own: that identifies what two coordinators have made of it.
+      // Each write gets its own time, which identifies the write if two coordinators run it.
       let since = hybridNow(writes.length);
       for (const write of writes) write.sending = { since: since++, repeated: false, isDecision: write.isDecision };
       this.#send(node, writes, deadline, now);
@@ -169,7 +170,7 @@ export class CoordinatorRouter {
     deps.send(node, held?.some(Boolean) ? { ...message, held } : message);
   }
 
-  /** By request, what this side holds of its keys. */
+  /** Returns, for each request, what this node or its data centre holds of the request's keys. */
   #heldFor(node: string, writes: readonly Routed[]): readonly (Uint8Array | undefined)[] | undefined {
     const deps = this.#deps;
     if (deps.placement.remoteDatacenterOf(node) !== undefined)
@@ -246,7 +247,10 @@ export class CoordinatorRouter {
     write.end(outcome);
   }
 
-  /** A write that is sent on a closed connection would have an unknown outcome. */
+  /**
+   * Returns true just after a pause. Peers may have closed their connections, and a write that is sent on a closed
+   * connection has an unknown outcome.
+   */
   #hasJustResumed(now: number): boolean {
     const sinceMs = now - this.#deps.noticePause(now);
     return sinceMs < RESUME_MS || (sinceMs < RECONNECT_MS && this.#deps.transport.isBehind);
@@ -263,7 +267,7 @@ export class CoordinatorRouter {
     return now - Math.max(this.#deps.noticePause(now), status.calledAtMs(first)) < RECONNECT_MS;
   }
 
-  /** For a write that cannot go to its coordinator now. It may wait a little for connections. */
+  /** Routes a write that cannot go to its coordinator now. The write may wait briefly for connections. */
   #routeAlone(write: Routed): void {
     const deps = this.#deps;
     const { timeoutMs } = write.consistency;

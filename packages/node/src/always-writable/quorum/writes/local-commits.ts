@@ -1,7 +1,7 @@
 /**
- * Has the local replica run the batches whose pre-read is over, and reports to their coordinator what becomes of them.
- * The batches of one event share a commit, but each keeps its own tally. The replica may call back synchronously, so
- * reports go through the event queue.
+ * Runs batches on the local replica after their pre-read, and reports the results to their coordinator. The batches of
+ * one event share a commit, but each keeps its own tally. The replica may call back synchronously, so reports go
+ * through the event queue.
  */
 import { type Durability, type Failure, hintTargetOf } from '@kvd/replication';
 import { localDurability, type WriteBatches, type WriteBatchRequest } from '@kvd/replication/internal';
@@ -60,7 +60,7 @@ class LocalBatch implements RunningBatch {
   /** The unreachable data centres. */
   readonly absent: readonly string[];
   readonly #context: Context;
-  /** Its writes that were neither refused nor split off. */
+  /** The number of the batch's writes that were neither refused nor split off. */
   #size = 0;
 
   constructor(

@@ -23,7 +23,10 @@ import { DELIVER_MS } from '../../../messaging/broker.ts';
 import { hasScripts } from '../../requests/internal-operations.ts';
 import { type Received, type PlannedWrite, requestIdOf, type WriteMessages } from '../../requests/stages.ts';
 
-/** The messages are undefined if there are none. They are decoded one at a time, and can be iterated only once. */
+/**
+ * Splits results into replies and messages. `messages` is undefined if there are none. The messages are decoded one at
+ * a time, and can be iterated only once.
+ */
 function splitResults(results: readonly SequenceResult[]): {
   readonly replies: readonly SequenceResult[];
   readonly messages: Iterable<Command> | undefined;

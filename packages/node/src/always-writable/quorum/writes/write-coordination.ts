@@ -21,14 +21,14 @@ import { isReadOnly, type PlannedWrite, type Received } from '../../requests/sta
 import { afterWait } from '../../retries/request-ids.ts';
 import { type PathDependencies, PlannedBatches } from '../planned-batches.ts';
 
-/** All nodes have heard within this time that a member has become slow or steady, or has begun or ended a rebuild. */
+/** Within this time, all nodes learn that a member has become slow or recovered, or has begun or ended a rebuild. */
 const REPORT_MS = 200;
 
 export interface WriteCoordinationDependencies
   extends PathDependencies,
     LocalCommitsDependencies,
     Omit<DecisionQueueDependencies, 'batches' | 'onRan' | 'finish'> {
-  /** Called when this node coordinates in place of a reachable first owner, until that time. */
+  /** Called when this node coordinates in place of a reachable first owner. It does so until `untilMs`. */
   readonly bypasses: (firstOwner: string, untilMs: number) => void;
 }
 
@@ -108,14 +108,14 @@ export class WriteCoordination {
     });
   }
 
-  /** Its origin gets one answer. */
+  /** Starts a write. Its origin gets exactly one answer. */
   begin(write: Received, header: RequestHeader, now: number): void {
     this.inFlight++;
     this.additions.begins(write);
     this.#route(write, header, now);
   }
 
-  /** For a new write, and for one that has waited for a lease. */
+  /** Routes a new write, or a write that has waited for a lease. */
   #route(write: Received, header: RequestHeader, now: number): void {
     const { across, routes, refusalOf } = this.#deps;
     const { slot, address, consistency, operation } = write;
@@ -223,7 +223,7 @@ export class WriteCoordination {
   }
 }
 
-/** Whether the outcome says something about the data, and no other replica has had a part in it. */
+/** Returns whether the outcome depends on the stored data, and no other replica has contributed to it. */
 function isLocalAnswer({ operation, effect }: PlannedWrite, outcome: WriteOutcome): boolean {
   return (
     (outcome.status === 'ok' ? effect.state === undefined : outcome.reason === 'rejected') && buildsOnHeld(operation)
