@@ -4,7 +4,7 @@ import type { Site } from './report.ts';
 
 /** The simulated world, and the parts of Node.js that only it uses. */
 const HARNESS =
-  /\/(benchmarks\/work|test\/simulation\/world|lsm\/src\/testing)\/|^node:.*(timers|inspector|async_|task_queues)/;
+  /\/(benchmarks\/requests\/work|test\/simulation\/world|lsm\/src\/testing)\/|^node:.*(timers|inspector|async_|task_queues)/;
 
 /** This turns the optimizer off. */
 export async function startCounting(inspector: Session): Promise<void> {

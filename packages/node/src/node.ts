@@ -312,7 +312,7 @@ export class KvdNode {
       applicants: this.#applicants,
       beganEmpty: this.#beganEmpty,
       commandTable: this.#commandTable,
-      servicesOf: (database) => this.#services.executorServices(database),
+      servicesOf: (database) => (this.#running.services as NodeServices).executorServices(database),
       // The delay lets its last messages to the others go out.
       onLeft: (ring) => this.#leftCluster(ring, LEAVE_MS),
       onOutgrown: (known, hasLostData) => this.#outgrown(engine, known, hasLostData, state),

@@ -82,9 +82,8 @@ export function aborted(error: Buffer, cause: FailureCause | undefined): Result 
   return { status: 'aborted', replies: cause === undefined ? [error] : [error, Buffer.from(cause)] };
 }
 
-/** Undefined unless the transaction was aborted, and its error has a cause. */
-export function causeOf({ status, replies }: Result): string | undefined {
-  if (status !== 'aborted') return undefined;
+/** The cause of an aborted transaction's error, if it has one. */
+export function causeOf({ replies }: Result): string | undefined {
   if (replies.length > 1) return String(replies.at(1));
   return CAUSES_OF_PROTOCOL_8.get(errorOf({ kind: 'encoded', bytes: replies.at(0) as Buffer }));
 }

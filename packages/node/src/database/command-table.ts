@@ -48,8 +48,10 @@ export class HashedCommandTable implements CommandTable {
 
   /** `specsOf` gets the table because some commands look up others when they run. It must not use the table itself. */
   constructor(specsOf: (table: CommandTable) => readonly CommandSpec[]) {
-    this.specs = ofOneShape(specsOf(this)).toSorted((a, b) => (a.name < b.name ? -1 : 1));
-    for (const spec of this.specs) {
+    const specs = ofOneShape(specsOf(this));
+    this.specs = specs.toSorted((a, b) => (a.name < b.name ? -1 : 1));
+    // Each bucket keeps the given order, so the most common commands should come first.
+    for (const spec of specs) {
       if (this.#byName.has(spec.name)) throw new Error(`two commands are called ${spec.name}`);
       const found = { spec, name: spec.name, refusal: undefined };
       this.#byName.set(spec.name, found);

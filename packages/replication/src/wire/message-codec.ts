@@ -40,6 +40,7 @@ import {
   type FailureCause,
   type FetchMessage,
   type ForwardBatchMessage,
+  type ForwardBatchReplyMessage,
   type HealthMessage,
   type ForwardedOutcome,
   type ForwardedWrite,
@@ -387,8 +388,7 @@ export function encodeMessage(message: Message, hybridTime: HybridTime): Buffer 
   const takesOutlines = message.kind === 'fetch' && message.takesOutlines === true;
   const pattern = message.kind === 'scan' ? message.pattern : undefined;
   const portions = message.kind === 'health' ? message.ceded : undefined;
-  const outcomes =
-    message.kind === 'forward-batch-reply' && message.outcomes.some(causeOf) ? message.outcomes : undefined;
+  const outcomes = message.kind === 'forward-batch-reply' && hasCauses(message) ? message.outcomes : undefined;
   // Only a fetch can have two extensions.
   writer.varint(Number((headers ?? pattern ?? portions ?? outcomes) !== undefined) + Number(takesOutlines));
   if (headers !== undefined) {
@@ -412,6 +412,11 @@ export function encodeMessage(message: Message, hybridTime: HybridTime): Buffer 
     writer.sized(encode(causes, outcomes.map(causeOf)));
   }
   return writer.finish();
+}
+
+function hasCauses({ outcomes }: ForwardBatchReplyMessage): boolean {
+  for (const { outcome } of outcomes) if (outcome.status !== 'ok' && outcome.cause !== undefined) return true;
+  return false;
 }
 
 function causeOf({ outcome }: ForwardedOutcome): FailureCause | undefined {

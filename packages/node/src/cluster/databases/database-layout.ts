@@ -53,7 +53,7 @@ export interface DatabasePlace {
 
 export function layoutOf(generation: number): DatabaseLayout {
   if (generation < FIRST_GENERATIONS['single-slot'] || (generation & 1) === 0) return SPREAD;
-  if (!mayHaveBeenConsistent(generation) || (generation & 3) !== 3) return SINGLE_SLOT;
+  if (generation <= FIRST_GENERATIONS.consistent || (generation & 3) !== 3) return SINGLE_SLOT;
   return CONSISTENT[generation > FIRST_SHARDED_GENERATION ? (generation >>> 2) % SHARDS_MAX : 0] as DatabaseLayout;
 }
 

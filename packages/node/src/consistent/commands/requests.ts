@@ -266,7 +266,7 @@ function send(transactions: readonly ClientTransaction[], sent: readonly Transac
       return runRest(transactions.slice(failed));
     }
     const last = outcome.at(-1) as Result;
-    const cause = causeOf(last);
+    const cause = last.status === 'aborted' ? causeOf(last) : undefined;
     // Halving finds the command that has failed, or a size that fits. The coordinator may also lack a script.
     if (cause === 'one-by-one') return runRest(transactions, Math.ceil(sent.length / 2), true);
     if (last.status === 'trace') call.session.lastTrace = last.replies.at(0);
