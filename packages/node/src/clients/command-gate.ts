@@ -19,7 +19,7 @@ export class CommandGate {
   awaitsAdmission = false;
   readonly #context: GateContext;
   readonly #onUnpaused: () => void;
-  /** Commands that may still start ahead of the connections that wait for admission. */
+  /** The number of commands that may still start ahead of the connections that wait for admission. */
   #credit = 0;
 
   constructor(context: GateContext, onUnpaused: () => void) {

@@ -1,6 +1,6 @@
 /**
- * MULTI: the commands of a connection up to EXEC are queued and run as one. Each is handled when it is taken, because
- * pipelined commands arrive faster than they run.
+ * MULTI: the commands of a connection up to EXEC are queued and run as one. Each command is handled as soon as it is
+ * taken from the input, because pipelined commands arrive faster than they run.
  */
 import { type Command, errorOf, failure, NOTHING, nameOf, REQUEST_BYTES_MAX, type RespValue, simple } from '@kvd/redis';
 import { execSpec, whyNotInside } from '../commands/connection/multi-exec.ts';
@@ -29,7 +29,10 @@ const TOO_MANY_ARGUMENTS = failure(
 const KEY_BY_KEY: ReadonlySet<string> = new Set(['mget', 'mset', 'del', 'unlink', 'exists', 'touch']);
 /** Approximate memory overhead of a watched key, beyond its bytes. */
 const WATCHED_KEY_BYTES = 400;
-/** Stands for the keys of a refused WATCH. No key has this name, so it is never seen, and counts as changed. */
+/**
+ * A placeholder for the keys of a refused WATCH. No key has this name, so its version is never read, and EXEC treats it
+ * as changed.
+ */
 const REFUSED_WATCH = 'refused';
 /** These commands run at once and are not queued. */
 const ABOUT_IT: ReadonlySet<string> = new Set(['multi', 'discard', 'watch', 'reset', 'quit']);
@@ -81,14 +84,17 @@ export function resolveFor(services: DatabaseServices, session: Session, args: C
   return { spec: undefined, name: resolved.name, refusal: problem ?? QUEUED };
 }
 
-/** Other commands keep much more than a Buffer for each argument, such as an open collection or a subscription. */
+/**
+ * Whether the command may have very many arguments. Other commands keep much more than a Buffer for each argument, such
+ * as an open collection or a subscription.
+ */
 function takesMany(table: CommandTable, args: Command): boolean {
   return table
     .chain(args)
     .every(([{ spec, name }, own]) => spec.behind || onlyKeyOf(spec, own) || isScript(own) || KEY_BY_KEY.has(name));
 }
 
-/** None of the transaction's commands will run, so other clients get their memory. */
+/** Marks the transaction as broken. None of its commands will run, so their memory is released for other clients. */
 function abandon(session: Session, queued: QueuedCommands): void {
   session.queued = { ...queued, commands: new PackedList(COMMAND), bytes: 0, isBroken: true };
 }

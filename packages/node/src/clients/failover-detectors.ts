@@ -22,7 +22,7 @@ export class FailoverDetectors {
   readonly #services: Services;
   readonly #clients: ClientRegistry<Session>;
   readonly #state: SentinelState;
-  /** By member: its address and its referrals when it was last usable. */
+  /** Maps each member to the address and the referrals that it had when it was last usable. */
   readonly #known = new Map<string, { readonly address: string; readonly referrals: readonly Referral[] }>();
   #prunedMs = 0;
 
@@ -38,7 +38,7 @@ export class FailoverDetectors {
     return new Set(this.#detectorsOf(referrals).map(({ subscriber }) => subscriber as Subscriber));
   }
 
-  /** Sends the event to the hosts whose node is lost, once their name leads to another one. */
+  /** Sends the event to the hosts whose node is lost, once their master name points to another node. */
   check(masters: readonly Master[]): void {
     const usable = usableMembers(this.#services);
     for (const member of usable) {

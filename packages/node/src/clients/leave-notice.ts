@@ -25,8 +25,8 @@ export function beginsToLeave(services: DatabaseServices, before: Ring, after: R
 }
 
 /**
- * The notice by this node's ring. It gives all slots to nodes that stay, since the client's own map may be of any age.
- * Undefined if none of them can be named.
+ * Builds the notice from this node's ring. It assigns all slots to nodes that stay, because the client's own slot map
+ * may be of any age. Returns undefined if it can name no such node.
  */
 export function leaveNotice(services: Services): RespValue | undefined {
   const { ring, nodes, ranges } = clusterView(services);
@@ -39,7 +39,7 @@ export function leaveNotice(services: Services): RespValue | undefined {
     const { member, port } = range.nodes.find((node) => able.has(node)) ?? anyone;
     return addressText(member.host, port);
   });
-  // A client heeds one notice of an epoch, so each names all ports that are about to close.
+  // A client acts on only one notice per epoch, so each notice names all ports that are about to close.
   const leavers = new Set(
     ring.members.flatMap((member) =>
       closingPorts(services, ring, member).map((port) => addressText(member.host, port)),

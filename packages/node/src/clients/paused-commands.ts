@@ -1,6 +1,6 @@
 /**
- * Which commands CLIENT PAUSE holds back. It is as in Redis, except that CLIENT UNPAUSE never waits, or nobody could end
- * a pause of all commands. A command that would be refused anyway is refused at once.
+ * Which commands CLIENT PAUSE holds back. The rules are those of Redis, except that CLIENT UNPAUSE never waits.
+ * Otherwise nobody could end a pause of all commands. A command that would be refused anyway is refused at once.
  */
 import { unlessRefused } from '@kvd/redis';
 import { isReadOnly } from '../database/command-traits.ts';

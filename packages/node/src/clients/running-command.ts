@@ -1,4 +1,6 @@
-/** One command of a connection, from its arguments to its reply. It is the call that its handler gets. */
+/**
+ * One command of a connection, from its arguments to its reply. The command's handler receives this object as its call.
+ */
 import { type Command, errorOf, isArray, type LongReply, type RespProtocol, type RespValue } from '@kvd/redis';
 import { slotOf } from '@kvd/ring';
 import type { ConsistencyOverrides } from '../cluster/keyspaces/consistency.ts';
@@ -18,7 +20,7 @@ import type { QueuedCommand, QueueEntry, SlotQueues } from './slot-queues.ts';
 const ONLY_QUEUE = 0;
 const NO_KEYS: readonly Buffer[] = [];
 
-/** Starts the command, and takes its answer. */
+/** Starts a command, and receives its reply. */
 export interface CommandOwner {
   readonly session: Session;
   readonly queues: SlotQueues<RunningCommand>;
@@ -36,33 +38,42 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   readonly reply: (value: RespValue) => void = this.#reply.bind(this);
   /** Bytes of the command's arguments, overhead included. */
   readonly requestBytes: number;
-  /** `other`: it has no keys. */
+  /** `other` means that the command has no keys. */
   kind: 'read' | 'write' | 'other' = 'other';
-  /** What it waits for: nothing, the earlier commands on its slots, all earlier ones, or also for another client. */
+  /**
+   * What the command waits for: nothing (`none`), the earlier commands on its slots (`slot`), all earlier commands
+   * (`barrier`), or also another client (`blocking`).
+   */
   order: 'none' | 'slot' | 'barrier' | 'blocking' = 'none';
   #keys: readonly Buffer[] | undefined = NO_KEYS;
   slot: number | undefined = undefined;
   entry: QueueEntry<RunningCommand> | undefined = undefined;
   waitsFor = 0;
-  /** Set for a write that is ordered by rank (rank-order.ts), with its number among those of its connection. */
+  /**
+   * Set for a write that is ordered by rank (rank-order.ts). `number` is its position among such writes of its
+   * connection.
+   */
   rank: Rank | undefined = undefined;
   number = 0;
-  /** While it is held: the number of the last write that it waits for. */
+  /** The number of the last write that the command waits for, while the command is held back. */
   awaited = 0;
 
   stage: Stage = 'waiting';
-  /** True if it and all that share its request are reads, so that it may run again. */
+  /** True if this command and all commands that share its request are reads, so that it may run again. */
   isRepeatable = false;
   grouping: Grouping = 'slot';
   failure: RespValue | undefined = undefined;
   /** What the command counts towards the limit on all clients' commands. */
   load = 0;
   cohort: Cohort | undefined = undefined;
-  /** The room that a large write holds once it has started. */
+  /** The capacity that a large write reserves once it has started. */
   place: Place | undefined = undefined;
-  /** When it arrived, or for a large one when it started. Infinity once it has blocked, so its time does not count. */
+  /**
+   * When the command arrived, or when it started if it is large. Infinity once it has blocked, so that its duration is
+   * not counted.
+   */
   startedMs = 0;
-  /** Set for a client with tracking. */
+  /** Called when the command is answered. Set only for a client with CLIENT TRACKING. */
   onAnswered: (() => void) | undefined = undefined;
 
   value: RespValue | undefined = undefined;
@@ -199,7 +210,7 @@ function noteSlow(entry: RunningCommand, tookMs: number, session: Session, servi
     services.commandTable.chain(entry.args).some(([{ name }]) => SECRET_COMMANDS.has(name))
   )
     return;
-  // It waits for other members, and an open console polls it. That would push out the entries that matter.
+  // KVD.STATS waits for other members, and an open console polls it. Logging it would push out the entries that matter.
   if (entry.resolved.name === 'kvd.stats') return;
   const { address, name: clientName, clients } = session;
   clients.slowLog.note({ args: entry.args, tookMs, wallMs: services.nowMs(), address, clientName });

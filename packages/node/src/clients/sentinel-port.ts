@@ -2,13 +2,13 @@
  * The listener of the Sentinel port. It publishes that port's events, and moves clients away when this node is cut off
  * from its peers.
  *
- * A node that is cut off knows no master to send its clients to, and many clients follow no events. So it does what all
- * of them handle, and closes their connections. They then ask the next sentinel.
+ * A node that is cut off knows no master to send its clients to, and many clients follow no events. So the node closes
+ * their connections, which every client can handle. The clients then ask the next sentinel.
  *
  * - Once a database is down, its clients are disconnected once, if a Sentinel port has sent their host here. Others stay,
  *   because they may know no other node, and may be content with a lower quorum.
- * - While all databases are down, the Sentinel port is closed. An error would not do: several clients
- *   ask only the first sentinel that accepts them.
+ * - While all databases are down, the Sentinel port is closed. An error reply would not be enough, because several
+ *   clients ask only the first sentinel that accepts them.
  */
 import { DATABASES } from '@kvd/replication';
 import type { Granted } from '../commands/grants.ts';
@@ -23,7 +23,10 @@ import { FailoverDetectors } from './failover-detectors.ts';
 
 type Services = Granted<'membership'>;
 
-/** How long a database must be down. In this time a lost link can return, and the other nodes can choose another master. */
+/**
+ * How long a database must be down before its clients are disconnected. In this time a lost link can return, and the
+ * other nodes can choose another master.
+ */
 const CUT_OFF_MS = 2000;
 
 export class SentinelPort {
@@ -51,7 +54,10 @@ export class SentinelPort {
     this.#state = state;
   }
 
-  /** Rejects with the error of listening. A node without a Sentinel port has nothing to watch until a client is sent to it. */
+  /**
+   * Rejects if the port cannot be opened. A node without a Sentinel port starts to watch only when a client is referred
+   * to it.
+   */
   async start(): Promise<void> {
     this.#state.onReferral = () => this.#watch();
     if (this.#services.config.sentinelPort === 0) return;

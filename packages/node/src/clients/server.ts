@@ -22,9 +22,10 @@ import { beginsToLeave, leaveNotice } from './leave-notice.ts';
 import { SentinelPort } from './sentinel-port.ts';
 
 /**
- * The steps of a stop, in milliseconds from its start. A client that loses its connection resends all that has no reply,
- * and some clients their whole pipeline. So received commands still run at first, then they are refused, then those
- * that still run are answered with an error. Only a client that does not read or finish its command is cut off.
+ * The steps of a stop, in milliseconds from its start. A client that loses its connection resends every unanswered
+ * command, and some clients resend their whole pipeline. So the server first keeps running the commands that it
+ * receives. Then it refuses them. Then it answers the commands that are still running with an error. Only a client that
+ * does not read or finish its command is cut off.
  */
 const STOP = { lookEveryMs: 10, refuseMs: 1000, abandonMs: 2000, cutOffMs: 3000 } as const;
 
@@ -59,7 +60,7 @@ export const SERVER_VIEWS = ['backups', 'membership', 'observers', 'security', '
 type ServerServices = Granted<(typeof SERVER_VIEWS)[number]>;
 
 export class RespServer implements ConnectionOwner {
-  /** What the connections get. */
+  /** The services that the connections use. */
   readonly services: DatabaseServices;
   readonly #node: ServerServices;
   readonly writer = new RespWriter();
@@ -71,7 +72,10 @@ export class RespServer implements ConnectionOwner {
   /** Unauthenticated connections, each with the timer that ends it. */
   readonly #unauthenticated = new Map<Connection, TimerHandle>();
   #turnedAway = 0;
-  /** The process keeps the memory of closed connections, and new ones reuse it. */
+  /**
+   * The highest number of connections so far. The process keeps the memory of closed connections, and new ones reuse
+   * it.
+   */
   #connectionsPeak = 0;
   readonly #toFlush: Connection[] = [];
   #listener: Listener | undefined;
@@ -93,7 +97,7 @@ export class RespServer implements ConnectionOwner {
     });
   }
 
-  /** The port that is listened on; after `start`. */
+  /** The port that the server listens on. Available after `start`. */
   get port(): number {
     if (this.#listener === undefined) throw new NodeError('NODE_NOT_STARTED', 'the server has not been started');
     return this.#listener.port;
@@ -149,7 +153,7 @@ export class RespServer implements ConnectionOwner {
 
   #windDown(elapsedMs: number): void {
     const { pause } = this.clients;
-    // What CLIENT PAUSE holds back must not run, but it gets a reply.
+    // Commands that CLIENT PAUSE holds back must not run, but they need a reply.
     if (elapsedMs >= STOP.refuseMs || pause.isOn) for (const each of this.#connections) each.refuseCommands();
     pause.end(this.#node.runtime);
     for (const connection of [...this.#connections]) {

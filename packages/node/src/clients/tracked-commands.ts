@@ -45,11 +45,12 @@ function trackAccesses(
   if (!isInTransaction && !name.startsWith('client|')) tracker.isReversed = false;
   tracking.track(tracker, read);
   if (hasScript) tracker.scriptReads.add(read);
-  // Changes of a key are held back during a write to it, and a blocked one may never end.
+  // Invalidations of a key are held back during a write to it. Blocking writes are excluded, because they may never
+  // end.
   if (order !== 'blocking') for (const key of written) tracker.beginWrite(key);
   return () => {
     tracker.scriptReads.delete(read);
-    // Here an invalidation can overtake the reply.
+    // With a redirect or a blocking command, an invalidation can overtake the reply, so the keys are tracked again.
     if (tracker.options.redirect !== 0 || order === 'blocking') tracking.track(tracker, read);
     if (written.size === 0) return;
     tracking.invalidations.send();
@@ -58,7 +59,7 @@ function trackAccesses(
   };
 }
 
-/** `tracksReads` gets each command, in order. */
+/** Collects the keys that the commands read and write. Calls `tracksReads` for each command, in order. */
 function accessesOf(
   table: CommandTable,
   commands: Iterable<Command>,
@@ -87,7 +88,7 @@ function invalidateReads(
   if (tracker === undefined) return;
   const { read, hasScript } = accessesOf(commandTable, commands, () => true);
   if (read.size > 0 || hasScript) tracker.client.invalidate(hasScript ? null : [...read]);
-  // That message may overtake the reply.
+  // A redirected invalidation may overtake the reply.
   if (tracker.options.redirect !== 0 && tracker.options.mode !== 'bcast') tracking.track(tracker, read);
 }
 

@@ -106,8 +106,8 @@ export class MemberStatus {
 
   /**
    * Whether some node of the data centre may have data: it is reachable, has been heard of, or has not been dialled
-   * yet. While this node's own data centre is new, that is certain even if no node there was ever heard: the ring came
-   * through a client port, and the peer ports may still be closed.
+   * yet. While this node's own data centre is new, the other one is assumed to have data even if none of its nodes was
+   * ever heard. The ring came through a client port, and the peer ports may still be closed.
    */
   mayHold(datacenter: string): boolean {
     const { placement, incarnations, transport } = this.#deps;
@@ -117,13 +117,13 @@ export class MemberStatus {
     return members.some(({ id }) => this.reachable(id) || incarnations.of(id) > 0 || !transport.hasFailed(id));
   }
 
-  /** All nodes of the data centre that can be reached have said that their copies lack data. */
+  /** Whether all reachable nodes of the data centre have reported that their copies lack data. */
   isDatacenterRebuilding(datacenter: string): boolean {
     const members = this.#deps.placement.ring.datacenters.get(datacenter)?.members ?? [];
     return members.every(({ id }) => !this.reachable(id) || reportsRebuild(this.healthOf(id)));
   }
 
-  /** What the node says of itself; '' as long as it has not since it was linked. */
+  /** The health that the node has reported. Empty if it has not reported since it last connected. */
   healthOf(node: string): string {
     const member = this.#membership().member(node);
     const incarnation = this.#deps.transport.incarnation(node);

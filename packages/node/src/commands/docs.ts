@@ -22,7 +22,7 @@ export interface ArgumentDoc {
 
 export interface CommandDocs {
   readonly summary: string;
-  /** Version of Redis, or of kvd for its own commands. */
+  /** The version of Redis that added the command, or the version of kvd for its own commands. */
   readonly since: string;
   readonly complexity: string;
   /** What was added, and since which version of Redis. */

@@ -28,8 +28,8 @@ export interface RingControl {
    */
   changeRing(make: (ring: Ring) => Ring, done: (error?: Error) => void): void;
   /**
-   * Removes the unreachable members without a majority. `done` gets the plan, or the reason against it. If `isMeant` is
-   * false, this is a dry run.
+   * Removes the unreachable members without a majority. `done` gets the plan, or the reason for the refusal. If
+   * `isMeant` is false, this is a dry run.
    */
   forceRing(isMeant: boolean, done: (plan: ForcedPlan | Error) => void): void;
   /** The members that the running ring change waits for. */

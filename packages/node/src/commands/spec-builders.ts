@@ -1,5 +1,5 @@
 /**
- * Builds command specs. A family states once what its commands share, so that each row of its table has only a name, an
+ * Builds command specs. A family states once what its commands share, so that each command spec needs only a name, an
  * arity and a function. A command with subcommands gets a HELP in the format of Redis.
  */
 import { type RespValue, simple } from '@kvd/redis';
@@ -17,7 +17,7 @@ export type SpecBuilder = <Services = DatabaseServices>(
   own?: Partial<Traits>,
 ) => CommandSpec<Services>;
 
-/** A command without a handler goes to the client's database. */
+/** Returns the spec builder for a family. A command without a handler is run by the client's database. */
 export function family(shared: Traits): SpecBuilder {
   return (name, arity, handler, own) => ({ name, arity, ...shared, ...own, handler });
 }

@@ -23,7 +23,7 @@ import type { ShardRoute } from './pending.ts';
 import type { Body } from './protocol.ts';
 import type { KeyVersions } from './reads/key-versions.ts';
 
-/** Durations are counted in ticks, so that a pause of this node is not taken for the silence of another. */
+/** Durations are counted in ticks, so that a pause of this node is not mistaken for the silence of another node. */
 export const TICK_MS = 100;
 
 /** A generation of pages that FLUSHDB has ended. The engine has all its writes, and has not deleted it yet. */
@@ -33,9 +33,9 @@ export interface FlushedPages {
   readonly generation: number;
   readonly pagedGeneration: number;
   readonly shard: number;
-  /** Of the shard's keys in the engine. */
+  /** The prefix of the shard's keys in the engine. */
   readonly prefix: string;
-  /** The same in all shards that one FLUSHDB empties. Undefined if there is one shard. */
+  /** A tag that is the same in all shards that one FLUSHDB empties. Undefined if there is only one shard. */
   readonly tag: number | undefined;
   /** Where the flush is in the Raft log. */
   readonly index: number;
@@ -45,19 +45,22 @@ export interface NodeFacilities {
   readonly config: Required<NodeConfig>;
   readonly runtime: Runtime;
   readonly clusterId: string;
-  /** It changes when the data directory is found to be an old copy. */
+  /** The number of the data directory. It changes when the directory is found to be an old copy. */
   readonly directoryNumber: number;
   readonly commands: CommandsAtLeader;
   readonly commandTable: CommandTable;
   readonly fileTransfer: FileTransfer;
-  /** How urgent a transfer is. A planned one is part of a membership change, and mends no lack of replicas. */
+  /**
+   * How urgent a transfer is. A planned transfer is part of a membership change, and does not replace a missing
+   * replica.
+   */
   readonly backlogOfTransfer: (isPlanned: boolean) => Backlog;
   /** Whether the member answers late or warms up, so that it should not become a leader without need. */
   readonly isSlow: (node: string) => boolean;
   readonly scheduler: Scheduler;
   readonly memory: MemoryAccount;
   readonly caches: Caches;
-  /** By database. The items are replaced when the settings change. */
+  /** The history settings, indexed by database. The items are replaced when the settings change. */
   readonly histories: readonly HistorySettings[];
   readonly events: () => KeyspaceEvents;
   readonly invalidations: () => Invalidations;
@@ -81,7 +84,7 @@ export interface DatabaseContext extends NodeFacilities {
   readonly ledShards: () => number;
 }
 
-/** Of the transactions across shards, at all leaders of one database on this node. */
+/** Totals of the transactions across shards, summed over all leaders of one database on this node. */
 export type TransactionTotals = Record<'transactions' | 'retries' | 'preparedBytes', number>;
 
 export interface GroupContext extends DatabaseContext {
@@ -97,10 +100,13 @@ export interface GroupContext extends DatabaseContext {
   readonly versions: KeyVersions | undefined;
   readonly totals: TransactionTotals;
   readonly forwarderOf: (shard: number) => ShardRoute;
-  /** Shards move a few at a time. */
+  /** Whether this node may start to send another snapshot. Only a few shards move at a time. */
   readonly maySendSnapshot: () => boolean;
   readonly mayRebuildReplica: () => boolean;
-  /** False if the message certainly does not arrive. One for this node is delivered after the current event. */
+  /**
+   * Returns false if the message certainly will not arrive. A message to this node is delivered after the current
+   * event.
+   */
   readonly send: (to: string, body: Body) => boolean;
   /** Asks for `endTurn`. */
   readonly soon: () => void;

@@ -27,13 +27,16 @@ export interface DatabasesDependencies {
 export class ConsistentDatabases {
   readonly #deps: DatabasesDependencies;
   readonly #hosts = new Map<number, Host>();
-  /** Peers whose gossip has arrived. It would have shown this directory to be an old copy, if they knew. */
+  /**
+   * The peers whose gossip has arrived. If one of them knew that this directory is an old copy, its gossip would have
+   * shown that.
+   */
   readonly #heard = new Set<string>();
   /** The consistent databases that a node which is alone has not created yet, because no request has needed them. */
   readonly #unused = new Set<number>();
   #closing: Promise<void> = Promise.resolve();
   #isRunning = false;
-  /** Each resolves when a flush has its checkpoint. A change of the layout must not close the engine before. */
+  /** Each promise resolves when a flush has its checkpoint. A layout change must not close the engine before then. */
   readonly #keeping = new Set<PromiseWithResolvers<void>>();
 
   constructor(dependencies: DatabasesDependencies) {
@@ -65,7 +68,7 @@ export class ConsistentDatabases {
     return [...this.#hosts.values()].flatMap(({ engineStats }) => engineStats);
   }
 
-  /** Ascending, and without the unused ones. */
+  /** The numbers of the consistent databases in ascending order, without the unused databases. */
   get numbers(): readonly number[] {
     const all = Array.from({ length: DATABASES }, (_, database) => database).filter((each) => !this.#unused.has(each));
     return all.filter((database) => layoutOf(this.#deps.keyspaces.generationOf(database)).kind === 'consistent');
@@ -79,7 +82,7 @@ export class ConsistentDatabases {
     return this.groups.reduce((sum, { forwarder }) => sum + forwarder.waiting, 0);
   }
 
-  /** A node may leave the cluster only without data. */
+  /** Whether this node may hold data of a consistent database. A node may leave the cluster only if it holds none. */
   get mayHoldData(): boolean {
     return this.numbers.some(
       (database) => this.host(database)?.groups.some(({ replica }) => replica.mayHoldData) !== false,

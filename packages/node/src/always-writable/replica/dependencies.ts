@@ -1,4 +1,4 @@
-/** What the local replica is built from. */
+/** The dependencies of the local replica. */
 import type { CommandsOperation, HybridTime, SequenceResult } from '@kvd/replication';
 import type { Closers } from '../../cluster/databases/closed-databases.ts';
 import type { CommandTable } from '../../database/database.ts';
@@ -27,10 +27,10 @@ export interface ReplicaDependencies extends ReplicaParts {
   readonly isUncounted: (slot: number) => boolean;
   /** Whether the numbers of keys are being rebuilt, and would be far too low. */
   readonly isRebuildingCounts: () => boolean;
-  /** Recounts such a slot, if that is possible right now. */
+  /** Recounts a slot for which `isUncounted` is true, if that is possible right now. */
   readonly countNow: (slot: number) => void;
   readonly commandTable: CommandTable;
-  /** Runs the commands of an operation on what the transaction shows: their replies, in their order. */
+  /** Runs the commands of an operation in the transaction, and returns their replies in order. */
   readonly commands: (
     transaction: ReplicatedStore,
     operation: CommandsOperation,
@@ -44,11 +44,11 @@ export interface ReplicaDependencies extends ReplicaParts {
   /** Whether every member knows the origins of collections' deadlines. */
   readonly hasDeadlineOrigins: () => boolean;
   readonly probe: (name: string) => void;
-  /** Bytes that a value may grow to. */
+  /** The maximum size of a value, in bytes. */
   readonly maxValueBytes: number;
-  /** Records that one request may write. */
+  /** The most records that one request may write. */
   readonly changesMax: number;
-  /** The memory that it may take. */
+  /** The most memory that one request may use, in bytes. */
   readonly transactionBytes: number;
   /** Throws TooMuch if one request may not write values of this size. */
   readonly checkWritten: (bytes: number) => void;
@@ -61,6 +61,6 @@ export interface ReplicaDependencies extends ReplicaParts {
   readonly announceLongWork: () => void;
 }
 
-/** What every maintenance job needs, and more parts of the replica by name. */
+/** The dependencies that every maintenance job needs, plus the named members of `ReplicaParts`. */
 export type JobDependencies<Name extends keyof ReplicaParts> = DatabaseEngine &
   Pick<ReplicaParts, Name> & { readonly timers: Timers; readonly background: BackgroundGroup };

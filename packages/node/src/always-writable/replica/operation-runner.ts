@@ -41,10 +41,13 @@ type PlainSet = PutOperation & { readonly deadline?: number };
 const REPLACED: OperationResult = { applied: true, value: Buffer.alloc(0) };
 const NO_KEY: OperationResult = { applied: false, value: undefined };
 
-/** A deadline needs a value to lie on, and a reply of 0 would call the key absent. */
+/**
+ * Declines an EXPIRE at a fallback that has no copy of the key. There is no value to attach the deadline to, and a
+ * reply of 0 would claim that the key does not exist.
+ */
 const NO_COPY: Ran = declined('unreachable', WHY_NO_COPY, 'no-copy');
 
-/** For reading a record that was just made. Its deadline may have passed since it was checked. */
+/** A clock for reading a record that was just created. The record's deadline may have passed since it was checked. */
 const BEFORE_ALL_DEADLINES = { wallMs: () => 0 };
 
 export class OperationRunner {
@@ -105,7 +108,7 @@ export class OperationRunner {
       now === undefined ? VersionVector.EMPTY.encode() : encodeSeen(seenByWriter(request.operation, base, now));
     const keyExisted = base !== undefined && isLive(base, ranAtMs);
     if (isHolder && base !== undefined && record !== undefined && this.#endsCounters(request.address, base, record)) {
-      // It is already decided whether the write may be run again.
+      // `sending` is cleared, because the check whether the write may run again has already been made.
       const { records } = this.#commands.transactionOf({ ...request, sending: undefined }, batch);
       records.replace(records.key(request.address), record);
       return {
@@ -124,7 +127,10 @@ export class OperationRunner {
     return { state, context, result, keyExisted, ranAtMs };
   }
 
-  /** A record that is kept is replicated as it is, so that the write which has won is as safe as this one. */
+  /**
+   * Applies a joint write to one key. If the existing record wins, it is replicated unchanged, so that the winning
+   * write is as safe as this one.
+   */
   #applyJoint(request: Planned, joint: Joint, base: DottedRecord | undefined, batch: WriteBatch): Applied {
     const { jointWrites } = this.#store;
     const { isKept, rival } = jointWrites.judge(request, joint, request.address, base);
@@ -134,7 +140,7 @@ export class OperationRunner {
     return { record: applied.record, result: { applied: true, value: rival } };
   }
 
-  /** The record as it is stored and replicated. It gets its value back if it cannot stay an outline. */
+  /** Returns the record to store and replicate. Restores its value if the record cannot remain an outline. */
   #toSend(request: Planned, record: DottedRecord): DottedRecord {
     if (!hasOmitted(record)) return record;
     const mayStay = record.values.length === 1 && this.#commands.sendsOutline(request);
@@ -198,7 +204,7 @@ export class OperationRunner {
     return hasHeader(before) && !hasHeader(after) && this.#deps.summaries.of(address).mayCount;
   }
 
-  /** What is held here and what others were seen to hold. */
+  /** Merges the local record with the records that were seen on other nodes. */
   #baseOf(
     { slot, address, operation, seen }: Planned,
     mine: DottedRecord | undefined,
@@ -257,7 +263,7 @@ export class OperationRunner {
 /**
  * Returns the record to store and replicate for an operation that changed nothing; undefined if none is needed.
  *
- * Such an operation still tells its client something about the key: SET NX says that a value exists, for example. If
+ * Such an operation still gives its client information about the key: SET NX says that a value exists, for example. If
  * only other nodes hold that value (usually a fallback's hint), a read of the owners could say the opposite until the
  * hint is delivered. So the state that was seen is stored here and replicated like a write, under its existing dots,
  * before the client is answered. Strict mode does this for everything that an answer relies on, because a value held by

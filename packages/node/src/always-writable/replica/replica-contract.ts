@@ -18,18 +18,18 @@ import { failed, type Refusal } from '../requests/refusals.ts';
 export interface UnfinishedCommands {
   /** Runs the next slice. Returns the replies once they are complete. */
   goOn(): readonly SequenceResult[] | undefined;
-  /** Says when the next slice can run without waiting for the disk. */
+  /** Reports when the next slice can run without waiting for the disk. */
   readonly diskWait: DiskWait;
 }
 
 const NOTHING = Buffer.alloc(0);
 
-/** What a replica answers when it does not show what it holds. */
+/** The reply of a replica that refuses a fetch. */
 export function refusedFetch(reason: string): Omit<FetchReplyMessage, 'kind' | 'stream'> {
   return { status: 'refused', reason, role: 'fallback', doubt: true, records: [] };
 }
 
-/** `reason` as in ScanReplyMessage. */
+/** The reply of a replica that refuses a scan. See ScanReplyMessage for `reason`. */
 export function refusedScan(reason: string): Omit<ScanReplyMessage, 'kind' | 'stream'> {
   return { status: 'refused', reason, doubt: true, records: [], covered: NOTHING };
 }
@@ -37,12 +37,12 @@ export function refusedScan(reason: string): Omit<ScanReplyMessage, 'kind' | 'st
 /** Errors caused by the client's request, not by a fault of this node. */
 const SIBLINGS: ReadonlySet<string> = new Set(['REPLICATION_TOO_MANY_SIBLINGS', 'REPLICATION_SIBLINGS_TOO_LARGE']);
 
-/** The write would have left too many siblings, or too large ones. */
+/** Whether the error means that the write would have left too many siblings, or siblings that are too large. */
 export function isAboutSiblings(error: unknown): boolean {
   return error instanceof ReplicationError && SIBLINGS.has(error.code);
 }
 
-/** 'limit' if the client's request caused the error. For any other error it is unknown what has changed. */
+/** Returns 'limit' if the client's request caused the error. After any other error, it is unknown what has changed. */
 function reasonOfError(error: unknown): FailureReason {
   const isBadContext = error instanceof ReplicationError && error.code === 'REPLICATION_BAD_CONTEXT';
   return isBadContext || isAboutSiblings(error) ? 'limit' : 'engine';
@@ -59,14 +59,14 @@ export function refusalOfError(error: unknown): Refusal {
   return failed(reasonOfError(error), detailOfError(error), causeOfError(error));
 }
 
-/** Bytes on the disk are not what was written. */
+/** Whether the error means that data on the disk is corrupt. */
 export function isCorruption(error: unknown): boolean {
   return error instanceof LsmError && error.code === 'LSM_CORRUPTION';
 }
 
 /**
- * Why the engine did not take a batch. LSM_BUSY, LSM_NO_SPACE and LSM_CLOSED promise that nothing happened: another node may
- * do it.
+ * Returns why the engine rejected a batch. LSM_BUSY, LSM_NO_SPACE and LSM_CLOSED guarantee that nothing was written, so
+ * another node may run the write.
  */
 export function reasonOfRefusal(error: Error): FailureReason {
   const code = error instanceof LsmError ? error.code : '';
@@ -75,7 +75,7 @@ export function reasonOfRefusal(error: Error): FailureReason {
   return code === 'LSM_CLOSED' ? 'stopping' : 'engine';
 }
 
-/** Whether a loop over the records of one request calls `keepAlive` at this one. */
+/** Whether a loop over the records of one request should call `keepAlive` at this record. */
 export function isKeepAliveDue(count: number, record: Uint8Array): boolean {
   return count % 128 === 0 || record.length >= 64 * 1024;
 }

@@ -4,7 +4,7 @@
  *
  * - A record is read and inserted into the memtable in one synchronous section, so no two writes build on the same base.
  * - A write that is refused or postponed changes nothing: not the slot's sums, and not its tenure.
- * - A write that changes nothing waits for the disk like any other, because its reply rests on earlier writes.
+ * - A write that changes nothing waits for the disk like any other, because its reply depends on earlier writes.
  */
 import type { OpenIntents } from './decisions/open-intents.ts';
 import { WriteBatch } from '@kvd/lsm';
@@ -35,19 +35,19 @@ const TOO_LATE = declined('quorum', 'the write timed out while it waited at its 
 
 const ABANDONED = declined('refused', 'the coordinator was paused while it had the write');
 
-/** What stays the same while writes wait here. */
+/** The parameters that stay fixed while writes wait here. */
 interface Terms {
   readonly durability: Durability;
   /** The ring's epoch when the wait began. */
   readonly epoch: number;
 }
 
-/** Writes while they run, and until they are durable. */
+/** The state of a group of writes, from when they start to run until they are durable. */
 interface Run extends Terms {
   /** Writes that are in the engine batch, which is not committed yet. */
   uncommitted: RunningWrite[];
   readonly committed: RunningWrite[];
-  /** Commits that are not durable yet, and the run itself. */
+  /** The number of commits that are not durable yet, plus one while the run itself is in progress. */
   open: number;
   error: Error | undefined;
 }
@@ -77,7 +77,7 @@ export class ReplicaWrites {
     this.#operations = new OperationRunner(dependencies, store, commands);
   }
 
-  /** Runs the writes, and reports to the batch of each. Those of one batch must be adjacent. */
+  /** Runs the writes, and reports each result to the write's batch. Writes of the same batch must be adjacent. */
   coordinate(writes: readonly RunningWrite[], durability: Durability): void {
     const { epoch } = this.#deps.placement.ring;
     let hasWaited = false;
@@ -89,15 +89,15 @@ export class ReplicaWrites {
   }
 
   /**
-   * Runs writes that have waited here since the ring of `epoch`. The local copy may have been a sufficient base then,
-   * but not now. The client may have given up and written again. `error` says why no dots are available.
+   * Runs writes that have waited here since the ring of `epoch`. During the wait, the local replica may have missed
+   * writes, or the client may have given up and written again. `error` says why no dots are available.
    */
   #resume(writes: readonly RunningWrite[], { durability, epoch }: Terms, error?: Error): void {
     const ready = this.#stillWanted(writes, epoch, error);
     if (ready.length > 0) this.#run(ready, durability);
   }
 
-  /** Refuses the other writes. */
+  /** Returns the writes that may still run after their wait, and refuses the others. */
   #stillWanted(writes: readonly RunningWrite[], epoch: number, error?: Error): readonly RunningWrite[] {
     const ready: RunningWrite[] = [];
     for (const write of writes) {
@@ -112,7 +112,10 @@ export class ReplicaWrites {
     return ready;
   }
 
-  /** The other owners get the write as soon as it is logged, and store its records while this node does. */
+  /**
+   * Runs a long write. The other owners receive it as soon as it is logged, and store its records in parallel with this
+   * node.
+   */
   *#runLong(write: RunningWrite, { durability, epoch }: Terms): Job {
     if (this.#stillWanted([write], epoch).length === 0) return;
     const long = yield* this.#commands.runInSteps(write);
@@ -133,7 +136,10 @@ export class ReplicaWrites {
     });
   }
 
-  /** Returns the other writes. Those that wait run together as soon as the intent ends, before the slot's next one. */
+  /**
+   * Postpones the writes whose slot has an open intent, and returns the others. The postponed writes run together as
+   * soon as the intent ends, before the slot's next intent.
+   */
   #waitForIntents(writes: readonly RunningWrite[], terms: Terms): readonly RunningWrite[] {
     const isHeld = ({ slot }: RunningWrite): boolean => this.#intents.holds(slot);
     if (this.#intents.isIdle || !writes.some(isHeld)) return writes;
@@ -169,7 +175,9 @@ export class ReplicaWrites {
     this.#close(run);
   }
 
-  /** Runs the write into the engine batch, or leaves nothing of it there. */
+  /**
+   * Runs the write and adds its changes to the engine batch. A refused or postponed write leaves nothing in the batch.
+   */
   #add(run: Run, write: RunningWrite, long?: LongRun): void {
     const { dots } = this.#deps;
     const { slot, received, operation } = write;
@@ -200,21 +208,22 @@ export class ReplicaWrites {
       if (!(error instanceof LeaseUsedUp)) return this.#refuse(write, refusalOfError(error));
       return dots.leaseMore(this.#postpone(write, run));
     }
-    // Asked after the write has its timestamps, because a pause may come at any point. With timestamps from after the
-    // pause, it would hide what its client has written since.
+    // This check comes after the write has its timestamps, because the node may pause at any point. A write with
+    // timestamps from after the pause would hide what its client has written since.
     if ('state' in ran && ran.state !== undefined && received.origin.isAbandoned?.(operation)) {
       this.#store.undo(slot);
       this.#deps.onUndone();
       ran = ABANDONED;
     }
     if (!('state' in ran) || ran.state === undefined) {
-      // What the write has changed of the slot's tenure goes into the slot's next commit.
+      // The write's changes to the slot's tenure go into the slot's next commit.
       batch.rollback();
       dots.unsaved(slot);
     }
     if ('state' in ran) {
       const bytes = (ran.state?.length ?? 0) + (ran.result.value?.length ?? 0);
-      // The parts of a large result are garbage now, and its messages are about to copy it.
+      // The intermediate buffers of a large result are garbage at this point, and messages are about to copy the
+      // result.
       if (this.#deps.memory.hold(received, bytes)) this.#deps.scheduler.keepAlive();
       write.effect = ran;
       run.uncommitted.push(write);
@@ -223,13 +232,16 @@ export class ReplicaWrites {
     else ran.diskWait.whenLoaded(this.#postpone(write, run));
   }
 
-  /** Returns the function that resumes the write. It does so in a later turn, because the engine batch may be in use. */
+  /**
+   * Returns a function that resumes the write. The write resumes in a later turn, because the engine batch may be in
+   * use.
+   */
   #postpone(write: RunningWrite, { durability, epoch }: Terms): (error?: Error) => void {
     write.batch.postponed([write]);
     return (error) => this.#deps.scheduler.later(() => this.#resume([write], { durability, epoch }, error));
   }
 
-  /** Commits the engine batch, and begins a new one. The engine refuses within the call, or not at all. */
+  /** Commits the engine batch, and begins a new one. If the engine refuses the batch, it does so synchronously. */
   #commit(run: Run): void {
     const writes = run.uncommitted;
     if (writes.length === 0) return;
@@ -254,7 +266,8 @@ export class ReplicaWrites {
     } else if (writes.length === 1 || reasonOfRefusal(refusal) !== 'overload') {
       for (const write of writes) write.batch.refused(write, failed(reasonOfRefusal(refusal), refusal.message));
     } else {
-      // A nearly full disk takes deletes only, and they must not be refused with their neighbours.
+      // A nearly full disk accepts only deletes. Retry the writes one by one, so that no delete is refused together
+      // with other writes.
       for (const write of writes) {
         this.#add(run, write);
         this.#commit(run);
@@ -266,13 +279,13 @@ export class ReplicaWrites {
     if (--run.open === 0) forEachBatch(run.committed, (batch) => batch.stored(run.error));
   }
 
-  /** Its commands may have waited for elements to be counted; that count may now be dropped. */
+  /** Refuses the write. If its commands were waiting for elements to be counted, that count may be dropped. */
   #refuse(write: RunningWrite, refusal: Refusal): void {
     if (write.operation.type === 'commands') this.#deps.summaries.endWait(write.address);
     write.batch.refused(write, refusal);
   }
 
-  /** For a strict read with a long reply. */
+  /** Builds the long reply of a strict read. */
   #buildLongReply(write: RunningWrite, reply: UnfinishedCommands, context: Uint8Array): void {
     write.batch.postponed([write]);
     buildLongReply(this.#deps.scheduler, reply, (value, error) => {

@@ -1,6 +1,7 @@
 /**
- * The two classes of writes. One that merges is accepted by any W nodes. One that decides has an effect or a reply that
- * depends on what the key held, so it must be an exact decision of its slot. A write decides unless it is listed here.
+ * The two classes of writes. A write that merges is accepted by any W nodes. A write that decides has an effect or a
+ * reply that depends on what the key held, so it must be an exact decision of its slot. A write decides unless it is
+ * listed here.
  */
 import type { CommandTable } from '../../database/database.ts';
 import { isScript } from '../../database/scripts/shipping.ts';
@@ -13,14 +14,20 @@ import { isPublish } from '../../database/messages/publish.ts';
 import { isShipped } from '../../database/scripts/shipping.ts';
 import { isOfPipeline } from './internal-operations.ts';
 
-/** The first peer protocol with deadlines that outlast changes, the steps of a long push, and commands at a fallback. */
+/**
+ * The first version of the peer protocol that supports deadlines that outlast changes, the steps of a long push, and
+ * commands at a fallback.
+ */
 export const MERGES_VERSION = 9;
 
 type Test = (args: Command) => boolean;
 
 const always: Test = () => true;
 
-/** Whether none of the words is among the arguments from that position on, up to the end or for `count` arguments. */
+/**
+ * Returns a test that passes if none of the space-separated `words` is among the arguments. The test checks `count`
+ * arguments from the position `from`, by default up to the end.
+ */
 function without(words: string, from: (args: Command) => number, count = Infinity): Test {
   const names = words.split(' ');
   return (args) => {
@@ -37,7 +44,7 @@ function each(names: string, test: Test): (readonly [string, Test])[] {
   return names.split(' ').map((name) => [name, test] as const);
 }
 
-/** By name: whether the command merges with these arguments. */
+/** Maps a command name to a test of whether the command merges with the given arguments. */
 const MERGES: ReadonlyMap<string, Test> = new Map([
   ...each('setex psetex mset del unlink persist getex', always),
   ...each('hset hmset hdel hpersist hgetex sadd srem zrem zremrangebyscore zremrangebylex lpush rpush pfadd', always),
@@ -83,7 +90,7 @@ function classOf(table: CommandTable, command: Command): 'merges' | 'decides' | 
   return isReadOnly(spec) ? 'reads' : 'decides';
 }
 
-/** Whether a MULTI with these commands decides. What it writes may rest on what it reads. */
+/** Whether a MULTI with these commands decides. Its writes may depend on what it reads. */
 export function decidesTogether(table: CommandTable, commands: readonly Command[]): boolean {
   const classes = new Set(commands.map((each) => classOf(table, each)));
   return classes.has('decides') || classes.size > 1;
@@ -117,10 +124,10 @@ export function decides(table: CommandTable, operation: WriteOperation): boolean
   }
 }
 
-/** These merge, but their reply is the value. A fallback would call it absent. */
+/** These commands merge, but they return the value. A fallback would report the value as absent. */
 const RETURN_VALUES: ReadonlySet<string> = new Set(['getex', 'hgetex']);
 
-/** Whether a fallback may run the command, which merges and reads nothing but a count. */
+/** Whether a fallback may run the command. The command must merge, and read nothing except a count. */
 export function onlyMerges(table: CommandTable, command: Command): boolean {
   return classOf(table, command) === 'merges' && !RETURN_VALUES.has(specOf(table, unwrapped(command))?.name ?? '');
 }
@@ -136,7 +143,10 @@ export function needsNoOwner(table: CommandTable, operation: WriteOperation): bo
   );
 }
 
-/** Whether a nearly full disk should refuse the write. As in Redis, it takes pops and other commands that free space. */
+/**
+ * Whether a nearly full disk should refuse the write. As in Redis, a full node accepts pops and other commands that
+ * free space.
+ */
 export function addsData(table: CommandTable, operation: WriteOperation): boolean {
   if (operation.type === 'sequence') return operation.operations.some((each) => addsData(table, each));
   if (operation.type !== 'commands') return !['delete', 'expire', 'merge'].includes(operation.type);

@@ -1,4 +1,4 @@
-/** What a coordinator can tell about an operation with commands, before it runs them. */
+/** Inspects an operation with commands before the coordinator runs them. */
 import { Buffer } from 'node:buffer';
 import { type Command, encodeReply, isFloat, spells, TYPE_OF_GROUP } from '@kvd/redis';
 import {
@@ -17,7 +17,10 @@ import { isPublish } from '../../database/messages/publish.ts';
 import { isShipped } from '../../database/scripts/shipping.ts';
 import type { LookedAt } from './stages.ts';
 
-/** Ends an operation that joins commands of a pipeline. If they are too much for one turn, each is sent separately. */
+/**
+ * The last command of an operation that groups the commands of a pipeline. If the commands are too much work for one
+ * turn, each is sent separately.
+ */
 export const PIPELINED = 'pipelined';
 
 export function isOfPipeline({ commands }: CommandsOperation): boolean {
@@ -35,7 +38,10 @@ export function isEviction({ commands }: CommandsOperation): boolean {
 
 const AWAIT_MEMORY = Buffer.from('await-memory');
 
-/** Asks for the memory permit of the request with the same id. The result is applied if that request should be sent now. */
+/**
+ * Asks for the memory permit of the request with the same id. The result has `applied` set if that request should be
+ * sent now.
+ */
 export const PERMIT_REQUEST: CommandsOperation = {
   type: 'commands',
   commands: [[AWAIT_MEMORY]],
@@ -58,7 +64,7 @@ export function areRepeatable(table: CommandTable, { commands, watched }: Comman
 /** Key flags of commands that return elements to the client and remove them. */
 const TAKES = ['access', 'delete'] as const;
 
-/** The records and collections that the commands read. `address`: the record of their first key. */
+/** The records and collections that the commands read. `address` is the address of their first key. */
 export function lookedAt(table: CommandTable, { commands }: CommandsOperation, address: Uint8Array): LookedAt {
   const { slot, keyspace, generation } = decodeAddress(address);
   const records = new Map<string, Uint8Array>();
@@ -94,10 +100,12 @@ export function lookedAt(table: CommandTable, { commands }: CommandsOperation, a
   return { records: [...records.values()], collections, isTaking, needsValues, hasScripts: commands.some(isShipped) };
 }
 
-/** What the result for a message takes in the heap, beside its bytes. */
+/** The heap overhead of the result that carries a published message, in bytes. */
 export const RESULT_BYTES = 160;
 
-/** A PUBLISH follows the replies of its request as a result that is not `applied`. So a receipt includes it. */
+/**
+ * Encodes a PUBLISH as a result that is not `applied`. It follows the replies of its request, so a receipt includes it.
+ */
 export function resultOfMessage(command: Command): SequenceResult {
   return { applied: false, value: encodeReply(command, 2) };
 }
@@ -105,10 +113,10 @@ export function resultOfMessage(command: Command): SequenceResult {
 /**
  * The writes that a second coordinator may run on a collection that others have changed since (retries/receipts.ts).
  *
- * A first run may still come to light, from the disk of the lost coordinator. The second run hides what the first did to
- * the same elements (replication duplicate-runs.ts), so both must choose the same ones. These commands name their elements, add
- * new ones, or take the outermost. An element that the first run took is then also taken by the second, or by another
- * client.
+ * The first run may still reappear from the disk of the lost coordinator. The second run hides the first run's changes
+ * to the same elements (replication duplicate-runs.ts), so both runs must choose the same elements. These commands name
+ * their elements, add new elements, or pop from an end. An element that the first run popped is then also popped by the
+ * second run, or by another client.
  */
 
 const REPEATABLE: ReadonlySet<string> = new Set([

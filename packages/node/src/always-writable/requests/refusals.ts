@@ -1,4 +1,4 @@
-/** How this node ends requests that it does not run. Certainly nothing has happened. */
+/** The outcomes of requests that this node refuses to run. A refusal guarantees that nothing has happened. */
 import type { FailureCause, ForwardBatchMessage, ForwardBatchReplyMessage, WriteOutcome } from '@kvd/replication';
 import { MEMORY_IN_USE } from '../../resources/request-budget.ts';
 
@@ -9,14 +9,17 @@ export function failed(reason: Refusal['reason'], detail: string, cause?: Failur
 }
 
 /**
- * A coordinator refuses older forwarded writes. More than the entry node's patience, and less than the 3 s after which a
- * silent connection is closed, with room for clocks that differ by up to a second.
+ * A coordinator refuses forwarded writes that are older than this. The limit is longer than the entry node waits before
+ * a failover. It is shorter than the 3 s after which a silent connection is closed, with a margin for clocks that
+ * differ by up to a second.
  */
 export const FORWARD_AGE_MAX_MS = 2000;
 
 /** The write fails before the replica is asked, so another node may run it. */
 export const ENGINE_FAILED = failed('engine', 'the storage engine of the coordinator takes no more writes');
-/** Requests that this node has in flight, as entry and as coordinator. One more is refused. */
+/**
+ * The most requests that this node may have in flight, as entry node and as coordinator. Further requests are refused.
+ */
 export const IN_FLIGHT_MAX = 50_000;
 export const OVERLOADED = failed('overload', `${IN_FLIGHT_MAX} requests are in flight here`);
 export const STALE = failed(
@@ -52,7 +55,7 @@ export const NOT_UNDERSTOOD = failed(
   'refused',
   'the coordinator does not know the keyspace, or cannot meet the consistency',
 );
-/** The client's request is made again, once the two nodes have told each other what they know. */
+/** The client's request is retried after the two nodes have updated each other. */
 export const OTHER_GENERATION = failed(
   'outdated',
   'the database was emptied meanwhile, or a member has not heard of it yet; try again',

@@ -29,15 +29,15 @@ abstract class Request<Outcome extends ReadOutcome | WriteOutcome> {
   keyspaceVersion = 0;
   /** The epoch of the ring by which the request was routed. */
   ringEpoch = 0;
-  /** Not 0 for a request that KVD.EXPLAIN traces. It then travels alone. */
+  /** Nonzero if KVD.EXPLAIN traces the request. A traced request is not batched with others. */
   traceId = 0;
   /** Set when the request joins a batch; monotonic ms. */
   deadline = 0;
   /** The number of this attempt, from 1. */
   tries = 1;
-  /** That of the first attempt. */
+  /** The timeout of the first attempt. */
   timeoutMs: number;
-  /** Gets a failure before `done` does. It may make another attempt, and calls `done` otherwise. */
+  /** If set, it receives a failure instead of `done`. It must either start another attempt or call `done`. */
   onFailure: ((request: this, failure: Outcome) => void) | undefined = undefined;
 
   constructor(address: Uint8Array, consistency: Consistency, done: (outcome: Outcome) => void) {
@@ -49,13 +49,13 @@ abstract class Request<Outcome extends ReadOutcome | WriteOutcome> {
     this.done = done;
   }
 
-  /** Makes this the attempt after that one. */
+  /** Makes this request the next attempt after the given one. */
   follows({ tries, timeoutMs }: Pick<this, 'tries' | 'timeoutMs'>): void {
     this.tries = tries + 1;
     this.timeoutMs = timeoutMs;
   }
 
-  /** To be called once. */
+  /** Ends the request with the outcome. Call it only once. */
   end(outcome: Outcome): void {
     if (outcome.status === 'failed' && this.onFailure !== undefined) this.onFailure(this, outcome);
     else this.done(outcome);
@@ -65,23 +65,26 @@ abstract class Request<Outcome extends ReadOutcome | WriteOutcome> {
 export class Read extends Request<ReadOutcome> implements BatchedRead {
   elements: readonly Uint8Array[] | undefined = undefined;
   rule: ConflictRule = 'siblings';
-  /** What the answer must include. Such a read travels alone. */
+  /** The versions that the answer must include. A read that sets this is not batched with others. */
   includes: VersionVector | undefined = undefined;
 }
 
 /** A request that the coordinator of its slot runs: a write, or commands that read a collection or several keys. */
 export class Routed extends Request<WriteOutcome> implements ForwardedWrite {
   readonly operation: WriteOperation;
-  /** Its number at this node. */
+  /** The request's number at this node. */
   readonly n: number;
-  /** The nodes that may coordinate it, best first. */
+  /** The nodes that may coordinate the request, best first. */
   candidates: readonly string[] = NONE;
   sending: Sending = UNSENT;
-  /** It must be an exact decision of its slot. */
+  /** Whether the request must be an exact decision of its slot. */
   isDecision = false;
   /** Set for a decision that goes to the home from another data centre: see home-requests.ts. */
   forHome: { readonly copies: number; readonly held: Uint8Array } | undefined = undefined;
-  /** True once it was sent back for lack of memory. It then keeps its number, by which its permit is known. */
+  /**
+   * True once a coordinator has sent the request back for lack of memory. The request then keeps its number, which
+   * identifies its memory permit.
+   */
   hasWaitedForMemory = false;
   /** Set once the first coordinator has failed, or is silent. */
   failover: Failover | undefined = undefined;
@@ -103,20 +106,21 @@ export class Routed extends Request<WriteOutcome> implements ForwardedWrite {
 export interface RequestOptions {
   /** Records the request's steps. For a forwarded write, the coordinator's steps come with its reply. */
   readonly trace?: Trace;
-  /** A read answers only with a record that has seen all of it, or fails. */
+  /** A read returns only a record whose context includes this version vector. Otherwise the read fails. */
   readonly includes?: VersionVector;
   /** Receives the database generation of the request's last attempt. */
   readonly madeIn?: { generation: number };
   /**
-   * For a read: elements of the key's collection that each replica shows together with the key, by what `elementAddress`
-   * appends to the key's address. The outcome has their records in `elements`. Only for sloppy reads in one data centre.
+   * The elements of the key's collection that each replica returns together with the key in a read. Each is given as
+   * the suffix that `elementAddress` appends to the key's address. The outcome has their records in `elements`. Only
+   * for sloppy reads in one data centre.
    */
   readonly subkeys?: readonly Uint8Array[];
-  /** For a read that needs no value: the outcome may have the outline of the record in its place. */
+  /** True for a read that needs no value. The outcome may then contain an outline instead of the record. */
   readonly takesOutline?: boolean;
-  /** For a pipeline: it holds a MULTI that decides, which its commands alone do not show. */
+  /** True if the pipeline contains a MULTI that decides. This cannot be derived from its commands alone. */
   readonly decides?: boolean;
-  /** The node that has to coordinate it, and no other. */
+  /** The only node that may coordinate the request. */
   readonly at?: string;
 }
 
@@ -126,24 +130,29 @@ export interface Failover {
   readonly write: Routed;
   readonly deadline: number;
   tried: readonly string[];
-  /** Nodes that have the request and may still run it: neither answered nor lost. One, nearly always. */
+  /**
+   * The nodes that have the request and may still run it: they have not answered and are not lost. There is nearly
+   * always just one.
+   */
   open: readonly string[];
   /** The node that was asked last. */
   at: string;
-  /** When that node was asked. */
+  /** When the node in `at` was asked. */
   askedAt: number;
   giveUpAt: number;
-  /** A node was lost without an answer: it may have begun. */
+  /** True if a node was lost before it answered. That node may have begun the write. */
   doubtful: boolean;
-  /** The node that was asked last while certainly nobody had run the write. */
+  /** The last node that was asked at a time when certainly no node had run the write. */
   unwarned: string;
-  /** Another node has answered, and it knew that the write may have been run elsewhere. */
+  /** True if a node other than `unwarned` has answered. That node knew that the write may have run elsewhere. */
   isMarked: boolean;
   /** When the write was first given to a node that may have run it. */
   since: HybridTime;
-  /** How often it was late, and certainly not run. */
+  /** How many times a coordinator refused the write as late, without running it. */
   lateCount: number;
-  /** Some node may have changed data for it. False while all have refused it or found it `unclear`. */
+  /**
+   * True if some node may have changed data for the write. False while every node has refused it or found it `unclear`.
+   */
   hasRun: boolean;
   /** The answer that the client will be given, once no node may run the request any more. */
   answer: WriteOutcome | undefined;
@@ -165,7 +174,10 @@ export type Written = (outcome: WriteOutcome) => void;
 export interface KeyRequests {
   /** Reads the key's encoded record from R replicas. */
   read(key: Uint8Array, consistency: Consistency, done: (outcome: ReadOutcome) => void, options?: RequestOptions): void;
-  /** Runs commands that only read at the coordinator, which has whole collections, and several keys as of one moment. */
+  /**
+   * Runs read-only commands at the coordinator. It has complete collections, and can read several keys as of one
+   * moment.
+   */
   query(
     key: Uint8Array,
     query: CommandsOperation,
@@ -202,5 +214,8 @@ export function wrapping(inner: KeyRequests, wrap: (send: Send, kind: 'read' | '
   return { read: inner.read.bind(inner), query, write, outlivesClient: inner.outlivesClient === true };
 }
 
-/** What `Call.via` is in an always-writable database. It gets the requests of the database that the command uses. */
+/**
+ * The type of `Call.via` in an always-writable database. It receives the `KeyRequests` of the database that the command
+ * uses.
+ */
 export type Via = (requests: KeyRequests) => KeyRequests;

@@ -27,15 +27,15 @@ export interface Origin {
   /** What the entry node holds of each request's key: see entry-votes.ts. */
   readonly votes?: { readonly ringEpoch: number; readonly contexts: readonly (Uint8Array | undefined)[] } | undefined;
   answer(request: Received, outcome: WriteOutcome): void;
-  /** Whether the client may have been answered by way of another coordinator. */
+  /** Whether the client may already have received an answer through another coordinator. */
   isAbandoned?(operation: WriteOperation): boolean;
 }
 
 export interface Received {
   readonly origin: Origin;
-  /** Its index in the origin's batch. */
+  /** The request's index in the origin's batch. */
   readonly item: number;
-  /** Its number at the entry node. */
+  /** The request's number at the entry node. */
   readonly n: number;
   readonly slot: number;
   readonly address: Uint8Array;
@@ -43,11 +43,11 @@ export interface Received {
   readonly consistency: Consistency;
   /** Undefined for a record from another data centre, which is never late. */
   readonly sending: Sending | undefined;
-  /** It must be an exact decision, and the slot has other deciders. */
+  /** True if the request must be an exact decision, and the slot has other deciders. */
   readonly isDecision: boolean;
-  /** slot-leases.ts counts it as running while it is `admitted`. */
+  /** slot-leases.ts counts the request as running while it is `admitted`. */
   status: 'new' | 'admitted' | 'answered';
-  /** Not 0 if other data centres must hold the write too: its number in across-datacenters.ts. */
+  /** The write's number in across-datacenters.ts if other data centres must store it too. Otherwise 0. */
   remoteStream: number;
 }
 
@@ -62,17 +62,20 @@ export interface Received {
  */
 export type Freshness = 'current' | 'possibly-stale' | 'unverified' | 'incomplete' | 'rebuilding';
 
-/** What commands look at beside the record of their first key. */
+/** The data that commands read in addition to the record of their first key. */
 export interface LookedAt {
-  /** Records of other keys, and of single parts. */
+  /** The records of other keys, and of single elements. */
   readonly records: readonly Uint8Array[];
-  /** Keys that have to be up to date: all of them, where the commands look at a collection as a whole, else none. */
+  /**
+   * The keys that must be up to date. Contains all keys if any command reads a whole collection, and is empty
+   * otherwise.
+   */
   readonly collections: readonly Uint8Array[];
   /** Whether any of the commands returns what it removes. */
   readonly isTaking: boolean;
   /** False if the outlines of the keys are enough for all commands. */
   readonly needsValues: boolean;
-  /** Scripts may also read keys that they have not declared. */
+  /** Whether the commands include a script. Scripts may also read keys that they have not declared. */
   readonly hasScripts: boolean;
 }
 
@@ -80,25 +83,28 @@ export interface LookedAt {
 export interface Scope {
   /** The changed records must carry their large values, because another owner may lack them. */
   readonly needsValues?: boolean;
-  /** The node does not hold the slot. The commands see its hints, and their changes become hints. */
+  /** True if this node does not hold the slot. The commands then read its hints, and their changes become hints. */
   readonly isAtFallback?: boolean;
   /** Other records of the slot that a pre-read fetches. */
   readonly records?: readonly Uint8Array[];
   /**
-   * Set if the commands read whole collections, of which other replicas must then not know more. `partial`: too few
-   * in-sync owners were compared to have all acknowledged elements.
+   * Set if the commands read whole collections. Other replicas must then have no changes to them that this one lacks.
+   * `partial` means that too few in-sync owners were compared to be sure of all acknowledged elements.
    */
   readonly collections?: 'complete' | 'partial' | undefined;
-  /** Gets all keys that scripts have touched: at their end, and earlier if there are many. False discards the run. */
+  /**
+   * Receives all keys that scripts have accessed. It is called when they end, and earlier if there are many keys. If it
+   * returns false, the run is discarded.
+   */
   readonly acceptsKeys?: ((addresses: readonly Uint8Array[], isUnfinished?: boolean) => boolean) | undefined;
 }
 
 export interface Planned extends BatchedOperation, Pick<Received, 'slot' | 'sending'> {
   readonly received: Received;
-  /** That of the local copy when the request was planned. */
+  /** The freshness of the local copy when the request was planned. */
   readonly freshness: Freshness;
   readonly scope: Scope;
-  /** Only a write has one, from the end of its pre-read on. */
+  /** Set only for a write, once its pre-read has ended. */
   batch: RunningBatch | undefined;
 }
 
@@ -113,11 +119,14 @@ export interface RunningWrite extends PlannedWrite {
 export interface Effect extends WriteEffect {
   /** Whether the key had a value before an operation on it. */
   readonly keyExisted?: boolean;
-  /** The time with which that operation compared deadlines. */
+  /** The time against which the operation checked deadlines. */
   readonly ranAtMs?: number;
 }
 
-/** Writes with one tally, while the local replica has them. Each is refused, or postponed, or among those of `merged`. */
+/**
+ * A batch of writes that share a tally, while the local replica runs them. Each write is passed to `refused`,
+ * `postponed` or `merged`.
+ */
 export interface RunningBatch {
   readonly request: WriteBatchRequest<PlannedWrite>;
   /** The client may write again from this time on, so a write that still waits is dropped. */
@@ -131,9 +140,15 @@ export interface RunningBatch {
   refused(write: RunningWrite, failure: Failure): void;
   /** The writes will run later. They may get another `batch`. */
   postponed(writes: readonly RunningWrite[]): void;
-  /** These writes have their `effect`, and are in the memtable. Called at most once, and never without a write. */
+  /**
+   * Reports that these writes have their `effect` and are in the memtable. It is called at most once, and never with an
+   * empty list.
+   */
   merged(writes: readonly RunningWrite[]): void;
-  /** Follows `merged`, when the writes and all that they have read are as durable as asked, or never will be. */
+  /**
+   * Called after `merged`, once the writes and all data that they have read are as durable as requested, or once that
+   * has failed.
+   */
   stored(error?: Error): void;
 }
 
@@ -162,7 +177,10 @@ export function mayLackElements({ scope: { collections }, freshness }: Planned):
   return collections === undefined ? freshness !== 'current' : collections === 'partial';
 }
 
-/** Whether W owners must hold all that the reply rests on. The others may lack a record from another data centre. */
+/**
+ * Whether W owners must store all data that the reply depends on. This also applies to a record from another data
+ * centre, which the other owners may lack.
+ */
 export function isStrict({ received: { consistency }, operation }: Planned): boolean {
   return consistency.mode === 'strict' || operation.type === 'merge';
 }
@@ -171,13 +189,16 @@ export function isStrict({ received: { consistency }, operation }: Planned): boo
 export interface RequestEffects extends Effects {
   /** Sends the reply. If it shows that the two nodes disagree on a generation or the ring, they update each other. */
   readonly reply: (to: string, reply: Message & { readonly reason: string }) => void;
-  /** Why this node takes no client request now. */
+  /** Returns why this node accepts no client requests at present, or undefined if it accepts them. */
   readonly refusal: () => Refusal | undefined;
   /** Whether a request goes on waiting for its answers after its deadline, because a member is doing long work. */
   readonly mayOverrun: (deadline: Millis, timeoutMs: number, now: Millis) => boolean;
 }
 
-/** A record from another data centre is not passed on to a third. */
+/**
+ * The nodes and data centres that get a hint for the write. A record from another data centre is not passed on to a
+ * third one.
+ */
 export function hintTargets({ batch, operation }: Planned): readonly string[] {
   const all = batch?.hintFor ?? [];
   return operation.type === 'merge' ? all.filter((target) => datacenterOf(target) === undefined) : all;

@@ -1,6 +1,6 @@
 /**
- * Repeats a request that certainly changed nothing, and failed for a reason that passes by itself. All attempts together
- * stay within the request's timeout. After a pause of this node, or a member's long work, the timeout begins again.
+ * Repeats a request that certainly changed nothing, and failed for a temporary reason. All attempts together stay
+ * within the request's timeout. After a pause of this node, or a member's long work, the timeout begins again.
  */
 import type { FailureCause } from '@kvd/replication';
 import type { Runtime } from '../../runtime/runtime.ts';
@@ -9,9 +9,12 @@ const FIRST_DELAY_MS = 5;
 const DELAY_MS_MAX = 160;
 /** Members that disagree on a ring or a flush update each other within one round trip and one sync. */
 const OUTDATED_TRIES_MAX = 9;
-/** Each of these attempts has waited for the long work of another request. */
+/** The limit on attempts that failed because they waited for the long work of another request. */
 const BUSY_TRIES_MAX = 32;
-/** An attempt with less time would end with an unknown outcome, where the client could get a clear refusal. */
+/**
+ * The least time that an attempt needs. A shorter attempt would end with an unknown outcome, although the client could
+ * get a clear refusal.
+ */
 const ATTEMPT_MS_MIN = 100;
 
 export interface Pauses {
@@ -55,7 +58,7 @@ interface Attempt<Result> {
   readonly deadline: number;
   /** The number of this attempt, from 1. */
   readonly tries: number;
-  /** That of the first attempt. */
+  /** The timeout of the first attempt. */
   readonly timeoutMs: number;
   readonly consistency: { readonly timeoutMs: number };
   readonly done: (outcome: Result) => void;
@@ -72,7 +75,8 @@ export function retryOrEnd<Result extends Outcome>(
   pauses: Pauses,
 ): void {
   const { tries, timeoutMs, consistency, done } = attempt;
-  // The attempt has had no chance, whatever its reason says. Repeated pauses must not keep a request alive for ever.
+  // An attempt that overlapped a pause had no chance, whatever reason it reports. The number of tries is limited, so
+  // that repeated pauses cannot keep a request alive for ever.
   const begunMs = attempt.deadline - consistency.timeoutMs;
   const wasPaused =
     mayBeDueToPause(outcome) &&
@@ -89,8 +93,9 @@ export function retryOrEnd<Result extends Outcome>(
 }
 
 /**
- * A replica is being rebuilt or compared, a member has another ring, database generation or coordinator, or busy owners
- * were too late for a pre-read, which ends long before its request's timeout.
+ * Whether the failure is temporary. It is if a replica is being rebuilt or compared, or if a member has another ring,
+ * database generation or coordinator. It also is if busy owners were too late for a pre-read, which ends long before
+ * its request's timeout.
  */
 function isTemporary(outcome: Outcome, { tries, operation }: Attempt<never>): boolean {
   const { status, reason } = outcome;

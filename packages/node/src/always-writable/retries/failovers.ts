@@ -1,7 +1,7 @@
 /**
- * Takes over a write whose first coordinator has failed, is lost or is slow. The write goes to the next candidate
- * under the same request id and with the time of its first sending. By that time, the next coordinator finds out
- * whether it may run the write (replication repeated-write.ts).
+ * Takes over a write whose first coordinator has failed, is lost or is slow. The write goes to the next candidate under
+ * the same request id and with the time of its first sending. The next coordinator uses that time to find out whether
+ * it may run the write (replication repeated-write.ts).
  *
  * - Every write ends with exactly one outcome. Once a coordinator may have begun, a write without an answer is
  *   `indeterminate`, never `failed`.
@@ -27,14 +27,17 @@ import { FORWARD_AGE_MAX_MS, failed, type Refusal } from '../requests/refusals.t
 import { type Failover, Routed } from '../requests/request.ts';
 import { isReadOnly, type RequestEffects } from '../requests/stages.ts';
 
-/** A silent coordinator that is not known to be responsive is given up after this share of the request's time. */
+/**
+ * The entry node gives up on a silent coordinator after this fraction of the request's remaining time, unless the
+ * coordinator is known to be responsive.
+ */
 const PATIENCE = 0.25;
 /**
  * How often a write is resent when its coordinator says that others have written since. After that it is run as a
  * repeated write.
  */
 const LATE_MAX = 3;
-/** A coordinator whose engine has no space is asked again after this time: it is writing out what it has taken. */
+/** A coordinator whose engine is busy is asked again after this time. The engine is still flushing earlier writes. */
 const BUSY_MS = 25;
 
 /** Why the last coordinator has not run the write. */
@@ -125,7 +128,7 @@ export class Failovers {
       // A node that could not rule out an earlier run has done nothing. That run's own answer settles the matter.
       if (!failover.doubtful && !isRun && failover.hasRun && !failover.open.includes(failover.unwarned))
         return this.#settle(failover, now);
-      // It was sent as repeated only because it was late so often.
+      // The write was marked as repeated only because it was late too often.
       if (!isRun && !failover.hasRun && !mayHaveRun(failover) && failover.lateCount > LATE_MAX) {
         [failover.lateCount, failover.answer] = [0, undefined];
         return this.#askAgainSoon(failover, from, now);
@@ -133,7 +136,7 @@ export class Failovers {
       if (!failover.doubtful && !failover.hasRun && from === failover.unwarned) failover.answer = undefined;
       failover.hasRun ||= isRun;
       if (certainty(outcome) > certainty(failover.answer)) failover.answer = outcome;
-      // The nodes that it had been given before have all refused it meanwhile.
+      // All nodes that received the write earlier have refused it meanwhile.
       if (from === failover.unwarned || failover.hasRun || mayHaveRun(failover)) return this.#settle(failover, now);
       failover.answer = undefined;
       failover.tried = without(failover.tried, from);
@@ -141,7 +144,7 @@ export class Failovers {
     }
   }
 
-  /** The node that was asked last has not answered in time. */
+  /** Called when the node that was asked last has not answered in time. */
   silent(failover: Failover, now: number): void {
     const { deadline, open, at, write } = failover;
     if (now >= deadline)
@@ -153,7 +156,10 @@ export class Failovers {
     else this.#reroute(failover, now);
   }
 
-  /** The node has become slow. The writes that wait for it alone go to the next coordinator as well. */
+  /**
+   * Called when the node has become slow. Each unanswered write that was last sent to it is handled as if the node were
+   * silent.
+   */
   slowed(node: string, now: number): void {
     for (const failover of [...this.#failovers.values()])
       if (failover.at === node && failover.open.includes(node) && failover.answer === undefined)
@@ -183,15 +189,16 @@ export class Failovers {
     }
   }
 
-  /** Certainly nothing happened at that node. */
+  /** Handles a refusal, which guarantees that nothing happened at the node `from`. */
   #failed(failover: Failover, from: string, outcome: Refusal, now: number): void {
-    // Only the doubt about this node had kept the others from running it.
+    // The other nodes did not run the write only because `from` might have run it.
     const wasPossiblyStale = failover.answer !== undefined && !failover.hasRun && !mayHaveRun(failover);
     if (wasPossiblyStale) failover.answer = undefined;
     const isLast = (failover.at === from || wasPossiblyStale) && failover.answer === undefined;
     if (wasPossiblyStale) failover.tried = [from];
     if (SHORTAGES.has(outcome.reason)) failover.shortage ??= outcome;
-    // A coordinator that was busy for seconds refuses what has waited meanwhile. It is still the best one.
+    // A coordinator that was busy for seconds refuses the requests that waited meanwhile. It is still the best
+    // coordinator.
     const isStale = outcome.reason === 'refused' && now - failover.askedAt > FORWARD_AGE_MAX_MS / 2;
     if (isLast && (outcome.reason === 'late' || (isStale && !mayHaveRun(failover))))
       this.#sendAnew(failover, from, now);
@@ -210,7 +217,10 @@ export class Failovers {
     return restsOnHeld(write.operation) && deadline - now > write.consistency.timeoutMs / 2;
   }
 
-  /** The node has not run the write, so it may get it again. It is a newly sent write unless another node has it. */
+  /**
+   * Sends the write again. `node` has not run it, so it may be chosen again. The write counts as newly sent unless
+   * another node has it.
+   */
   #sendAnew(failover: Failover, node: string, now: number): void {
     failover.lateCount++;
     failover.tried = without(failover.tried, node);
@@ -222,7 +232,7 @@ export class Failovers {
     this.#giveUp(failover, now + BUSY_MS);
   }
 
-  /** The node that was asked last is silent or gone. */
+  /** Tries the next coordinator, because the node that was asked last is silent or gone. */
   #reroute(failover: Failover, now: number): void {
     this.counters.rerouted++;
     this.#next(failover, now, { detail: `${failover.at} did not answer` });
@@ -255,7 +265,7 @@ export class Failovers {
     failover.tried = [...failover.tried, node];
     failover.open = [...failover.open, node];
     const remainingMs = deadline - now;
-    // This node answers by itself in any case; another one is given up when it is silent.
+    // The local node always answers. A remote node gets less time, because it may stay silent.
     const patience = node === this.#self ? remainingMs : failoverDelayOf(remainingMs);
     this.#giveUp(failover, now + patience);
     const operation = mayHaveBegun && !write.isDecision ? repeated(write.operation) : write.operation;
@@ -295,7 +305,7 @@ export class Failovers {
     this.#deadlines.schedule(at, failover.number);
   }
 
-  /** Nobody else can be asked. Those who have the request may still answer. */
+  /** Called when no other coordinator can be asked. The nodes that have the request may still answer. */
   #noneLeft(failover: Failover, now: number, why: Why): void {
     if (failover.tried.length === 0) {
       const { candidates, isDecision } = failover.write;
@@ -306,7 +316,7 @@ export class Failovers {
     } else if (failover.doubtful || failover.open.length > 0) {
       this.#end(failover, { detail: `${why.detail}, and no other coordinator can be reached` });
     } else if (isBusy(failover.shortage) && now + BUSY_MS < failover.deadline) {
-      // Certainly nobody has run it: all are asked anew.
+      // No node has run the write, so all candidates may be asked again.
       failover.tried = NOBODY;
       failover.shortage = undefined;
       this.#giveUp(failover, now + BUSY_MS);
@@ -339,7 +349,7 @@ export class Failovers {
   }
 }
 
-/** How long a coordinator may be silent before its health is looked at. */
+/** How long a coordinator may be silent before the entry node checks its health. */
 export function failoverDelayOf(remainingMs: number): number {
   return remainingMs * PATIENCE;
 }
@@ -350,7 +360,7 @@ function without(nodes: readonly string[], node: string): readonly string[] {
   return nodes.length === 1 && nodes[0] === node ? NOBODY : nodes.filter((each) => each !== node);
 }
 
-/** The node will not run the request any more. False: it did not have it. */
+/** Records that the node will no longer run the request. Returns false if the node did not have it. */
 function close(failover: Failover, node: string): boolean {
   if (!failover.open.includes(node)) return false;
   failover.open = without(failover.open, node);
@@ -375,7 +385,7 @@ function isDecided({ write, unwarned }: Failover, from: string, outcome: WriteOu
   return write.isDecision && outcome.status === 'ok' && (outcome.result.applied || from !== unwarned);
 }
 
-/** Some node has the write, or had it when it was lost. */
+/** Whether some node has the write, or had it when that node was lost. */
 function mayHaveRun({ doubtful, open }: Failover): boolean {
   return doubtful || open.length > 0;
 }
@@ -397,8 +407,9 @@ function isBusy(outcome: WriteOutcome | undefined): boolean {
 }
 
 /**
- * Such a write goes to a second coordinator only when the first has refused it or is lost. While the first is connected,
- * a client can remove an element of its run, and a concurrent second run would bring that element back.
+ * Whether the write may change elements. Such a write goes to a second coordinator only if the first has refused it or
+ * is lost. While the first is connected, a client can remove an element that its run has written, and a concurrent
+ * second run would bring that element back.
  */
 function changesElements(operation: WriteOperation): boolean {
   return operation.type === 'commands' && !operation.isReadOnly;

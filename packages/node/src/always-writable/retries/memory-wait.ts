@@ -3,15 +3,15 @@ import type { WriteOutcome } from '@kvd/replication';
 import { PERMIT_REQUEST } from '../requests/internal-operations.ts';
 import { Routed } from '../requests/request.ts';
 
-/** A client's short timeout does not apply to the wait. */
+/** The timeout of a request for a memory permit. The client's own timeout, which may be short, does not apply. */
 const ASK_TIMEOUT_MS = 5000;
 
-/** Calls `again` when the request should be sent with the same id, or ends it. */
+/** Waits for a memory permit. Calls `again` when the request should be resent with the same id, or ends the request. */
 export function awaitMemory(route: (request: Routed) => void, request: Routed, again: () => void): void {
   const answered = (outcome: WriteOutcome): void => {
     if (outcome.status !== 'ok' && outcome.cause === 'memory-in-use') request.done(outcome);
     else if (outcome.status === 'ok' && !outcome.result.applied) awaitMemory(route, request, again);
-    // After any other failure, the request finds its next coordinator, or its own error.
+    // After any other failure, the resent request reaches the next coordinator or fails with its own error.
     else again();
   };
   const consistency = { ...request.consistency, timeoutMs: ASK_TIMEOUT_MS };

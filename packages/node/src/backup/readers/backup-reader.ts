@@ -1,6 +1,6 @@
 /**
  * Reads a backup as clients would have seen the cluster: the checkpoints of all members are merged record by record, by
- * the rules of replication. Only keys and values come out. Dots, the ring and the cluster's identity stay behind.
+ * the rules of replication. The reader returns only keys and values, without dots, the ring or the cluster's identity.
  */
 import { Buffer } from 'node:buffer';
 import { Engine, type FileSystem } from '@kvd/lsm';
@@ -31,7 +31,7 @@ const ENGINE_OPTIONS = {
 } as const;
 const ALL_DATABASES = Array.from({ length: DATABASES }, (_, database) => database);
 
-/** What a FLUSHDB has removed from a database. */
+/** Identifies the data that a FLUSHDB has removed from a database. */
 interface Flushed {
   readonly database: number;
   readonly generation: number;
@@ -42,7 +42,7 @@ interface Flushed {
 export interface StoredShard {
   readonly shard: number;
   readonly prefix: string;
-  /** In a kept flush: the generation of its pages before the flush. */
+  /** The generation of the shard's pages before the flush. Set only for a kept flush. */
   readonly pagedGeneration?: number;
 }
 
@@ -53,7 +53,7 @@ interface OpenShard extends StoredShard {
 const ONLY_SHARD: readonly StoredShard[] = [{ shard: 0, prefix: '' }];
 
 export interface Selection {
-  /** Keys that begin with any of these; all keys if there are none. */
+  /** Selects the keys that begin with any of these prefixes. An empty list selects all keys. */
   readonly prefixes: readonly Buffer[];
   readonly database: number | undefined;
   /** Leaves out the keys for which it returns false, before their values are read. */
@@ -65,7 +65,7 @@ export interface Selection {
 export class BackupReader implements AsyncDisposable {
   readonly #engines: readonly Engine[];
   readonly #replicas: Engine[] = [];
-  /** By database, in ascending order. */
+  /** The shards of each consistent database, in ascending order. */
   readonly #consistent = new Map<number, readonly OpenShard[]>();
   readonly #table: KeyspaceTable;
   readonly #timeMs: number;
@@ -119,7 +119,7 @@ export class BackupReader implements AsyncDisposable {
       .map(({ name, code }) => ({ name, code: Buffer.from(code) }));
   }
 
-  /** Each user with the rules of ACL SETUSER that make it. */
+  /** Returns each user with the ACL SETUSER rules that recreate it. */
   users(): readonly { readonly name: Buffer; readonly rules: readonly Buffer[] }[] {
     const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
     return [...this.#table.users.values()]
@@ -156,7 +156,7 @@ export class BackupReader implements AsyncDisposable {
     });
   }
 
-  /** For the checkpoints of a kept flush: from now on, the reader shows only what that flush has removed. */
+  /** Makes the reader show only the data that the flush has removed. Use it with the checkpoints of a kept flush. */
   rewindTo(flushed: Flushed): void {
     this.#flushed = flushed;
   }
@@ -182,7 +182,7 @@ export class BackupReader implements AsyncDisposable {
     }
   }
 
-  /** In the order of their slots, and then those of each consistent database. */
+  /** Yields the keys of the always-writable databases in slot order, and then the keys of each consistent database. */
   *keys({ prefixes, database, filter, slots }: Selection): Generator<StoredKey> {
     const hasPrefix = (key: Buffer): boolean => prefixes.some((prefix) => startsWith(key, prefix));
     const isWanted = (key: Buffer): boolean => (prefixes.length === 0 || hasPrefix(key)) && filter?.(key) !== false;
@@ -196,13 +196,16 @@ export class BackupReader implements AsyncDisposable {
     }
   }
 
-  /** Where the change log of the database goes on. Undefined unless it had one, and all shards are of one moment. */
+  /**
+   * The position at which the database's change log continues. Undefined unless the database had a change log, and all
+   * shards were saved as of one moment.
+   */
   cutOf(database: number): Cut | undefined {
     const shards = this.#consistent.get(database) ?? [];
     return shards.length === this.shardCount(database) ? cutOf(shards.map(storedState)) : undefined;
   }
 
-  /** The keys of a consistent database in the order of `slot`, with those whose deadlines have passed. */
+  /** The keys of a consistent database in the order of `slot`, including expired keys. */
   *storedKeys(database: number, firstSlot: number): Generator<StoredKey & { readonly slot: number }> {
     const [shards, slots] = [this.shardCount(database), { from: firstSlot, to: SLOT_COUNT - 1 }];
     for (const shard of (this.#consistent.get(database) ?? []).toSorted((a, b) => a.shard - b.shard))
@@ -210,7 +213,7 @@ export class BackupReader implements AsyncDisposable {
         yield { database, ...found, laterSiblings: NO_SIBLINGS };
   }
 
-  /** Reads one key, without a scan. In a consistent database, deadlines up to `nowMs` have passed. */
+  /** Reads one key, without a scan. In a consistent database, a deadline up to `nowMs` counts as expired. */
   find(database: number, key: Buffer, nowMs: number = this.#timeMs): StoredKey | undefined {
     if (key.length > KEY_BYTES_MAX) return undefined;
     if (!this.#consistent.has(database))
@@ -249,7 +252,10 @@ export class BackupReader implements AsyncDisposable {
   }
 }
 
-/** N by data centre is a command of its own, because N may be given only once. */
+/**
+ * Returns the options of each command that restores the settings. N per data centre needs a separate command, because a
+ * command may give N only once.
+ */
 function optionsOf({
   carried: _,
   copiesIn,

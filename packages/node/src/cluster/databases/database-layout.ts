@@ -2,13 +2,14 @@
  * Where the keys of a database are: spread over all slots by their hash, all in a single slot, or in the Raft group of
  * that slot's owners (consistent/).
  *
- * The layout is part of the database's generation, which every address carries. So it changes only with a flush, and two
- * nodes never disagree about the slot of an address. Odd generations above 2^30 have one slot, and all others are
- * spread. Above 2^31, those that end in two 1 bits are consistent (docs/internals/formats.md "Single-slot databases").
- * Above 3 × 2^30, the eight bits before those two are the number of shards less one.
+ * The layout is part of the database's generation, which every address carries. So it changes only with a flush, and
+ * two nodes never disagree about the slot of an address. Odd generations above 2^30 have one slot, and all others are
+ * spread. Above 2^31, generations that end in two 1 bits are consistent
+ * (docs/internals/formats.md "Single-slot databases"). Above 3 × 2^30, the eight bits before those two are the number
+ * of shards less one.
  *
  * In a new cluster, the numbers of single-slot databases follow the first ring in the hash that makes the cluster id,
- * one byte each. Those of consistent databases come last, each plus 16.
+ * one byte each. The numbers of consistent databases come last, each plus 16.
  */
 import { encodeAddress } from '@kvd/replication';
 import { slotOf } from '@kvd/ring';
@@ -33,7 +34,7 @@ const CONSISTENT: readonly DatabaseLayout[] = Array.from({ length: SHARDS_MAX },
   shards: i + 1,
 }));
 
-/** On disk and on the wire. */
+/** The generation at which the range of each layout begins. These values are used on disk and on the wire. */
 const FIRST_GENERATIONS = { spread: 0, 'single-slot': 2 ** 30, consistent: 2 ** 31 } as const;
 const FIRST_SHARDED_GENERATION = 3 * 2 ** 30;
 

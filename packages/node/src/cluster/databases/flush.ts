@@ -1,21 +1,27 @@
 /**
- * FLUSHDB and FLUSHALL: databases are emptied by raising their generation at every member. Records of older generations are
- * not read, not taken and not sent from then on, and are dropped in the background (maintenance/expiry/generation-sweeper.ts).
+ * FLUSHDB and FLUSHALL: databases are emptied by raising their generation at every member. Records of older generations
+ * are not read, accepted or sent from then on, and are dropped in the background
+ * (maintenance/expiry/generation-sweeper.ts).
  *
  *   ask all members what they know ─► all have answered ─► one generation more, here ─► given to all ─► all hold it durably: ok
  *                                  └► not all: refused, nothing was done                             └► not all: indeterminate
  *
- * All members are needed because one that has not heard would keep serving the old generation. They are asked first
- * because a write acknowledged before this FLUSH may be in a generation that this node has not heard of yet, and the new
- * generation must be above that one. Their answers also move this node's hybrid time past all their earlier writes.
+ * All members are needed because a member that missed the flush would keep serving the old generation. They are asked
+ * first because a write acknowledged before this FLUSH may be in a generation that this node has not heard of yet, and
+ * the new generation must be above that one. Their answers also move this node's hybrid time past all their earlier
+ * writes.
  *
- * A member that misses the flush all the same keeps the writes from after its time (maintenance/expiry/late-writes.ts).
+ * If a member still misses the flush, the writes that it accepts after the time of the flush are kept
+ * (maintenance/expiry/late-writes.ts).
  */
 import { type LayoutName, layoutOf, nextGeneration } from './database-layout.ts';
 import { withFlushTime } from './flush-times.ts';
 import type { KeyspaceSpread, SpreadResult } from '../keyspaces/spread.ts';
 
-/** What became of a FLUSH. `failed`: nothing was dropped; `indeterminate`: it is on its way, and reaches all in the end. */
+/**
+ * The outcome of a flush. `failed` means that nothing was dropped. `indeterminate` means that the flush is under way,
+ * and will eventually reach all members.
+ */
 export type FlushOutcome =
   | { readonly status: 'ok'; readonly members: number }
   | { readonly status: 'failed' | 'indeterminate'; readonly detail: string };
@@ -26,7 +32,7 @@ export interface FlushRequest {
   readonly timeoutMs: number;
   /** @default the layout that each database has */
   readonly layout?: LayoutName | undefined;
-  /** For the layout `consistent`. */
+  /** The number of shards, for the layout `consistent`. */
   readonly shards?: number | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * ACL. Users are in the keyspace table, so all members have the same. The user `default` is not: it comes from the
- * node's `requirepass` and has all rights, so that an operator can never be locked out.
+ * ACL. Users are in the keyspace table, so all members have the same users. The user `default` is not in the table. It
+ * comes from the node's `requirepass` and has all rights, so that an operator can never be locked out.
  */
 import { Buffer } from 'node:buffer';
 import {
@@ -41,7 +41,10 @@ import { DEFAULT_USER, USER_NAME_BYTES_MAX } from './login.ts';
 type Services = Granted<'security' | 'settingChanges'>;
 
 const RULES_MAX = 1024;
-/** Every command of the user is matched against its patterns, so they are few. */
+/**
+ * The size limit of a user's definition. It is small, because every command of the user is matched against its
+ * patterns.
+ */
 const DEFINITION_BYTES_MAX = 16 * 1024;
 const PASSWORD_BITS_MAX = 4096;
 const DEFAULT_IS_FIXED =
@@ -83,7 +86,10 @@ function setUser(call: Call<Services>): void {
   change(call, make, [name], () => OK);
 }
 
-/** Every ACL LIST has a line for `default`. Other users must not learn from the reply whether they have guessed its password. */
+/**
+ * Whether the rules leave `default` unchanged. Such rules are accepted, because every ACL LIST has a line for
+ * `default`. Always false for other users, who must not learn from the reply whether they have guessed the password.
+ */
 function leavesDefaultUnchanged({ services, session }: Call<Services>, rules: readonly string[]): boolean {
   if (session.user !== undefined) return false;
   const { needsPassword, password } = services.access;
@@ -102,7 +108,8 @@ function deleteUsers(call: Call<Services>): void {
     return deleted.reduce((made, name) => made.withUser({ name, definition: '', ...stamp }), table);
   };
   change(call, make, names, () => {
-    // The other nodes close theirs at the next command, or within seconds (clients/server.ts).
+    // Other nodes close the connections of deleted users at the next command, or within seconds
+    // (clients/connection.ts).
     for (const session of [...call.session.clients.sessions()]) {
       if (session.user === undefined || currentPermissions(call.services.keyspaces(), session.user)) continue;
       if (session === call.session) session.closing = true;

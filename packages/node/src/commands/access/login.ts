@@ -38,7 +38,7 @@ export function logIn(
   // A copied directory may have users and passwords that were revoked since.
   const obstacle = name === DEFAULT_USER ? undefined : services.obstacle();
   if (obstacle !== undefined) refuse(failure(`CLUSTERDOWN kvd: only the user default can log in, because ${obstacle}`));
-  // The same work is done for every name, so that the time taken does not tell which users there are.
+  // The same work is done for every name, so that the time taken does not reveal which users exist.
   const hash = passwordHash(password);
   const isDefaultPassword = services.access.isRight(password);
   const user = permissionsOf(services.keyspaces(), name)?.user;
@@ -47,7 +47,7 @@ export function logIn(
   if (user?.isEnabled && (user.takesAnyPassword || isListed)) return { name, createdAt: user.createdAt };
   clients.authFailures++;
   clients.logins.failed(host, passwordHash(Buffer.from(`${hash}${name}`, 'latin1')), nowMs);
-  // A name that is no user's may be a password in the wrong place.
+  // An unknown user name is not logged, because it may be a password in the wrong place.
   const shown = user !== undefined || name === DEFAULT_USER ? name : '(unknown)';
   clients.warnings.warn(runtime, 'client-auth-failed', host, { client: address, user: shown });
   clients.denials.note(

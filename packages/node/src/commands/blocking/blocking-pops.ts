@@ -1,6 +1,6 @@
 /**
- * BLPOP and its family. Each is a pop that does not block, with a timeout. The `run` of its spec is that pop, so inside
- * MULTI or a script it never waits.
+ * BLPOP and its family. Each command consists of a non-blocking pop and a timeout. The `run` of its spec is that pop,
+ * so inside MULTI or a script it never waits.
  */
 import { Buffer } from 'node:buffer';
 import {
@@ -30,16 +30,16 @@ interface Pop {
   readonly type: 'list' | 'zset';
   /** Checks the arguments, and returns the timeout in milliseconds. Throws Refused. */
   readonly timeoutOf: (args: Args) => number;
-  /** The keys that it pops from. */
+  /** The keys that the command pops from. */
   readonly sources: (args: Args) => Args;
-  /** The same command for only these of its sources. */
+  /** Returns the same command, restricted to the given source keys. */
   readonly narrowed: (args: Args, sources: Args) => Args;
   readonly run: Run;
   /** Whether a list is popped from its left end. Absent where the element goes to another key. */
   readonly isLeft?: (args: Args) => boolean;
 }
 
-/** Seconds with a fraction, in whole milliseconds. Throws Refused. */
+/** Parses a timeout in seconds, which may have a fraction, and returns whole milliseconds. Throws Refused. */
 function timeoutMsOf(argument: Buffer | undefined): number {
   const text = argument?.toString('latin1') ?? '';
   if (!isFloat(text) && !/^0x[\da-f]+$/i.test(text)) throw new Refused('ERR timeout is not a float or out of range');
@@ -112,7 +112,8 @@ function move(table: CommandTable, plain: string): Pop {
 
 function undoOf({ type }: Pop, isLeft: boolean, reply: Buffer): Args {
   const [key, ...taken] = bulkStrings(reply) as [Buffer, ...Buffer[]];
-  // Reversed, a list's elements are in the order to push them, and a set's scores come before their members.
+  // The reversal puts a list's elements in the order for pushing them back, and a sorted set's scores before their
+  // members.
   return [...(type === 'list' ? [isLeft ? LPUSH : RPUSH, key] : [ZADD, key, NX]), ...taken.reverse()];
 }
 

@@ -26,7 +26,7 @@ function nodeOfSlots({ member, port, clusterId }: ClusterNode): RespValue {
   return [member.host, port, clusterId, NO_METADATA];
 }
 
-/** A shard is the slots that have the same nodes in the same order. */
+/** The reply to CLUSTER SHARDS. A shard consists of the slots that have the same nodes in the same order. */
 export function shardsReply({ ranges }: ClusterView): RespValue {
   const byRow = Map.groupBy(ranges, ({ nodes }) => nodes.map(({ member }) => member.id).join(' '));
   return [...byRow.values()].map(shardOf);
@@ -109,7 +109,7 @@ function isAnswering({ services, session }: Call, all: readonly ClusterNode[]): 
   return near.runs().every(({ from, row }) => {
     const owners = present(row);
     if (owners >= needed || made.mode === 'strict') return owners >= needed;
-    // Another core of the same machine stands in for an unreachable owner.
+    // Another core of the same machine can be the fallback for an unreachable owner.
     const beside = row.filter((id) => !reachable.has(id) && present(near.cores.get(id) ?? []) > 0).length;
     return owners + beside + present(preferenceList(near, from, row.length).fallbacks) >= needed;
   });

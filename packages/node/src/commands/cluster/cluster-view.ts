@@ -40,7 +40,7 @@ export interface ClusterView {
   readonly ranges: readonly SlotRange[];
 }
 
-/** For the database of `services`. */
+/** Returns the view for the database of `services`. */
 export function clusterView(services: Services): ClusterView {
   const [view, shards] = [ringView(services), layoutOf(services.generation()).shards];
   const groups = kindOf(services).shards;
@@ -54,7 +54,10 @@ export function clusterView(services: Services): ClusterView {
   return { ...view, ranges: joined(ranges) };
 }
 
-/** The last known leader is first. If no voter is a member any more, those that should replace them. */
+/**
+ * Returns the shard's voters, with the last known leader first. If no voter is still a member, returns the nodes that
+ * should replace them.
+ */
 export function votersOf(group: Shard, ring: Ring): readonly string[] {
   const voters = group.voters.filter((id) => ring.member(id) !== undefined);
   return voters.length > 0 ? voters : group.votersIn(ring);

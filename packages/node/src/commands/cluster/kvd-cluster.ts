@@ -1,16 +1,16 @@
 /**
  * KVD.CLUSTER: who is in the cluster, and how that is changed while it serves. Every member can be asked. Replies are JSON.
  *
- *   JOIN LEAVE REPLACE WEIGHT ZONE   stage what is wanted, at all members
- *   DATACENTER                       names the one that all members are in
+ *   JOIN LEAVE REPLACE WEIGHT ZONE   stage a change at all members
+ *   DATACENTER                       names the data centre that all members are in
  *   HOME                             moves the decisions to another data centre
- *   PLAN                             what it would mean
- *   COMMIT, then PAUSE RESUME ABORT  begin it, and steer it
+ *   PLAN                             shows the effects of the staged change
+ *   COMMIT, then PAUSE RESUME ABORT  start the change, and control it
  *   THROTTLE                         limits the rate of transfers
  *   PACE                             whether transfers give way to clients
- *   STATUS                           how far it is
+ *   STATUS                           shows the progress of the change
  *   RING                             the owners of the slots, in the form of CLUSTER SHARDS
- *   FORCE                            go on without members that are gone for good, where they are half or more
+ *   FORCE                            removes members that are gone for good, if they are half or more
  */
 import { failure, isFailure } from '@kvd/redis';
 import { KeyspaceTable } from '@kvd/replication';
@@ -97,7 +97,7 @@ function majorityAdvice(services: Services): string {
   return '; start the missing members, or if they are gone for good, see what kvctl cluster force would do';
 }
 
-/** The members that are wanted so far, without the lost ones. */
+/** The staged members, or the current members if nothing is staged. Lost members are left out. */
 function wanted(ring: Ring): readonly Member[] {
   const members = ring.change?.state === 'staged' ? ring.change.members : ring.members;
   return members.filter(({ id }) => ring.member(id)?.isLost !== true);
@@ -135,7 +135,10 @@ function commit(call: Call<Services>): void {
   });
 }
 
-/** While there is a change, a limit is for that change alone. 0 lifts both kinds of limit. */
+/**
+ * Limits the rate of transfers. During a ring change, the limit applies only to that change. Otherwise it is permanent.
+ * 0 removes both kinds of limit.
+ */
 function throttle(call: Call<Services>): void {
   const { services } = call;
   const text = textAt(call, 2);
@@ -202,7 +205,10 @@ function join(call: Call<Services>): void {
   });
 }
 
-/** Why the node cannot join these members. It may still replace one. */
+/**
+ * Returns why the node cannot join these members, or undefined if it can. A node that cannot join may still replace a
+ * member.
+ */
 function whyNotToJoin({ id, datacenter, zone }: Applicant, ring: Ring, members: readonly Member[]): string | undefined {
   if (datacenter === undefined && ring.datacenters.size > 0)
     return `'${id}' names no data centre, and the members are in ${[...ring.datacenters.keys()].join(', ')}: start it with --datacenter`;
@@ -284,7 +290,7 @@ function moveToZone(call: Call<Services>): void {
   stage(call, (members) => edited(members, textAt(call, 2), { zone }));
 }
 
-/** Refuses a member that answers: its copies would be given up with it. */
+/** Declares a member lost. Refuses if the member is reachable, because its replicas would be discarded with it. */
 function lose(call: Call<Services>): void {
   const { services } = call;
   const id = textAt(call, 2);
@@ -404,7 +410,10 @@ function stateOf(services: Services): object {
   };
 }
 
-/** Shards move at their own pace, also after the ring's change has ended. One without a majority cannot move. */
+/**
+ * Counts the shards that have yet to move. Shards move at their own pace, even after the ring change has ended. A shard
+ * without a majority cannot move, and is not counted.
+ */
 function movingShards(services: Services): number {
   return consistentDatabases(services)
     .flatMap((each) => kindOf(each).shards)
@@ -415,7 +424,10 @@ function movingShards(services: Services): number {
     }).length;
 }
 
-/** Slots with two copies on the cores of one node. A first ring has them where such nodes share a host. */
+/**
+ * Counts the slots with two replicas on the cores of one node. A first ring has such slots if nodes with several cores
+ * share a host.
+ */
 function slotsSharingNode(ring: Ring): number {
   return ring
     .runs()

@@ -28,7 +28,7 @@ export function machineReport({ config, runtime, checkpoints }: Granted<'backups
   };
 }
 
-/** Operators need the other stats most when the disk fails. */
+/** Returns undefined if `read` throws. When the disk fails, operators need the other statistics most. */
 function ifReadable(read: () => number | undefined): number | undefined {
   try {
     return read();

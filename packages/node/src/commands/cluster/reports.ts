@@ -25,7 +25,7 @@ import { machineReport } from './machine-report.ts';
 
 type Services = Granted<'backups' | 'membership' | 'status'>;
 
-/** Keys and slots that KVD.HOT tells of, unless it is asked for another number. */
+/** The default number of keys and slots that KVD.HOT reports. */
 const HOT_COUNT = 10;
 const HOT_COUNT_MAX = 256;
 
@@ -70,7 +70,7 @@ function members(services: Services): readonly object[] {
   }));
 }
 
-/** `UNKNOWN`: the member has said nothing since it was started. */
+/** The health is `UNKNOWN` if the member has reported nothing since it started. */
 function healthOf(reported: string): Omit<ReportedHealth, 'word'> & { readonly health: string } {
   const { word, ...rest } = readHealth(reported);
   return { health: word === '' ? 'UNKNOWN' : word, ...rest };
@@ -100,7 +100,9 @@ function locate(call: Call<Services>): void {
   call.reply(JSON.stringify({ ...location, ...locationInShard(services, key) }));
 }
 
-/** The ring does not place the keys of a database with several shards. */
+/**
+ * Locates the key in a database with several shards, where the ring does not place keys. Undefined for other databases.
+ */
 function locationInShard(services: Services, key: Buffer): object | undefined {
   const group = layoutOf(services.generation()).shards === 1 ? undefined : shardWithKey(services, key);
   if (group === undefined) return undefined;

@@ -12,9 +12,9 @@ import type { Granted } from '../grants.ts';
 type Services = Granted<'settingChanges'>;
 
 export interface MajorityChange {
-  /** Completes "changing …". */
+  /** What is being changed. It completes the phrase "changing …" in an error message. */
   readonly subject: string;
-  /** It may throw Refused. */
+  /** Builds the changed table. It may throw Refused. */
   readonly make: TableChange;
   /** Called if the change has taken effect, or still may. */
   readonly onStored: () => void;

@@ -63,7 +63,7 @@ function auth(call: Call<Services>): void {
   call.reply(OK);
 }
 
-/** `HELLO [protocol [AUTH user password] [SETNAME name]]`: nothing is changed unless all of it is right. */
+/** `HELLO [protocol [AUTH user password] [SETNAME name]]`: the session changes only if all arguments are valid. */
 function hello(call: Call<Services>): void {
   const { args, session } = call;
   const protocol = args.length > 1 ? int64Of(args[1], BAD_PROTOCOL) : BigInt(session.protocol);
@@ -122,8 +122,8 @@ export const CONNECTION_COMMANDS: readonly CommandSpec[] = [
 ];
 
 /**
- * Each runs alone, since earlier commands that still wait must run with the user, database and consistency that they
- * were sent with.
+ * Each of these commands runs alone. Earlier commands that are still waiting must run with the user, database and
+ * consistency that they were sent with.
  */
 export const LOGIN_COMMANDS: readonly CommandSpec<Services>[] = [
   beforeAuth('hello', -1, hello, { alone: true }),

@@ -36,7 +36,10 @@ function show(call: Call): void {
   );
 }
 
-/** Returns to the keyspace's settings and turns CAUSAL and ORDERED off. The rest of the session is unchanged. */
+/**
+ * Returns to the keyspace's settings, turns CAUSAL off, and restores the default of ORDERED. The rest of the session is
+ * unchanged.
+ */
 function reset(call: Call): void {
   call.session.overrides = {};
   call.session.causal = undefined;
@@ -63,7 +66,10 @@ function adopt(call: Call, overrides: ConsistencyOverrides): void {
   call.reply(OK);
 }
 
-/** The fields that show a consistency. Those of data centres and of decisions are left out where they say nothing new. */
+/**
+ * The reply fields that describe a consistency. The fields for data centres and decisions are omitted if they add no
+ * information.
+ */
 export function consistencyFields(
   services: DatabaseServices,
   made: Consistency,
@@ -90,7 +96,9 @@ export function presetOverrides(
   };
 }
 
-/** R, W, PR, PW, DW and durability as the preset has them for the session's N; N, mode and timeout stay. */
+/**
+ * Sets R, W, PR, PW, DW and durability to the preset's values for the session's N. N, mode and timeout do not change.
+ */
 function preset(call: Call, name: string): void {
   if (!isPresetName(name)) return call.reply(NO_SUCH_PRESET);
   const { services, session } = call;

@@ -1,4 +1,7 @@
-/** MULTI, EXEC and DISCARD. The database runs the commands on keys as one, and the others then run at the entry node. */
+/**
+ * MULTI, EXEC and DISCARD. The database runs the commands on keys as one transaction. The other commands then run at
+ * the entry node.
+ */
 import { type Command, failure, isArray, NO_ARRAY, notAvailable, OK, type RespValue } from '@kvd/redis';
 import { isConsistent } from '../../cluster/databases/database-layout.ts';
 import { isReadOnly, keysOf, runsOnKeys } from '../../database/command-traits.ts';
@@ -138,7 +141,10 @@ function exec(call: Call, queued: readonly Queued[], watched: readonly WatchedKe
   );
 }
 
-/** Runs `early` here, and then the rest. If that fails as a whole, each of its commands gets the error. */
+/**
+ * Runs the `early` commands on this node, and then the rest. If the rest fails as a whole, each of its commands gets
+ * the error.
+ */
 function execAfter(call: Call, early: readonly Queued[], queued: readonly Queued[], publishesHere: boolean): void {
   const replies = new Map<Queued, RespValue>();
   const execRest = (): void => {
@@ -155,7 +161,8 @@ function execAfter(call: Call, early: readonly Queued[], queued: readonly Queued
 /** Runs the commands without keys on this node, one by one, after those with keys. Then answers all in their order. */
 function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, RespValue>): void {
   const { services } = call;
-  // EXEC has forgotten its watched keys already. Those of the session are now from a later WATCH in the pipeline.
+  // EXEC has forgotten its watched keys already. Any keys that the session watches at this point come from a later
+  // WATCH in the pipeline.
   for (const each of queued) if (each.spec.name === 'unwatch') replies.set(each, OK);
   const here = queued.filter((each) => !replies.has(each));
   let begun = 0;

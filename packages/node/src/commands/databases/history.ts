@@ -135,7 +135,8 @@ export const HISTORY_COMMANDS: readonly CommandSpec[] = [
     categories: ['clusteradmin'],
     group: 'kvd',
     alone: true,
-    // The empty key is in shard 0, which keeps the position. Its lock puts the transactions of two tools in order.
+    // The empty key is in shard 0, which keeps the position. The lock on that key serializes the transactions of two
+    // tools.
     findKeys: (args) => [args[4] ?? NOTHING],
     run: advance,
   },

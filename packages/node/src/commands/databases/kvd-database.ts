@@ -59,7 +59,7 @@ function shardedFields(shards: readonly Shard[], { voters, unavailable }: Shards
   return { owners: Object.keys(voters), lag: largestLag(shards.map(({ status }) => status)), unavailable };
 }
 
-/** The call in the database that its argument names. Throws Refused. */
+/** Returns a copy of the call for the database that its argument names. Throws Refused. */
 export function inNamedDatabase<Own extends DatabaseServices>(call: Call<Own>): Call<Own> {
   const database = integerOf(call.args[2]);
   if (database < 0 || database >= DATABASES)
@@ -72,7 +72,7 @@ function set(call: Call<Services>): void {
   const layout = LAYOUTS[optionName(args[3])];
   if (layout === undefined) return reply(NO_LAYOUT);
   const shards = shardsIn(args, layout);
-  // Without SHARDS, a consistent database keeps those that it has.
+  // Without SHARDS, a consistent database keeps its number of shards.
   const hasShards = shards === undefined || shards === layoutOf(services.generation()).shards;
   if (layoutOf(services.generation()).name === layout && hasShards) return reply(OK);
   changeLayout(call, layout, shards);

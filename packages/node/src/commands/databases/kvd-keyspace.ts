@@ -1,5 +1,5 @@
 /**
- * KVD.KEYSPACE: what is set for keys by their prefix, at all members. Grammar and replies:
+ * KVD.KEYSPACE: shows and changes the settings of keys by their prefix, at all members. Grammar and replies:
  * docs/manual/reference/commands.md "KVD.KEYSPACE".
  */
 import { Buffer } from 'node:buffer';
@@ -26,7 +26,7 @@ import { container, family } from '../spec-builders.ts';
 
 type Services = Granted<'settingChanges'>;
 
-/** The most bytes of a word that are logged. Only a prefix can be longer. */
+/** The most bytes of an argument that are logged. Only a prefix can be longer. */
 const WORD_BYTES_LOGGED = 128;
 const NO_PREFIX = Buffer.alloc(0);
 const NO_TARGET = failure('ERR syntax error: expected DEFAULT, or PREFIX and a key prefix');
@@ -43,7 +43,7 @@ const SET_BY_PRESET = ['r', 'w', 'pr', 'pw', 'dw'] as const;
 
 interface Target {
   readonly prefix: Buffer;
-  /** Index of the first word behind the target. */
+  /** The index of the first argument after the target. */
   readonly at: number;
 }
 
@@ -84,7 +84,7 @@ function shown(services: DatabaseServices, keyspace: Keyspace, key: Uint8Array |
   ]);
 }
 
-/** What is not named stays as it was. */
+/** Changes the settings that the command names. The other settings keep their values. */
 function set(call: Call<Services>): void {
   const { prefix, at } = readTarget(call.args);
   const given = readSettings(call.args, at);
@@ -139,7 +139,7 @@ function readTarget(args: readonly Buffer[]): Target {
   return word === 'PREFIX' && prefix !== undefined && prefix.length > 0 ? { prefix, at: 4 } : refuse(NO_TARGET);
 }
 
-/** The options of KVD.WITH, and RULE and PRESET among them. */
+/** Parses the options of KVD.WITH, which may be mixed with RULE and PRESET. */
 function readSettings(args: readonly Buffer[], from: number): Given {
   let settings: KeyspaceSettings = {};
   let preset: PresetName | undefined;
@@ -165,7 +165,7 @@ function isRule(word: string): word is ConflictRule {
   return (CONFLICT_RULES as readonly string[]).includes(word);
 }
 
-/** R, W, PR, PW, DW and durability as the preset has them for the keyspace's N. */
+/** Sets R, W, PR, PW, DW and durability to the preset's values for the keyspace's N. */
 function withPreset(
   services: DatabaseServices,
   inherited: KeyspaceSettings,

@@ -24,7 +24,7 @@ const SETTLE = { limitMs: 5000, pollMs: 100 } as const;
 
 /** The part of a member's report that shows what it holds. */
 interface Holdings {
-  /** By database, for those that the member has ever used. */
+  /** The number of keys in each database that the member has ever used. */
   readonly keysByDatabase: Readonly<Record<number, number>>;
   readonly hintsPending: Readonly<Record<string, number>>;
   readonly longWrites: number;
@@ -65,8 +65,9 @@ function ifNoKeys(call: Call, then: () => void): void {
 }
 
 /**
- * DBSIZE asks one owner of each slot, and an acknowledged write may still be on its way to that one. So all members are
- * asked, twice: a hint that is delivered during the first round shows at its owner in the second.
+ * Calls `then` once no replica has a key. DBSIZE asks only one owner of each slot, and an acknowledged write may not
+ * have reached that owner yet. So this function asks all members, twice. A hint that is delivered during the first
+ * round is visible at its owner in the second.
  */
 function ifNoReplicaHasKeys(call: Call<Services>, untilMs: number, then: () => void): void {
   const { services } = call;
@@ -82,7 +83,7 @@ function ifNoReplicaHasKeys(call: Call<Services>, untilMs: number, then: () => v
   });
 }
 
-/** Finds the members that may hold a key of the database. One that does not answer counts as such. */
+/** Finds the members that may hold a key of the database. A member that does not answer is included. */
 function findHolders(services: Services, done: (holders: readonly string[]) => void): void {
   const members = services.ring().members.map(({ id }) => id);
   const holders: string[] = [];

@@ -40,7 +40,7 @@ export function readLimitField(field: keyof SizeLimit, value: Buffer, errorPrefi
 export function changeLimit(call: Call<Services>, change: Partial<SizeLimit>): void {
   const { services, session } = call;
   const { database, runtime } = services;
-  // Tools set the defaults just to be sure. That needs no majority.
+  // Tools often set the default values as a precaution. That needs no majority if nothing changes.
   const isDefault = !change.maxBytes && (change.policy ?? 'noeviction') === 'noeviction';
   const apply = (): void =>
     changeAtMajority(call, {

@@ -31,7 +31,7 @@ const SUBSCRIBE_TO: Readonly<Record<SubscriptionKind, Buffer>> = {
 };
 const ALLOWED_WHILE_SUBSCRIBED = /^([ps]?(un)?subscribe|ping|quit|reset)$/;
 
-/** In RESP2, messages cannot be told from replies, so a subscriber may send only a few commands. */
+/** In RESP2, a client cannot distinguish messages from replies, so a subscriber may send only a few commands. */
 export function whyNotWhileSubscribed(session: Session, name: string): RespValue | undefined {
   if (!session.isOnlyListening || ALLOWED_WHILE_SUBSCRIBED.test(name)) return undefined;
   return failure(
@@ -61,7 +61,10 @@ function subscribe(kind: SubscriptionKind): Handler<Services> {
   };
 }
 
-/** A subscriber that loses a right is disconnected only within seconds. No message may reach it meanwhile. */
+/**
+ * Whether the user may still receive the topic. It can take seconds to disconnect a subscriber that has lost a right,
+ * and no message may reach it meanwhile.
+ */
 function mayReceive(services: DatabaseServices, { user }: Session, topic: string): boolean {
   if (user === undefined) return true;
   const permissions = currentPermissions(services.keyspaces(), user);
@@ -81,8 +84,8 @@ function unsubscribe(kind: SubscriptionKind): Handler {
 }
 
 /**
- * Applies the change to each name, and sends one confirmation for each. They wait until the other nodes know the change,
- * so that a later PUBLISH through any node reaches the subscriber.
+ * Applies the change to each name, and sends one confirmation for each. The confirmations wait until the other nodes
+ * know the change, so that a later PUBLISH through any node reaches the subscriber.
  */
 function confirm(
   call: Call,

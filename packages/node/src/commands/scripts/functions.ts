@@ -42,7 +42,10 @@ const BROADCAST_MS = 30_000;
 
 const quoted = (argument: Buffer | undefined): string => (argument as Buffer).toString('utf8', 0, 128);
 
-/** Cluster clients send a change to every node. It is no error that another node has just made the same one. */
+/**
+ * Whether another node has changed the library just before. Cluster clients send a change to every node, so a repeated
+ * change is not an error.
+ */
 function isBroadcast(entry: LibraryEntry, { actor, hybridTime }: KeyspaceStamp): boolean {
   return entry.actor !== actor && wallMsOf(hybridTime) - wallMsOf(entry.hybridTime) < BROADCAST_MS;
 }

@@ -9,15 +9,15 @@ type Services = Granted<'membership'>;
 
 export const CHECK_MS = 100;
 export const SWITCH_MASTER = '+switch-master';
-/** node-redis listens to this one only. */
+/** node-redis listens only to this event. */
 const DOWN = '+sdown';
 
 type Publish = (channel: string, message: string) => void;
 
-/** Reports that a name leads to another node. */
+/** Publishes events when a master name points to another node. */
 export class MasterEvents {
   readonly #publish: Publish;
-  /** By name: the addresses that clients may have been given since the last event, the oldest first. */
+  /** Maps each master name to the addresses that clients may have received since the last event, oldest first. */
   readonly #given: Map<string, Set<string>>;
 
   constructor(services: Services, publish: Publish) {
@@ -30,7 +30,7 @@ export class MasterEvents {
       if (master.isDown) continue;
       const [{ name }, address] = [master, addressOf(master)];
       const given = (this.#given.get(name) as Set<string>).add(address);
-      // Clients may reconnect at each event, so an election makes only one.
+      // Clients may reconnect at each event, so an election causes only one event.
       if (master.isInterim || given.size === 1) continue;
       const old = [...given].find((each) => each !== address);
       this.#given.set(name, new Set([address]));
@@ -85,7 +85,10 @@ export function publishTo(subscriptions: Subscriptions, { accepts = () => true, 
 
 const WATCHED = new WeakSet<Subscriptions>();
 
-/** Call it with the channels or patterns of each subscription on the client port. It runs while one wants the events. */
+/**
+ * Publishes master events on the client port for as long as a subscriber wants them. Call it with the channels or
+ * patterns of each new subscription on that port.
+ */
 export function watchMasters(services: Services, names: readonly string[]): void {
   const { subscriptions, runtime, config } = services;
   // An application that subscribes to `*` expects only its own messages, so a pattern must contain `+`.

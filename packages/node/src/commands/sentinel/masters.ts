@@ -21,9 +21,9 @@ export interface Master {
   readonly id: string;
   readonly host: string;
   readonly port: number;
-  /** This node may be cut off, so clients should ask another one. */
+  /** True if this node may be cut off, so that clients should ask another node. */
   readonly isDown: boolean;
-  /** The node stands in while a consistent database has no leader. */
+  /** True if the node is only a temporary choice, while a consistent database has no leader. */
   readonly isInterim: boolean;
 }
 
@@ -76,7 +76,10 @@ function nodeOf({ host, port }: Member): string {
   return `${host} ${port}`;
 }
 
-/** If each replica can have a node of its own, the cores of a node count once. Otherwise it would be a quorum by itself. */
+/**
+ * Whether this node reaches a quorum. If there are enough nodes for each replica to have its own, the cores of a node
+ * count once. Otherwise a single node would be a quorum by itself.
+ */
 function reachesQuorum(services: Services, members: readonly Member[]): boolean {
   const consistency = services.consistency({});
   if (typeof consistency === 'string') return true;
@@ -91,8 +94,8 @@ function reachesMajority(services: Services, voters: readonly string[]): boolean
 }
 
 /**
- * The other nodes of this data centre. The cores of a node count once. With `state`, they are those that have a Sentinel
- * port; without it, all of them with their client ports.
+ * The other nodes of this data centre. The cores of a node count once. With `state`, returns only the nodes that have a
+ * Sentinel port. Without it, returns all nodes with their client ports.
  */
 export function otherSentinels(services: Services, state: SentinelState | undefined): readonly OtherSentinel[] {
   const { id: self } = services.config;
@@ -107,7 +110,7 @@ export function otherSentinels(services: Services, state: SentinelState | undefi
   );
 }
 
-/** The number of sentinels that a majority needs, if there are so many others. */
+/** The size of a majority among this sentinel and `others` other sentinels. */
 export function quorumOf(others: number): number {
   return Math.floor((others + 1) / 2) + 1;
 }

@@ -1,6 +1,6 @@
 /**
- * SENTINEL: what clients ask to find a server. Every node is a sentinel, on its Sentinel port and on its client port. The
- * masters are named `db0` to `db15`, and as the operator has chosen.
+ * SENTINEL: what clients ask to find a server. Every node is a sentinel, on its Sentinel port and on its client port.
+ * The masters are named `db0` to `db15`. The operator can add more names.
  */
 import { failure, fieldMap, NO_ARRAY, Refused, type RespValue, simple } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
@@ -14,7 +14,7 @@ import { type Master, mastersOf, type OtherSentinel, otherSentinels, quorumOf } 
 
 type Services = Granted<'membership'>;
 
-/** Redis describes its link to each instance. As in CLIENT INFO, what kvd does not have is 0. */
+/** Redis describes its link to each instance. As in CLIENT INFO, fields that kvd does not have are 0. */
 const LINK_FIELDS = {
   'link-pending-commands': '0',
   'link-refcount': '0',
@@ -103,7 +103,10 @@ function sentinels(call: Call<Services>): void {
   call.reply(othersOf(call).map(describe));
 }
 
-/** Clients check that a replica says so in ROLE. Every node takes writes, so none is listed, and they read from the master. */
+/**
+ * Lists no replicas, so clients read from the master. Clients check with ROLE that a listed node is a replica, but
+ * every kvd node accepts writes.
+ */
 function replicas(call: Call<Services>): void {
   namedMaster(call);
   call.reply([]);

@@ -114,7 +114,7 @@ function kebab(name: string): string {
 /** As in Redis, a name that is not a pattern is returned in the client's spelling. Each setting is returned once. */
 function get(call: Call<Services>): void {
   const all = new Map(settings(call.services, call.session.clients));
-  // With it, any user could log in as the administrator.
+  // With `requirepass`, any user could log in as the administrator.
   if (call.session.user !== undefined) all.delete('requirepass');
   if (call.args.length - 2 > all.size) return call.reply(TOO_MANY_NAMES);
   const words = call.args.slice(2).map((word) => checkedPattern(word).toString('latin1'));
@@ -185,7 +185,7 @@ type Change = () => void;
 interface Place {
   readonly services: Services;
   readonly clients: ClientRegistry;
-  /** Who changes it, for the log. */
+  /** The client that changes the setting, for the log. */
   readonly client: string;
 }
 
@@ -222,7 +222,10 @@ function thresholdChange({ clients }: Place, name: string, threshold: EncodingTh
   return () => void clients.encodingThresholds.set(threshold.name, number);
 }
 
-/** The password applies to new connections; '' removes it. It ends with the process, so it cannot protect a cluster. */
+/**
+ * The password applies to new connections; '' removes it. The password is lost when the process ends, so it cannot
+ * protect a cluster.
+ */
 function passwordChange({ services, client }: Place, password: Buffer): Change {
   if (password.length > PASSWORD_CHARACTERS_MAX) refuse(PASSWORD_TOO_LONG);
   const isAlone = otherMachines(services.ring(), services.config.id).length === 0;

@@ -24,7 +24,7 @@ interface Section {
   readonly fields: (call: Call<Services>, stats: NodeStats) => Fields;
 }
 
-/** By the name that a client asks for, in the order of Redis. */
+/** The sections by the name that a client asks for, in the same order as in Redis. */
 const SECTIONS: ReadonlyMap<string, Section> = new Map([
   ['server', { title: 'Server', fields: server }],
   ['clients', { title: 'Clients', fields: clients }],
@@ -41,7 +41,7 @@ const SECTIONS: ReadonlyMap<string, Section> = new Map([
   ['keyspace', { title: 'Keyspace', fields: keyspace }],
   ['kvd', { title: 'kvd', fields: kvd }],
 ]);
-/** The Sentinel port has only these. */
+/** The only sections that the Sentinel port has. */
 const SENTINEL_SECTIONS: ReadonlyMap<string, Section> = new Map([
   ...['server', 'clients', 'stats', 'cpu'].map((name) => [name, SECTIONS.get(name) as Section] as const),
   ['sentinel', { title: 'Sentinel', fields: sentinel }],
@@ -119,7 +119,7 @@ function clients({ session, services }: Call<Services>): Fields {
   ];
 }
 
-/** The parts of kvd add up to `used_memory_rss`. */
+/** The `kvd_memory_*` components add up to `used_memory_rss`. */
 function memory({ services, session }: Call<Services>, { engine }: NodeStats): Fields {
   const usage = services.runtime.processUsage?.();
   const resident = usage?.residentBytes;

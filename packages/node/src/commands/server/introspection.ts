@@ -1,4 +1,4 @@
-/** COMMAND: the table, in the shapes of Redis 7. */
+/** COMMAND: describes the command table, in the reply formats of Redis 7. */
 import {
   checkedPattern,
   fieldMap,

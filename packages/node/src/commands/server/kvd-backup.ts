@@ -5,14 +5,16 @@
  *       Makes a checkpoint of this member. JSON: its `number` and `name`, its `files` with `name` and `sizeBytes`, and
  *       `member clusterId version format timeMs keys`. `isInTransit` is true if it may have hints or slots that are
  *       moving away, and `leastCopies` is the smallest W. `consistent` lists the databases that it does not include,
- *       and `shardCounts` has their numbers of shards. `loading` lists those that a standby's tool or a restore is filling.
+ *       and `shardCounts` has their numbers of shards. `loading` lists the databases that a standby's tool or a
+ *       restore is loading.
  *   `KVD.BACKUP DATABASE n [shard …]`
- *       Makes a checkpoint of this member's replica of a consistent database, once that has every acknowledged write.
+ *       Makes a checkpoint of this member's replica of a consistent database, once the replica has every
+ *       acknowledged write.
  *       JSON: `number name files member version format database`. If the database has several shards, name the wanted
- *       ones. `shards` then has the `shard` and key `prefix` of those that the checkpoint holds.
+ *       ones. `shards` then has the `shard` and key `prefix` of each shard that the checkpoint holds.
  *   `KVD.BACKUP EXPECT n cut shard …`, `KVD.BACKUP CUT n cut`, `KVD.BACKUP COLLECT`
  *       Checkpoints of several shards as of one moment, if `BEGIN` has said `hasCuts`. `cut` is a random number. `EXPECT`
- *       returns those of the shards that this member can supply, as JSON. One `CUT`, at any member, chooses the moment.
+ *       returns the named shards that this member can supply, as JSON. One `CUT`, at any member, chooses the moment.
  *       `COLLECT` then replies like `DATABASE`, on each connection that has sent `EXPECT`.
  *   `KVD.BACKUP FREEZE n`, `KVD.BACKUP THAW n number`
  *       Delay the writes of all shards of a database, for at most 15 s. `FREEZE` returns the number, and `THAW` fails
@@ -55,7 +57,8 @@ type Services = Granted<'backups' | 'status'>;
 const FLUSH_CHECKPOINT_MS = 10_000;
 
 async function begin({ services, session }: Call<Services>): Promise<RespValue> {
-  // The state before counts too: data that leaves during the checkpoint may be in none of its files.
+  // The state before the checkpoint counts too, because data that leaves during the checkpoint may be in none of its
+  // files.
   const wasInTransit = isInTransit(services);
   refuseIfUnfit(services);
   const checkpoint = await services.checkpoints.begin(session);
@@ -106,7 +109,7 @@ function isInTransit(services: Services): boolean {
   return Object.keys(hintsPending).length > 0 || services.ring().change !== undefined || services.holdsFormerSlots();
 }
 
-/** The smallest W of any keyspace: on how many nodes an acknowledged write surely is. */
+/** The smallest W of any keyspace. Every acknowledged write is on at least this many nodes. */
 function leastCopies(services: DatabaseServices): number {
   const prefixes = [undefined, ...services.keyspaces().entries.map(({ prefix }) => prefix)];
   const all = prefixes.map((prefix) => services.consistency({}, prefix));

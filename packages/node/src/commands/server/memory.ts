@@ -1,4 +1,4 @@
-/** MEMORY: what a key takes, and what this node holds. Numbers that a node does not have are left out. */
+/** MEMORY: reports the memory usage of a key and of this node. Numbers that a node does not have are left out. */
 import { mapOf, OK, ONE_KEY, READS_KEY, type RespValue, type Run, verbatim } from '@kvd/redis';
 import type { Call, CommandSpec } from '../../database/database.ts';
 import { usageOf } from '../../database/executor/memory-usage.ts';

@@ -13,7 +13,7 @@ type Services = Granted<'observers'>;
 export function showToMonitors(services: DatabaseServices, session: Session, args: readonly Buffer[]): void {
   const chain = services.commandTable.chain(args);
   const [last, own] = chain.at(-1) ?? [];
-  // What follows a prefix and is no command may be a mistyped AUTH.
+  // An unknown command after a prefix is not shown, because it may be a mistyped AUTH.
   if (last === undefined || own === undefined || last.spec.behind !== undefined || last.spec.flags.includes('admin'))
     return;
   const shown = args.slice(0, MONITORED_ARGUMENTS_MAX).map(quoted);

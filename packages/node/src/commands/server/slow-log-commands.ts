@@ -1,4 +1,4 @@
-/** SLOWLOG and LATENCY: what this node has noted of commands that took long. */
+/** SLOWLOG and LATENCY: report the slow commands that this node has recorded. */
 import { failure, fieldMap, mapOf, OK, type RespValue, readDecimal, verbatim, wrongUse } from '@kvd/redis';
 import type { Call, CommandSpec, CommandTable } from '../../database/database.ts';
 import type { CommandCount } from '../../stats/command-stats.ts';
@@ -39,7 +39,7 @@ function history(call: Call): void {
   call.reply(events.map(({ atS, tookMs }) => [atS, tookMs]));
 }
 
-/** How many kinds of events were forgotten. */
+/** Clears the latency events, and replies with the number of event kinds that were cleared. */
 function resetLatency(call: Call): void {
   const { slowLog } = call.session.clients;
   const names = call.args.slice(2).map((word) => word.toString('latin1').toLowerCase());

@@ -15,7 +15,7 @@ function shardCount({ services }: Call): number {
   return layoutOf(services.generation()).shards;
 }
 
-/** A page goes on into the next shards while they are small. */
+/** Continues into the next shards until the page has enough keys. */
 const scan: Handler = (call) => {
   const first = cursorOf(call.args[1]);
   const wanted = Math.min(readScanOptions(call.args, 'keys').count, SCAN_COUNT_MAX);
@@ -58,7 +58,7 @@ export function keysOfSlot(
   const from = (cursor: string): void =>
     askShard(call, shardOfSlot(slot, shardCount(call)), ['SCAN', cursor, 'COUNT', '250'], (page) => {
       const [next, ...names] = bulkStrings(page);
-      // A copy does not keep the whole page in memory.
+      // Copy the name, so that it does not keep the whole page in memory.
       for (const name of names) if (slotOf(name) === slot) keys.push(Buffer.from(name));
       if (Number(next) === 0 || keys.length >= most) done(keys.slice(0, most));
       else from(String(next));

@@ -32,8 +32,8 @@ function checkpointAtNextCut(call: Call): void {
 }
 
 /**
- * Replies with the result of the work on those of the named shards whose replicas here are up to date. A read through each
- * leader shows how far they must have come.
+ * Runs `work` on the named shards whose local replicas are up to date, and replies with its result. A read through each
+ * shard's leader gives the log index that the replica must have reached.
  */
 function whenCaughtUp(call: Call, shardsAt: number, work: (groups: readonly Group[]) => Promise<RespValue>): void {
   const groups = namedShards(call, shardsAt).filter(({ replica }) => replica.member !== undefined);

@@ -40,7 +40,7 @@ function waitAtLeader(call: Call, wait: Wait, untilMs: number): void {
   const { session, services, protocol } = call;
   const { clock, timers, clientTimers = timers } = services.runtime;
   const shards = new Set(wait.keys.map((key) => shardOfKey(key, layoutOf(services.generation()).shards)));
-  /** By shard. Only the wait of a single shard can have an effect. */
+  /** The pending wait in each shard. A wait can change data only if the client waits in a single shard. */
   let waits = new Map<number, Pending | undefined>();
   let ending: RespValue | undefined;
   const cancel = (): void => {
@@ -100,14 +100,17 @@ function nextAttempt(args: Command): Command {
   return attemptOf(args, { isFirst: false, reportTo: undefined });
 }
 
-/** Without a command for all keys, each key gets one of its own. */
+/** Builds the attempt for each key. If `onAll` is undefined, each key gets its own command. */
 function attemptsOf(wait: Wait, onAll: Command | undefined): WaitRequest['attempts'] {
   const keys = wait.keys.filter(firstsOf());
   if (onAll === undefined) return keys.map((key) => ({ key, command: nextAttempt(wait.again(key).args) }));
   return keys.map((key, i) => ({ key, command: i === 0 ? onAll : [] }));
 }
 
-/** An element goes back if its client has gone or lost its rights meanwhile. */
+/**
+ * Sends the reply. If the client has disconnected or lost its rights meanwhile, puts the popped element back where
+ * possible.
+ */
 function deliver(call: Call, { undo }: Wait, reply: RespValue): void {
   const { services, session } = call;
   const denial = whyNotPermitted(services, session, call.args);

@@ -37,7 +37,7 @@ import {
 } from './requests.ts';
 import { awaitVoters, execAtLeader, transactAtLeader, watchAtLeader } from './transactions.ts';
 
-/** The commands that only this kind has, by their full names. */
+/** The commands that only a consistent database has, by their full names. */
 const ADMIN_ROUTES: Readonly<Record<string, Handler>> = {
   ...BACKUP_ROUTES,
   'kvd.changes': readChanges,
@@ -126,7 +126,7 @@ export class ConsistentDatabase implements Database {
   }
 }
 
-/** For KVD.HOT. */
+/** Samples the call's key and shard for KVD.HOT. */
 function noteHot(call: PipelinedCall): void {
   const { services } = call;
   const key = call.slot !== undefined && services.hot.takesSample() ? call.keys[0] : undefined;

@@ -42,19 +42,19 @@ export interface Execution {
   readonly database: number;
   readonly protocol: RespProtocol;
   readonly commands: List<Command>;
-  /** The replies and messages of a write are also stored, as its receipt. */
+  /** Whether the transaction is a write. The replies and messages of a write are also stored as its receipt. */
   readonly isWrite: boolean;
   /** The limit on the replies and messages. */
   readonly outputBytesMax: number;
-  /** Commands that add data are refused. */
+  /** If true, commands that add data are refused. */
   readonly isDiskFull: boolean;
-  /** Set by the first such command. */
+  /** Set by the first command that adds data. */
   addsData: boolean;
-  /** Made for the first statistic. Commit it once the run is final. */
+  /** Created when the first statistic is counted. Commit it once the run is final. */
   counts?: RunCounts | undefined;
-  /** Made for the first PUBLISH. */
+  /** The published messages. Created at the first PUBLISH. */
   messages: PackedList<Command> | undefined;
-  /** The version that this key has after the transaction follows the replies. */
+  /** If set, the version of this key after the transaction is appended to the replies. */
   keyToWatch?: Buffer | undefined;
 }
 
@@ -81,7 +81,7 @@ export class CommandsAtLeader {
     return new LeaderExecutor(store, this.#servicesOf(execution.database), execution, this.#writer).run();
   }
 
-  /** The same for a long transaction. It yields after each step. */
+  /** Like `run`, but for a long transaction. It yields after each step. */
   runInSteps(store: PagedStore, execution: Execution): Generator<undefined, List<Buffer>> {
     return new LeaderExecutor(store, this.#servicesOf(execution.database), execution, this.#writer).steps();
   }
@@ -117,7 +117,7 @@ function tooMuchOutput(bytesMax: number, advice: string): TooMuch {
 
 class LeaderExecutor extends Executor<PagedStore> {
   readonly seesAllKeys = true;
-  /** That of the script that is running, if the store may miss data. */
+  /** The speculation of the running script. Set if the store may lack data. */
   speculation: Speculation | undefined = undefined;
   readonly #execution: Execution;
   readonly #writer: RespWriter;
@@ -146,7 +146,7 @@ class LeaderExecutor extends Executor<PagedStore> {
     return (this.#execution.counts ??= new RunCounts(this.services.commandStats));
   }
 
-  /** Pages cost by their bytes, which the budget counts. */
+  /** Always 0. The cost of pages depends on their bytes, which the budget counts. */
   protected get writtenRecords(): number {
     return 0;
   }
@@ -175,7 +175,10 @@ class LeaderExecutor extends Executor<PagedStore> {
     return (runnable.run ?? runnable.operation) && runnable;
   }
 
-  /** Throws if other transactions hold keys, or if the list of keys is not ready. A script's commands take no pieces. */
+  /**
+   * Throws if other transactions hold keys, or if the list of keys is not ready. The commands of a script never reply
+   * in pieces.
+   */
   #admitAll(name: string): void {
     const { store } = this;
     const listsKeys = store.takesPieces && !this.#isInScript && (name === 'keys' || name === 'scan');
@@ -215,7 +218,7 @@ class LeaderExecutor extends Executor<PagedStore> {
   }
 
   protected addReply(_: Command, reply: RespValue): void {
-    // A standby that went on without a change would differ from its source.
+    // A standby that skipped a failed change would differ from its source.
     if (this.store.progress !== undefined && isFailure(reply)) throw new TooMuch(reply.text);
     this.store.lookups = undefined;
     this.store.budget.endCommand();

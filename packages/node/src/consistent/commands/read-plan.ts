@@ -10,7 +10,7 @@ import { keysOf } from '../../database/command-traits.ts';
 /** A node runs its part of a plan in one step. */
 const PLAN_MAX = { arguments: 256, bytes: 32 * 1024 };
 const ARRAY_OF_ONE = '*1\r\n';
-/** Their replies hold only at the time of their own node. */
+/** Commands whose replies are valid only for the clock of the node that runs them. */
 const SHOWS_TIME = /^(?:h?p?ttl$|xpending|xinfo|object)/;
 
 type Join = (replies: readonly Buffer[]) => Buffer;
@@ -34,7 +34,7 @@ export class ReadPlan {
   /** The number of commands. */
   length = 0;
   readonly #shards: number;
-  /** By the place of a command's first read. */
+  /** The join function and the number of reads of each split command, by the index of its first read. */
   #joins: Map<number, readonly [Join, count: number]> | undefined;
   #arguments = 0;
   #bytes = 0;
@@ -71,7 +71,7 @@ export class ReadPlan {
     return 'added';
   }
 
-  /** The reply of each command, from those of the reads. */
+  /** Combines the replies of the reads into one reply for each command. */
   join(replies: readonly Buffer[]): readonly Buffer[] {
     if (this.#joins === undefined) return replies;
     const joined: Buffer[] = [];

@@ -1,4 +1,7 @@
-/** Sends commands of a consistent database to the leaders of their shards. Neighbours in a pipeline share a request. */
+/**
+ * Sends commands of a consistent database to the leaders of their shards. Adjacent commands of a pipeline share a
+ * request.
+ */
 import { type Command, errorOf, failure, notAvailable, Refused, type RespValue, type RestOfReply } from '@kvd/redis';
 import type { Consistency } from '@kvd/replication';
 import { fields } from '@kvd/replication/internal';
@@ -32,7 +35,10 @@ export function notInConsistent(what: string): RespValue {
   );
 }
 
-/** KVD.SESSION is ignored instead, because it applies to all databases. */
+/**
+ * Returns the error for a call option that a consistent database does not support. Unsupported options of KVD.SESSION
+ * are ignored instead, because they apply to all databases.
+ */
 function optionProblem({ overrides, requestToken, local }: Call): RespValue | undefined {
   if (local) return notInConsistent('KVD.LOCAL');
   const hasQuorum = overrides !== undefined && Object.keys(overrides).some((name) => name !== 'timeoutMs');
@@ -61,17 +67,20 @@ export function toLeader(
 
 export interface ClientTransaction extends Transaction {
   readonly isReadOnly: boolean;
-  /** Found from the keys, unless it is given. */
+  /** The transaction's shard. It is derived from the keys unless it is given. */
   shard?: number | undefined;
   /** True for a command that is meant for the given shard, whatever its keys are. */
   readonly isForShard?: boolean;
-  /** How many requests with writes its pipeline needs from here on, if each has one shard. Counted when first needed. */
+  /**
+   * The number of requests with writes that the pipeline needs from this transaction on, if each request has one shard.
+   * It is computed on first use.
+   */
   writeRequests?: number | undefined;
   /** False if none of the commands is a script. */
   readonly mayHaveScripts?: boolean;
   /** Gets the error if the whole transaction fails. */
   readonly call: Call;
-  /** Gets undefined if a watched key has changed. Absent: the client gets the only reply. */
+  /** Gets undefined if a watched key has changed. If `done` is absent, the single reply goes directly to the client. */
   readonly done?: ((replies: readonly RespValue[] | undefined) => void) | undefined;
 }
 
@@ -146,7 +155,10 @@ function countToJoin(transactions: readonly ClientTransaction[], most: number): 
   return requests > REQUESTS_PER_TRANSACTION ? count : 0;
 }
 
-/** It counts once for a pipeline, because a count before each of its requests would take quadratic time. */
+/**
+ * Returns the `writeRequests` of the transaction at `place`. It counts only once per pipeline, because counting before
+ * each request would take quadratic time.
+ */
 function writeRequestsFrom(transactions: readonly ClientTransaction[], place: number): number {
   if (transactions[0]?.writeRequests === undefined) {
     let [count, shard, hasWrite] = [0, -1, false];
@@ -160,8 +172,9 @@ function writeRequestsFrom(transactions: readonly ClientTransaction[], place: nu
 }
 
 /**
- * The transactions must be of one connection, and have no `problemOf`. The first request has at most `most` of them.
- * Each request waits for the one before, which keeps their order across shards.
+ * Runs transactions in order. They must come from one connection, and `problemOf` must find no problem in them. The
+ * first request contains at most `most` transactions. Each request waits for the previous one, which keeps their order
+ * across shards.
  */
 export function runInOrder(transactions: readonly ClientTransaction[], most?: number, withBodies?: boolean): void {
   afterEarlierMessages((transactions[0] as ClientTransaction).call, () => {
@@ -169,7 +182,10 @@ export function runInOrder(transactions: readonly ClientTransaction[], most?: nu
   });
 }
 
-/** Covers the first of the transactions. Undefined if a later one needs a request that can take those along. */
+/**
+ * Plans an optimistic read for the leading transactions. Returns undefined if there is no usable plan, or if a later
+ * transaction needs a request that can include the leading ones.
+ */
 function planReads(transactions: readonly ClientTransaction[], shards: number): ReadPlan | undefined {
   const plan = new ReadPlan(shards);
   for (const { call, commands, isReadOnly, mayHaveScripts, isForShard, done } of transactions) {
@@ -343,7 +359,7 @@ export function toLeaders(
   if (requests.size === 0) done(results, undefined);
 }
 
-/** Runs a read of the node's own on one shard. If that fails, the client gets the error. */
+/** Runs an internal read on one shard. If the read fails, the client gets the error. */
 export function askShard(
   call: Call,
   shard: number,
@@ -377,7 +393,10 @@ export function hostOf(services: DatabaseServices): Host {
   return host;
 }
 
-/** That of its first key, or else the first shard. Its leader coordinates the others, if the commands need them. */
+/**
+ * Returns the shard of the transaction's first key, or shard 0 if it has no key. That shard's leader coordinates the
+ * other shards, if the commands need them.
+ */
 function shardOfTransaction({ call, commands, watched }: ClientTransaction, shards: number): number {
   if (shards === 1) return 0;
   let key = watched[0]?.key;

@@ -69,7 +69,10 @@ export const awaitVoters: Database['awaitCopies'] = (call, { timeoutMs, isEnough
   );
 };
 
-/** Counts the voters that have synced every write that this node has acknowledged so far. A majority always has. */
+/**
+ * Counts the voters that have synced every write that this node has acknowledged so far. The count is always at least a
+ * majority.
+ */
 function votersWithAll({ services }: Call): () => Copies {
   const { groups } = hostOf(services);
   const used = groups.filter(({ forwarder }) => forwarder.answeredIndex > 0);

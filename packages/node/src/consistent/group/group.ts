@@ -1,7 +1,7 @@
 /**
  * One shard on one node. It passes each event to the part that handles it.
  *
- * In a database with several shards, one that has nothing to wait for goes idle: it gets no ticks, and so sends no
+ * In a database with several shards, a shard that has nothing to wait for goes idle: it gets no ticks, and so sends no
  * heartbeats and no announcements. It still handles messages, and any event that leaves it with work ends the idling.
  */
 import { nodeOf } from '@kvd/replication/internal';
@@ -19,7 +19,7 @@ import { Routes } from './routes.ts';
 import { type Outage, outageOf, statusOf } from './status.ts';
 import { Survey } from './survey.ts';
 
-/** Long enough for an announcement and the reports that answer it. */
+/** How many ticks a woken shard stays awake. This is long enough for an announcement and the reports that answer it. */
 const WOKEN_TICKS = 8;
 /** How often a node that needs something reminds the leader. */
 const REMINDER_TICKS = 3;
@@ -30,9 +30,9 @@ export interface SharedParts {
   readonly outbox: Outbox;
   readonly heartbeats: Heartbeats;
   readonly storage: ReplicaStorage;
-  /** Closes the previous generation. */
+  /** Resolves when the previous generation is closed. */
   readonly earlier: Promise<void>;
-  /** The group has found the disk outdated. */
+  /** Called when the group has found that the disk is outdated. */
   readonly onOutdated: (group: Group) => void;
   /** Asks for `endTurn`. */
   readonly soon: (group: Group) => void;
@@ -43,7 +43,7 @@ export class Group {
   readonly shard: number;
   readonly forwarder: Forwarder;
   readonly replica: LocalReplica;
-  /** It needs no tick before this time, by the clock of expiry. 0 unless it is idle. */
+  /** The group needs no tick before this time, on the clock that expiry uses. 0 unless the group is idle. */
   idleUntilMs = 0;
   readonly #context: GroupContext;
   readonly #shared: SharedParts;
@@ -90,7 +90,7 @@ export class Group {
     return this.announcement?.dataBytes;
   }
 
-  /** The latest that this node knows. */
+  /** The latest announcement that this node knows. */
   get announcement(): Announcement | undefined {
     return this.replica.member?.steering?.announcement() ?? this.forwarder.last?.announcement;
   }
@@ -105,7 +105,7 @@ export class Group {
     return this.forwarder.leader !== undefined && this.replica.isRebuilding;
   }
 
-  /** A database with one shard does not mention it. */
+  /** The shard's number for messages, or undefined if the database has only one shard. */
   get #namedShard(): number | undefined {
     return this.#context.shards > 1 ? this.shard : undefined;
   }
@@ -128,7 +128,7 @@ export class Group {
     return this.forwarder.isServing ? undefined : this.#outage();
   }
 
-  /** The voters as this node last knew them. If it never did, those that the ring suggests. */
+  /** The last voters that this node knew. If it never knew any, returns the voters that the ring suggests. */
   get voters(): readonly string[] {
     const announced = this.status.replicas.flatMap(({ node, isVoter }) => (isVoter ? node : []));
     if (announced.length > 0) return announced;
@@ -139,7 +139,7 @@ export class Group {
     return this.#context.wanted(this.forwarder.last?.node, ring);
   }
 
-  /** This node's replica, once it has applied the log up to the index, and no batch in part. */
+  /** Returns this node's replica if it has applied the log up to `index`, and has no partially applied batch. */
   partitionAt(index: number): Partition | undefined {
     const log = this.replica.member?.log;
     return log !== undefined && log.appliedIndex >= index && !log.isTorn ? log.partition : undefined;
@@ -178,7 +178,7 @@ export class Group {
     this.replica.member?.busy(node);
   }
 
-  /** Keeps it from idling for a moment, after something has changed that it does not watch. */
+  /** Keeps the group awake for a few ticks. Call it after a change that the group does not watch itself. */
   wake(): void {
     this.idleUntilMs = 0;
     this.#wokenTicks = WOKEN_TICKS;
@@ -283,7 +283,7 @@ export class Group {
     return replica.member?.isIdle((node) => this.#shared.heartbeats.hears(node)) !== false;
   }
 
-  /** Returns true if it is idle now. */
+  /** Lets the group go idle if possible. Returns true if it is idle. */
   #tryIdling(): boolean {
     const [isSettled, leader] = [this.#isSettled(), this.forwarder.leader?.node];
     this.#unsettledTicks = isSettled ? 0 : this.#unsettledTicks + 1;

@@ -20,20 +20,22 @@ import { Member, type MemberSetup } from './member.ts';
 import { comparePositions, isFromRecovery, nextEpoch } from './survey.ts';
 
 const RETRY_MS = 1000;
-/** A replica of less data is filled at once, however many others are being filled. */
+/** A replica up to this size is rebuilt at once, however many other replicas are being rebuilt. */
 const SMALL_BYTES = 1024 * 1024;
 const CORRUPTION = ['LSM_CORRUPTION', 'LSM_MERGE', 'NODE_BAD_STATE', 'REPLICATION_BAD_RECORD'];
 const NO_SPACE = ['LSM_NO_SPACE', 'ENOSPC', 'EDQUOT'];
 const DISK_FULL = { repeatMs: 500, validMs: 2000 };
-/** Stands for a group whose epoch cannot be read or trusted. Every real one is higher. */
+/** The placeholder for an epoch that cannot be read or trusted. Every real epoch is higher. */
 const UNKNOWN_EPOCH = 1;
 
 export interface ReplicaHooks extends Pick<MemberSetup, 'enter' | 'onSteppedDown'> {
   readonly onEpoch: () => void;
   readonly onIdle: () => void;
-  /** The log lacks entries that this node has acknowledged, so the disk has gone back in time. */
+  /**
+   * Called when the log lacks entries that this node has acknowledged, which means that the disk has gone back in time.
+   */
   readonly onOutdated: () => void;
-  /** The condition has changed, perhaps outside any event. */
+  /** Called when the replica's condition has changed, possibly outside any event. */
   readonly onTrouble: () => void;
 }
 
@@ -74,7 +76,7 @@ export class LocalReplica implements StorageUser {
   #removalMs = -Infinity;
   #isCreating = false;
 
-  /** It touches the disk only after `earlier`, which closes the previous generation. */
+  /** The replica accesses the disk only after `earlier` has resolved, when the previous generation is closed. */
   constructor(
     context: GroupContext,
     hooks: ReplicaHooks,
@@ -96,12 +98,12 @@ export class LocalReplica implements StorageUser {
     return this.#fullForMs.size > 0;
   }
 
-  /** Whether it has been created, and is not a voter yet. */
+  /** Whether the replica is being created, or exists but is not a voter yet. */
   get isRebuilding(): boolean {
     return this.#isCreating || this.member?.log.lastChange.membership.voters.includes(this.member.id) === false;
   }
 
-  /** Whether it is healthy, and is what the leader has asked for. */
+  /** Whether the replica is healthy, and matches what the leader has announced. */
   isSettled({ members, wanted }: Announcement): boolean {
     const { self } = this.#context;
     if (!this.#isKnown || this.#incoming !== undefined || this.isAnyDiskFull || this.condition !== 'ok') return false;
@@ -132,9 +134,9 @@ export class LocalReplica implements StorageUser {
     this.member?.receive(node, { type: 'disk-full' });
   }
 
-  /** Undefined while this node cannot tell what it holds. */
+  /** Returns the report on this replica, or undefined while this node does not know what it holds. */
   report(round: number): Report | undefined {
-    // A survey must not take a replica that cannot be opened for an empty one.
+    // A survey must not mistake a replica that cannot be opened for an empty replica.
     if (!(round === 0 ? this.#canFollow : this.#isKnown)) return undefined;
     const [ringEpoch, { condition }] = [this.#context.ring().epoch, this];
     return { type: 'report', round, ringEpoch, member: this.member?.id, stored: this.stored, condition };
@@ -145,7 +147,10 @@ export class LocalReplica implements StorageUser {
     this.#reload();
   }
 
-  /** Another replica on this disk has lost writes. This one may have too, although no voter in reach can tell. */
+  /**
+   * Called when another replica on this disk has lost writes. This replica may have lost writes too, even if no
+   * reachable voter can detect that.
+   */
   distrustDisk(): void {
     if (this.#origin !== 'disk') return;
     this.#origin = 'outdated disk';
@@ -231,7 +236,10 @@ export class LocalReplica implements StorageUser {
     });
   }
 
-  /** The sender waits for this, so a delay enforces the throttle. It must not be taken for silence. */
+  /**
+   * Acknowledges a snapshot chunk. The sender waits for the acknowledgement, so a delay enforces the throttle. The
+   * delay is limited, so that the sender does not mistake it for silence.
+   */
   #acknowledge(from: string, { transfer, table, isLast }: SnapshotChunk): void {
     const { runtime, fileTransfer, send } = this.#context;
     const delayMs = Math.min(fileTransfer.delayAfter(table.length), SNAPSHOT_SILENCE_MS / 2);
@@ -271,7 +279,7 @@ export class LocalReplica implements StorageUser {
     return this.#stepCount === 0 && (this.#retryInMs === Infinity || this.#isCorrupted);
   }
 
-  /** Whether it can report to a leader, and act on announcements. */
+  /** Whether the replica can report to a leader, and act on announcements. */
   get #canFollow(): boolean {
     return this.#isKnown || (this.#stepCount === 0 && this.#isOversized);
   }

@@ -21,13 +21,13 @@ export interface Leadership {
 }
 
 export class Steering {
-  /** As of the last announcement. */
+  /** The size of the shard's data at the last announcement. */
   dataBytes = 0;
   readonly #context: GroupContext;
   readonly #leadership: Leadership;
   readonly #reports = new Map<string, Report>();
   #steadyMs: ReadonlyMap<MemberId, number> = new Map();
-  /** At the last ticks, oldest first. */
+  /** The commit index at each of the last ticks, oldest first. */
   #commitIndexes: readonly number[] = [];
   #isServing: boolean;
   #unannouncedMs = 0;
@@ -53,8 +53,8 @@ export class Steering {
   }
 
   /**
-   * The node that should send a snapshot in place of a busy leader. With several shards there is none, because the leaders
-   * are spread over all nodes. It is the likely successor, because the transfer also fills its page cache.
+   * The node that should send a snapshot instead of a busy leader. The likely successor is chosen, because the transfer
+   * also warms its page cache. Undefined with several shards, because their leaders are spread over all nodes.
    */
   get delegate(): string | undefined {
     const { shards, leaderRamp, isSlow } = this.#context;
@@ -63,8 +63,8 @@ export class Steering {
   }
 
   /**
-   * The space for new data that a majority has. Voters that do not respond are no help. This node's own space is a limit
-   * only if it cannot hand over.
+   * The space for new data that a majority of the voters has. Unresponsive voters are not counted. This node's own
+   * space is a limit only if it cannot hand over the leadership.
    */
   spareBytes(own: number, others: ReadonlyMap<string, number>): number {
     const { progress, membership } = this.#leadership.raft;
@@ -77,7 +77,7 @@ export class Steering {
     return Math.min(...majority, this.successors.length > 0 ? Infinity : own);
   }
 
-  /** Whether ticks would change nothing. A member whose host is not heard needs nothing until it is. */
+  /** Whether ticks would change nothing. A member whose host is silent needs nothing until that host is heard again. */
   isIdle(hears: (node: string) => boolean): boolean {
     const { raft, log } = this.#leadership;
     const areCurrent = raft.progress.every(({ member, isResponsive, matchIndex }) =>
@@ -100,7 +100,7 @@ export class Steering {
     this.#reports.set(node, report);
   }
 
-  /** `condition` is that of this node. */
+  /** `condition` is the condition of this node's replica. */
   tick(condition: Report['condition'], now: number): void {
     const { raft, leader } = this.#leadership;
     this.#commitIndexes = [...this.#commitIndexes, raft.commitIndex].slice(-LAG_TICKS);
@@ -167,8 +167,9 @@ export class Steering {
   #isBetterLeader(member: MemberId): boolean {
     const wanted = this.#wanted;
     const [own, other] = [wanted.indexOf(this.#context.self), wanted.indexOf(nodeOf(member))];
-    // While the first choice is down, the second ones spread its shards evenly. A single shard gains nothing by moving.
-    // Nor does a shard whose first choice is about to become a voter, because it would move twice.
+    // While the preferred leader is down, moving its shards to their second choices spreads them evenly. A database
+    // with a single shard gains nothing by such a move. A shard also stays if its preferred leader is about to become a
+    // voter, because it would move twice.
     const hasFirstChoice = this.#leadership.raft.membership.voters.some((voter) => nodeOf(voter) === wanted[0]);
     return other >= 0 && (own < 0 || other < (this.#context.shards > 1 && hasFirstChoice ? own : 1));
   }

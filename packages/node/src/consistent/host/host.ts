@@ -29,7 +29,7 @@ import { SharedStep } from './shared-step.ts';
 import { summaryOf } from './shard-summary.ts';
 
 const MOVES_MAX = { outgoing: 2, incoming: 3 };
-/** Idle shards are woken in turn, one after this many ticks, so that what they announce does not grow old. */
+/** One shard is woken in turn every this many ticks, so that the announcements of idle shards do not become stale. */
 const REFRESH_TICKS = 20;
 /** A node is busy if less than this share of its time is spare. */
 const BUSY_BELOW_SPARE = 0.5;
@@ -37,7 +37,7 @@ const LEADER_BYTES_MIN = 256 * 1024;
 
 export class Host {
   readonly generation: number;
-  /** By shard. */
+  /** The groups, indexed by shard. */
   readonly groups: readonly Group[];
   readonly totals: TransactionTotals = { transactions: 0, retries: 0, preparedBytes: 0 };
   /** Set if there are several shards. */
@@ -54,13 +54,13 @@ export class Host {
   readonly #ticks: NextStep;
   #tickCount = 0;
   #isTurnEndDue = false;
-  /** What this host's heartbeat says. Undefined if that may have changed. */
+  /** The encoded leaderships for this host's heartbeat. Undefined if they may have changed. */
   #led: Buffer | undefined;
-  /** What idle shards rely on not to change. */
+  /** The values that idle shards assume to be constant. All shards are woken when one of them changes. */
   #surroundings: readonly unknown[] = [];
   #placement: { readonly ring: Ring; readonly text: string } | undefined;
 
-  /** It touches the disk only after `earlier`, which closes the previous generation. */
+  /** The host accesses the disk only after `earlier` has resolved, when the previous generation is closed. */
   constructor(context: DatabaseContext, ofNode: Pick<SharedParts, 'network' | 'earlier' | 'onOutdated'>) {
     const { shards, log, runtime } = context;
     this.generation = context.generation;
@@ -130,7 +130,7 @@ export class Host {
     return this.#storage.guards.map(({ engine }) => engine.stats());
   }
 
-  /** As the leaders have last announced them. */
+  /** Counts the keys of the selected shards, as their leaders have last announced them. */
   countKeys(isCounted: (group: Group) => boolean): Record<'keys' | 'expiring', number> {
     const counts = { keys: 0, expiring: 0 };
     for (const { announcement } of this.groups.filter(isCounted)) {
@@ -196,7 +196,7 @@ export class Host {
     if (this.groups.length > 1 && this.#tickCount % HEARTBEAT_TICKS === 0) this.#sendHeartbeats();
   }
 
-  /** Returns the time on which the members agree. */
+  /** Wakes the idle shards that need a tick. Returns the time on which the members agree. */
   #wakeIfNeeded(): number {
     const { ring, caches, database, nowMs } = this.#context;
     const cache = caches[database];
@@ -211,7 +211,10 @@ export class Host {
     return nowMs();
   }
 
-  /** What shards use of a ring. A change of members has many epochs, and most of them move only slots. */
+  /**
+   * Returns the data of the ring that shards depend on, as text. A membership change has many epochs, and most of them
+   * move only slots.
+   */
   #placementIn(ring: Ring): string {
     if (this.#placement?.ring !== ring)
       this.#placement = {
@@ -247,14 +250,16 @@ export class Host {
     if (!this.#ticks.isStopped) this.#outbox.flush();
   };
 
-  /** The memory is divided among the shards that this node leads while another is down. */
+  /**
+   * The memory of one leader. The total is divided among the shards that this node leads while another member is down.
+   */
   #sharesOfLeader(): ConsistentShares {
     const [all, led] = [this.#context.shares(), this.#ledShardsMax];
     const part = (bytes: number): number => Math.max(Math.min(bytes, LEADER_BYTES_MIN), Math.floor(bytes / led));
     return { ...all, cacheBytes: part(all.cacheBytes), pendingBytes: part(all.pendingBytes) };
   }
 
-  /** The shards that this node leads while another member is down. */
+  /** The number of shards that this node leads while another member is down. */
   get #ledShardsMax(): number {
     const { shards, ring, self } = this.#context;
     return Math.ceil(shards / Math.max(1, ring().near(self).members.length - 1));

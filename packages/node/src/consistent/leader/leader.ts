@@ -4,14 +4,14 @@
  *   request ─► queue ─► run ─► open batch ─► with effects: a log entry ─► committed ─► messages, answers
  *                                          └► without: a heartbeat round ─► confirmed ─┘
  *
- * One batch gathers while the one before is under way (host/group-commit.ts). This object is dropped with the leadership,
- * and so is every effect that was not committed.
+ * One batch collects requests while the previous batch is in flight (host/group-commit.ts). This object is dropped with
+ * the leadership, and so is every effect that was not committed.
  *
  * Small requests run at the end of the turn in which they arrive. Large ones (long-work.ts), expiry and eviction run in
  * steps of the scheduler, and a long transaction logs its changes between other batches (long-transaction.ts).
  *
  * Any other large batch enters the log in parts, as fast as they are committed. Nothing runs, and nothing else enters
- * the log, until its last part has.
+ * the log, until its last part is in the log.
  */
 import { backlogOf, DiskWait } from '@kvd/lsm/internal';
 import type { HistorySettings } from '../../cluster/databases/history-settings.ts';
@@ -52,12 +52,15 @@ import { Pipelines } from './pipelines.ts';
 import { type Session, Sessions, Task } from './sessions.ts';
 import { TransactionRunner } from './transaction-runner.ts';
 
-/** A batch of this size does not wait for the one before. */
+/** A batch of this size does not wait for the previous batch. */
 const LARGE_BATCH_BYTES = 512 * 1024;
 const PREFETCHED_KEYS_MAX = 1024;
-/** More parts enter the log while fewer entries are uncommitted. Other requests wait behind those that go `ahead`. */
+/**
+ * More parts enter the log only while fewer entries than this are uncommitted. `ahead` applies to the changes that a
+ * long transaction logs early, because other requests wait behind them.
+ */
 const UNCOMMITTED_MAX = { batch: 32, ahead: 24 };
-/** Expiry that is this late does not keep up with the writes. */
+/** If expiry lags by more than this, it is not keeping up with the writes. */
 const EXPIRY_LAG_MS = 5000;
 
 /** The Raft group, as the leader uses it. */
@@ -66,7 +69,7 @@ export interface Consensus extends Partition {
   readonly term: number;
   /** Returns the index of the last entry. */
   propose(bytes: Buffer, kind: PieceKind): number;
-  /** Whether it accepts proposals, and fewer entries than this are not yet committed and synced. */
+  /** Whether Raft accepts proposals, and fewer than `uncommittedMax` entries are waiting to be committed and synced. */
   takesMore(uncommittedMax: number): boolean;
   /** Runs an event of this leader, unless Raft accepts no proposals from it now. */
   enter(event: () => void): void;
@@ -105,14 +108,17 @@ export class Leader {
   #open = newBatch();
   #lastSealed: Batch | undefined;
   #heldBytes = 0;
-  /** The tasks whose messages are under way. */
+  /** The number of tasks whose messages are being published. */
   #publishing = 0;
   #lastReadId = 0;
   /** This leader's changes up to this version are committed. */
   #committedVersion = 0;
   #isLoggingAhead = false;
   #isLargePlanned = false;
-  /** A large step has found the log full. It goes first next time, or small requests could keep it out for ever. */
+  /**
+   * True if a large step has found the log full. It goes first next time, because small requests could otherwise starve
+   * it.
+   */
   #isLargeOwed = false;
   #isSweepPlanned = false;
   #isTickDue = false;
@@ -185,7 +191,7 @@ export class Leader {
     return this.#proposal !== undefined || this.#isLoggingAhead;
   }
 
-  /** Whether it needs no tick until a message arrives, or a key expires. */
+  /** Whether the leader needs no tick until a message arrives or a key expires. */
   get isIdle(): boolean {
     if (!this.#large.isIdle || this.#isTickDue || this.#readers.waiting.length > 0 || this.runner.history.isDirty)
       return false;
@@ -273,7 +279,7 @@ export class Leader {
     const { runner } = this;
     const tasksBefore = this.#beginStep();
     const settings = this.#context.histories[this.#context.database] as HistorySettings;
-    // A long transaction has begun with the earlier settings.
+    // New settings wait while a long transaction runs, because it began with the earlier settings.
     if (settings.version > runner.history.state.settings.version && runner.held === undefined)
       this.#takeSettings(settings);
     const cache = this.#context.caches[this.#context.database];
@@ -297,11 +303,14 @@ export class Leader {
   readonly #sealer: Sealer = {
     open: () => this.#open,
     isBusy: () => !this.#large.isIdle && this.#small.length === 0,
-    // A large batch may have been sealed since the offer. Its confirmation leads to a new one.
+    // A large batch may have been sealed since the offer. Its confirmation leads to a new offer.
     seal: () => this.#consensus.enter(() => this.#sealed.length === 0 && this.#seal()),
   };
 
-  /** A batch of only expiries or evictions goes alone, so that the requests of other shards do not wait for it. */
+  /**
+   * Offers the open batch for a group commit. A batch with only expiries or evictions is sealed on its own, so that the
+   * requests of other shards do not wait for it.
+   */
   #offerBatch(): void {
     if (this.#open.tasks.length > 0 || this.#open.paused !== undefined) this.#context.groupCommit.offer(this.#sealer);
     else if (this.#hasOpenChanges) this.#seal();
@@ -321,11 +330,14 @@ export class Leader {
     return tasksBefore;
   }
 
-  /** Reading the requests may have spent the turn. They get one of their own, or the batches would shrink under load. */
+  /**
+   * Runs the small requests. Reading them may have used up the turn's budget, so they get their own budget. Otherwise
+   * the batches would shrink under load.
+   */
   readonly #runSmall = (): void => {
     const { runner, across } = this;
     while (this.#mayRun()) {
-      // What holds locks, or has waited for them, goes first.
+      // Work that holds locks, or has waited for locks, goes first.
       if (across?.hasWork) across.work();
       else this.#run(this.#small.shift() as Queued);
       runner.waiters.serve(this.#blocked.attempt);
@@ -352,7 +364,7 @@ export class Leader {
     this.#context.soon();
   }
 
-  /** If writes outrun the eviction, a request first pays for a step of it. */
+  /** Whether the next request may run. If eviction is behind the writes, one step of eviction runs first. */
   #mayRun(): boolean {
     if (this.#proposal !== undefined || this.#isFull) return false;
     const cache = this.#context.caches[this.#context.database];
@@ -361,7 +373,10 @@ export class Leader {
     return !(this.#isSweepDue && cache.isBehind());
   }
 
-  /** One step per tick runs in any case, because a flush may fail for long. */
+  /**
+   * Schedules the next step of large work, or waits while the engine's flushes are behind. One step per tick runs in
+   * any case, because a flush may keep failing for a long time.
+   */
   #planLarge(): void {
     if (this.#flushWait.isDue) return;
     if (this.#hasAdvanced && backlogOf(this.#consensus.engine).flush > FLUSH.backlogMax)
@@ -459,7 +474,7 @@ export class Leader {
     this.#context.send(node, { type: 'answers', session: id, term: this.#consensus.term, index, answers });
   }
 
-  /** The engine has the oldest batch with effects. */
+  /** Called when the engine has applied the oldest batch with effects. */
   applied(): void {
     if (this.#isFull) this.#context.soon();
     const { cache, history } = this.runner;
@@ -609,7 +624,10 @@ export class Leader {
     else tasks.push(task);
   }
 
-  /** Time stands still within a step, so its expiries come after all earlier tasks, and may come before its own. */
+  /**
+   * Records the expiries of a step in the open batch. The time is fixed during a step, so its expiries come after all
+   * earlier tasks, and may come before the step's own tasks.
+   */
   #noteExpiries(tasksBefore: number): void {
     const { runner } = this;
     const { expiryMessages } = this.#open;
@@ -647,7 +665,7 @@ export class Leader {
     this.#open = newBatch();
   }
 
-  /** The changes count towards the pending memory, as the replies do. */
+  /** Seals the batch with its change log entries. They count towards the pending memory, as the replies do. */
   #sealWithHistory(batch: Batch, others: readonly RawChange[]): Iterable<EffectsPart> | undefined {
     const { cache, history, nowMs } = this.runner;
     batch.replyBytes += history.openBytes;

@@ -61,7 +61,7 @@ import { causeOfError } from '../../../database/failure-causes.ts';
 const PIPELINED_CHANGES_MAX = 1000;
 /** The most elements that a group of pipelined writes may visit. A single command can visit more, in slices. */
 const PIPELINED_PASSED_MAX = 5000;
-/** The work that they may do together: some milliseconds. */
+/** The most work that a group of pipelined writes may do. It corresponds to a few milliseconds. */
 const PIPELINED_WORK_BYTES_MAX = 32 * 1024 * 1024;
 
 /** A request that the replica has not run, and will not. */
@@ -85,7 +85,7 @@ const BEHIND = declined('outdated', 'others have written to the collection meanw
 export const UNCOMPARED: Declined = declined('filling', NOT_IN_SYNC.detail);
 const OUTRUN = declined('outdated', 'others may have written to the key while the request waited here; try again');
 
-/** Commands that have no results yet, or never will. */
+/** The outcome of commands that have no results: they must run again, are unfinished, or were declined. */
 export type NotRun =
   | { readonly isToRunAgain: true; readonly diskWait: DiskWait }
   | { readonly unfinished: UnfinishedCommands; readonly context: Buffer }
@@ -98,15 +98,18 @@ interface CommandsRun {
   readonly watched: readonly WatchedState[];
 }
 
-/** An operation that was run here. `state` undefined: there is nothing to write. */
+/** The outcome of an operation on the local replica. If its `state` is undefined, there is nothing to write. */
 export type Ran = LoggedEffect | NotRun;
 
 export interface LoggedEffect extends Effect {
-  /** Set if the batch has only the bundle of a long write. */
+  /** The records that remain to be stored. Set if the batch contains only the bundle of a long write. */
   readonly unapplied?: Application<Changed>;
 }
 
-/** The write may have been given to another coordinator too, and others may have built on it there. It is sent again. */
+/**
+ * Declines a late write. Another coordinator may have received it too, and later writes may depend on that run. The
+ * entry node sends the write again.
+ */
 export const LATE: Ran = declined('late', 'another node has written to the slot since the write was sent; try again');
 
 const CONFLICTED: Ran = declined('unclear', WHY_OVERTAKEN, 'conflict');
@@ -115,9 +118,12 @@ export class CommandRunner {
   readonly #deps: ReplicaDependencies;
   readonly #store: RecordStore;
   readonly #longWrites: LongWrites;
-  /** Takes what a read finds out about its slot's tenure. It is never committed: the slot's next write saves that. */
+  /**
+   * Receives the changes that a read makes to its slot's tenure. This batch is never committed. The slot's next write
+   * saves those changes.
+   */
   readonly #scratch = new WriteBatch();
-  /** Of the requests that are to run again. */
+  /** The disk waits of the requests that must run again. */
   readonly #diskWaits = new WeakMap<Planned, DiskWait>();
 
   constructor(dependencies: ReplicaDependencies, store: RecordStore, longWrites: LongWrites) {
@@ -126,7 +132,7 @@ export class CommandRunner {
     this.#store = store;
   }
 
-  /** For commands that only read. They need no dot, no commit and no sync. */
+  /** Runs read-only commands. They need no dot, no commit and no sync. */
   read(request: Planned): CommandsRun | NotRun {
     try {
       const refusal = this.refusalOf(request);
@@ -168,15 +174,18 @@ export class CommandRunner {
     };
   }
 
-  /** For commands that have thrown TAKES_LONG. `write` takes the result. */
+  /** Runs commands that have thrown TAKES_LONG, in steps. Pass the result to `write`. */
   *runInSteps(request: Planned): Job<LongRun> {
     const long = yield* runLong(this.#deps, (nowMs) => this.transactionOf(request, new WriteBatch(), nowMs));
-    // That batch is never committed.
+    // The batch of the transaction above is never committed.
     this.#deps.dots.unsaved(request.slot);
     return long;
   }
 
-  /** Another coordinator has run the request, and this copy has its records. They are replicated again. */
+  /**
+   * Handles a request that another coordinator has already run. This replica has the records of that run, and
+   * replicates them again.
+   */
   #resumeRun(request: Planned, { bundle, isOvertaken }: ReceivedRun, batch: WriteBatch): Ran {
     if (isOvertaken) return CONFLICTED;
     const { items, receipt } = decodeBundle(bundle);
@@ -188,7 +197,10 @@ export class CommandRunner {
     return { state: bundle, context, result: { applied: true, value: receipt?.reply } };
   }
 
-  /** Puts only the bundle of a long write into the batch, and returns it. Undefined if the records must go there. */
+  /**
+   * Puts only the bundle of a long write into the batch, and returns the bundle. Returns undefined if the caller must
+   * write the records individually.
+   */
   #logChanges(
     batch: WriteBatch,
     request: Planned,
@@ -205,7 +217,7 @@ export class CommandRunner {
   #putLater(request: Planned, batch: WriteBatch, item: Changed): void {
     const { address, held, record, known } = item;
     for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, record);
-    // An ingestion may have added the record meanwhile, but it replaces none.
+    // An ingestion may have added the record meanwhile. It never replaces an existing record.
     if (held !== undefined || this.#store.held(address, true, TRANSIENT) === undefined)
       this.#deps.keeper.put(batch, address, held, record, known);
     else this.#longWrites.mergeRecord(batch, item);
@@ -243,7 +255,7 @@ export class CommandRunner {
     return isAlone && receipt === undefined ? first.record : encodeBundle(items, watched, receipt);
   }
 
-  /** With `shared`, the changes stay there, and there are no `items`. */
+  /** Runs the commands. If `shared` is given, it keeps the changes, and the result has no `items`. */
   run(
     request: Planned,
     operation: CommandsOperation,
@@ -305,7 +317,10 @@ export class CommandRunner {
     return { result, context, items, watched: transaction.watched };
   }
 
-  /** For a request that has waited here since the ring of `epoch`: the local copy may no longer be a sufficient base. */
+  /**
+   * Declines a request that has waited here since the ring of `epoch`, if the request depends on stored data and the
+   * local replica may have missed writes.
+   */
   refusalAfterWait({ slot, operation, freshness }: Planned, epoch: number): Declined | undefined {
     const mayLack =
       (freshness === 'current' && this.#store.events.isApart(slot)) || this.#deps.placement.isOutdated(slot, epoch);
@@ -327,7 +342,7 @@ export class CommandRunner {
     // Lost data would look deleted, and the delete would spread to the nodes that still have it.
     if (copies.isMissing(slot) && write.freshness !== 'incomplete' && write.freshness !== 'rebuilding')
       return CORRUPTED;
-    // It waited here for dots or for a count, and the slot has moved meanwhile.
+    // The slot has moved while the request waited here for dots or for a count.
     if (isCommands && placement.holds(slot) === (write.scope.isAtFallback === true)) return MOVED;
     return this.#mayBuildOnDeleted(write) ? REBUILDING : undefined;
   }
@@ -341,7 +356,9 @@ export class CommandRunner {
     return recentBytes(held, doubtedBefore) !== held;
   }
 
-  /** A trace shows whole records. */
+  /**
+   * Whether the write may be replicated as an outline. A traced write may not, because a trace shows complete records.
+   */
   readonly sendsOutline = ({ batch, scope }: Planned): boolean =>
     this.#deps.sendsOutlines() && !batch?.request.header.traceId && scope.needsValues !== true;
 
@@ -354,7 +371,7 @@ export class CommandRunner {
     const { dots, engine, summaries, rules, clock, placement, maxValueBytes: valueBytesMax, changesMax } = this.#deps;
     const { slot, operation, received } = request;
     const isPipelined = operation.type === 'commands' && isOfPipeline(operation);
-    // A request that is too much for these limits runs again, alone.
+    // A request that exceeds these limits runs again on its own.
     const isJoined = isPipelined || shared?.hasChanges === true;
     const atOnceMax = isJoined ? PIPELINED_CHANGES_MAX : Infinity;
     const passedMax = isJoined ? PIPELINED_PASSED_MAX : undefined;

@@ -36,7 +36,10 @@ import { PUSHES, pushSome } from './large-pushes.ts';
 import { REMOVALS, removeSome } from './large-removals.ts';
 import { NEXT_PIECE } from './record-commands.ts';
 
-/** The commands that need more of replicated records than the `Store` of @kvd/redis offers. */
+/**
+ * Special implementations of the commands that need more access to replicated records than the `Store` of @kvd/redis
+ * offers.
+ */
 const OWN_RUNS: ReadonlyMap<string, Runnable> = new Map(
   Object.entries<Run<ReplicatedStore>>({
     restore: (store, args) => (isOldPayload(args[3] as Buffer) ? restoreOld : restore)(store, args),
@@ -82,7 +85,7 @@ class CoordinatorExecutor extends Executor<ReplicatedStore> {
     // Other commands find out from their keys whether they have run before. A script may use other keys each time.
     if (store.records.isRepeated) throw new Refused('another node may have run the script', true);
     store.records.hasScripts = true;
-    // An earlier command of the pipeline may free space for the script, so they are sent again one by one.
+    // An earlier command of the pipeline may free space for the script, so the commands are sent again one by one.
     if (this.quotaRefusal !== undefined && store.isPipelined) throw new TooMuch(this.quotaRefusal);
   }
 
@@ -92,19 +95,22 @@ class CoordinatorExecutor extends Executor<ReplicatedStore> {
     return this.#longRead === undefined ? results : this.#inPieces(this.#longRead, openReads);
   }
 
-  /** For a long write, which has neither scripts nor a long read. */
+  /** Runs the commands of a long write in steps. A long write has no scripts and no long read. */
   *steps(commands: readonly Command[]): Generator<undefined, Results> {
     yield* this.runInSteps(commands);
     return this.#results();
   }
 
-  /** The messages follow the replies. */
+  /** Returns the replies, followed by the published messages. */
   #results(): Results {
     this.#counts?.commit();
     return this.#published === undefined ? this.#replies : this.#replies.concat(this.#published);
   }
 
-  /** Each piece but the last is followed by the node that keeps the rest, and its name there. */
+  /**
+   * Returns a long reply in pieces. Each piece except the last is followed by the id of this node and the name under
+   * which it keeps the rest of the reply.
+   */
   #inPieces(read: LongRead, openReads: OpenReads<OpenRead>): OpenRead {
     const { protocol, services, store } = this;
     store.budget.lift();
@@ -194,10 +200,10 @@ function nextPiece(
   return [{ rejected: 'ERR kvd: the rest of the reply is no longer available' }];
 }
 
-/** An error of the command becomes its reply. One that ends the whole request is thrown. */
+/** Converts an error of the command into its reply. Throws if the error must end the whole request. */
 function replyOfError(transaction: ReplicatedStore, error: unknown): RespValue {
   if (error instanceof TooMuch) throw error;
-  // A first run may have found another type, and succeeded.
+  // An earlier run of the request may have found another type in the key, and succeeded.
   if (error instanceof Refused && transaction.records.hasChangedKeys) throw changedSince();
   if (error instanceof Refused && !error.isUnclear) return failure(error.message);
   if (error instanceof ReplicationError && error.code.startsWith('REPLICATION_'))

@@ -1,7 +1,7 @@
 /**
  * Runs the requests of one decision, one after the other, on changes that no other request can see. Each request sees
- * those before it, so a hot key is read and written once for all of them. A request that cannot finish leaves nothing
- * behind.
+ * the changes of the earlier requests, so a hot key is read and written once for all of them. A request that cannot
+ * finish leaves nothing behind.
  */
 import { WriteBatch } from '@kvd/lsm';
 import { ColdRead } from '@kvd/lsm/internal';
@@ -17,10 +17,10 @@ import type { Changed, SharedRecords } from '../transactions/working-set.ts';
 import type { OwnChanges } from './open-intents.ts';
 import { causeOfError } from '../../../database/failure-causes.ts';
 
-/** Takes the changes of a slot's tenure. It is never committed: the intent saves them. */
+/** Receives the changes to a slot's tenure. This batch is never committed, because the intent saves those changes. */
 const SCRATCH = new WriteBatch();
 
-/** An error that rests on what the key holds, such as an increment of a text. */
+/** An error that depends on the key's value, such as an increment of a value that is not a number. */
 export interface Rejection {
   readonly rejected: string;
 }
@@ -42,7 +42,10 @@ export class PrivateRun {
     this.#fromCounter = dependencies.dots.nextCounter;
   }
 
-  /** Throws LeaseUsedUp, TAKES_LONG, and what the engine throws. `long`: the steps in which the only request has run. */
+  /**
+   * Runs one request. `long` is given if the decision has a single request, which has already run in steps. Throws
+   * LeaseUsedUp, TAKES_LONG, and what the engine throws.
+   */
   add(request: Planned, long?: LongRun): Effect | Rejection | NotRun {
     const { operation } = request;
     const shared = this.#shared;
@@ -97,7 +100,7 @@ export class PrivateRun {
     }
   }
 
-  /** What all requests together have changed. Throws what the engine throws. */
+  /** Returns the combined changes of all requests. Throws what the engine throws. */
   changes(): OwnChanges {
     const items = this.#longItems ?? this.#shared.last?.changes() ?? [];
     return { items, version: this.#deps.keeper.versionOf(this.#slot), fromCounter: this.#fromCounter };
