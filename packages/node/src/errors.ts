@@ -42,7 +42,7 @@ export class NodeError extends Error {
 // `@kvd/node/rdb` promises to throw NodeErrors, and @kvd/redis cannot import this class.
 Object.setPrototypeOf(FormatError.prototype, NodeError.prototype);
 
-/** NODE_BAD_STATE. */
+/** Creates a NODE_BAD_STATE error. */
 export function badState(what: string, cause?: unknown): NodeError {
   const text = `the node's own state is corrupt: ${what}; restore the directory from a backup`;
   return new NodeError('NODE_BAD_STATE', text, { cause });
@@ -53,7 +53,10 @@ export function hasCode(error: unknown): error is Error & { readonly code: strin
   return error instanceof Error && 'code' in error && typeof error.code === 'string' && !error.code.startsWith('ERR_');
 }
 
-/** Logs a bug with its stack, and returns it as NODE_INTERNAL. Only what it has hit fails, and the node goes on. */
+/**
+ * Logs a bug with its stack, and returns it as NODE_INTERNAL. Only the affected operation fails, and the node keeps
+ * running.
+ */
 export function reportBug(
   log: (level: 'error', event: string, fields: Readonly<Record<string, unknown>>) => void,
   cause: unknown,

@@ -75,27 +75,32 @@ const ADVERTISED =
 const DISMISS_MS = 2000;
 /** How long a node keeps running after it has stopped being a member. */
 const LEAVE_MS = 1000;
-/** How often one process may take a later incarnation. More often means that another process runs as this node. */
+/**
+ * How many times one process may take a later incarnation. If it needs more, another process is running as this node.
+ */
 const REBIRTHS_MAX = 3;
 
 export class KvdNode {
   readonly #failed = Promise.withResolvers<Error>();
   readonly #left = Promise.withResolvers<void>();
   readonly config: Required<NodeConfig>;
-  /** Resolves when the engine can take no more writes: the process should end after a short drain, non-zero. */
+  /**
+   * Resolves when the engine can take no more writes. The process should then drain briefly and exit with a non-zero
+   * code.
+   */
   readonly failed: Promise<Error> = this.#failed.promise;
-  /** Resolves when this node is no member any more: the process should end. */
+  /** Resolves when this node is no longer a member. The process should then exit. */
   readonly left: Promise<void> = this.#left.promise;
   readonly #runtime: Runtime;
   readonly #applicants: Applicants;
-  /** The incarnation that others know of this node, while it is later than its own. */
+  /** The incarnation of this node that other members know, if it is later than the one that this node runs with. */
   #outgrownBy: number | undefined;
   /** True if, at the start, the ring in the data directory no longer had this node. */
   hadLeft = false;
   /** True if this node is no longer a member because another node has its name. */
   isReplaced = false;
   #isLeaving = false;
-  /** What is known about that later incarnation and is not stored in the directory. */
+  /** The facts about the incarnation in `#outgrownBy` that are not stored in the data directory. */
   #outgrownState: Outgrown | undefined;
   /** The stable time that has shown the directory to be an old copy; 0 if none has. */
   #outdatedBy: HybridTime = 0;
@@ -139,18 +144,19 @@ export class KvdNode {
     this.#firstStarts = new FirstStarts(this.#context);
   }
 
-  /** Ready from the moment that clients are served until it is told to stop. */
+  /** The phase is `ready` from the moment that the node serves clients until it is asked to stop. */
   get phase(): Phase {
     return this.#phase;
   }
 
-  /** Why the engine takes no more writes, if it does not. */
+  /** Why the engine takes no more writes, or undefined if it has not failed. */
   get failure(): Error | undefined {
     return this.#running.failure;
   }
 
   /**
-   * Why another node must not be stopped now: copies here lack data that others hold. `undefined` if no copy does.
+   * Why no other node may be stopped now: some local replicas lack data that other nodes hold. `undefined` if no local
+   * replica lacks data.
    */
   get filling(): string | undefined {
     const copies = this.#running.copies;
@@ -162,7 +168,9 @@ export class KvdNode {
     return `being rebuilt, ${Math.floor(copies.progress.share * 100)} %${pace}${time}; do not stop another node`;
   }
 
-  /** Why the node turns all clients away. `undefined` unless another member requires more of them. */
+  /**
+   * Why the node rejects all clients. `undefined` unless another member requires more protection than this node does.
+   */
   get unprotected(): string | undefined {
     return this.#running.cluster?.protection.refusalOf(false);
   }
@@ -248,18 +256,18 @@ export class KvdNode {
     server.accept(socket);
   }
 
-  /** Takes no more commands of clients, and answers those that it has. Other members are served as before. */
+  /** Stops accepting commands from clients, and answers the commands in progress. Other members are still served. */
   async dismissClients(): Promise<void> {
     await this.#running.server?.stop();
   }
 
-  /** Takes no more writes of other members' clients, and answers those that it has. */
+  /** Stops accepting writes that other members forward, and answers the writes in progress. */
   async dismissOthers(): Promise<void> {
     this.#running.quorum?.machines.forwarded.refuseAll();
     await waitWhile(this.#context, DISMISS_MS, () => (this.#running.quorum?.machines.local.inFlight ?? 0) > 0);
   }
 
-  /** Takes no more requests, ends those in flight, closes the data. */
+  /** Stops accepting requests, ends the requests in flight, and closes the data. */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
@@ -313,7 +321,7 @@ export class KvdNode {
       beganEmpty: this.#beganEmpty,
       commandTable: this.#commandTable,
       servicesOf: (database) => (this.#running.services as NodeServices).executorServices(database),
-      // The delay lets its last messages to the others go out.
+      // The delay lets this node send its last messages to the other members.
       onLeft: (ring) => this.#leftCluster(ring, LEAVE_MS),
       onOutgrown: (known, hasLostData) => this.#outgrown(engine, known, hasLostData, state),
       onOutdated: (stable) => {
@@ -359,14 +367,14 @@ export class KvdNode {
       if (this.#phase === 'ready' && isDiskFull(error)) this.#starting = this.#openAgain(engine, error);
       else this.#engineFailed(error);
     });
-    // Tell the other members at once, also when a problem has ended.
+    // Report the health to the other members at once, also when a problem has ended.
     engine.events.subscribe(() => void reportHealth(this.#running));
     this.#running.rebuildWatch?.wake();
     await promisify((done: (error?: Error) => void) => parts.transport.start(done))();
     cluster.driver.tick();
     cluster.closedDatabases.start();
     cluster.protection.publish();
-    // A copy cannot count as whole before its records are counted.
+    // A replica cannot be in sync before its records are counted.
     parts.counting.wake();
     if (parts.votes.mayHaveForgottenOthers(parts.placement.ring)) {
       await awaitCallers(this.#context, parts);
@@ -432,7 +440,7 @@ export class KvdNode {
 
   /**
    * Reopens the engine after the disk filled up without warning, which makes the current log unusable. The reopened
-   * engine serves reads, and takes writes as soon as there is room.
+   * engine serves reads, and takes writes as soon as there is space.
    */
   async #openAgain(engine: Engine, error: Error): Promise<void> {
     this.#phase = 'starting';

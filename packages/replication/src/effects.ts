@@ -1,9 +1,9 @@
 /**
- * What machines want done. A machine never does IO: it is told what happened and the time, and calls its sink. The driver in
- * @kvd/node carries the calls out; a test's sink records them.
+ * The effects that state machines request. A machine never does IO. It receives events and the time, and calls its
+ * sink. The driver in @kvd/node carries out the calls, and a test's sink records them.
  *
- * A message to oneself is sent like any other; the driver makes it a direct call, under the same rule: the reply to a
- * `replicate` comes when the data is as durable as asked.
+ * A machine sends a message to its own node like any other, and the driver turns it into a direct call. The same rule
+ * applies: the reply to a `replicate` comes when the data is as durable as requested.
  */
 import type { Message, NodeId } from './wire/messages.ts';
 
@@ -26,7 +26,10 @@ export interface Reachability {
   isKnownToRebuild?(node: NodeId): boolean;
   /** Whether the node answers much more slowly than the others. Only a quorum waits for it. Absent: no node does. */
   isSlow?(node: NodeId): boolean;
-  /** Measured values for the waits that CoordinatorOptions leaves unset: `hedgeAfterMs`, and the other two. */
+  /**
+   * Measured values for the waits that CoordinatorOptions leaves unset. `lateMs` replaces `hedgeAfterMs`, and
+   * `patienceMs` replaces the other two.
+   */
   readonly lateMs?: Millis;
   readonly patienceMs?: Millis;
 }

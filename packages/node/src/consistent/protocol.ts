@@ -31,14 +31,17 @@ export interface WaitRequest {
   readonly protocol: RespProtocol;
   /** Clients in one queue compete for the same elements. */
   readonly queue: string | undefined;
-  /** What to run after a change of each key, until one finds something. An empty command stands for the first one. */
+  /**
+   * The command to run after each key changes, until one command finds something. An empty command means the command of
+   * the first attempt.
+   */
   readonly attempts: readonly { readonly key: Buffer; readonly command: Command }[];
 }
 
 interface RunRequest<Kind> {
   readonly kind: Kind;
   readonly protocol: RespProtocol;
-  /** The leader may answer only the first few. The others have not run then. */
+  /** The leader may answer only the first few transactions. In that case the others have not run. */
   readonly transactions: readonly Transaction[];
 }
 
@@ -54,15 +57,16 @@ export type Request =
   /** Fetches or drops the rest of a `partial` result. */
   | { readonly kind: 'piece'; readonly name: string; readonly isWanted: boolean }
   | { readonly kind: 'watch'; readonly keys: readonly Buffer[] }
-  /** Stands for a large request, which follows under the same id once the leader has memory for it. */
+  /** Announces a large request. The request follows under the same id once the leader has memory for it. */
   | { readonly kind: 'offer'; readonly bytes: number };
 
 export interface Result {
   /**
-   * `changed`: a watched key has changed. `aborted`: the error, and its cause if it has one. Neither has had an effect.
-   * `partial`: a piece of the only reply, and the name of the next. A `trace` follows the results of a request across
-   * shards. For a blocked client, `changed` names the key that has woken it, and its entry node has to make the
-   * attempt.
+   * `changed`: a watched key has changed. `aborted`: `replies` holds the error, and its cause if it has one. In both
+   * cases the transaction has had no effect. `partial`: `replies` holds a piece of the only reply, and the name of the
+   * next piece. A `trace` result follows the results of a request across shards.
+   *
+   * For a blocked client, `changed` names the key that has woken the client. Its entry node must then make the attempt.
    */
   readonly status: 'ok' | 'changed' | 'aborted' | 'partial' | 'trace';
   readonly replies: List<Buffer>;
@@ -90,13 +94,16 @@ export function causeOf({ replies }: Result): string | undefined {
 
 export interface Answer {
   readonly id: number;
-  /** Undefined: the client now waits, or the offer is accepted. Another answer follows. */
+  /** Undefined if the client is now blocked, or if the offer is accepted. In both cases another answer follows. */
   readonly results: readonly Result[] | undefined;
   /** The size of the results, if the sender knows it. It is not sent. */
   readonly replyBytes?: number;
 }
 
-/** A session is one life of an entry node. Its messages count only in the term that they name. */
+/**
+ * A session lasts from one start of an entry node until it stops. Its messages are valid only in the term that they
+ * name.
+ */
 interface OfSession<Type> {
   readonly type: Type;
   readonly session: number;
@@ -113,9 +120,9 @@ export interface OpenRequests extends OfSession<'open'> {
   readonly ids: readonly number[];
 }
 
-/** Without any answer, it says that the leader is working on a large request. */
+/** A message with no answers means that the leader is working on a large request. */
 export interface Answers extends OfSession<'answers'> {
-  /** The answers depend on no later log entry. */
+  /** The answers do not depend on any log entry after this index. */
   readonly index: number;
   readonly answers: readonly Answer[];
 }
@@ -127,7 +134,7 @@ export interface AnnouncedMember {
   readonly isResponsive: boolean;
 }
 
-/** From the leader to all nodes. `index` is its commit index. */
+/** The leader sends this message to all nodes. `index` is the leader's commit index. */
 export interface Announcement extends LogPosition {
   readonly type: 'announcement';
   readonly isServing: boolean;
@@ -138,7 +145,7 @@ export interface Announcement extends LogPosition {
   readonly wanted: readonly string[];
   readonly keys: number;
   readonly expiring: number;
-  /** About what a snapshot takes on disk. */
+  /** The approximate size of a snapshot on disk. */
   readonly dataBytes: number;
 }
 
@@ -148,7 +155,7 @@ export interface StoredReplica extends LogPosition {
   readonly voters: readonly MemberId[];
 }
 
-/** What a node holds. It answers an announcement, with round 0, or a survey. */
+/** Describes the replica that a node holds. It is the answer to a survey, or (with round 0) to an announcement. */
 export interface Report {
   readonly type: 'report';
   readonly round: number;
@@ -167,7 +174,7 @@ export interface SnapshotChunk {
   /** A table image. It is empty if no record was left. */
   readonly table: Buffer;
   readonly isLast: boolean;
-  /** For the Raft machine, once all chunks are stored. */
+  /** The receiver passes this message to its Raft machine once all chunks are stored. */
   readonly message: RaftMessage;
 }
 
@@ -183,9 +190,9 @@ export interface RaftBody {
   readonly type: 'raft';
   /** The sender's log begins after this index. */
   readonly baseIndex: number;
-  /** The sender's disk space for new data. A leader sends that of the group. */
+  /** The sender's disk space for new data. A leader sends the value for the whole group. */
   readonly spareBytes: number;
-  /** The receiver once had the log up to here. If it has less now, its disk is an old image. */
+  /** The receiver once had the log up to this index. If its log is shorter now, its disk is an old image. */
   readonly heldIndex: number;
   readonly message: RaftMessage;
 }
@@ -201,14 +208,14 @@ export type Body =
   | { readonly type: 'survey'; readonly round: number }
   /** An operator allows a recovery. */
   | { readonly type: 'recover'; readonly mayBeEmpty: boolean }
-  /** Repeated to all nodes while the sender's replica cannot keep up for lack of space. */
+  /** The sender repeats this message to all nodes while its replica cannot keep up for lack of space. */
   | { readonly type: 'disk-full' }
   | SnapshotChunk
   | { readonly type: 'chunk-stored'; readonly transfer: number }
   | SendSnapshot
   /** The follower's answer to `send-snapshot`, after each chunk and at the end. */
   | { readonly type: 'snapshot-progress'; readonly transfer: number; readonly isOver: boolean }
-  /** From a host to all others: the shards that it leads (host/heartbeats.ts). */
+  /** A host sends this message to all other hosts. It lists the shards that the host leads (host/heartbeats.ts). */
   | { readonly type: 'host-heartbeat'; readonly led: Buffer }
   /** Keeps the leader of a shard from going idle. */
   | { readonly type: 'wake' };
@@ -295,7 +302,7 @@ export const ENVELOPE = structure<Envelope>({
   }),
 });
 
-/** About the memory of a decoded request. It is 0 for the kinds that are always small. */
+/** Estimates the memory of a decoded request. Returns 0 for the kinds that are always small. */
 export function bytesOfRequest(request: Request, overheadBytes = ARGUMENT_OVERHEAD_BYTES): number {
   if (request.kind === 'watch') return bytesOfAll(request.keys, overheadBytes);
   if (request.kind === 'step') {
@@ -316,7 +323,7 @@ export function bytesOfRequest(request: Request, overheadBytes = ARGUMENT_OVERHE
 /** Each 4 KiB of a value cost as much as a short command. */
 const VALUE_SHIFT = 12;
 
-/** For the scheduler. A short command costs 1. */
+/** Returns the cost of a request for the scheduler. A short command costs 1. */
 export function costOfRequest(request: Request): number {
   if (request.kind === 'watch') return request.keys.length;
   if (request.kind === 'step') {
@@ -339,7 +346,7 @@ export function costOfRequest(request: Request): number {
   return cost;
 }
 
-/** Spares a large message the copies that it would take to grow its buffer. */
+/** Estimates the encoded size of a message, so that a large message need not be copied while its buffer grows. */
 export function sizeHintOf(body: Body): number {
   if (body.type === 'raft' && body.message.body.type === 'append')
     return body.message.body.entries.reduce((sum, entry) => sum + entryBytes(entry), 256);
@@ -362,14 +369,14 @@ export function bytesOfCommands(commands: List<Command>, overheadBytes = 8): num
   return bytes;
 }
 
-/** Lists come in several kinds, for which `for … of` would allocate at each step. */
+/** Uses an indexed loop, because there are several kinds of list and `for … of` would allocate at each step. */
 export function bytesOfAll(buffers: List<Buffer>, overheadBytes = 4): number {
   let bytes = 0;
   for (let i = 0; i < buffers.length; i++) bytes += overheadBytes + (buffers.at(i) as Buffer).length;
   return bytes;
 }
 
-/** How much longer a large message may be under way, at 10 MB a second. It is not sent again meanwhile. */
+/** The extra time that a large message may need in transit, at 10 MB a second. It is not resent during that time. */
 export function transferMs(bytes: number): number {
   return Math.floor(bytes / 10_000);
 }

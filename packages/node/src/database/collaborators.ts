@@ -1,6 +1,6 @@
 /**
- * Small views of the node, one for each subject. A part names those that it needs, and lifecycle/services.ts builds
- * them. commands/grants.ts has the views that only administrative commands get.
+ * Small views of the node, one for each subject. Each component names the views that it needs, and
+ * lifecycle/services.ts builds them. commands/grants.ts has the views that only administrative commands get.
  */
 import type { Consistency, HybridTime, Keyspace, KeyspaceTable, MemberView } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
@@ -24,7 +24,10 @@ export interface KeyspaceSettings {
   keyspaces(): KeyspaceTable;
   /** Returns the same object until the settings change. Without a key, it returns the default keyspace. */
   keyspaceOf(key?: Uint8Array): Keyspace;
-  /** The consistency of the key's keyspace with the overrides. If they are invalid, it returns an error text without a code. */
+  /**
+   * Applies the overrides to the consistency of the key's keyspace. If they are invalid, returns an error text without
+   * a code.
+   */
   consistency(overrides: ConsistencyOverrides, key?: Uint8Array): Consistency | string;
   readonly keyspaceSync: Pick<KeyspaceSpread, 'catchUp' | 'hasHeardMajority' | 'isCaughtUpWith'>;
 }
@@ -44,9 +47,9 @@ export interface Membership {
 
 /** The time that the members agree on. Wall times are in milliseconds since 1970. */
 export interface ClusterTime {
-  /** A hybrid time that is later than all that this node has seen. */
+  /** Returns a hybrid time that is later than every time that this node has seen. */
   mark(): HybridTime;
-  /** Whether all writes before the mark are on all owners. The tombstones among them may have been collected. */
+  /** Whether all writes before the given time are on all owners. Their tombstones may have been collected. */
   isStable(mark: HybridTime): boolean;
   /** No member has collected a tombstone that was written after this time. */
   collectedUntilMs(): number;

@@ -22,8 +22,8 @@ const BUCKETS = 1024;
 const LOWER_CASE = 0x20;
 
 /**
- * Each request reads a dozen fields of its spec. V8 needs no lookup for that if all specs have one shape, so each gets
- * every field that any of them has, in the same order.
+ * Gives every spec all the fields that any spec has, in the same order. Each request reads a dozen fields of its spec,
+ * and V8 needs no lookup for that if all specs have the same shape.
  */
 function ofOneShape(specs: readonly CommandSpec[]): readonly CommandSpec[] {
   const all = specs.flatMap((spec) => [spec, spec.variant ?? spec, ...(spec.subcommands ?? [])]);
@@ -46,7 +46,10 @@ export class HashedCommandTable implements CommandTable {
   /** The commands without their subcommands, by a hash of the name, so that a lookup creates no string. */
   readonly #buckets = Array.from({ length: BUCKETS }, (): FoundSpec[] => []);
 
-  /** `specsOf` gets the table because some commands look up others when they run. It must not use the table itself. */
+  /**
+   * `specsOf` gets the table because some commands look up others when they run. `specsOf` itself must not use the
+   * table.
+   */
   constructor(specsOf: (table: CommandTable) => readonly CommandSpec[]) {
     const specs = ofOneShape(specsOf(this));
     this.specs = specs.toSorted((a, b) => (a.name < b.name ? -1 : 1));

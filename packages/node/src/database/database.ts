@@ -21,15 +21,16 @@ import type { DatabaseStatus } from './node-stats.ts';
  * One database on one node. Both kinds answer the same commands, and differ in what they promise:
  *
  * - An **always-writable** database orders the commands of each slot, while that slot's coordinator can be reached. It
- *   takes writes on both sides of a partition, and keeps concurrent values as siblings. A transaction or a script may use
- *   only one slot. A command on keys of several slots runs slot by slot, and a very large one runs in visible steps.
+ *   takes writes on both sides of a partition, and keeps concurrent values as siblings. A transaction or a script may
+ *   use only one slot. A command on keys of several slots runs slot by slot, and a very large one runs in visible
+ *   steps.
  * - A **consistent** database is strictly serializable. Every command, transaction and script is atomic over any keys.
  *   Without a majority of a shard's voters, it refuses requests.
  *
- * Each method that takes a call either calls `done`, or gives the client an error. It may do so within the call.
+ * Each method that takes a call either calls `done`, or gives the client an error. It may do so synchronously.
  */
 export interface Database {
-  /** Runs a command that has no handler, or one that only this kind has, and replies. May throw Refused. */
+  /** Runs a command that has no handler, or that only this kind of database has, and replies. May throw Refused. */
   run(call: Call, spec: CommandSpec): void;
   /** Starts the command together with some that wait behind it. Returns false if the caller has to run it alone. */
   runPipeline(first: PipelinedCall): boolean;
@@ -50,7 +51,7 @@ export interface Database {
   loadingMarkers(call: Call, most: number, done: (markers: readonly Buffer[]) => void): void;
   /** The keys of which this node holds a replica. The count is maintained, so it is cheap. */
   keysHeld(): KeyCounts & { readonly progress: number };
-  /** The keys of the whole cluster, as far as this node can tell without asking. */
+  /** Estimates the keys of the whole cluster without asking other nodes. */
   estimatedKeys(): KeyCounts;
   /** Empty unless the database is consistent and in use. The ring places all other keys. */
   readonly shards: readonly Shard[];
@@ -59,13 +60,13 @@ export interface Database {
 
 /** What every command gets: its database, and what a request on keys needs of the node. */
 export interface DatabaseServices extends DatabasePlace, NodeResources, KeyspaceSettings {
-  /** The database as either kind. A flush can change which one applies, so ask `kindOf` for each request. */
+  /** The database's implementation for each kind. A flush can change the kind, so call `kindOf` for each request. */
   readonly kinds: Readonly<Record<'alwaysWritable' | 'consistent', Database>>;
   inDatabase(database: number): DatabaseServices;
-  /** The databases in which this node stores anything, or has done so, in ascending order. */
+  /** The databases in which this node stores or has stored data, in ascending order. */
   databases(): readonly number[];
   readonly commandTable: CommandTable;
-  /** The time that deadlines go by, in milliseconds since 1970. Most members' clocks agree on it. */
+  /** The time against which deadlines are checked, in milliseconds since 1970. Most members' clocks agree on it. */
   nowMs(): number;
   /** The start of a new time to live. It is later than now while this node's clock may be behind. */
   livesFromMs(): number;
@@ -79,7 +80,7 @@ export interface DatabaseServices extends DatabasePlace, NodeResources, Keyspace
   readonly tracking: Messaging['tracking'];
 }
 
-/** What the executor gets in addition, at the coordinator or leader where a command runs. */
+/** The additional services that the executor gets, at the coordinator or leader where a command runs. */
 export interface ExecutorServices
   extends DatabaseServices,
     Pick<Messaging, 'events' | 'scriptBridge' | 'waitingClients'> {
@@ -103,7 +104,7 @@ export function consistentDatabases(services: DatabaseServices): readonly Databa
 export interface CommandSpec<Services = DatabaseServices> extends CommandTraits {
   readonly subcommands?: readonly CommandSpec<Services>[];
   readonly variant?: CommandSpec;
-  /** Runs the command at the entry node. Without one, the command goes to the client's database. */
+  /** Runs the command at the entry node. A command without a handler goes to the client's database. */
   readonly handler?: Handler<Services> | undefined;
 }
 
@@ -136,9 +137,12 @@ export interface CommandTable {
   find(name: string): FoundSpec | undefined;
   /** Finds the command that a client names, in any case. */
   lookUp(name: Buffer): FoundSpec | undefined;
-  /** Finds the spec, that of the subcommand if there is one, and checks the number of arguments. */
+  /** Finds the spec of the command, or of its subcommand if it has one, and checks the number of arguments. */
   resolve(args: Command): Resolved;
-  /** The command and those that it runs, each with its arguments. The list ends before one that cannot be run. */
+  /**
+   * Lists the command and the commands that it wraps, each with its arguments. The list ends before the first command
+   * that cannot be run.
+   */
   chain(args: Command): readonly (readonly [FoundSpec, Command])[];
 }
 
@@ -146,7 +150,10 @@ export interface CommandTable {
 export interface Call<Services = DatabaseServices> {
   readonly services: Services;
   readonly session: Session;
-  /** The protocol of the reply. The session may have another by now: HELLO and RESET overtake waiting commands. */
+  /**
+   * The protocol of the reply. The session's protocol may have changed since, because HELLO and RESET overtake waiting
+   * commands.
+   */
   readonly protocol: RespProtocol;
   /** Name and arguments; valid until the reply. */
   readonly args: readonly Buffer[];
@@ -170,10 +177,13 @@ export function derivedCall<Services>(call: Call<Services>, changes: Partial<Cal
   return { services, session, protocol, args, overrides, requestToken, local, via, reply, ...changes };
 }
 
-/** Which neighbours a command may share a request with. */
+/** Which neighbouring commands may share a request with a command. */
 export type Grouping = 'slot' | 'key' | 'none';
 
-/** `postponed`: it waits for memory for its reply. `overtaken`: it runs, but an earlier read of its request is postponed. */
+/**
+ * `postponed`: the command waits for memory for its reply. `overtaken`: the command runs, but an earlier read of its
+ * request is postponed.
+ */
 export type Stage = 'waiting' | 'running' | 'overtaken' | 'postponed';
 
 export interface PipelinedCall extends Call {
@@ -185,12 +195,12 @@ export interface PipelinedCall extends Call {
   /** The next command in its queue. */
   readonly next: PipelinedCall | undefined;
   stage: Stage;
-  /** Whether it may run again if there is no memory for its reply. */
+  /** Whether the command may run again if there is no memory for its reply. */
   isRepeatable: boolean;
   grouping: Grouping;
   /** If set, the command has already failed, and gets this reply when its turn comes. */
   failure: RespValue | undefined;
-  /** Starts it again. It must be the first of its queue. */
+  /** Starts the command again. The command must be the first in its queue. */
   restart(): void;
 }
 
@@ -198,7 +208,7 @@ export interface PipelinedCall extends Call {
 export interface Queued {
   readonly args: Command;
   readonly spec: CommandSpec;
-  /** Its keys in the atomic write. */
+  /** The command's keys in the atomic write. */
   readonly keys: readonly Buffer[];
 }
 

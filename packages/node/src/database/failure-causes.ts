@@ -1,4 +1,6 @@
-/** The causes of failures, by which an entry node decides what to do next. docs/internals/protocol.md "Errors". */
+/**
+ * The causes of failures, which an entry node uses to decide what to do next. See docs/internals/protocol.md "Errors".
+ */
 import type { FailureCause } from '@kvd/replication';
 import { MemoryInUse } from '../resources/request-budget.ts';
 import { ScriptUnknown } from './scripts/shipping.ts';

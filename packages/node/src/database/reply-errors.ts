@@ -36,14 +36,17 @@ export function internalError(error: Error & { readonly code: string }): RespVal
   return failure(`ERR kvd: ${error.code}: ${error.message}`);
 }
 
-/** The reply for what a command has thrown. Throws any error that is a bug. */
+/** Returns the reply for an error that a command has thrown. Rethrows any error that is a bug. */
 export function replyOfError(error: unknown): RespValue {
   if (error instanceof Refused) return ErrorReply.parse(error.message);
   if (hasCode(error)) return internalError(error);
   throw error;
 }
 
-/** The error for a command whose client has gone. Run now, it could replace what the client has written since. */
+/**
+ * The error for a command whose client has disconnected. If the command ran now, it could overwrite what the client has
+ * written since.
+ */
 export const CLIENT_HAS_GONE = ErrorReply.parse(
   'TRYAGAIN kvd: the client disconnected while this command waited for earlier ones; nothing was done',
 );
@@ -53,7 +56,7 @@ export function answering<Services>(work: (call: Call<Services>) => Promise<Resp
   return (call) => void work(call).catch(replyOfError).then(call.reply);
 }
 
-/** The reply of a read, or the reply for what it throws. */
+/** Runs the read and returns its reply. If the read throws, returns the error reply. */
 export function replyFrom<View>(
   view: View,
   read: (view: View, args: readonly Buffer[]) => RespValue,

@@ -22,14 +22,17 @@ export function run(resolved: Resolved, call: Call): void {
   }
 }
 
-/** The call for a command of the node's own. `done` gets its encoded reply. If it fails, the client gets the error. */
+/**
+ * Creates the call for a command that the node itself issues. `done` gets the encoded reply. If the command fails, the
+ * client gets the error instead.
+ */
 export function ownCall(call: Call, words: readonly (Buffer | string)[], done: (reply: Buffer) => void): Call {
   const reply = (value: RespValue): void =>
     errorOf(value) === undefined ? done(encodeReply(value, call.protocol)) : call.reply(value);
   return derivedCall(call, { args: words.map((word) => (typeof word === 'string' ? Buffer.from(word) : word)), reply });
 }
 
-/** Runs a command of the node's own on the call's database, as `ownCall` describes. */
+/** Runs a command that the node itself issues on the call's database. See `ownCall`. */
 export function ask(call: Call, words: readonly string[], done: (reply: Buffer) => void): void {
   const own = ownCall(call, words, done);
   kindOf(call.services).run(own, call.services.commandTable.resolve(own.args).spec as CommandSpec);

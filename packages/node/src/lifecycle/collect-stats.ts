@@ -67,17 +67,20 @@ function tableBytesOf({ levels, blobs }: EngineStats): number {
   return levels.reduce((sum, { sizeBytes }) => sum + sizeBytes, blobs.garbageBytes);
 }
 
-/** The log holds the same writes as the memtables, so their size stands for it. */
+/** The log holds the same writes as the memtables, so their size serves as an estimate of the log's size. */
 function diskBytesOf(stats: EngineStats): number {
   return tableBytesOf(stats) + stats.memtableBytes + stats.sealedBytes;
 }
 
-/** `log`, `bytesWritten` → `logBytesWritten`. */
+/** Adds the group to each name: `bytesWritten` in the group `log` becomes `logBytesWritten`. */
 function nested(group: string, values: object): Record<string, number> {
   return numbersOf(values, (name) => `${group}${name.charAt(0).toUpperCase()}${name.slice(1)}`);
 }
 
-/** `readRepairs` of `read` is `read_repairs`, not `read_read_repairs`. */
+/**
+ * Converts names to snake case with the prefix, which is never doubled: `readRepairs` with the prefix `read` becomes
+ * `read_repairs`, not `read_read_repairs`.
+ */
 function prefixed(prefix: string, counters: object): Record<string, number> {
   return numbersOf(counters, (name) => {
     const snake = name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);

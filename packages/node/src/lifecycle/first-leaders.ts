@@ -5,7 +5,7 @@
 import type { Outage } from '../consistent/group/status.ts';
 import type { NodeContext } from './node-context.ts';
 
-/** A database that stays down must not keep the node's other databases from clients. */
+/** The longest wait. A database that stays down must not keep clients from using the node's other databases. */
 const WAIT_MS_MAX = 30_000;
 
 export class FirstLeaders {
@@ -17,7 +17,9 @@ export class FirstLeaders {
     this.#untilMs = node.runtime.clock.monotonicMs() + WAIT_MS_MAX;
   }
 
-  /** What the node waits for. Once all databases have served, a later election does not count. */
+  /**
+   * Describes what the node waits for, if anything. Once all databases have served, the node ignores later elections.
+   */
   awaited(): string | undefined {
     const { parts, transport, consistent } = this.#node.running;
     if (!parts || !transport || !consistent || this.#node.runtime.clock.monotonicMs() >= this.#untilMs)

@@ -10,7 +10,9 @@ import { layoutOf } from '../cluster/databases/database-layout.ts';
 import { mayLackWrites } from '../cluster/replicas/rebuild-progress.ts';
 import { type NodeContext, reportHealth } from './node-context.ts';
 
-/** An engine refuses writes at one reserve of free space, and a consistent database at two. */
+/**
+ * An engine refuses writes when the free space falls to one reserve, and a consistent database when it falls to two.
+ */
 const FREE_RESERVES_MIN = 3;
 
 type Parts = Pick<
@@ -18,7 +20,9 @@ type Parts = Pick<
   'engine' | 'clock' | 'keyspaces' | 'placement' | 'databases' | 'keeper' | 'hints' | 'counting'
 >;
 
-/** Call it before anything else listens for new generations, while the counts of the old one are still there. */
+/**
+ * Call this before anything else listens for new generations, so that the old generation's counts are still available.
+ */
 export function keepFlushes(node: NodeContext, parts: Parts, onReleased: () => void): KeptFlushes {
   const { config, runtime } = node;
   const { engine, clock, keyspaces } = parts;
@@ -41,7 +45,7 @@ export function keepFlushes(node: NodeContext, parts: Parts, onReleased: () => v
   });
   keyspaces.onGeneration((database) => {
     const note = prepared.get(database);
-    // Writes went on while the note was synced, so only now can the generation be known to be empty.
+    // Writes continued while the note was synced, so only now can we know whether the generation is empty.
     if (note !== undefined)
       flushes.keep(holdsNothing(parts, database) ? { ...note, isEmpty: true, members: [] } : note);
   });
@@ -68,7 +72,7 @@ export function keepConsistentFlush(flushes: KeptFlushes, clock: Parts['clock'])
     };
     const isGone = (): boolean => estimateKeys({ engine, prefix }, pagedGeneration) === 0;
     if (keys > 0) return flushes.keep(note, { engine, done, ...(tag !== undefined && { isGone }) });
-    // A restore must tell an empty shard from a missing one.
+    // A restore must distinguish an empty shard from a missing one.
     if (tag !== undefined) flushes.keep(note);
     done();
   };
@@ -99,7 +103,10 @@ function keysOf({ databases, placement, keeper, keyspaces }: Parts, database: nu
   return Math.round((keys * SLOT_COUNT) / runs.reduce((sum, { from, to }) => sum + to - from + 1, 0));
 }
 
-/** False in any doubt. Tombstones count, because they hide values that another member may still have. */
+/**
+ * Whether the database is certainly empty on this node. Tombstones count as data, because they hide values that another
+ * member may still have.
+ */
 function holdsNothing({ databases, hints, keeper, counting }: Parts, database: number): boolean {
   if (!databases.list.includes(database)) return true;
   if (hints.targets().length > 0 || keeper.frontier !== undefined || !keeper.stores.sums.areZero(database))

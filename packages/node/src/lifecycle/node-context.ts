@@ -37,7 +37,7 @@ export interface Running {
   rebuildWatch?: RebuildWatch;
   corruptionRepair?: CorruptionRepair;
   warmUp?: { readonly secondsLeft: number | undefined };
-  /** What runs in the background beside the driver. */
+  /** The background jobs that run outside the driver. */
   jobs: readonly { stop(): void }[];
   /** Why the engine takes no more writes. */
   failure?: Error;
@@ -45,7 +45,7 @@ export interface Running {
 
 /** What commands see of the node. services.ts builds it. */
 export interface NodeServices {
-  /** Those of database 0. */
+  /** The services of database 0. */
   readonly services: DatabaseServices;
   readonly executorServices: (database: number) => ExecutorServices;
   readonly grants: Grants;
@@ -71,7 +71,7 @@ export interface NodeContext {
   readonly isOutgrown: () => boolean;
 }
 
-/** By the `KvdNode`, whose own members are public. */
+/** The context of each `KvdNode`. It is kept here because the members of that class are public. */
 export const NODE_CONTEXTS = new WeakMap<object, NodeContext>();
 
 export function pause({ runtime }: NodeContext, ms: number): Promise<void> {

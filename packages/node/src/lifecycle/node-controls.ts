@@ -1,4 +1,7 @@
-/** What a program does with a node that it embeds, apart from starting and stopping it. Each call needs a node that serves. */
+/**
+ * The operations that a program can run on an embedded node, apart from start and stop. Each call requires that the
+ * node is serving.
+ */
 import { Buffer } from 'node:buffer';
 import { errorOf, NO_ARRAY, type RespValue } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';
@@ -39,7 +42,10 @@ export class NodeControls {
     return forwarder?.isServing ? forwarder.leader?.node : undefined;
   }
 
-  /** Whether every shard in use has a leader and all its voters. A new one serves before it could survive a loss. */
+  /**
+   * Whether every shard in use has a leader and all its voters. A new shard starts to serve before it could survive the
+   * loss of a node.
+   */
   get areShardsComplete(): boolean {
     return this.#running.consistent.groups.every(({ forwarder: { leader } }) => {
       if (leader === undefined) return false;
@@ -85,8 +91,8 @@ export class NodeControls {
   }
 
   /**
-   * Resolves once the requests that this node has sent so far are answered, and the keys that are due have expired. It
-   * passes over a database without a leader.
+   * Resolves once the requests that this node has sent so far are answered, and the keys that are due have expired.
+   * Databases without a leader are skipped.
    */
   async settle(): Promise<void> {
     const { consistent } = this.#running;

@@ -18,12 +18,12 @@ export const DISK_RETRY_MS = 500;
 const LEAF_HEAD_BYTES = 128;
 /** Keys are spread by their hash, so each compaction of level 0 rewrites all of level 1. A tall level 0 makes that rare. */
 const TIERED_LEVEL_0 = { level0CompactionTables: 16, level0TablesMax: 64 };
-/** For a small disk. */
+/** The level 0 settings for a small disk. */
 const SHORT_LEVEL_0 = { level0CompactionTables: 2, level0TablesMax: 8 };
 const LEVEL_0_TABLES = 8;
 /** Twice the engine's default, so that the open tables cover twice the data. */
 const TABLE_BYTES = 8 * 1024 * 1024;
-/** The least size of a table or a memtable, however small the disk is. */
+/** The minimum size of a table or a memtable, however small the disk is. */
 const SMALLEST_BYTES = 64 * 1024;
 /** Every key begins with its slot. */
 const SLOT_BYTES = 2;
@@ -120,8 +120,9 @@ async function openEngine(node: NodeContext, openTablesMax: number): Promise<Eng
 }
 
 /**
- * Deleted data leaves a full disk only by compactions, and these get a twentieth of the disk. On a small disk that must
- * hold level 0 with level 1, or a table with the dozen that it overlaps. Undefined if the usual tables are small enough.
+ * Returns the engine sizes for a small disk, or undefined if the usual tables are small enough. Only compactions free
+ * the space of deleted data, and they get a twentieth of a full disk. That space must hold level 0 together with level
+ * 1, or one table together with the dozen tables that it overlaps.
  */
 function sizesForSmallDisk(diskBytes: number, memtableBytes: number): EngineOptions | undefined {
   const share = (parts: number): number => Math.max(SMALLEST_BYTES, Math.floor(diskBytes / 20 / parts));
@@ -147,7 +148,10 @@ export async function openDatabaseEngine(node: NodeContext, path: string, option
   return engine;
 }
 
-/** Replicas get the same writes. If they flushed together, no quorum could answer without a node that is flushing. */
+/**
+ * Staggers the flushes of the members. Replicas get the same writes, so they would otherwise flush at the same time,
+ * and every quorum would include a node that is flushing.
+ */
 export function staggerAmongMembers(engine: Engine, ring: Ring, self: string): void {
   staggerFlushes(
     engine,
@@ -190,7 +194,7 @@ function engineDependencies(node: NodeContext): EngineDependencies {
   };
 }
 
-/** Shares out the open files, and logs a warning if there is room for fewer clients than wanted. */
+/** Divides the open-file limit between tables and clients. Logs a warning if it allows fewer clients than wanted. */
 export function shareFiles(node: NodeContext): FileShares {
   const { openFilesMax, log } = node.runtime;
   const { openTablesMax } = { ...memoryShares(node.config.maxMemoryBytes).engine, ...node.config.engine };

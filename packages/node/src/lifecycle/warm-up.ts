@@ -1,13 +1,14 @@
 /**
- * A node that starts in a busy cluster is not ready until it can take its share of the requests. Until V8 has compiled its
- * code, a request costs it several times the usual CPU.
+ * A node that starts in a busy cluster is not ready until it can take its share of the requests. Until V8 has compiled
+ * its code, a request costs it several times the usual CPU.
  *
  *   ask a member for its load ─► not busy: ready
  *                                └► busy: run a workload like that member's ─► catch up ─► take over ─► ready
  *
- * Until it takes over, the node stores its replicas and answers any client, but it asks the others to pass it over as a
- * coordinator and as a leader. The other members' requests then return in portions, and its own clients come once it has
- * time to spare. Members that have just started themselves do not count, so a whole cluster starts without a warm-up.
+ * Until it takes over, the node stores its replicas and answers any client, but it asks the others to skip it as a
+ * coordinator and as a leader. The other members' requests then return in portions, and its own clients come once it
+ * has time to spare. Members that have just started themselves do not count, so a whole cluster starts without a
+ * warm-up.
  */
 import { layoutOf } from '../cluster/databases/database-layout.ts';
 import type { Messaging } from '../messaging/node-messaging.ts';
@@ -15,17 +16,23 @@ import type { WarmUpWork } from '../runtime/runtime.ts';
 import { type NodeContext, pause, reportHealth, waitWhile } from './node-context.ts';
 import type { NodeParts } from './node-parts.ts';
 
-/** A member that has run for less cannot serve better than this node. */
+/** A member with a shorter uptime cannot serve better than this node. */
 const ESTABLISHED_MS = 15_000;
 const HEAR_MS_MAX = 1000;
 const SAMPLE_MS = 300;
 const MEMBERS_ASKED = 3;
-/** Up to this share of a core for each cold request a second, a cold node keeps up. 500 requests take a fifth of a core. */
+/**
+ * The requests per second and core from which a member counts as busy. Below this rate, a cold node keeps up: 500
+ * requests take a fifth of a core.
+ */
 const BUSY_PER_CORE = 500;
 const VALUE_BYTES = { least: 16, most: 1024 };
-/** The estimate of the time left needs this share of the workload. */
+/** The time left is estimated only once this share of the workload has run. */
 const ESTIMATE_FROM = 0.1;
-/** After taking over, the node waits until this share of its time is unused, for the least and at most the most time. */
+/**
+ * After taking over, the node waits until the share `spare` of its time is unused. It waits at least `leastMs` and at
+ * most `mostMs`.
+ */
 const TAKE_OVER = { spare: 0.3, leastMs: 1500, mostMs: 4000 } as const;
 
 /** The part of a member's report that shows its load and its hints. */
@@ -142,7 +149,8 @@ export class WarmUp {
   async #isBehind(): Promise<boolean> {
     const { currentSlots, consistent, self } = this.#parts;
     if (consistent.isBehind) return true;
-    // Gossip also names this node while writes bypass it, as they do throughout the warm-up. A report shows only hints.
+    // Gossip also names this node while writes bypass it, which they do throughout the warm-up. So ask for reports,
+    // which show only the hints.
     const reports = await Promise.all(currentSlots.keepers.map((member) => this.#reportOf(member)));
     return reports.some((report) => report?.hintsPending[self] !== undefined);
   }

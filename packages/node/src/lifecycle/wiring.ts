@@ -83,7 +83,7 @@ export interface Host {
   readonly commandTable: CommandTable;
   /** Call it only once the node runs. The services are built from the parts. */
   readonly servicesOf: (database: number) => ExecutorServices;
-  /** The ring no longer has this node. */
+  /** Called when this node is no longer in the ring. */
   readonly onLeft: (ring: Ring) => void;
   /** The node must restart with a later incarnation than `known`. */
   readonly onOutgrown: (known: number, hasLostData: boolean) => void;
@@ -447,8 +447,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
 }
 
 /**
- * The ring overrides the configuration, and a difference is logged. `3` replicas is not logged, because it may be the
- * default.
+ * The ring overrides the configuration, and differences are logged. A setting of `3` replicas is not logged, because it
+ * may be only the default.
  */
 function effectiveConfig(node: NodeContext, ring: Ring): Required<NodeConfig> {
   const config = configIn(ring, node.config);
@@ -514,7 +514,10 @@ function makeTransport(
   });
 }
 
-/** The directory may hold data that the others have since deleted and forgotten, so their copies take precedence. */
+/**
+ * Declares all local replicas missing. The directory may hold data that the other nodes have since deleted and
+ * forgotten, so their replicas take precedence.
+ */
 export function forgetCopies(running: Running, copies: ReplicaStates): void {
   copies.lost(ALL_SLOTS);
   running.rebuildWatch?.wake();
@@ -530,7 +533,7 @@ function keepAlive({ transport, cluster }: Running, intervalMs?: number): void {
   cluster?.driver.working(isAnnounced);
 }
 
-/** Nothing may wait for a flush that cannot finish. */
+/** The bytes of memtables that wait for a flush. Returns 0 if the flush cannot finish, so that nothing waits for it. */
 function flushingBytes(engine: Engine): number {
   const { sealedBytes, degraded, space } = engine.stats();
   return degraded === undefined && !space.isLow ? sealedBytes : 0;

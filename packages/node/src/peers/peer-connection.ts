@@ -1,16 +1,17 @@
 /**
  * One connection to a peer, from the first byte to the last: handshake, heartbeat, messages both ways.
  *
- *     handshake ──► open ──► closed ──► gone (the socket has said so)
+ *     handshake ──► open ──► closed ──► gone (the socket has closed)
  *         └──► refused ─────────┘
  *
- * `opened` and `closed` are called at most once each, `gone` exactly once; nothing is delivered before `opened` or after
- * `closed`. A connection is silent when nothing has come for `SILENCE_MS`: both ends ping, so an idle connection is not
- * silent. It is also silent when no whole frame has come for `FRAME_MS`: a length that was changed on its way makes the
- * decoder wait for bytes that never come.
+ * `opened` and `closed` are called at most once each, `gone` exactly once; nothing is delivered before `opened` or
+ * after `closed`. A connection is silent when nothing has come for `SILENCE_MS`: both ends ping, so an idle connection
+ * is not silent. It is also silent when no complete frame has come for `FRAME_MS`, because a corrupted length field
+ * makes the decoder wait for bytes that never come.
  *
- * One piece from the socket may hold hundreds of messages. When a turn of the event loop is spent, the rest of them waits for a later one,
- * and the socket is not read meanwhile. All that have come are delivered before `closed` is called: an answer that was given counts.
+ * One chunk from the socket may hold hundreds of messages. When the time budget of an event loop turn is spent, the
+ * remaining messages wait for a later turn, and the socket is not read meanwhile. Unless a frame or a message is
+ * malformed, all received messages are delivered before `closed` is called, so that no answer is lost.
  */
 import { Buffer } from 'node:buffer';
 import { NodeError } from '../errors.ts';
@@ -54,7 +55,7 @@ export type CloseReason =
 export interface ConnectionOwner {
   readonly scheduler: Scheduler;
   now(): number;
-  /** What this node tells of its time. */
+  /** The clock reading that this node reports to its peers. */
   reading(): ClockReading;
   /** The peer has reported its time, read within the last round trip. */
   timeReported(connection: PeerConnection, reading: ClockReading, roundTripMs: number): void;
@@ -63,27 +64,28 @@ export interface ConnectionOwner {
   busy(connection: PeerConnection): void;
   /** The peer has announced a long write, during which it answers other requests. */
   longWrite?(): void;
-  /** Whether the message is delivered in a spent turn too. */
+  /** Whether the message is delivered even if the time budget of this turn is spent. */
   isUrgent(type: number, payload: Buffer): boolean;
   /** `payload` belongs to the receiver. */
   message(connection: PeerConnection, type: number, payload: Buffer): void;
   closed(connection: PeerConnection, reason: CloseReason): void;
   gone(connection: PeerConnection): void;
-  /** The peer is in another data centre. */
+  /** Whether the peer is in another data centre. */
   isFar(peer: string): boolean;
   /**
-   * About how many bytes the connection may write to another data centre now. After 0, it is told when it may write.
+   * About how many bytes the connection may write to another data centre now. After returning 0, the owner flushes the
+   * connection when it may write again.
    */
   remoteCapacity(connection: PeerConnection): number;
   crossed(bytes: number): void;
-  /** Something waits: call `flush` at the end of this turn. */
+  /** The connection has queued data. The owner must call `flush` at the end of this turn. */
   waiting(connection: PeerConnection): void;
-  /** Some of what waited has gone to the socket. */
+  /** The connection has written some of its queued data to the socket. */
   flushed(connection: PeerConnection): void;
 }
 
 export interface ConnectionSetup {
-  /** Whom this node has dialled; `undefined` for a connection that was accepted. */
+  /** The node that this node has dialled, or `undefined` for an accepted connection. */
   readonly dialled: string | undefined;
   readonly handshake: Handshake;
   readonly owner: ConnectionOwner;
@@ -95,11 +97,17 @@ const PING_BYTES = 8;
 const BUSY_PING = Buffer.alloc(PING_BYTES);
 /** The ping that announces a long write. */
 const LONG_WRITE_PING = Buffer.alloc(PING_BYTES, 0xff);
-/** The ping's bytes, wall clock, agreed time. */
+/** A pong holds the bytes of the ping, the wall clock and the agreed time. */
 const TIMED_PONG_BYTES = PING_BYTES + 16;
-/** A connection without a byte for this long is closed. It spans several heartbeats, so a busy peer is not taken for dead. */
+/**
+ * A connection that receives nothing for this long is closed. The time spans several heartbeats, so a busy peer is not
+ * considered dead.
+ */
 export const SILENCE_MS = 3000;
-/** A connection without a whole frame for this long is closed. The largest frame crosses the slowest link in less. */
+/**
+ * A connection that receives no complete frame for this long is closed. Even the largest frame crosses the slowest link
+ * in less time.
+ */
 const FRAME_MS = 30_000;
 /** The longest time from dialling, or being dialled, to the end of the handshake. */
 const HANDSHAKE_MS = 3000;
@@ -124,7 +132,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   readonly #bulkWindow = new BulkWindow();
   /** The writes of other messages since the last bulk frame. */
   #writesSinceBulk = 0;
-  /** Messages that have come and wait for a turn. */
+  /** Received messages that wait for a later turn of the event loop. */
   #unread: { readonly type: number; readonly payload: Buffer }[] = [];
   #socket: Socket | undefined;
   #state: 'handshake' | 'open' | 'refused' | 'closed' = 'handshake';
@@ -141,7 +149,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   #pingedAt = 0;
   /** When long work was last announced; -Infinity once the event loop has turned since. */
   #keptAliveAt = -Infinity;
-  /** When it was opened, monotonic ms; `undefined` if it never was. */
+  /** When the connection was opened, in monotonic milliseconds. `undefined` if it never was. */
   openedAt: number | undefined;
   /**
    * The shortest time from ping to pong, once measured. The minimum shows the network's delay without that of a busy
@@ -161,7 +169,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     this.#framedAt = this.#since;
   }
 
-  /** Must be called at once, with the socket whose handlers this is. */
+  /** Call this right after the constructor, with the socket that uses this connection as its handlers. */
   attach(socket: Socket): void {
     this.#socket = socket;
   }
@@ -174,7 +182,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     return this.#state === 'open';
   }
 
-  /** Set from `opened` on. */
+  /** The peer, once the handshake has succeeded. */
   get peer(): AcceptedPeer | undefined {
     return this.#peer;
   }
@@ -183,7 +191,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     return this.#queue.bytes;
   }
 
-  /** False: not open, or too much waits. */
+  /** Queues a message. Returns false if the connection is not open or its queue is full. */
   send(type: number, payload: MessageBytes, deadline: number, isBulk = false): boolean {
     if (this.#state !== 'open') return false;
     const small = this.#isFar ? compressed(payload) : undefined;
@@ -196,7 +204,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     return true;
   }
 
-  /** Messages have come that nobody has looked at yet. */
+  /** Whether some received messages have not been processed yet. */
   get isBehind(): boolean {
     return this.#unread.length > 0;
   }
@@ -208,7 +216,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     return expired;
   }
 
-  /** Writes what waits, until the socket says that it is enough. */
+  /** Writes queued messages until the socket's buffer is full. */
   flush(): void {
     const now = this.#owner.now();
     this.#keptAliveAt = -Infinity;
@@ -239,7 +247,10 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     if (mark !== undefined) this.#queue.pushControl(pingFrame(mark));
   }
 
-  /** To be called each heartbeat: pings, and gives up on what takes too long. */
+  /**
+   * Call this at each heartbeat. It pings the peer, and closes the connection if the peer is silent or the handshake
+   * takes too long.
+   */
   tick(now: number): void {
     const { heartbeatMs } = this.#options;
     if (this.#state === 'open') {
@@ -258,7 +269,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     }
   }
 
-  /** Closes at once; what waits is lost. */
+  /** Closes the connection at once. Unsent messages are lost. */
   close(reason: CloseReason): void {
     if (this.#state === 'closed') return;
     if (reason.kind !== 'bad-message' && reason.kind !== 'bad-frame') while (this.#unread.length > 0) this.#readOne();
@@ -271,7 +282,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     if (!isReported) this.#owner.closed(this, reason);
   }
 
-  /** Closes once what waits has gone out, as far as the socket takes it now. */
+  /** Writes as many queued messages as the socket accepts now, and then closes the connection. */
   finish(): void {
     if (this.#state !== 'open') return this.close({ kind: 'stopped' });
     this.flush();
@@ -286,7 +297,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     this.#socket?.destroy();
   }
 
-  // What the socket tells.
+  // Socket events.
 
   connected(): void {
     if (this.#state !== 'handshake' || this.dialled === undefined) return;
@@ -317,7 +328,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     this.#owner.gone(this);
   }
 
-  // What the frames say.
+  // Frame handlers.
 
   message(type: number, payload: Buffer): void {
     if (this.#state === 'handshake')
@@ -331,7 +342,9 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     this.#readLater();
   }
 
-  /** One step serves many clients, so it is small if its first message is. */
+  /**
+   * Schedules the unread messages. One step serves many clients, so it counts as small if its first message is small.
+   */
   #readLater(): void {
     const { scheduler } = this.#owner;
     if ((this.#unread[0]?.payload.length ?? 0) <= SMALL_MESSAGE_BYTES) scheduler.request(() => this.#readOn(), 1);
@@ -399,7 +412,10 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     if (this.isOpen) this.ping(this.#owner.now());
   }
 
-  /** The socket is not closed at once, so that the reason arrives. `tick` makes sure that it does close. */
+  /**
+   * Sends the refusal. The socket is not destroyed at once, so that the reason reaches the peer. `tick` destroys it if
+   * it stays open.
+   */
   #refuse(refusal: HandshakeRefusal, peer: string | undefined): void {
     this.#become('refused');
     this.#decoder.stop();
@@ -423,7 +439,10 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     this.#pushControl(pingFrame(this.#pingedAt));
   }
 
-  /** Announces long work at once, and again after each interval. No message is sent with it. False if the socket is full. */
+  /**
+   * Announces long work at once, and again after each interval. Queued messages are not sent with the announcement.
+   * Returns false if the socket is full.
+   */
   keepAlive(now: number, intervalMs: number = this.#options.heartbeatMs): boolean {
     if (!this.isOpen || this.#blocked || now - this.#keptAliveAt < intervalMs) return !this.#blocked;
     this.#keptAliveAt = now;
@@ -448,7 +467,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     if (!this.#blocked) this.#owner.waiting(this);
   }
 
-  /** Of the heartbeats, only the last one's answer counts. */
+  /** Handles a pong. Only the answer to the latest heartbeat is used to measure the round trip and the peer's time. */
   #measure(payload: Buffer): void {
     if (payload.length !== TIMED_PONG_BYTES) return;
     const echo = payload.readDoubleBE(0);

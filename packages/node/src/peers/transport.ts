@@ -1,14 +1,14 @@
 /**
- * Messages to and from the other nodes. Each node dials every other one: its requests travel on that connection and the
- * replies come back on it, so between two nodes there are two connections, one for each who asks. A peer is reachable while
- * the connection that this node has dialled is open; nothing else decides it.
+ * Sends messages to the other nodes and receives theirs. Each node dials every other node. Its requests travel on that
+ * connection, and the replies come back on it. So two nodes have two connections, one for the requests of each. A peer
+ * is reachable exactly while the connection that this node has dialled is open.
  *
  * The cores of one host dial each other by local sockets, where the system has them (decision 0025).
  *
- * Nothing here is reliable: a message may be dropped (counted) or lost with its connection, and what sent it has a timeout.
- * But a reply goes only to the connection that its request came on, so it can never meet a later incarnation of the asker,
- * which gives the same stream numbers to other requests: inside this node a request has a stream number that no other one has
- * had, and its reply gets the asker's number back.
+ * Delivery is not reliable. A message may be dropped (and counted) or lost with its connection, so its sender has a
+ * timeout. But a reply goes only to the connection that its request came on. It therefore never reaches a later
+ * incarnation of the requester, which reuses the same stream numbers for other requests. To ensure this, the transport
+ * gives each incoming request a new local stream number, and restores the requester's number in the reply.
  */
 import { Buffer } from 'node:buffer';
 import { decodeMessage, encodeMessage, type Message, messageType, type NodeId } from '@kvd/replication';
@@ -52,20 +52,20 @@ export interface TransportSetup {
     Runtime,
     'clock' | 'timers' | 'random' | 'secrets' | 'mac' | 'network' | 'log' | 'probe' | 'workedMs' | 'relieveMemory'
   >;
-  /** Time that one turn of the event loop may take. */
+  /** Limits the time that one turn of the event loop may take. */
   readonly scheduler: Scheduler;
-  /** Is told what the clocks of the peers show, and tells them of this node's. */
+  /** Receives the clock readings of the peers, and supplies this node's reading for them. */
   readonly clock: Pick<AgreedClock, 'reading' | 'heard'>;
-  /** The nodes to be connected to, asked at each heartbeat; this node may be among them. */
+  /** Returns the nodes to connect to, which may include this node. Called at each heartbeat. */
   readonly peers: () => readonly PeerAddress[];
   /** The hybrid time to put on a message. */
   readonly hybridNow: () => number;
   /** The bytes in `message` belong to the receiver. */
   readonly onMessage: (from: NodeId, message: Message, hybridTime: number) => void;
   readonly onHandshake?: (peer: AcceptedPeer) => void;
-  /** Whether peers should prove their generation of the cluster, if it is another one. Asked for each connection. */
+  /** Whether peers of another cluster generation should prove their generation. Called for each connection. */
   readonly wantsEvidence?: () => boolean;
-  /** A peer has given that proof. */
+  /** Called when a peer has proved that it belongs to another generation. */
   readonly onOtherGeneration?: (node: NodeId, generation: number) => void;
   readonly onReachable: (node: NodeId) => void;
   readonly onUnreachable: (node: NodeId) => void;
@@ -74,7 +74,9 @@ export interface TransportSetup {
   /** The node has announced that it blocks its event loop with long work. */
   readonly onBusy?: (node: NodeId) => void;
   readonly onLongWrite?: () => void;
-  /** The messages of this turn are about to be written: what is sent now goes with them. */
+  /**
+   * Called just before the messages of this turn are written. Messages that the callback sends are written with them.
+   */
   readonly onTurnEnd?: () => void;
   readonly options?: TransportOptions;
   /** Whether the node is in another data centre. Absent: none is. */
@@ -92,17 +94,17 @@ export interface TransportSetup {
  * reply.
  */
 const UNANSWERED_MAX = 65_536;
-/** After this number, requests are counted from 1 again. */
+/** After this value, stream numbers wrap around. */
 const STREAM_MAX = 0x3fff_ffff;
-/** How long `stop` waits for what is written to go out. */
+/** How long `stop` waits for written data to be sent. */
 const STOP_MS = 500;
 /** How long a message without a deadline of its own may wait to be sent. */
 const QUEUE_MS = 10_000;
-/** The most connections that have not finished their handshake. For one more, the oldest is closed. */
+/** The most connections that have not finished their handshake. When another one arrives, the oldest is closed. */
 const UNAUTHENTICATED_MAX = 64;
 /** A turn that has worked this long is announced to the peers, well before they would find this node slow. */
 const BUSY_MS = 8;
-/** A shorter background message delays nobody. */
+/** The minimum size of a bulk message. A shorter background message does not delay other traffic. */
 const BULK_BYTES_MIN = 32 * 1024;
 
 interface EncodedMessage {
@@ -110,9 +112,9 @@ interface EncodedMessage {
   readonly payload: MessageBytes;
 }
 
-/** Stands for an encoded message of this kind. */
+/** A placeholder for a `consistent` message that is already encoded. */
 const CONSISTENT: Message = { kind: 'consistent', stream: 0, payload: new Uint8Array(0) };
-/** Of this many attempts to reach a silent core of this host, one goes by TCP. */
+/** One in this many attempts to reach a silent core of this host uses TCP. */
 const TCP_EVERY = 4;
 
 export class Transport implements ConnectionOwner {
@@ -126,7 +128,7 @@ export class Transport implements ConnectionOwner {
   readonly #links = new Map<NodeId, PeerLink>();
   /** For each peer, the connection that the peer has dialled. */
   readonly #accepted = new Map<NodeId, PeerConnection>();
-  /** Connections whose next questions are answered in a later turn. */
+  /** Connections whose next deferred requests are answered in a later turn. */
   readonly #nextTurn = new Set<PeerConnection>();
   /** All connections that have a socket. */
   readonly #connections = new Set<PeerConnection>();
@@ -141,7 +143,7 @@ export class Transport implements ConnectionOwner {
   #localListener: Listener | undefined;
   #heartbeat: TimerHandle | undefined;
   #stopped: (() => void) | undefined;
-  /** The owners that get a large write in this turn share its bytes. */
+  /** The last large write of this turn. It is encoded once for all owners that receive it. */
   #lastLong: EncodedMessage | undefined;
   #lastStream = 0;
 
@@ -168,12 +170,12 @@ export class Transport implements ConnectionOwner {
     return this.#links.get(node)?.open?.isBehind === true;
   }
 
-  /** The port that it listens on, once started. */
+  /** The port that the transport listens on, once started. */
   get port(): number {
     return this.#listener?.port ?? 0;
   }
 
-  /** Listens and begins to dial. `done` gets NODE_PORT_IN_USE or NODE_LISTEN when the port cannot be had. */
+  /** Starts to listen and to dial. `done` gets NODE_PORT_IN_USE or NODE_LISTEN if the transport cannot listen. */
   start(done: (error?: NodeError) => void): void {
     const { self, runtime } = this.#setup;
     const address = { host: self.host, port: self.peerPort };
@@ -192,7 +194,10 @@ export class Transport implements ConnectionOwner {
     );
   }
 
-  /** Without a local socket the cores use TCP. But a name that is taken stops the start: the other cores would dial its owner. */
+  /**
+   * Listens on the local socket. If that fails, the cores use TCP. But if the name is in use, the start fails, because
+   * the other cores would dial the process that has the name.
+   */
   #listenLocally(done: (error?: NodeError) => void): void {
     const { network, log } = this.#setup.runtime;
     if (network.local === undefined) return done();
@@ -218,8 +223,8 @@ export class Transport implements ConnectionOwner {
   }
 
   /**
-   * Sends a message, at the end of this turn. False: dropped and counted, since the peer cannot be reached, too much waits for
-   * it, or the connection that a reply belongs to has gone.
+   * Queues a message to be sent at the end of this turn. Returns false, and counts the message as dropped, if the peer
+   * is unreachable, if its queue is full, or if the connection that a reply belongs to has closed.
    */
   send(to: NodeId, message: Message): boolean {
     if (isReply(message)) return this.#reply(to, message);
@@ -285,7 +290,7 @@ export class Transport implements ConnectionOwner {
     return node === this.#identity.id || this.#links.get(node)?.open !== undefined;
   }
 
-  /** Why the last attempt to talk to the node was refused by it or by this one, if it was. */
+  /** The reason why either end refused the last connection attempt to the node. Undefined if it was not refused. */
   refusal(node: NodeId): string | undefined {
     return this.#links.get(node)?.refusal;
   }
@@ -305,7 +310,7 @@ export class Transport implements ConnectionOwner {
     return this.#links.get(node)?.open?.roundTripMs;
   }
 
-  /** Dials peers that are new and leaves those that are gone; also done at each heartbeat. */
+  /** Dials new peers and disconnects from removed ones. This also runs at each heartbeat. */
   refresh(): void {
     const wanted = new Set(this.#setup.peers().map((peer) => peer.id));
     wanted.delete(this.#identity.id);
@@ -338,7 +343,7 @@ export class Transport implements ConnectionOwner {
 
   /**
    * Call it every few milliseconds during work that cannot yield the event loop. Peers then keep their connections, and
-   * wait for this node instead of passing it over. Returns whether all of them are being told.
+   * wait for this node instead of skipping it. Returns whether the announcement goes out to all of them.
    */
   keepAlive(intervalMs?: number): boolean {
     if ((this.#setup.runtime.workedMs?.() ?? Infinity) < BUSY_MS) return false;
@@ -347,7 +352,7 @@ export class Transport implements ConnectionOwner {
     return areAllTold;
   }
 
-  /** Peers then let their requests wait beyond the timeout. */
+  /** Announces a long write to all peers, which then let their requests wait beyond the timeout. */
   announceLongWrite(): void {
     for (const connection of this.#connections) connection.announceLongWrite();
   }
@@ -364,7 +369,7 @@ export class Transport implements ConnectionOwner {
     for (const link of this.#links.values()) link.redial();
   }
 
-  /** Sends what waits, closes everything, and calls back. No other callback comes after this call. */
+  /** Sends the queued messages, closes everything, and calls `done`. No other callback runs after this call. */
   stop(done: () => void): void {
     const { timers } = this.#setup.runtime;
     let waitsFor = this.#listener ? 2 : 1;
@@ -386,7 +391,7 @@ export class Transport implements ConnectionOwner {
     if (this.#connections.size === 0) timers.defer(this.#stopped);
   }
 
-  // What connections tell.
+  // Callbacks from the connections.
 
   now(): number {
     return this.#setup.runtime.clock.monotonicMs();
@@ -425,9 +430,9 @@ export class Transport implements ConnectionOwner {
   }
 
   /**
-   * Consistent databases work and send in every turn, outside the budget. If their messages waited for it, a busy node
-   * would read fewer than its peers write, and Raft would take the growing delay for a failure. Long ones do wait,
-   * because they would fill the memory.
+   * Consistent databases work and send in every turn, outside the time budget. If their messages waited for the budget,
+   * a busy node would read fewer messages than its peers write, and Raft would treat the growing delay as a failure.
+   * Long messages do wait, because they would otherwise fill the memory.
    */
   isUrgent(type: number, payload: Buffer): boolean {
     return payload.length <= CHUNK_BYTES / 2 && type === messageType(CONSISTENT);
@@ -475,7 +480,7 @@ export class Transport implements ConnectionOwner {
     return connection.queuedBytes >= this.#options.holdBytes || !connection.deferred.isEmpty;
   }
 
-  /** Answers held requests as the queue gets room. Answers made earlier would be dropped. */
+  /** Answers deferred requests as space becomes free in the queue. Answers that were made earlier would be dropped. */
   flushed(connection: PeerConnection): void {
     if (connection.deferred.isEmpty || this.#nextTurn.has(connection)) return;
     while (!this.#stopped && connection.isOpen && connection.queuedBytes < this.#options.holdBytes) {
@@ -529,7 +534,7 @@ export class Transport implements ConnectionOwner {
 
   remoteCapacity(connection: PeerConnection): number {
     const waitMs = this.#pace.freeMs - this.now();
-    // While the timer runs, those in line come first, also when its time has just passed.
+    // While the timer is set, the connections that already wait go first, even if the wait has just ended.
     if (waitMs <= 0 && this.#paceTimer === undefined) {
       this.#toCross.delete(connection);
       return this.#pace.writeBytes;
@@ -556,11 +561,11 @@ export class Transport implements ConnectionOwner {
     this.flush();
   };
 
-  /** Writes what waits, without waiting for the end of the turn. */
+  /** Writes the queued messages now, instead of at the end of the turn. */
   flush(): void {
     if (this.#dirty.length === 0) return;
     const dirty = this.#dirty.slice();
-    // Unlike a new array, this one has room already.
+    // Reuse the array. Unlike a new one, it already has capacity.
     while (this.#dirty.length > 0) this.#dirty.pop();
     for (const connection of dirty) connection.flush();
   }
@@ -600,8 +605,8 @@ export class Transport implements ConnectionOwner {
   }
 
   /**
-   * Whether to dial the peer's local socket. A core that has called is called back in the same way. A silent one is
-   * tried by TCP now and then, since it may have no local socket.
+   * Whether to dial the peer's local socket. If the core has dialled this node, this node uses the same kind of socket.
+   * A silent core is sometimes tried by TCP, since it may have no local socket.
    */
   #isLocal(id: NodeId): boolean {
     if (this.#localListener === undefined || this.#setup.isSameHost?.(id) !== true) return false;
@@ -611,7 +616,8 @@ export class Transport implements ConnectionOwner {
   }
 
   /**
-   * The address that the peer dials from. Its host name may resolve to its old address while a DNS cache keeps that.
+   * Returns the address that the peer dials from. A DNS cache may still resolve the peer's host name to its old
+   * address.
    */
   #callerOf({ id, host, peerPort }: PeerAddress): Pick<PeerAddress, 'host' | 'peerPort'> | undefined {
     const caller = this.#accepted.get(id);
@@ -662,7 +668,10 @@ export class Transport implements ConnectionOwner {
     return connection;
   }
 
-  /** While a newer incarnation is connected, an older one is a process that was thought dead, or an old copy of its disk. */
+  /**
+   * Refuses an older incarnation of a peer while a newer one is connected. The older one is a process that was thought
+   * dead, or runs on an old copy of the peer's disk.
+   */
   #objection(hello: Hello): HandshakeRefusal | undefined {
     for (const connection of [this.#accepted.get(hello.from), this.#links.get(hello.from)?.open]) {
       const known = connection?.isOpen ? (connection.peer?.incarnation ?? 0) : 0;
@@ -674,7 +683,7 @@ export class Transport implements ConnectionOwner {
     return undefined;
   }
 
-  /** Closes what belongs to an earlier incarnation of the peer, and the connection that this one takes the place of. */
+  /** Closes the connections to earlier incarnations of the peer, and the connection that the new one replaces. */
   #closeEarlier(connection: PeerConnection, peer: AcceptedPeer): void {
     const accepted = this.#accepted.get(peer.id);
     const dialled = this.#links.get(peer.id)?.open;

@@ -1,34 +1,39 @@
 /**
- * All that a node knows of the world. A real one (runtime/real/real-runtime.ts) and a simulated one (test/simulation) exist; no
- * other file reads the time, draws a random number, opens a socket or a file, or starts a thread.
+ * The runtime is a node's only access to its environment. A real runtime (runtime/real/real-runtime.ts) and a simulated
+ * one (test/simulation) exist; no other file reads the time, draws a random number, opens a socket or a file, or starts
+ * a thread.
  *
- * Rules that both keep:
+ * Both runtimes follow these rules:
  * - no callback runs within the call that asked for it: `set`, `defer`, `connect`, `write`, `close` return first;
- * - nothing here throws for what the world does: a refused connection is `closed(error)`, a taken port `done(error)`.
+ * - external failures never throw: a refused connection calls `closed(error)`, and a port in use `done(error)`.
  */
 import type { FileSystem, TaskRunner } from '@kvd/lsm';
 
 export interface Clock {
   /** Milliseconds, with fractions, from an arbitrary start; never goes back. All timeouts and deadlines use it. */
   monotonicMs(): number;
-  /** Milliseconds since 1970, as the machine believes; may jump either way. Only the log and peers/agreed-clock.ts use it. */
+  /**
+   * The machine's time in milliseconds since 1970. It may jump in either direction. Only the log and
+   * peers/agreed-clock.ts use it.
+   */
   wallMs(): number;
   /** How far a test has moved the time that clients see: deadlines, TIME and blocking timeouts. Neither clock includes it. */
   readonly advancedMs?: number;
 }
 
-/** Opaque; `undefined` is never a handle, so a field may say "no timer". */
+/** An opaque handle. It is never `undefined`, so a field can use `undefined` for "no timer". */
 export type TimerHandle = object | number;
 
 export interface Timers {
   /**
-   * Calls back once, `delayMs` or a little more from now; 0 means the next turn or later. When the process was paused, what has
-   * come over the network meanwhile is delivered first: a timer that judges somebody's silence must not judge this node's own.
+   * Calls back once, after `delayMs` or a little later. A delay of 0 means the next turn or later. After a pause of the
+   * process, network data that arrived meanwhile is delivered first. Otherwise a timeout would blame a peer for this
+   * node's own pause.
    */
   set(delayMs: number, callback: () => void): TimerHandle;
   /** Like `set`, for work that may wait for as long as the process is busy. Absent: `set` is used. */
   setIdle?(delayMs: number, callback: () => void): TimerHandle;
-  /** A handle that has fired or was cleared is fine. */
+  /** Cancels a timer. Does nothing if the timer has already fired or been cleared. */
   clear(handle: TimerHandle): void;
   /** Runs `callback` after what is ready in this turn of the event loop (setImmediate). */
   defer(callback: () => void): void;
@@ -46,7 +51,10 @@ export interface Secrets {
   fill(bytes: Uint8Array): void;
 }
 
-/** HMAC-SHA-256 of `bytes` under `key`: 32 bytes. Pure; a part of the runtime because the code is the system's. */
+/**
+ * Returns the 32-byte HMAC-SHA-256 of `bytes` under `key`. The function is pure, but it belongs to the runtime because
+ * the system implements it.
+ */
 export type Mac = (key: Uint8Array, bytes: Uint8Array) => Buffer;
 
 export interface Address {
@@ -59,20 +67,23 @@ export interface Address {
   readonly certifiedAs?: string;
 }
 
-/** What a socket tells its owner. Never called again after `closed`. */
+/** The events that a socket reports to its owner. No handler is called after `closed`. */
 export interface SocketHandlers {
   /** Only for a dialled socket: the other end has answered. The socket may be written to before that. */
   connected?(): void;
   /** Bytes in order. Unless `mayKeep`, `chunk` is valid only during the call: its memory may be reused. */
   data(chunk: Buffer, mayKeep?: boolean): void;
-  /** After a `write` that answered false: the buffered bytes have gone to the system. */
+  /** Called after a `write` has returned false, once the buffered bytes have been passed to the system. */
   drained?(): void;
   /**
    * The other end will send no more. Written data still goes out. Without this handler, the socket calls `end` in
    * return.
    */
   ended?(): void;
-  /** Exactly once, whoever closed it. `error` (with Node's `code`) when it did not close in the ordinary way. */
+  /**
+   * Called exactly once, whichever end closed the socket. `error` (with Node's `code`) is set if the socket did not
+   * close normally.
+   */
   closed(error?: Error): void;
 }
 
@@ -85,19 +96,23 @@ export interface Socket {
   readonly isPlainText?: boolean;
   /** Bytes written and not yet handed to the system. */
   readonly bufferedBytes: number;
-  /** Sets or replaces the handlers. An accepted socket delivers nothing before it; called within `accept`. */
+  /**
+   * Sets or replaces the handlers. An accepted socket delivers nothing until it has handlers, so call this within
+   * `accept`.
+   */
   handle(handlers: SocketHandlers): void;
   /**
-   * Takes all of `bytes` (which must never be changed, unless `bufferedBytes` is 0 when the call returns).
-   * False: more than the socket's high-water mark waits; go on after `drained`. After the end it is ignored.
+   * Accepts all of `bytes`. The caller must never change them, unless `bufferedBytes` is 0 when the call returns.
+   * Returns false if the buffered data exceeds the socket's high-water mark: the caller should then wait for `drained`.
+   * Writes after the end are ignored.
    */
   write(bytes: Uint8Array): boolean;
-  /** No `data` until `resume`; what has arrived waits, and then the sender is held back. */
+  /** Stops `data` events until `resume`. Incoming bytes are buffered at first, and then the sender is slowed down. */
   pause(): void;
   resume(): void;
-  /** Sends what waits, then says that no more will come. The other direction stays open. */
+  /** Sends the buffered data, and then closes the sending direction. The other direction stays open. */
   end(): void;
-  /** Closes both directions at once, what waits is lost; `closed` follows. */
+  /** Closes both directions at once, and discards the buffered data. `closed` is called afterwards. */
   destroy(): void;
 }
 
@@ -109,9 +124,14 @@ export interface Listener {
 
 /** Stream sockets, found by addresses of type `At`. */
 export interface Sockets<At> {
-  /** `done(error)` with code EADDRINUSE, EADDRNOTAVAIL, EACCES, …; or with the listener. `accept` must call `handle`. */
+  /**
+   * Calls `done` with the listener, or with an error whose code is EADDRINUSE, EADDRNOTAVAIL, EACCES, …. `accept` must
+   * call `handle` on the socket.
+   */
   listen(address: At, accept: (socket: Socket) => void, done: (error?: Error, listener?: Listener) => void): void;
-  /** Never fails here: a connection that cannot be made ends in `handlers.closed(error)`, code ECONNREFUSED, … */
+  /**
+   * Never throws. If the connection cannot be made, `handlers.closed` gets an error with a code such as ECONNREFUSED.
+   */
   connect(address: At, handlers: SocketHandlers): Socket;
 }
 
@@ -131,7 +151,7 @@ export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 /** `event` is a constant in kebab-case; what varies goes into `fields`. Never throws. */
 export type Log = (level: LogLevel, event: string, fields?: Readonly<Record<string, unknown>>) => void;
 
-/** What the process takes of its machine. */
+/** The machine resources that the process uses. */
 export interface ProcessUsage {
   readonly processId: number;
   readonly residentBytes: number;
@@ -163,11 +183,11 @@ export interface Cpu {
 export interface SharedSettings {
   /** Sends settings changed here to the other processes. After `done`, new connections see them in every process. */
   tell(settings: Readonly<Record<string, string>>, done: () => void): void;
-  /** `apply` is called with what others tell. */
+  /** Registers `apply`, which is called with the settings that other processes send. */
   take(apply: (settings: Readonly<Record<string, string>>) => void): void;
 }
 
-/** An authority in the node's file. */
+/** A certificate authority in the node's file. */
 export interface Authority {
   readonly id: string;
   readonly subject: string;
@@ -175,7 +195,10 @@ export interface Authority {
 }
 
 export interface CertificateReport {
-  /** Why the files on disk cannot be used. The node keeps its earlier ones, and would not start again. */
+  /**
+   * Why the files on disk cannot be used. The node keeps using the files that it loaded earlier, but a restart would
+   * fail.
+   */
   readonly problem: string | undefined;
   /** The id of the authority that peers must trust. Undefined if the node has no peers that use TLS. */
   readonly root: string | undefined;
@@ -236,7 +259,10 @@ export interface Runtime {
   readonly openFilesMax?: number | undefined;
   /** Absent if the node has only this process. */
   readonly sharedSettings?: SharedSettings | undefined;
-  /** For how long this turn of the event loop has worked so far, ms. Absent: as if it took no time. */
+  /**
+   * How many milliseconds this turn of the event loop has worked so far. If absent, the scheduler assumes 0, and the
+   * transport assumes that any turn may be long.
+   */
   readonly workedMs?: () => number;
   /** Called about every millisecond of a long turn. It may collect garbage. */
   readonly relieveMemory?: () => void;
@@ -245,8 +271,9 @@ export interface Runtime {
   /** The total time for which the event loop has waited for events, ms. Absent: as if requests took no time. */
   readonly idleMs?: () => number;
   /**
-   * Says what begins now (a command, a message, a job), or '' that it has ended: so a pause of the event loop can be explained
-   * (stats/pause-watch.ts). Absent where a process is shared by many nodes. `nowMs` saves a reading of the clock.
+   * Reports the work that begins now (a command, a message or a job), or '' when it has ended. stats/pause-watch.ts
+   * uses this to explain pauses of the event loop. Absent if many nodes share a process. Passing `nowMs` saves a clock
+   * read.
    */
   readonly doing?: (what: string, nowMs?: number) => void;
   /** Runs requests apart from the node, until their code is compiled. Absent: the node needs no warm-up. */
@@ -260,6 +287,6 @@ export interface Runtime {
   readonly hasTinySteps?: boolean;
   /** Marks that an interesting place was reached; the simulator counts them. */
   probe?(name: string): void;
-  /** The members know that this node wants to join, and it waits until it is taken in. */
+  /** Called when the members know that this node wants to join, and the node waits to be admitted. */
   readonly waitsToJoin?: () => void;
 }

@@ -1,11 +1,11 @@
 /**
- * CAUSAL ON: within one connection a read never shows less than what the connection has read or written before of the key
- * (read your writes, monotonic reads), whatever R is and whichever replica answers.
+ * Implements CAUSAL ON. Within one connection, a read of a key always reflects what the connection has read or written
+ * before (read your writes, monotonic reads). This holds for any R, and whichever replica answers.
  *
- * For each key, in one database and one generation of it, the session keeps the context that it has seen. always-writable/commands/causal-requests.ts
- * makes reads wait for it. The table is bounded. Once a key is dropped from
- * it, the session no longer knows what it has seen of that key. From then on, keys that are not in the table are read
- * from all N owners, which must all be sure of their log.
+ * For each key, in one database and one generation of it, the session keeps the context that it has seen.
+ * always-writable/commands/causal-requests.ts makes reads wait for that context. The table is bounded. Once a key is
+ * dropped from it, the session no longer knows what it has seen of that key. From then on, keys that are not in the
+ * table are read from all N owners, and none of these may be possibly stale.
  *
  * A context that was seen long ago is no longer required: its writes are on all owners, and its deletes may be
  * forgotten.
@@ -14,7 +14,7 @@ import { Buffer } from 'node:buffer';
 import { decodeRecordContext, type HybridTime, leafBytes, murmur3, VersionVector } from '@kvd/replication';
 import type { DatabasePlace } from '../cluster/databases/database-layout.ts';
 
-/** Keys whose context a session remembers. */
+/** The most keys whose context a session remembers. */
 const KEYS_MAX = 4096;
 const HASH_SEED = 0x63617573;
 
@@ -30,7 +30,7 @@ interface Marks extends DatabasePlace {
 }
 
 export class CausalSession {
-  /** In order of use, the latest last. */
+  /** The contexts in order of use, with the most recent last. */
   readonly #seen = new Map<string, Seen>();
   readonly #keysMax: number;
   /** True once a key was dropped: a key that is not in the table may still have been seen. */

@@ -53,7 +53,7 @@ export function parseStreamRead(args: readonly Buffer[]): StreamRead {
   throw new Refused(SYNTAX);
 }
 
-/** None if the arguments are invalid. The command itself reports that. */
+/** Returns no keys if the arguments are invalid. The command itself reports the error. */
 export function keysOfStreamRead(args: readonly Buffer[]): readonly Buffer[] {
   return unlessRefused(() => parseStreamRead(args).keys) ?? [];
 }

@@ -1,4 +1,4 @@
-/** What a round and the answering side need of AntiEntropy: its collaborators, its counters, and the time last told. */
+/** What rounds and the answering side share with AntiEntropy: its collaborators, its counters, and the latest time. */
 import type { Alarm } from '../alarm.ts';
 import type { RecordSenderDependencies } from '../background.ts';
 import type { Millis, Reachability } from '../effects.ts';
@@ -27,33 +27,35 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
    */
   readonly hasMoved?: (slot: number, ringEpoch: number) => boolean;
   /**
-   * This node holds all that `peer` held when asked, in every slot from `fromSlot` to `toSlot` (inclusive): the leaves were
-   * equal, or the slot was gone through without any error.
+   * Called when this node holds everything that `peer` held when it was asked, in every slot from `fromSlot` to
+   * `toSlot` (inclusive). Either the leaves were equal, or the slot was exchanged without any error.
    */
   readonly onAgreed?: (agreed: Agreement) => void;
   /**
-   * All slots that are shared with the peer were compared, and none was given up: this node holds all that the peer held at `sinceMs`.
+   * Called when all slots that are shared with the peer were compared, and none has failed. This node then holds
+   * everything that the peer held at `sinceMs`.
    */
   readonly onCompared?: (peer: NodeId, sinceMs: Millis) => void;
   /** Whether some copy here is out of sync until it has been compared. A refused round is then repeated soon. */
   readonly awaitsComparison?: () => boolean;
-  /** What this node's own copies have yet to be filled with. Absent: nothing. */
+  /** Describes the local replicas that must be rebuilt. If absent, there are none. */
   readonly filling?: Filling;
   /** A page for missing copies has arrived. `slots`: how many it completes. */
   readonly onFetched?: (page: { readonly bytes: number; readonly slots: number }) => void;
   /** Absent: slots are fetched and sent only as records. */
   readonly tables?: TableTransfer;
-  /** The most bytes per second that are fetched to fill copies. 0 or absent: no limit. */
+  /** The most bytes per second that are fetched to rebuild replicas. 0 or absent: no limit. */
   readonly rebuildBytesPerSecond?: () => number;
   /** A limit that other transfers of the node share. It replaces `rebuildBytesPerSecond`. */
   readonly throttle?: Pick<TransferThrottle, 'pieceBytesMax' | 'charge'>;
   /**
-   * How many questions about slots may be on their way to the peer at the same time. More: a long link is used better.
+   * How many requests about slots may be in flight to the peer at once. More requests make better use of a link with
+   * high latency.
    * @default 1
    */
   readonly lanesTo?: (peer: NodeId) => number;
   /**
-   * The time when the store calls back.
+   * Returns the current time, for use in callbacks of the store.
    * @default the time last told
    */
   readonly now?: () => Millis;
@@ -71,28 +73,35 @@ export type TableRequest = Pick<ExchangeTableMessage, 'slots' | 'after' | 'bytes
 export interface TableTransfer {
   /** Whether all peers answer `exchange-table`. */
   isSupported(): boolean;
-  /** Gives undefined if the first slot cannot be read. */
+  /** Reads a page. `done` gets undefined if the first slot cannot be read. */
   read(request: TableRequest, done: (page: TablePage | undefined) => void): void;
   /** Has the effect of `ReplicaStore.merge` on all records of the page. */
   merge(page: TablePage, done: (error?: Error) => void, spans: readonly SlotSpan[]): void;
 }
 
-/** Copies that are not whole: they are fetched by whole slots, and not compared key by key before that. */
+/** Describes the replicas that are not in sync. They are fetched slot by slot before any comparison of keys. */
 export interface Filling {
-  /** The copy of the slot is not whole, and lacks what that peer holds. */
+  /** Whether the local replica of the slot is not in sync, and lacks what the peer holds. */
   lacks(peer: NodeId, slot: number): boolean;
-  /** The copy has all that an owner in sync held, so other such owners need to send only their differences. */
+  /**
+   * Whether the replica has everything that one in-sync owner held. Other in-sync owners then need to send only their
+   * differences.
+   */
   isConfirmed?(slot: number): boolean;
-  /** The peer is only becoming an owner, and would send what a present owner has yet to send too. */
+  /** Whether the peer is only a future owner, and would send the same data that a current owner has yet to send. */
   comesLater?(peer: NodeId, slot: number): boolean;
-  /** Some copy of a slot lacks what some peer holds. */
+  /** Whether any local replica lacks data that some peer holds. */
   isAnyMissing(): boolean;
-  /** Whether the peer's copies are whole. With a slot: whether it has a whole copy of it. A future owner has none. */
+  /**
+   * Whether the peer's replicas are in sync. With a slot: whether the peer has an in-sync replica of that slot. A
+   * future owner has none.
+   */
   isWhole(peer: NodeId, slot?: number): boolean;
-  /** The copies of some slots here lack what that peer holds. */
+  /** Whether some local replicas lack data that the peer holds. */
   waitsFor(peer: NodeId): boolean;
   /**
-   * Whether the copy is fetched whole, from this peer or nearer ones. Sending it key by key too would slow the fetch.
+   * Whether the entire replica is being fetched, from this peer or nearer ones. Sending it key by key as well would
+   * slow the fetch.
    */
   isFetched(peer: NodeId, slot: number): boolean;
 }

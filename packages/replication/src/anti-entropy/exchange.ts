@@ -1,9 +1,9 @@
 /**
- * Anti-entropy: finds and repairs what two owners of a slot hold differently, whatever the cause. Always on: each interval a
- * round (round.ts) with every reachable peer, one after the other, and soon after a peer has returned; and it answers the
- * rounds of others (answer.ts). Nodes with equal data exchange only sums of leaves. Otherwise only the records that
- * differ are sent. Copies that are not whole are filled by the same rounds, which then begin as soon as a peer can be
- * reached, and repeat until nothing is missing.
+ * Anti-entropy finds and repairs differences between two owners of a slot, whatever their cause. It is always on. In
+ * each interval it runs a round (round.ts) with every reachable peer, one after the other. It also runs a round soon
+ * after a peer has returned, and answers the rounds of other nodes (answer.ts). Nodes with equal data exchange only
+ * sums of leaves. Otherwise only the records that differ are sent. The same rounds rebuild replicas that are not in
+ * sync. They then begin as soon as a peer can be reached, and repeat until nothing is missing.
  *
  * A round with a peer in another data centre may take minutes. Therefore rounds with far peers and rounds with near
  * peers have separate queues: a near round never waits for a far one.
@@ -75,7 +75,7 @@ export class AntiEntropy {
     alarm.set(at);
   }
 
-  /** Call when copies here are no longer whole. They are filled from all reachable peers. */
+  /** Call this when local replicas are no longer in sync. They are then rebuilt from all reachable peers. */
   fill(now: Millis): void {
     this.#context.now = now;
     for (const { peer } of this.#context.deps.peers()) this.#due.set(peer, now);
@@ -123,7 +123,10 @@ export class AntiEntropy {
     return this.#nextIntervalMs;
   }
 
-  /** Peers that wait for the end of a round are left out: the end of that round wakes them. */
+  /**
+   * Returns when the next round is due. It ignores peers that wait for a running round, because the end of that round
+   * wakes them.
+   */
   #earliestDue(): Millis {
     let earliest = Infinity;
     for (const [peer, at] of this.#due) if (!this.#mustWait(peer)) earliest = Math.min(earliest, at);
@@ -176,11 +179,14 @@ export class AntiEntropy {
     const { counters, now } = this.#context;
     counters.ends[end]++;
     this.#continueRebuild(now);
-    // The next peer's round is begun by a tick of its own, never from within this one's last step.
+    // The next peer's round starts in a separate tick, never from within the last step of this round.
     if (this.#due.size > 0) this.#context.alarm.set(Math.max(this.#context.now, this.#earliestDue()));
   }
 
-  /** Another peer may have what this one could not give. Other data centres are asked only after all nearer peers. */
+  /**
+   * Schedules more rounds, because another peer may have the data that the last one could not supply. Other data
+   * centres are asked only after all nearer peers.
+   */
   #continueRebuild(now: Millis): void {
     const { deps } = this.#context;
     for (const peer of new Set([...deps.peers()].map((shared) => shared.peer))) {

@@ -1,13 +1,14 @@
 /**
- * Fetching whole slots: what a node asks for where its own copy is not whole (a new or replaced disk, corruption). It lists no keys
- * and takes everything, many slots to a page; what came is merged like any other record.
+ * Fetches entire slots whose local replica is not in sync, because of a new or replaced disk or corruption. The node
+ * lists no keys and asks for everything, with many slots in each page. It merges the fetched records like any others.
  *
  * An owner that is in sync is asked for a table (`exchange-table`). Any other peer is asked for records:
  * `exchange-keys` without keys.
  *
  * A key for which the receiver already has an entry is merged, not ingested. Records are merged one by one if the table
  * is small, a collection has over 2048 elements or 2 MiB, the receiver has old or many records in the range, or the
- * source is not in sync. A slot is the unit of progress: after a crash, a partly fetched one is recounted and fetched again.
+ * source is not in sync. A slot is the unit of progress: after a crash, a partly fetched one is recounted and fetched
+ * again.
  */
 
 import type { Millis } from '../effects.ts';
@@ -31,7 +32,7 @@ import {
 import { isOfSlot, NO_BYTES } from './keys.ts';
 import type { Lane, LaneReply } from './slot-exchange.ts';
 
-/** Slots that one question names. */
+/** The most slots in one request. */
 const SLOTS_PER_PAGE = 256;
 /** The most records in one page. Reading a page in one go must not delay requests. */
 const RECORDS_PER_PAGE = 768;
@@ -45,7 +46,7 @@ const PAGE_MS = 15;
 const GIVE_WAY_MS_MAX = 250;
 
 const WINDOW_BYTES = { min: 256 * 1024, max: 8 * 1024 * 1024, step: 16 * 1024 };
-/** After a page that has taken less than this share of the timeout, there is time for one of twice the size. */
+/** If a page has taken less than this share of the timeout, there is time for a page of twice the size. */
 const QUICK_SHARE = 1 / 3;
 
 /** After this many refusals in a row, the peer is assumed to refuse everything. */
@@ -62,15 +63,15 @@ export interface RebuildPlan {
   readonly peer: NodeId;
   readonly ringEpoch: number;
   readonly group: number;
-  /** Ascending, at least one. */
+  /** The slots to fetch, in ascending order. There is at least one. */
   readonly slots: readonly number[];
-  /** This fetch's share of what may be on its way from the peer. */
+  /** This fetch's share of the bytes that may be in flight from the peer. */
   readonly share: number;
   /** Why the peer cannot be asked any more. */
   readonly problem: () => RoundEnd | undefined;
-  /** All that the peer held of the slot is merged here. */
+  /** Called when everything that the peer held of the slot is merged here. */
   readonly merged: (slot: number) => void;
-  /** Undefined when all slots were fetched. */
+  /** Called when the fetch ends. `problem` is undefined if all slots were fetched. */
   readonly ended: (problem: RoundEnd | undefined) => void;
 }
 
@@ -86,11 +87,16 @@ interface FetchedPage {
   readonly spans: readonly SlotSpan[];
 }
 
-/** The asking side. It goes forward only, and asks for the next page before it merges the one that came. */
+/**
+ * The requesting side of a rebuild. It only moves forward, and requests the next page before it merges the last one.
+ */
 export class SlotRebuild implements Lane {
   readonly #context: AntiEntropyContext;
   readonly #plan: RebuildPlan;
-  /** Where the next page begins: in which of the slots, and after which address of it (empty: at its start). */
+  /**
+   * Where the next page begins: the index of the slot, and the address after which to continue (empty for the start of
+   * the slot).
+   */
   #at = 0;
   #after: Uint8Array = NO_BYTES;
   /** The stream of the request in flight. 0: there is none. */
@@ -99,7 +105,7 @@ export class SlotRebuild implements Lane {
   #isMerging = false;
   /** The index of the first slot that the merged pages have not completed. */
   #mergedUntil = 0;
-  /** A slot that was merged only in part. It does not count as whole when its last page is merged. */
+  /** A slot that was only partly merged. It does not count as in sync when its last page is merged. */
   #incomplete: number | undefined;
   #refusals = 0;
   #isOver = false;
@@ -149,7 +155,10 @@ export class SlotRebuild implements Lane {
     else if (this.#stream === 0 && this.#fetched === undefined && !this.#isMerging && !this.#isPaced) this.end(problem);
   }
 
-  /** A new ring ends the fetch. The pages under way are merged first, or they would be sent twice. */
+  /**
+   * Whether the pages in flight are still valid. A new ring ends the fetch, but valid pages are merged first, or they
+   * would be sent twice.
+   */
   get #arePagesValid(): boolean {
     return isStillShared(this.#context, this.#plan, this.#plan.slots.slice(this.#mergedUntil));
   }
@@ -188,7 +197,8 @@ export class SlotRebuild implements Lane {
     const bytes = page.items.reduce((sum, { address, record }) => sum + address.length + record.length, tableBytes);
     counters.recordsReceived += page.items.length + ('table' in page ? page.records : 0);
     deps.onFetched?.({ bytes, slots: this.#fetched.ends.length });
-    // A busy source causes timeouts too, and small pages cost it more. So a quick page undoes them soon.
+    // A busy source also causes timeouts, and small pages cost it more. So after a quick page the window grows back
+    // fast.
     const isQuick = now - this.#askedMs < QUICK_SHARE * options.replyTimeoutMs;
     const growth = Math.max(WINDOW_BYTES.step, isQuick ? bytes : 0);
     rebuild.windowBytes = Math.min(WINDOW_BYTES.max, rebuild.windowBytes + growth);
@@ -276,7 +286,10 @@ export class SlotRebuild implements Lane {
 
 export type RebuildPage = Required<Pick<ExchangeKeysReplyMessage, 'items' | 'covered' | 'slotsDone'>>;
 
-/** The answer: everything of the named slots, as far as a page goes. `undefined`: the first of them cannot be read here. */
+/**
+ * Answers a rebuild request with the records of the named slots, up to the size of a page. Returns `undefined` if the
+ * first slot cannot be read here.
+ */
 export function readRebuildPage(
   { slot, after, slots = [] }: ExchangeKeysMessage,
   store: ReplicaStore,

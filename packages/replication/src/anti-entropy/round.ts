@@ -4,15 +4,16 @@
  *
  *   all shared slots:                   sums of leaves ──► differing spans
  *     for each chunk of their slots:    leaves ──► differing slots
- *       the slots that this node has yet to be filled with, in pages of many: everything ──► merge, durably (rebuild.ts)
- *     then the leaves of the others once more: where a write was on its way, or another round has fetched, they are equal now
- *       for each slot that still differs: its keys, or in a large slot those of the ranges that differ (slot-exchange.ts)
+ *       the slots that this node must rebuild, many per page: all records ──► merge, durably (rebuild.ts)
+ *     then the other slots' leaves again (they match now if a write was in flight, or another round has fetched them)
+ *       for each slot that still differs: its keys, or only a large slot's differing ranges (slot-exchange.ts)
  *
- * As long as this node has yet to be filled with anything, it does nothing else: a copy that is not whole keeps requests waiting, a difference does not.
+ * While this node has replicas to rebuild, the round does nothing else. A missing replica keeps requests waiting, but a
+ * difference does not.
  *
  * Invariants:
- * - it goes through each slot once, forward, so it ends even when both sides are written to all the time;
- * - nothing is agreed on in a slot in which anything failed; an error ends the slot, and a timeout ends the round.
+ * - the round scans each slot once, forward, so it ends even if both sides receive writes all the time;
+ * - a slot in which anything failed is not reported as agreed; an error ends the slot, and a timeout ends the round.
  */
 import type { Millis } from '../effects.ts';
 import type { ExchangeLeavesReplyMessage, NodeId } from '../wire/messages.ts';
@@ -47,12 +48,12 @@ export class Round {
   readonly #epoch: number;
   readonly #ended: (end: RoundEnd) => void;
   #phase: 'ready' | 'sums' | 'leaves' | 'slots' | 'ended' = 'ready';
-  /** When to go on (ready), or to give up waiting. */
+  /** In the phase `ready`, when to continue. In other phases, when to stop waiting for the reply. */
   #atMs: Millis = 0;
   #stream = 0;
   #sharedIndex = 0;
   #sums: SpanSums | undefined;
-  /** What of the group is still to be compared leaf by leaf. */
+  /** The slots of the group that remain to be compared leaf by leaf. */
   #parts: readonly SharedSlots[] = [];
   #partIndex = 0;
   #nextSlot = 0;
@@ -61,12 +62,12 @@ export class Round {
   #chunk: LeafChunk | undefined;
   /** When the sums or leaves were asked for. */
   #askedMs: Millis = 0;
-  /** Slots that differed. They are compared again after all chunks, but not before the time for that has come. */
+  /** Slots that differed. They are compared again after all chunks, but not before `#confirmMs`. */
   #toConfirm: number[] = [];
   #confirmMs: Millis = 0;
-  /** Differing slots of the chunk still to be gone through, descending. */
+  /** The differing slots of the chunk that remain to be exchanged, in descending order. */
   #differing: number[] = [];
-  /** Parts of the chunk that are being fetched, or slots that are being gone through. */
+  /** The fetches and slot exchanges that are in progress. */
   #lanes: readonly Lane[] = [];
   #refusedSlots = 0;
 
@@ -86,7 +87,7 @@ export class Round {
     return this.#phase === 'slots' ? Math.min(...this.#lanes.map((lane) => lane.atMs)) : this.#atMs;
   }
 
-  /** Goes on when it is time to, or ends the round when a wait was too long. */
+  /** Continues the round when its pause is over, or ends it after a timeout. */
   tick(): void {
     if (this.#phase === 'ended' || this.#context.now < this.atMs) return;
     if (this.#phase === 'ready') this.#next();
@@ -119,7 +120,7 @@ export class Round {
   #askSums(): void {
     const shared = this.#shared[this.#sharedIndex];
     if (shared === undefined) return this.#end('complete');
-    // Sums would not match: the owner has more slots in a span than this node has left.
+    // Sums would not match, because the owner's spans also include slots that this node has not given up.
     if (shared.group === LEFT_SLOTS) return this.#compareParts([shared]);
     const { deps, counters } = this.#context;
     const sums = readSums(shared, deps.store);
@@ -209,7 +210,7 @@ export class Round {
     for (const [from, to] of chunk.runs) isInRuns.fill(1, from, to + 1);
     const asked = (slot: number): boolean => isInRuns[slot] === 1 && !chunk.unreadable.has(slot);
     const named = new Set(chunk.leaves.map(({ slot }) => slot));
-    // If this node holds nothing in a left slot, the owner cannot lack anything of it.
+    // If this node holds nothing in a slot that it has given up, the owner cannot lack any of its data.
     const mayDiffer = (slot: number): boolean => asked(slot) && (chunk.group !== LEFT_SLOTS || named.has(slot));
     const differing = new Set(reply.differing.filter(mayDiffer));
     const { filling } = this.#context.deps;
@@ -234,12 +235,12 @@ export class Round {
     this.#fetch(lacked, chunk.group, Math.min(CLAIMED_SLOTS, Math.ceil(lacked.length / this.#lanesMax)));
   }
 
-  /** A far peer is asked several questions at once, so that the link does not stand idle. */
+  /** A far peer gets several requests at once, so that the link is not idle. */
   get #lanesMax(): number {
     return this.#context.deps.lanesTo?.(this.peer) ?? 1;
   }
 
-  /** Fetches the slots, which descend, `count` to a lane. */
+  /** Fetches the slots, `count` in each lane. `slots` is in descending order. */
   #fetch(slots: number[], group: number, count: number): void {
     this.#phase = 'slots';
     while (this.#phase === 'slots' && this.#lanes.length < this.#lanesMax) {

@@ -1,11 +1,11 @@
 /**
- * Which actor this node writes as, slot by slot.
+ * Tracks the actor that this node writes as in each slot.
  *
- * A tenure is a random number that a node mints for one slot, durably and never again. "A context says (A, c)" means
- * "all that A issued for this record up to c", which is true only while A's node holds all that A issued, or
- * descendants. As soon as that may be false the node must stop writing as A: else its next dot claims to have seen a
- * write that it has lost, and a merge elsewhere throws that write away. So a tenure is retired, and a new one is minted
- * before the node's next dot in the slot, because of:
+ * A tenure is a random number that a node mints for one slot, stores durably, and never reuses. An entry (A, c) in a
+ * context covers all writes that A issued for this record up to c. That is true only while A's node holds all of A's
+ * writes, or their descendants. As soon as it may be false, the node must stop writing as A. Otherwise its next dot
+ * claims to have seen a write that it has lost, and a merge elsewhere throws that write away. So a tenure is retired,
+ * and a new one is minted before the node's next dot in the slot, because of:
  *
  *   first-use         the slot has never had one here
  *   drop              data of the slot was dropped: released, hints delivered and removed, quarantine
@@ -13,12 +13,13 @@
  *   tail-doubt        the log's tail may have lost writes that peers have seen
  *   engine-failure    a sync or write failed before
  *   new-directory     the data directory is new, restored or copied
- *   peer-knows-more   a peer names a counter that this node has not issued, or a tenure of its own that it does not know
+ *   peer-knows-more   a peer names a counter that this node has not issued, or a tenure of this node that is unknown
+ *                     here
  *   missing-locally   a peer names a dot of the current tenure for a record in which this node does not hold it
  *
  * Invariants: an actor that was retired never becomes current again. A slot has no current actor, or one minted in the
- * table's era. This table is pure: the node stores `encode(slot)` in the same batch as what the change goes with (the
- * first dot of a new tenure; the drop), and the era, synced, before the first dot after `retireAll`.
+ * table's era. This table is pure: the node stores `encode(slot)` in the same batch as the cause of the change (the
+ * first dot of a new tenure, or the drop). It stores and syncs the era before the first dot after `retireAll`.
  * docs/internals/formats.md "Node-local area".
  *
  * A node remembers up to 512 former tenures per slot. If a record names one that it has forgotten, it starts a new
@@ -44,13 +45,13 @@ export type TenureReason =
 export interface TenureTableOptions {
   /** The node's permanent number in the ring, u16. */
   readonly memberNumber: number;
-  /** As stored; 0 in a new directory. Tenures of earlier eras are not taken up again. */
+  /** The stored era, or 0 in a new directory. Tenures of earlier eras are never resumed. */
   readonly era: number;
   /** The reason for the present era, to be shown to people. */
   readonly eraReason?: TenureReason;
 }
 
-/** What a state that comes in says about this node's own writes to one record. */
+/** What an incoming state shows about this node's own writes to one record. */
 export interface TenureEvidence {
   readonly incoming: VersionVector;
   /** The context of the record here; undefined when it is absent or cannot be read. */
@@ -62,8 +63,8 @@ export interface TenureEvidence {
 interface SlotTenures {
   current: Actor | undefined;
   /**
-   * Own tenures of the slot that are known and must not be used again, as they are stored: the latest last. A node that was often killed has
-   * hundreds in each slot, and strings would fill its heap.
+   * This node's known tenures of the slot that must not be used again, in their stored form, with the latest last. A
+   * node that was often killed has hundreds in each slot, and strings would fill its heap.
    */
   former: Buffer;
   due: TenureReason;
@@ -76,7 +77,7 @@ interface SlotTenures {
 const FORMER_MAX = 512;
 const NONE = Buffer.alloc(0);
 
-// On disk.
+// This value is stored on disk.
 const FORMAT = 1;
 const STATE_BYTES = 16;
 
@@ -102,7 +103,7 @@ export class TenureTable {
     return this.#slots[slot]?.current;
   }
 
-  /** Why a tenure must be minted before the next dot in the slot; undefined: it has one. */
+  /** Why a tenure must be minted before the next dot in the slot. Undefined if the slot has a current tenure. */
   dueBecause(slot: number): TenureReason | undefined {
     const tenures = this.#slots[slot];
     if (tenures === undefined) return 'first-use';
@@ -123,7 +124,7 @@ export class TenureTable {
     return actor;
   }
 
-  /** Ends the slot's tenure, if it has one. Store `encode(slot)` in the batch of what makes it necessary. */
+  /** Ends the slot's tenure, if it has one. Store `encode(slot)` in the same batch as the change that causes this. */
   retire(slot: number, reason: TenureReason): void {
     const tenures = this.#slots[slot];
     if (tenures?.current === undefined) return;
@@ -141,8 +142,9 @@ export class TenureTable {
   }
 
   /**
-   * Looks for evidence, in a state that came in, that this node has forgotten writes of its own; retires the tenure
-   * if so and says why. Call it before the state is merged; when it answers, store `encode(slot)` with the merge.
+   * Checks an incoming state for evidence that this node has lost some of its own writes. If there is any, retires the
+   * tenure and returns the reason. Call it before the state is merged. If it returns a reason, store `encode(slot)`
+   * with the merge.
    */
   observe(slot: number, evidence: TenureEvidence): TenureReason | undefined {
     const { incoming } = evidence;
@@ -192,7 +194,10 @@ export class TenureTable {
     return writer.finish();
   }
 
-  /** Takes up what `encode` gave. A tenure of an earlier era becomes a former one. Throws REPLICATION_BAD_STATE. */
+  /**
+   * Loads a state that `encode` has returned. A tenure of an earlier era becomes a former one. Throws
+   * REPLICATION_BAD_STATE.
+   */
   loadEncoded(slot: number, bytes: Uint8Array): void {
     const reader = new ByteReader(bytes, 'REPLICATION_BAD_STATE');
     const format = reader.uint8();
@@ -209,14 +214,14 @@ export class TenureTable {
   }
 }
 
-/** Where the actor stands in the list; -1: it does not. */
+/** Returns the byte offset of the actor in the list, or -1 if the list does not contain it. */
 function placeOf(former: Buffer, actor: Actor): number {
   let at = former.indexOf(actor, 0, 'latin1');
   while (at % ACTOR_BYTES > 0) at = former.indexOf(actor, at + 1, 'latin1');
   return at;
 }
 
-/** The list with the actor at its end. It is changed in place where it need not grow. */
+/** Returns the list with the actor at its end. The list is changed in place unless it must grow. */
 function withLatest(former: Buffer, actor: Actor): Buffer {
   const at = placeOf(former, actor);
   const isToGrow = at < 0 && former.length < FORMER_MAX * ACTOR_BYTES;

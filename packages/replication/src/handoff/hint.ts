@@ -1,5 +1,5 @@
 /**
- * What is known of the delivery to one target, and what goes into its next message.
+ * The state of the delivery of hints to one target, and the choice of its next batch.
  *
  *   idle ──(due)──► sent ──stored──► removing ──removed──► idle, due again, until the store has no more
  *                    └──refused, timeout, gone──► idle, due after a wait that doubles
@@ -21,7 +21,7 @@ export class Delivery {
   phase: 'idle' | 'sent' | 'removing' = 'idle';
   /** When to try next, while idle; Infinity: nothing is known to be left. */
   dueMs: Millis = Infinity;
-  /** Until when the acknowledgement may come, while sent. */
+  /** In the phase `sent`, the deadline for the acknowledgement. */
   deadlineMs: Millis = Infinity;
   /** The stream of the message in flight. 0: none. */
   stream = 0;

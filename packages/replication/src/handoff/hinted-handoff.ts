@@ -1,11 +1,11 @@
 /**
- * Hinted handoff: brings the writes kept here for absent owners to them when they are back.
+ * Hinted handoff delivers the writes that this node keeps for unreachable owners, once those owners are back.
  *
  * Invariants:
- * - a hint is removed only after its target has said that it holds it durably, and only if it is still the same hint (its id):
- *   one that was replaced in flight stays and goes with the next batch;
+ * - a hint is removed only after its target has acknowledged it as durable, and only if it still has the same id:
+ *   a hint that was replaced in flight stays and goes with the next batch;
  * - at most one batch per target is in flight; a target out of reach costs nothing;
- * - there is no last try: whatever fails is tried again after a bounded wait, and a sweep finds what fell through.
+ * - retries never stop: every failure is retried after a bounded wait, and a sweep finds hints that were missed.
  * The target merges what it gets (never overwrites), so delivering twice, late, or after a newer write is harmless.
  */
 import { Alarm } from '../alarm.ts';
@@ -91,17 +91,20 @@ export class HintedHandoff {
     if (delivery.phase === 'sent') this.#settle(delivery);
   }
 
-  /** A hint was kept although the target is reachable (it did not acknowledge in time): deliver after `retryAfterMs`. */
+  /**
+   * Call this when a hint is kept for a reachable target that did not acknowledge in time. The hint is delivered after
+   * `retryAfterMs`.
+   */
   added(target: NodeId, now: Millis): void {
     this.#now = now;
     const delivery = this.#deliveries.get(target);
-    // A busy delivery goes on until nothing is left, and one that fails comes back by itself.
+    // A running delivery continues until no hint is left, and a failed one already has a retry scheduled.
     if (delivery === undefined || delivery.phase !== 'idle' || delivery.failures > 0) return;
     const at = now + this.#options.retryAfterMs;
     if (at < delivery.dueMs) this.#due(delivery, at);
   }
 
-  /** The target says that it takes writes again: what it has refused is due now, however long the next wait would have been. */
+  /** The target has reported that it accepts writes again. The delivery restarts without waiting for its backoff. */
   takesWritesAgain(target: NodeId, now: Millis): void {
     this.#now = now;
     const delivery = this.#deliveries.get(target);
@@ -215,7 +218,9 @@ export class HintedHandoff {
     });
   }
 
-  /** One of the items is to blame: look for it with half as many, and set it aside once it is alone. */
+  /**
+   * One of the hints has caused the refusal. Halves the batch to find that hint, and sets it aside once it is alone.
+   */
   #narrow(delivery: Delivery, now: Millis): void {
     const { length, 0: first } = delivery.batch;
     if (length === 1 && delivery.aside.size >= this.#options.setAsideMax) return this.#fail(delivery, now);
@@ -253,7 +258,10 @@ export class HintedHandoff {
     this.#alarm.set(at);
   }
 
-  /** What the store answers, or `undefined` (counted) when it throws: try again later, assume nothing. */
+  /**
+   * Returns the result of `read`. If the store throws, counts the error and returns `undefined`. The caller must then
+   * assume nothing and try again later.
+   */
   #attempt<T>(read: () => T): T | undefined {
     try {
       return read();

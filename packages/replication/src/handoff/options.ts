@@ -1,7 +1,7 @@
 /** Pacing of the delivery of hints. */
 export interface HandoffOptions {
   /**
-   * Hints in one message at most. Larger: fewer round trips. Costs: longer work at the target at a stretch.
+   * The most hints in one message. A larger value saves round trips, but keeps the target busy for longer at a time.
    * @default 64
    */
   readonly batchCount?: number;
@@ -29,12 +29,13 @@ export interface HandoffOptions {
    */
   readonly replyTimeoutMs?: number;
   /**
-   * First wait after a failure, and after a hint was kept for a reachable target; doubles with each failure in a row.
+   * The first wait after a failure, or after a hint was kept for a reachable target. The wait doubles with each
+   * consecutive failure.
    * @default 1000
    */
   readonly retryAfterMs?: number;
   /**
-   * The longest wait between two tries: there is no last one.
+   * The longest wait between two tries. Retries never stop.
    * @default 60000
    */
   readonly retryAfterMsMax?: number;

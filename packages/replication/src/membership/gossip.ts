@@ -1,14 +1,16 @@
 /**
  * Membership: the table of members that every node keeps, and the gossip that brings all tables together.
  *
- *   each second:  own heartbeat + 1;  gossip(table) ──► one random living member ──► gossip-reply(its table);  both join
+ *   each second:  own heartbeat + 1;  gossip(table) ──► a random live member ──► gossip-reply(its table);  both join
  *
- * Besides, every few rounds a seed and a silent member are tried, so that islands merge and the returned are found. Invariants:
- * - only this node moves its own heartbeat, and only up; its incarnation is durable, greater after each boot, and given to it;
+ * Every few rounds the node also contacts a seed and a silent member, so that partitions merge and returning members
+ * are found. Invariants:
+ * - only this node raises its own heartbeat, and never lowers it; the caller supplies a durable incarnation that grows
+ *   with each start;
  * - a node that hears that it is suspected answers with a newer heartbeat at once;
  * - names that are not allowed (not in the ring) never enter the table, and the table is bounded;
  * - time in which this node did not run is no evidence against others.
- * Nothing here routes a request.
+ * Gossip is never used to route a request.
  */
 import type { BackgroundDependencies } from '../background.ts';
 import type { Millis } from '../effects.ts';
@@ -46,11 +48,16 @@ export interface MembershipDependencies extends BackgroundDependencies {
   /** A member's state, incarnation, address or health has changed (a mere heartbeat is no change). */
   readonly onChange?: (member: MemberView, before: MemberView | undefined) => void;
   /**
-   * Somebody has heard of a later incarnation of this node than the one it runs with, or of another life with the same one: its directory
-   * is an old copy, or it has a twin; or that it left in this one. The others ignore it until it takes a greater one.
+   * Called when another member knows a later incarnation of this node, or another life with the same incarnation. Then
+   * this node's directory is an old copy, or another process runs under its name. Also called when a member reports
+   * that this node has left in its current incarnation. The others ignore this node until it takes a greater
+   * incarnation.
    */
   readonly onNewerSelf?: (incarnation: number, life: number) => void;
-  /** The latest life of a member that this node knew of before it started. It is told to the others, and to the member. */
+  /**
+   * The latest life of a member that this node knew of before it started. Gossip reports it to all members, including
+   * that one.
+   */
   readonly knownLife?: (id: NodeId) => Pick<MemberDigest, 'incarnation' | 'life'> | undefined;
   /** The nodes for which this node keeps hints. Sent with each message; `to` is its receiver. */
   readonly keeping?: (to: NodeId) => readonly NodeId[];
@@ -76,7 +83,7 @@ export class Membership {
   readonly #table = new Map<NodeId, MemberView>();
   #seeds: readonly NodeId[] = [];
   #allowed: (id: NodeId) => boolean = () => false;
-  /** The members whose last message from this node said that it keeps hints for them. */
+  /** The members to which this node's last message reported that it keeps hints for them. */
   readonly #told = new Set<NodeId>();
   #self: MemberView;
   #evidence: Evidence;
@@ -122,11 +129,12 @@ export class Membership {
     return id === this.#self.id ? this.#self : this.#table.get(id);
   }
 
-  /** Tells the others of this node's own failure state. */
+  /** Sets this node's own health, which gossip then reports to the other members. */
   setHealth(health: string): void {
     if (health === this.#self.health) return;
     const before = this.#self;
-    // Raise the heartbeat: two accounts of the same age are assumed to agree on all but the verdict.
+    // Raise the heartbeat, because two digests of the same age are assumed to differ only in their verdict on the
+    // member.
     this.#self = { ...before, health, heartbeat: before.heartbeat + 1 };
     this.#deps.onChange?.(this.#self, before);
   }
@@ -154,7 +162,7 @@ export class Membership {
     this.#deps.out.send(from, { kind: 'gossip-reply', stream: message.stream, ...this.#account(from) });
   }
 
-  /** A connection to the member is up: what it knows is asked for at once. */
+  /** Call this when a connection to the member opens. The node gossips with the member at once. */
   reachable(member: NodeId): void {
     if (member !== this.#self.id && this.#allowed(member)) this.#greet(member);
   }
@@ -168,7 +176,8 @@ export class Membership {
     this.#self = { ...this.#self, heartbeat: this.#self.heartbeat + 1, movedAtMs: now };
     const round = ++this.counters.rounds;
     const targets = new Set<NodeId>();
-    // Doubtful members are asked in addition. Otherwise live members would hear less of each other when one dies.
+    // Suspect and dead members are asked in addition to a live one. Otherwise live members would hear less from each
+    // other when one dies.
     this.#pick(this.#inState('alive'), targets);
     if (round % this.#options.seedEveryRounds === 0) this.#pick(this.#seeds, targets);
     if (targets.size === 0 || round % this.#options.silentEveryRounds === 0) {
@@ -182,7 +191,7 @@ export class Membership {
     this.#deps.out.send(target, { kind: 'gossip', stream: this.#deps.nextStream(), ...this.#account(target) });
   }
 
-  /** What this node tells a member. */
+  /** Builds the content of a gossip message to the member. */
   #account(to: NodeId): Omit<GossipMessage, 'kind' | 'stream'> {
     const members = this.members().map(digestOf);
     const keeping = this.#deps.keeping?.(to) ?? [];
@@ -254,7 +263,10 @@ export class Membership {
     for (const member of this.#table.values()) this.#put(judge(member, judgement));
   }
 
-  /** At the first tick, and after a pause of the process, nobody has been silent for longer than this node has listened. */
+  /**
+   * At the first tick, and after a pause of the process, discounts the time in which this node was not listening from
+   * each member's silence.
+   */
   #forgivePause(now: Millis): void {
     const pauseMs = this.#pauses.check(now, -Infinity);
     if (pauseMs === 0) return;

@@ -1,20 +1,22 @@
 /**
- * A record: the unit of storage, replication, hints, hashing and transfer. A context (all that has been seen of this
- * record) and the values that nothing seen has superseded, each under its dot.
+ * A record is the unit of storage, replication, hints, hashing and transfer. It has a context, which covers all writes
+ * to the record that have been seen, and the values that none of these writes has superseded. Each value has a dot.
  *
  *   context  {A@7 B@4}
- *   values   A@7 "x"   B@3 tombstone          two siblings: none saw the other
+ *   values   A@7 "x"   B@3 tombstone          two siblings: neither saw the other
  *
- * Invariants: values ascend by dot, at least one; every dot, a deadline's too, is covered by the context; records never
- * change.
+ * Invariants: a record has at least one value, and the values ascend by dot. The context covers every dot, including
+ * the dots of deadlines. Records are immutable.
  *
  * **Merge** is the dotted-version-vector rule (Preguiça, Baquero, Almeida, Fonte, Gonçalves 2010): what one side holds
- * survives unless the other side's context covers its dot and the other side does not hold it. Associative,
- * commutative, idempotent; and exact: the survivors are those writes that no other write has superseded.
+ * survives unless the other side's context covers its dot and the other side does not hold it. The merge is
+ * associative, commutative and idempotent. It is also exact: the survivors are those writes that no other write has
+ * superseded.
  *
- * **Deadlines** of one value follow the same rule among themselves: the causally later replaces, concurrent ones are
- * all kept and the longest counts. Keeping only the longest would not be associative. They go when their value goes,
- * unless it is the header of a collection (collection-deadline.ts), or is only changed (lineage.ts).
+ * **Deadlines** of one value follow the same rule among themselves: a causally later deadline replaces an earlier one.
+ * Concurrent deadlines are all kept, and the longest counts. Keeping only the longest would not be associative.
+ * Deadlines are removed with their value, unless that value is the header of a collection (collection-deadline.ts), or
+ * is only changed (lineage.ts).
  */
 import { type Bound, encodeBound, isOnlyBound, oneAfterTheOther } from '../crdt/bound.ts';
 import { Buffer } from 'node:buffer';
@@ -63,9 +65,12 @@ export interface RecordWrite {
   readonly dot: Dot;
   readonly hybridTime: HybridTime;
   readonly value: Uint8Array | 'tombstone';
-  /** All that is held; nothing (a sibling on purpose); or exactly what this context covers. */
+  /**
+   * The values that the write supersedes: all that the record holds, none (to create a sibling on purpose), or exactly
+   * those that the given context covers.
+   */
   readonly supersedes: 'held' | 'nothing' | VersionVector;
-  /** With a context: what its reader has seen of a counter. */
+  /** If `supersedes` is a context: the additions to a counter that the reader of that context has seen. */
   readonly seen?: SeenAdditions | undefined;
   /** The value's deadline; not with a tombstone. */
   readonly deadlineMs?: number | undefined;
@@ -146,8 +151,9 @@ function removedAfter(
 }
 
 /**
- * Two coordinators may have run one write that leaves siblings (repeated-write.ts). Both runs bear the time of its first sending: for readers
- * and writers they are one value.
+ * Whether two values are runs of the same write. Two coordinators may have run one write that leaves siblings
+ * (repeated-write.ts). Both runs carry the time at which the write was first sent, and readers and writers treat them
+ * as one value.
  */
 export function areOneWrite(left: DottedValue, right: DottedValue): boolean {
   return (
@@ -162,8 +168,8 @@ export function areOneWrite(left: DottedValue, right: DottedValue): boolean {
 }
 
 /**
- * The record after one more write, which gives all values held a deadline instead of the ones held: EXPIRE and PERSIST.
- * What has expired at `nowMs`, or was stripped, keeps its own: it must not come back, least of all at some replicas only.
+ * Returns the record after an EXPIRE or PERSIST, which replaces the deadlines of all values. A value that has expired
+ * at `nowMs`, or was stripped, keeps its own deadline. It must not come back, especially not on only some replicas.
  */
 export function applyDeadline(base: DottedRecord, deadline: Deadline, nowMs = 0): DottedRecord {
   assertFresh(base, deadline.dot);
@@ -177,7 +183,10 @@ function assertFresh(base: DottedRecord | undefined, dot: Dot): void {
   if (base?.context.covers(dot)) throw dotReused(dot, 'the record has seen it already');
 }
 
-/** Deltas of a counter are no siblings: there is one for each actor that has added. */
+/**
+ * Throws if the write would make too many siblings. The deltas of a counter, one for each actor that has added to it,
+ * do not count as siblings.
+ */
 function assertRoom(kept: readonly DottedValue[]): void {
   const count = kept.reduce((sum, value) => sum + (value.delta ? 0 : 1), 0);
   if (count < SIBLINGS_MAX) return;
@@ -187,7 +196,10 @@ function assertRoom(kept: readonly DottedValue[]): void {
   );
 }
 
-/** A write that makes the record smaller is never refused: step by step a key comes back below the limit. */
+/**
+ * Throws if the siblings would be too large. A write that makes the record smaller is never refused, so that a key can
+ * get back below the limit step by step.
+ */
 function assertBytes(
   kept: readonly DottedValue[],
   dropped: readonly DottedValue[],
@@ -235,7 +247,7 @@ function writtenValue({ dot, hybridTime, value, deadlineMs, collection, inherita
     collection: tombstone ? undefined : collection,
     checksum: bytes === undefined ? 0 : crc32(bytes),
     lengthBytes: bytes === undefined ? 0 : bytes.length,
-    // The commands of a sequence have one dot, so an inherited deadline may have this write's.
+    // The commands of a sequence share one dot, so an inherited deadline may have the dot of this write.
     deadlines:
       inheritance === undefined
         ? own
@@ -332,9 +344,10 @@ function deadlinesOfRun(
 }
 
 /**
- * A register is superseded by a register only, so that one is left wherever there was one; but where conflict rules were
- * changed while clocks were wrong (keyspaces/conflict-rule.ts), two sides may each have discarded what the other has kept. Then the
- * latest stays: no merge may leave nothing.
+ * Makes sure that a merge keeps a register. Only a register supersedes a register, so normally one is left. But if
+ * conflict rules were changed while clocks were wrong (keyspaces/conflict-rule.ts), each side may have discarded the
+ * register that the other has kept. In that case the latest register stays, because a merge must never leave a record
+ * empty.
  */
 function withRegister(
   merged: readonly DottedValue[],
@@ -347,8 +360,9 @@ function withRegister(
 }
 
 /**
- * The dotted-version-vector rule on two lists that ascend by dot. The left list itself when it is the result.
- * `join` merges two elements of one dot, and returns the left one itself when it is the result.
+ * Applies the dotted-version-vector rule to two lists that ascend by dot. Returns the left list itself if it equals the
+ * result. `join` merges two elements with the same dot, and likewise returns the left element itself if it equals the
+ * result.
  */
 function mergeDotted<T extends { readonly dot: Dot }>(
   left: readonly T[],
@@ -383,7 +397,8 @@ function mergeDotted<T extends { readonly dot: Dot }>(
 }
 
 /**
- * One write, as two replicas hold it: they may differ in deadlines set since, and in whether the bytes were stripped.
+ * Merges two replicas' copies of one write. They may differ in the deadlines that were set later, and in whether the
+ * bytes were stripped.
  */
 function mergeValue(
   left: DottedValue,
@@ -431,10 +446,10 @@ function byDot(left: { readonly dot: Dot }, right: { readonly dot: Dot }): numbe
 }
 
 /**
- * What GET returns: of all siblings the one with the latest hybrid time, ties by dot. When that is a tombstone or has
- * expired, the key is absent: an older sibling must not come back because a newer one was deleted or ran out. What was added
- * to a counter is on top of it, in decimal text (crdt/counter.ts). `nowMs`: the time that the reader goes by;
- * without it nothing expires.
+ * Returns the value that GET shows: the sibling with the latest hybrid time, with ties broken by dot. If that sibling
+ * is a tombstone or has expired, the key is absent. An older sibling must not come back because a newer one was deleted
+ * or has expired. For a counter, the result includes the additions, as decimal text (crdt/counter.ts). `nowMs` is the
+ * reader's time. Without it, nothing expires.
  */
 export function winner(record: DottedRecord, nowMs = 0): LiveValue | undefined {
   const register = winningRegister(record, nowMs);
@@ -451,9 +466,9 @@ export function winningRegister(record: DottedRecord, nowMs: number): LiveValue 
 }
 
 /**
- * The values as readers take them. Two runs of one write are one value. EXPIRE and PERSIST may have reached only one of them: they hold for
- * both. With KEEPTTL each run has kept the deadline that its coordinator knew of: the longest counts, as with all
- * concurrent deadlines.
+ * Returns the values as readers see them, where two runs of one write count as one value. An EXPIRE or PERSIST that has
+ * reached only one run applies to both. With KEEPTTL, each run has kept the deadline that its coordinator knew. The
+ * longest then counts, as with all concurrent deadlines.
  */
 function asOneWrite(values: readonly DottedValue[]): readonly DottedValue[] {
   if (values.length < 2 || !values.some((value, i) => values.slice(0, i).some((other) => areOneWrite(other, value)))) {
@@ -520,13 +535,16 @@ export function siblings(record: DottedRecord, nowMs = 0): readonly LiveValue[] 
  * checksums and lengths stay, and so does the record's hash.
  */
 export function stripExpired(record: DottedRecord, nowMs: number): DottedRecord {
-  // A delta is small, and its sum is wanted when it is superseded.
+  // Deltas are not stripped. A delta is small, and its sum is needed when it is superseded.
   const due = (value: DottedValue): boolean => value.bytes !== undefined && !value.delta && isDue(value, nowMs);
   if (!record.values.some(due)) return record;
   return { ...record, values: record.values.map((value) => (due(value) ? { ...value, bytes: undefined } : value)) };
 }
 
-/** Until when GET finds a value: FOREVER_MS where nothing ends it, 0 when it finds none already, whatever the time. */
+/**
+ * Returns the time until which GET finds a value. It is FOREVER_MS if the value never expires, and 0 if GET finds no
+ * value at any time.
+ */
 export function shownUntilMs(record: DottedRecord): number {
   const values = asRead(record);
   const register = latestRegister(values);
@@ -536,8 +554,8 @@ export function shownUntilMs(record: DottedRecord): number {
 }
 
 /**
- * When expiry next has work with the record: bytes to strip, or a key that is no more. Undefined: never. The deltas of a
- * counter are small, and each is needed while another lasts: all that can be stripped goes at its end.
+ * Returns when expiry must next process the record, to strip bytes or because the key ends. Undefined means never. A
+ * counter is due only at its end, because its deltas are small and each is needed as long as another one lasts.
  */
 export function expiryDueMs(record: DottedRecord): number | undefined {
   if (isCounter(record)) {
@@ -577,12 +595,13 @@ export function isForgotten(record: DottedRecord, stable: HybridTime, nowMs: num
 }
 
 /**
- * The record without the names of actors that have written nothing of what it holds; the record itself where none can
- * go. The names guard against nodes that might still send a superseded value. No node does that once the value is older
- * than `stable`: it is on all owners, and nothing older is anywhere else. Without this step, each actor that ever wrote
- * to a key would stay in its context for ever.
+ * Removes from the context the actors that wrote none of the record's current values. Returns the record itself if no
+ * actor can be removed. These entries guard against nodes that might still send a superseded value. No node does that
+ * once the current value is older than `stable`, because it is then on all owners, and no older value exists anywhere.
+ * Without this step, each actor that ever wrote to a key would stay in its context for ever.
  *
- * Deadlines are set later than the value that has them, and counters remember what they have taken in: such records stay as they are.
+ * Records with deadlines or counters stay unchanged. A deadline may be set later than its value, and a counter
+ * remembers the additions that it has absorbed.
  */
 export function withoutFormerActors(record: DottedRecord, stable: HybridTime): DottedRecord {
   const { context, values } = record;
@@ -643,15 +662,16 @@ export function typeOfValue({ collection, isDocument, bytes }: LiveValue): KeyTy
 }
 
 /**
- * The element as it is to be kept, without what was removed with its collection; undefined: nothing of it need be known any more. Where it has
- * seen more than was removed, what it superseded could come back without it: then it stays, and is shown to nobody.
+ * Returns the element to store, without the values that were removed with its collection. Returns undefined if the
+ * element can be forgotten. If its context goes beyond `removed`, the element stays even if readers see none of its
+ * values. Otherwise the values that it superseded could come back.
  */
 export function withoutRemoved(part: DottedRecord, removed: VersionVector): DottedRecord | undefined {
   if (removed.includes(part.context)) return undefined;
   return visibleElement(part, removed) ?? part;
 }
 
-/** The element as readers may take it; undefined: it was removed with its collection. */
+/** Returns the element as readers see it, or undefined if it was removed with its collection. */
 export function visibleElement(part: DottedRecord, removed: VersionVector): DottedRecord | undefined {
   if (removed.isEmpty) return part;
   const values = part.values.filter(({ dot }) => !removed.covers(dot));

@@ -1,12 +1,12 @@
 /**
- * Messages in bytes: the payload of a frame, whose type says which message it is. docs/internals/protocol.md
- * "Messages".
+ * Encodes and decodes messages. A message is the payload of a frame, and the frame's type gives its kind. See
+ * docs/internals/protocol.md "Messages".
  *
  *   hybrid time u64 | fields of the message | extensions: count, count × (tag, length, bytes)
  *
- * A receiver passes over extensions that it does not know; what must be understood needs a capability in the handshake. The
- * decoder takes nothing on trust: every count and length is held against the bytes that are there, every word against its list, and
- * nothing may be left over.
+ * A receiver skips extensions that it does not know. Anything that it must understand needs a capability in the
+ * handshake. The decoder checks every count and length against the available bytes, and every enumerated value against
+ * its list. No bytes may be left over.
  */
 import { ByteReader, ByteWriter } from './encoding.ts';
 import { ReplicationError } from '../errors.ts';
@@ -76,7 +76,7 @@ const header = structure<RequestHeader>({
 
 const mode = word(['sloppy', 'strict']);
 
-/** The mode, and where the counts are to be met: one byte says both. */
+/** One byte encodes both the mode and the data centres in which the counts must be met. */
 const SCOPES = [undefined, 'local', 'each', 'all'] as const;
 const MODES = SCOPES.flatMap((datacenters) =>
   (['sloppy', 'strict'] as const).map((each) => ({ mode: each, datacenters })),
@@ -170,7 +170,7 @@ const runs = list(structure<SlotsOfRun>({ from: short, to: short }));
 
 const scanned = structure<ScannedRecord>({ address: bytes, hash, live: flag, expires: flag, type: byte });
 
-/** In the order of their types: messages are only ever appended. */
+/** The messages are listed in the order of their type numbers, so new ones must be appended. */
 const MESSAGES: Variants<
   | Exclude<Message, FetchMessage | ForwardBatchMessage | HealthMessage | ScanMessage>
   | Omit<HealthMessage, 'ceded'>
@@ -337,7 +337,7 @@ const MESSAGES: Variants<
 /** Types 1 to 17 are free. Types from 0xF0 on belong to the connection. */
 const FIRST_TYPE = 18;
 const KINDS = Object.keys(MESSAGES) as Message['kind'][];
-/** The other kinds are numbered in the order of MESSAGES. */
+/** The kinds with a fixed type number. All other kinds are numbered in the order of MESSAGES. */
 const FIXED_TYPES: ReadonlyMap<Message['kind'], number> = new Map([
   ['scripts', 50],
   ['scripts-reply', 51],
@@ -379,7 +379,7 @@ export function messageType(message: Message): number {
   return TYPES.get(message.kind) as number;
 }
 
-/** The payload. `hybridTime`: the sender's, now. */
+/** Returns the payload of the message's frame. `hybridTime` is the sender's current hybrid time. */
 export function encodeMessage(message: Message, hybridTime: HybridTime): Buffer {
   const writer = new ByteWriter(sizeHint(message));
   writer.uint64(hybridTime);

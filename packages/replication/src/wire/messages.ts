@@ -18,7 +18,10 @@ interface BaseMessage<Kind extends string> {
   readonly stream: number;
 }
 
-/** Identity of one client request: entry node, its incarnation, and a number it gives once per incarnation. */
+/**
+ * Identifies a client request by its entry node, that node's incarnation, and a number that is unique within the
+ * incarnation.
+ */
 export interface RequestId {
   readonly entry: NodeId;
   readonly incarnation: number;
@@ -43,7 +46,10 @@ export interface RequestHeader {
 
 export type Durability = 'memory' | 'os' | 'sync' | 'interval';
 
-/** N/R/W of one request. `pr`, `pw`: how many must be owners. `dw`: how many of W must be durable. 0 = no demand. */
+/**
+ * The N, R and W of one request. `pr` and `pw` say how many of R and W must be owners. `dw` says how many of W must be
+ * durable. 0 means no requirement.
+ */
 export interface Consistency {
   readonly n: number;
   readonly r: number;
@@ -55,8 +61,9 @@ export interface Consistency {
   readonly durability: Durability;
   readonly timeoutMs: number;
   /**
-   * Where the counts must be met: `local`: in the data centre of the coordinator; `each`: more than half of the copies in each data centre; `all`: more than half of all
-   * copies. Absent: `all` for `strict`, else `local`. Without data centres there is no difference.
+   * Where the counts must be met. `local` means in the coordinator's data centre. `each` requires more than half of the
+   * replicas in each data centre, and `all` more than half of all replicas. The default is `all` in strict mode, and
+   * `local` otherwise. Without data centres there is no difference.
    */
   readonly datacenters?: DatacenterScope;
   /**
@@ -98,8 +105,8 @@ export interface ReplicaItem {
 export const OVERTAKEN = 'overtaken';
 
 /**
- * The write is stored, or the records are shown, but the sender was passed over as slow and another node has coordinated
- * writes of the slot since. A sender that has skipped its pre-read cannot trust its result.
+ * The write is stored, or the records are returned, but the sender was skipped as slow and another node has coordinated
+ * writes of the slot since. A sender that has not done a pre-read cannot trust its result.
  */
 export const FENCED = 'fenced';
 
@@ -117,15 +124,16 @@ export interface RefusedItem {
 }
 
 /**
- * Why a state travels: a client's write, repair after a read, delivery of a hint, or an exchange. All are merged alike. `datacenter`: it comes from another
- * data centre; the receiver passes it to the owners in its own data centre. `datacenter-strict`: the same, and only
- * owners count for the quorum there.
+ * Why a record is sent: a client's write, read repair, the delivery of a hint, or anti-entropy. All are merged in the
+ * same way. `datacenter` means that the record comes from another data centre, and the receiver passes it to the owners
+ * in its own. `datacenter-strict` is like `datacenter`, but only owners count for the quorum there.
  */
 export type ReplicatePurpose = 'write' | 'repair' | 'handoff' | 'exchange' | 'datacenter' | 'datacenter-strict';
 
 /**
- * What a coordinator must know so that a write takes effect once (repeated-write.ts): when the write was first given to a
- * coordinator that may have run it, by the entry node's hybrid clock, and whether that was another one.
+ * What a coordinator must know so that a write takes effect only once (repeated-write.ts). `since` is when the write
+ * was first sent to a coordinator that may have run it, by the entry node's hybrid clock. `repeated` is true if that
+ * was another coordinator.
  */
 export interface Sending {
   readonly since: HybridTime;
@@ -149,9 +157,9 @@ export interface ForwardBatchMessage extends BaseMessage<'forward-batch'> {
   readonly consistency: Consistency;
   readonly writes: readonly ForwardedWrite[];
   /**
-   * By request, for reads that an in-sync owner sends: the context of its own record of the key. It stands for that owner's
-   * answer to a pre-read. Nodes before protocol 7 ignore it. For a decision from another data centre: the contexts that
-   * its keys have there, one after the other.
+   * Indexed by request. For a read that an in-sync owner sends, the entry is the context of that owner's record of the
+   * key, and replaces its answer to a pre-read. Nodes before protocol 7 ignore it. For a decision from another data
+   * centre, the entry holds the contexts that its keys have there, one after the other.
    */
   readonly held?: readonly (Uint8Array | undefined)[];
 }
@@ -171,9 +179,11 @@ export interface ForwardBatchReplyMessage extends BaseMessage<'forward-batch-rep
 }
 
 /**
- * What a step of a traced request was. `asked` for a record, and `answered`; `sent` a record to keep, and `stored`; `refused`
- * either; `lost`: the connection went; `merged`: the coordinator's own replica has the operation; `hint`: one is kept for the
- * node; `repaired`: an owner that was behind is sent what is newer; `ended`: with the outcome in the note.
+ * The kind of a step in a traced request. `asked` and `answered`: a node was asked for a record, and has answered.
+ * `sent` and `stored`: a node was sent a record, and has stored it. `refused`: a node has refused either request.
+ * `lost`: the connection was lost. `merged`: the coordinator's own replica has the operation. `hint`: a hint is kept
+ * for the node. `repaired`: an owner that was behind is sent the newer record. `ended`: the request is over, and the
+ * note has its outcome.
  */
 export type TraceWord = (typeof TRACE_WORDS)[number];
 
@@ -195,18 +205,20 @@ export const TRACE_WORDS = [
 
 /** One step of a traced request, as one node saw it. */
 export interface TraceStep {
-  /** Microseconds since the node that tells of it began with the request. */
+  /** Microseconds since the reporting node began to work on the request. */
   readonly atUs: number;
   readonly word: TraceWord;
   /** The node that the step is about. */
   readonly node: NodeId;
-  /** `none` where it means nothing. */
+  /** The node's role, or `none` if a role does not apply to the step. */
   readonly role: 'none' | 'owner' | 'fallback';
-  /** Encoded version vector of the record that is spoken of; undefined: absent, or none is. */
+  /**
+   * The encoded version vector of the step's record. Undefined if the record is absent, or if the step has no record.
+   */
   readonly context: Uint8Array | undefined;
   /** Values in that record, tombstones too. */
   readonly siblings: number;
-  /** For people. */
+  /** A note for human readers. */
   readonly note: string;
 }
 
@@ -215,7 +227,7 @@ export interface ReplicateMessage extends BaseMessage<'replicate'> {
   readonly purpose: ReplicatePurpose;
   /** Set when the receiver is a fallback: keep the items as hints for this owner. */
   readonly hintFor: NodeId | undefined;
-  /** Answer once the items are held to this degree. */
+  /** The receiver answers once it has stored the items with this durability. */
   readonly durability: Durability;
   readonly items: readonly ReplicaItem[];
 }
@@ -223,18 +235,18 @@ export interface ReplicateMessage extends BaseMessage<'replicate'> {
 export interface ReplicateReplyMessage extends BaseMessage<'replicate-reply'> {
   readonly status: 'stored' | 'refused';
   /**
-   * '' when all is stored; else why one was not: 'not-owner' | 'failed' | 'expired' | 'phase' | 'overload' | 'corrupt' |
-   * 'generation' | 'epoch'.
+   * Empty if all items are stored. Otherwise the reason why one was not: 'not-owner' | 'failed' | 'expired' | 'phase' |
+   * 'overload' | 'corrupt' | 'generation' | 'epoch'.
    */
   readonly reason: string;
-  /** Empty when all is stored, but for items that were OVERTAKEN or FENCED. */
+  /** If all items are stored, this list has only those that were OVERTAKEN or FENCED. */
   readonly refused: readonly RefusedItem[];
 }
 
 export interface FetchMessage extends BaseMessage<'fetch'> {
   readonly header: RequestHeader;
   readonly addresses: readonly Uint8Array[];
-  /** Answer once what is shown is held to this degree; absent: at once. */
+  /** The receiver answers once the records that it returns have this durability. If absent, it answers at once. */
   readonly durability?: Durability | undefined;
   /** The addresses belong to several requests, so the receiver may refuse with MIXED. */
   readonly isBatch?: true | undefined;
@@ -256,9 +268,12 @@ export const MIXED = 'mixed';
 export interface FetchReplyMessage extends BaseMessage<'fetch-reply'> {
   readonly status: 'ok' | 'refused';
   readonly reason: string;
-  /** `fallback`: not in the row; answered from hints. */
+  /** `fallback` means that the sender is not in the replica set, and has answered from its hints. */
   readonly role: 'owner' | 'fallback';
-  /** The log's tail is in doubt and no exchange has been made since: counts for no strict quorum. */
+  /**
+   * True if the replica is possibly stale: it may have lost the end of its log, and has not been compared since. Its
+   * answer does not count for a strict quorum.
+   */
   readonly doubt: boolean;
   /** One per address, `undefined` = absent. Empty when refused. */
   readonly records: readonly (Uint8Array | undefined)[];
@@ -278,7 +293,7 @@ export interface MemberDigest {
   readonly life: number;
   readonly heartbeat: number;
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
-  /** Distinct nodes that have said independently that they do not hear from it in this incarnation, sorted. */
+  /** The distinct nodes that have independently reported the member as silent in this incarnation, sorted. */
   readonly suspectedBy: readonly NodeId[];
   /** Failure state of the node itself: 'OK', 'FAILED', … */
   readonly health: string;
@@ -302,14 +317,14 @@ export interface GossipMessage extends BaseMessage<'gossip'> {
 
 export type GossipReplyMessage = Omit<GossipMessage, 'kind'> & { readonly kind: 'gossip-reply' };
 
-/** All that the sender knows of keyspaces: to be taken in, and answered once it is durable. */
+/** Carries the sender's entire keyspace table. The receiver merges it, and answers once the result is durable. */
 export interface KeyspacesMessage extends BaseMessage<'keyspaces'> {
   /** Encoded; see keyspaces/table.ts. */
   readonly table: Uint8Array;
 }
 
 export interface KeyspacesReplyMessage extends BaseMessage<'keyspaces-reply'> {
-  /** `stored`: all that the table said is durable at the node that answers. */
+  /** `stored` means that all entries of the received table are durable at the answering node. */
   readonly status: 'stored' | 'refused';
   /** The table of the answering node, if it knows more. */
   readonly table: Uint8Array | undefined;
@@ -334,7 +349,7 @@ export interface ScriptsMessage extends BaseMessage<'scripts'> {
 
 export interface ScriptsReplyMessage extends BaseMessage<'scripts-reply'> {
   readonly flushedAt: HybridTime;
-  /** Those of the wanted scripts that the sender has. */
+  /** The wanted scripts that the sender has. */
   readonly scripts: readonly SharedScript[];
 }
 
@@ -342,8 +357,8 @@ export interface ScriptsReplyMessage extends BaseMessage<'scripts-reply'> {
 export type Hash128 = readonly [number, number, number, number];
 
 /**
- * Sums of record hashes, of a slot each or of the shared slots of a span each (anti-entropy/spans.ts). All of [fromSlot, toSlot]
- * that are absent here are zero.
+ * Carries sums of record hashes. Each sum covers one slot, or the shared slots of one span (anti-entropy/spans.ts). Any
+ * sum in [fromSlot, toSlot] that the message omits is zero.
  */
 export interface ExchangeLeavesMessage extends BaseMessage<'exchange-leaves'> {
   readonly ringEpoch: number;
@@ -383,7 +398,10 @@ export interface ExchangeKeysReplyMessage extends BaseMessage<'exchange-keys-rep
   readonly status: 'ok' | 'refused';
   /** Addresses whose records the answering node lacks or holds differently: send them. */
   readonly wanted: readonly Uint8Array[];
-  /** Its own records of the range that differ or that the asker lacks; at most a bounded number, see `covered`. */
+  /**
+   * The answering node's records in the range that differ or that the requester lacks. Their number is limited: see
+   * `covered`.
+   */
   readonly items: readonly ReplicaItem[];
   /** The range is answered up to this address (inclusive); empty = the whole range. */
   readonly covered: Uint8Array;
@@ -511,7 +529,7 @@ export interface ScannedRecord {
   /** GET would find a value now, by the time that the answering node goes by. */
   readonly live: boolean;
   readonly expires: boolean;
-  /** RECORD_TYPE_…; see record.ts. */
+  /** The key's type, as an index into KEY_TYPES. */
   readonly type: number;
 }
 
@@ -548,9 +566,12 @@ export interface NotifyReplyMessage extends BaseMessage<'notify-reply'> {}
 
 /** A probe, and a report of the members that the sender finds slow. It is answered once the receiver's log is synced. */
 export interface HealthMessage extends BaseMessage<'health'> {
-  /** It also names the receiver if any other node finds the receiver slow. */
+  /** The members that the sender finds slow. The list also names the receiver if any other node finds it slow. */
   readonly slow: readonly NodeId[];
-  /** In how many portions of the slots the sender, or the receiver, is passed over without being slow. */
+  /**
+   * For the sender or the receiver: the number of portions of the slots in which that node is skipped although it is
+   * not slow.
+   */
   readonly ceded?: readonly { readonly node: NodeId; readonly portions: number }[];
 }
 
@@ -576,7 +597,7 @@ export interface LeaseReplyMessage extends BaseMessage<'lease-reply'> {
   readonly takenOver: readonly number[];
 }
 
-/** What the sender has to say as a decider in one turn, from protocol 9 on. It gets no reply. */
+/** The notes that the sender produces as a decider in one turn, from protocol 9 on. The message gets no reply. */
 export interface DecideMessage extends BaseMessage<'decide'> {
   readonly ringEpoch: number;
   /** The sender knows that all members speak protocol 9. */
@@ -585,7 +606,7 @@ export interface DecideMessage extends BaseMessage<'decide'> {
   readonly notes: Uint8Array;
 }
 
-/** Tells which ring the sender uses, and asks how far the receiver is. */
+/** Reports which ring the sender uses, and asks for the receiver's progress. */
 export interface RingMessage extends BaseMessage<'ring'> {
   readonly epoch: number;
   /** An encoded ring. The receiver adopts it, unless it has a later one, and then answers. */
@@ -598,8 +619,8 @@ export interface RingMessage extends BaseMessage<'ring'> {
 }
 
 /**
- * The receiver is to go on with these members alone, as a new generation of the cluster. Not answered: the sender does so itself a moment later, and
- * those of a generation find each other.
+ * Orders the receiver to continue with only the members of this ring, as a new generation of the cluster. There is no
+ * reply. The sender moves to the new generation a moment later, and the nodes of one generation then find each other.
  */
 export interface ForceMessage extends BaseMessage<'force'> {
   readonly generation: number;
@@ -607,18 +628,21 @@ export interface ForceMessage extends BaseMessage<'force'> {
   readonly ring: Uint8Array;
 }
 
-/** How far a node is with its current ring. */
+/** Reports a node's progress with its current ring. */
 export interface RingReplyMessage extends BaseMessage<'ring-reply'> {
   readonly epoch: number;
   /** The node's encoded ring, if it is later than the asker's. */
   readonly ring: Uint8Array | undefined;
-  /** Slots that it is to own, and has all data of. From protocol 9 on, also those that it has taken over and is enrolled in. */
+  /**
+   * The slots that the node will own and has all data of. From protocol 9 on, the list also has the slots that the node
+   * has taken over and is enrolled in.
+   */
   readonly filled: readonly SlotsOfRun[];
   /** The node no longer keeps anything that belongs to others. */
   readonly isEmptied: boolean;
   /** The number of its data directory. */
   readonly directory: number;
-  /** False: the ring names another directory. */
+  /** False if the ring names another data directory for this node. */
   readonly mayVote: boolean;
   /** The node has lost its votes, and may not vote before a ring names its directory. */
   readonly hasForgotten: boolean;
@@ -642,12 +666,15 @@ export interface RingVoteMessage extends BaseMessage<'ring-vote'> {
   /** The epoch of the ring that is to be decided. */
   readonly epoch: number;
   readonly ballot: Ballot;
-  /** The ring to accept. Absent: only a promise is asked for, to accept nothing in a lower ballot. */
+  /** The ring to accept. If absent, the sender asks only for a promise to accept nothing in a lower ballot. */
   readonly value: Uint8Array | undefined;
 }
 
 export interface RingVoteReplyMessage extends BaseMessage<'ring-vote-reply'> {
-  /** `granted`: the promise, or the acceptance, is durable. `forgotten`: the node has lost its votes, and votes on this ring no more. */
+  /**
+   * `granted` means that the promise or the acceptance is durable. `forgotten` means that the node has lost its votes,
+   * and no longer votes on this ring.
+   */
   readonly status: 'granted' | 'refused' | 'forgotten';
   /** The epoch of the answering node's ring. */
   readonly epoch: number;
@@ -698,15 +725,15 @@ export type Message =
   | ForceMessage;
 
 /**
- * How a request ended. `failed`: certainly nothing happened anywhere. `indeterminate`: it may have, or may yet, take
- * effect. Clients must not fold the two together.
+ * How a request ended. `failed` means that it certainly had no effect anywhere. `indeterminate` means that it may have
+ * taken effect, or may still do so. Clients must not treat the two alike.
  */
 export type WriteOutcome =
   | {
       readonly status: 'ok';
       /**
-       * What the writer has seen now, as encodeSeen makes it: the record after the write, less values that were left beside
-       * its own.
+       * What the writer has now seen, encoded by encodeSeen: the record after the write, without the siblings that the
+       * write left in place.
        */
       readonly context: Uint8Array;
       /** Distinct nodes that hold it to the durability asked for. */
@@ -738,7 +765,7 @@ export interface Failure {
   readonly cause?: FailureCause | undefined;
 }
 
-/** The failures that an entry node handles in a way of its own. The order is on the wire. */
+/** The failures that an entry node handles specially. The order is part of the wire format. */
 export const FAILURE_CAUSES = [
   'memory-in-use', // other requests hold the coordinator's memory
   'script-unknown', // the coordinator needs the script's body

@@ -1,6 +1,6 @@
 /**
- * Operations and their outcomes in bytes. docs/internals/protocol.md "Messages", "Operations". Variants and words are
- * only ever appended.
+ * Encodes and decodes operations and their outcomes. See docs/internals/protocol.md "Messages", "Operations". New
+ * variants and enumerated values must be appended.
  */
 import { commandList, seenKeyList } from './compact-lists.ts';
 import {

@@ -1,10 +1,11 @@
 /**
- * A transaction that runs in steps, between which the leader serves other keys. A shard has one at a time.
+ * A transaction that runs in steps, between which the leader serves other keys. A shard runs one at a time.
  *
  *   lock its keys ─► take its time ─► run on private changes ─► if they are large, log them ahead ─► commit
  *
- * Nothing shows before the commit, which adds the header and the receipt to the open batch. What was logged ahead takes
- * effect with that batch, so a failover keeps all or nothing. Once a part is in the log, only the end of the term stops it.
+ * No change is visible before the commit, which adds the header and the receipt to the open batch. What was logged
+ * ahead takes effect with that batch, so a failover keeps all or nothing. Once some of its changes are in the log, only
+ * the end of the term can stop the transaction.
  */
 import type { DiskWait } from '@kvd/lsm/internal';
 import type { RespProtocol } from '@kvd/redis';
@@ -22,13 +23,13 @@ import type { TransactionRunner } from './transaction-runner.ts';
 /** Locking a key takes a fraction of the time of changing it. */
 const LOCKS_PER_ITEM = 8;
 
-/** The leader's log, for changes that go ahead of their batch. */
+/** The leader's log, as used for changes that are logged before the batch that commits them. */
 export interface AheadLog {
   /** Seals the open batch, which may hold earlier changes of the same keys. */
   begin(): void;
   readonly hasSpace: () => boolean;
   add(bytes: Buffer): void;
-  /** The open batch commits what was added. */
+  /** Makes the open batch commit the changes that were added. */
   end(): void;
 }
 
@@ -37,7 +38,7 @@ export interface LongRun {
   readonly runner: TransactionRunner;
   readonly task: Task;
   readonly diskWait: DiskWait;
-  /** If it returns true, a read that would wait for the disk throws ColdRead. */
+  /** If this function returns true, a read that would wait for the disk throws ColdRead. */
   readonly mayRunAgain?: () => boolean;
 }
 
@@ -48,7 +49,10 @@ interface LongTransaction extends LongRun {
   readonly log: AheadLog;
 }
 
-/** Throws what `TransactionRunner.run` does, or INDIVISIBLE. The caller must add the task to the open batch within the last step. */
+/**
+ * Throws the same errors as `TransactionRunner.run`, or INDIVISIBLE. The caller must add the task to the open batch
+ * within the last step.
+ */
 export function* runLongTransaction(run: LongTransaction): Job<Result> {
   const { context, runner, task, transaction, protocol, held } = run;
   const execution = runner.executionOf(task, transaction.commands, protocol);

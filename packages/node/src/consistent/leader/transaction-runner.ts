@@ -35,9 +35,12 @@ import { LongReplies, LongReply } from './long-replies.ts';
 import type { Task } from './sessions.ts';
 import { Waiters } from './waiters.ts';
 
-/** Some tens of seconds. Work that is known in advance is refused before it begins. */
+/**
+ * The limit on a transaction's work: some tens of seconds. If the amount of work is known in advance, a transaction
+ * that exceeds the limit is refused before it begins.
+ */
 const WORK_BYTES_MAX = 10 * 1024 ** 3;
-/** A value is in a log entry and in the data, and both pass through the engine's own log. */
+/** A value is stored in a log entry and in the data. The engine also writes each of the two to its own log. */
 const COPIES_ON_DISK = 4;
 const LOOK_AHEAD_MS = 5000;
 const ALWAYS = (): boolean => true;
@@ -45,11 +48,14 @@ const ALWAYS = (): boolean => true;
 export interface RunnerHooks {
   /** Gets every exception that has aborted a transaction. */
   readonly onError: (error: unknown) => void;
-  /** Gets the memory of a task's transaction that is no longer small. It may throw TooMuch. */
+  /** Receives the memory use of a task's transaction once it is no longer small. The hook may throw TooMuch. */
   readonly onLarge: (task: Task, bytes: number) => void;
 }
 
-/** Splices add work to a batch, and one turn may seal the batches of all shards. So only small batches have them. */
+/**
+ * Splices add work to a batch, and one turn may seal the batches of all shards. So if there are several shards, only
+ * batches with at most this many changes use splices.
+ */
 const SPLICED_CHANGES_PER_SHARD = 24;
 
 export class TransactionRunner {
@@ -58,7 +64,10 @@ export class TransactionRunner {
   readonly waiters = new Waiters();
   readonly longReplies: LongReplies;
   readonly eviction: Eviction;
-  /** The keyspace notifications and the number of the expiries that the leader has not added to a batch yet. */
+  /**
+   * The keyspace notifications of expiries that the leader has not added to a batch yet. `expiredKeys` counts the
+   * expired keys.
+   */
   readonly expiryMessages: Command[] = [];
   expiredKeys = 0;
   /** The voters' disk space for new data. */
@@ -66,7 +75,7 @@ export class TransactionRunner {
   readonly sizes: StepSizes;
   /** The locks of the long transaction that is running. */
   held: HeldKeys | undefined;
-  /** The header at its beginning. */
+  /** The header as it was when the long transaction began. */
   #headerBefore: Header | undefined;
   readonly #engine: Engine;
   readonly #context: GroupContext;
@@ -120,7 +129,7 @@ export class TransactionRunner {
     return this.options.nowMs;
   }
 
-  /** Since `readClock`. */
+  /** The time since the last call of `readClock`. */
   get elapsedMs(): number {
     return this.#context.runtime.clock.monotonicMs() - this.#startedMs;
   }
@@ -136,8 +145,9 @@ export class TransactionRunner {
   }
 
   /**
-   * Notes the effects and messages of the transaction in the task. It may throw MemoryInUse, ColdRead, StillExpiring,
-   * Locked or ELSEWHERE, without effect. So may TAKES_LONG, if it `mayTakeSteps`.
+   * Runs the transaction, and records its effects and messages in the task. May throw MemoryInUse, ColdRead,
+   * StillExpiring, Locked or ELSEWHERE, and also TAKES_LONG if `mayTakeSteps` is set. In these cases the transaction
+   * has had no effect.
    */
   run(
     task: Task,
@@ -190,13 +200,16 @@ export class TransactionRunner {
     };
   }
 
-  /** The arguments do not show what a script or a COPY writes. Throws TooMuch. */
+  /**
+   * Throws TooMuch if the disk has no space for the transaction's changes. The check runs after the commands, because
+   * the arguments do not show how much a script or a COPY writes.
+   */
   checkSpace({ budget: { keptBytes } }: PagedStore, { addsData }: Execution): void {
     if (addsData && keptBytes > SMALL_REQUEST_BYTES && !this.hasSpaceFor(keptBytes))
       throw new TooMuch(noSpace(this.#context.runtime));
   }
 
-  /** The result of a transaction that has thrown. An interruption is thrown on. */
+  /** Returns the result of a transaction that has thrown `error`. Rethrows the error if it is an interruption. */
   failed(error: unknown): Result {
     if (error instanceof StillExpiring) return this.#expireSome(error);
     if (isInterruption(error)) throw error;
@@ -213,21 +226,24 @@ export class TransactionRunner {
     }
   }
 
-  /** Begins the locks of a long transaction. */
+  /** Creates the lock set of a long transaction. */
   holdKeys(): HeldKeys {
     return (this.options.guard = this.held = new HeldKeys(this.options.guard));
   }
 
-  /** Ends them, unless that has happened. */
+  /** Releases the locks of the long transaction, if it still holds them. */
   release(): void {
     if (this.held === undefined) return;
     this.options.guard = this.held.outer;
     this.held = undefined;
-    // The sweeps have passed over its keys.
+    // Expiry sweeps have skipped the locked keys.
     this.options.sweptUntilMs = Math.min(this.options.sweptUntilMs, this.#dueMs);
   }
 
-  /** Others go on changing the header, so the store sees it as it is now, and `commitLong` adds the difference. */
+  /**
+   * Creates the store of a long transaction. Other transactions keep changing the header, so the store sees the header
+   * as it is now, and `commitLong` adds the difference.
+   */
   beginLong({ own }: HeldKeys): PagedStore {
     const [{ cache }, { header }] = [this, this.#begin().keys];
     const store = this.#begin({
@@ -236,10 +252,10 @@ export class TransactionRunner {
       frozen: (snapshot) => cache.frozen(snapshot),
     });
     this.#headerBefore = header;
-    // A read with a later time must not be validated before it.
+    // A read with a later time must not be validated before this transaction.
     this.#context.versions?.changeAll();
     [store.guard, store.onLongWork, store.mayRunAgain] = [own, 'defer', true];
-    // Clients may begin to watch or to track before it ends.
+    // Clients may begin to watch or track keys before the transaction ends.
     [store.keys.changed, store.keys.expiries] = [new Set(), []];
     store.keys.reserveObjectId = () =>
       this.#transact(({ keys }) => {
@@ -268,13 +284,16 @@ export class TransactionRunner {
     return kind === 'read' && session.node === this.#context.self ? Infinity : ANSWER_BYTES_MAX - replyBytes;
   }
 
-  /** The rest of a long reply is read later, as of now. */
+  /**
+   * Checks the command's keys against the locks now, because the rest of a long reply is read later from the current
+   * state.
+   */
   #admitRest(store: PagedStore, command: Command): void {
     for (const key of keysNamed(this.#context.commandTable, command)) store.guard?.admit(key, store.access);
     store.guard = undefined;
   }
 
-  /** Whether a blocked client would be served. Nothing changes. Throws Locked. */
+  /** Whether the command would serve a blocked client. The check changes no data. Throws Locked. */
   wouldServe(command: Command, protocol: RespProtocol): boolean {
     const { database, commands: handlers } = this.#context;
     const limits = { isWrite: true, outputBytesMax: ANSWER_BYTES_MAX, isDiskFull: false };
@@ -304,8 +323,8 @@ export class TransactionRunner {
   }
 
   /**
-   * Watches the keys that have no entry in `versions` yet, and adds theirs. Throws Locked. The next call then goes on at
-   * the locked key, because there may never be a moment at which all of them are free.
+   * Watches the keys that have no entry in `versions` yet, and appends their versions. Throws Locked. The next call
+   * then continues at the locked key, because there may never be a moment at which all keys are unlocked.
    */
   watch(keys: readonly Buffer[], versions: Buffer[] = []): Result {
     try {
@@ -322,7 +341,10 @@ export class TransactionRunner {
     }
   }
 
-  /** Returns the key's version. It is safe for a locked key too, but then the lock holder's write counts as a change. */
+  /**
+   * Watches the key and returns its version. The key may be locked, but then the lock holder's write counts as a
+   * change.
+   */
   addWatch(key: Buffer, exists = true): Buffer {
     return Buffer.from(this.#context.watches.add(binaryOf(key), this.#context.shard, exists));
   }
@@ -355,7 +377,7 @@ export class TransactionRunner {
     }
   }
 
-  /** Removes some expired keys. Returns true if none is left, or they cannot be read. */
+  /** Removes some expired keys. Returns true if no expired key is left, or if the keys cannot be read. */
   removeExpired(): boolean {
     if (this.#isStandby) return true;
     try {
@@ -367,7 +389,7 @@ export class TransactionRunner {
     }
   }
 
-  /** Its keys expire, and are evicted, only through the changes of its source. */
+  /** The keys of a standby expire or are evicted only through the changes that come from its source. */
   get #isStandby(): boolean {
     return this.history.state.settings.role !== 'primary';
   }
@@ -394,12 +416,13 @@ export class TransactionRunner {
     const { nowMs } = this;
     if (fromMs > nowMs) return void (this.options.sweptUntilMs = nowMs + 1);
     this.options.sweptUntilMs = this.#transact((store) => sweep(store, { fromMs, most: KEYS_AT_ONCE }));
-    // A cursor makes the engine sort its memtable. Without deadlines, the first one of a term can be the last.
+    // A cursor makes the engine sort its memtable. If no key has a deadline, the first cursor of a term can be the only
+    // one.
     const hasNoDeadlines = fromMs === 0 && this.#begin().keys.header.expiringCount === 0;
     this.#findDue(hasNoDeadlines ? Infinity : nowMs + LOOK_AHEAD_MS);
   }
 
-  /** Throws `waiting` again, unless the removal fails. */
+  /** Removes some expired data and rethrows `waiting`. If the removal fails, returns an aborted result instead. */
   #expireSome(waiting: StillExpiring): Result {
     const { address } = waiting;
     try {
@@ -420,7 +443,7 @@ export class TransactionRunner {
     return this.#context.watches.versionOf(binaryOf(key)) !== version;
   }
 
-  /** If the key has expired, this removes it, which is a change. */
+  /** Whether the key exists. If the key has expired, this method removes it, which counts as a change. */
   #exists(key: Buffer, by?: 'locked'): boolean {
     const store = by === 'locked' ? this.beginLocked(0) : this.#begin();
     store.access = 'read';
@@ -429,12 +452,12 @@ export class TransactionRunner {
     return exists;
   }
 
-  /** A store for reading locked keys as of another time than the shard's. It must not be committed. */
+  /** Returns a store that reads locked keys at `nowMs` instead of the shard's time. Never commit this store. */
   viewAt(nowMs: number): PagedStore {
     return new PagedStore(this.cache, { ...this.options, nowMs, sweptUntilMs: this.#dueMs, guard: undefined });
   }
 
-  /** For a transaction across shards, which has its locks and its time. */
+  /** Creates a store for a transaction across shards, which already holds its locks and has chosen its time. */
   beginLocked(nowMs: number): PagedStore {
     this.adoptTime(nowMs);
     const store = this.#begin();
@@ -459,7 +482,10 @@ export class TransactionRunner {
     return value;
   }
 
-  /** Adds the changes to the open batch, and returns whether there are any. A store that never gets here has no effect. */
+  /**
+   * Adds the changes to the open batch, and returns whether there are any. A store that is never committed has no
+   * effect.
+   */
   commit(store: PagedStore, task?: Pick<Task, 'name'>, isAhead = false): boolean {
     store.keep();
     if (store.progress !== undefined) this.history.setProgress(store.progress);
@@ -500,7 +526,10 @@ export class TransactionRunner {
     this.waiters.wakeAll();
   }
 
-  /** Invalidations need not wait for the commit, because the reads that follow them do. */
+  /**
+   * Sends invalidations to tracking clients. They need not wait for the commit, because the reads that follow them wait
+   * for it.
+   */
   #notify({ keys: { expiries, changed, isCleared } }: PagedStore, task: Pick<Task, 'name'> | undefined): void {
     if (expiries === undefined) return;
     const { database } = this.#context;

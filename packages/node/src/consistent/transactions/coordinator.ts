@@ -1,11 +1,12 @@
 /**
- * Takes one request across shards to its end, by strict two-phase locking and two-phase commit.
+ * Runs one request that spans shards, using strict two-phase locking and two-phase commit.
  *
- *   lock and fetch ─► run ─► prepare ─► decide ─► answer the client, tell the participants
+ *   lock and fetch ─► run ─► prepare ─► decide ─► answer the client, notify the participants
  *         ▲──── misses ─┘
  *
- * Fetched records may be stale or uncommitted, so no reply leaves before every shard has confirmed its locks. An attempt
- * that has lost one starts again from nothing. This shard's own writes, the decision and the receipt are one log entry.
+ * Fetched records may be stale or uncommitted, so no reply is sent before every shard has confirmed its locks. An
+ * attempt that has lost a lock restarts from the beginning. This shard's own writes, the decision and the receipt are
+ * one log entry.
  *
  * An attempt has one time (attempt-time.ts), and all that it has seen must be valid then: its records, its counts and
  * scans, and its watched keys.
@@ -39,11 +40,11 @@ import { refusal, type Shard } from './shard.ts';
 import { type AttemptId, GRANT, locksWholeShard, type Step, wholeRetryMs } from './steps.ts';
 import { encodeWrites, type Writes, writesByShard } from './writes.ts';
 
-/** A pipeline that needs many pages runs faster where they are. */
+/** The most runs of a pipeline. A pipeline that needs many pages runs faster at the shards that store them. */
 const PIPELINE_RUNS_MAX = 12;
 /**
- * While the history settings spread, the shards may differ. A transaction that only some of them log would leave a gap,
- * so it tries again after this time.
+ * While new history settings spread, the shards may have different ones. A transaction that only some shards log would
+ * leave a gap, so the coordinator retries it after this time.
  */
 const SETTINGS_RETRY_MS = 20;
 const ADVICE = 'send it in smaller parts, or give its keys one hash tag; nothing was done';
@@ -51,7 +52,7 @@ const ADVICE = 'send it in smaller parts, or give its keys one hash tag; nothing
 export interface Coordination extends Shard {
   readonly participant: Participant;
   readonly decisions: Decisions;
-  /** By the serial of their attempt. */
+  /** The running coordinators, by the serial number of their attempt. */
   readonly running: Map<number, Coordinator>;
   readonly newId: () => AttemptId;
 }
@@ -110,12 +111,12 @@ export class Coordinator {
     return this.#request.transactions[0]?.watched ?? [];
   }
 
-  /** For what it fetches and its run together. */
+  /** The memory limit for the fetched data and the run together. */
   get #memoryBytes(): number {
     return this.#task.memory === undefined ? SMALL_REQUEST_BYTES : this.#home.runner.options.memoryBytes;
   }
 
-  /** The limit on the pages that it reads, and on its changes. Both are copied into messages. */
+  /** The limit on the pages that the transaction reads, and on its changes. Both are copied into messages. */
   get #movedBytesMax(): number {
     return memoryPlan(this.#home.context.config).acrossShardsBytes;
   }
@@ -147,7 +148,10 @@ export class Coordinator {
     this.#home.large.start(this.#run());
   }
 
-  /** The key's shard adopts the attempt's time before the reply. If its clock is behind, it could still show the key. */
+  /**
+   * Makes the shards adopt the attempt's time before the client gets its reply. Otherwise a shard whose clock is behind
+   * could still show the expired key.
+   */
   #watchedKeyExpired(): void {
     const { id, time, shards } = this.#attempt;
     const step: Step = { kind: 'prepare', id, nowMs: time.nowMs, addsData: false, writes: undefined };
@@ -167,7 +171,10 @@ export class Coordinator {
     else this.#atItsTime(() => this.#prepare(draft));
   }
 
-  /** If one shard has far more matches than its part of the memory, the command runs like any other. */
+  /**
+   * Lists the matching keys of all shards. If the matches of one shard far exceed its share of the memory, the command
+   * runs as a normal transaction instead.
+   */
   #list(): void {
     const { id, time, shards } = this.#attempt;
     const [pattern, bytesMax] = [
@@ -203,7 +210,10 @@ export class Coordinator {
     this.#after(0, () => this.#advance());
   }
 
-  /** The shards adopt the attempt's time. If that were ahead of their clocks, other keys would expire early. */
+  /**
+   * Delays `work` until the attempt's time has come. The shards adopt that time, and if it were ahead of their clocks,
+   * other keys would expire early.
+   */
   #atItsTime(work: () => void): void {
     const aheadMs = this.#attempt.time.aheadMs(this.#home.runner.nowMs);
     if (aheadMs > 0) this.#after(aheadMs, work);
@@ -235,7 +245,7 @@ export class Coordinator {
     );
   }
 
-  /** The error may be that of a guessed key, which must not fail the request. */
+  /** The error may come from a guessed key. Such an error must not fail the request. */
   #fetchFailed(result: Result): void {
     if (result.status !== 'aborted' || !this.#takesGuesses || !this.#attempt.overlay.needs.hasGuesses)
       return this.#failed(result);
@@ -328,7 +338,10 @@ export class Coordinator {
     return shard !== this.#home.context.shard && !this.#home.steps.isServing(shard);
   }
 
-  /** It waits without locks, so that an outage of one shard does not spread. Returns false if the others serve. */
+  /**
+   * If one of the other shards has no serving leader, releases the locks, waits for that shard and returns true.
+   * Waiting without locks keeps the outage of one shard from spreading.
+   */
   #waitsForLeader(shards: Iterable<number>): boolean {
     const absent = [...shards].find((shard) => this.#isAbsent(shard));
     if (absent === undefined) return false;
@@ -340,12 +353,15 @@ export class Coordinator {
     return true;
   }
 
-  /** It waits for memory without locks, because the transaction that has the memory may need them. */
+  /**
+   * Handles an attempt that needs more memory. The attempt releases its locks before it waits, because the transaction
+   * that holds the memory may need them.
+   */
   #outgrown(): void {
     const { reserve, tryReserve, steps } = this.#home;
     if (this.#task.state !== 'queued') return this.#abort();
     if (this.#task.memory !== undefined) return this.#refuse('read', this.#memoryBytes);
-    // A list of keys has released its locks.
+    // A request that lists keys has already released its locks.
     if (this.#pattern === undefined && tryReserve(this.#task)) return this.#advance();
     this.#abort();
     reserve(this.#task, () => steps.later(() => this.#restart()));
@@ -356,7 +372,10 @@ export class Coordinator {
     this.#failed(refusal(`ERR kvd: a transaction across shards can ${verb} at most ${most} here; ${ADVICE}`));
   }
 
-  /** Only an error ends the request. That of a pipeline must not hit its other commands. */
+  /**
+   * Restarts the attempt unless the result is an error. A pipeline gets ONE_BY_ONE instead of the error, so that the
+   * error of one command does not fail the others.
+   */
   #failed(result: Result): void {
     if (result.status !== 'aborted') this.#restart();
     else this.#giveUp(this.#request.transactions.length > 1 ? ONE_BY_ONE : result);

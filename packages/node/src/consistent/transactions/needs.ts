@@ -3,23 +3,23 @@ import { type Command, spells } from '@kvd/redis';
 import type { CommandTable } from '../../database/database.ts';
 import type { Read } from './steps.ts';
 
-/** What is assumed of a key's record. */
+/** The assumed size of a key's record. */
 const USUAL_BYTES = 512;
-/** Half of what a message holds. */
+/** Half of the maximum size of a message. */
 const GRANT_BYTES_MAX = 128 * 1024 * 1024;
 
 export interface Need {
   readonly read: Read;
   /** The expected size of the answer. */
   readonly bytes?: number;
-  /** A guess may be needless. It is asked for only once, and never causes a refusal. */
+  /** True if the read may turn out to be unnecessary. Such a read is sent only once, and never causes a refusal. */
   readonly isGuess?: boolean;
 }
 
 export class Needs {
   /** By shard and name. */
   readonly byShard = new Map<number, Map<string, Need>>();
-  /** The shards of which the attempt has ever needed more than guesses. */
+  /** The shards from which the attempt has ever needed a read that is not a guess. */
   readonly certainShards = new Set<number>();
 
   get isEmpty(): boolean {
@@ -52,7 +52,10 @@ export class Needs {
     return needs;
   }
 
-  /** Divides half of the memory evenly, and half by the expected sizes. So if no shard can answer anything, it is too little. */
+  /**
+   * Divides half of the memory evenly among the shards, and half by the expected sizes. So if no shard can answer
+   * anything within its share, the memory is too small.
+   */
   *divide(spareBytes: number): Generator<readonly [shard: number, reads: readonly Read[], bytesMax: number]> {
     const { expectedBytes, byShard } = this;
     for (const [shard, needs] of byShard) {
@@ -78,6 +81,6 @@ const IGNORING_VALUES = new Set(
 export function usesValues(table: CommandTable, command: Command): boolean {
   const { name, spec } = table.resolve(command);
   if (name !== 'set') return !IGNORING_VALUES.has(name);
-  // A SET that compares the old value is no operation.
+  // The spec of a SET that compares the old value has no `operation`.
   return spec?.operation === undefined || command.some((each, i) => i > 2 && spells(each, 'get'));
 }

@@ -1,4 +1,4 @@
-/** What commands do in a database with a size limit: they count as uses of their keys, and are refused when it is full. */
+/** In a database with a size limit, commands count as uses of their keys, and are refused when the database is full. */
 import { type Command, failure, nameOf, type RespValue, type Store, TooMuch } from '@kvd/redis';
 import { keyProblem } from '../argument-checks.ts';
 import { isReadOnly, keysOf } from '../command-traits.ts';
@@ -7,12 +7,12 @@ import { EVICT } from '../executor/internal-commands.ts';
 import { replyOfError } from '../reply-errors.ts';
 import type { Cache } from './cache.ts';
 
-/** As in Redis, these only inspect a key. */
+/** As in Redis, these commands only inspect a key, so they do not count as a use. */
 const NO_USE = new Set('exists type ttl pttl expiretime pexpiretime object memory'.split(' '));
-/** These leave no key whose use could be remembered. */
+/** These commands delete their keys, so there is no use to record. */
 const DELETES = new Set(['del', 'unlink', EVICT]);
 
-/** For a key that the entry node has read. */
+/** Records the hit or miss, and the use, of a key that the entry node has read. */
 export function noteLookup(cache: Cache, { args, session }: Call, key: Buffer, isHit: boolean): void {
   const name = nameOf(args[0] as Buffer);
   if (NO_USE.has(name)) return;
@@ -20,7 +20,10 @@ export function noteLookup(cache: Cache, { args, session }: Call, key: Buffer, i
   if (isHit && (!session.noTouch || name === 'touch')) cache.noteUse(key);
 }
 
-/** For a command that runs in steps: its key is not evicted before the reply, and a quota refuses all steps or none. */
+/**
+ * Pins the key of a command that runs in steps. The key is not evicted before the reply, and a quota refuses either all
+ * steps or none.
+ */
 export function withKeyPinned(call: Call, key: Buffer, run: (call: Call) => void): void {
   const cache = call.services.caches[call.services.database];
   if (!cache?.limit.maxBytes || keyProblem(key) !== undefined) return run(call);
@@ -41,7 +44,7 @@ export function withKeyPinned(call: Call, key: Buffer, run: (call: Call) => void
   });
 }
 
-/** For the commands of one transaction, at its coordinator or leader. */
+/** Checks the quota and records key uses for the commands of one transaction, at its coordinator or leader. */
 export class CacheUse {
   /** The error for commands that add data, if the database was full when the transaction began. */
   readonly refusal: string | undefined;

@@ -1,7 +1,7 @@
 /**
- * Runs the commands of one transaction on a store: at the coordinator of a slot, or at the leader of a shard. It decides
- * what is alike in both kinds of database: scripts, keyspace events, messages, quotas, and where long work pauses. Each
- * difference between the kinds is an abstract member below.
+ * Runs the commands of one transaction on a store: at the coordinator of a slot, or at the leader of a shard. It
+ * implements what both kinds of database have in common: scripts, keyspace events, messages, quotas, and where long
+ * work pauses. Each difference between the kinds is an abstract member below.
  */
 import {
   type Command,
@@ -38,7 +38,7 @@ export interface TransactionStore extends Store {
   isLong(items: number): boolean;
 }
 
-/** What runs for a command. It is the command's spec, unless the kind of database needs something else. */
+/** The implementation of a command. It is the command's spec, unless the kind of database needs a different one. */
 export interface Runnable extends Pick<DataCommand, 'run' | 'operation' | 'read'> {
   /** The reply that a client would get, if `run` returns something else. */
   readonly clientReply?: (reply: RespValue) => RespValue;
@@ -69,13 +69,19 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
 
   /** The statistics of this run, which count once it has taken effect. */
   protected abstract get counts(): RunCounts;
-  /** The records written so far, where each has a cost of its own. They make a transaction long, as many arguments do. */
+  /**
+   * The number of records written so far, if each has its own cost. Many records make a transaction long, as many
+   * arguments do.
+   */
   protected abstract get writtenRecords(): number;
   /** Returns what runs for the command on this store, or undefined if nothing does. Throws TooMuch. */
   protected abstract prepare(spec: CommandSpec, args: Command, wrapper: Wrapper | undefined): Runnable | undefined;
-  /** Runs one command of the store, and turns its error into its reply. `mayBeLong`: its reply goes straight to a client. */
+  /**
+   * Runs one command on the store, and turns an error into a reply. `mayBeLong` is true if the reply goes straight to a
+   * client.
+   */
   protected abstract execute(runnable: Runnable, args: Command, spec: CommandSpec, mayBeLong: boolean): RespValue;
-  /** Does what a command has left in `store.rest`, with a pause after each step. Returns its final reply. */
+  /** Runs the work that a command has left in `store.rest`, and pauses after each step. Returns the final reply. */
   protected abstract finish(command: Command, first: RespValue): Generator<undefined, RespValue>;
   /** Keeps the reply for the client, within the limit on output. */
   protected abstract addReply(command: Command, reply: RespValue): void;

@@ -93,7 +93,10 @@ const storedChecksum: Run = (store, args) => {
   throw new Refused('ERR kvd: the key is too large to move; use kvctl export and import');
 };
 
-/** The key is watched too. The checksum covers what its version does not show, such as a flush. */
+/**
+ * Deletes a moved key if its checksum still matches. The key is also watched, but its version does not show every
+ * change, such as a flush.
+ */
 const deleteMoved: Run = (store, args) => {
   const checksum = storedChecksum(store, args) as Buffer;
   if (checksum.length > 0 && !checksum.equals(args[2] as Buffer)) throw new Refused('ERR the key has changed');
@@ -134,9 +137,9 @@ export function internalSpec(args: readonly Buffer[]): CommandSpec | undefined {
   return SPECS_BY_LENGTH.get(name.length)?.find((spec) => spells(name, spec.name));
 }
 
-/** What a coordinator must know of an attempt of a blocking command . */
+/** What a coordinator must know about an attempt of a blocking command. */
 export interface AttemptOptions {
-  /** False once the client waits. */
+  /** False once the client is blocked. */
   readonly isFirst: boolean;
   /** Where to report the reply before the write is replicated. */
   readonly reportTo: Buffer | undefined;
@@ -181,7 +184,7 @@ export function specOf(table: CommandTable, args: Command): CommandSpec | undefi
   return internalSpec(args) ?? table.resolve(args).spec;
 }
 
-/** The keys that a client's command or an internal one names. A channel is no key. */
+/** The keys that a client's command or an internal one names. A channel does not count as a key. */
 export function keysNamed(table: CommandTable, command: Command): readonly Buffer[] {
   const args = unwrapped(command);
   const spec = specOf(table, args);

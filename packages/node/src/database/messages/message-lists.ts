@@ -1,6 +1,7 @@
 /**
- * Publishes the messages of transactions in the order of the calls. A long list goes out in slices, and each slice waits
- * until the other nodes have the one before. So its messages are never in memory together, and no backlog overflows.
+ * Publishes the messages of transactions in the order of the calls. A long list is sent in slices, and each slice waits
+ * until the other nodes have received the previous one. So the messages of a list are never all in memory at once, and
+ * no backlog overflows.
  */
 import { bytesIn, type Command } from '@kvd/redis';
 import { Fifo } from '../../runtime/fifo.ts';
@@ -8,7 +9,7 @@ import type { DatabaseServices } from '../database.ts';
 import { publish } from './publish.ts';
 
 const SLICE_BYTES = 1024 * 1024;
-/** What a message takes in memory on its way to the subscribers, beside its bytes. */
+/** The memory overhead of a message on its way to the subscribers, in addition to its bytes. */
 const MESSAGE_BYTES = 1024;
 
 interface Unpublished {

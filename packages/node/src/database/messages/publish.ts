@@ -45,7 +45,10 @@ export function publishAtEntry({ services, session }: Call, args: readonly Buffe
   return publish(services, args, { sentTo });
 }
 
-/** Calls back when no message that a coordinator publishes for the client can overtake its earlier ones. */
+/**
+ * Calls back once the client's earlier messages are delivered, so that a message that a coordinator publishes for the
+ * client cannot overtake them.
+ */
 export function afterEarlierMessages({ services, session }: Call, done: () => void): void {
   const sentTo = UNCONFIRMED.get(session);
   if (sentTo === undefined) return done();

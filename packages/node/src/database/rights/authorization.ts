@@ -10,7 +10,7 @@ import { clientInfo } from './client-info.ts';
 import { currentPermissions, describeDenial, type Permissions } from './permissions.ts';
 
 const MONITOR = [Buffer.from('monitor')];
-/** The permissions under which each connection was last looked at. Its later commands were checked one by one. */
+/** The permissions against which each connection was last checked. Its later commands were checked one by one. */
 const CHECKED = new WeakMap<Session, Permissions>();
 
 /** The error to reply with if the connection's user may not run the command. */
@@ -53,7 +53,10 @@ export function changesRights({ user }: Session, name: string, args: readonly Bu
   return name === 'auth' || (name === 'hello' && args.some((argument) => nameOf(argument) === 'auth'));
 }
 
-/** True if the connection must end although it sends nothing: its user is gone, or may no longer listen to what it does. */
+/**
+ * True if the connection must be closed even if it is idle: its user was deleted, or has lost the right to one of its
+ * subscriptions or to MONITOR.
+ */
 export function hasLostAccess(services: DatabaseServices, session: Session): boolean {
   if (session.user === undefined) return false;
   const permissions = currentPermissions(services.keyspaces(), session.user);
@@ -65,7 +68,7 @@ export function hasLostAccess(services: DatabaseServices, session: Session): boo
   );
 }
 
-/** The commands that would make a new connection receive what this one does. */
+/** The commands that would give a new connection the same subscriptions and MONITOR state as this one. */
 function listeningCommands(session: Session): readonly (readonly Buffer[])[] {
   const { c = [], p = [], s = [] } = session.subscriber?.names ?? {};
   const subscriptions = Object.entries({ subscribe: c, psubscribe: p, ssubscribe: s }).flatMap(([command, names]) =>

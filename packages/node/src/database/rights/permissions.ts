@@ -19,7 +19,7 @@ export interface Denial {
   readonly position?: number;
 }
 
-/** Of the denials of several selectors, the one whose reason comes last here is reported. */
+/** If several selectors deny a command, the denial whose reason comes last in this list is reported. */
 const REASONS = ['command', 'database', 'key', 'channel'] as const;
 export const ALL_DATABASES: readonly number[] = Array.from({ length: DATABASES }, (_, database) => database);
 const DATA_CATEGORIES: readonly string[] = ['keyspace', 'read', 'write'];
@@ -40,7 +40,10 @@ export class Permissions {
     return this.#selectors.some((selector) => selector.mayRead(database, key));
   }
 
-  /** Undefined if the user may run it, or if it cannot be run at all. A prefix such as KVD.WITH gives no rights. */
+  /**
+   * Returns undefined if the user may run the command, or if the command cannot be run at all. A prefix such as
+   * KVD.WITH gives no rights.
+   */
   denialOf(table: CommandTable, args: readonly Buffer[], database: number): Denial | undefined {
     for (const [command, own] of table.chain(args)) {
       if (command.spec.flags.includes('no_auth')) continue;
@@ -74,7 +77,7 @@ class CompiledSelector {
   readonly #commands: readonly string[];
   readonly #keys: readonly (KeyPattern & { readonly glob: Glob })[];
   readonly #channels: readonly (readonly [pattern: string, glob: Glob])[];
-  /** By the full name of each command so far: the rules that can apply to it, the last one first. */
+  /** Caches the rules that can apply to each command, last rule first. The key is the command's full name. */
   readonly #relevant = new Map<string, readonly string[]>();
 
   constructor({ commands, keys, channels, databases }: Selector) {
@@ -108,8 +111,8 @@ class CompiledSelector {
   #allows(table: CommandTable, command: FoundSpec, args: readonly Buffer[]): boolean {
     const rule = this.#decidingRule(command, args);
     if (!rule.startsWith('+')) {
-      // StackExchange.Redis takes kvd for a cluster unless it can read the number of databases, which is a constant. So
-      // the right to INFO includes that, unless a rule names CONFIG.
+      // StackExchange.Redis treats kvd as a cluster unless it can read the number of databases, which is a constant. So
+      // a user who may run INFO may also read that number, unless a rule names CONFIG.
       const isLikeInfo = rule.startsWith('-@') && asksForDatabaseCount(command.name, args);
       return isLikeInfo && this.#allows(table, table.find('info') as FoundSpec, []);
     }
@@ -133,7 +136,7 @@ class CompiledSelector {
     return rules.find((rule) => !rule.startsWith(`+${name}|`) || rule === withArgument()) ?? '-@all';
   }
 
-  /** As in Redis, a pattern must be one of the user's own, letter for letter. */
+  /** As in Redis, a channel pattern is allowed only if the user has `*` or exactly that pattern. */
   #mayUse(channel: Buffer, isPattern: boolean): boolean {
     return this.#channels.some(([pattern, glob]) =>
       isPattern ? pattern === '*' || pattern === channel.toString('latin1') : glob.matches(channel),
@@ -154,7 +157,7 @@ function asksForDatabaseCount(name: string, args: readonly Buffer[]): boolean {
   return name === 'config|get' && args.length === 3 && nameOf(args[2]) === 'databases';
 }
 
-/** The databases that the command uses. `selected` is that of the connection. */
+/** The databases that the command uses. `selected` is the connection's current database. */
 function databasesOf({ spec, name }: FoundSpec, args: readonly Buffer[], selected: number): readonly number[] {
   if (name === 'select') return [readDecimal(args[1] as Buffer)].filter(Number.isInteger);
   if (name === 'flushall' || name.startsWith('kvd.backup|') || BULK_LOADS.includes(name)) return ALL_DATABASES;

@@ -1,6 +1,6 @@
 /**
- * The names that a rule may have, so that the users of Redis and Valkey can be loaded with the rights that they had.
- * Unknown names are refused, because a mistyped denial would leave the command allowed.
+ * The names that an ACL rule may contain. They include names from Redis and Valkey, so that their users can be loaded
+ * with the same rights. Unknown names are refused, because a mistyped denial would leave the command allowed.
  */
 import type { CommandSpec, CommandTable, FoundSpec } from '../database.ts';
 
@@ -9,7 +9,7 @@ const GROUP_CATEGORIES: Readonly<Partial<Record<CommandSpec['group'], string>>> 
   generic: 'keyspace',
   'sorted-set': 'sortedset',
   transactions: 'transaction',
-  // The flag decides, so that PUBSUB HELP is not in the category.
+  // The `pubsub` flag decides this category, so that PUBSUB HELP is not in it.
   pubsub: '',
 };
 
@@ -19,7 +19,7 @@ export const CATEGORIES: readonly string[] =
     ' ',
   );
 
-/** Without the at-sign, in the order of Redis. */
+/** Returns the command's ACL categories without the at-sign, in the order that Redis uses. */
 export function categoriesOf(spec: CommandSpec): readonly string[] {
   const { flags, group } = spec;
   const names = new Set(spec.categories);
@@ -37,7 +37,7 @@ export function categoriesOf(spec: CommandSpec): readonly string[] {
 const words = (text: string): readonly string[] => text.trim().split(/\s+/);
 const subcommands = (parent: string, text: string): readonly string[] => words(text).map((sub) => `${parent}|${sub}`);
 
-/** What Redis up to 8.8 and Valkey up to 9.1 have, and kvd lacks. */
+/** The categories and commands that Redis up to 8.8 or Valkey up to 9.1 has, and kvd lacks. */
 const FOREIGN: ReadonlySet<string> = new Set([
   ...words('@array @bloom @cms @cuckoo @search @tdigest @timeseries @topk'),
   ...words(`
@@ -57,7 +57,7 @@ const FOREIGN: ReadonlySet<string> = new Set([
   ...subcommands('module', 'load loadex unload'),
   'script|show',
 ]);
-/** Such as `ft.search`. */
+/** Matches the command of a Redis module, such as `ft.search`. */
 const OF_A_MODULE = /^(?!kvd\.)\w+\.[\w.-]+(?:\|[\w-]+)?$/;
 
 /** Whether this is a category with its at-sign, a command or a subcommand. `name` is in lower case. */
@@ -80,7 +80,7 @@ const COUNTERPARTS: ReadonlyMap<string, string> = new Map([
   ['kvd.locate', 'cluster|nodes'],
   ['kvd.cluster', 'cluster|nodes'],
 ]);
-/** For the administrative subcommands. */
+/** The Redis counterparts of kvd's administrative subcommands. */
 const ADMIN_COUNTERPARTS: ReadonlyMap<string, string> = new Map([
   ['kvd.advance', 'replicaof'],
   ['kvd.backup', 'psync'],
@@ -91,8 +91,8 @@ const ADMIN_COUNTERPARTS: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * The Redis command that gives the same power as this command of kvd. Rules that were written for Redis deny only that
- * one, and `+@all -get` must not allow KVD.GET.
+ * Returns the Redis command that gives the same power as this kvd command. Rules that were written for Redis deny only
+ * the Redis command, but `+@all -get` must not allow KVD.GET either.
  */
 export function counterpartOf({ name, spec }: FoundSpec): string | undefined {
   return (spec.flags.includes('admin') ? ADMIN_COUNTERPARTS : COUNTERPARTS).get(name.split('|')[0] as string);

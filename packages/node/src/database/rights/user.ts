@@ -15,7 +15,10 @@ export interface KeyPattern {
 
 /** A command is allowed if one selector allows it together with all its keys. */
 export interface Selector {
-  /** `+@read`, `-keys`, `+config|get`. The last one that matches a command decides; if none does, it is denied. */
+  /**
+   * Rules such as `+@read`, `-keys` or `+config|get`. The last rule that matches a command decides. If no rule matches,
+   * the command is denied.
+   */
   readonly commands: readonly string[];
   readonly keys: readonly KeyPattern[];
   readonly channels: readonly string[];
@@ -24,7 +27,7 @@ export interface Selector {
 }
 
 export interface User {
-  /** Tells this user from an earlier one of the same name, whose connections must not gain its rights. */
+  /** Distinguishes this user from an earlier one of the same name, whose connections must not gain the new rights. */
   readonly createdAt: number;
   readonly isEnabled: boolean;
   readonly takesAnyPassword: boolean;
@@ -56,7 +59,7 @@ export function passwordHash(password: Uint8Array): string {
 
 class BadRule extends Error {}
 
-/** Throws Refused, in the words of Redis. No error repeats a password. */
+/** Applies the rules to the user. Throws Refused with the error texts of Redis. No error contains a password. */
 export function withRules(table: CommandTable, user: User, rules: readonly string[]): User {
   let made = user;
   for (let i = 0; i < rules.length; i++) {
@@ -177,7 +180,10 @@ function checkFirstArgument(table: CommandTable, rule: string): void {
   if (argument === '' || hasSpace(argument)) throw new BadRule('Syntax error');
 }
 
-/** Only a rule that is surely no password is shown: a forgotten `>` makes a password look like a rule. */
+/**
+ * Returns the rule as an error may show it. A rule that could be a password is hidden, because a forgotten `>` makes a
+ * password look like a rule.
+ */
 function shown(rule: string): string {
   const parts = rule.startsWith('(') ? rule.slice(1).split(' ') : [rule];
   if (parts.every((part) => /^(?:[+\-~%&]|db=)/.test(part))) return rule.slice(0, 128);
@@ -188,7 +194,10 @@ export function flagsOf({ isEnabled, takesAnyPassword }: User): readonly string[
   return [isEnabled ? 'on' : 'off', ...(takesAnyPassword ? ['nopass'] : []), 'sanitize-payload'];
 }
 
-/** `databases` is absent unless they are limited, so that the rules of other users also load into Redis. */
+/**
+ * Formats a selector. The result has `databases` only if the selector limits them, so that rules without such a limit
+ * also load into Redis.
+ */
 export function describeSelector({ commands, keys, channels, databases }: Selector): {
   readonly [Field in keyof Selector]: string;
 } {

@@ -46,7 +46,7 @@ export class MonitoredScript {
   }
 }
 
-/** `count`: the number of all arguments, of which `shown` are the first. */
+/** Joins the first arguments (`shown`), and says how many were omitted. `count` is the total number of arguments. */
 export function joined(shown: readonly string[], count: number): string {
   return shown.join(' ') + (count > shown.length ? ` "... (${count - shown.length} more arguments)"` : '');
 }

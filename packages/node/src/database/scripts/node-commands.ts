@@ -6,7 +6,10 @@ import { Session } from '../../sessions/session.ts';
 import type { Call, DatabaseServices, ExecutorServices } from '../database.ts';
 import { run } from '../run-command.ts';
 
-/** These commands take longer than those on keys, and a loop of them must reach the limit on steps as soon. */
+/**
+ * The script steps that these commands cost. They take longer than commands on keys, and a loop that calls them must
+ * reach the step limit just as quickly.
+ */
 const CALL_STEPS = 2000;
 const INFO_STEPS = 200_000;
 const CHANNEL_STEPS = 100;
@@ -22,7 +25,10 @@ export function stepsOf({ subscriptions }: DatabaseServices, name: string): numb
   return CALL_STEPS + (name.endsWith('channels') ? CHANNEL_STEPS * channels : 0);
 }
 
-/** A starting node may run scripts before it has clients. */
+/**
+ * Runs a command about the node. A starting node may run scripts before it serves clients, and then uses an empty
+ * client registry.
+ */
 export function askNode(services: ExecutorServices, args: Command): RespValue {
   return services.scriptBridge.inspect?.(services.database, args) ?? runDetached(services, new ClientRegistry(), args);
 }

@@ -1,4 +1,4 @@
-/** Runs a script on this node, and decides what becomes of each command that it calls. */
+/** Runs a script on this node, and decides how to handle each command that it calls. */
 import {
   failure,
   type Fate,
@@ -35,10 +35,10 @@ import type { Speculation } from './speculation.ts';
 
 /** Where a script runs. */
 export interface Surroundings {
-  /** Those of the script's database. */
+  /** The services of the script's database. */
   readonly services: ExecutorServices;
   readonly protocol: RespProtocol;
-  /** Time stands still during a script. */
+  /** The current time, which does not advance during a script. */
   readonly nowMs: number;
   /** The error for commands that add data, if the database is full. */
   readonly quotaRefusal?: string | undefined;
@@ -54,7 +54,7 @@ export interface Surroundings {
   readonly publishLater: (args: readonly Buffer[]) => void;
 }
 
-/** The memory for the keys that one script reads for a tracking client, and what each takes beside its name. */
+/** The memory limit for the keys that one script reads for a tracking client, and the overhead of each key. */
 const TRACKED_BYTES_MAX = 4 * 1024 * 1024;
 const TRACKED_KEY_BYTES = 64;
 
@@ -72,7 +72,7 @@ const KEYLESS: ReadonlyMap<string, Keyless> = new Map<string, Keyless>([
   ['ping', (args) => (args.length > 2 ? wrongArity('ping') : (args[1] ?? simple('PONG')))],
   ['publish', deferPublish],
   ['spublish', deferPublish],
-  // They cannot wait, and no replica or disk has the script's writes yet.
+  // A script cannot wait, and no replica or disk has its writes yet.
   ['wait', (args) => integerProblem(args) ?? 0],
   ['waitaof', (args) => integerProblem(args) ?? [0, 0]],
   ['copy', () => failure('ERR kvd: a script stays in its database; send COPY with DB before or after the script')],
@@ -126,7 +126,7 @@ class Host implements ScriptHost {
   #readBytes = 0;
   /** True if the database is full, until the script has written. */
   #isOverQuota: boolean;
-  /** Those of the user, from the script's first command on. */
+  /** The user's permissions, loaded at the script's first command. */
   #permissions: Permissions | undefined;
 
   constructor(call: ScriptCall, surroundings: Surroundings, isReadOnly: boolean) {
@@ -137,7 +137,7 @@ class Host implements ScriptHost {
     this.#isOverQuota = surroundings.quotaRefusal !== undefined;
   }
 
-  /** If true, the script may have seen wrong data, and nobody may learn what it does. */
+  /** If true, the script may have seen wrong data, so nothing that it does may become visible. */
   get isSpeculating(): boolean {
     return this.#surroundings.speculation?.hasBegun === true;
   }
@@ -176,8 +176,8 @@ class Host implements ScriptHost {
   }
 
   /**
-   * As in Redis, a script goes on once it has written, so workers can drain a full queue. A script that declares flags
-   * cannot catch the error, because Redis would not have started it. Throws TooMuch.
+   * As in Redis, a script that has already written may continue, so that workers can drain a full queue. A script that
+   * declares flags cannot catch the error, because Redis would not have started it. Throws TooMuch.
    */
   #quotaProblem({ flags }: CommandSpec): RespValue | undefined {
     const { quotaRefusal = '', services } = this.#surroundings;
@@ -197,7 +197,10 @@ class Host implements ScriptHost {
     this.#readBytes += TRACKED_KEY_BYTES + name.length;
   }
 
-  /** The entry node tracks the declared keys itself. Undefined if there are too many others. */
+  /**
+   * Returns the keys that the script has read but not declared, or undefined if there are too many. The entry node
+   * tracks the declared keys itself.
+   */
   undeclaredReads(): readonly string[] | undefined {
     for (const key of this.#call.keys) this.#reads?.delete(textOf(key));
     return this.#readBytes > TRACKED_BYTES_MAX ? undefined : [...(this.#reads ?? [])];
@@ -221,7 +224,10 @@ class Host implements ScriptHost {
     return this.#surroundings.services.runtime.clock.monotonicMs();
   }
 
-  /** The client may be connected to another node, so the log knows only its user. */
+  /**
+   * Logs the denial and returns the error. The client may be connected to another node, so the log entry has only its
+   * user.
+   */
   #deny(denial: Denial): RespValue {
     const { services } = this.#surroundings;
     const user = this.#call.user?.name ?? '';
@@ -250,7 +256,10 @@ function declaredFlags(
   return catalogOf(services.keyspaces()).functions.get(functionName.toLowerCase())?.flags ?? [];
 }
 
-/** `name` is that of the command, if only its subcommand or its number of arguments is wrong. */
+/**
+ * Returns the error for an unresolved command. `name` is the command's name if only its subcommand or its number of
+ * arguments is wrong.
+ */
 function whyNotFound(table: CommandTable, name: string, args: readonly Buffer[]): RespValue {
   if (refusedByDesign(args) !== undefined) return NOT_ALLOWED;
   const spec = table.find(name)?.spec;

@@ -1,6 +1,6 @@
 /**
- * How a script travels to its coordinator: as an internal command that names it by its digest, and carries what only the
- * entry node knows. The body goes along only after a coordinator has said that it lacks it.
+ * A script travels to its coordinator as an internal command. That command names the script by its digest, and carries
+ * what only the entry node knows. The body is sent only after a coordinator has replied that it lacks the script.
  *
  *   EVAL body numkeys key… arg…  ─►  run-script digest body mode seed user numkeys key… arg…
  *
@@ -27,7 +27,7 @@ import { catalogOf, currentCatalog } from './libraries.ts';
 
 /** `reply-error text` takes the place of a script that cannot run. */
 export const REPLY_ERROR = 'reply-error';
-/** The entry node then sends the script again, with its body. */
+/** The coordinator lacks the script. The entry node then sends the script again, with its body. */
 export class ScriptUnknown extends Refused {
   constructor() {
     super('ERR kvd: the coordinator does not have the script');
@@ -74,13 +74,13 @@ function isByDigest(command: Command): boolean {
   return spells(command[0] as Buffer, 'evalsha') || spells(command[0] as Buffer, 'evalsha_ro');
 }
 
-/** The keys after their number. None if the number is invalid. */
+/** Returns the keys that follow the key count. Returns no keys if the count is invalid. */
 export function declaredKeys(command: Command, countAt = COUNT_AT): readonly Buffer[] {
   const count = readDecimal(command[countAt] as Buffer);
   return count >= 0 && countAt + count < command.length ? command.slice(countAt + 1, countAt + 1 + count) : [];
 }
 
-/** In lower case; '' if the argument cannot be a digest. */
+/** Returns the digest in lower case, or '' if the argument cannot be a digest. */
 export function digestOf(argument: Buffer): string {
   return argument.length === 40 ? latin1Of(argument).toLowerCase() : '';
 }
@@ -104,8 +104,8 @@ export function fetchScripts(
 }
 
 /**
- * Stores the body of an EVAL or a queued SCRIPT LOAD as soon as the connection has read it. The command may have to wait,
- * while an EVALSHA behind it for another slot does not.
+ * Stores the body of an EVAL or a queued SCRIPT LOAD as soon as the connection has read it. The command may have to
+ * wait, and a later EVALSHA for another slot could overtake it.
  */
 export function storeEarly(services: DatabaseServices, session: Session, name: string, command: Command): void {
   const isLoad = name === 'script|load' && session.queued !== undefined;
@@ -149,7 +149,7 @@ function keysAndArguments(command: Command, notANumber?: string): Pick<ScriptCal
 
 interface Shipment {
   readonly commands: Iterable<Command>;
-  /** That of an earlier run, if there was one. */
+  /** The seed of an earlier run, if there was one. */
   readonly seed?: number;
 }
 
@@ -210,7 +210,10 @@ export function isShipped(command: readonly Uint8Array[]): boolean {
   return spells(command[0] as Uint8Array, RUN_SCRIPT);
 }
 
-/** Most of these arguments are empty or one word, and `split` would take longer than all else in `decodeShipped`. */
+/**
+ * Most of these arguments are empty or have no space. Calling `split` on them would take longer than the rest of
+ * `decodeShipped`.
+ */
 function wordsOf(argument: Buffer): readonly string[] {
   const text = argument.length === 0 ? '' : latin1Of(argument);
   return text.includes(' ') ? text.split(' ') : [text];
@@ -218,7 +221,7 @@ function wordsOf(argument: Buffer): readonly string[] {
 
 const DIGEST_OF_NOTHING = 'da39a3ee5e6b4b0d3255bfef95601890afd80709';
 
-/** The coordinator's side. Throws ScriptUnknown. */
+/** Decodes a shipped script at the coordinator. Throws ScriptUnknown. */
 export function decodeShipped(services: DatabaseServices, command: Command): ScriptCall {
   const { scripts } = services;
   const { 1: name, 2: body, 3: mode, 4: seed, 5: login } = command as [Buffer, Buffer, Buffer, Buffer, Buffer, Buffer];

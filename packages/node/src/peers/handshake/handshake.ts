@@ -1,8 +1,11 @@
 /**
- * Whether two nodes may talk, as a pure machine: docs/internals/protocol.md "Handshake". The node that dialled speaks
- * first; the other checks what it hears, and answers with its own hello or a refusal; then the first checks in turn.
- * With a peer secret the answer bears a proof, and the first sends one of its own before anything else. Nothing that a
- * peer says is trusted before that. A refused peer learns only the reason, and nothing else about this node.
+ * The handshake decides whether two nodes may talk. It is a pure state machine: see docs/internals/protocol.md
+ * "Handshake".
+ *
+ * The node that dialled sends its hello first. The other node checks it, and answers with its own hello or a refusal.
+ * The dialling node then checks the answer. With a peer secret, the answer carries a proof, and the dialling node sends
+ * its own proof before anything else. Nothing that a peer says is trusted before its proof. A refused peer learns only
+ * the reason, and nothing else about this node.
  */
 import { Buffer } from 'node:buffer';
 import { NodeError } from '../../errors.ts';
@@ -28,10 +31,10 @@ import {
   versionMismatch,
 } from './protocol-version.ts';
 
-/** A refusal because of the generation may carry evidence. Only nodes that act on it offer this. */
+/** A refusal because of the generation may carry evidence. Only nodes that use the evidence offer this capability. */
 const CAPABILITY_EVIDENCE = 16;
 
-/** What this node says of itself. */
+/** The identity that this node presents in its hello. */
 export interface Identity {
   readonly id: string;
   readonly incarnation: number;
@@ -48,11 +51,11 @@ export interface AcceptedPeer {
 }
 
 export type HandshakeResult =
-  /** `proof`: to be sent before anything else, by the node that dialled. */
+  /** The node that dialled must send `proof` before anything else. */
   | { readonly status: 'accepted'; readonly peer: AcceptedPeer; readonly proof?: Buffer }
-  /** The hello is fine; `hello` is to be answered, and the next frame must be the proof. */
+  /** The hello is valid. The caller must answer with `hello()`, and the peer's next frame must be its proof. */
   | { readonly status: 'challenged'; readonly peer: AcceptedPeer }
-  /** `refusal` is to be sent; `peer` is the name it gave, if it could be read. */
+  /** The caller must send `refusal`. `peer` is the name that the other end gave, if it could be read. */
   | { readonly status: 'refused'; readonly refusal: HandshakeRefusal; readonly peer: string | undefined }
   /** The other end has refused this node. The refusal has evidence only if its proof is valid. */
   | { readonly status: 'rejected'; readonly refusal: HandshakeRefusal };
@@ -61,7 +64,7 @@ export interface HandshakeOptions {
   readonly self: Identity;
   /** New random bytes for each connection. */
   readonly nonce: Uint8Array;
-  /** Whom this node has dialled; `undefined` when it was dialled. */
+  /** The node that this node has dialled, or `undefined` if this node accepted the connection. */
   readonly expected?: string | undefined;
   /**
    * Returns a reason to refuse this peer that the hellos alone do not show, if any: for example an older incarnation.
@@ -73,7 +76,7 @@ export interface HandshakeOptions {
   readonly wantsEvidence?: boolean | undefined;
 }
 
-/** A hello that was found good, and whose sender has not proved itself yet. */
+/** A valid hello whose sender has not sent its proof yet. */
 interface Unproven {
   readonly hello: Hello;
   readonly payload: Buffer;
@@ -90,12 +93,12 @@ export class Handshake {
     this.#options = options;
   }
 
-  /** The name that the other end has given, once its hello was found good. */
+  /** The name that the other end has given, once its hello has passed the checks. */
   get claimedName(): string | undefined {
     return this.#unproven?.peer.id;
   }
 
-  /** The payload of this side's hello, to `to`; with a proof when it answers one. */
+  /** Returns the payload of this node's hello to `to`. With a secret, an answer or a probe includes a proof. */
   hello(to: string): Buffer {
     const { secret } = this.#options;
     this.#sent = this.#plainHello(to);
@@ -123,7 +126,7 @@ export class Handshake {
     });
   }
 
-  /** Judges the frames of the other end until one is accepted or refused: its hello, and its proof if it must give one. */
+  /** Checks a frame from the other end: first its hello, and then its proof if it must give one. */
   receive(type: number, payload: Buffer): HandshakeResult {
     if (type === TYPE_REFUSAL) return { status: 'rejected', refusal: this.#readRefusal(payload) };
     if (this.#unproven !== undefined) return this.#judgeProof(this.#unproven, type, payload);
@@ -174,7 +177,7 @@ export class Handshake {
     return { status: 'challenged', peer };
   }
 
-  /** At the node that dialled: the answer must bear a proof, and is answered with one. */
+  /** Runs at the node that dialled. The answer must carry a proof, and this node replies with its own proof. */
   #judgeAnswer(payload: Buffer, peer: AcceptedPeer, secret: PeerSecret): HandshakeResult {
     const { proof, unproven } = splitProof(payload);
     const transcript = { dialled: this.#sent, answer: unproven };
@@ -182,7 +185,10 @@ export class Handshake {
     return { status: 'accepted', peer, proof: secret.prove('dial', transcript) };
   }
 
-  /** At the node that accepted. A newer incarnation may have connected since the hello. */
+  /**
+   * Runs at the node that accepted. It checks for objections again, because a newer incarnation may have connected
+   * since the hello.
+   */
   #judgeProof(unproven: Unproven, type: number, proof: Buffer): HandshakeResult {
     const { objection, secret } = this.#options;
     const { hello, peer } = unproven;
@@ -213,7 +219,10 @@ interface Expectation {
   readonly expected: string | undefined;
 }
 
-/** The first reason not to talk to the sender of `hello`. Texts name both sides: an operator reads them on either. */
+/**
+ * Returns the first reason to refuse the sender of `hello`. The texts name both nodes, because an operator may read
+ * them on either one.
+ */
 function objectionTo(hello: Hello, { self, auth, expected }: Expectation): HandshakeRefusal | undefined {
   return (
     objectionToCluster(hello, self) ??

@@ -1,8 +1,8 @@
 /**
  * The bytes of a hello and of a refusal: docs/internals/protocol.md "Handshake". All integers are big-endian.
  *
- * These bytes can never change: they are how two versions find out that they differ. What comes later goes into the
- * extensions, of which unknown ones are skipped.
+ * This layout must never change, because two versions use it to find out that they differ. New fields go into the
+ * extensions. A receiver skips extensions that it does not know.
  *
  *   offset  size   field
  *   0       4      magic `kvdp`
@@ -45,7 +45,7 @@ import { NodeError } from '../../errors.ts';
 /** 'kvdp'. */
 const HELLO_MAGIC = 0x6b766470;
 const FIXED_BYTES = 61;
-/** The bound of a hello or refusal, and of whatever somebody sends before the handshake is done. */
+/** The maximum size of a hello, a refusal, or any other frame before the handshake is done. */
 export const HELLO_BYTES_MAX = 4096;
 const NAME_BYTES_MAX = 32;
 const REASON_BYTES_MAX = 1024;
@@ -54,7 +54,7 @@ const GENERATION_BYTES = 4;
 const NO_PROOF = Buffer.alloc(2);
 export const NONCE_BYTES = 16;
 
-/** How a peer proves what it says: 0 not at all, 1 by a shared secret (peer-proof.ts). */
+/** The authentication methods: 0 is none, and 1 is a shared secret (peer-proof.ts). */
 export const AUTH_NONE = 0;
 export const AUTH_SECRET = 1;
 
@@ -64,15 +64,15 @@ export interface Hello {
   readonly clusterId: Uint8Array;
   readonly generation: number;
   readonly incarnation: number;
-  /** Bits of what the sender can do. */
+  /** The capability bits that the sender offers. */
   readonly offered: number;
-  /** Bits of what the other must be able to do. */
+  /** The capability bits that the receiver must support. */
   readonly required: number;
   /** Random and new for each connection. The proof covers it. */
   readonly nonce: Uint8Array;
   readonly auth: number;
   readonly from: string;
-  /** Whom the sender means to talk to. */
+  /** The id of the intended receiver. */
   readonly to: string;
 }
 
@@ -94,7 +94,10 @@ export const REFUSAL = {
 export interface HandshakeRefusal {
   readonly code: number;
   readonly reason: string;
-  /** The refuser's generation of the cluster, for a node that has asked for it. Without a secret, the proof is empty. */
+  /**
+   * The cluster generation of the refusing node, sent only if the peer has asked for it. Without a secret, the proof is
+   * empty.
+   */
   readonly evidence?: { readonly generation: number; readonly proof: Uint8Array };
 }
 
@@ -113,7 +116,7 @@ export function encodeHello(hello: Hello): Buffer {
   bytes.set(hello.nonce, 44);
   bytes[60] = hello.auth;
   writeName(bytes, writeName(bytes, FIXED_BYTES, from), to);
-  // No proof and no extensions: two lengths of 0, which `alloc` has written.
+  // The hello ends with an empty proof and no extensions. `alloc` has already zeroed both lengths.
   return bytes;
 }
 
@@ -149,7 +152,7 @@ export function decodeHello(bytes: Buffer): Hello {
   };
 }
 
-/** A hello that was encoded or decoded before: its proof, and its bytes as they would be with none. */
+/** Splits a valid encoded hello into its proof and the bytes that it would have without a proof. */
 export function splitProof(bytes: Buffer): { readonly proof: Buffer; readonly unproven: Buffer } {
   const at = proofAt(bytes);
   const end = readBlock(bytes, at);
@@ -157,7 +160,7 @@ export function splitProof(bytes: Buffer): { readonly proof: Buffer; readonly un
   return { proof: Buffer.from(bytes.subarray(at + NO_PROOF.length, end)), unproven };
 }
 
-/** The same hello with a proof, which it must not have yet. */
+/** Returns the hello with the proof inserted. `hello` must not have a proof yet. */
 export function withProof(hello: Buffer, proof: Uint8Array): Buffer {
   const at = proofAt(hello);
   const length = Buffer.alloc(NO_PROOF.length);
@@ -165,7 +168,7 @@ export function withProof(hello: Buffer, proof: Uint8Array): Buffer {
   return Buffer.concat([hello.subarray(0, at), length, proof, hello.subarray(at + NO_PROOF.length)]);
 }
 
-/** Where the length of the proof stands. */
+/** Returns the offset of the proof's length field. */
 function proofAt(bytes: Buffer): number {
   return readName(bytes, readName(bytes, FIXED_BYTES).end).end;
 }
@@ -180,7 +183,7 @@ function readName(bytes: Buffer, at: number): { name: string; end: number } {
   return { name, end };
 }
 
-/** Skips a block with its length before it; returns the offset behind it. */
+/** Skips a length-prefixed block, and returns the offset after it. */
 function readBlock(bytes: Buffer, at: number): number {
   if (at + 2 > bytes.length) bad('it is cut off');
   const end = at + 2 + bytes.readUInt16BE(at);

@@ -1,21 +1,22 @@
 /**
  * Coordinates client reads, a batch at a time. It asks R replicas, one more when one is late, and others in place of
- * those that refuse or cannot be reached. It merges their answers, replies, and repairs owners that were behind. A batch
- * whose reads cannot be treated alike is split, and each read starts again by itself.
+ * those that refuse or cannot be reached. It merges their answers, replies, and repairs owners that were behind. A
+ * batch whose reads cannot be treated alike is split, and each read starts again by itself.
  *
- * Invariants: one outcome per read, at the latest at its deadline. That moves while the read waits for the memory of
- * others that are being answered. `ok` only after R distinct nodes have answered, PR of
- * them owners that are sure of their log. What a fallback answers counts in sloppy mode only, and then the outcome says
- * `degraded`. A corrupt record is a refusal. Repairs go to owners only, are sent after the answer, and nobody waits for
- * their replies: they travel under NO_STREAM.
+ * Invariants: each read gets one outcome, at the latest at its deadline. The deadline moves while the read waits for
+ * memory that is held by other reads that are being answered. The outcome is `ok` only after R distinct nodes have
+ * answered, and PR of them must be owners that are not possibly stale. A fallback's answer counts only in sloppy mode,
+ * and the outcome is then `degraded`. A corrupt record counts as a refusal. Repairs go only to owners, and are sent
+ * after the answer. They use NO_STREAM, because nobody waits for their replies.
  *
- * Any call of the sink may come back in at once with an event, even one that ends the request (a message to this node itself
- * is a direct call); hence nodes are all chosen before the first is asked, and each loop looks whether the entry still
- * serves the same stream.
+ * Any call to the sink may re-enter this class at once with an event, even one that ends the request. (A message to
+ * this node itself is a direct call.) So all nodes are chosen before the first is asked, and each loop checks that the
+ * entry still serves the same stream.
  *
- * A strict read answers only with what W owners hold, each as durably as the request wants: what one reader was shown, the next one
- * finds too (Attiya, Bar-Noy, Dolev 1995). Where the answers agree, that is so already; else the owners that are behind are given the
- * record first. While the slot moves, W owners in each of its two rows must hold it, as with a write: the next reader may ask the new ones.
+ * A strict read returns only what W owners hold as durably as the request demands. So the next reader finds whatever an
+ * earlier reader has seen (Attiya, Bar-Noy, Dolev 1995). If the answers agree, this already holds. Otherwise the record
+ * is first sent to the owners that are behind. While the slot moves, W owners in each of its two replica sets must hold
+ * the record, as with a write, because the next reader may ask the new owners.
  */
 import { DeadlineQueue, remainingMs } from '../../deadline-queue.ts';
 import type { Millis, Reachability, Sender, Wakeups } from '../../effects.ts';
@@ -101,12 +102,12 @@ export class ReadBatches<Read extends BatchedRead> {
     this.#deadlines = new DeadlineQueue(this.#out, (stream, at) => this.#entries.get(stream)?.wakeAt === at);
   }
 
-  /** Batches whose entry is held: not answered, or answered and still waiting for late answers to compare. */
+  /** The number of batches that are unanswered, or that still wait for late answers to compare. */
   get inFlight(): number {
     return this.#entries.size;
   }
 
-  /** Bytes of records that answers to reads in flight hold. */
+  /** The bytes of the records in the answers to reads in flight. */
   get heldBytes(): number {
     return this.#answers.held;
   }
@@ -121,8 +122,8 @@ export class ReadBatches<Read extends BatchedRead> {
   }
 
   /**
-   * Answered reads that only wait for late answers to compare give up their room. Otherwise one stalled node would make
-   * all reads wait.
+   * Whether the answers hold too much memory to begin another read. If so, this first releases the answered reads that
+   * only wait for late answers to compare. Otherwise one stalled node would make all reads wait.
    */
   #isCrowded(): boolean {
     const bytesMax = this.#options.readBytesMax * CROWDED;
@@ -142,7 +143,7 @@ export class ReadBatches<Read extends BatchedRead> {
         const header = { ...request.header, remainingMs: remainingMs(deadline, now) };
         this.#begin({ ...request, header }, now);
         if (this.#entries.get(request.stream) !== undefined) return;
-        // It could not even be tried.
+        // The batch has already ended, so the next one may begin.
         continue;
       }
       const detail = `reads that came before it hold ${this.#answers.held} bytes of large values`;
@@ -211,7 +212,7 @@ export class ReadBatches<Read extends BatchedRead> {
     }
   }
 
-  /** The question was dropped on its way out: the node will not answer this one. */
+  /** The request was dropped before it was sent, so the node will not answer it. */
   undelivered(stream: number, node: NodeId, now: Millis): void {
     const entry = this.#entries.get(stream);
     const asked = entry?.find(node);
@@ -287,7 +288,7 @@ export class ReadBatches<Read extends BatchedRead> {
     this.#ask(entry, now);
   }
 
-  /** Asks as many fallbacks as R lacks, when owners seem reachable but have been silent for long. */
+  /** Asks enough fallbacks to reach R, when owners seem reachable but have been silent for a long time. */
   #replaceSilent(entry: ReadEntry<Read>, now: Millis): void {
     entry.fallbackAt = Infinity;
     const missing = entry.request.consistency.r - entry.tally.answered;
@@ -318,7 +319,7 @@ export class ReadBatches<Read extends BatchedRead> {
     return chosen;
   }
 
-  /** Sends the question to those among the first `most` that were chosen and not asked yet. */
+  /** Sends the request to each of the first `most` chosen nodes, unless it has been asked already. */
   #ask(entry: ReadEntry<Read>, now: Millis, most = Infinity): void {
     const { stream, reads } = entry.request;
     let fetch: FetchMessage | undefined;
@@ -349,12 +350,12 @@ export class ReadBatches<Read extends BatchedRead> {
     else this.#judge(entry, now);
   }
 
-  // The answer, and after it.
+  // Answering and read repair.
 
   #judge(entry: ReadEntry<Read>, now: Millis): void {
     if (entry.tally.verdict() === 'met') {
       if (this.#conclude(entry, now)) return;
-      // Still met: the answers are enough in number, and behind what the reader has seen.
+      // The quorum is still met, so there are enough answers, but they do not give a usable result.
       if (entry.tally.verdict() === 'met') return this.#widen(entry, now);
     }
     this.#topUp(entry);
@@ -377,8 +378,9 @@ export class ReadBatches<Read extends BatchedRead> {
   }
 
   /**
-   * Merges and answers, or splits the batch. False for a lone read if corrupt records turned up and the quorum is not met without them, if only fallbacks say that there is no
-   * record, or if it is behind what the reader has seen.
+   * Merges the answers and replies, or splits the batch. Returns false for a single read in three cases: the quorum is
+   * not met without the corrupt records, only fallbacks say that there is no record, or the record is older than what
+   * the reader has seen.
    */
   #conclude(entry: ReadEntry<Read>, now: Millis): boolean {
     if (!this.#merge(entry)) {
@@ -399,7 +401,7 @@ export class ReadBatches<Read extends BatchedRead> {
     return true;
   }
 
-  /** Gives the record of a strict read to owners that are behind, until W hold it: then it is the answer. */
+  /** Sends the record of a strict read to owners that are behind. Answers the read once W owners hold the record. */
   #give(entry: ReadEntry<Read>, now: Millis): void {
     const { stream, request } = entry;
     const { w } = request.consistency;
@@ -474,7 +476,7 @@ export class ReadBatches<Read extends BatchedRead> {
     return true;
   }
 
-  /** A late answer: it may be behind, or ahead of what the others said. */
+  /** Merges a late answer and repairs the owners. The answer may be older or newer than the earlier ones. */
   #compare(entry: ReadEntry<Read>): void {
     const stream = entry.stream;
     if (this.#merge(entry)) this.#repair(entry);
@@ -567,7 +569,7 @@ function progress(entry: ReadEntry): string {
   return `read from ${entry.tally.answered} of R=${r}${pr > 0 ? `, PR=${pr}` : ''}`;
 }
 
-/** Describes owners that do not count yet after a start. The client is told, because the state ends by itself. */
+/** Describes owners that do not count yet after a start. The error mentions them, because this state ends by itself. */
 function stillComparing({ request, tally }: ReadEntry): string {
   const { mode, pr } = request.consistency;
   if (tally.doubtful === 0 || (mode !== 'strict' && pr === 0)) return '';
@@ -585,7 +587,10 @@ function whyImpossible({ isOutdated, refused, filling, tally, sloppy }: ReadEntr
   return refused ? 'refused' : 'unreachable';
 }
 
-/** A fallback holds only what was written while it stood in. Its "absent" says nothing about the key. */
+/**
+ * Whether only fallbacks have answered, and a record is absent. A fallback holds only the writes that it took for an
+ * owner, so the key may still exist.
+ */
 function isUnknown({ tally, merged }: ReadEntry): boolean {
   return tally.owners === 0 && merged.includes(undefined);
 }

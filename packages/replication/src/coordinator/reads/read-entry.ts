@@ -1,6 +1,6 @@
 /**
- * What a read coordinator knows of one batch in flight: whom it has asked and what they said. Entries are reused: `begin`
- * fills one, `clear` lets go of the bytes it held.
+ * The read coordinator's state for one batch in flight: the nodes that it has asked, and their answers. Entries are
+ * reused: `begin` initializes an entry, and `clear` releases the bytes that it held.
  */
 import type { Millis, Reachability } from '../../effects.ts';
 import type { ConflictRule } from '../../keyspaces/settings.ts';
@@ -10,15 +10,15 @@ import type { VersionVector } from '../../clocks/version-vector.ts';
 
 export interface BatchedRead {
   readonly address: Uint8Array;
-  /** Addresses of elements of the key's collection. Each replica shows them together with the key. Never repaired. */
+  /** Addresses of elements of the key's collection. Each replica returns them with the key. They are never repaired. */
   readonly elements: readonly Uint8Array[] | undefined;
-  /** What becomes of concurrent values. */
+  /** How concurrent values are resolved. */
   readonly rule: ConflictRule;
 }
 
 /** Reads that ask the same replicas with the same consistency. */
 export interface ReadBatchRequest<Read extends BatchedRead = BatchedRead> {
-  /** Not 0, and not in use: replies to an earlier use must no longer be able to arrive. */
+  /** Must not be 0 or in use. Replies to an earlier use of the stream must no longer be able to arrive. */
   readonly stream: number;
   readonly header: RequestHeader;
   readonly consistency: Consistency;
@@ -34,7 +34,7 @@ export interface ReadBatchRequest<Read extends BatchedRead = BatchedRead> {
   readonly repair: boolean;
   /** For a batch of one: replicas are asked until their merged records have seen all of this, or the read fails. */
   readonly includes?: VersionVector | undefined;
-  /** The outcomes may have outlines in place of records. If those differ, the whole records are read. */
+  /** Whether the outcomes may have outlines in place of records. If the outlines differ, the full records are read. */
   readonly takesOutlines?: boolean;
   readonly reads: readonly Read[];
 }
@@ -47,8 +47,8 @@ const NONE: readonly never[] = [];
 export type Records = readonly (Uint8Array | undefined)[];
 
 /**
- * One node that was chosen. `given`: it has been sent the answers of strict reads, and is to say that it holds them.
- * `answered` and `lost` are final, except that an answer may come from a node believed lost.
+ * One node that was chosen. `given` means that the node has been sent the records of strict reads, and has not
+ * acknowledged them yet. `answered` and `lost` are final, except that an answer may come from a node believed lost.
  */
 export interface Asked {
   readonly node: NodeId;
@@ -71,15 +71,15 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   /** The one deadline that is in force; see DeadlineQueue. */
   wakeAt: Millis = Infinity;
   finished: boolean = false;
-  /** Some node refused; tells a refused read from an unreachable one. */
+  /** Whether some node has refused. It distinguishes a refused read from one whose replicas are unreachable. */
   refused: boolean = false;
-  /** Nodes that cannot read what they hold of the record, in words. */
+  /** The names of the nodes that cannot read their copy of the record, separated by commas. */
   corruptAt: string = '';
   /** Some node is in another generation of the database, or uses another ring. */
   isOutdated: boolean = false;
   /** The number of owners that refused because they are being rebuilt. */
   filling: number = 0;
-  /** Bytes of the answers that it holds. */
+  /** The bytes of the answers that this entry holds. */
   heldBytes: number = 0;
   /** The local replica's answer, and the headers of its large records (version-checks.ts). */
   own: Records = NONE;
@@ -91,11 +91,11 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   readonly tally = new ReadTally();
   asked: Asked[] = [];
   #nextOwner = 0;
-  /** Owners that are slow or being rebuilt were passed over: they are asked when there is nobody else. */
+  /** Whether owners that are slow or being rebuilt were skipped. They are asked when no other owner is left. */
   #hasPassedOver = false;
   #nextFallback = 0;
 
-  /** `hedgeAfterMs`: silence after which one owner more is asked. */
+  /** `hedgeAfterMs` is how long to wait for an answer before one more owner is asked. */
   begin(request: ReadBatchRequest<Read>, now: Millis, hedgeAfterMs: Millis, standInAfterMs: Millis): void {
     const { header, consistency, fallbacks } = request;
     const timeoutMs = Math.min(header.remainingMs, consistency.timeoutMs);
@@ -137,7 +137,10 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
     return this.request.consistency.mode === 'sloppy';
   }
 
-  /** A strict read's own answer waits for the disk, and a trace shows the record of each replica. */
+  /**
+   * False for a strict read, because its local answer waits for the disk. False for a traced read, because a trace
+   * shows the record of each replica.
+   */
   get mayCheckVersions(): boolean {
     return this.sloppy && this.request.header.traceId === 0;
   }
@@ -169,8 +172,8 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   }
 
   /**
-   * Chooses the next reachable owner: this node first, then in row order, and owners that are slow or lack data
-   * last. False if there is none.
+   * Chooses the next reachable owner: this node first, then in the order of the replica set, and owners that are slow
+   * or lack data last. Returns false if there is none.
    */
   chooseOwner(self: NodeId, reach: Reachability): boolean {
     const { row } = this.request;
@@ -192,7 +195,10 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
     return reach.isKnownToRebuild?.(node) === true || reach.isSlow?.(node) === true;
   }
 
-  /** Any owner of that row that can be reached and has no part in the read yet, slow ones last. False if there is none. */
+  /**
+   * Chooses a reachable owner in the replica set that the read has not chosen yet, slow ones last. Returns false if
+   * there is none.
+   */
   chooseOwnerOf(row: readonly NodeId[], self: NodeId, reach: Reachability): boolean {
     const choose = (node: NodeId): boolean => (node === self || reach.reachable(node)) && this.#choose(node, 'owner');
     return row.some((node) => reach.isSlow?.(node) !== true && choose(node)) || row.some(choose);

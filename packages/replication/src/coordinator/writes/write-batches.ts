@@ -11,13 +11,13 @@
  * When its writes can no longer be treated alike, the batch is split: a replica refuses only some of them, some slots
  * get other owners, some writes change nothing or have to wait.
  *
- * Invariants: each write has one outcome, at the latest at the deadline. `failed` only before the local replica has the
- * operation, or when it has refused it: certainly nothing happened. `ok` only after W distinct nodes, for W places in
- * the replica set, have said that they hold it, the local one only after its own sync. Events that fit no batch in
- * flight, and repeated events, change nothing.
+ * Invariants: each write has one outcome, at the latest at the deadline. The outcome is `failed` only if the local
+ * replica has not received the operation or has refused it, so certainly nothing happened. It is `ok` only after W
+ * distinct nodes, for W places in the replica set, have acknowledged the write. The local node counts only after its
+ * own sync. Events that fit no batch in flight, and repeated events, change nothing.
  *
- * Any call of the sink may come back in at once with an event, even one that ends the batch. So each loop over the
- * places checks that the entry still serves the same stream.
+ * Any call to the sink may re-enter this class at once with an event, even one that ends the batch. So each loop over
+ * the places checks that the entry still serves the same stream.
  */
 import { DeadlineQueue } from '../../deadline-queue.ts';
 import type { Millis, Sender, Wakeups } from '../../effects.ts';
@@ -69,9 +69,11 @@ export interface WriteBatchEffects<Write extends BatchedWrite> extends Sender, W
 export interface WriteBatchesDependencies<Write extends BatchedWrite>
   extends Omit<PreReadsDependencies<Write>, 'out' | 'hasMoved'> {
   readonly out: WriteBatchEffects<Write>;
-  /** The item with whole records in place of its outlines. Undefined if the local replica no longer has them. */
+  /**
+   * Returns the item with full records in place of its outlines, or undefined if the local replica no longer has them.
+   */
   readonly withValues?: (item: ReplicaItem) => ReplicaItem | undefined;
-  /** Whether the write is right beside any concurrent one, so that a conflict does not fail it. */
+  /** Whether the write is correct even with any concurrent write, so that a conflict does not fail it. */
   readonly merges?: (write: Write) => boolean;
   /** The epoch of the current ring. Without it, a write keeps the epoch with which it began. */
   readonly ringEpoch?: () => number;
@@ -84,7 +86,7 @@ export interface WriteBatchesDependencies<Write extends BatchedWrite>
 
 export class WriteBatches<Write extends BatchedWrite> {
   readonly counters: WriteCounters = newWriteCounters();
-  /** A backlog is expected to last as long again as the reply that has shown it took. */
+  /** When the backlog is expected to end: the time of a slow reply plus the time that this reply took. */
   backlogUntil: Millis = -Infinity;
   readonly #deps: WriteBatchesDependencies<Write>;
   readonly #out: WriteBatchEffects<Write>;
@@ -269,7 +271,10 @@ export class WriteBatches<Write extends BatchedWrite> {
     this.#replicated(entry, from, message, now);
   }
 
-  /** This node was paused, and others may have taken over. Puts its merged, unanswered writes in doubt (`doubt`). */
+  /**
+   * Call this after a pause of this node, during which others may have taken over. It calls `doubt` on each merged,
+   * unanswered batch.
+   */
   stoodStill(now: Millis): void {
     this.#resumedAt = now;
     for (const [, entry] of this.#entries) {
@@ -279,7 +284,7 @@ export class WriteBatches<Write extends BatchedWrite> {
     }
   }
 
-  /** Some node has become slow. Writes that waited for it beyond their quorum go on. */
+  /** Some node has become slow. Writes that have their quorum stop waiting for it. */
   slowed(now: Millis): void {
     this.#preReads.slowed(now);
     for (const [stream, entry] of [...this.#entries])
@@ -404,7 +409,10 @@ export class WriteBatches<Write extends BatchedWrite> {
     if (this.#entries.holds(entry, stream)) this.#reschedule(entry);
   }
 
-  /** While a member does long work, the batch gets time for its replicas to answer. It runs no write any later. */
+  /**
+   * Extends the deadline while a member does long work, so that the replicas have time to answer. The extension does
+   * not let any write run later.
+   */
   #overrun(entry: WriteEntry<Write>, now: Millis): void {
     const { timeoutMs } = entry.request.consistency;
     const later = now + timeoutMs / 2;
@@ -418,14 +426,16 @@ export class WriteBatches<Write extends BatchedWrite> {
 
   #expire(entry: WriteEntry<Write>, now: Millis): void {
     if (!entry.finished) this.#indeterminate(entry, 'quorum', whyLate(entry, now));
-    // Without the state there is nothing to hint yet: wait for the local replica, which always answers.
+    // Before the merge there is no record to keep as a hint. Wait for the local replica, which always answers.
     entry.expired = true;
     if (entry.phase === 'merged') this.#abandon(entry);
   }
 
   // Writing.
 
-  /** Assigns roles; ends the request if those who can be reached cannot make the quorum. True if it goes on. */
+  /**
+   * Assigns roles, and fails the request if the reachable nodes cannot form the quorum. Returns true if it continues.
+   */
   #plan(entry: WriteEntry<Write>): boolean {
     assignRoles(entry, this.#deps.self, this.#deps.reach);
     if (entry.tally.verdict() !== 'impossible') return true;
@@ -471,7 +481,7 @@ export class WriteBatches<Write extends BatchedWrite> {
     this.#out.send(place.fallback as NodeId, replicateMessage(entry, place.owner, now));
   }
 
-  // What becomes of the copies.
+  // Replies from the replicas.
 
   #replicated(
     entry: WriteEntry<Write>,
@@ -494,7 +504,10 @@ export class WriteBatches<Write extends BatchedWrite> {
     else if (reason !== 'epoch') this.#lose(entry, from, now);
   }
 
-  /** For a batch of one, whose outline the node has refused. Once the client has its answer, a hint is enough. */
+  /**
+   * Sends the full record to a node that has refused the outline of a single write. If the client already has its
+   * answer, a hint is enough.
+   */
   #sendValues(entry: WriteEntry<Write>, to: NodeId, now: Millis): void {
     const [item, place] = [entry.items[0] as ReplicaItem, entry.placeOf(to)];
     const whole = place && !entry.finished && entry.reserve(omittedBytesIn(item)) && this.#deps.withValues?.(item);
@@ -506,7 +519,8 @@ export class WriteBatches<Write extends BatchedWrite> {
   #acknowledge(entry: WriteEntry<Write>, from: NodeId, now: Millis): void {
     const stream = entry.stream;
     if (!entry.noteStored(from)) return;
-    // A fallback that has been replaced has no place any more, but what it says is true: the tally knows it.
+    // A fallback that has been replaced no longer has a place, but its acknowledgement is valid and the tally counts
+    // it.
     if (entry.tally.acknowledge(from)) this.#judge(entry, stream, now);
   }
 
@@ -530,8 +544,9 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 
   /**
-   * Finds somebody to keep the write for an owner that has not acknowledged it: before the answer the next fallback, since
-   * that counts for W; after it, or when there is none, this node. An owner that may yet answer is waited for.
+   * Finds a node to keep the write for an owner that has not acknowledged it. Before the client is answered, this is
+   * the next fallback, because a fallback counts for W. After that, or if there is no fallback, this node keeps a hint,
+   * unless the owner may still answer.
    */
   #cover(entry: WriteEntry<Write>, place: Place, now: Millis): void {
     if (place.ownerState === 'stored' || isOnItsWay(place.fallbackState) || place.fallbackState === 'stored') return;
@@ -550,7 +565,10 @@ export class WriteBatches<Write extends BatchedWrite> {
     for (const { address, record } of entry.items) this.#out.keepHint(owner, address, record);
   }
 
-  /** Owners that have been silent for long get a fallback beside them; whichever acknowledges first counts. */
+  /**
+   * Adds a fallback for each owner that has been silent for a long time. Whichever of the two acknowledges first
+   * counts.
+   */
   #replaceSilent(entry: WriteEntry<Write>, now: Millis): void {
     const stream = entry.stream;
     if (entry.phase !== 'merged') {
@@ -606,7 +624,10 @@ export class WriteBatches<Write extends BatchedWrite> {
     return isConditional(write) && this.#deps.merges?.(write) !== true;
   }
 
-  /** The records that the replies rest on are as durable here as was asked, or never will be. */
+  /**
+   * Answers writes that changed nothing, once the records behind their replies are durable here or the engine has
+   * failed.
+   */
   #answerUnchanged(entry: WriteEntry<Write>, error: Error | undefined): void {
     const writes = entry.takeUnanswered();
     this.#entries.release(entry, entry.stream);
