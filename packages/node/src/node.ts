@@ -71,7 +71,10 @@ const CLOCK_POLL_MS = 10;
 const ADVERTISED =
   'give --advertise the address of this node; if that member has moved, too, say where to with --initial-members';
 
-/** Writes that take longer than this are left to their entry nodes, which look for another coordinator. */
+/**
+ * How long a stopping node waits for writes in progress, and for the handover of the shards that it leads. Writes that
+ * take longer are left to their entry nodes, which look for another coordinator.
+ */
 const DISMISS_MS = 2000;
 /** How long a node keeps running after it has stopped being a member. */
 const LEAVE_MS = 1000;
@@ -100,9 +103,12 @@ export class KvdNode {
   /** True if this node is no longer a member because another node has its name. */
   isReplaced = false;
   #isLeaving = false;
-  /** The facts about the incarnation in `#outgrownBy` that are not stored in the data directory. */
+  /** What other members know about this node's later incarnation, if the data directory does not record it. */
   #outgrownState: Outgrown | undefined;
-  /** The stable time that has shown the directory to be an old copy; 0 if none has. */
+  /**
+   * The stable time, reported by other members, that proved this node's directory to be an old copy. 0 if there is
+   * none.
+   */
   #outdatedBy: HybridTime = 0;
   /** True if this process has found the data directory empty. */
   #beganEmpty = false;
@@ -175,7 +181,10 @@ export class KvdNode {
     return this.#running.cluster?.protection.refusalOf(false);
   }
 
-  /** Why a node that has just started cannot serve a consistent database yet. `undefined` once waiting does not help. */
+  /**
+   * Why a node that has just started cannot serve a consistent database yet. `undefined` if the node is not waiting for
+   * any database.
+   */
   get awaitedDatabase(): string | undefined {
     return this.#phase === 'ready' ? this.#firstLeaders?.awaited() : undefined;
   }
@@ -378,8 +387,8 @@ export class KvdNode {
     parts.counting.wake();
     if (parts.votes.mayHaveForgottenOthers(parts.placement.ring)) {
       await awaitCallers(this.#context, parts);
-      // The node belongs to a larger cluster, so it lacks what the others have written. They may report later that they
-      // knew it.
+      // The node has turned out to belong to a larger cluster, so declare its replicas missing: they lack what the
+      // other members have written. Those members may report only later that they already knew this node.
       if (parts.placement.ring.members.length > 1) forgetCopies(this.#running, parts.copies);
     }
     if (parts.copies.progress.missing > 0 || parts.clusterState.isWaiting)
@@ -495,7 +504,7 @@ export class KvdNode {
       outgrow(engine, known).then(fail, fail);
       return;
     }
-    // A node that is still starting handles this itself.
+    // If the node is still starting, the start sequence takes the later incarnation, so no restart is needed here.
     if (this.#phase !== 'ready') return;
     this.#starting = this.#beginAgain(this.#firstStarts.asBefore(), engine).catch((error: Error) =>
       this.#engineFailed(error),

@@ -14,7 +14,10 @@ export interface Sender {
   send(to: NodeId, message: Message): void;
 }
 
-/** Asks for `tick(now)` at `at` or soon after; an earlier request stays in force. */
+/**
+ * A machine's timer. `wakeAt` asks for a call of `tick(now)` at `at` or soon after. It does not cancel an earlier
+ * request.
+ */
 export interface Wakeups {
   wakeAt(at: Millis): void;
 }
@@ -27,8 +30,8 @@ export interface Reachability {
   /** Whether the node answers much more slowly than the others. Only a quorum waits for it. Absent: no node does. */
   isSlow?(node: NodeId): boolean;
   /**
-   * Measured values for the waits that CoordinatorOptions leaves unset. `lateMs` replaces `hedgeAfterMs`, and
-   * `patienceMs` replaces the other two.
+   * Measured values for the waits that CoordinatorOptions leaves unset. `lateMs` is used for `hedgeAfterMs`, and
+   * `patienceMs` for `standInAfterMs` and `preReadTimeoutMs`.
    */
   readonly lateMs?: Millis;
   readonly patienceMs?: Millis;

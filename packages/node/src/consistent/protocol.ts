@@ -20,7 +20,7 @@ const { byte, flag, list, nodeId, number, optional, structure, text, variants, w
 
 export interface Transaction {
   readonly commands: List<Command>;
-  /** Each version is the answer to a `watch` request. */
+  /** The keys that the client watches, each with the version that a `watch` request has returned for it. */
   readonly watched: readonly { readonly key: Buffer; readonly version: string }[];
   /** Whether the result may be `partial`. */
   readonly takesPieces?: boolean | undefined;
@@ -29,11 +29,11 @@ export interface Transaction {
 export interface WaitRequest {
   readonly kind: 'wait';
   readonly protocol: RespProtocol;
-  /** Clients in one queue compete for the same elements. */
+  /** The name of the queue in which the blocked client waits. Clients in one queue compete for the same elements. */
   readonly queue: string | undefined;
   /**
-   * The command to run after each key changes, until one command finds something. An empty command means the command of
-   * the first attempt.
+   * For each key that the client waits for, the command to run when that key changes. The wait ends once a command
+   * finds something. An empty command stands for the command that the client ran before it blocked.
    */
   readonly attempts: readonly { readonly key: Buffer; readonly command: Command }[];
 }
@@ -52,7 +52,7 @@ export type Request =
   | { readonly kind: 'step'; readonly step: Step }
   | WaitRequest
   | LogRequest
-  /** Ends the request with the same id. The answer has no result, unless that request has run. */
+  /** Cancels the request with the same id. The answer has a result only if that request has already run. */
   | { readonly kind: 'cancel' }
   /** Fetches or drops the rest of a `partial` result. */
   | { readonly kind: 'piece'; readonly name: string; readonly isWanted: boolean }
@@ -62,15 +62,18 @@ export type Request =
 
 export interface Result {
   /**
-   * `changed`: a watched key has changed. `aborted`: `replies` holds the error, and its cause if it has one. In both
-   * cases the transaction has had no effect. `partial`: `replies` holds a piece of the only reply, and the name of the
-   * next piece. A `trace` result follows the results of a request across shards.
+   * How the transaction has ended.
+   * - `changed`: a watched key has changed. The transaction has had no effect.
+   * - `aborted`: the transaction has had no effect. `replies` holds the error, and its cause if it has one.
+   * - `partial`: `replies` holds a piece of the only reply, and the name of the next piece.
+   * - `trace`: an extra result, which follows the results of a request across shards.
    *
-   * For a blocked client, `changed` names the key that has woken the client. Its entry node must then make the attempt.
+   * For a blocked client, `changed` names the key that has woken the client. The entry node must then run the blocking
+   * command again.
    */
   readonly status: 'ok' | 'changed' | 'aborted' | 'partial' | 'trace';
   readonly replies: List<Buffer>;
-  /** Within one node, this takes the place of the encoded answer to a lock. */
+  /** The answer to a lock request as an object. It replaces the encoded answer if both shards are led by one node. */
   readonly grant?: Grant;
 }
 
@@ -114,7 +117,10 @@ export interface Requests extends OfSession<'requests'> {
   readonly requests: readonly { readonly id: number; readonly request: Request }[];
 }
 
-/** Acknowledges or abandons every request below `nextId` that it does not list. */
+/**
+ * Lists the requests whose answers the entry node still waits for. Every other request below `nextId` has been answered
+ * or abandoned.
+ */
 export interface OpenRequests extends OfSession<'open'> {
   readonly nextId: number;
   readonly ids: readonly number[];
@@ -138,7 +144,7 @@ export interface AnnouncedMember {
 export interface Announcement extends LogPosition {
   readonly type: 'announcement';
   readonly isServing: boolean;
-  /** Whether `members` is committed. */
+  /** Whether the list in `members` is committed in the Raft log. */
   readonly isSettled: boolean;
   readonly members: readonly AnnouncedMember[];
   /** The nodes that should be the voters. */
@@ -192,7 +198,10 @@ export interface RaftBody {
   readonly baseIndex: number;
   /** The sender's disk space for new data. A leader sends the value for the whole group. */
   readonly spareBytes: number;
-  /** The receiver once had the log up to this index. If its log is shorter now, its disk is an old image. */
+  /**
+   * The receiver is known to have held the log up to this index. If its log is shorter now, its directory is an old
+   * copy.
+   */
   readonly heldIndex: number;
   readonly message: RaftMessage;
 }
@@ -206,7 +215,10 @@ export type Body =
   | Announcement
   | Report
   | { readonly type: 'survey'; readonly round: number }
-  /** An operator allows a recovery. */
+  /**
+   * An operator allows a shard that has lost its majority to recover. With `mayBeEmpty`, it may do so even if no
+   * replica is left.
+   */
   | { readonly type: 'recover'; readonly mayBeEmpty: boolean }
   /** The sender repeats this message to all nodes while its replica cannot keep up for lack of space. */
   | { readonly type: 'disk-full' }
@@ -221,7 +233,7 @@ export type Body =
   | { readonly type: 'wake' };
 
 export interface Envelope {
-  /** Names the Raft group (group/survey.ts). 0: the sender knows of none. */
+  /** The number that identifies the shard's Raft group (group/survey.ts). 0 if the sender knows of no group. */
   readonly epoch: number;
   readonly body: Body;
   /** Set if a third node passes the message on (group/routes.ts). */
@@ -369,7 +381,10 @@ export function bytesOfCommands(commands: List<Command>, overheadBytes = 8): num
   return bytes;
 }
 
-/** Uses an indexed loop, because there are several kinds of list and `for … of` would allocate at each step. */
+/**
+ * Returns the total size of the buffers, plus `overheadBytes` for each. It uses an indexed loop, because there are
+ * several kinds of list and `for … of` would allocate at each step.
+ */
 export function bytesOfAll(buffers: List<Buffer>, overheadBytes = 4): number {
   let bytes = 0;
   for (let i = 0; i < buffers.length; i++) bytes += overheadBytes + (buffers.at(i) as Buffer).length;

@@ -32,11 +32,14 @@ import type { DatabaseStatus } from './node-stats.ts';
 export interface Database {
   /** Runs a command that has no handler, or that only this kind of database has, and replies. May throw Refused. */
   run(call: Call, spec: CommandSpec): void;
-  /** Starts the command together with some that wait behind it. Returns false if the caller has to run it alone. */
+  /**
+   * Starts the command together with some of the commands that are queued behind it. Returns false if the caller has to
+   * run the command alone.
+   */
   runPipeline(first: PipelinedCall): boolean;
   /** Notes the present versions of the keys, and replies. */
   watch(call: Call, keys: readonly WatchedKey[]): void;
-  /** Runs those commands of an EXEC that concern keys. `done` gets undefined if a watched key has changed. */
+  /** Runs the commands of an EXEC that use keys. `done` gets undefined if a watched key has changed. */
   exec(call: Call, transaction: QueuedTransaction, done: (replies: Map<Queued, RespValue> | undefined) => void): void;
   /** Runs commands on one key atomically, for COPY and MOVE. */
   transact(
@@ -44,10 +47,13 @@ export interface Database {
     transaction: KeyTransaction,
     done: (replies?: readonly RespValue[], version?: Uint8Array) => void,
   ): void;
-  /** Waits for more copies of the connection's last write. */
+  /** Waits until enough nodes hold the connection's last write. `done` gets the number of nodes that hold it. */
   awaitCopies(call: Call, wanted: WantedCopies, done: (copies: Copies) => void): void;
   keysInSlot(call: Call, wanted: Record<'slot' | 'most', number>, done: (keys: readonly Buffer[]) => void): void;
-  /** Finds up to about `most` markers of incomplete keys. */
+  /**
+   * Finds up to about `most` loading markers. A marker is a key which says that a large key is still being written in
+   * chunks (key-formats/loading-markers.ts).
+   */
   loadingMarkers(call: Call, most: number, done: (markers: readonly Buffer[]) => void): void;
   /** The keys of which this node holds a replica. The count is maintained, so it is cheap. */
   keysHeld(): KeyCounts & { readonly progress: number };
@@ -68,7 +74,9 @@ export interface DatabaseServices extends DatabasePlace, NodeResources, Keyspace
   readonly commandTable: CommandTable;
   /** The time against which deadlines are checked, in milliseconds since 1970. Most members' clocks agree on it. */
   nowMs(): number;
-  /** The start of a new time to live. It is later than now while this node's clock may be behind. */
+  /**
+   * The time from which a new time to live is counted. It is later than `nowMs` while this node's clock may be behind.
+   */
   livesFromMs(): number;
   ring(): Ring;
   readonly caches: Caches;
@@ -151,8 +159,8 @@ export interface Call<Services = DatabaseServices> {
   readonly services: Services;
   readonly session: Session;
   /**
-   * The protocol of the reply. The session's protocol may have changed since, because HELLO and RESET overtake waiting
-   * commands.
+   * The protocol in which to encode the reply. It may differ from the session's current protocol, because HELLO and
+   * RESET overtake waiting commands.
    */
   readonly protocol: RespProtocol;
   /** Name and arguments; valid until the reply. */
@@ -208,7 +216,7 @@ export interface PipelinedCall extends Call {
 export interface Queued {
   readonly args: Command;
   readonly spec: CommandSpec;
-  /** The command's keys in the atomic write. */
+  /** The keys that the command uses within the transaction's atomic write. */
   readonly keys: readonly Buffer[];
 }
 
@@ -231,7 +239,7 @@ export interface KeyTransaction {
 
 export interface Copies {
   readonly nodes: number;
-  /** True when this node holds the write too. */
+  /** True if this node is one of the nodes that hold the write. */
   readonly here: boolean;
 }
 
@@ -252,7 +260,7 @@ export interface Shard {
   /** The last known leader is first. */
   readonly voters: readonly string[];
   readonly dataBytes: number | undefined;
-  /** The voters that the shard should have in that ring. */
+  /** Returns the nodes that should be the shard's voters under the given ring. */
   votersIn(ring: Ring): readonly string[];
 }
 

@@ -5,7 +5,7 @@ import { hasCode, reportBug } from '../errors.ts';
 import { type Call, type CommandSpec, derivedCall, kindOf, type Resolved } from './database.ts';
 import { internalError, NOT_AUTHENTICATED } from './reply-errors.ts';
 
-/** A handler may reject its arguments by throwing Refused. */
+/** Runs the command, and replies with an error if it throws. A handler may reject its arguments by throwing Refused. */
 export function run(resolved: Resolved, call: Call): void {
   if (resolved.spec === undefined) return call.reply(resolved.refusal);
   if (!call.session.authenticated && !resolved.spec.flags.includes('no_auth')) return call.reply(NOT_AUTHENTICATED);

@@ -67,7 +67,10 @@ function tableBytesOf({ levels, blobs }: EngineStats): number {
   return levels.reduce((sum, { sizeBytes }) => sum + sizeBytes, blobs.garbageBytes);
 }
 
-/** The log holds the same writes as the memtables, so their size serves as an estimate of the log's size. */
+/**
+ * Estimates the engine's size on disk: its tables and its log. The size of the memtables stands in for that of the log,
+ * because both hold the same writes.
+ */
 function diskBytesOf(stats: EngineStats): number {
   return tableBytesOf(stats) + stats.memtableBytes + stats.sealedBytes;
 }

@@ -1,4 +1,7 @@
-/** Connects both kinds of database to the node's kept flushes: it describes each flush at the moment it happens. */
+/**
+ * Reports each FLUSHDB and FLUSHALL, in either kind of database, to `KeptFlushes`, which keeps the flushed data so that
+ * the flush can be undone. Each flush is described in a note at the moment it happens.
+ */
 import { DATABASES, SLOT_MAX } from '@kvd/replication';
 import { SLOT_COUNT } from '@kvd/ring';
 import { flushIdOf, type FlushNote, putNote } from '../backup/flush-notes.ts';
@@ -11,7 +14,8 @@ import { mayLackWrites } from '../cluster/replicas/rebuild-progress.ts';
 import { type NodeContext, reportHealth } from './node-context.ts';
 
 /**
- * An engine refuses writes when the free space falls to one reserve, and a consistent database when it falls to two.
+ * The free disk space that kept flushes must leave, as a multiple of the engine's reserve. An engine refuses writes
+ * when the free space falls to one reserve, and a consistent database when it falls to two.
  */
 const FREE_RESERVES_MIN = 3;
 
@@ -45,14 +49,17 @@ export function keepFlushes(node: NodeContext, parts: Parts, onReleased: () => v
   });
   keyspaces.onGeneration((database) => {
     const note = prepared.get(database);
-    // Writes continued while the note was synced, so only now can we know whether the generation is empty.
+    // Check only now whether the flushed generation is empty, because writes continued while the note was synced.
     if (note !== undefined)
       flushes.keep(holdsNothing(parts, database) ? { ...note, isEmpty: true, members: [] } : note);
   });
   return flushes;
 }
 
-/** One replica has all writes of a shard, so the note names no other members. */
+/**
+ * Returns the function that keeps a flush of a consistent database, so that it can be undone. The flush's note names no
+ * other members, because one replica has all writes of a shard.
+ */
 export function keepConsistentFlush(flushes: KeptFlushes, clock: Parts['clock']): NodeFacilities['keepFlushed'] {
   return ({ engine, index, tag, shard, prefix, ...place }, done) => {
     const { database, generation, pagedGeneration } = place;
@@ -72,7 +79,7 @@ export function keepConsistentFlush(flushes: KeptFlushes, clock: Parts['clock'])
     };
     const isGone = (): boolean => estimateKeys({ engine, prefix }, pagedGeneration) === 0;
     if (keys > 0) return flushes.keep(note, { engine, done, ...(tag !== undefined && { isGone }) });
-    // A restore must distinguish an empty shard from a missing one.
+    // Keep the note of an empty shard too, because a restore must distinguish an empty shard from a missing one.
     if (tag !== undefined) flushes.keep(note);
     done();
   };

@@ -51,7 +51,7 @@ export interface NodeServices {
   readonly grants: Grants;
   /** Database 0 with every view, for the node's own metrics and health. */
   readonly unrestricted: ExecutorServices & Granted<keyof Grants>;
-  /** The job that follows the size limits of all databases. */
+  /** The job that enforces the size limits of all databases. */
   readonly nodeCaches: NodeCaches;
 }
 
@@ -100,7 +100,8 @@ export function reportHealth(running: Running): string {
   if (cluster === undefined) return 'OK';
   const ofCopies = clusterState?.isWaiting ? NOT_REBUILT : rebuildWatch?.health(corruptionRepair?.healing);
   const warming = warmUpHealth(warmUp?.secondsLeft);
-  // A warm-up usually outlasts the comparison after a crash, and both make it unsafe to stop another node.
+  // Report a warm-up in preference to the comparison of replicas after a crash, because the warm-up usually lasts
+  // longer. Both make it unsafe to stop another node.
   const ofData = (ofCopies === 'COMPARING' ? warming : undefined) ?? ofCopies ?? corruptionRepair?.health() ?? warming;
   const ofClients = cluster.protection.refusalOf(false) === undefined ? undefined : UNPROTECTED;
   const health = failure === undefined ? healthOf(engine?.stats(), ofData ?? ofClients) : 'FAILED';
@@ -108,7 +109,10 @@ export function reportHealth(running: Running): string {
   return health;
 }
 
-/** Reports the most serious problem first: while copies are being rebuilt, it is dangerous to stop another node. */
+/**
+ * Returns the most serious of the engine's and the data's health states. A rebuild of replicas ranks first, because it
+ * is dangerous to stop another node during one.
+ */
 function healthOf(engine: EngineStats | undefined, ofData: string | undefined): string {
   if (ofData?.startsWith('FILLING')) return ofData;
   // On a full disk the engine's background work fails too.

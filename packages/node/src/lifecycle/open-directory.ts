@@ -14,7 +14,10 @@ import { type NodeContext, pause, reportHealth, throwIfStopped } from './node-co
 import { refuse, takeOver, unfinishedRefusal } from './salvage.ts';
 
 export const DISK_RETRY_MS = 500;
-/** Enough for the outline of a leaf whose one element has a name of 115 bytes. */
+/**
+ * How many leading bytes of a value in a blob file the engine also keeps beside its key. This is enough for the outline
+ * of a collection's leaf page whose only element has a name of 115 bytes.
+ */
 const LEAF_HEAD_BYTES = 128;
 /** Keys are spread by their hash, so each compaction of level 0 rewrites all of level 1. A tall level 0 makes that rare. */
 const TIERED_LEVEL_0 = { level0CompactionTables: 16, level0TablesMax: 64 };
@@ -42,7 +45,10 @@ export interface Opening<Loaded> {
   readonly leave: () => Promise<void>;
 }
 
-/** Corruption prevents the start only if no other node has this node's data. */
+/**
+ * Opens the engine and loads the node's parts. A corrupt directory is moved aside, unless no other node has this node's
+ * data. Only in that case does corruption prevent the start.
+ */
 export async function openDirectory<Loaded>(node: NodeContext, opening: Opening<Loaded>): Promise<Loaded> {
   const { running } = node;
   const { first, openTablesMax, load, leave } = opening;

@@ -149,8 +149,8 @@ export class WarmUp {
   async #isBehind(): Promise<boolean> {
     const { currentSlots, consistent, self } = this.#parts;
     if (consistent.isBehind) return true;
-    // Gossip also names this node while writes bypass it, which they do throughout the warm-up. So ask for reports,
-    // which show only the hints.
+    // Ask the members for their reports, which show only the hints. Gossip is not enough: a member also lists this node
+    // there while writes bypass this node, and they do so throughout the warm-up.
     const reports = await Promise.all(currentSlots.keepers.map((member) => this.#reportOf(member)));
     return reports.some((report) => report?.hintsPending[self] !== undefined);
   }

@@ -184,8 +184,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   keyspaces.onGeneration((database, generation) => {
     if (databases.list.includes(database)) runtime.log('info', 'database-emptied', { database, generation });
     keeper.raised(database);
-    // A lost table is learned again from the others, so records may already exist that belonged to no known
-    // generation.
+    // Count the records again unless all replicas are in sync. A node that has lost its keyspace table learns the
+    // generations from other nodes, so it may already hold records of the generation that it has just learned.
     if (!copies.areInSync(0, SLOT_MAX)) counting.recount(ALL_SLOTS);
     sweeper.wake();
   });

@@ -60,9 +60,9 @@ export interface ConnectionOwner {
   /** The peer has reported its time, read within the last round trip. */
   timeReported(connection: PeerConnection, reading: ClockReading, roundTripMs: number): void;
   opened(connection: PeerConnection, peer: AcceptedPeer): void;
-  /** The peer has announced long work. */
+  /** The peer has announced that long work blocks its event loop. */
   busy(connection: PeerConnection): void;
-  /** The peer has announced a long write, during which it answers other requests. */
+  /** The peer has announced that it is running a long write. It still answers other requests during that write. */
   longWrite?(): void;
   /** Whether the message is delivered even if the time budget of this turn is spent. */
   isUrgent(type: number, payload: Buffer): boolean;
@@ -112,7 +112,10 @@ const FRAME_MS = 30_000;
 /** The longest time from dialling, or being dialled, to the end of the handshake. */
 const HANDSHAKE_MS = 3000;
 const SMALL_MESSAGE_BYTES = 8 * 1024;
-/** On a link that is always full, a bulk frame goes after this many other writes. */
+/**
+ * How many writes of other messages may go before a bulk frame (of large background messages) that is ready to be sent.
+ * The limit lets bulk frames make progress on a link that is always full.
+ */
 const WRITES_PER_BULK_FRAME = 2;
 
 export class PeerConnection implements SocketHandlers, MessageSink {
@@ -147,7 +150,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   #framedAt: number;
   #frames = 0;
   #pingedAt = 0;
-  /** When long work was last announced; -Infinity once the event loop has turned since. */
+  /** When this node last announced long work to the peer. Reset to -Infinity in the next turn of the event loop. */
   #keptAliveAt = -Infinity;
   /** When the connection was opened, in monotonic milliseconds. `undefined` if it never was. */
   openedAt: number | undefined;
@@ -259,7 +262,8 @@ export class PeerConnection implements SocketHandlers, MessageSink {
       this.#unheardMs = this.isBehind ? 0 : this.#unheardMs + heartbeatMs;
       if (this.#decoder.frames !== this.#frames)
         [this.#frames, this.#framedAt] = [this.#decoder.frames, now - heartbeatMs];
-      // The mark or its echo may have been dropped.
+      // Resend the flow-control ping (bulk-window.ts) if the peer has not echoed it. The ping or its echo may have been
+      // dropped.
       this.#pushMark(this.#bulkWindow.unechoedMark);
       if (this.#unheardMs > SILENCE_MS || now - this.#framedAt > FRAME_MS) this.close({ kind: 'silent' });
       else this.ping(now);
@@ -343,7 +347,8 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   }
 
   /**
-   * Schedules the unread messages. One step serves many clients, so it counts as small if its first message is small.
+   * Schedules a step that processes the unread messages. The step gets the priority of a small request if its first
+   * message is small, because one step serves many clients.
    */
   #readLater(): void {
     const { scheduler } = this.#owner;
@@ -388,7 +393,10 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     }
   }
 
-  /** Sends what the other end still needs before the connection is reported as open. */
+  /**
+   * Completes the handshake: sends this node's proof or hello if the peer still needs it, and then reports the
+   * connection as open.
+   */
   #accept(peer: AcceptedPeer, proof: Buffer | undefined): void {
     if (proof !== undefined) this.#socket?.write(controlFrame(TYPE_PROOF, proof));
     else if (this.dialled === undefined && !this.#hasAnswered) this.#answer(peer);

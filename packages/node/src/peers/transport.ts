@@ -41,7 +41,7 @@ export interface PeerAddress {
   readonly id: NodeId;
   readonly host: string;
   readonly peerPort: number;
-  /** Another address at which the peer may be. Attempts alternate between the two. */
+  /** Another address at which the peer may be. Connection attempts alternate between it and the main address. */
   readonly elsewhere?: { readonly host: string; readonly peerPort: number } | undefined;
 }
 
@@ -295,7 +295,7 @@ export class Transport implements ConnectionOwner {
     return this.#links.get(node)?.refusal;
   }
 
-  /** The peer has not answered so far, or was lost since. */
+  /** Whether an attempt to connect to the peer has failed, or the connection to it was lost. */
   hasFailed(node: NodeId): boolean {
     return this.#links.get(node)?.hasFailed === true;
   }
@@ -480,7 +480,10 @@ export class Transport implements ConnectionOwner {
     return connection.queuedBytes >= this.#options.holdBytes || !connection.deferred.isEmpty;
   }
 
-  /** Answers deferred requests as space becomes free in the queue. Answers that were made earlier would be dropped. */
+  /**
+   * Handles the connection's deferred requests while its send queue has space. They were deferred because their answers
+   * would have been dropped from a full queue.
+   */
   flushed(connection: PeerConnection): void {
     if (connection.deferred.isEmpty || this.#nextTurn.has(connection)) return;
     while (!this.#stopped && connection.isOpen && connection.queuedBytes < this.#options.holdBytes) {
@@ -534,7 +537,8 @@ export class Transport implements ConnectionOwner {
 
   remoteCapacity(connection: PeerConnection): number {
     const waitMs = this.#pace.freeMs - this.now();
-    // While the timer is set, the connections that already wait go first, even if the wait has just ended.
+    // While the pacing timer is set, the connections in `#toCross` go first, even if the rate limit already allows a
+    // write.
     if (waitMs <= 0 && this.#paceTimer === undefined) {
       this.#toCross.delete(connection);
       return this.#pace.writeBytes;
@@ -616,13 +620,14 @@ export class Transport implements ConnectionOwner {
   }
 
   /**
-   * Returns the address that the peer dials from. A DNS cache may still resolve the peer's host name to its old
-   * address.
+   * Returns the host from which the peer has dialled this node, with the peer's port. That is a second address to dial,
+   * because a DNS cache may still resolve the peer's host name to its old address.
    */
   #callerOf({ id, host, peerPort }: PeerAddress): Pick<PeerAddress, 'host' | 'peerPort'> | undefined {
     const caller = this.#accepted.get(id);
     if (caller === undefined || caller.remoteAddress === LOCAL_ADDRESS) return undefined;
-    // All loopback addresses are dialled from 127.0.0.1, where that port may be another node's.
+    // Skip a peer on a loopback address. All such peers dial from 127.0.0.1, where the peer's port may belong to
+    // another node.
     return isLoopback(host) ? undefined : { host: hostOf(caller.remoteAddress), peerPort };
   }
 
@@ -716,7 +721,8 @@ function isCatchUp(message: Message): boolean {
 
 /** Milliseconds that the sender of a message still waits for its effect. */
 function remainingMs(message: Message): number {
-  // The outcome of a dropped write would be unknown. Its coordinator refuses one that comes too late.
+  // Forwarded writes and their replies never expire in the queue, because the outcome of a dropped write would be
+  // unknown. The coordinator refuses a write that arrives too late.
   if (message.kind === 'forward-batch' || message.kind === 'forward-batch-reply') return Infinity;
   return 'header' in message ? message.header.remainingMs : QUEUE_MS;
 }

@@ -187,7 +187,7 @@ export interface SharedSettings {
   take(apply: (settings: Readonly<Record<string, string>>) => void): void;
 }
 
-/** A certificate authority in the node's file. */
+/** A certificate authority that is listed in the node's TLS files. */
 export interface Authority {
   readonly id: string;
   readonly subject: string;
@@ -212,8 +212,8 @@ export interface TlsStatus {
   readonly refusals: number;
   readonly certificates?: CertificateReport;
   /**
-   * Tries the certificates in a handshake, now and whenever they change. `peerName` returns the host that peers dial, or
-   * undefined while there are none. Rejects with NODE_BAD_CONFIG.
+   * Tests the certificates with a trial handshake, now and whenever they change. `peerName` returns the host that peers
+   * dial, or undefined while the node has no peers. Rejects with NODE_BAD_CONFIG.
    */
   verify?(peerName: () => string | undefined): Promise<void>;
 }
@@ -276,11 +276,14 @@ export interface Runtime {
    * read.
    */
   readonly doing?: (what: string, nowMs?: number) => void;
-  /** Runs requests apart from the node, until their code is compiled. Absent: the node needs no warm-up. */
+  /**
+   * Runs a sample workload, separate from the node's own requests, until V8 has compiled the code that serves it.
+   * Absent if the node needs no warm-up.
+   */
   readonly warmUp?: (work: WarmUpWork) => Promise<WarmUpResult>;
   /**
-   * True if no other node can ever reach this one. The node then waits for no callers, and creates a consistent database
-   * only when it is first used.
+   * True if no other node can ever reach this one. The node then does not wait at its start for members to connect, and
+   * creates a consistent database only when it is first used.
    */
   readonly isAlone?: boolean;
   /** Makes even small transactions run in several steps, so that a simulation reaches those paths. */

@@ -45,8 +45,8 @@ export class CausalSession {
   }
 
   /**
-   * Notes a record that was read at a coordinator, in that generation of its database. Returns false if the record may
-   * lack something that the session has seen.
+   * Remembers the context of a record that was read at a coordinator, in the given generation of its database. Returns
+   * false, and remembers nothing, if the record may lack a write that the session has seen.
    */
   observe(marks: Marks, generation: number, key: Uint8Array, record: Uint8Array | undefined): boolean {
     const name = nameOf(marks.database, generation, key);

@@ -1,4 +1,4 @@
-/** XREAD and XREADGROUP. Without entries the reply is the null array; the caller does the waiting. */
+/** XREAD and XREADGROUP. If there are no entries, the reply is the null array. The caller implements BLOCK. */
 import { Refused, SYNTAX, unlessRefused } from '../errors.ts';
 import { ID_MAX, type StreamId, textOfId } from '../rdb/stream-elements.ts';
 import { NO_ARRAY, type RespValue } from '../resp/value.ts';
@@ -100,7 +100,8 @@ function groupReader(stream: Stream, key: Buffer, position: Buffer, read: Stream
 
 function readNew(group: Group, consumer: Buffer, { count, tracksPending }: StreamRead): ReturnType<Reader> {
   const { nowMs: deliveredAtMs, limits } = group.stream;
-  // Each entry becomes pending in the same write. What does not fit is left for the next read.
+  // Limit the count, because all entries are marked as pending in one write, whose size is limited. Further entries are
+  // left for the next read.
   const entries = group.takeNew(Math.min(count, Math.floor(limits.changesMax / 4)));
   if (tracksPending) for (const { id } of entries) group.setPending({ id, consumer, deliveredAtMs, deliveries: 1n });
   return entries.length === 0 ? undefined : entries.map(replyOfEntry);

@@ -10,10 +10,16 @@ import type { AntiEntropyOptions } from './options.ts';
 
 export interface AntiEntropyDependencies extends RecordSenderDependencies {
   readonly self: NodeId;
-  /** For each other owner and group, the slots shared with it in the present ring epoch. */
+  /**
+   * Returns the slots that this node shares with each other owner in the current ring, one entry per owner and replica
+   * group.
+   */
   readonly peers: () => Iterable<SharedSlots>;
   readonly ringEpoch: () => number;
-  /** All slots that this node owns. If absent, the node does not answer peers about slots that they have left. */
+  /**
+   * Returns all slots that this node owns. If absent, the node does not answer peers that compare slots which they no
+   * longer own.
+   */
   readonly ownSlots?: () => Iterable<SlotRun>;
   readonly reach: Reachability;
   /**
@@ -36,11 +42,14 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
    * everything that the peer held at `sinceMs`.
    */
   readonly onCompared?: (peer: NodeId, sinceMs: Millis) => void;
-  /** Whether some copy here is out of sync until it has been compared. A refused round is then repeated soon. */
+  /**
+   * Whether some local replica needs a comparison before it counts as in sync. If so, a round that a peer has refused
+   * is repeated soon.
+   */
   readonly awaitsComparison?: () => boolean;
   /** Describes the local replicas that must be rebuilt. If absent, there are none. */
   readonly filling?: Filling;
-  /** A page for missing copies has arrived. `slots`: how many it completes. */
+  /** Called when a page of a rebuild has arrived. `slots` is the number of slots that the page completes. */
   readonly onFetched?: (page: { readonly bytes: number; readonly slots: number }) => void;
   /** Absent: slots are fetched and sent only as records. */
   readonly tables?: TableTransfer;
@@ -56,7 +65,7 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
   readonly lanesTo?: (peer: NodeId) => number;
   /**
    * Returns the current time, for use in callbacks of the store.
-   * @default the time last told
+   * @default the latest time that the caller has passed in
    */
   readonly now?: () => Millis;
   /**
@@ -128,7 +137,7 @@ export function newCounters() {
     /** Leaves (not zero) sent to be compared. */
     leavesSent: 0,
     slotsDiffering: 0,
-    /** Differing slots in which no key turned out to differ: a write was in flight, or a leaf is wrong. */
+    /** Slots whose leaves differed although all their keys matched. A write was in flight, or a leaf is wrong. */
     slotsPhantom: 0,
     /** Slots given up in a round after an error or a refusal. */
     slotsFailed: 0,
@@ -137,7 +146,7 @@ export function newCounters() {
     recordsReceived: 0,
     /** Reads and merges that the local store failed. */
     storeErrors: 0,
-    /** On the answering side: messages answered, messages refused, records handed out. */
+    /** The next three counters concern other nodes' rounds: requests answered, requests refused, and records sent. */
     answered: 0,
     refused: 0,
     recordsAnswered: 0,
@@ -163,7 +172,10 @@ export interface AntiEntropyContext {
   now: Millis;
 }
 
-/** Whether a page with these slots, asked for under that ring, is still valid between this node and the peer. */
+/**
+ * Whether a page with these slots, which was requested under `ringEpoch`, is still valid. It is if the ring is
+ * unchanged, or if the peer is in this data centre and none of the slots has moved.
+ */
 export function isStillShared(
   { deps }: AntiEntropyContext,
   { peer, ringEpoch }: { readonly peer: NodeId; readonly ringEpoch: number },

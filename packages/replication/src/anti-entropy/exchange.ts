@@ -42,7 +42,7 @@ export type ExchangeMessage =
 
 export class AntiEntropy {
   readonly #context: AntiEntropyContext;
-  /** Peer → the earliest time to begin a round with it. */
+  /** For each peer, the earliest time to begin a round with it. */
   readonly #due = new Map<NodeId, Millis>();
   readonly #rounds = new Map<NodeId, Round>();
   readonly #rangeAnswers: RangeAnswers;
@@ -82,7 +82,10 @@ export class AntiEntropy {
     this.#context.alarm.set(now);
   }
 
-  /** The first call starts the intervals, at a random point of the first one. */
+  /**
+   * Advances the running rounds, and begins those that are due. The first call schedules the periodic rounds, starting
+   * at a random time within one interval.
+   */
   tick(now: Millis): void {
     const { alarm } = this.#context;
     this.#context.now = now;
@@ -159,7 +162,8 @@ export class AntiEntropy {
       counters.rounds++;
       const failed = counters.slotsFailed;
       const ended = (end: RoundEnd): void => {
-        // The failed slot may belong to another round. In that case the next comparison counts.
+        // Report the peer as compared only if no slot has failed during this round. All rounds share the counter, so
+        // another round's failure also delays the report until the next comparison.
         if (end === 'complete' && counters.slotsFailed === failed) deps.onCompared?.(peer, now);
         this.#rounds.delete(peer);
         if (end === 'refused' && deps.awaitsComparison?.()) this.#repeatLater(peer);

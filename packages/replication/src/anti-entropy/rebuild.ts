@@ -67,7 +67,7 @@ export interface RebuildPlan {
   readonly slots: readonly number[];
   /** This fetch's share of the bytes that may be in flight from the peer. */
   readonly share: number;
-  /** Why the peer cannot be asked any more. */
+  /** Returns why the fetch from this peer must end, or undefined if it may continue. */
   readonly problem: () => RoundEnd | undefined;
   /** Called when everything that the peer held of the slot is merged here. */
   readonly merged: (slot: number) => void;
@@ -81,7 +81,7 @@ interface FetchedPage {
   readonly page: Page;
   /** Slots that this page completes. */
   readonly ends: readonly number[];
-  /** The slot in which the page ends early. */
+  /** The slot of which the page holds only a part, because the page ends inside it. */
   readonly begins: number | undefined;
   /** The spans that the items belong to. */
   readonly spans: readonly SlotSpan[];
@@ -105,11 +105,14 @@ export class SlotRebuild implements Lane {
   #isMerging = false;
   /** The index of the first slot that the merged pages have not completed. */
   #mergedUntil = 0;
-  /** A slot that was only partly merged. It does not count as in sync when its last page is merged. */
+  /**
+   * A slot for which the merge of an earlier page has failed. It does not count as in sync when its last page is
+   * merged.
+   */
   #incomplete: number | undefined;
   #refusals = 0;
   #isOver = false;
-  /** When to give up waiting. */
+  /** When to stop waiting for the requested page. */
   #limitMs: Millis = 0;
   /** When the page that is on its way was asked for. */
   #askedMs: Millis = 0;
@@ -183,7 +186,7 @@ export class SlotRebuild implements Lane {
     this.#stream = 0;
     if (page === undefined) {
       if (++this.#refusals >= REFUSALS_MAX) return this.end('refused');
-      // The slot at hand cannot be fetched from this peer now.
+      // The peer cannot send the current slot now, so count that slot as failed and skip it.
       this.#context.counters.slotsFailed++;
       this.#at++;
       this.#after = NO_BYTES;
@@ -260,7 +263,8 @@ export class SlotRebuild implements Lane {
       this.#isMerging = false;
       if (this.#isOver) return;
       this.#mergedUntil += ends.length;
-      // Otherwise the time of the merge would count as the peer's delay when the next page arrives.
+      // Refresh the time, so that the duration of the merge does not count as the peer's delay when the next page
+      // arrives.
       this.#context.now = this.#context.deps.now?.() ?? this.#context.now;
       if (error === undefined) {
         for (const slot of ends) {
@@ -278,7 +282,7 @@ export class SlotRebuild implements Lane {
     const { store, tables, filling } = this.#context.deps;
     const confirmed = spans.filter(({ slot }) => filling?.isWhole(this.#plan.peer, slot));
     if (!('table' in page)) store.merge(page.items, merged, confirmed);
-    // The peer has turned out not to be in sync. The next round asks it for records.
+    // Discard the table, because the peer has turned out not to be in sync. The next round asks it for records.
     else if (confirmed.length < spans.length) this.end('refused');
     else tables?.merge(page, merged, spans);
   }

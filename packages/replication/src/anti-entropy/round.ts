@@ -30,20 +30,23 @@ export type ExchangeReply = ExchangeLeavesReplyMessage | LaneReply;
 /** After this many slots are refused in a row, the peer is assumed to refuse everything. */
 const REFUSED_SLOTS_MAX = 8;
 /**
- * A member that waits to leave, or for its missing copies, compares this many slots at a time. It compares one at a
- * time while requests wait for a processor.
+ * How many slots are compared at once while this node hands over slots that it has left, or has missing replicas. Only
+ * one slot is compared at a time while requests wait for a processor.
  */
 const URGENT_AT_ONCE = 4;
 /** A fetch claims at most this many slots at a time, so that other rounds can take the next ones. */
 const CLAIMED_SLOTS = 512;
 const CLAIM_CHECK_MS = 10;
-/** A peer that bootstraps removes most differences by itself, so its leaves are compared again after this many slots. */
+/**
+ * If the peer is still rebuilding, only this many differing slots are exchanged before the leaves of the others are
+ * compared again. The peer's rebuild removes most differences by itself.
+ */
 const SLOTS_BETWEEN_CHECKS = 16;
 
 export class Round {
   readonly peer: NodeId;
   readonly #context: AntiEntropyContext;
-  /** One for each replica group. */
+  /** The slots that this node shares with the peer, one entry for each replica group. */
   readonly #shared: readonly SharedSlots[];
   readonly #epoch: number;
   readonly #ended: (end: RoundEnd) => void;
@@ -57,7 +60,7 @@ export class Round {
   #parts: readonly SharedSlots[] = [];
   #partIndex = 0;
   #nextSlot = 0;
-  /** Where the comparison goes on after a confirmation. */
+  /** Where the comparison of leaves resumes after the slots in `#toConfirm` have been compared a second time. */
   #resumeAt: readonly [parts: readonly SharedSlots[], partIndex: number, nextSlot: number] | undefined;
   #chunk: LeafChunk | undefined;
   /** When the sums or leaves were asked for. */
@@ -120,7 +123,8 @@ export class Round {
   #askSums(): void {
     const shared = this.#shared[this.#sharedIndex];
     if (shared === undefined) return this.#end('complete');
-    // Sums would not match, because the owner's spans also include slots that this node has not given up.
+    // For slots that this node has left, skip the sums and compare the leaves. The sums would not match, because the
+    // owner's sums also cover slots that this node has not given up.
     if (shared.group === LEFT_SLOTS) return this.#compareParts([shared]);
     const { deps, counters } = this.#context;
     const sums = readSums(shared, deps.store);
@@ -139,7 +143,9 @@ export class Round {
     this.#compareParts(partsIn(shared, (span) => toCompare.has(span)));
   }
 
-  /** Compares the parts leaf by leaf, after a pause. The next group follows. */
+  /**
+   * Schedules the leaf-by-leaf comparison of these slots after a pause. The round then moves to the next replica group.
+   */
   #compareParts(parts: readonly SharedSlots[]): void {
     this.#sharedIndex++;
     this.#parts = parts;
@@ -152,7 +158,7 @@ export class Round {
     return this.#resumeAt !== undefined;
   }
 
-  /** The slots to compare again that no other round is still fetching. */
+  /** The slots that wait for a second comparison, except those that another round is still fetching. */
   get #confirmable(): number[] {
     return this.#toConfirm.filter((slot) => !this.#context.rebuild.claimed.has(slot));
   }
@@ -170,7 +176,8 @@ export class Round {
   }
 
   #askLeaves(): void {
-    // Missing replicas come into sync as the bootstrap goes on, and not all at its end.
+    // During a rebuild, do the second comparison as soon as enough slots wait for it. Missing replicas then come into
+    // sync gradually, instead of all at the end of the rebuild.
     const isEarly =
       !this.#isConfirming && this.#context.deps.filling?.isAnyMissing() && this.#confirmable.length >= CLAIMED_SLOTS;
     const chunk = isEarly ? undefined : this.#nextChunk();
@@ -205,7 +212,8 @@ export class Round {
   #leavesAnswered(reply: ExchangeLeavesReplyMessage): void {
     const chunk = this.#chunk;
     if (reply.status === 'refused' || chunk === undefined) return this.#end('refused');
-    // When differences are confirmed, each slot is a run of its own, so searching the runs would take quadratic time.
+    // Index the requested slots in an array. In a second comparison each slot is a run of its own, so searching the
+    // runs would take quadratic time.
     const isInRuns = new Uint8Array(SLOT_MAX + 1);
     for (const [from, to] of chunk.runs) isInRuns.fill(1, from, to + 1);
     const asked = (slot: number): boolean => isInRuns[slot] === 1 && !chunk.unreadable.has(slot);
@@ -262,7 +270,10 @@ export class Round {
     if (this.#phase === 'slots' && this.#lanes.length === 0) this.#proceed();
   }
 
-  /** Takes slots off the list. Those that another peer sends, or has sent, are compared later instead. */
+  /**
+   * Removes slots from `slots`, and returns up to `count` of them to fetch from this peer. A slot that another peer is
+   * sending, or has sent, is compared later instead.
+   */
   #takeToFetch(slots: number[], count: number): readonly number[] {
     const { deps, rebuild, counters } = this.#context;
     const taken: number[] = [];
@@ -277,7 +288,7 @@ export class Round {
     return taken;
   }
 
-  /** Goes through the slots that differ, a limited number at a time. */
+  /** Starts an exchange of keys for each slot that differs, with a limited number in progress at a time. */
   #exchange(group: number, isAfterOther: boolean): void {
     const { filling } = this.#context.deps;
     const isUrgent = group === LEFT_SLOTS || filling?.isAnyMissing() === true;
@@ -303,7 +314,8 @@ export class Round {
   }
 
   #agreed(group: number, fromSlot: number, toSlot: number): void {
-    // Under the current ring the slot may belong to this node again, with an empty copy.
+    // Report the agreement only if the ring is unchanged. Under a newer ring, a slot that this node had left may belong
+    // to it again, with an empty replica.
     if (this.#context.deps.ringEpoch() === this.#epoch) this.#report(group, fromSlot, toSlot);
   }
 
@@ -311,7 +323,7 @@ export class Round {
     this.#context.deps.onAgreed?.({ peer: this.peer, group, fromSlot, toSlot, sinceMs: this.#askedMs });
   }
 
-  /** The next step follows after a pause, so that foreground work is not held up by a long round. */
+  /** Schedules the round's next step after a pause, so that a long round does not delay client requests. */
   #proceed(pauseMs = this.#context.options.pauseMs): void {
     this.#phase = 'ready';
     this.#stream = 0;

@@ -51,12 +51,15 @@ export interface TenureTableOptions {
   readonly eraReason?: TenureReason;
 }
 
-/** What an incoming state shows about this node's own writes to one record. */
+/** The facts that show whether this node has lost some of its own writes to a record that a peer has sent. */
 export interface TenureEvidence {
   readonly incoming: VersionVector;
   /** The context of the record here; undefined when it is absent or cannot be read. */
   readonly held: VersionVector | undefined;
-  /** The highest counter that this node has issued, or may have (the lease's end after a restart). */
+  /**
+   * The highest counter that this node may have issued in a dot. After a restart, it is the end of the range of
+   * counters that the node had reserved.
+   */
   readonly issuedUpTo: number;
 }
 
@@ -165,7 +168,8 @@ export class TenureTable {
       return counter > (evidence.held?.get(actor) ?? 0) ? 'missing-locally' : undefined;
     }
     const isKnown = placeOf(tenures.former, actor) >= 0;
-    // Tenures that records still carry are forgotten last. An unknown tenure counts as evidence only once.
+    // Add an unknown tenure to the list, so that it counts as evidence of lost data only once. If the list is full,
+    // move a known tenure to its end, so that tenures that records still carry are forgotten last.
     if (!isKnown || tenures.former.length >= FORMER_MAX * ACTOR_BYTES) {
       tenures.former = withLatest(tenures.former, actor);
     }

@@ -19,7 +19,7 @@ export class Delivery {
   readonly target: NodeId;
   reachable = false;
   phase: 'idle' | 'sent' | 'removing' = 'idle';
-  /** When to try next, while idle; Infinity: nothing is known to be left. */
+  /** In the phase `idle`, when to send the next batch. Infinity if no hints are known to be left. */
   dueMs: Millis = Infinity;
   /** In the phase `sent`, the deadline for the acknowledgement. */
   deadlineMs: Millis = Infinity;

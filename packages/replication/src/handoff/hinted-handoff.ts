@@ -71,7 +71,10 @@ export class HintedHandoff {
     }));
   }
 
-  /** A connection to the node, or to one more node of the data centre, is up. Its hints are sent. */
+  /**
+   * Call this when a connection to the target opens, to start the delivery of its hints. If the target is a data
+   * centre, call it for each of its nodes that becomes reachable.
+   */
   reachable(node: NodeId, now: Millis): void {
     this.#now = now;
     const delivery = this.#delivery(node);

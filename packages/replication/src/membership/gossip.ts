@@ -35,7 +35,7 @@ import type { ReportedStability } from './stability.ts';
 export interface MembershipDependencies extends BackgroundDependencies {
   readonly self: MemberAddress & {
     readonly incarnation: number;
-    /** See MemberDigest. Default: a random number. */
+    /** The random number that identifies this start of the node: see MemberDigest. Default: a new random number. */
     readonly life?: number;
     readonly health?: string;
   };
@@ -48,15 +48,15 @@ export interface MembershipDependencies extends BackgroundDependencies {
   /** A member's state, incarnation, address or health has changed (a mere heartbeat is no change). */
   readonly onChange?: (member: MemberView, before: MemberView | undefined) => void;
   /**
-   * Called when another member knows a later incarnation of this node, or another life with the same incarnation. Then
-   * this node's directory is an old copy, or another process runs under its name. Also called when a member reports
-   * that this node has left in its current incarnation. The others ignore this node until it takes a greater
-   * incarnation.
+   * Called when another member knows a later incarnation of this node, or another start (`life`) with the same
+   * incarnation. Then this node's directory is an old copy, or another process runs under its name. Also called when a
+   * member reports that this node has left in its current incarnation. The other members ignore this node until it
+   * takes a greater incarnation.
    */
   readonly onNewerSelf?: (incarnation: number, life: number) => void;
   /**
-   * The latest life of a member that this node knew of before it started. Gossip reports it to all members, including
-   * that one.
+   * Returns the latest incarnation and `life` of a member that this node knew before its own start. Gossip reports them
+   * to all members, including that member itself.
    */
   readonly knownLife?: (id: NodeId) => Pick<MemberDigest, 'incarnation' | 'life'> | undefined;
   /** The nodes for which this node keeps hints. Sent with each message; `to` is its receiver. */
@@ -67,7 +67,9 @@ export interface MembershipDependencies extends BackgroundDependencies {
   readonly curious?: () => readonly NodeId[];
   /** The digest of this node's keyspace table. Sent with each message. */
   readonly keyspaces?: () => string;
-  /** This node's ring, and what it knows to be stable. Sent with each message. */
+  /**
+   * Returns this node's ring epoch, its stable time, and its progress in advancing that time. Sent with each message.
+   */
   readonly stability?: () => ReportedStability;
   readonly options?: MembershipOptions;
 }
@@ -79,7 +81,7 @@ export class Membership {
   readonly counters = { rounds: 0, received: 0, ignored: 0, refutations: 0, suspicions: 0, deaths: 0, returns: 0 };
   readonly #deps: MembershipDependencies;
   readonly #options: Required<MembershipOptions>;
-  /** The others, by name. */
+  /** The other members, by name. */
   readonly #table = new Map<NodeId, MemberView>();
   #seeds: readonly NodeId[] = [];
   #allowed: (id: NodeId) => boolean = () => false;
@@ -106,7 +108,7 @@ export class Membership {
     this.membersChanged(members, 0);
   }
 
-  /** The ring has other members. New members start as unknown, and removed ones are forgotten. */
+  /** Call this when the ring's members change. New members start as unknown, and removed ones are forgotten. */
   membersChanged(members: readonly MemberAddress[], now: Millis): void {
     const { seeds, allowed, knownLife } = this.#deps;
     const ids = new Set(members.map((member) => member.id));
@@ -133,8 +135,8 @@ export class Membership {
   setHealth(health: string): void {
     if (health === this.#self.health) return;
     const before = this.#self;
-    // Raise the heartbeat, because two digests of the same age are assumed to differ only in their verdict on the
-    // member.
+    // Raise the heartbeat so that other members adopt the new health. They assume that two digests with the same
+    // incarnation and heartbeat differ only in whether the member is considered alive.
     this.#self = { ...before, health, heartbeat: before.heartbeat + 1 };
     this.#deps.onChange?.(this.#self, before);
   }
@@ -221,7 +223,10 @@ export class Membership {
     this.#put(held === undefined ? { ...heard, movedAtMs: now } : joinMember(held, heard, now, this.#evidence));
   }
 
-  /** If a member suspects this node, the next message from here carries a newer heartbeat than the suspected one. */
+  /**
+   * Handles what another member reports about this node. If that member suspects this node, this node raises its
+   * heartbeat above the suspected one, so that its next message refutes the suspicion.
+   */
   #hearOfSelf(heard: MemberDigest): void {
     const age = compareAge(heard, this.#self);
     const saidToHaveLeft = age > 0 && heard.state === 'left';

@@ -70,7 +70,7 @@ export interface RecordWrite {
    * those that the given context covers.
    */
   readonly supersedes: 'held' | 'nothing' | VersionVector;
-  /** If `supersedes` is a context: the additions to a counter that the reader of that context has seen. */
+  /** The additions to a counter that the writing client has seen. Used only if `supersedes` is a context. */
   readonly seen?: SeenAdditions | undefined;
   /** The value's deadline; not with a tombstone. */
   readonly deadlineMs?: number | undefined;
@@ -82,15 +82,17 @@ export interface RecordWrite {
    */
   readonly siblingsBytesMax?: number;
   readonly collection?: 'mark' | 'part' | undefined;
-  /** For a header: the collection begins anew, whatever elements there were before. */
+  /** For a collection header: true if the write starts a new collection, without the elements of the previous one. */
   readonly isNew?: boolean;
-  /** For a header: another coordinator may also have run the write. */
+  /** For a collection header: set if another coordinator may also have run the write. */
   readonly rerun?: Rerun | undefined;
-  /** For a header: see collection-deadline.ts. */
+  /**
+   * For a collection header: the EXPIRE or PERSIST that has set or removed its deadline. See collection-deadline.ts.
+   */
   readonly deadlineOrigin?: DeadlineOrigin | undefined;
-  /** For a value that changes the one before it: see lineage.ts. */
+  /** For a write that modifies the previous value, such as APPEND: what the new value keeps from it. See lineage.ts. */
   readonly inheritance?: Inheritance | undefined;
-  /** For a score: see crdt/bound.ts. */
+  /** For a score that ZADD GT or LT writes: which of the two comparisons applies. See crdt/bound.ts. */
   readonly bound?: Bound | undefined;
 }
 
@@ -138,7 +140,10 @@ function recordOf(
   return removed === undefined ? { type, context, values } : { type, context, removed, values };
 }
 
-/** A write that replaces the header of a collection removes all elements that the writer has seen. */
+/**
+ * Returns the record's `removed` vector after the write. That vector covers the elements that were removed with their
+ * collection. A write that deletes or replaces a collection removes all elements that the writer has seen.
+ */
 function removedAfter(
   base: DottedRecord | undefined,
   dropped: readonly DottedValue[],
@@ -247,7 +252,7 @@ function writtenValue({ dot, hybridTime, value, deadlineMs, collection, inherita
     collection: tombstone ? undefined : collection,
     checksum: bytes === undefined ? 0 : crc32(bytes),
     lengthBytes: bytes === undefined ? 0 : bytes.length,
-    // The commands of a sequence share one dot, so an inherited deadline may have the dot of this write.
+    // An inherited deadline may have the dot of this write, because a sequence of commands shares one dot.
     deadlines:
       inheritance === undefined
         ? own
@@ -275,8 +280,9 @@ export function mergeRecords(left: DottedRecord, right: DottedRecord): DottedRec
 }
 
 /**
- * An addition supersedes the delta before it and keeps its deadline, and a change of a string does the same. This also
- * applies to a deadline that another writer set concurrently: it holds for the current value.
+ * Returns the merged values with the deadlines that they inherit. An addition to a counter keeps the deadline of the
+ * delta that it supersedes, and a modified string keeps that of its previous value. A deadline that another writer has
+ * set concurrently on the earlier value also applies to the current value.
  */
 function withDeadlines(
   merged: readonly DottedValue[],
@@ -321,7 +327,8 @@ function deadlinesOfDelta(
   const [mine, theirs] = [deadlinesOfRun(left, value), deadlinesOfRun(right, value)];
   if (mine !== undefined && theirs !== undefined)
     return mergeDotted(mine, theirs, left.context, right.context, sameDeadline);
-  // One side has not seen this run. The deadlines that it has given to the counter's other parts hold for the run too.
+  // One side has not seen this run of additions. The deadlines that this side has set on the counter's other values
+  // apply to the run too.
   const [holder, other] = mine === undefined ? [right, left] : [left, right];
   const given = other.values
     .filter((each) => merged.some(({ dot }) => dot.actor === each.dot.actor))
@@ -332,7 +339,10 @@ function deadlinesOfDelta(
   return mergeDotted(value.deadlines, given, holder.context, other.context, sameDeadline);
 }
 
-/** The deadlines that this side has for the delta's run of additions. Undefined if it has never seen the run. */
+/**
+ * Returns the deadlines that the record has for the delta's run of additions, which is the series of additions that the
+ * delta sums up. Returns undefined if the record has never seen that run.
+ */
 function deadlinesOfRun(
   { values, context }: DottedRecord,
   { dot, bytes }: DottedValue,
@@ -344,10 +354,10 @@ function deadlinesOfRun(
 }
 
 /**
- * Makes sure that a merge keeps a register. Only a register supersedes a register, so normally one is left. But if
- * conflict rules were changed while clocks were wrong (keyspaces/conflict-rule.ts), each side may have discarded the
- * register that the other has kept. In that case the latest register stays, because a merge must never leave a record
- * empty.
+ * Makes sure that a merge keeps a register, which is any value other than a counter's delta. Only a register supersedes
+ * a register, so normally one is left. But if conflict rules were changed while clocks were wrong
+ * (keyspaces/conflict-rule.ts), each side may have discarded the register that the other has kept. In that case the
+ * latest register stays, because a merge must never leave a record empty.
  */
 function withRegister(
   merged: readonly DottedValue[],
@@ -456,7 +466,7 @@ export function winner(record: DottedRecord, nowMs = 0): LiveValue | undefined {
   return isCounter(record) ? counterValue(record, register, nowMs) : register;
 }
 
-/** The winning register, without the additions that counters put on top. */
+/** Returns the value that a reader sees, like `winner`, but without adding a counter's deltas to it. */
 export function winningRegister(record: DottedRecord, nowMs: number): LiveValue | undefined {
   const values = record.values.length === 1 ? record.values : asOneWrite(withSharedDeadline(record));
   const latest = latestRegister(values);
@@ -481,12 +491,13 @@ function asOneWrite(values: readonly DottedValue[]): readonly DottedValue[] {
     const told = hasLaterDeadline(value) ? [value] : others.filter(hasLaterDeadline);
     const from = told.length > 0 ? told : runs;
     const deadlines = from.some((run) => run.deadlines.length === 0) ? [] : from.flatMap((run) => run.deadlines);
-    // The run with the shorter deadline may have lost its bytes by now.
+    // Take the bytes from any run that still has them. The run with the shorter deadline may have expired and lost its
+    // bytes.
     return { ...value, deadlines, bytes: runs.find(({ bytes }) => bytes !== undefined)?.bytes };
   });
 }
 
-/** The values that decide how long the record lasts. */
+/** Returns the record's values with the deadlines that readers see. These values decide how long the record lasts. */
 function asRead(record: DottedRecord): readonly DottedValue[] {
   return asOneWrite(withoutRepeats(record.values.length === 1 ? record.values : withSharedDeadline(record)));
 }
@@ -497,8 +508,8 @@ export function hasLaterDeadline({ dot, deadlines }: DottedValue): boolean {
 }
 
 /**
- * The register with the latest hybrid time, ties by dot. The values must ascend by dot. A tombstone counts as a
- * register, except beside a value of a collection.
+ * Returns the register with the latest hybrid time, with ties broken by dot. A register is any value other than a
+ * counter's delta. Tombstones count, unless one of the values belongs to a collection. The values must ascend by dot.
  */
 export function latestRegister(values: readonly DottedValue[]): DottedValue | undefined {
   if (values.length === 1) return values[0]?.delta ? undefined : values[0];
@@ -517,8 +528,8 @@ export function isLive(record: DottedRecord, nowMs = 0): boolean {
 }
 
 /**
- * Every value that a reader may be shown, ascending by dot: what KVD.GET returns. No tombstones, nothing expired. For a
- * counter: each base plus the additions, or the additions alone if there is no base.
+ * Returns the values that KVD.GET shows, in ascending order of dot. Tombstones and expired values are left out. For a
+ * counter, it returns each base (a value written by SET) plus the additions, or only the additions if there is no base.
  */
 export function siblings(record: DottedRecord, nowMs = 0): readonly LiveValue[] {
   const all = asOneWrite(withSharedDeadline(record)).filter(
@@ -663,8 +674,8 @@ export function typeOfValue({ collection, isDocument, bytes }: LiveValue): KeyTy
 
 /**
  * Returns the element to store, without the values that were removed with its collection. Returns undefined if the
- * element can be forgotten. If its context goes beyond `removed`, the element stays even if readers see none of its
- * values. Otherwise the values that it superseded could come back.
+ * element can be forgotten. If its context has writes that `removed` does not cover, the element is kept even if
+ * readers see none of its values. Dropping it would let the values that it superseded come back.
  */
 export function withoutRemoved(part: DottedRecord, removed: VersionVector): DottedRecord | undefined {
   if (removed.includes(part.context)) return undefined;

@@ -76,7 +76,7 @@ const header = structure<RequestHeader>({
 
 const mode = word(['sloppy', 'strict']);
 
-/** One byte encodes both the mode and the data centres in which the counts must be met. */
+/** The possible values of `Consistency.datacenters`. One byte on the wire encodes this scope together with the mode. */
 const SCOPES = [undefined, 'local', 'each', 'all'] as const;
 const MODES = SCOPES.flatMap((datacenters) =>
   (['sloppy', 'strict'] as const).map((each) => ({ mode: each, datacenters })),

@@ -34,7 +34,7 @@ export interface RequestHeader {
   /** Milliseconds left until the sender gives up. */
   readonly remainingMs: number;
   readonly ringEpoch: number;
-  /** Phase of the slot's move: 0 = old (no move). */
+  /** The phase of the slot's move to other owners. 0 means that the slot is not moving. */
   readonly slotPhase: number;
   /** The database of the key, as in its address. */
   readonly keyspace: number;
@@ -105,8 +105,9 @@ export interface ReplicaItem {
 export const OVERTAKEN = 'overtaken';
 
 /**
- * The write is stored, or the records are returned, but the sender was skipped as slow and another node has coordinated
- * writes of the slot since. A sender that has not done a pre-read cannot trust its result.
+ * The reason that a replica reports if the sender was skipped as slow, and another node has coordinated writes of the
+ * slot in its place. The replica still stores the write or returns the records. A sender that has not done a pre-read
+ * cannot trust its own result.
  */
 export const FENCED = 'fenced';
 
@@ -138,7 +139,7 @@ export type ReplicatePurpose = 'write' | 'repair' | 'handoff' | 'exchange' | 'da
 export interface Sending {
   readonly since: HybridTime;
   readonly repeated: boolean;
-  /** The write must be an exact decision of its slot. From protocol 9 on. */
+  /** Whether the slot's deciders must commit the write as a decision. Sent from protocol 9 on. */
   readonly isDecision?: boolean;
 }
 
@@ -157,9 +158,10 @@ export interface ForwardBatchMessage extends BaseMessage<'forward-batch'> {
   readonly consistency: Consistency;
   readonly writes: readonly ForwardedWrite[];
   /**
-   * Indexed by request. For a read that an in-sync owner sends, the entry is the context of that owner's record of the
-   * key, and replaces its answer to a pre-read. Nodes before protocol 7 ignore it. For a decision from another data
-   * centre, the entry holds the contexts that its keys have there, one after the other.
+   * The contexts that the sender knows for the keys, with one entry for each request. For a read that an in-sync owner
+   * sends, the entry is the context of that owner's record of the key, and replaces that owner's answer to a pre-read.
+   * Nodes before protocol 7 ignore it. For a decision from another data centre, the entry holds the contexts that the
+   * decision's keys have in that data centre, one after the other.
    */
   readonly held?: readonly (Uint8Array | undefined)[];
 }
@@ -251,8 +253,8 @@ export interface FetchMessage extends BaseMessage<'fetch'> {
   /** The addresses belong to several requests, so the receiver may refuse with MIXED. */
   readonly isBatch?: true | undefined;
   /**
-   * For each address, the header of a large record that the sender holds. A receiver whose record has that header may
-   * answer with an empty one.
+   * For each address, the header of a large record that the sender already holds. If the receiver's record has the same
+   * header, the receiver may answer with an empty record.
    */
   readonly held?: readonly (Uint8Array | undefined)[];
   /** The receiver may answer with outlines (records/outline.ts). */
@@ -287,8 +289,8 @@ export interface MemberDigest {
   readonly peerPort: number;
   readonly incarnation: number;
   /**
-   * A random number for each start. A node with the incarnation of another life runs from a copy of that life's
-   * directory. 0: unknown.
+   * A random number that identifies one start of the node, or 0 if unknown. If two starts have the same incarnation,
+   * one of them runs from a copy of the other's directory.
    */
   readonly life: number;
   readonly heartbeat: number;
@@ -307,11 +309,17 @@ export interface GossipMessage extends BaseMessage<'gossip'> {
   readonly keyspaces: string;
   /** The epoch of the sender's ring. */
   readonly ringEpoch: number;
-  /** Up to which time the sender has done each step; see membership/stability.ts. */
+  /**
+   * For each of the steps that advance the stable time, the time up to which the sender has completed that step. See
+   * membership/stability.ts.
+   */
   readonly steps: readonly HybridTime[];
-  /** Everything written before this time is on all owners, and nowhere else. */
+  /** The sender's stable time. Everything written before it is on all owners, and nowhere else. */
   readonly stable: HybridTime;
-  /** No member's stable time is later than this, unless the sender's directory is an old copy. */
+  /**
+   * The latest time that the sender has reported for its last stability step, or has learned to be stable. If a
+   * member's stable time is later than this, the sender's directory is an old copy.
+   */
   readonly said?: HybridTime;
 }
 
@@ -338,7 +346,10 @@ export interface SharedScript {
   readonly isLoaded: boolean;
 }
 
-/** Gives, offers and asks for scripts. Only for peers with the capability for scripts. Digests are SHA-1 in hex. */
+/**
+ * Shares Lua scripts between nodes. It carries script bodies, the digests of scripts that the sender offers, and the
+ * digests of those that it wants. Digests are SHA-1 in hex. Sent only to peers with the capability for scripts.
+ */
 export interface ScriptsMessage extends BaseMessage<'scripts'> {
   /** The scripts that were stored until this time are to be forgotten. */
   readonly flushedAt: HybridTime;
@@ -389,7 +400,8 @@ export interface ExchangeKeysMessage extends BaseMessage<'exchange-keys'> {
   readonly until: Uint8Array;
   readonly keys: readonly { readonly address: Uint8Array; readonly hash: Hash128 }[];
   /**
-   * The sender fetches whole slots: `slot` from `after` on, then these, ascending. `keys` is empty. See anti-entropy/rebuild.ts.
+   * Set if the sender fetches whole slots for a rebuild. It asks for `slot`, starting after the address `after`, and
+   * then for these slots in ascending order. `keys` is empty. See anti-entropy/rebuild.ts.
    */
   readonly slots?: readonly number[];
 }
@@ -416,7 +428,7 @@ export interface ExchangeTableMessage extends BaseMessage<'exchange-table'> {
   /** Ascending. The page begins in the first one, after the address `after`. */
   readonly slots: readonly number[];
   readonly after: Uint8Array;
-  /** An approximate limit. */
+  /** The approximate limit on the size of the page. */
   readonly bytesMax: number;
 }
 
@@ -425,7 +437,7 @@ export interface TablePage extends Required<Pick<ExchangeKeysReplyMessage, 'item
   readonly table: Uint8Array;
   /** The number of records in the table. */
   readonly records: number;
-  /** The sums, counts and index entries of the table's records. */
+  /** The encoded data that is derived from the table's records: their hash sums, counts and index entries. */
   readonly derived: Uint8Array;
 }
 
@@ -434,9 +446,11 @@ export interface ExchangeTableReplyMessage extends BaseMessage<'exchange-table-r
   readonly page: TablePage | undefined;
 }
 
-/** Gives the first owner a page of keys to load, from protocol 6 on. */
+/**
+ * Sends a page of keys of a bulk load to the slot's primary, which coordinates their writes. Sent from protocol 6 on.
+ */
 export interface LoadKeysMessage extends BaseMessage<'load-keys'> {
-  /** By database. */
+  /** The sender's generation of each database, indexed by database number. */
   readonly generations: readonly number[];
   readonly keys: Uint8Array;
 }
@@ -535,13 +549,13 @@ export interface ScannedRecord {
 
 export interface ScanReplyMessage extends BaseMessage<'scan-reply'> {
   readonly status: 'ok' | 'refused';
-  /** '', or why it was refused, as far as it matters: 'generation', 'epoch' or 'corrupt'. */
+  /** Why the scan was refused, if the reason is 'generation', 'epoch' or 'corrupt'. Empty in all other cases. */
   readonly reason: string;
   /** As in FetchReplyMessage. */
   readonly doubt: boolean;
   /** Ascending by address. */
   readonly records: readonly ScannedRecord[];
-  /** Nothing up to here (inclusive) is missing from the page; empty: the whole range is answered. */
+  /** The page is complete up to and including this address. Empty if the page covers the whole range. */
   readonly covered: Uint8Array;
   /** Keys in the runs that were asked for. */
   readonly count?: number;
@@ -569,8 +583,8 @@ export interface HealthMessage extends BaseMessage<'health'> {
   /** The members that the sender finds slow. The list also names the receiver if any other node finds it slow. */
   readonly slow: readonly NodeId[];
   /**
-   * For the sender or the receiver: the number of portions of the slots in which that node is skipped although it is
-   * not slow.
+   * For the sender or the receiver: how many portions of the slots that node leaves to other owners to coordinate,
+   * although it is not slow. A portion is a seventh of the slots: see docs/internals/protocol.md "Ceded portions".
    */
   readonly ceded?: readonly { readonly node: NodeId; readonly portions: number }[];
 }
@@ -589,7 +603,10 @@ export interface LeaseMessage extends BaseMessage<'lease'> {
   readonly slots: readonly number[];
 }
 
-/** The sender has stopped coordinating the slots, and the receiver has stored its writes. */
+/**
+ * Grants a claim to coordinate slots. The sender has stopped coordinating them, and the claiming node has stored the
+ * sender's writes.
+ */
 export interface LeaseReplyMessage extends BaseMessage<'lease-reply'> {
   /** Other nodes that have lately claimed some of the slots. */
   readonly rivals: readonly { readonly node: NodeId; readonly slots: readonly number[] }[];
@@ -635,12 +652,12 @@ export interface RingReplyMessage extends BaseMessage<'ring-reply'> {
   readonly ring: Uint8Array | undefined;
   /**
    * The slots that the node will own and has all data of. From protocol 9 on, the list also has the slots that the node
-   * has taken over and is enrolled in.
+   * has taken over and may vote in as a decider (decisions/enrolment.ts).
    */
   readonly filled: readonly SlotsOfRun[];
-  /** The node no longer keeps anything that belongs to others. */
+  /** True if the node keeps no hints, and no replicas of slots that it has left. */
   readonly isEmptied: boolean;
-  /** The number of its data directory. */
+  /** The number that identifies the node's data directory. */
   readonly directory: number;
   /** False if the ring names another data directory for this node. */
   readonly mayVote: boolean;

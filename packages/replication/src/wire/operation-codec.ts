@@ -82,7 +82,7 @@ const deadline: Field<PutOperation['deadline']> = {
   },
 };
 
-/** Decimal text. */
+/** The codec of a signed 64-bit integer, which is sent as decimal text. */
 const int64: Field<bigint> = {
   bytesMin: 2,
   write: (writer, value) => writer.text(value.toString()),
@@ -115,7 +115,10 @@ const SINGLE: Variants<SentSingle, 'type'> = {
 
 const operations = list(variants<SentSingle, 'type'>('type', SINGLE));
 
-/** A put with `joint` is a variant of its own, so that other puts keep their bytes. */
+/**
+ * The wire form of a put that is part of a write to several slots (`joint`). It is a separate variant, so that the
+ * encoding of other puts does not change.
+ */
 interface JointPut extends Joint {
   readonly type: 'joint-put';
   readonly value: Uint8Array;
@@ -158,7 +161,9 @@ export const operation: Field<WriteOperation> = {
 
 const failure = { reason: word(REASONS), detail: text };
 
-/** The cause travels as an extension of the message. */
+/**
+ * A write's outcome as it is encoded. It omits the cause of a failure, which is sent in an extension of the message.
+ */
 type SentOutcome = Extract<WriteOutcome, { status: 'ok' }> | SentFailure<'failed'> | SentFailure<'indeterminate'>;
 type SentFailure<Status> = { readonly status: Status } & Omit<Failure, 'cause'>;
 

@@ -1,11 +1,11 @@
 /**
  * A transaction that runs in steps, between which the leader serves other keys. A shard runs one at a time.
  *
- *   lock its keys ─► take its time ─► run on private changes ─► if they are large, log them ahead ─► commit
+ *   lock its keys ─► fix its timestamp ─► run on private changes ─► if they are large, log them ahead ─► commit
  *
- * No change is visible before the commit, which adds the header and the receipt to the open batch. What was logged
- * ahead takes effect with that batch, so a failover keeps all or nothing. Once some of its changes are in the log, only
- * the end of the term can stop the transaction.
+ * No change is visible before the commit. The commit adds the new key counts and the receipt (the stored replies) to
+ * the open batch. Changes that were logged ahead take effect with that batch, so a failover keeps all or nothing. Once
+ * some of its changes are in the log, only the end of the term can stop the transaction.
  */
 import type { DiskWait } from '@kvd/lsm/internal';
 import type { RespProtocol } from '@kvd/redis';
@@ -20,12 +20,17 @@ import type { HeldKeys } from './held-keys.ts';
 import type { Task } from './sessions.ts';
 import type { TransactionRunner } from './transaction-runner.ts';
 
-/** Locking a key takes a fraction of the time of changing it. */
+/**
+ * One step locks this many times more keys than it may change, because locking a key is much faster than changing it.
+ */
 const LOCKS_PER_ITEM = 8;
 
 /** The leader's log, as used for changes that are logged before the batch that commits them. */
 export interface AheadLog {
-  /** Seals the open batch, which may hold earlier changes of the same keys. */
+  /**
+   * Prepares to log changes ahead of their commit. It first seals the open batch, because that batch may hold earlier
+   * changes of the same keys.
+   */
   begin(): void;
   readonly hasSpace: () => boolean;
   add(bytes: Buffer): void;
@@ -38,7 +43,7 @@ export interface LongRun {
   readonly runner: TransactionRunner;
   readonly task: Task;
   readonly diskWait: DiskWait;
-  /** If this function returns true, a read that would wait for the disk throws ColdRead. */
+  /** Whether the work may be run again later. If so, a read that would wait for the disk throws ColdRead instead. */
   readonly mayRunAgain?: () => boolean;
 }
 
@@ -50,8 +55,9 @@ interface LongTransaction extends LongRun {
 }
 
 /**
- * Throws the same errors as `TransactionRunner.run`, or INDIVISIBLE. The caller must add the task to the open batch
- * within the last step.
+ * Runs a transaction in steps, commits it, and returns its result. Throws the same errors as `TransactionRunner.run`,
+ * or INDIVISIBLE if the transaction cannot run in steps. The caller must add the task to the open batch within the last
+ * step.
  */
 export function* runLongTransaction(run: LongTransaction): Job<Result> {
   const { context, runner, task, transaction, protocol, held } = run;
@@ -99,7 +105,7 @@ function* logAhead({ context, runner, log }: LongTransaction, { keys, budget }: 
   context.runtime.probe?.('logged-ahead');
 }
 
-/** Runs the steps within the task's limits. */
+/** Wraps `steps` so that each step runs as part of the task's transaction, within the task's limits. */
 export function forTask<Value>(
   { context, runner, task, diskWait, mayRunAgain }: LongRun,
   store: PagedStore,

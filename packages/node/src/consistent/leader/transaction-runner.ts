@@ -48,13 +48,13 @@ const ALWAYS = (): boolean => true;
 export interface RunnerHooks {
   /** Gets every exception that has aborted a transaction. */
   readonly onError: (error: unknown) => void;
-  /** Receives the memory use of a task's transaction once it is no longer small. The hook may throw TooMuch. */
+  /** Called with the memory use of a task's transaction once the task counts as a large request. May throw TooMuch. */
   readonly onLarge: (task: Task, bytes: number) => void;
 }
 
 /**
- * Splices add work to a batch, and one turn may seal the batches of all shards. So if there are several shards, only
- * batches with at most this many changes use splices.
+ * In a database with several shards, only batches with at most this many changes use splices. A splice logs only the
+ * changed part of a record. Computing splices takes time, and one turn may seal the batches of all shards.
  */
 const SPLICED_CHANGES_PER_SHARD = 24;
 
@@ -75,7 +75,7 @@ export class TransactionRunner {
   readonly sizes: StepSizes;
   /** The locks of the long transaction that is running. */
   held: HeldKeys | undefined;
-  /** The header as it was when the long transaction began. */
+  /** The header record, which holds the key counts, as it was when the long transaction began. */
   #headerBefore: Header | undefined;
   readonly #engine: Engine;
   readonly #context: GroupContext;
@@ -134,7 +134,9 @@ export class TransactionRunner {
     return this.#context.runtime.clock.monotonicMs() - this.#startedMs;
   }
 
-  /** Call it before each run of transactions. */
+  /**
+   * Advances the database's time to the node's clock, and resets `elapsedMs`. Call it before each run of transactions.
+   */
   readClock(monotonicMs: number): void {
     this.#startedMs = monotonicMs;
     this.options.nowMs = Math.max(this.nowMs, Math.floor(this.#context.nowMs()));
@@ -241,8 +243,8 @@ export class TransactionRunner {
   }
 
   /**
-   * Creates the store of a long transaction. Other transactions keep changing the header, so the store sees the header
-   * as it is now, and `commitLong` adds the difference.
+   * Creates the store of a long transaction. Other transactions keep changing the header record, which holds the key
+   * counts. So the store sees that record as it is now, and `commitLong` adds the store's changes to the counts.
    */
   beginLong({ own }: HeldKeys): PagedStore {
     const [{ cache }, { header }] = [this, this.#begin().keys];
@@ -252,7 +254,7 @@ export class TransactionRunner {
       frozen: (snapshot) => cache.frozen(snapshot),
     });
     this.#headerBefore = header;
-    // A read with a later time must not be validated before this transaction.
+    // Treat all keys as changed, so that a read with a later time cannot pass its validation before this transaction.
     this.#context.versions?.changeAll();
     [store.guard, store.onLongWork, store.mayRunAgain] = [own, 'defer', true];
     // Clients may begin to watch or track keys before the transaction ends.
@@ -266,7 +268,10 @@ export class TransactionRunner {
     return store;
   }
 
-  /** Like `commit`. The store's `header` must have been taken out of its changes. */
+  /**
+   * Commits a long transaction, like `commit`. The caller must remove the header record from the store's changes, and
+   * pass it as `header`.
+   */
   commitLong(store: PagedStore, { task, header, isAhead }: { task: Task; header: Header; isAhead: boolean }): boolean {
     const before = this.#headerBefore as Header;
     if (header !== before) this.#transact(({ keys }) => keys.addCounts({ before, after: header }));
@@ -285,8 +290,8 @@ export class TransactionRunner {
   }
 
   /**
-   * Checks the command's keys against the locks now, because the rest of a long reply is read later from the current
-   * state.
+   * Checks the command's keys against the locks, and turns off further lock checks in the store. The check must happen
+   * now, because the remaining part of a long reply is read later from the current state.
    */
   #admitRest(store: PagedStore, command: Command): void {
     for (const key of keysNamed(this.#context.commandTable, command)) store.guard?.admit(key, store.access);
@@ -314,7 +319,10 @@ export class TransactionRunner {
     }
   }
 
-  /** Call it once the changes are committed. */
+  /**
+   * Finishes a transaction: records its statistics, adds its messages to the task, and returns its result. Call it once
+   * the changes are committed.
+   */
   conclude(task: Task, execution: Execution, replies: List<Buffer>): Result {
     execution.counts?.commit();
     if (execution.messages !== undefined) addMessages(task, execution.messages, this.#context.keepAlive);
@@ -323,8 +331,9 @@ export class TransactionRunner {
   }
 
   /**
-   * Watches the keys that have no entry in `versions` yet, and appends their versions. Throws Locked. The next call
-   * then continues at the locked key, because there may never be a moment at which all keys are unlocked.
+   * Watches the keys that have no entry in `versions` yet, and appends their versions. Throws Locked at a locked key. A
+   * retry with the same `versions` continues at that key instead of starting over, because there may never be a moment
+   * at which all keys are unlocked.
    */
   watch(keys: readonly Buffer[], versions: Buffer[] = []): Result {
     try {
@@ -416,13 +425,16 @@ export class TransactionRunner {
     const { nowMs } = this;
     if (fromMs > nowMs) return void (this.options.sweptUntilMs = nowMs + 1);
     this.options.sweptUntilMs = this.#transact((store) => sweep(store, { fromMs, most: KEYS_AT_ONCE }));
-    // A cursor makes the engine sort its memtable. If no key has a deadline, the first cursor of a term can be the only
-    // one.
+    // If no key has a deadline, the first search of a term looks ahead without limit, so that it can be the only one.
+    // Each search opens a cursor, which makes the engine sort its memtable.
     const hasNoDeadlines = fromMs === 0 && this.#begin().keys.header.expiringCount === 0;
     this.#findDue(hasNoDeadlines ? Infinity : nowMs + LOOK_AHEAD_MS);
   }
 
-  /** Removes some expired data and rethrows `waiting`. If the removal fails, returns an aborted result instead. */
+  /**
+   * Removes some of the expired data that a transaction waits for, and rethrows `waiting` so that the transaction is
+   * retried. If the removal fails, returns an aborted result instead.
+   */
   #expireSome(waiting: StillExpiring): Result {
     const { address } = waiting;
     try {
@@ -495,7 +507,7 @@ export class TransactionRunner {
     else this.cache.add(store.keys.changes);
     if (store.keys.earliestDueMs !== undefined) {
       this.#dueMs = Math.min(this.#dueMs, store.keys.earliestDueMs);
-      // A standby stores deadlines that have passed.
+      // A standby may store a deadline that has already passed, so move the sweep's position back to that deadline.
       this.options.sweptUntilMs = Math.min(this.options.sweptUntilMs, store.keys.earliestDueMs);
     }
     this.noteExpired(store.keys);
@@ -536,7 +548,8 @@ export class TransactionRunner {
     const invalidations = this.#context.invalidations();
     if (!invalidations.isWanted) return;
     if (isCleared) return invalidations.invalidateAll();
-    // An expiry is not the client's own change.
+    // The tag names the request that made the change. Omit it if a key has expired, because an expiry is not the
+    // client's own change.
     const tag = expiries.length === 0 ? (task?.name ?? '') : '';
     for (const address of changed ?? []) invalidations.add({ database, key: splitAddress(address)[1], tag });
   }

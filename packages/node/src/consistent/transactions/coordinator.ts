@@ -40,7 +40,10 @@ import { refusal, type Shard } from './shard.ts';
 import { type AttemptId, GRANT, locksWholeShard, type Step, wholeRetryMs } from './steps.ts';
 import { encodeWrites, type Writes, writesByShard } from './writes.ts';
 
-/** The most runs of a pipeline. A pipeline that needs many pages runs faster at the shards that store them. */
+/**
+ * A pipeline runs again whenever it has missed data from other shards. After this many runs in one pass, the
+ * coordinator gives up with ONE_BY_ONE. A pipeline that needs many pages runs faster at the shards that store them.
+ */
 const PIPELINE_RUNS_MAX = 12;
 /**
  * While new history settings spread, the shards may have different ones. A transaction that only some shards log would
@@ -67,7 +70,7 @@ export class Coordinator {
   #isShared: boolean;
   #wantsWholeShards = false;
   #takesGuesses = true;
-  /** Set while the request runs as a list of keys (key-list.ts). */
+  /** The pattern of a KEYS command. It is set while each shard lists its own matching keys (key-list.ts). */
   #pattern: Buffer | undefined;
 
   constructor(home: Coordination, task: Task, request: TransactionsRequest, priority: number) {
@@ -149,8 +152,8 @@ export class Coordinator {
   }
 
   /**
-   * Makes the shards adopt the attempt's time before the client gets its reply. Otherwise a shard whose clock is behind
-   * could still show the expired key.
+   * Ends a transaction whose watched key has expired, with the result CHANGED. The shards adopt the attempt's time
+   * before the client gets its reply. Without that, a shard whose clock is behind could still show the expired key.
    */
   #watchedKeyExpired(): void {
     const { id, time, shards } = this.#attempt;
@@ -245,7 +248,10 @@ export class Coordinator {
     );
   }
 
-  /** The error may come from a guessed key. Such an error must not fail the request. */
+  /**
+   * Handles a failed fetch. If the attempt has also fetched keys that it only guessed it would need, it restarts
+   * without guesses. The error may come from such a key, and must not fail the request.
+   */
   #fetchFailed(result: Result): void {
     if (result.status !== 'aborted' || !this.#takesGuesses || !this.#attempt.overlay.needs.hasGuesses)
       return this.#failed(result);
@@ -277,7 +283,7 @@ export class Coordinator {
     const common = { nowMs, name: this.#task.name, flushTag: keys.isCleared ? id.serial : undefined };
     const writes = draft.error === undefined ? writesByShard(keys, context.shards, common) : new Map<number, Writes>();
     if (this.#isShared && writes.size > 0) {
-      // A read has found something expired, and has to remove it.
+      // A read-only request has found expired data and must remove it, so restart with exclusive locks.
       this.#isShared = false;
       return this.#restart();
     }
@@ -361,7 +367,8 @@ export class Coordinator {
     const { reserve, tryReserve, steps } = this.#home;
     if (this.#task.state !== 'queued') return this.#abort();
     if (this.#task.memory !== undefined) return this.#refuse('read', this.#memoryBytes);
-    // A request that lists keys has already released its locks.
+    // Continue with the locks held if memory is free now. A KEYS request must restart instead, because it has already
+    // released its locks.
     if (this.#pattern === undefined && tryReserve(this.#task)) return this.#advance();
     this.#abort();
     reserve(this.#task, () => steps.later(() => this.#restart()));

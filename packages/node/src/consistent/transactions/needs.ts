@@ -17,7 +17,7 @@ export interface Need {
 }
 
 export class Needs {
-  /** By shard and name. */
+  /** The reads that have yet to be sent, by shard and then by the name of the read. */
   readonly byShard = new Map<number, Map<string, Need>>();
   /** The shards from which the attempt has ever needed a read that is not a guess. */
   readonly certainShards = new Set<number>();
@@ -36,7 +36,7 @@ export class Needs {
     return bytes;
   }
 
-  /** Returns false if the name was there already. */
+  /** Adds a read to send to the shard. Returns false if the shard already has a read with that name. */
   add(shard: number, name: string, need: Need): boolean {
     const needs = this.byShard.get(shard) ?? new Map<string, Need>();
     if (needs.has(name)) return false;
@@ -53,8 +53,9 @@ export class Needs {
   }
 
   /**
-   * Divides half of the memory evenly among the shards, and half by the expected sizes. So if no shard can answer
-   * anything within its share, the memory is too small.
+   * Yields each shard's reads with a limit on the size of its answer. Half of the memory is divided evenly among the
+   * shards, and half by the expected sizes. So if no shard can answer any read within its limit, the attempt has too
+   * little memory.
    */
   *divide(spareBytes: number): Generator<readonly [shard: number, reads: readonly Read[], bytesMax: number]> {
     const { expectedBytes, byShard } = this;
@@ -81,6 +82,7 @@ const IGNORING_VALUES = new Set(
 export function usesValues(table: CommandTable, command: Command): boolean {
   const { name, spec } = table.resolve(command);
   if (name !== 'set') return !IGNORING_VALUES.has(name);
-  // The spec of a SET that compares the old value has no `operation`.
+  // A SET uses the old value if it has the option GET, or if it compares that value. In the second case its spec has no
+  // `operation`.
   return spec?.operation === undefined || command.some((each, i) => i > 2 && spells(each, 'get'));
 }

@@ -70,8 +70,8 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
   /** The statistics of this run, which count once it has taken effect. */
   protected abstract get counts(): RunCounts;
   /**
-   * The number of records written so far, if each has its own cost. Many records make a transaction long, as many
-   * arguments do.
+   * The number of records written so far, or 0 if the store's cost does not depend on that number. A transaction with
+   * many records counts as long, like one with many arguments.
    */
   protected abstract get writtenRecords(): number;
   /** Returns what runs for the command on this store, or undefined if nothing does. Throws TooMuch. */
@@ -87,7 +87,7 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
   protected abstract addReply(command: Command, reply: RespValue): void;
   abstract publishLater(args: Command): void;
 
-  /** Throws TAKES_LONG if the commands should run in steps instead. */
+  /** Runs all commands without a pause. Throws TAKES_LONG if they should run in steps instead. */
   protected runAtOnce(commands: List<Command>): void {
     for (let i = 0, items = commands.length; i < commands.length; i++) {
       const command = commands.at(i) as Command;
@@ -152,7 +152,8 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
 
   protected runScript(call: ScriptCall): RespValue {
     const { lua } = this.services;
-    // Each script has its own limit on steps. This limits how many long ones a transaction may have.
+    // Charge the earlier scripts to the budget, to limit how many long scripts one transaction may run. The step limit
+    // applies only to each script by itself.
     this.countScripts();
     const before = lua.stepsTaken;
     try {

@@ -85,7 +85,7 @@ export function checksumOf(payload: Buffer): Buffer {
   return Buffer.from(payload.subarray(-8));
 }
 
-/** Empty if the key does not exist. */
+/** Returns the CRC-64 of the key's DUMP, or an empty buffer if the key does not exist. */
 const storedChecksum: Run = (store, args) => {
   const payload = dump(store, args);
   if (payload === null) return NOTHING;
@@ -120,7 +120,8 @@ addInternalCommands([
   internal<Store>(LAST_IDS, (store, [, ...keys]) =>
     keys.map((key) => textOfId(store.collection(key, 'stream').totals.lastId)),
   ),
-  // It has no `run`: the executor runs each command of the script by itself. A script may do anything to its keys.
+  // The spec of `run-script` has no `run`, because the executor runs each command of the script by itself. A script may
+  // do anything to its keys.
   {
     name: RUN_SCRIPT,
     arity: -7,
@@ -141,7 +142,7 @@ export function internalSpec(args: readonly Buffer[]): CommandSpec | undefined {
 export interface AttemptOptions {
   /** False once the client is blocked. */
   readonly isFirst: boolean;
-  /** Where to report the reply before the write is replicated. */
+  /** The topic to which the coordinator sends the reply as a notice, before it replicates the write. */
   readonly reportTo: Buffer | undefined;
 }
 

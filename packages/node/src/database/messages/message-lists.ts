@@ -29,7 +29,10 @@ export class MessageLists {
     this.#services = services;
   }
 
-  /** Subscribers get the messages once for each id. Calls back when they are delivered. */
+  /**
+   * Queues the messages for publishing, and calls `done` once they are delivered. If a list is published twice with the
+   * same `id`, subscribers get it only once.
+   */
   publish(messages: Iterable<Command>, id: string, done: () => void): void {
     this.#lists.push({ messages: messages[Symbol.iterator](), id, done, count: 0 });
     if (this.#lists.length === 1) this.#goOn();

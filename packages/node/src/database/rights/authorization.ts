@@ -10,7 +10,10 @@ import { clientInfo } from './client-info.ts';
 import { currentPermissions, describeDenial, type Permissions } from './permissions.ts';
 
 const MONITOR = [Buffer.from('monitor')];
-/** The permissions against which each connection was last checked. Its later commands were checked one by one. */
+/**
+ * For each connection, the permissions against which `hasLostAccess` last checked its subscriptions and MONITOR state.
+ * The check is repeated only if the permissions change, because each later command is checked by itself.
+ */
 const CHECKED = new WeakMap<Session, Permissions>();
 
 /** The error to reply with if the connection's user may not run the command. */

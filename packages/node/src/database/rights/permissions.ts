@@ -119,7 +119,8 @@ class CompiledSelector {
     const isByRedisCategory = command.name.startsWith('kvd.') && rule.startsWith('+@') && rule !== '+@clusteradmin';
     const name = isByRedisCategory ? counterpartOf(command) : undefined;
     if (name === undefined) return true;
-    // A counterpart that kvd lacks is administrative, so it has the categories of the command itself.
+    // The user must also be allowed the command's Redis counterpart. If kvd lacks that counterpart, it is an
+    // administrative command, so check its name with the categories of the kvd command.
     return this.#decidingRule(table.find(name) ?? { ...command, name }, args).startsWith('+');
   }
 
@@ -161,7 +162,8 @@ function asksForDatabaseCount(name: string, args: readonly Buffer[]): boolean {
 function databasesOf({ spec, name }: FoundSpec, args: readonly Buffer[], selected: number): readonly number[] {
   if (name === 'select') return [readDecimal(args[1] as Buffer)].filter(Number.isInteger);
   if (name === 'flushall' || name.startsWith('kvd.backup|') || BULK_LOADS.includes(name)) return ALL_DATABASES;
-  // The clients of every database run these functions with their own rights.
+  // Changing functions needs the right to all databases, because the clients of every database run those functions with
+  // their own rights.
   if (name.startsWith('function|') && spec.flags.includes('write')) return ALL_DATABASES;
   if (name === 'copy') return [selected, unlessRefused(() => readCopyOptions(args).database) ?? selected];
   if (name === 'move') return [selected, unlessRefused(() => integerOf(args[2])) ?? selected];

@@ -94,7 +94,7 @@ function withRule(table: CommandTable, user: User, rule: string): User {
       return newUser(user.createdAt);
     case 'clearselectors':
       return { ...user, selectors: [] };
-    // Payloads are always checked.
+    // These rules have no effect, because kvd always validates payloads.
     case 'sanitize-payload':
     case 'skip-sanitize-payload':
     case '':

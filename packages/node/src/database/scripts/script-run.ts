@@ -42,11 +42,14 @@ export interface Surroundings {
   readonly nowMs: number;
   /** The error for commands that add data, if the database is full. */
   readonly quotaRefusal?: string | undefined;
-  /** Set if the data may be incomplete. */
+  /** Limits the script's work after it has missed data from another shard. Set only if the store may lack data. */
   readonly speculation?: Speculation | undefined;
-  /** Returns the fate of the transaction, on which the local variables of a function depend. */
+  /**
+   * Returns the object that records whether this run of the transaction takes effect. If it does not, a function's
+   * library is loaded anew, because the run may have changed the library's local variables.
+   */
   readonly fate: () => Fate;
-  /** Whether `runOnKeys` also takes the commands that use all keys. */
+  /** Whether `runOnKeys` can also run commands that use all keys of the database. */
   readonly seesAllKeys?: boolean;
   /** Runs a command on the keys of a slot. An exception ends the script. */
   readonly runOnKeys: (spec: CommandSpec, args: readonly Buffer[], keys: readonly Buffer[]) => RespValue;
@@ -100,7 +103,10 @@ export function interpreterFor(
   });
 }
 
-/** Throws TooMuch if the script exceeds a limit, and what `runOnKeys` throws. */
+/**
+ * Runs the script and returns its reply. Throws TooMuch if the script exceeds a limit, and passes on any exception from
+ * `runOnKeys`.
+ */
 export function runScript(call: ScriptCall, surroundings: Surroundings): RespValue {
   const { script, functionName, keys, args, seed } = call;
   const { services, protocol } = surroundings;
@@ -176,8 +182,10 @@ class Host implements ScriptHost {
   }
 
   /**
-   * As in Redis, a script that has already written may continue, so that workers can drain a full queue. A script that
-   * declares flags cannot catch the error, because Redis would not have started it. Throws TooMuch.
+   * Checks a script's command while the database is full, and returns the error if the command is refused. As in Redis,
+   * a script that has already written may continue, so that workers can drain a full queue. If the script declares
+   * flags, this throws TooMuch instead. Such a script must not catch the error, because Redis would not have started
+   * it.
    */
   #quotaProblem({ flags }: CommandSpec): RespValue | undefined {
     const { quotaRefusal = '', services } = this.#surroundings;
@@ -236,7 +244,10 @@ class Host implements ScriptHost {
     return failure(`ERR ACL failure in script: ${describeDenial(user, denial)}`);
   }
 
-  /** A user that was deleted meanwhile has no rights. */
+  /**
+   * Returns why the script's user may not run the command, or undefined if the user may. A user that was deleted after
+   * logging in has no rights.
+   */
   #denialOf(args: readonly Buffer[]): Denial | undefined {
     const { user } = this.#call;
     if (user === undefined) return undefined;

@@ -149,7 +149,7 @@ function keysAndArguments(command: Command, notANumber?: string): Pick<ScriptCal
 
 interface Shipment {
   readonly commands: Iterable<Command>;
-  /** The seed of an earlier run, if there was one. */
+  /** The random seed that the scripts used in an earlier run of these commands, if there was one. */
   readonly seed?: number;
 }
 
@@ -166,7 +166,8 @@ export function ship(
 }
 
 function* shipped(call: Call, { commands, seed }: Shipment, hasBodies: boolean): Generator<Command, void> {
-  // A transaction may run one script thousands of times in a row.
+  // The digest of the previous script. Consecutive calls of one script carry its body only once, because a transaction
+  // may have thousands of them.
   let last = '';
   for (const command of commands) {
     const each = isScript(command) ? callOrError(call, command, seed) : command;

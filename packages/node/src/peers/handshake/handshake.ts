@@ -31,7 +31,10 @@ import {
   versionMismatch,
 } from './protocol-version.ts';
 
-/** A refusal because of the generation may carry evidence. Only nodes that use the evidence offer this capability. */
+/**
+ * The capability that asks for evidence: a peer that refuses this node for its cluster generation then sends its own
+ * generation, with a proof. Only nodes that use the evidence offer this capability.
+ */
 const CAPABILITY_EVIDENCE = 16;
 
 /** The identity that this node presents in its hello. */
@@ -72,7 +75,7 @@ export interface HandshakeOptions {
   readonly objection?: (hello: Hello) => HandshakeRefusal | undefined;
   /** The secret that both ends must have; `undefined`: no proof is asked for or given. */
   readonly secret?: PeerSecret | undefined;
-  /** Whether a peer of another generation should prove that generation when it refuses. */
+  /** Whether to ask a peer that refuses this node for its cluster generation to send and prove its own generation. */
   readonly wantsEvidence?: boolean | undefined;
 }
 

@@ -52,7 +52,10 @@ export const NO_STREAM = 0;
 /** The detail of a read that R fallbacks have answered without a record. */
 export const NO_OWNER = 'no owner of the key can be reached, and their fallbacks do not have it';
 
-/** No read begins while answers hold more than this share of their budget: each read may still get more answers. */
+/**
+ * No new read begins while the replicas' answers use more than this share of their memory budget. The remainder is left
+ * for further answers to the reads in flight.
+ */
 const CROWDED = 1 / 4;
 
 interface WaitingBatch<Read extends BatchedRead> {
@@ -70,7 +73,7 @@ export interface ReadBatchesDependencies<Read extends BatchedRead> {
   readonly options?: CoordinatorOptions | undefined;
   readonly reach: Reachability;
   readonly out: ReadBatchEffects<Read>;
-  /** A stream for a read that is split off. */
+  /** Returns a new stream number for a read that is split off from its batch. */
   readonly nextStream: () => number;
   /** Whether the local replica answers a sloppy read within the turn. It is then asked before the others. */
   readonly answersAtOnce?: () => boolean;
@@ -132,7 +135,10 @@ export class ReadBatches<Read extends BatchedRead> {
     return this.#answers.held >= bytesMax;
   }
 
-  /** Begins one waiting read. Its size is known only once it is answered here, and then the next may begin. */
+  /**
+   * Begins the next read that waits for memory, and fails waiting reads whose deadline has passed. Only one read begins
+   * at a time, because the size of a read is known only once it is answered.
+   */
   #beginWaiting(now: Millis): void {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       const { request } = next;
@@ -368,7 +374,10 @@ export class ReadBatches<Read extends BatchedRead> {
     this.#ask(entry, now);
   }
 
-  /** The answer lacks what the reader has seen. Asks all other owners, or the fallbacks if there are none. */
+  /**
+   * Asks more nodes when the answers so far give no usable result, for example because they lack a write that the
+   * reader has seen. It asks all other owners, or the fallbacks if no owner is left.
+   */
   #widen(entry: ReadEntry<Read>, now: Millis): void {
     while (entry.chooseOwner(this.#deps.self, this.#deps.reach));
     if (entry.tally.open === 0) while (this.#chooseFallback(entry));
@@ -384,7 +393,9 @@ export class ReadBatches<Read extends BatchedRead> {
    */
   #conclude(entry: ReadEntry<Read>, now: Millis): boolean {
     if (!this.#merge(entry)) {
-      // The other reads of a batch may still do without values. Late outlines must not count for the new attempt.
+      // The merge needs values that outlines (records without their large value) have left out, so restart each read by
+      // itself. Reads from a larger batch may still accept outlines, because only some of them may need values. Use a
+      // new stream, so that late outlines do not count as answers to the restarted read.
       const takesOutlines = entry.request.reads.length > 1;
       this.#split(entry, { ...entry.request, takesOutlines, stream: this.#deps.nextStream() });
       return true;
@@ -490,7 +501,8 @@ export class ReadBatches<Read extends BatchedRead> {
       if (!this.#entries.holds(entry, stream)) return;
       const items = asked.role === 'owner' ? lackedBy(asked, entry) : [];
       if (items.length === 0) continue;
-      // From now on it counts as up to date, so a later answer of another node does not repair it twice.
+      // Treat this owner as up to date from now on, so that a later answer of another node does not cause a second
+      // repair.
       asked.records = entry.merged;
       this.counters.readRepairs += items.length;
       this.#out.send(asked.node, repairMessage(entry, items));
@@ -569,7 +581,10 @@ function progress(entry: ReadEntry): string {
   return `read from ${entry.tally.answered} of R=${r}${pr > 0 ? `, PR=${pr}` : ''}`;
 }
 
-/** Describes owners that do not count yet after a start. The error mentions them, because this state ends by itself. */
+/**
+ * Returns a suffix for an error message that mentions the possibly stale owners, or '' if none matter to the read. It
+ * tells the client to retry, because those owners count again once they have been compared.
+ */
 function stillComparing({ request, tally }: ReadEntry): string {
   const { mode, pr } = request.consistency;
   if (tally.doubtful === 0 || (mode !== 'strict' && pr === 0)) return '';

@@ -32,9 +32,15 @@ export interface ReadBatchRequest<Read extends BatchedRead = BatchedRead> {
   readonly isOwner: boolean;
   /** Ask all owners, to find those that are behind. */
   readonly repair: boolean;
-  /** For a batch of one: replicas are asked until their merged records have seen all of this, or the read fails. */
+  /**
+   * The writes that the result must reflect. Replicas are asked until the merge of their records covers this version
+   * vector, or the read fails. Only for a batch with one read.
+   */
   readonly includes?: VersionVector | undefined;
-  /** Whether the outcomes may have outlines in place of records. If the outlines differ, the full records are read. */
+  /**
+   * Whether the outcomes may have outlines in place of records. An outline is a record without the bytes of its large
+   * value. If the replicas' outlines differ, the full records are read.
+   */
   readonly takesOutlines?: boolean;
   readonly reads: readonly Read[];
 }
@@ -68,7 +74,7 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   hedgeAt: Millis = Infinity;
   /** When fallbacks are asked in place of silent owners. Infinity if that is done or will never happen. */
   fallbackAt: Millis = Infinity;
-  /** The one deadline that is in force; see DeadlineQueue. */
+  /** When the entry is next checked. Of its deadlines in the DeadlineQueue, only this one is valid. */
   wakeAt: Millis = Infinity;
   finished: boolean = false;
   /** Whether some node has refused. It distinguishes a refused read from one whose replicas are unreachable. */
@@ -81,7 +87,7 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   filling: number = 0;
   /** The bytes of the answers that this entry holds. */
   heldBytes: number = 0;
-  /** The local replica's answer, and the headers of its large records (version-checks.ts). */
+  /** The local replica's answer. `held` has the headers of its large records (version-checks.ts). */
   own: Records = NONE;
   held: Records | undefined;
   /** The merge of the answers, updated by late ones. Strict reads give it to the owners before they answer. */
@@ -138,14 +144,15 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   }
 
   /**
-   * False for a strict read, because its local answer waits for the disk. False for a traced read, because a trace
-   * shows the record of each replica.
+   * Whether replicas may omit a large record that the local replica already holds (version-checks.ts). False for a
+   * strict read, because its local answer waits for the disk. False for a traced read, because a trace shows the record
+   * of each replica.
    */
   get mayCheckVersions(): boolean {
     return this.sloppy && this.request.header.traceId === 0;
   }
 
-  /** All that were asked have answered or never will. */
+  /** Whether every node that was asked has answered or is lost. */
   get settled(): boolean {
     return this.asked.every((asked) => asked.state === 'answered' || asked.state === 'lost');
   }
@@ -189,7 +196,10 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
     return false;
   }
 
-  /** The local copy answers a sloppy read without waiting for its disk. */
+  /**
+   * Whether to ask this owner last, because it is slow or is being rebuilt. The local replica is never last in a sloppy
+   * read, which it answers without waiting for its disk.
+   */
   #isLastChoice(node: NodeId, self: NodeId, reach: Reachability): boolean {
     if (node === self) return !this.sloppy && reach.isSlow?.(node) === true;
     return reach.isKnownToRebuild?.(node) === true || reach.isSlow?.(node) === true;

@@ -51,13 +51,17 @@ import { NO_VALUE, omittedBytesIn } from '../../records/outline.ts';
 const RECONNECT_MS = 1000;
 /** A replica that answers a write after this time is working through a backlog. */
 const BACKLOG_MS = 1000;
-/** Stands for all pre-reads in the deadline queue. They share it, so that the caller needs only one timer. */
+/**
+ * The id that stands for all pre-reads in the deadline queue. Pre-reads share the queue with the writes, so that the
+ * caller needs only one timer.
+ */
 const PRE_READS = 0;
 
 export interface WriteBatchEffects<Write extends BatchedWrite> extends Sender, Wakeups {
   /**
-   * Has the local replica run the writes, with hints for `hintFor` in the same engine batch. The caller answers with
-   * `refused` or `detach` for some of them, and with `merged` and then `stored` for the rest.
+   * Asks the local replica to run the writes, and to store hints for the nodes in `hintFor` in the same engine batch.
+   * The driver reports back by calling `refused` or `detach` for writes that do not run now, and `merged` and then
+   * `stored` for all other writes.
    */
   coordinate(batch: WriteBatchRequest<Write>, hintFor: readonly NodeId[], deadline: Millis): void;
   /** Keeps a durable hint here for an owner that has not acknowledged. */
@@ -77,7 +81,10 @@ export interface WriteBatchesDependencies<Write extends BatchedWrite>
   readonly merges?: (write: Write) => boolean;
   /** The epoch of the current ring. Without it, a write keeps the epoch with which it began. */
   readonly ringEpoch?: () => number;
-  /** The write's holders by the current ring; undefined if its slot has the same owners as when the batch began. */
+  /**
+   * Returns the nodes that must hold the write under the current ring, and a new header. Returns undefined if the
+   * write's slot has the same owners as when the batch began.
+   */
   readonly reroute: (
     batch: WriteBatchRequest<Write>,
     write: Write,
@@ -133,7 +140,7 @@ export class WriteBatches<Write extends BatchedWrite> {
     return this.#entries.size + this.#preReads.inFlight;
   }
 
-  /** The writes on that stream, if they wait for the local replica. */
+  /** Returns the writes of the batch with this stream number, or undefined unless they wait for the local replica. */
   awaitingReplica(stream: number): readonly Write[] | undefined {
     const entry = this.#entries.get(stream);
     return entry?.phase === 'coordinating' ? entry.writes : undefined;
@@ -170,8 +177,9 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 
   /**
-   * The local replica did not take the write. Nothing has changed, except after an `engine` error (the log may yet hold
-   * it) and for an `unclear` write (an earlier coordinator may have run it).
+   * Call this when the local replica has refused the write. The write fails without effect, with two exceptions whose
+   * outcome is indeterminate. After an `engine` error, the log may still hold the write. With the reason `unclear`, an
+   * earlier coordinator may have run it.
    */
   refused(stream: number, write: Write, failure: Failure): void {
     const entry = this.#entries.get(stream);
@@ -198,8 +206,8 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 
   /**
-   * Replicates writes that have their `effect`, and are durable here. `sentTo` are owners that were sent the records in
-   * another message. The caller passes their answers to `receive`.
+   * Replicates writes that the local replica has already run and stored durably, so their `effect` is set. `sentTo`
+   * lists the owners that were sent the records in another message. The caller passes their answers to `receive`.
    */
   spread(request: WriteBatchRequest<Write>, sentTo: readonly NodeId[], now: Millis): void {
     const { self, reach } = this.#deps;
@@ -243,7 +251,10 @@ export class WriteBatches<Write extends BatchedWrite> {
     this.#replicate(entry, now);
   }
 
-  /** The local copy is as durable as asked, or never will be. */
+  /**
+   * Call this when the local replica has stored the batch as durably as requested, or with the error if it has failed
+   * to.
+   */
   stored(stream: number, error: Error | undefined, now: Millis): void {
     const heirs = this.#heirs.size === 0 ? undefined : this.#heirs.get(stream);
     if (heirs !== undefined) {
@@ -272,8 +283,9 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 
   /**
-   * Call this after a pause of this node, during which others may have taken over. It calls `doubt` on each merged,
-   * unanswered batch.
+   * Call this after a pause of this node, during which other nodes may have coordinated its slots. Unanswered writes
+   * that have run locally and depend on the stored value then wait, for a limited time, for all owners that are not
+   * slow.
    */
   stoodStill(now: Millis): void {
     this.#resumedAt = now;
@@ -365,7 +377,9 @@ export class WriteBatches<Write extends BatchedWrite> {
     return writes.some((write) => this.#deps.reroute(request, write) !== undefined);
   }
 
-  /** For a batch of one: its request by the current ring, if that differs. */
+  /**
+   * Returns the request of a single-write batch, updated for the current ring. Undefined if its owners are unchanged.
+   */
   #rerouted({ request, writes }: WriteEntry<Write>): WriteBatchRequest<Write> | undefined {
     const route = this.#deps.reroute(request, writes[0] as Write);
     return route && { ...request, header: route.header, holders: route.holders };
@@ -410,8 +424,8 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 
   /**
-   * Extends the deadline while a member does long work, so that the replicas have time to answer. The extension does
-   * not let any write run later.
+   * Extends the deadline while a member does long work, so that the replicas have time to answer. It extends only the
+   * wait for answers, not the time within which a write may run.
    */
   #overrun(entry: WriteEntry<Write>, now: Millis): void {
     const { timeoutMs } = entry.request.consistency;
@@ -453,8 +467,10 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 
   /**
-   * The entry's holders must be those of the current ring. Its message names that ring, because only writes of one epoch
-   * share a message (write-groups.ts). If epochs alternated in a backlog, each write would take a round trip of its own.
+   * Sends the batch's writes to the replicas. The caller must have chosen those replicas by the current ring.
+   *
+   * The message carries the current ring's epoch, because only writes of one epoch share a message (write-groups.ts).
+   * If epochs alternated in a backlog, each write would take a round trip of its own.
    */
   #replicate(entry: WriteEntry<Write>, now: Millis): void {
     const { stream } = entry;
@@ -524,7 +540,10 @@ export class WriteBatches<Write extends BatchedWrite> {
     if (entry.tally.acknowledge(from)) this.#judge(entry, stream, now);
   }
 
-  /** The node refused, or is out of reach. */
+  /**
+   * Handles a node that has refused the write or is unreachable: stops waiting for it, and arranges a fallback or a
+   * hint.
+   */
   #lose(entry: WriteEntry<Write>, node: NodeId, now: Millis): void {
     const stream = entry.stream;
     const place = entry.noteLost(node);
@@ -534,7 +553,9 @@ export class WriteBatches<Write extends BatchedWrite> {
     this.#judge(entry, stream, now);
   }
 
-  /** The local engine failed: its copy counts for nothing. A fallback may still make up for it. */
+  /**
+   * Handles a failure of the local engine. The local replica no longer counts for W, but a fallback may take its place.
+   */
   #loseSelf(entry: WriteEntry<Write>, error: Error, now: Millis): void {
     entry.setSelf(this.#deps.self, 'lost');
     entry.engineError = error.message;
@@ -649,7 +670,9 @@ export class WriteBatches<Write extends BatchedWrite> {
     this.#report(entry.takeUnanswered(), { status: 'indeterminate', reason, detail });
   }
 
-  /** Certainly nothing happened: no replica has been given the writes. */
+  /**
+   * Fails the batch's unanswered writes as having had no effect. Use it only if no replica has been given the writes.
+   */
   #fail(entry: WriteEntry<Write>, reason: FailureReason, detail: string): void {
     const writes = entry.takeUnanswered();
     this.#entries.release(entry, entry.stream);
