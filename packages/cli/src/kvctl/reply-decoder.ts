@@ -2,7 +2,8 @@
  * Decodes a server's replies in RESP2 or RESP3, from chunks of any size.
  *
  * Bulk strings stay bytes, because a value need not be text. Sets become arrays, maps become objects, and errors become
- * ErrorReply. Pushes and attributes are dropped. The time is linear in the bytes, however they are cut into chunks.
+ * ErrorReply. An integer that a number would round stays its text. Pushes and attributes are dropped. The time is
+ * linear in the bytes, however they are cut into chunks.
  */
 
 /** An error that the server has replied with. */
@@ -97,7 +98,7 @@ function valueOfLine(type: string, line: string): unknown {
     case '-':
       return new ErrorReply(line);
     case ':':
-      return Number(line);
+      return Number.isSafeInteger(Number(line)) ? Number(line) : line;
     case ',':
       return Number(line.replace('inf', 'Infinity'));
     case '(':
@@ -114,7 +115,19 @@ function valueOfBlob(type: string, bytes: Buffer): Buffer | string | ErrorReply 
   return type === '=' ? bytes.toString('utf8', FORMAT_BYTES) : new ErrorReply(bytes.toString());
 }
 
+type Pair = readonly [name: unknown, value: unknown];
+
+/** The pairs of each decoded map. An object's names are text, so they cannot hold bytes that are not UTF-8. */
+const PAIRS = new WeakMap<object, readonly Pair[]>();
+
 function objectOf(items: readonly unknown[]): Record<string, unknown> {
-  const pairs = Array.from({ length: items.length / 2 }, (_, i) => [String(items[2 * i]), items[2 * i + 1]]);
-  return Object.fromEntries(pairs);
+  const pairs = Array.from({ length: items.length / 2 }, (_, i): Pair => [items[2 * i], items[2 * i + 1]]);
+  const object = Object.fromEntries(pairs.map(([name, value]) => [String(name), value]));
+  PAIRS.set(object, pairs);
+  return object;
+}
+
+/** The pairs of a map in a reply, in the server's order and with the exact bytes of their names. */
+export function pairsOf(map: object): readonly Pair[] {
+  return PAIRS.get(map) ?? Object.entries(map);
 }

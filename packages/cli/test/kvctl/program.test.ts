@@ -358,6 +358,15 @@ test('get prints what a collection holds, a line for each part', async () => {
   expect(await run(sorted, 'get', 'k', '--raw')).toMatchObject({ exitCode: 1, output: [] });
 });
 
+test('get prints the entries of a stream, and does not call it absent', async () => {
+  const entries = resp3([['1-1', ['a', 'b', 'c', 'd']]]);
+  const stream = { 'GET k': '-WRONGTYPE\r\n', 'TYPE k': '+stream\r\n', 'XRANGE k - +': entries };
+  expect(await run(stream, 'get', 'k')).toMatchObject({ exitCode: 0, output: ['1-1  a  b  c  d'] });
+  expect(await run({ ...stream, 'XRANGE k - +': '*0\r\n' }, 'get', 'k', '--json')).toMatchObject({
+    output: ['{"key":"k","found":true,"type":"stream","value":[]}'],
+  });
+});
+
 test('the progress of shards has a bar, and a time once one has moved', () => {
   expect(shardsLine({ moved: 0, all: 12, elapsedMs: 500 })).toMatch(/^░{30} 0 %, 12 shards are still to move$/);
   expect(shardsLine({ moved: 4, all: 12, elapsedMs: 5000 })).toMatch(/^█{10}░{20} 33 %, 8 shards .*, about 10 s left$/);

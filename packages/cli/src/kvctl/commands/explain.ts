@@ -1,11 +1,12 @@
 /** `kvctl explain COMMAND …`: runs it, and shows who was asked and what came back. */
-import { Buffer } from 'node:buffer';
+import { Buffer, isUtf8 } from 'node:buffer';
 import type { ExplainedRequest } from '@kvd/client';
 import { shown } from '../../byte-text.ts';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
 import { formatTable, jsonBytes } from '../../output.ts';
 import { type CommandContext, print } from '../context.ts';
+import { pairsOf } from '../reply-decoder.ts';
 import { shardNames } from '../shards.ts';
 
 export async function runExplain(
@@ -86,16 +87,20 @@ export function replyText(reply: unknown, bytesText: (bytes: Buffer) => string):
   if (Array.isArray(reply)) return `[${reply.map((each) => replyText(each, bytesText)).join(', ')}]`;
   if (Buffer.isBuffer(reply)) return bytesText(reply);
   if (typeof reply !== 'object') return String(reply);
-  return `{${Object.entries(reply)
-    .map(([name, value]) => `${name}: ${replyText(value, bytesText)}`)
-    .join(', ')}}`;
+  const pairs = pairsOf(reply).map((pair) => pair.map((each) => replyText(each, bytesText)).join(': '));
+  return `{${pairs.join(', ')}}`;
 }
 
-function jsonReply(reply: unknown): unknown {
+/** The reply for `--json`. Bytes that are not UTF-8 become `{ valueBase64 }`, or `\xNN` in the name of a field. */
+export function jsonReply(reply: unknown): unknown {
   if (Array.isArray(reply)) return reply.map(jsonReply);
   if (reply !== null && typeof reply === 'object' && !Buffer.isBuffer(reply))
-    return Object.fromEntries(Object.entries(reply).map(([name, value]) => [name, jsonReply(value)]));
+    return Object.fromEntries(pairsOf(reply).map(([name, value]) => [replyText(name, nameText), jsonReply(value)]));
   if (!Buffer.isBuffer(reply)) return reply;
   const json = jsonBytes(reply);
   return 'value' in json ? json.value : json;
+}
+
+function nameText(bytes: Buffer): string {
+  return isUtf8(bytes) ? bytes.toString() : shown(bytes);
 }

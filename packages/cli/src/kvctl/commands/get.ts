@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { shown } from '../../byte-text.ts';
 import type { Flags } from '../../command-line.ts';
 import { CliError } from '../../errors.ts';
 import { EXIT_CODES } from '../../exit-codes.ts';
@@ -6,6 +7,8 @@ import { formatTable, jsonBytes, printable } from '../../output.ts';
 import type { Reply } from '../connection.ts';
 import { type CommandContext, print } from '../context.ts';
 import { textOf } from '../replies.ts';
+import { pairsOf } from '../reply-decoder.ts';
+import { jsonReply, replyText } from './explain.ts';
 
 /** `kvctl get KEY [--local] [--siblings] [--raw]`. */
 export async function runGet(context: CommandContext, key: string, flags: Flags): Promise<number> {
@@ -39,17 +42,23 @@ const ALL_OF: Readonly<Record<string, readonly [command: string, ...options: str
   set: ['SMEMBERS'],
   zset: ['ZRANGE', '0', '-1', 'WITHSCORES'],
   list: ['LRANGE', '0', '-1'],
+  stream: ['XRANGE', '-', '+'],
 };
 
-/** A line for each field, member or element. */
+/** Prints a line for each field, member, element or stream entry. */
 async function runCollection(context: CommandContext, key: string): Promise<number> {
   const type = textOf(await context.connection.command('TYPE', key));
   if (type === 'ReJSON-RL') return runDocument(context, key);
+  if (type === 'none') return notFound(context, key);
   const [command, ...options] = ALL_OF[type] ?? [];
-  if (command === undefined) return notFound(context, key);
+  if (command === undefined) throw new CliError('CLI_COMMAND_FAILED', `'${key}' is a ${type} now; try again`);
   const items = rowsOf(await context.connection.command(command, key, ...options));
-  const value = items.map((item) => (item.length === 1 ? item[0] : item));
-  print(context, { key, found: true, type, value }, formatTable(items.map((item) => item.map(printable))));
+  const value = items.map((item) => (item.length === 1 ? item[0] : item)).map(jsonReply);
+  print(
+    context,
+    { key, found: true, type, value },
+    formatTable(items.map((item) => item.map((cell) => replyText(cell, shown)))),
+  );
   return EXIT_CODES.ok;
 }
 
@@ -60,11 +69,10 @@ async function runDocument(context: CommandContext, key: string): Promise<number
   return EXIT_CODES.ok;
 }
 
-/** One row per part: a hash field with its value, a sorted-set member with its score. */
-function rowsOf(reply: Reply): readonly (readonly string[])[] {
-  const text = (value: unknown): string => (Buffer.isBuffer(value) ? value.toString('utf8') : String(value));
-  if (Array.isArray(reply)) return reply.map((item) => (Array.isArray(item) ? item.map(text) : [text(item)]));
-  return Object.entries(reply as object).map(([name, value]) => [name, text(value)]);
+/** Returns one row for each element: a field and its value, a member and its score, or an entry's id and fields. */
+function rowsOf(reply: Reply): readonly (readonly unknown[])[] {
+  const rows: readonly unknown[] = Array.isArray(reply) ? reply : pairsOf(reply as object);
+  return rows.map((row) => [row].flat(2).map((cell) => (Buffer.isBuffer(cell) ? cell : String(cell))));
 }
 
 async function runSiblings(command: CommandContext, key: string, local: boolean): Promise<number> {

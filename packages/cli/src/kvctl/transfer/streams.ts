@@ -81,7 +81,7 @@ function fieldsOf(reply: unknown): Fields {
   return Object.fromEntries(items.flatMap((name, i) => (i % 2 === 0 ? [[String(name), items[i + 1]]] : [])));
 }
 
-/** Replies round larger integers. XNACK FATAL sets a count of 2^63 - 1. */
+/** A delivery count, capped at 2^53 - 1. XNACK FATAL sets a count of 2^63 - 1. */
 function countOf(reply: unknown): bigint {
   return BigInt(Math.min(Number(reply), Number.MAX_SAFE_INTEGER));
 }
