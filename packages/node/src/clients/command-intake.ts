@@ -99,7 +99,10 @@ function abandon(session: Session, queued: QueuedCommands): void {
   session.queued = { ...queued, commands: new PackedList(COMMAND), bytes: 0, isBroken: true };
 }
 
-/** The user may have lost a right since a command was queued, so EXEC checks them all again. */
+/**
+ * Returns `resolved` if the user may run the command, and a refusal otherwise. For EXEC, it checks all queued commands
+ * again, because the user may have lost a right since they were queued.
+ */
 function authorized(services: DatabaseServices, session: Session, args: Command, resolved: Resolved): Resolved {
   const context = session.queued === undefined ? 'toplevel' : 'multi';
   let refusal = whyNotPermitted(services, session, args, context);
@@ -110,7 +113,8 @@ function authorized(services: DatabaseServices, session: Session, args: Command,
 }
 
 /**
- * A transaction may be as large as one request. Like a request, it is refused when all clients together hold too much.
+ * Returns the error for a transaction of `bytes` that is too large, or undefined. A transaction may be as large as one
+ * request. Like a request, it is refused when all clients together hold too much memory.
  */
 function whyTooMuch({ clients: { requests } }: Session, bytes: number, tooLong = TOO_LONG): RespValue | undefined {
   if (bytes > REQUEST_BYTES_MAX) return tooLong;

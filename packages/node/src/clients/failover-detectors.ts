@@ -15,7 +15,10 @@ import type { Session } from '../sessions/session.ts';
 type Services = Granted<'membership'>;
 
 const TOPIC = CHANNEL + SWITCH_MASTER;
-/** How often this node withdraws the referrals of hosts that have no connection to it. */
+/**
+ * How often this node withdraws the referrals of client hosts that have no connection to it. A referral records that an
+ * ioredis client on a host was sent to a member for a master name.
+ */
 const PRUNE_MS = 5000;
 
 export class FailoverDetectors {
@@ -32,13 +35,16 @@ export class FailoverDetectors {
     this.#state = state;
   }
 
-  /** The subscribers of the topic that get their events only from `check`. */
+  /** Returns the ioredis failover detectors among the topic's subscribers. They get their events only from `check`. */
   subscribersOf(topic: string): ReadonlySet<Subscriber> {
     const referrals = topic === TOPIC ? [...this.#known.values()].flatMap((each) => each.referrals) : [];
     return new Set(this.#detectorsOf(referrals).map(({ subscriber }) => subscriber as Subscriber));
   }
 
-  /** Sends the event to the hosts whose node is lost, once their master name points to another node. */
+  /**
+   * Sends `+switch-master` to the clients that were referred to a member which is no longer usable. The event is sent
+   * once their master name points to another node.
+   */
   check(masters: readonly Master[]): void {
     const usable = usableMembers(this.#services);
     for (const member of usable) {

@@ -31,7 +31,7 @@ export function beginsToLeave(services: DatabaseServices, before: Ring, after: R
 export function leaveNotice(services: Services): RespValue | undefined {
   const { ring, nodes, ranges } = clusterView(services);
   const staying = nodes.filter(({ member, port }) => stays(ring, member, port === member.port ? 'shared' : 'direct'));
-  // Clients split an address at its first colon.
+  // Leave out nodes with an IPv6 address, because clients split an address at its first colon.
   const able = new Set(staying.filter(({ member, isReachable }) => isReachable && !member.host.includes(':')));
   const [anyone] = able;
   if (anyone === undefined) return undefined;

@@ -32,7 +32,7 @@ function mayWrite(spec: CommandSpec, args: readonly Buffer[], known: Known): boo
   if (isReadOnly(spec)) return false;
   const given = args[1] as Buffer;
   if (isFunctionCall(args)) return !catalogOf(known.keyspaces()).find(given)?.flags.includes('no-writes');
-  // A script that this node has yet to fetch may write.
+  // If this node has not fetched the script's body yet, assume that the script writes.
   const body = spec.name === 'eval' ? given : known.scripts.get(digestOf(given))?.body;
   return body === undefined || unlessRefused(() => !flagsOf(body)?.includes('no-writes')) === true;
 }

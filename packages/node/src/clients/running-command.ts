@@ -42,7 +42,7 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   kind: 'read' | 'write' | 'other' = 'other';
   /**
    * What the command waits for: nothing (`none`), the earlier commands on its slots (`slot`), all earlier commands
-   * (`barrier`), or also another client (`blocking`).
+   * (`barrier`), or all earlier commands and possibly another client (`blocking`).
    */
   order: 'none' | 'slot' | 'barrier' | 'blocking' = 'none';
   #keys: readonly Buffer[] | undefined = NO_KEYS;
@@ -99,7 +99,7 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     this.load = loadOf(this);
   }
 
-  /** Also true for writes without keys, such as FLUSHDB. */
+  /** Whether the command may write. This includes writes without keys, such as FLUSHDB. */
   get mayWrite(): boolean {
     return this.kind === 'write' || (this.kind === 'other' && this.resolved.spec?.flags.includes('write') === true);
   }
@@ -177,10 +177,16 @@ export function measure(entry: RunningCommand, nowMs: number): number {
   return elapsedMs;
 }
 
-/** Redis gives these errors before it calls a command, unless they come from within a script, a transaction or HELLO. */
+/**
+ * Matches the errors that count as a rejected command. Redis gives these errors before it calls a command, unless they
+ * come from within a script, a transaction or HELLO.
+ */
 const REJECTIONS = /^(?:NOAUTH|OOM|CROSSSLOT) /;
 
-/** As in Redis, an unknown command or subcommand has no entry. */
+/**
+ * Counts a command that ended with an error as rejected or as failed. As in Redis, an unknown command or subcommand is
+ * not counted.
+ */
 function countFailure(
   { resolved: { name, spec }, args, value, session, services }: RunningCommand,
   elapsedMs: number,
@@ -203,7 +209,7 @@ function countQueued({ value, session: { clients } }: RunningCommand, names: rea
   }
 }
 
-/** Passwords and unknown commands are not logged. */
+/** Adds the command to the slow log. Unknown commands, and commands that may contain passwords, are left out. */
 function noteSlow(entry: RunningCommand, tookMs: number, session: Session, services: DatabaseServices): void {
   if (
     entry.resolved.spec === undefined ||

@@ -55,8 +55,8 @@ export class SentinelPort {
   }
 
   /**
-   * Rejects if the port cannot be opened. A node without a Sentinel port starts to watch only when a client is referred
-   * to it.
+   * Opens the Sentinel port, and starts to watch the state of the masters. Rejects if the port cannot be opened. A node
+   * without a Sentinel port starts to watch only when a client is referred to it.
    */
   async start(): Promise<void> {
     this.#state.onReferral = () => this.#watch();
@@ -96,7 +96,10 @@ export class SentinelPort {
     this.#listener = undefined;
   }
 
-  /** If another process has taken the port meanwhile, each check tries again. */
+  /**
+   * Closes the Sentinel port while this node is cut off, and reopens it afterwards. If another process has taken the
+   * port while it was closed, each call tries again.
+   */
   #openOrClose(): void {
     const { config, runtime } = this.#services;
     if (this.#isCutOff) return this.#close();

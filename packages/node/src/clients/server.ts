@@ -35,7 +35,10 @@ const TURNED_AWAY_MS = 250;
 const TURNED_AWAY_MAX = 32;
 const CROWD_AWAY_MS = 5;
 
-/** The turn's budget is checked after this many connections. Long replies and new commands check it themselves. */
+/**
+ * The number of connections that are flushed between two checks of the turn's time budget. Long replies and new
+ * commands check the budget themselves.
+ */
 const FLUSHED_AT_ONCE = 8;
 
 /** Client IDs differ between members, so a REDIRECT through a load balancer cannot name the wrong client. */
@@ -80,7 +83,10 @@ export class RespServer implements ConnectionOwner {
   readonly #toFlush: Connection[] = [];
   #listener: Listener | undefined;
   #sentinelPort: SentinelPort | undefined;
-  /** The IDs on the Sentinel port count down, because those on the client port may come from another process. */
+  /**
+   * The last client ID that was given out on the Sentinel port. These IDs count down to avoid those of the client port,
+   * which may come from another process.
+   */
   #sentinelNumber = IDS_PER_MEMBER;
   #emptied: (() => void) | undefined;
 
@@ -178,7 +184,7 @@ export class RespServer implements ConnectionOwner {
       if (protection.refusalOf(this.#inPlainText.has(connection)) !== undefined) connection.destroy();
   }
 
-  /** Each connection that has output is flushed once per turn. */
+  /** Schedules a flush of the connection's output. Each connection is flushed at most once per turn. */
   flushLater(connection: Connection): void {
     if (connection.isFlushAwaited) return;
     connection.isFlushAwaited = true;
@@ -204,7 +210,7 @@ export class RespServer implements ConnectionOwner {
   readonly #flush = (): void => {
     const { scheduler, runtime } = this.#node;
     const nowMs = runtime.clock.monotonicMs();
-    // The connections that are added meanwhile wait for the next turn.
+    // Connections that are added to `#toFlush` during this loop wait for the next turn.
     let done = 0;
     for (const count = this.#toFlush.length; done < count;) {
       const connection = this.#toFlush[done++] as Connection;

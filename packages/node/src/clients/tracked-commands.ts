@@ -80,7 +80,10 @@ function accessesOf(
   return accesses;
 }
 
-/** CLIENT TRACKING in a transaction takes effect only after its reads, so their keys may have changed unnoticed. */
+/**
+ * Invalidates the keys that a transaction has read. CLIENT TRACKING in a transaction takes effect only after the
+ * transaction's reads, so those keys may have changed unnoticed.
+ */
 function invalidateReads(
   { services: { commandTable, tracking }, session: { tracker } }: RunningCommand,
   commands: Iterable<Command>,

@@ -107,7 +107,8 @@ export class MemberStatus {
   /**
    * Whether some node of the data centre may have data: it is reachable, has been heard of, or has not been dialled
    * yet. While this node's own data centre is new, the other one is assumed to have data even if none of its nodes was
-   * ever heard. The ring came through a client port, and the peer ports may still be closed.
+   * ever heard. Silence proves nothing in that case: this node got the ring through a client port, and the peer ports
+   * may still be closed.
    */
   mayHold(datacenter: string): boolean {
     const { placement, incarnations, transport } = this.#deps;

@@ -65,7 +65,10 @@ function inner(doc: ArgumentDoc): string {
   return `<${doc.name}>`;
 }
 
-/** The handler of a command that only one kind of database has, whatever the kind of the call's database is. */
+/**
+ * Returns a handler that passes the command to the implementation of the given kind of database, even if the call's
+ * database is of the other kind. Use it for a command that only one kind implements.
+ */
 export function inKind(kind: keyof DatabaseServices['kinds'], placed = (call: Call): Call => call): Handler {
   return (given) => {
     const call = placed(given);

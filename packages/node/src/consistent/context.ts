@@ -23,7 +23,10 @@ import type { ShardRoute } from './pending.ts';
 import type { Body } from './protocol.ts';
 import type { KeyVersions } from './reads/key-versions.ts';
 
-/** Durations are counted in ticks, so that a pause of this node is not mistaken for the silence of another node. */
+/**
+ * The interval between ticks. Durations are counted in ticks, so that a pause of this node is not mistaken for the
+ * silence of another node.
+ */
 export const TICK_MS = 100;
 
 /** A generation of pages that FLUSHDB has ended. The engine has all its writes, and has not deleted it yet. */
@@ -68,7 +71,10 @@ export interface NodeFacilities {
   /** The time on which the members agree. */
   readonly nowMs: () => number;
   readonly keepAlive: () => void;
-  /** Set with `--keep-flushed`. Calls `done` when the pages may be deleted. */
+  /**
+   * Preserves the pages that a FLUSHDB has removed, and calls `done` when they may be deleted. Set only with
+   * `--keep-flushed`.
+   */
   readonly keepFlushed?: ((pages: FlushedPages, done: () => void) => void) | undefined;
   readonly openEngine: (path: string, options: EngineOptions) => Promise<Engine>;
 }
@@ -108,7 +114,7 @@ export interface GroupContext extends DatabaseContext {
    * event.
    */
   readonly send: (to: string, body: Body) => boolean;
-  /** Asks for `endTurn`. */
+  /** Requests a call of the group's `endTurn` at the end of this turn. */
   readonly soon: () => void;
 }
 

@@ -28,8 +28,8 @@ export class ConsistentDatabases {
   readonly #deps: DatabasesDependencies;
   readonly #hosts = new Map<number, Host>();
   /**
-   * The peers whose gossip has arrived. If one of them knew that this directory is an old copy, its gossip would have
-   * shown that.
+   * The peers whose gossip has arrived. Gossip reveals whether its sender knows this node's directory to be an old
+   * copy, so these peers have had their chance to report that.
    */
   readonly #heard = new Set<string>();
   /** The consistent databases that a node which is alone has not created yet, because no request has needed them. */
@@ -123,7 +123,7 @@ export class ConsistentDatabases {
     return this.#closing;
   }
 
-  /** Call it with every message, after the driver. */
+  /** Handles a message from a peer. Call it with every message, after the driver has processed the message. */
   receive(from: string, message: Message): void {
     const isGossip = message.kind === 'gossip' || message.kind === 'gossip-reply';
     // The driver ignores gossip from outside its ring.

@@ -37,11 +37,17 @@ export interface ReplicaDependencies extends ReplicaParts {
   ) => readonly SequenceResult[] | UnfinishedCommands;
   /** Called when a write is dropped although its commands have run. */
   readonly onUndone: () => void;
-  /** No member's stable time is later than this. */
+  /** Returns an upper bound on the stable times of all members. */
   readonly settled: () => HybridTime;
-  /** Whether a write may be replicated as an outline. Other data centres need whole records. */
+  /**
+   * Whether a write may be replicated as an outline, which is a record without its large value. Other data centres need
+   * whole records.
+   */
   readonly sendsOutlines: () => boolean;
-  /** Whether every member knows the origins of collections' deadlines. */
+  /**
+   * Whether every member supports deadline origins. An origin identifies the EXPIRE or PERSIST that last set or removed
+   * a collection's deadline.
+   */
   readonly hasDeadlineOrigins: () => boolean;
   readonly probe: (name: string) => void;
   /** The maximum size of a value, in bytes. */
@@ -57,7 +63,7 @@ export interface ReplicaDependencies extends ReplicaParts {
   readonly memory: CoordinatorMemory;
   readonly timers: Timers;
   readonly longWriteSizes: LongWriteSizes;
-  /** Makes the requests of all members wait beyond their timeouts. */
+  /** Announces that this node is doing long work, so that the requests of all members wait beyond their timeouts. */
   readonly announceLongWork: () => void;
 }
 

@@ -71,7 +71,8 @@ export class OperationRunner {
     if (refusal !== undefined) return refusal;
     const cache = this.#deps.caches[databaseOfAddress(request.address)];
     const full = cache?.refusal();
-    // A repeated write may have taken effect already.
+    // A database at its size limit refuses writes that add data. A repeated write is exempt, because its first run may
+    // have taken effect already.
     if (full !== undefined && addsData(this.#deps.commandTable, operation) && !request.sending?.repeated)
       return declined('rejected', full);
     if (cache !== undefined && !isDel(operation) && operation.type !== 'merge')
@@ -128,8 +129,8 @@ export class OperationRunner {
   }
 
   /**
-   * Applies a joint write to one key. If the existing record wins, it is replicated unchanged, so that the winning
-   * write is as safe as this one.
+   * Applies a joint write, which replaces keys of several slots under one timestamp, to one of its keys. If the
+   * existing record wins, it is replicated unchanged, so that the winning write is as safe as this one.
    */
   #applyJoint(request: Planned, joint: Joint, base: DottedRecord | undefined, batch: WriteBatch): Applied {
     const { jointWrites } = this.#store;
@@ -140,7 +141,10 @@ export class OperationRunner {
     return { record: applied.record, result: { applied: true, value: rival } };
   }
 
-  /** Returns the record to store and replicate. Restores its value if the record cannot remain an outline. */
+  /**
+   * Returns the record to store and replicate. If the record was read without its large value, and cannot be sent that
+   * way, the value is restored.
+   */
   #toSend(request: Planned, record: DottedRecord): DottedRecord {
     if (!hasOmitted(record)) return record;
     const mayStay = record.values.length === 1 && this.#commands.sendsOutline(request);
@@ -177,11 +181,13 @@ export class OperationRunner {
   #withoutEmptied(request: Planned, base: DottedRecord | undefined, batch: WriteBatch): DottedRecord | undefined {
     const { address, operation } = request;
     if (!hasHeader(base) || isDel(operation) || operation.type === 'merge') return base;
-    // A plain SET does the same either way, so it need not wait for a comparison.
+    // Skip the check for an emptied collection if other owners may have elements that this replica lacks. A plain SET
+    // replaces the key whether or not it is empty, so it need not wait for a comparison with those owners.
     if (mayLackElements(request) && isPlainSet(operation)) return base;
     const transaction = this.#commands.transactionOf(request, batch);
     if (!transaction.hasNoElements(Buffer.from(address))) return base;
-    // EXPIRE then finds no key, and writes nothing.
+    // If this replica may lack some of the collection's writes, do not delete the collection. Treat the key as absent,
+    // so that EXPIRE writes nothing.
     if (onlyExpires(operation) && !transaction.records.hasWritesOfAll(transaction.records.key(address)))
       return undefined;
     const emptied = this.#apply({ ...request, operation: DELETE_HELD }, base, batch);

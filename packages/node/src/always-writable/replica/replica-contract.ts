@@ -1,4 +1,4 @@
-/** The local replica's reasons for refusing, and its long replies. */
+/** Helpers of the local replica that turn errors into refusals, and that build long replies over several turns. */
 import { Buffer } from 'node:buffer';
 import { LsmError } from '@kvd/lsm';
 import type { DiskWait } from '@kvd/lsm/internal';
@@ -14,7 +14,10 @@ import type { Scheduler } from '../../resources/scheduler.ts';
 import { causeOfError } from '../../database/failure-causes.ts';
 import { failed, type Refusal } from '../requests/refusals.ts';
 
-/** Read-only commands with a long reply, or the commands of a long write. */
+/**
+ * Commands that need more than one slice of work: read-only commands with a long reply, or the commands of a long
+ * write.
+ */
 export interface UnfinishedCommands {
   /** Runs the next slice. Returns the replies once they are complete. */
   goOn(): readonly SequenceResult[] | undefined;

@@ -208,8 +208,9 @@ export class ReplicaWrites {
       if (!(error instanceof LeaseUsedUp)) return this.#refuse(write, refusalOfError(error));
       return dots.leaseMore(this.#postpone(write, run));
     }
-    // This check comes after the write has its timestamps, because the node may pause at any point. A write with
-    // timestamps from after the pause would hide what its client has written since.
+    // Drop the write if its client may already have an answer from another coordinator. This check comes after the
+    // write has its timestamps, because the node may pause at any point. A write with timestamps from after the pause
+    // would hide what its client has written since it got that answer.
     if ('state' in ran && ran.state !== undefined && received.origin.isAbandoned?.(operation)) {
       this.#store.undo(slot);
       this.#deps.onUndone();
@@ -279,7 +280,10 @@ export class ReplicaWrites {
     if (--run.open === 0) forEachBatch(run.committed, (batch) => batch.stored(run.error));
   }
 
-  /** Refuses the write. If its commands were waiting for elements to be counted, that count may be dropped. */
+  /**
+   * Refuses the write. If its commands were waiting for a collection's elements to be counted, ends that wait, so that
+   * the counting may stop.
+   */
   #refuse(write: RunningWrite, refusal: Refusal): void {
     if (write.operation.type === 'commands') this.#deps.summaries.endWait(write.address);
     write.batch.refused(write, refusal);

@@ -80,7 +80,7 @@ const MERGES: ReadonlyMap<string, Test> = new Map([
   ...each('json.mset', (args) => args.every((arg, at) => at % 3 !== 2 || isRoot(arg))),
 ]);
 
-/** `reads` is for commands that only read keys. */
+/** Classifies a command as a write that merges, a write that decides, or a command that only reads keys. */
 function classOf(table: CommandTable, command: Command): 'merges' | 'decides' | 'reads' {
   const args = unwrapped(command);
   const spec = specOf(table, args);

@@ -39,8 +39,8 @@ export function isEviction({ commands }: CommandsOperation): boolean {
 const AWAIT_MEMORY = Buffer.from('await-memory');
 
 /**
- * Asks for the memory permit of the request with the same id. The result has `applied` set if that request should be
- * sent now.
+ * An operation that asks the coordinator for a memory permit, on behalf of the request with the same id. The result has
+ * `applied` set if the entry node should send that request now.
  */
 export const PERMIT_REQUEST: CommandsOperation = {
   type: 'commands',
@@ -104,7 +104,8 @@ export function lookedAt(table: CommandTable, { commands }: CommandsOperation, a
 export const RESULT_BYTES = 160;
 
 /**
- * Encodes a PUBLISH as a result that is not `applied`. It follows the replies of its request, so a receipt includes it.
+ * Encodes a PUBLISH as a result with `applied` set to false. The result is appended to the replies of its request, so
+ * the request's receipt includes the message.
  */
 export function resultOfMessage(command: Command): SequenceResult {
   return { applied: false, value: encodeReply(command, 2) };
@@ -131,7 +132,8 @@ function isRepeatable(
   args: readonly Buffer[],
 ): boolean {
   if (spec === undefined) return false;
-  // With options, one run may write where the other does not.
+  // ZADD is repeatable only without options, when its first score follows the key. With options, one run may write an
+  // element that the other run skips.
   if (spec.name === 'zadd') return isFloat(String(args[2]));
   return spec.flags.includes('readonly') || REPEATABLE.has(spec.name);
 }

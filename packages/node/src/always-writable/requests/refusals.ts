@@ -15,7 +15,10 @@ export function failed(reason: Refusal['reason'], detail: string, cause?: Failur
  */
 export const FORWARD_AGE_MAX_MS = 2000;
 
-/** The write fails before the replica is asked, so another node may run it. */
+/**
+ * The refusal of a coordinator whose engine has failed. The write has not reached the local replica, so another node
+ * may run it.
+ */
 export const ENGINE_FAILED = failed('engine', 'the storage engine of the coordinator takes no more writes');
 /**
  * The most requests that this node may have in flight, as entry node and as coordinator. Further requests are refused.
@@ -30,7 +33,10 @@ export const NO_OWNER = failed(
   'refused',
   'the node that was asked does not own the slot; only owners run commands that read',
 );
-/** The entry node waits for a permit, and sends the request again. */
+/**
+ * The refusal of a coordinator that lacks the memory for a request. The entry node waits for a memory permit, and sends
+ * the request again.
+ */
 export const NO_MEMORY = failed('rejected', MEMORY_IN_USE, 'memory-in-use');
 export const DISK_FULL = failed('overload', 'the disk of the coordinator is full');
 export const NOT_ACROSS = failed(
@@ -41,7 +47,10 @@ export const NOT_IN_SYNC = failed(
   'filling',
   'the coordinator is still comparing its copy of the collection with those of other owners, or they do not answer; try again in a few seconds',
 );
-/** The entry node counts this as long work. */
+/**
+ * The refusal of a coordinator that is still comparing a large collection with other owners. The entry node treats the
+ * comparison as long work, so it may retry beyond the request's timeout.
+ */
 export const COMPARING = failed(
   'filling',
   'the coordinator is still comparing its copy of a large collection with those of other owners; try again in a few seconds',
@@ -55,7 +64,10 @@ export const NOT_UNDERSTOOD = failed(
   'refused',
   'the coordinator does not know the keyspace, or cannot meet the consistency',
 );
-/** The client's request is retried after the two nodes have updated each other. */
+/**
+ * The refusal of a request whose database generation differs from the coordinator's. The entry node retries the request
+ * after the two nodes have exchanged their generations.
+ */
 export const OTHER_GENERATION = failed(
   'outdated',
   'the database was emptied meanwhile, or a member has not heard of it yet; try again',

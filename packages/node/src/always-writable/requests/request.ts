@@ -116,7 +116,9 @@ export interface RequestOptions {
    * for sloppy reads in one data centre.
    */
   readonly subkeys?: readonly Uint8Array[];
-  /** True for a read that needs no value. The outcome may then contain an outline instead of the record. */
+  /**
+   * True for a read that needs no value. The outcome may then contain an outline: the record without its large value.
+   */
   readonly takesOutline?: boolean;
   /** True if the pipeline contains a MULTI that decides. This cannot be derived from its commands alone. */
   readonly decides?: boolean;
@@ -144,7 +146,10 @@ export interface Failover {
   doubtful: boolean;
   /** The last node that was asked at a time when certainly no node had run the write. */
   unwarned: string;
-  /** True if a node other than `unwarned` has answered. That node knew that the write may have run elsewhere. */
+  /**
+   * True if a node other than `unwarned` has answered. The write was marked as repeated for that node, so the node knew
+   * that the write may have run elsewhere.
+   */
   isMarked: boolean;
   /** When the write was first given to a node that may have run it. */
   since: HybridTime;

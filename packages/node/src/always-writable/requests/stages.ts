@@ -24,7 +24,9 @@ import type { Refusal } from './refusals.ts';
 export interface Origin {
   readonly id: RequestId;
   readonly consistency: Consistency;
-  /** What the entry node holds of each request's key: see entry-votes.ts. */
+  /**
+   * The entry node's ring epoch, and the context that its own replica holds for each request's key: see entry-votes.ts.
+   */
   readonly votes?: { readonly ringEpoch: number; readonly contexts: readonly (Uint8Array | undefined)[] } | undefined;
   answer(request: Received, outcome: WriteOutcome): void;
   /** Whether the client may already have received an answer through another coordinator. */
@@ -41,11 +43,14 @@ export interface Received {
   readonly address: Uint8Array;
   readonly operation: WriteOperation;
   readonly consistency: Consistency;
-  /** Undefined for a record from another data centre, which is never late. */
+  /**
+   * When the write was first sent, and whether it is repeated. Undefined for a record from another data centre, which
+   * is never declined as late.
+   */
   readonly sending: Sending | undefined;
   /** True if the request must be an exact decision, and the slot has other deciders. */
   readonly isDecision: boolean;
-  /** slot-leases.ts counts the request as running while it is `admitted`. */
+  /** The request's progress at its coordinator. slot-leases.ts counts the request as running while it is `admitted`. */
   status: 'new' | 'admitted' | 'answered';
   /** The write's number in across-datacenters.ts if other data centres must store it too. Otherwise 0. */
   remoteStream: number;
@@ -73,7 +78,7 @@ export interface LookedAt {
   readonly collections: readonly Uint8Array[];
   /** Whether any of the commands returns what it removes. */
   readonly isTaking: boolean;
-  /** False if the outlines of the keys are enough for all commands. */
+  /** False if all commands can run on outlines, which are the keys' records without their large values. */
   readonly needsValues: boolean;
   /** Whether the commands include a script. Scripts may also read keys that they have not declared. */
   readonly hasScripts: boolean;
@@ -133,7 +138,10 @@ export interface RunningBatch {
   readonly deadline: number;
   /** Unreachable owners and data centres. Their hints go into the same commit. */
   readonly hintFor: readonly string[];
-  /** How many ids a counter must remember, because their writes may be run elsewhere too. */
+  /**
+   * How many request ids a counter in the write's slot must remember. The ids detect additions that another coordinator
+   * also runs.
+   */
   idsToRemember(write: Received): number;
   /** The coordinator's reason not to run a write that has waited. */
   refusalOf(write: Received): Refusal | undefined;
@@ -154,11 +162,13 @@ export interface RunningBatch {
 
 /** Publishes the messages of the writes that this node coordinates. */
 export interface WriteMessages {
-  /** Call it in the order in which the writes have run. */
+  /** Queues the messages of a write that has run. Call it in the order in which the writes have run. */
   ran(write: PlannedWrite, deadline: number): void;
   /** Whether the write has messages. `settle` must then get its outcome. */
   has(write: Received): boolean;
-  /** `reply` gets the outcome for the client, perhaps in a later turn. */
+  /**
+   * Reports the outcome of a write that has messages. `reply` gets the outcome for the client, perhaps in a later turn.
+   */
   settle(write: Received, outcome: WriteOutcome, reply: (outcome: WriteOutcome) => void): void;
   /** Calls `publish` once the writes that have run in the slot have published their messages, or have failed. */
   afterWrites(slot: number, publish: () => void): void;
@@ -187,7 +197,10 @@ export function isStrict({ received: { consistency }, operation }: Planned): boo
 
 /** What the driver does for the stages of the request path. */
 export interface RequestEffects extends Effects {
-  /** Sends the reply. If it shows that the two nodes disagree on a generation or the ring, they update each other. */
+  /**
+   * Sends the reply to the node `to`. If the reply shows that the two nodes disagree on a generation or the ring, they
+   * update each other.
+   */
   readonly reply: (to: string, reply: Message & { readonly reason: string }) => void;
   /** Returns why this node accepts no client requests at present, or undefined if it accepts them. */
   readonly refusal: () => Refusal | undefined;

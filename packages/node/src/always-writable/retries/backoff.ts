@@ -20,7 +20,10 @@ const ATTEMPT_MS_MIN = 100;
 export interface Pauses {
   /** When this node last resumed after a pause, monotonic ms. */
   readonly resumedMs: number;
-  /** When a member last did long work. A request with under half of the default timeout does not wait for it. */
+  /**
+   * When a member last did long work. Returns -Infinity if `timeoutMs` is under half of the default timeout, because
+   * such a request does not wait for long work.
+   */
   busyMs(timeoutMs: number, isComparing?: boolean): number;
   /** Whether unreachable owners are expected back at once. */
   readonly isShortageBrief: boolean;
@@ -75,8 +78,8 @@ export function retryOrEnd<Result extends Outcome>(
   pauses: Pauses,
 ): void {
   const { tries, timeoutMs, consistency, done } = attempt;
-  // An attempt that overlapped a pause had no chance, whatever reason it reports. The number of tries is limited, so
-  // that repeated pauses cannot keep a request alive for ever.
+  // An attempt that overlapped a pause of this node, or a member's long work, probably failed for that reason, so it is
+  // retried. The number of tries is limited, so that repeated pauses cannot keep a request alive for ever.
   const begunMs = attempt.deadline - consistency.timeoutMs;
   const wasPaused =
     mayBeDueToPause(outcome) &&

@@ -33,8 +33,8 @@ import { isReadOnly, type RequestEffects } from '../requests/stages.ts';
  */
 const PATIENCE = 0.25;
 /**
- * How often a write is resent when its coordinator says that others have written since. After that it is run as a
- * repeated write.
+ * The most times that a write is resent after a coordinator has declined it as late, because other nodes have written
+ * to its slot since it was sent. Beyond this limit, it is run as a repeated write.
  */
 const LATE_MAX = 3;
 /** A coordinator whose engine is busy is asked again after this time. The engine is still flushing earlier writes. */
@@ -125,7 +125,8 @@ export class Failovers {
     else {
       if (from !== failover.unwarned) failover.isMarked = true;
       const isRun = outcome.status === 'ok' || outcome.reason !== 'unclear';
-      // A node that could not rule out an earlier run has done nothing. That run's own answer settles the matter.
+      // `from` did nothing, because it could not rule out an earlier run of the write. Another node has run the write
+      // and answered, so that answer is used.
       if (!failover.doubtful && !isRun && failover.hasRun && !failover.open.includes(failover.unwarned))
         return this.#settle(failover, now);
       // The write was marked as repeated only because it was late too often.
@@ -136,7 +137,8 @@ export class Failovers {
       if (!failover.doubtful && !failover.hasRun && from === failover.unwarned) failover.answer = undefined;
       failover.hasRun ||= isRun;
       if (certainty(outcome) > certainty(failover.answer)) failover.answer = outcome;
-      // All nodes that received the write earlier have refused it meanwhile.
+      // Settle the write, unless `from` held back because of an earlier run that never happened. In that case all nodes
+      // that received the write before `from` have refused it, so it is sent again.
       if (from === failover.unwarned || failover.hasRun || mayHaveRun(failover)) return this.#settle(failover, now);
       failover.answer = undefined;
       failover.tried = without(failover.tried, from);
@@ -191,7 +193,8 @@ export class Failovers {
 
   /** Handles a refusal, which guarantees that nothing happened at the node `from`. */
   #failed(failover: Failover, from: string, outcome: Refusal, now: number): void {
-    // The other nodes did not run the write only because `from` might have run it.
+    // Another node may have declined to run the write only because `from` might have run it. `from` has not, so that
+    // node's answer is discarded.
     const wasPossiblyStale = failover.answer !== undefined && !failover.hasRun && !mayHaveRun(failover);
     if (wasPossiblyStale) failover.answer = undefined;
     const isLast = (failover.at === from || wasPossiblyStale) && failover.answer === undefined;
@@ -210,8 +213,9 @@ export class Failovers {
   }
 
   /**
-   * Whether to wait for the busy coordinator, for a limited time. Other writes continue there, and a second coordinator
-   * would not see them.
+   * Whether to wait for a busy coordinator instead of failing over. A write that depends on the key's value waits for
+   * up to half of its timeout. Other writes continue at the busy coordinator, and a second coordinator would not see
+   * them.
    */
   #isToWaitFor({ write, deadline }: Failover, now: number): boolean {
     return restsOnHeld(write.operation) && deadline - now > write.consistency.timeoutMs / 2;
@@ -238,7 +242,7 @@ export class Failovers {
     this.#next(failover, now, { detail: `${failover.at} did not answer` });
   }
 
-  /** Gives the answer, or waits for the nodes that may still run the request. */
+  /** Ends the write if no node can still run it. Otherwise waits for the nodes that can, until the deadline. */
   #settle(failover: Failover, now: number): void {
     if (failover.open.length === 0) this.#end(failover, { detail: 'the connection to the coordinator was lost' });
     else if (failover.giveUpAt < failover.deadline && failover.answer !== undefined)
@@ -285,8 +289,8 @@ export class Failovers {
   }
 
   /**
-   * In a busy cluster, commands that start with little time left may end with an unknown outcome. After a clear failure,
-   * backoff.ts sends them again with a whole timeout.
+   * Whether a write of elements has too little time left to start in a busy cluster, where it might end with an unknown
+   * outcome. It is better to fail it clearly, because backoff.ts then sends it again with a whole timeout.
    */
   #needsMoreTime({ write, deadline }: Failover, now: number): boolean {
     const isShort = changesElements(write.operation) && deadline - now < write.consistency.timeoutMs / 2;
@@ -334,10 +338,12 @@ export class Failovers {
     // Read-only commands are harmless when they run twice, or late.
     const mayHaveChanged = mayHaveRun(failover) && !isReadOnly(failover.write.operation);
     if (answer === undefined && !mayHaveChanged) return this.#finish(failover, failed('quorum', why.detail, why.cause));
-    // The lost node may come back with an addition that no node knows to be a duplicate.
+    // The outcome of an addition to a counter is unknown if a lost coordinator may have run it, and no node has run it
+    // as a repeated write. The lost node may come back with an addition that no node knows to be a duplicate.
     const mayAddAgain = failover.doubtful && !failover.isMarked && isAddition(failover.write.operation);
     const isKnown = answer !== undefined && !mayAddAgain && (open.length === 0 || certainty(answer) !== NOTHING_DONE);
-    // A decider's refusal says that nothing was done, which holds only for that node.
+    // For a decision, do not pass on the text of a decider's refusal. It says that nothing was done, which is true only
+    // of that decider.
     const told = failover.write.isDecision
       ? { detail: `${failover.unwarned} did not answer, and no other decider could take over` }
       : why;
@@ -380,7 +386,10 @@ function certainty(outcome: WriteOutcome | undefined): number {
   return outcome.result.applied ? 3 : NOTHING_DONE;
 }
 
-/** Whether the outcome comes from a decision. Its receipt keeps all other deciders from running the write. */
+/**
+ * Whether the outcome comes from a decision, and is therefore final. The decision's receipt keeps all other deciders
+ * from running the write.
+ */
 function isDecided({ write, unwarned }: Failover, from: string, outcome: WriteOutcome): boolean {
   return write.isDecision && outcome.status === 'ok' && (outcome.result.applied || from !== unwarned);
 }

@@ -24,7 +24,10 @@ import { NO_SIBLINGS, ReplicatedKeys, type SlotRange, type StoredKey } from './r
 export { DATA_FORMAT } from '../../cluster/directory/directory-format.ts';
 export type { StoredKey } from './replicated-keys.ts';
 
-/** Every table is read once, in order, so the caches can be small. Blob files are read in turns, and must stay open. */
+/**
+ * The engine options for reading a checkpoint. Every table is read once, in order, so the caches can be small. Reads
+ * alternate between blob files, so those files must stay open.
+ */
 const ENGINE_OPTIONS = {
   ...{ readOnly: true, mergeOperatorName: MERGE_OPERATOR, leakWarningMs: 0 },
   ...{ memtableSizeBytes: 2 ** 16, blockCacheSizeBytes: 2 ** 20, openTablesSizeBytes: 2 ** 22 },
@@ -42,7 +45,10 @@ interface Flushed {
 export interface StoredShard {
   readonly shard: number;
   readonly prefix: string;
-  /** The generation of the shard's pages before the flush. Set only for a kept flush. */
+  /**
+   * The generation under which the shard's data was stored before a FLUSHDB. Set only for a checkpoint that
+   * `--keep-flushed` has kept.
+   */
   readonly pagedGeneration?: number;
 }
 
@@ -161,7 +167,10 @@ export class BackupReader implements AsyncDisposable {
     this.#flushed = flushed;
   }
 
-  /** The keys that an import or restore had not finished writing. A marker whose key is absent means nothing. */
+  /**
+   * Yields the keys that an import or restore had marked as incomplete and not finished writing. A marker whose key
+   * does not exist is ignored.
+   */
   *incompleteKeys(): Generator<Pick<StoredKey, 'database' | 'key'>> {
     for (const name of [...this.#markedKeys()]) if (this.find(name.database, name.key) !== undefined) yield name;
   }

@@ -27,7 +27,7 @@ export interface DatabaseLayout {
 
 const SPREAD: DatabaseLayout = { name: 'spread', kind: 'always-writable', shards: 1 };
 const SINGLE_SLOT: DatabaseLayout = { name: 'single-slot', kind: 'always-writable', shards: 1 };
-/** Indexed by the number of shards less one. */
+/** The layouts of consistent databases, indexed by the number of shards minus one. */
 const CONSISTENT: readonly DatabaseLayout[] = Array.from({ length: SHARDS_MAX }, (_, i) => ({
   name: 'consistent',
   kind: 'consistent',

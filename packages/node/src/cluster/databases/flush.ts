@@ -62,7 +62,10 @@ function raise(spread: KeyspaceSpread, request: FlushRequest, done: (outcome: Fl
   );
 }
 
-/** A database that stays consistent keeps its Raft groups, and is emptied by their leaders. */
+/**
+ * Returns a database's generation after the flush. A consistent database whose layout and number of shards stay the
+ * same keeps its generation and its Raft groups. Their leaders empty it.
+ */
 function flushed(generation: number, { layout, shards = 1 }: FlushRequest): number {
   const isUnchanged = layout === undefined || (layout === 'consistent' && shards === layoutOf(generation).shards);
   return layoutOf(generation).kind === 'consistent' && isUnchanged
@@ -79,7 +82,10 @@ function raised({ missing, holders }: SpreadResult): FlushOutcome {
   };
 }
 
-/** Nothing was sent to other nodes, but the flush may be in this node's log, where the next start would find it. */
+/**
+ * The outcome of a flush that this node failed to store. It is indeterminate: nothing was sent to other nodes, but the
+ * flush may be in this node's log, where the next start would find it.
+ */
 function notStored(error: Error): FlushOutcome {
   return {
     status: 'indeterminate',

@@ -35,7 +35,8 @@ export function logIn(
     clients.warnings.warn(runtime, 'client-logins-limited', host, { client: address });
     refuse(TOO_MANY_FAILURES);
   }
-  // A copied directory may have users and passwords that were revoked since.
+  // Only `default` may log in while this node's data cannot be trusted. An old copy of a directory may have users and
+  // passwords that were revoked after the copy was made.
   const obstacle = name === DEFAULT_USER ? undefined : services.obstacle();
   if (obstacle !== undefined) refuse(failure(`CLUSTERDOWN kvd: only the user default can log in, because ${obstacle}`));
   // The same work is done for every name, so that the time taken does not reveal which users exist.

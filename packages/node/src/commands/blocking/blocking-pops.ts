@@ -54,7 +54,10 @@ function runPlain(table: CommandTable, store: Store, args: Args): RespValue {
   return run(store, args) as RespValue;
 }
 
-/** `key … timeout`: the reply is the first key that has an element, and what `plain` takes from it. */
+/**
+ * Describes a blocking pop with the arguments `key … timeout`, such as BLPOP. The reply is the first key that has an
+ * element, and what the non-blocking command `plain` pops from it.
+ */
 function firstOf(table: CommandTable, type: 'list' | 'zset', plain: string): Pop {
   const [name, sources] = [word(plain), (args: Args): Args => args.slice(1, -1)];
   return {
@@ -70,7 +73,7 @@ function firstOf(table: CommandTable, type: 'list' | 'zset', plain: string): Pop
   };
 }
 
-/** `timeout numkeys key … end [COUNT count]`. */
+/** Describes a blocking pop with the arguments `timeout numkeys key … end [COUNT count]`, such as BLMPOP. */
 function several(table: CommandTable, type: 'list' | 'zset', plain: string, ends: readonly string[]): Pop {
   const name = word(plain);
   const sources = (args: Args): Args => numberedKeys(args, 2);
@@ -95,7 +98,7 @@ function several(table: CommandTable, type: 'list' | 'zset', plain: string, ends
   };
 }
 
-/** `source destination … timeout`. */
+/** Describes a blocking move with the arguments `source destination … timeout`, such as BLMOVE. */
 function move(table: CommandTable, plain: string): Pop {
   const name = word(plain);
   return {

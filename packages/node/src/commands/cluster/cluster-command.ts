@@ -182,7 +182,8 @@ export const CLUSTER_COMMAND: CommandSpec<Services> = container('cluster', [
   anyone('info', 2, info),
   anyone('keyslot', 3, (call) => call.reply(slotOf(call.args[2] as Buffer))),
   anyone('myid', 2, (call) => call.reply(clusterIdOf(call.services.config.id))),
-  // A master without replicas is a shard of its own. The space keeps the id apart from those of all nodes.
+  // In Redis, a master without replicas is a shard of its own, so each node reports its own shard id. The space in the
+  // hashed text makes that id differ from all node ids.
   anyone('myshardid', 2, (call) => call.reply(clusterIdOf(`shard ${call.services.config.id}`))),
   admin('replicas', 3, replicas),
   admin('slaves', 3, replicas),

@@ -71,7 +71,10 @@ const NO_DATACENTER = failure('ERR kvd: a data centre is 1 to 31 characters of A
 const NOT_MEANT = failure(
   'ERR kvd: use KVD.CLUSTER FORCE to preview the change, and KVD.CLUSTER FORCE YES to apply it',
 );
-/** The error has no `kvd:` prefix, so that a node whose request was corrupt in transit asks again (join.ts). */
+/**
+ * The error for a malformed join request. It has no `kvd:` prefix, so that a node whose request was corrupted in
+ * transit asks again (join.ts).
+ */
 const NO_APPLICATION = failure('ERR invalid join request; use kvd start --join HOST:PORT');
 
 /** Derives a new ring from the current one, and answers once this member uses it. */
@@ -90,7 +93,10 @@ function logChange({ services, session, args }: Call): void {
   services.runtime.log('warn', 'cluster-changed', { client: session.described, command });
 }
 
-/** Without a majority no change can be decided, so the error names the only way out. */
+/**
+ * Returns advice to append to an error if this node reaches no majority of the members, and '' otherwise. Without a
+ * majority no ring change can be decided, so the advice says how to recover.
+ */
 function majorityAdvice(services: Services): string {
   const { members } = services.ring();
   if (members.filter(({ id }) => services.reachable(id)).length * 2 > members.length) return '';
@@ -122,7 +128,10 @@ function edited(members: readonly Member[], id: string, change: Partial<Member>)
   return members.map((member) => (member.id === id ? { ...member, ...change } : member));
 }
 
-/** Refuses if a joining node has gone, because the whole change would wait for it. */
+/**
+ * KVD.CLUSTER COMMIT: starts the staged change. Refuses if a joining node no longer asks to join, because the whole
+ * change would wait for that node.
+ */
 function commit(call: Call<Services>): void {
   const { applicants } = call.services;
   change(call, (ring) => {
@@ -186,7 +195,10 @@ function applicant({ applicants }: Services, id: string): Applicant {
   );
 }
 
-/** A node that was already staged keeps its number. If it has restarted since, it may have another address. */
+/**
+ * Returns the joining node as a member with a member number. A node that was already staged keeps its number, but takes
+ * its current address, which a restart may have changed.
+ */
 function numbered(newcomer: Applicant, members: readonly Member[], ring: Ring): Member {
   const staged = members.find(({ id }) => id === newcomer.id);
   const next = Math.max(ring.lastNumber, ...members.map(({ number }) => number)) + 1;
@@ -222,7 +234,10 @@ function whyNotToJoin({ id, datacenter, zone }: Applicant, ring: Ring, members: 
     : `'${id}' names a zone, and the members do not: start it without --zone, or name theirs with kvctl cluster zone`;
 }
 
-/** All named members leave in one change: the members of a data centre that is given up cannot leave one by one. */
+/**
+ * KVD.CLUSTER LEAVE: stages the removal of the named members. They leave in one change, because the members of a data
+ * centre that is given up cannot leave one by one.
+ */
 function leave(call: Call<Services>): void {
   const leavers = call.args.slice(2).map((id) => id.toString('utf8'));
   stage(call, (members, ring) => {
@@ -240,7 +255,10 @@ function name(call: Call<Services>): void {
 
 const HOME_FEATURE: Feature = { name: 'a home data centre', version: 9 };
 
-/** Refuses while a member of either home is away, because its slots could not decide until it is back. */
+/**
+ * KVD.CLUSTER HOME: moves the deciders to another data centre. Refuses while a member of the old or the new home is
+ * unreachable, because that member's slots could make no decisions until it is back.
+ */
 function home(call: Call<Services>): void {
   const { services } = call;
   const datacenter = textAt(call, 2);
@@ -300,7 +318,10 @@ function lose(call: Call<Services>): void {
   change(call, (ring) => loseMember(ring, id));
 }
 
-/** YES confirms the command. Without it, the reply only says what would be lost. */
+/**
+ * `KVD.CLUSTER FORCE [YES]`: removes the unreachable members without a majority. Without YES, nothing changes, and the
+ * reply only says what would be lost.
+ */
 function force(call: Call<Services>): void {
   const word = call.args[2]?.toString('latin1').toUpperCase();
   if (call.args.length > 3 || (word !== undefined && word !== 'YES')) return call.reply(NOT_MEANT);
@@ -475,7 +496,8 @@ function plan(call: Call<Services>): void {
   const { engine } = services.stats();
   const slots = slotsOwnedBy(services.ring(), services.config.id);
   const perCopy = slots === 0 ? 0 : 1 / slots;
-  // Consistent databases move by shards, and are listed apart.
+  // Count only the keys of always-writable databases. Consistent databases move by shards, and the plan lists them
+  // separately.
   const keys = services
     .databases()
     .map((database) => services.inDatabase(database))

@@ -29,7 +29,10 @@ type Services = Granted<'backups' | 'membership' | 'status'>;
 const HOT_COUNT = 10;
 const HOT_COUNT_MAX = 256;
 
-/** JSON has no bytes, so `key` is exact only for UTF-8. Any other key is also given in base64. */
+/**
+ * Returns the JSON fields that name a key. `key` is exact only for valid UTF-8, so any other key is also given in
+ * base64.
+ */
 function keyFields(key: Buffer): { readonly key: string; readonly keyBase64?: string } {
   return { key: key.toString('utf8'), ...(!isUtf8(key) && { keyBase64: key.toString('base64') }) };
 }
@@ -70,7 +73,9 @@ function members(services: Services): readonly object[] {
   }));
 }
 
-/** The health is `UNKNOWN` if the member has reported nothing since it started. */
+/**
+ * Parses the health that a member has reported. It is `UNKNOWN` if the member has reported nothing since it started.
+ */
 function healthOf(reported: string): Omit<ReportedHealth, 'word'> & { readonly health: string } {
   const { word, ...rest } = readHealth(reported);
   return { health: word === '' ? 'UNKNOWN' : word, ...rest };
@@ -180,7 +185,10 @@ export const REPORT_COMMANDS: readonly CommandSpec<Services>[] = [
 
 const MARKERS_MAX = 1000;
 
-/** KVD.STATS LOADING: the markers of incomplete keys in the whole cluster. They show neither a key's name nor its value. */
+/**
+ * KVD.STATS LOADING: lists the markers of keys that an import or restore has not finished writing, in the whole
+ * cluster. A marker shows neither the key's name nor its value.
+ */
 function loadingKeys(call: Call): void {
   const found: { readonly database: number; readonly marker: string }[] = [];
   const from = (database: number): void => {

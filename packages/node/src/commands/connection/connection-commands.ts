@@ -21,7 +21,10 @@ const HELLO_WITHOUT_AUTH = failure(
 const DB_OUT_OF_INT = failure('ERR value is out of range, value must between -2147483648 and 2147483647');
 const BAD_PROTOCOL = 'ERR Protocol version is not an integer or out of range';
 const DEFAULT_USER = Buffer.from('default');
-/** Names are limited because CLIENT LIST returns those of thousands of clients at once. */
+/**
+ * The maximum length of a name that a client sets. It is limited because CLIENT LIST returns the names of thousands of
+ * clients at once.
+ */
 const NAME_BYTES_MAX = 1024;
 
 function ping(call: Call): void {

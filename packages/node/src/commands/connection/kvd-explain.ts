@@ -5,7 +5,10 @@ import type { Call, CommandSpec, CommandTable } from '../../database/database.ts
 import { inKind } from '../spec-builders.ts';
 import { commandBehindOptions, keysOfInner, notAllowedBehind, prefix } from './prefixes.ts';
 
-/** Each key adds one or two requests to the report, each with its steps. */
+/**
+ * The most keys that an explained command may have. Each key adds one or two requests to the report, each with its
+ * steps.
+ */
 const KEYS_MAX = 16;
 
 function explain(call: Call): void {

@@ -58,7 +58,10 @@ function options(call: Call): void {
   adopt(call, { ...call.session.overrides, ...prefix.overrides });
 }
 
-/** All or nothing: settings that make no sense together leave the session as it was. */
+/**
+ * Makes `overrides` the session's consistency settings, and replies. If they are invalid together, replies with an
+ * error and leaves the session unchanged.
+ */
 function adopt(call: Call, overrides: ConsistencyOverrides): void {
   const made = call.services.consistency(overrides);
   if (typeof made === 'string') return call.reply(failure(`ERR ${made}`));

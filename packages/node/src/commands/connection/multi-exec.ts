@@ -57,7 +57,8 @@ export function whyNotInside(
 ): RespValue | undefined {
   const isAtLeader = (runsOnKeys(spec) || spec.usesAllKeys === true) && isConsistent(services);
   const hasKeys = isAtLeader || keysOf(spec, args).length > 0;
-  // Commands on keys run before all others, so they would still have the old rights.
+  // Refuse a command on keys, or a script, after a queued command that changes rights. EXEC runs the commands on keys
+  // before all others, so they would still have the old rights.
   if (queued.changesRights && (hasKeys || isScript(args))) return AFTER_NEW_RIGHTS;
   const isElsewhere = hasKeys && !runsOnKeys(spec) && !isScript(args) && !usesTwoDatabases(args);
   if (isAtLeader || (!isElsewhere && !spec.outermost)) return undefined;
@@ -99,7 +100,7 @@ export function execSpec(
   watched: readonly WatchedKey[],
 ): CommandSpec {
   const { commands, isBroken, overrides } = transaction;
-  // The passes over a very long transaction take seconds.
+  // Reading all commands of a very long transaction takes seconds, so call `keepAlive` regularly.
   const commandAt = (index: number): Command => {
     if (index % 256 === 0) scheduler.keepAlive();
     return commands.at(index) as Command;
@@ -113,7 +114,8 @@ export function execSpec(
   const isLong = keys.length > ORDERED_KEYS_MAX;
   const isPlain = !isBroken && watched.length === 0 && overrides === undefined;
   const mayShare = isPlain && !isLong && queued.every((each) => each.keys.length > 0);
-  // Changes of rights and subscriptions run at this node, and later messages depend on them.
+  // If the transaction changes rights or subscriptions, its messages are published from this node. Those changes run at
+  // this node, and they affect the messages that follow them.
   const publishesHere =
     transaction.changesRights === true || queued.some(({ spec }) => spec.name.endsWith('subscribe'));
   return {
@@ -142,8 +144,8 @@ function exec(call: Call, queued: readonly Queued[], watched: readonly WatchedKe
 }
 
 /**
- * Runs the `early` commands on this node, and then the rest. If the rest fails as a whole, each of its commands gets
- * the error.
+ * Runs the `early` commands on this node, and then the other `queued` commands as a transaction. If that transaction
+ * fails as a whole, each of its commands gets the error as its reply.
  */
 function execAfter(call: Call, early: readonly Queued[], queued: readonly Queued[], publishesHere: boolean): void {
   const replies = new Map<Queued, RespValue>();

@@ -30,7 +30,7 @@ const LOG_BYTES_MIN = 1024 * 1024;
 
 const inConsistent: Handler = inKind('consistent');
 
-/** Throws Refused. */
+/** Throws Refused unless the call's database is consistent. */
 function checkKind({ services }: Call): void {
   if (isConsistent(services)) return;
   const { database } = services;
@@ -135,8 +135,8 @@ export const HISTORY_COMMANDS: readonly CommandSpec[] = [
     categories: ['clusteradmin'],
     group: 'kvd',
     alone: true,
-    // The empty key is in shard 0, which keeps the position. The lock on that key serializes the transactions of two
-    // tools.
+    // The default is the empty key. It is in shard 0, which stores the standby's position in the change log. If two
+    // tools advance the standby at once, the lock on that key serializes their transactions.
     findKeys: (args) => [args[4] ?? NOTHING],
     run: advance,
   },

@@ -78,7 +78,7 @@ function set(call: Call<Services>): void {
   changeLayout(call, layout, shards);
 }
 
-/** Throws Refused. */
+/** Parses the option `SHARDS count`. Returns undefined if it is absent. Throws Refused. */
 function shardsIn(args: readonly Buffer[], layout: LayoutName): number | undefined {
   if (args.length === 4) return undefined;
   if (args.length !== 6 || optionName(args[4]) !== 'SHARDS' || layout !== 'consistent')

@@ -67,7 +67,10 @@ function show(call: Call): void {
   call.reply(shown(call.services, call.services.keyspaceOf(key), key));
 }
 
-/** `key`: any key of the keyspace; undefined for the default keyspace. */
+/**
+ * Builds the reply that describes a keyspace's settings. `key` is any key of the keyspace, or undefined for the default
+ * keyspace.
+ */
 function shown(services: DatabaseServices, keyspace: Keyspace, key: Uint8Array | undefined): RespValue {
   const made = services.consistency({}, key);
   if (typeof made === 'string') return failure(`ERR ${made}`);
@@ -126,7 +129,10 @@ function change(call: Call<Services>, prefix: Buffer, make: TableChange): void {
   changeAtMajority(call, { subject: 'a keyspace', make, onStored, succeeded: (result) => changed(result, prefix) });
 }
 
-/** The new version of the prefix, and the members that have it. The others will get it later. */
+/**
+ * Builds the reply to a change: the keyspace's new version, and which members have it. The other members will get it
+ * later.
+ */
 function changed({ table, holders, missing }: SpreadResult, prefix: Buffer): RespValue {
   const line = table.entries.find((entry) => prefix.equals(entry.prefix));
   return fieldMap({ version: line?.version ?? 0, members: holders.length + missing.length, holders, missing });

@@ -23,7 +23,7 @@ export function cacheStatusOf(services: Granted<'status'>): CacheStatus | undefi
   return services.cacheStatuses().find(({ database }) => database === services.database);
 }
 
-/** Throws Refused, with the reason after `errorPrefix`. */
+/** Parses the value of one field of a size limit. Throws Refused, with the reason after `errorPrefix`. */
 export function readLimitField(field: keyof SizeLimit, value: Buffer, errorPrefix: string): Partial<SizeLimit> {
   const text = value.toString('latin1', 0, 64);
   if (field === 'maxBytes') {

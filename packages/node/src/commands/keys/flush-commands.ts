@@ -41,7 +41,10 @@ function flushDatabases(call: Call<Services>, name: string, databases: readonly 
   });
 }
 
-/** A consistent database is emptied by a transaction, which needs only a majority. */
+/**
+ * FLUSHDB: empties the selected database. A consistent database is emptied by a transaction, which needs only a
+ * majority. An always-writable database needs all members.
+ */
 function flushSelected(call: Call<Services>): void {
   if (isConsistent(call.services)) inKind('consistent')(call);
   else flushDatabases(call, 'FLUSHDB', [call.services.database]);

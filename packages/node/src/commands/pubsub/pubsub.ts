@@ -39,7 +39,7 @@ export function whyNotWhileSubscribed(session: Session, name: string): RespValue
   );
 }
 
-/** The Sentinel port has channels of its own. */
+/** Returns the subscriptions of the client's port. The Sentinel port has channels of its own. */
 function subscriptionsOf({ services, session }: Call): Subscriptions {
   return session.sentinel?.events ?? services.subscriptions;
 }
@@ -122,7 +122,8 @@ function subscriberCounts(kind: SubscriptionKind): Handler {
 
 const subscribes = family({ group: 'pubsub', flags: ['pubsub', 'noscript', 'loading', 'stale'], alone: true });
 const inspects = family({ group: 'pubsub', flags: ['pubsub', 'loading', 'stale'] });
-// A subscriber expects to see what the publisher has written before.
+// A publish waits for the connection's earlier commands on keys, because a subscriber that gets the message expects to
+// see the publisher's earlier writes.
 const publishes = family({ group: 'pubsub', flags: ['pubsub', 'loading', 'stale', 'fast'], alone: 'behind-keys' });
 const publishNow: Handler = (call) => call.reply(publishAtEntry(call, checkedPublish(call.services, call.args)));
 

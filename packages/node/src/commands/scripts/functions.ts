@@ -182,7 +182,7 @@ function dump(call: Call): void {
   replyFromCatalog(call, ({ libraries }) => buildLibraryPayload(libraries.map(({ body }) => body)));
 }
 
-/** A node reads no command while a function runs, so none is ever reported as running. */
+/** FUNCTION STATS. It never reports a running function, because a node reads no command while a function runs. */
 function stats(call: Call): void {
   replyFromCatalog(call, ({ libraries, functions }) => {
     const counts = fieldMap({ libraries_count: libraries.length, functions_count: functions.size });

@@ -30,7 +30,8 @@ export class MasterEvents {
       if (master.isDown) continue;
       const [{ name }, address] = [master, addressOf(master)];
       const given = (this.#given.get(name) as Set<string>).add(address);
-      // Clients may reconnect at each event, so an election causes only one event.
+      // Publish nothing for a temporary master. Clients may reconnect at each event, so an election should cause only
+      // one event.
       if (master.isInterim || given.size === 1) continue;
       const old = [...given].find((each) => each !== address);
       this.#given.set(name, new Set([address]));

@@ -56,7 +56,8 @@ function mastersByDatabase(services: Services): readonly Master[] {
   const lacksQuorum = !reachesQuorum(services, near.members);
   return Array.from({ length: DATABASES }, (_, database) => {
     const groups = kindOf(services.inDatabase(database)).shards;
-    // With several shards, no node saves the hop, and following a leader would only make clients reconnect.
+    // Prefer the leader only if the database has one shard. With several shards, any node has to forward requests to
+    // other leaders, so following one leader would only make clients reconnect.
     const leader = groups.length === 1 ? groups[0]?.leaderNode : undefined;
     const owners = near.row(SLOT_OF_DATABASE[database] as number);
     const [member = usable[0] ?? (near.members[0] as Member)] = [
@@ -71,7 +72,7 @@ function mastersByDatabase(services: Services): readonly Master[] {
   });
 }
 
-/** The cores of a node share its client port. */
+/** Identifies the member's node by its host and client port, which all cores of a node share. */
 function nodeOf({ host, port }: Member): string {
   return `${host} ${port}`;
 }

@@ -37,7 +37,10 @@ function namedMaster(call: Call<Services>): Master {
   );
 }
 
-/** A master must know which clients can find another node, in case it is cut off (clients/sentinel-port.ts). */
+/**
+ * Records that the client was sent to these masters. A master that is cut off must know which of its clients can find
+ * another node (clients/sentinel-port.ts).
+ */
 function refer({ services, session }: Call, masters: readonly Master[], name?: string): void {
   const { cores } = services.ring();
   // The shared port of a node leads to any of its cores.
@@ -76,7 +79,8 @@ function describeMaster(call: Call<Services>, { name, id, host, port, isDown }: 
 
 function master(call: Call<Services>): void {
   const found = namedMaster(call);
-  // node-redis and Lettuce ignore the flags, and would connect.
+  // Reply with an error for a master that is down. node-redis and Lettuce ignore the master's flags, and would connect
+  // to it.
   if (found.isDown && call.session.sentinel !== undefined)
     return call.reply(
       failure(`IDONTKNOW kvd: this node reaches too few others to serve ${found.name}; ask another one`),

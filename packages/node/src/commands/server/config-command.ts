@@ -111,10 +111,13 @@ function kebab(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 
-/** As in Redis, a name that is not a pattern is returned in the client's spelling. Each setting is returned once. */
+/**
+ * CONFIG GET. As in Redis, a name that is not a pattern is returned in the client's spelling. Each setting is returned
+ * once.
+ */
 function get(call: Call<Services>): void {
   const all = new Map(settings(call.services, call.session.clients));
-  // With `requirepass`, any user could log in as the administrator.
+  // Hide `requirepass` from all users except `default`. With that password, they could log in as the administrator.
   if (call.session.user !== undefined) all.delete('requirepass');
   if (call.args.length - 2 > all.size) return call.reply(TOO_MANY_NAMES);
   const words = call.args.slice(2).map((word) => checkedPattern(word).toString('latin1'));
@@ -131,7 +134,7 @@ function get(call: Call<Services>): void {
   call.reply(mapOf([...found.values()]));
 }
 
-/** If one setting cannot be set, none is. */
+/** CONFIG SET. If one of the named settings cannot be changed, none is changed. */
 function set(call: Call<Services>): void {
   const { args, session } = call;
   if (args.length % 2 !== 0) return call.reply(SYNTAX_ERROR);
@@ -246,7 +249,10 @@ function outOfRange(name: string, { least, most }: Readonly<Record<'least' | 'mo
   return badValue(name, `argument must be between ${least} and ${most} inclusive`);
 }
 
-/** A fixed setting may be set to its current value: tools set `save` and `appendonly` just to be sure. */
+/**
+ * Handles CONFIG SET for a setting that cannot change at run time. Accepts the current value, because tools set `save`
+ * and `appendonly` as a precaution. Throws Refused for any other value, or an unknown name.
+ */
 function fixedChange({ services, clients }: Place, word: string, value: Buffer): Change {
   const name = word.toLowerCase();
   const now = settings(services, clients).get(name);

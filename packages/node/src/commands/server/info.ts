@@ -84,7 +84,10 @@ function server({ services, session }: Call, stats: NodeStats): Fields {
   ];
 }
 
-/** Monitoring tools expect the fields about TILT mode and notification scripts, which kvd does not have. */
+/**
+ * The Sentinel section of INFO. kvd has no TILT mode and no notification scripts, but monitoring tools expect their
+ * fields.
+ */
 function sentinel({ services, session }: Call<Services>): Fields {
   const masters = mastersOf(services);
   const sentinels = 1 + otherSentinels(services, session.sentinel).length;
@@ -102,7 +105,10 @@ function sentinel({ services, session }: Call<Services>): Fields {
   ];
 }
 
-/** Tools that find a cluster here reconnect as cluster clients, which can use only database 0. */
+/**
+ * The Cluster section of INFO. It reports a cluster only in database 0, because tools that see `cluster_enabled:1`
+ * reconnect as cluster clients, which can use only that database.
+ */
 function cluster({ services }: Call): Fields {
   return [['cluster_enabled', Number(services.database === 0 && services.config.clientMode === 'auto')]];
 }
@@ -159,7 +165,10 @@ function inMegabytes(bytes: number): string {
   return `${(bytes / (1024 * 1024)).toFixed(2)}M`;
 }
 
-/** There are no snapshots: the log has every write, so no change is ever unsaved. */
+/**
+ * The Persistence section of INFO. kvd takes no RDB snapshots. The log has every write, so no change is ever reported
+ * as unsaved.
+ */
 function persistence({ services }: Call, { keptFlushes }: NodeStats): Fields {
   return [
     ['loading', 0],

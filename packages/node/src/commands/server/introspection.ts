@@ -57,7 +57,10 @@ function docsOf({ spec, name }: FoundSpec): readonly [string, RespValue] {
   return [name, fieldMap(fields)];
 }
 
-/** `nextSpec` gives the key specification of the next key argument. */
+/**
+ * Describes one argument for COMMAND DOCS. `nextSpec` returns the index of the key specification of the next key
+ * argument.
+ */
 function argumentOf(doc: ArgumentDoc, nextSpec: () => number): RespValue {
   const { name, type, token, since } = doc;
   const set = (['optional', 'multiple'] as const).filter((flag) => doc[flag]);

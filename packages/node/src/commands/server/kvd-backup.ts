@@ -57,8 +57,8 @@ type Services = Granted<'backups' | 'status'>;
 const FLUSH_CHECKPOINT_MS = 10_000;
 
 async function begin({ services, session }: Call<Services>): Promise<RespValue> {
-  // The state before the checkpoint counts too, because data that leaves during the checkpoint may be in none of its
-  // files.
+  // Check for moving data before the checkpoint too. Data that leaves this member while the checkpoint is made may be
+  // in none of the checkpoint's files.
   const wasInTransit = isInTransit(services);
   refuseIfUnfit(services);
   const checkpoint = await services.checkpoints.begin(session);

@@ -21,7 +21,8 @@ export function showToMonitors(services: DatabaseServices, session: Session, arg
   const credentialsAt =
     last.name === 'auth' ? at : shown.findIndex((word) => last.name === 'hello' && /^"auth"$/i.test(word));
   if (credentialsAt >= 0) shown.fill('"(redacted)"', credentialsAt + 1);
-  // Redis shows a command after it has run, and by then RESET has ended the client's own monitoring.
+  // A client does not see its own RESET. Redis shows a command after it has run, when RESET has already ended that
+  // client's monitoring.
   const monitors = [...session.clients.monitors].filter((monitor) => monitor !== session || last.name !== 'reset');
   push(services, monitors, [`[${session.database} ${session.address}] ${joined(shown, args.length)}`]);
 }

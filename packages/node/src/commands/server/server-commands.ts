@@ -10,12 +10,12 @@ import { container, family } from '../spec-builders.ts';
 const ok = (call: Call): void => call.reply(OK);
 const emptyList = (call: Call): void => call.reply([]);
 
-/** Uses the clock that decides expiry, which has millisecond resolution. */
+/** TIME: replies with the time of the clock that decides expiry. That clock has millisecond resolution. */
 function time(call: Call): void {
   call.reply(timeReply(call.services.nowMs()));
 }
 
-/** Redis 7 draws nothing either. Clients look for `Redis ver.` in the reply. */
+/** LOLWUT: replies with the version and, like Redis 7, draws no picture. Clients look for `Redis ver.` in the reply. */
 function lolwut({ args, reply }: Call): void {
   if (args.length > 2 && optionName(args[1]) === 'VERSION') integerOf(args[2]);
   reply(verbatim(`kvd ${KVD_VERSION}, compatible with Redis ver. ${REDIS_VERSION}\n`));

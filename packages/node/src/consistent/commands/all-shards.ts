@@ -1,4 +1,7 @@
-/** SCAN and RANDOMKEY promise no single moment. Outside a transaction they visit one shard after another, without locks. */
+/**
+ * SCAN and RANDOMKEY in a database with several shards. They promise no point-in-time view, so outside a transaction
+ * they visit one shard after another, without locks.
+ */
 
 import { readScanOptions } from '@kvd/redis';
 import { slotOf } from '@kvd/ring';
@@ -15,7 +18,10 @@ function shardCount({ services }: Call): number {
   return layoutOf(services.generation()).shards;
 }
 
-/** Continues into the next shards until the page has enough keys. */
+/**
+ * Runs SCAN across shards. When a shard has no more keys, it continues in the next shard, until the page has enough
+ * keys.
+ */
 const scan: Handler = (call) => {
   const first = cursorOf(call.args[1]);
   const wanted = Math.min(readScanOptions(call.args, 'keys').count, SCAN_COUNT_MAX);

@@ -15,12 +15,17 @@ import { askShard, checkpointsOf, hostOf } from './requests.ts';
 const CATCH_UP_MS = 5000;
 const BEHIND = 'TRYAGAIN kvd: the replica on this member is behind';
 
-/** `DATABASE n [shard …]`. */
+/**
+ * `KVD.BACKUP DATABASE n [shard …]`: makes a checkpoint of the named shards, once their local replicas are up to date.
+ */
 function checkpointDatabase(call: Call): void {
   whenCaughtUp(call, 3, (groups) => checkpointShards(call, groups));
 }
 
-/** `EXPECT n cut shard …`. */
+/**
+ * `KVD.BACKUP EXPECT n cut shard …`: prepares a checkpoint of the named shards at the moment that `KVD.BACKUP CUT` will
+ * choose. Replies with the shards that this member can supply.
+ */
 function checkpointAtNextCut(call: Call): void {
   const number = cutNumberOf(call);
   call.session.forgetCut();
@@ -74,7 +79,10 @@ function namedShards({ services, args }: Call, shardsAt: number): readonly Group
   return groups.filter(({ shard }) => named.size === 0 || named.has(shard));
 }
 
-/** The reply names the shards that the checkpoint holds. */
+/**
+ * Makes a checkpoint of the local replicas of these shards. Returns a JSON reply that names the shards that the
+ * checkpoint holds.
+ */
 async function checkpointShards({ services, session }: Call, groups: readonly Group[]): Promise<RespValue> {
   const [{ database, config }, isSharded] = [services, layoutOf(services.generation()).shards > 1];
   const current = groups.flatMap((group) => {

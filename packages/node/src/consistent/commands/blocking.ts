@@ -100,7 +100,10 @@ function nextAttempt(args: Command): Command {
   return attemptOf(args, { isFirst: false, reportTo: undefined });
 }
 
-/** Builds the attempt for each key. If `onAll` is undefined, each key gets its own command. */
+/**
+ * Pairs each key of a blocking command with the command to try when that key wakes the client. If `onAll` is given, it
+ * is the command for all keys, and only the first pair carries it. Otherwise each key gets its own command.
+ */
 function attemptsOf(wait: Wait, onAll: Command | undefined): WaitRequest['attempts'] {
   const keys = wait.keys.filter(firstsOf());
   if (onAll === undefined) return keys.map((key) => ({ key, command: nextAttempt(wait.again(key).args) }));

@@ -76,7 +76,10 @@ export class ConsistentDatabase implements Database {
     else ADMIN_ROUTES[spec.fullName as string]?.(call);
   }
 
-  /** Each command is a transaction of its own within the request. */
+  /**
+   * Runs `first` and the pipelined commands that can share a request with it. Each command is a transaction of its own.
+   * Returns false if it has started none of them.
+   */
   runPipeline(first: PipelinedCall): boolean {
     noteHot(first);
     if (first.next === undefined || !mayLead(first)) return false;
@@ -85,7 +88,7 @@ export class ConsistentDatabase implements Database {
     gather(first, (call) => {
       const spec = specOfCall(call);
       const transaction = transactionOf(call, spec);
-      // This saves looking for the key again.
+      // The call's key is already known here, so set the shard now instead of finding the key again later.
       if (shards > 1 && spec.queued === undefined && !isPublish(spec))
         transaction.shard = shardOfKey(call.keys[0] as Buffer, shards);
       return problemOf(transaction) === undefined && transactions.push(transaction) > 0;
@@ -98,7 +101,7 @@ export class ConsistentDatabase implements Database {
 
   loadingMarkers(call: Call, most: number, done: (markers: readonly Buffer[]) => void): void {
     const shard = shardWithKey(call.services, Buffer.from(LOADING_PREFIX));
-    // kvctl reports a database without a leader as a problem of its own.
+    // Report no markers for a shard that is not serving. kvctl reports a database without a leader separately.
     if (shard === undefined || shard.status.problem) return done([]);
     askShard(call, shard.shard, ['SCAN', '0', 'MATCH', `${LOADING_PREFIX}*`], (page) =>
       done(bulkStrings(page).slice(1, most)),

@@ -86,7 +86,7 @@ export class CommandsAtLeader {
     return new LeaderExecutor(store, this.#servicesOf(execution.database), execution, this.#writer).steps();
   }
 
-  /** Call it when transactions that have run may be lost. */
+  /** Resets the loaded Lua function libraries. Call it when transactions that have run may be lost. */
   onUndone(): void {
     this.#servicesOf(0).lua.resetLibraries();
   }
@@ -97,13 +97,19 @@ export class CommandsAtLeader {
     return encodeReply(replyOfError(isBug ? reportBug(this.#servicesOf(0).runtime.log, error) : error), 2);
   }
 
-  /** Subscribers get the messages once for each id, in the order of the calls. Calls back when they are delivered. */
+  /**
+   * Publishes the messages to subscribers, in the order of the calls, and only once for each `id`. Calls `done` when
+   * they are delivered.
+   */
   publish(messages: List<Command>, id: string, done: () => void): void {
     this.#messageLists.publish(messages, id, done);
   }
 }
 
-/** Throws TooMuch. */
+/**
+ * Throws TooMuch if the database's role forbids the command. A standby refuses writes, and a loading database refuses
+ * reads too. KVD.ADVANCE is always allowed.
+ */
 function checkRole(database: number, role: 'loading' | 'standby', { name, flags }: CommandSpec): void {
   if (name === 'kvd.advance') return;
   if (role === 'loading' || flags.includes('write')) throw new TooMuch(refusalOfRole(database, role));
@@ -117,7 +123,10 @@ function tooMuchOutput(bytesMax: number, advice: string): TooMuch {
 
 class LeaderExecutor extends Executor<PagedStore> {
   readonly seesAllKeys = true;
-  /** The speculation of the running script. Set if the store may lack data. */
+  /**
+   * Tracks the running script while it continues past data that has not been fetched. Set only if the store may lack
+   * data.
+   */
   speculation: Speculation | undefined = undefined;
   readonly #execution: Execution;
   readonly #writer: RespWriter;
@@ -146,7 +155,10 @@ class LeaderExecutor extends Executor<PagedStore> {
     return (this.#execution.counts ??= new RunCounts(this.services.commandStats));
   }
 
-  /** Always 0. The cost of pages depends on their bytes, which the budget counts. */
+  /**
+   * Always 0. A consistent database limits a write by the bytes of the pages that it changes, which the budget counts,
+   * and not by a number of records.
+   */
   protected get writtenRecords(): number {
     return 0;
   }
@@ -176,8 +188,8 @@ class LeaderExecutor extends Executor<PagedStore> {
   }
 
   /**
-   * Throws if other transactions hold keys, or if the list of keys is not ready. The commands of a script never reply
-   * in pieces.
+   * Checks that a command on all keys may run now. Throws if other transactions have locked keys, or if the sorted list
+   * of keys for KEYS or SCAN is not ready. A script needs no such list, because its commands never reply in pieces.
    */
   #admitAll(name: string): void {
     const { store } = this;
@@ -245,11 +257,15 @@ class LeaderExecutor extends Executor<PagedStore> {
     this.store.budget.keep(bytes);
   }
 
-  /** A script cannot pause, and may go on after it has missed data of other shards. */
+  /**
+   * Runs a script and returns its reply. A script cannot pause, so it may continue speculatively after it has accessed
+   * data of other shards that has not been fetched.
+   */
   protected override runScript(call: ScriptCall): RespValue {
     const { store } = this;
     const { onLongWork } = store;
-    // The first key has chosen this shard. If the second is elsewhere, a run here would most likely be wasted.
+    // Check the script's second key before the run. The first key has chosen this shard. If the second is in another
+    // shard, a run here would most likely be wasted.
     if (call.keys[1]?.length) store.guard?.admit(call.keys[1], 'scan');
     store.onLongWork = 'run';
     this.#isInScript = true;
@@ -258,7 +274,8 @@ class LeaderExecutor extends Executor<PagedStore> {
     try {
       reply = super.runScript(call);
     } catch (error) {
-      // The later commands may find more that has to be fetched.
+      // When the script's speculation ends, continue with the transaction's later commands. They may find more data
+      // that has to be fetched.
       if (error !== SPECULATION_ENDED) throw error;
     }
     store.onLongWork = onLongWork;

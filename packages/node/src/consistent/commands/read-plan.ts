@@ -7,7 +7,7 @@ import { shardOfKey } from '../../cluster/databases/database-layout.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { keysOf } from '../../database/command-traits.ts';
 
-/** A node runs its part of a plan in one step. */
+/** The size limits of a plan. They are small, because a node runs its part of a plan in one step. */
 const PLAN_MAX = { arguments: 256, bytes: 32 * 1024 };
 const ARRAY_OF_ONE = '*1\r\n';
 /** Commands whose replies are valid only for the clock of the node that runs them. */
@@ -49,7 +49,10 @@ export class ReadPlan {
     return reads.length > 0 && (!this.#showsTime || reads.every(({ shard }) => shard === reads[0]?.shard));
   }
 
-  /** The command must only read. Returns 'full' or 'unfit' if it was not added. */
+  /**
+   * Adds a read-only command to the plan. Returns 'full' if the plan would be too large, and 'unfit' if the command has
+   * no keys or cannot be split among its shards. In both cases the command is not added.
+   */
   add(table: CommandTable, command: Command): 'added' | 'full' | 'unfit' {
     if ((this.#arguments += command.length) > PLAN_MAX.arguments) return 'full';
     for (const { length } of command) this.#bytes += length;

@@ -130,7 +130,10 @@ function countInFirstShard(transactions: readonly ClientTransaction[]): number {
   return other < 0 ? transactions.length : other;
 }
 
-/** Undefined unless the transactions are a pipeline in a database with several shards. */
+/**
+ * Returns the database's tracker of open pipelines. Undefined unless the transactions are a pipeline in a database with
+ * several shards.
+ */
 function pipelinesOf(transactions: readonly ClientTransaction[]): OpenPipelines | undefined {
   if (transactions.length === 1) return undefined;
   const { services } = (transactions[0] as ClientTransaction).call;
@@ -203,7 +206,7 @@ function planReads(transactions: readonly ClientTransaction[], shards: number): 
   return plan.isUsable ? plan : undefined;
 }
 
-/** Starts an optimistic read, or returns false. */
+/** Starts an optimistic read for the leading read-only transactions. Returns false if it could not start one. */
 function tryReading(transactions: readonly ClientTransaction[]): boolean {
   const { call } = transactions[0] as ClientTransaction;
   const { services, session, protocol } = call;
@@ -234,7 +237,8 @@ function sendFirst(transactions: readonly ClientTransaction[], most = transactio
   const count = allowed.length === 1 ? 1 : countInFirstShard(allowed);
   const joined = count < allowed.length ? countToJoin(transactions, most) : 0;
   const first = count === allowed.length ? allowed : allowed.slice(0, joined || count);
-  // A leader coordinates the whole request if it cannot run the first command itself.
+  // Send a transaction across shards to a shard other than that of its first command. A leader that cannot run the
+  // first command itself coordinates the whole request.
   const shard = shardOf(allowed[joined > 0 ? count : 0] as ClientTransaction);
   if (first.some(hasScripts)) sendScripts(transactions, first, shard, withBodies);
   else send(transactions, first, shard);
@@ -283,14 +287,16 @@ function send(transactions: readonly ClientTransaction[], sent: readonly Transac
     }
     const last = outcome.at(-1) as Result;
     const cause = last.status === 'aborted' ? causeOf(last) : undefined;
-    // Halving finds the command that has failed, or a size that fits. The coordinator may also lack a script.
+    // Retry with half as many transactions, which isolates a failing command or reaches a size that fits. Include the
+    // bodies of scripts, because the coordinator may lack one.
     if (cause === 'one-by-one') return runRest(transactions, Math.ceil(sent.length / 2), true);
     if (last.status === 'trace') call.session.lastTrace = last.replies.at(0);
     const needsBodies = cause === 'script-unknown';
     const count = outcome.length - Number(needsBodies || last.status === 'trace');
     for (let i = 0; i < count; i++) settle(transactions[i] as ClientTransaction, outcome[i] as Result, shard);
     if (count === transactions.length) return;
-    // The leader would cut a longer request short again.
+    // If the leader has answered only a part of the request, limit the next request to twice that part. The leader
+    // would cut a longer one short too.
     const most = last.status === 'trace' || count < countInFirstShard(transactions) ? 2 * count : Infinity;
     runRest(transactions.slice(count), needsBodies ? 1 : most, needsBodies);
   });

@@ -21,7 +21,7 @@ import { Survey } from './survey.ts';
 
 /** How many ticks a woken shard stays awake. This is long enough for an announcement and the reports that answer it. */
 const WOKEN_TICKS = 8;
-/** How often a node that needs something reminds the leader. */
+/** The number of ticks between the reminders that a node sends while it needs something from the leader. */
 const REMINDER_TICKS = 3;
 
 /** What the groups of a host share. */
@@ -32,9 +32,9 @@ export interface SharedParts {
   readonly storage: ReplicaStorage;
   /** Resolves when the previous generation is closed. */
   readonly earlier: Promise<void>;
-  /** Called when the group has found that the disk is outdated. */
+  /** Called when the group has found that this node's disk has lost writes that the node had acknowledged. */
   readonly onOutdated: (group: Group) => void;
-  /** Asks for `endTurn`. */
+  /** Requests a call of the group's `endTurn` at the end of this turn. */
   readonly soon: (group: Group) => void;
 }
 
@@ -205,7 +205,7 @@ export class Group {
     });
   }
 
-  /** Requests in flight get an error with this prefix and text. */
+  /** Closes the shard on this node. Requests in flight get an error made of `prefix` and `why`. */
   close(prefix: string, why: string, released: Promise<unknown>): Promise<void> {
     this.#isClosed = true;
     this.forwarder.stop(prefix, why);
@@ -217,7 +217,8 @@ export class Group {
     if (epoch > replica.epoch) replica.learnEpoch(epoch);
     if (body.type === 'survey' || body.type === 'wake') this.wake();
     if (body.type === 'survey') this.#report(from, body.round);
-    // The report's epoch deposes the leader of a replaced group.
+    // An announcement with an older epoch comes from the leader of a group that has been replaced. Answer with a
+    // report, whose newer epoch makes that leader step down.
     else if (epoch < replica.epoch && body.type === 'announcement') this.#report(from, 0);
     else if (epoch < replica.epoch) return;
     else if (body.type === 'answers') forwarder.receive(body);
@@ -258,7 +259,10 @@ export class Group {
     if (report !== undefined) this.#send(to, report);
   }
 
-  /** Returns whether the leader's host has confirmed what this node knows. */
+  /**
+   * Checks the shard's leader against the heartbeats of the leader's node, and pauses a follower's Raft clock while
+   * they confirm it. Returns whether they confirm the leader and term that this node knows.
+   */
   #followHost(): boolean {
     const [{ member }, { leader }, { heartbeats }] = [this.replica, this.forwarder, this.#shared];
     if (member !== undefined && member.steering === undefined) {

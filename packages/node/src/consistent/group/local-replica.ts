@@ -35,7 +35,7 @@ export interface ReplicaHooks extends Pick<MemberSetup, 'enter' | 'onSteppedDown
    * Called when the log lacks entries that this node has acknowledged, which means that the disk has gone back in time.
    */
   readonly onOutdated: () => void;
-  /** Called when the replica's condition has changed, possibly outside any event. */
+  /** Called when the replica has failed, is corrupted, or may have lost writes. The call may come outside any event. */
   readonly onTrouble: () => void;
 }
 
@@ -45,7 +45,7 @@ export class LocalReplica implements StorageUser {
   epoch = 0;
   member: Member | undefined;
   isStopping = false;
-  /** Why the last step has failed. */
+  /** The message of the last error that has stopped the replica. */
   failure: string | undefined;
   /** The folders of former replicas with writes that the group has lost. */
   setAside: readonly string[] = [];
@@ -56,7 +56,7 @@ export class LocalReplica implements StorageUser {
   #log: LogStore | undefined;
   #incoming: { readonly transfer: number; readonly partition: Partition; chunks: number; silentMs: number } | undefined;
   #acknowledgement: NextStep | undefined;
-  /** A member of this node whose log contradicts the group's. */
+  /** The Raft member on this node whose log contradicts the group's log, if there is one. */
   #diverged: { readonly id: MemberId; readonly whose: DataLoser } | undefined;
   /** Whether the replica was on the disk when the node started, or has been made since. */
   #origin: 'disk' | 'outdated disk' | 'made' = 'disk';
@@ -136,7 +136,8 @@ export class LocalReplica implements StorageUser {
 
   /** Returns the report on this replica, or undefined while this node does not know what it holds. */
   report(round: number): Report | undefined {
-    // A survey must not mistake a replica that cannot be opened for an empty replica.
+    // Send no report while the replica's contents are unknown. A node that surveys the replicas must not mistake one
+    // that cannot be opened for an empty one.
     if (!(round === 0 ? this.#canFollow : this.#isKnown)) return undefined;
     const [ringEpoch, { condition }] = [this.#context.ring().epoch, this];
     return { type: 'report', round, ringEpoch, member: this.member?.id, stored: this.stored, condition };
@@ -178,7 +179,8 @@ export class LocalReplica implements StorageUser {
     if (!announcement.isSettled || members.some(({ member }) => nodeOf(member) === self)) return;
     const isDelayed = this.member !== undefined && comparePositions(announcement, this.stored as StoredReplica) < 0;
     const isUseful = isWanted ? this.member !== undefined && !isUnfit : !announcement.isServing;
-    // Each step ends with this call, so a removal that fails at once would repeat without yielding.
+    // After a failure, wait RETRY_MS between removals. This method is called at the end of each step, so a removal that
+    // fails at once would otherwise repeat without yielding.
     const nowMs = this.#context.runtime.clock.monotonicMs();
     if (isDelayed || isUseful || (this.failure !== undefined && nowMs < this.#removalMs + RETRY_MS)) return;
     this.#removalMs = nowMs;
@@ -195,7 +197,8 @@ export class LocalReplica implements StorageUser {
         throw badState(
           `restore ${this.#storage.directory.path} from a copy, or move it away to continue without its keys`,
         );
-      // If this step is interrupted, the changed log must not return to the old group.
+      // Invalidate the stored identity before changing the log. If this step is interrupted, the replica must not
+      // rejoin the old group with the changed log.
       if (this.#identity !== undefined) await this.#save({ ...this.#identity, directoryNumber: 0 });
       const identity = this.#newIdentity(epoch);
       this.#log ??= await LogStore.create(await this.#storage.openEmpty(this, identity.folder));
@@ -289,8 +292,9 @@ export class LocalReplica implements StorageUser {
   }
 
   /**
-   * A replica without space cannot apply the deletes that would free it. It asks to be replaced, but only when a new
-   * one would fit: until then, its data and its vote may still be needed.
+   * Tells all members if the replica lacks disk space, and decides whether it asks to be replaced. A replica without
+   * space cannot apply the deletes that would free space. It asks only when a new replica would fit, because until then
+   * its data and its vote may still be needed.
    */
   #checkSpace(): void {
     this.#uncheckedSpaceMs = 0;
@@ -359,7 +363,7 @@ export class LocalReplica implements StorageUser {
     this.#raiseEpoch(isOwn ? this.#trustedEpoch(file) : 0);
     const stored = isOwn ? file.replica : undefined;
     this.setAside = this.#storage.setAside(this);
-    // After a failed write, the file may be readable without being durable.
+    // Save the identity again. After a failed write, its file may be readable without being durable.
     await this.#save(stored && this.#withDivergence(stored));
     if (stored === undefined) return this.#remove();
     await this.#dropSpare();
@@ -375,8 +379,9 @@ export class LocalReplica implements StorageUser {
   }
 
   /**
-   * An outdated directory may have started a group of its own while it was empty and alone. With a slow clock, that
-   * group has the higher epoch, and would replace the real one.
+   * Returns the stored epoch, or UNKNOWN_EPOCH if the directory is outdated and the epoch is not from a recovery. An
+   * outdated directory may have started a group of its own while it was empty and alone. With a slow clock, that group
+   * has the higher epoch, and would replace the real group.
    */
   #trustedEpoch({ epoch, replica }: GroupFile): number {
     const isOutdated = replica !== undefined && replica.directoryNumber !== this.#context.directoryNumber;

@@ -100,12 +100,16 @@ export class Steering {
     this.#reports.set(node, report);
   }
 
-  /** `condition` is the condition of this node's replica. */
+  /**
+   * Hands over the leadership or changes the membership, if either is due. `condition` is the health of this node's
+   * replica.
+   */
   tick(condition: Report['condition'], now: number): void {
     const { raft, leader } = this.#leadership;
     this.#commitIndexes = [...this.#commitIndexes, raft.commitIndex].slice(-LAG_TICKS);
     this.#steadyMs = new Map(this.successors.map((member) => [member, (this.#steadyMs.get(member) ?? 0) + TICK_MS]));
-    // A membership entry would cut a large batch in two.
+    // Do not change the membership while a large batch is entering the log. The membership entry would land between the
+    // batch's parts.
     if (!this.#handsOver(condition, now) && !leader.isProposing)
       this.#usefulChanges.some((change) => typeof raft.changeMembership(change, now) === 'number');
     this.#unannouncedMs += TICK_MS;
@@ -127,7 +131,8 @@ export class Steering {
     const { self, raft, log, leader } = this.#leadership;
     const { term, commitIndex: index, membership } = raft;
     const wanted = this.#wanted;
-    // A group begins with one voter. Its first writes must not depend on that disk alone.
+    // Start serving only when the voters number more than half of the wanted nodes. A group begins with one voter, and
+    // its first writes must not depend on that voter's disk alone.
     this.#isServing ||= 2 * membership.voters.length > wanted.length;
     const own = { member: self, matchIndex: log.appliedIndex, isResponsive: true };
     const members = [own, ...raft.progress].map(({ member, matchIndex, isResponsive }) => {
@@ -183,7 +188,7 @@ export class Steering {
     const mayStay = condition === 'ok' && this.#wanted.includes(self);
     const best = successors.find((member) => !isSlow(nodeOf(member))) ?? (mayStay ? undefined : successors[0]);
     if (best === undefined) return false;
-    // A new leader would have to start the snapshot again.
+    // A snapshot transfer counts against a handover, because a new leader would have to send it from the start.
     const isRebuilding = this.#leadership.raft.progress.some(({ mode }) => mode === 'snapshot');
     if ((mayStay || isRebuilding) && shards === 1 && leaderRamp.isFutile(ledShards)) this.#steadyMs = new Map();
     const isDue =

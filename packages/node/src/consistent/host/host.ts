@@ -40,7 +40,7 @@ export class Host {
   /** The groups, indexed by shard. */
   readonly groups: readonly Group[];
   readonly totals: TransactionTotals = { transactions: 0, retries: 0, preparedBytes: 0 };
-  /** Set if there are several shards. */
+  /** Runs optimistic reads across shards. Set only if there are several shards. */
   readonly reads: OptimisticReads | undefined;
   readonly pipelines: OpenPipelines;
   readonly #context: DatabaseContext;
@@ -158,7 +158,10 @@ export class Host {
     this.reads?.disconnected(node);
   }
 
-  /** Requests in flight get an error with this prefix and text. The storage stays open until `released`. */
+  /**
+   * Closes all shards. Requests in flight get an error made of `prefix` and `why`. The storage stays open until
+   * `released` resolves.
+   */
   async close(prefix: string, why: string, released: Promise<unknown>): Promise<void> {
     this.#ticks.stop();
     this.#groupCommit.stop();
@@ -251,7 +254,8 @@ export class Host {
   };
 
   /**
-   * The memory of one leader. The total is divided among the shards that this node leads while another member is down.
+   * Returns the memory limits of one shard's leader. The total is divided by the number of shards that this node would
+   * lead with one other member down.
    */
   #sharesOfLeader(): ConsistentShares {
     const [all, led] = [this.#context.shares(), this.#ledShardsMax];
@@ -259,7 +263,7 @@ export class Host {
     return { ...all, cacheBytes: part(all.cacheBytes), pendingBytes: part(all.pendingBytes) };
   }
 
-  /** The number of shards that this node leads while another member is down. */
+  /** The number of shards that this node would lead with one other member down. */
   get #ledShardsMax(): number {
     const { shards, ring, self } = this.#context;
     return Math.ceil(shards / Math.max(1, ring().near(self).members.length - 1));

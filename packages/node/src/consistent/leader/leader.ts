@@ -56,8 +56,8 @@ import { TransactionRunner } from './transaction-runner.ts';
 const LARGE_BATCH_BYTES = 512 * 1024;
 const PREFETCHED_KEYS_MAX = 1024;
 /**
- * More parts enter the log only while fewer entries than this are uncommitted. `ahead` applies to the changes that a
- * long transaction logs early, because other requests wait behind them.
+ * The next part of a large batch enters the log only while fewer entries than this are uncommitted. The lower limit
+ * `ahead` applies to the changes that a long transaction logs before it ends, because other requests wait behind them.
  */
 const UNCOMMITTED_MAX = { batch: 32, ahead: 24 };
 /** If expiry lags by more than this, it is not keeping up with the writes. */
@@ -87,7 +87,7 @@ export class Leader {
   readonly runner: TransactionRunner;
   /** Whether this group has taken a write before. */
   readonly hasServed: boolean;
-  /** Set if the database has several shards. */
+  /** Handles transactions across shards. Set only if the database has several shards. */
   readonly across: AcrossShards | undefined;
   readonly #blocked: BlockedClients;
   readonly #readers: LogReaders;
@@ -116,8 +116,8 @@ export class Leader {
   #isLoggingAhead = false;
   #isLargePlanned = false;
   /**
-   * True if a large step has found the log full. It goes first next time, because small requests could otherwise starve
-   * it.
+   * True if a step of a large request could not run because the log was full. That step runs first next time, because
+   * small requests could otherwise starve it.
    */
   #isLargeOwed = false;
   #isSweepPlanned = false;
@@ -226,7 +226,8 @@ export class Leader {
     if (message.type === 'requests') this.#context.scheduler.clients.noteRequest(this.#nowMs);
     if (message.type === 'requests') for (const { id, request } of message.requests) this.#accept(session, id, request);
     else {
-      // Only this list shows which clients of a node that was absent still wait.
+      // The message lists the entry node's open requests. After that node was absent, only this list shows which of its
+      // blocked clients still wait.
       this.#sessions.acknowledge(session, message);
       if (session.isAbsent) this.runner.waiters.wakeAll();
       session.silentMs = 0;
@@ -245,7 +246,10 @@ export class Leader {
     else batch.confirmed.push(done);
   }
 
-  /** Changes that enter the log ahead belong to no batch until their transaction ends. */
+  /**
+   * The latest key version whose changes are all committed or in a batch. Changes that a long transaction logs early
+   * belong to no batch until the transaction ends.
+   */
   get #versionInBatches(): number {
     return this.#isLoggingAhead ? this.#committedVersion : (this.#context.versions?.version ?? 0);
   }
@@ -254,7 +258,7 @@ export class Leader {
     this.#sessions.disconnected(node);
   }
 
-  /** `hasWritten`: the log or the data has grown since the last tick. */
+  /** Does the leader's periodic work. `hasWritten` is true if the log or the data has grown since the last tick. */
   tick(hasWritten: boolean): void {
     this.#sessions.tick((node) => this.#context.ring().member(node) !== undefined);
     this.#isTickDue = true;
@@ -267,7 +271,8 @@ export class Leader {
       this.#memory.tick() || this.#publishing > 0 || ((this.#hasAdvanced || this.across?.isBusy) && !isStuck);
     this.#hasAdvanced = false;
     if (!isWaiting && !(hasWritten && (this.#isFull || this.isProposing || !this.#large.isIdle))) return;
-    // Requests may wait for longer than their timeout, as long as the work that delays them goes on.
+    // Send an empty list of answers to each entry node with open requests. It lets those requests wait beyond their
+    // timeout, as long as the work that delays them goes on.
     for (const session of this.#sessions.byId.values()) if (session.tasks.size > 0) this.#send(session, 0, []);
   }
 
@@ -303,7 +308,8 @@ export class Leader {
   readonly #sealer: Sealer = {
     open: () => this.#open,
     isBusy: () => !this.#large.isIdle && this.#small.length === 0,
-    // A large batch may have been sealed since the offer. Its confirmation leads to a new offer.
+    // Do not seal if a large batch has been sealed since the open batch was offered for a group commit. The open batch
+    // is offered again when the large batch is confirmed.
     seal: () => this.#consensus.enter(() => this.#sealed.length === 0 && this.#seal()),
   };
 
@@ -322,7 +328,10 @@ export class Leader {
     );
   }
 
-  /** Returns the number of tasks in the open batch. */
+  /**
+   * Begins a step: reads the clock, and serves the blocked clients that were woken. Returns the number of tasks that
+   * the open batch had before the step.
+   */
   #beginStep(): number {
     const [tasksBefore, { runner }] = [this.#open.tasks.length, this];
     runner.readClock(this.#nowMs);
@@ -465,7 +474,8 @@ export class Leader {
     if (isProposing) return this.#context.soon();
     if (this.#isFull) return void (this.#isLargeOwed = this.#large.isReady);
     if (this.#large.isReady && !this.#isLargePlanned) this.#planLarge();
-    // A request would wait for all removals before it in the log.
+    // Remove expired keys only while no batch is in flight, unless expiry is behind. A request has to wait for all
+    // removals that precede it in the log.
     const maySweep = this.#sealed.length === 0 || this.#isSweepBehind;
     if (this.#isSweepDue && !this.#isSweepPlanned && maySweep) this.#planSweep();
   }
@@ -525,8 +535,9 @@ export class Leader {
   };
 
   /**
-   * On a slow disk, transactions join the queue once their keys are loaded. Others may overtake them, as they may when a
-   * message is lost: a client's next request is sent only after the answer.
+   * Queues a request to run. On a slow disk, a transaction joins the queue only once its keys are loaded. Other
+   * requests may overtake it, as they may when a message is lost. That is safe, because a client's next request is sent
+   * only after the answer.
    */
   #enqueue(task: Task, request: Request): void {
     if (this.#consensus.engine.isDiskSlow) this.#prefetch(task, request);
@@ -571,7 +582,7 @@ export class Leader {
           }
       return addresses;
     } catch {
-      // The transaction meets the same error, and reports it.
+      // Prefetch nothing. The transaction will meet the same error when it runs, and report it.
       return [];
     }
   }
@@ -684,7 +695,10 @@ export class Leader {
     if (part.isLast) [proposal.batch.index, this.#proposal] = [index, undefined];
   }
 
-  /** The answer waits for the task's messages, because the client's next message may leave from another node. */
+  /**
+   * Publishes the task's messages, and then answers it. The answer waits because the client's next message may be
+   * published from another node, and must not overtake these.
+   */
   #finish(task: Task): void {
     const { messages } = task;
     const isLarge = task.outputBytes >= SMALL_REQUEST_BYTES;

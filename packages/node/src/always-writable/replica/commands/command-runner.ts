@@ -1,4 +1,7 @@
-/** Runs commands on the local replica, for reads and for writes. It checks the copy first, and commits nothing. */
+/**
+ * Runs commands on the local replica, for reads and for writes. Before a run, it checks that the replica's data is fit
+ * to be used. It commits nothing.
+ */
 import type { SharedRecords } from '../transactions/working-set.ts';
 import { Buffer } from 'node:buffer';
 import { WriteBatch } from '@kvd/lsm';
@@ -102,13 +105,16 @@ interface CommandsRun {
 export type Ran = LoggedEffect | NotRun;
 
 export interface LoggedEffect extends Effect {
-  /** The records that remain to be stored. Set if the batch contains only the bundle of a long write. */
+  /**
+   * The records of a long write that remain to be stored. Set if the batch contains only the write's bundle, which
+   * encodes all its changes as one value.
+   */
   readonly unapplied?: Application<Changed>;
 }
 
 /**
- * Declines a late write. Another coordinator may have received it too, and later writes may depend on that run. The
- * entry node sends the write again.
+ * Declines a late write: another node has written to the slot since the write was sent. Another coordinator may have
+ * run the same write, and later writes may depend on that run. The entry node sends the write again.
  */
 export const LATE: Ran = declined('late', 'another node has written to the slot since the write was sent; try again');
 
@@ -123,7 +129,7 @@ export class CommandRunner {
    * saves those changes.
    */
   readonly #scratch = new WriteBatch();
-  /** The disk waits of the requests that must run again. */
+  /** Maps each request that must run again to the object that tracks its wait for the disk. */
   readonly #diskWaits = new WeakMap<Planned, DiskWait>();
 
   constructor(dependencies: ReplicaDependencies, store: RecordStore, longWrites: LongWrites) {
@@ -177,7 +183,8 @@ export class CommandRunner {
   /** Runs commands that have thrown TAKES_LONG, in steps. Pass the result to `write`. */
   *runInSteps(request: Planned): Job<LongRun> {
     const long = yield* runLong(this.#deps, (nowMs) => this.transactionOf(request, new WriteBatch(), nowMs));
-    // The batch of the transaction above is never committed.
+    // The transaction above may have changed the slot's tenure, but its batch is never committed. So the slot's next
+    // commit must save the tenure.
     this.#deps.dots.unsaved(request.slot);
     return long;
   }
@@ -198,8 +205,8 @@ export class CommandRunner {
   }
 
   /**
-   * Puts only the bundle of a long write into the batch, and returns the bundle. Returns undefined if the caller must
-   * write the records individually.
+   * Encodes all changes of a long write as one value, called a bundle. Puts the bundle into the batch instead of the
+   * records, and returns it. Returns undefined if the caller must write the records individually.
    */
   #logChanges(
     batch: WriteBatch,
@@ -217,7 +224,8 @@ export class CommandRunner {
   #putLater(request: Planned, batch: WriteBatch, item: Changed): void {
     const { address, held, record, known } = item;
     for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, record);
-    // An ingestion may have added the record meanwhile. It never replaces an existing record.
+    // A record that was absent when the write read it may have been added by an ingestion since then. In that case the
+    // two are merged. An ingestion never replaces an existing record, so only absent records need the check.
     if (held !== undefined || this.#store.held(address, true, TRANSIENT) === undefined)
       this.#deps.keeper.put(batch, address, held, record, known);
     else this.#longWrites.mergeRecord(batch, item);
@@ -268,13 +276,15 @@ export class CommandRunner {
     const { diskWait } = transaction;
     const mayWrite = !operation.isReadOnly || isStrict(request);
     const isWhole = request.scope.collections !== undefined;
-    // If a key's record from other nodes were stored here, its elements would wrongly seem to be known here too.
+    // The key records that were read from other nodes are not stored on this node. If they were, this node would
+    // wrongly seem to have the elements of those keys too.
     let results: readonly SequenceResult[] | UnfinishedCommands | undefined;
     let items: readonly Changed[] = [];
     try {
       if (long !== undefined) {
         ({ results, items } = long.outcome());
-        // An ingestion is the only change that does not wait for the slot.
+        // Check that no ingestion has added one of the keys during the long run. An ingestion is the only change that
+        // does not wait until the slot is free.
         if (!transaction.records.areKeysAsRead()) return BEHIND;
       } else {
         const behind = (isWhole || mayWrite) && !request.scope.isAtFallback ? transaction.records.behind() : [];
@@ -286,12 +296,14 @@ export class CommandRunner {
             () => commands(transaction, operation),
             () => transaction.mayWaitForDisk,
           );
-        // MOVE would delete its target, although a first coordinator may have deleted its source.
+        // Refuse a repeated MOVE whose source key has changed. MOVE would react by deleting its target key, although
+        // the change may be the first coordinator's deletion of the source.
         else if (transaction.records.isRepeated && String(operation.commands[0]?.[0]) === MOVE_FROM)
           throw changedSince();
       }
       if (request.scope.acceptsKeys?.(transaction.records.keyAddresses()) === false) return UNDECLARED;
-      // The first elements of a missed write may have arrived since the comparison.
+      // Do not read a whole collection while a write that this replica missed is partly stored. The write's first
+      // elements may have arrived after the collection was compared with the other owners.
       if (isWhole && transaction.records.keyAddresses().some(this.#store.events.isArriving)) return BEHIND;
       if (shared !== undefined) transaction.records.finishDrafts();
       else if (long === undefined && mayWrite && !(results !== undefined && 'goOn' in results))
@@ -330,7 +342,8 @@ export class CommandRunner {
   refusalOf(write: Planned): Declined | undefined {
     const [{ generations, copies, placement }, { slot }] = [this.#deps, write];
     const isCommands = write.operation.type === 'commands';
-    // After corruption, a sorted set would seem to have fewer members than it has.
+    // If the slot lost records to corruption, recount it first. With the old counts, a sorted set would seem to have
+    // fewer members than it has.
     if (isCommands) this.#deps.countNow(slot);
     if (!isCurrent(write.address, generations)) {
       this.#store.counters.otherGeneration++;
@@ -339,15 +352,20 @@ export class CommandRunner {
     const closer = this.#deps.closers[databaseOfAddress(write.address)];
     if (closer !== undefined && !(write.operation.type === 'commands' && write.operation.isReadOnly))
       return declined('outdated', `${whyClosed(closer)}; try again`);
-    // Lost data would look deleted, and the delete would spread to the nodes that still have it.
+    // Decline the write if the replica has lost data since the write was planned. The write would treat the lost data
+    // as deleted, and the delete would spread to the nodes that still have the data.
     if (copies.isMissing(slot) && write.freshness !== 'incomplete' && write.freshness !== 'rebuilding')
       return CORRUPTED;
-    // The slot has moved while the request waited here for dots or for a count.
+    // Decline if this node has gained or lost the slot since the request was planned. That can happen while the request
+    // waits for dots, or for elements to be counted.
     if (isCommands && placement.holds(slot) === (write.scope.isAtFallback === true)) return MOVED;
     return this.#mayBuildOnDeleted(write) ? REBUILDING : undefined;
   }
 
-  /** Whether the operation would read a value that may have been deleted since. A plain SET reads none. */
+  /**
+   * Whether the operation would read a locally stored value that other owners may have deleted. A plain SET reads no
+   * value.
+   */
   #mayBuildOnDeleted({ slot, address, operation }: Planned): boolean {
     const doubtedBefore = this.#store.doubtedBefore(slot);
     if (doubtedBefore === 0 || isPlainSet(operation)) return false;
@@ -357,7 +375,8 @@ export class CommandRunner {
   }
 
   /**
-   * Whether the write may be replicated as an outline. A traced write may not, because a trace shows complete records.
+   * Whether the write may be replicated as an outline, which is a record without its large value. A traced write may
+   * not, because a trace shows complete records.
    */
   readonly sendsOutline = ({ batch, scope }: Planned): boolean =>
     this.#deps.sendsOutlines() && !batch?.request.header.traceId && scope.needsValues !== true;
@@ -371,7 +390,8 @@ export class CommandRunner {
     const { dots, engine, summaries, rules, clock, placement, maxValueBytes: valueBytesMax, changesMax } = this.#deps;
     const { slot, operation, received } = request;
     const isPipelined = operation.type === 'commands' && isOfPipeline(operation);
-    // A request that exceeds these limits runs again on its own.
+    // A request that shares its run with other requests has lower limits on its work. If it exceeds them, it runs again
+    // on its own.
     const isJoined = isPipelined || shared?.hasChanges === true;
     const atOnceMax = isJoined ? PIPELINED_CHANGES_MAX : Infinity;
     const passedMax = isJoined ? PIPELINED_PASSED_MAX : undefined;
@@ -433,7 +453,10 @@ export class CommandRunner {
     return (keyAddress) => this.#store.receipts.isUnseen(keyAddress, sending.since);
   }
 
-  /** Checks the records that other nodes hold for the commands' keys. */
+  /**
+   * Inspects the records that other nodes hold for the commands' keys, without storing them. If one has a dot of this
+   * node that the local record lacks, this node has lost data, and the slot's tenure ends.
+   */
   observeSeen({ slot, address, seen, scope }: Planned, batch: WriteBatch): void {
     for (const record of seen) {
       for (const item of itemsOf({ address, record })) {

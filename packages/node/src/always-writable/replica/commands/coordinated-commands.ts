@@ -82,7 +82,8 @@ class CoordinatorExecutor extends Executor<ReplicatedStore> {
     store.cache = services.caches[services.database];
     store.budget.keepOverhead(ARGUMENT_OVERHEAD_BYTES * commands.reduce((sum, { length }) => sum + length, 0));
     if (!commands.some(isShipped)) return;
-    // Other commands find out from their keys whether they have run before. A script may use other keys each time.
+    // Refuse a script that another coordinator may have run already. Other commands can detect an earlier run from
+    // their keys, but a script may use different keys in each run.
     if (store.records.isRepeated) throw new Refused('another node may have run the script', true);
     store.records.hasScripts = true;
     // An earlier command of the pipeline may free space for the script, so the commands are sent again one by one.
@@ -144,7 +145,10 @@ class CoordinatorExecutor extends Executor<ReplicatedStore> {
     return (spec.run ?? spec.operation) && (OWN_RUNS.get(spec.name) ?? spec);
   }
 
-  /** The keys are looked up within the command, so that a first command can still run again after a wait. */
+  /**
+   * Runs one command and returns its reply. Its key lookups are counted inside `store.run`, so that the first command
+   * of a request can still run again after a wait for the disk.
+   */
   protected execute({ run, operation, read }: Runnable, args: Command, spec: CommandSpec): RespValue {
     const { store } = this;
     try {
@@ -203,7 +207,8 @@ function nextPiece(
 /** Converts an error of the command into its reply. Throws if the error must end the whole request. */
 function replyOfError(transaction: ReplicatedStore, error: unknown): RespValue {
   if (error instanceof TooMuch) throw error;
-  // An earlier run of the request may have found another type in the key, and succeeded.
+  // If a repeated request finds that its keys have changed, do not reply with the command's error. An earlier run of
+  // the request may have found another type in the key, and succeeded.
   if (error instanceof Refused && transaction.records.hasChangedKeys) throw changedSince();
   if (error instanceof Refused && !error.isUnclear) return failure(error.message);
   if (error instanceof ReplicationError && error.code.startsWith('REPLICATION_'))
