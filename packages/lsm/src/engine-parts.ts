@@ -166,7 +166,7 @@ interface Locked {
   readonly features: number;
 }
 
-/** The parts that stay when the directory is opened again after a full disk. */
+/** The components that are reused when the engine reopens its directory after a full disk. */
 interface Kept {
   readonly blocks: BlockCache;
   readonly tables: TableCache;
@@ -183,9 +183,12 @@ interface Kept {
 
 interface Base extends Locked, Kept {
   readonly open: OpenTableOf;
-  /** Raised after a failed attempt to open, so that the file numbers of that attempt are not reused. */
+  /**
+   * The lowest number for new files. It rises after a failed open, so that the file numbers of that open are not
+   * reused.
+   */
   fileNumberMin: number;
-  /** The names that existed before an unfinished attempt. Set until the files of that attempt are removed. */
+  /** The file names that existed before an unfinished open. Set until the files that this open created are removed. */
   namesBefore?: ReadonlySet<string> | undefined;
 }
 
@@ -215,8 +218,8 @@ async function openOnce(base: Base): Promise<EngineParts> {
 }
 
 /**
- * Removes the files of an unfinished attempt. Throws if it cannot open a file to check what may be removed. The next
- * attempt then begins with this step.
+ * Removes the files that an unfinished open of the engine has created. Throws if it cannot open a file to check what
+ * may be removed. The next open then begins by repeating this removal.
  */
 function removeMade(base: Base): void {
   const { directory, tables, fileNumberMin, namesBefore } = base;
@@ -302,7 +305,7 @@ async function build(base: Base, recovered: Recovered): Promise<EngineParts> {
   } catch (error) {
     logs.close();
     versions.close();
-    // The next attempt must not list a log that is about to be removed.
+    // Wait for pending removals, so that the next open does not find a log that is about to be removed.
     await called((done) => remover.whenIdle(done));
     throw error;
   }
@@ -401,7 +404,8 @@ function assemble(base: Base, writers: Writers, recovered: Recovered): EnginePar
     },
     onDegraded: (error) => patientWrites.refuse(error),
   });
-  // Deletes that were not worth a rewrite become worth it when the disk is nearly full.
+  // Look for compactions when the free space changes. On a nearly full disk, it pays to rewrite tables with fewer
+  // deletes than usual.
   events.subscribe(({ type }) => type === 'space' && background.poke());
   health.onFailure((error) => {
     logs.abandon(error);

@@ -80,7 +80,7 @@ const BYTES_PER_TURN = 1024 * 1024;
 const EMPTY = Buffer.alloc(0);
 const ZERO = Buffer.alloc(1);
 
-/** For the internal calls in transfer/. */
+/** Returns the private components of an engine. It exists for the internal functions in transfer/. */
 export let partsOf: (engine: Engine) => EngineParts;
 
 export class Engine implements AsyncDisposable {
@@ -204,7 +204,10 @@ export class Engine implements AsyncDisposable {
     });
   }
 
-  /** Reads after a prefetch. The caller may change its keys, release its snapshot or close the engine meanwhile. */
+  /**
+   * Prefetches the blocks of `keys`, and then reads the keys. While the prefetch runs, the caller may change its key
+   * buffers, release its snapshot or close the engine.
+   */
   #readFromDisk<T>(
     keys: readonly Data[],
     snapshot: Snapshot | undefined,
@@ -250,7 +253,8 @@ export class Engine implements AsyncDisposable {
   ): Buffer | undefined {
     const { health, reads } = this.#parts;
     health.assertReadable();
-    // Only `readHead` asks for a head, and its type says so.
+    // The cast is safe, because only `readHead` asks for the head of a large value, and it declares its own return
+    // type.
     return reads.get(userKey, sequenceOf(snapshot, this.#parts), undefined, copy, headBytes) as Buffer | undefined;
   }
 
@@ -282,7 +286,9 @@ export class Engine implements AsyncDisposable {
     return values;
   }
 
-  /** As `getSync`, with its errors given to `done`. In this version `done` has always run when the call returns. */
+  /**
+   * Like `getSync`, but passes the value or the error to `done`. Currently, `done` always runs before the call returns.
+   */
   lookup(key: Data, done: (error: Error | undefined, value: Buffer | undefined) => void): void {
     let value: Buffer | undefined;
     try {
@@ -577,10 +583,11 @@ export class Engine implements AsyncDisposable {
     this.#parts.leaks.atClose(this.#cursors.size, this.#parts.snapshots.size);
     for (const cursor of [...this.#cursors]) cursor.close();
     await called((done) => background.stop(done)).catch(() => undefined);
-    // On a full disk the caller could not record the tail doubt, so the next open must report it again.
+    // Mark the log as cleanly closed, unless the engine has failed or the disk was full. On a full disk the caller
+    // could not record the tail doubt, so the next open must report it again.
     if (!hadFailed && !wasFull) await called((done) => logs.finish(done)).catch(() => undefined);
-    // No later log records where the last log ends, so the MANIFEST does. Corruption in the last log is then not
-    // mistaken for a torn tail.
+    // Record the end of the last log in the MANIFEST, because no later log records it. The next open can then
+    // distinguish corruption in that log from a write that a crash has cut short.
     const untold =
       health.failure === undefined ? await problemOf(() => called((done) => this.#tellLogs(done))) : undefined;
     stall.release();

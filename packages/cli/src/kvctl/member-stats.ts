@@ -43,7 +43,10 @@ export interface MemberStats extends Partial<MachineReport> {
 
 export type StatsByMember = ReadonlyMap<string, MemberStats | CliError>;
 
-/** A member that refuses the login, as during a rolling change of the password, is asked through the first node. */
+/**
+ * Fetches the stats of every member. If a member refuses the login, as during a rolling change of the password, the
+ * node that kvctl first connected to fetches that member's stats.
+ */
 export async function statsOfAll(
   connections: MemberConnections,
   members: readonly MemberStatus[],

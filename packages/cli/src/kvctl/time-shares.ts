@@ -17,7 +17,10 @@ export interface GroupShare {
 
 export type MemberClient = HeavyClient & { readonly member: string };
 
-/** Both samples must be of one incarnation. */
+/**
+ * Returns each group's share of a member's time between two samples of its stats. The member must not have restarted
+ * between the samples.
+ */
 export function groupShares(before: MemberStats, now: MemberStats): readonly GroupShare[] {
   return now.groups.map((totals, i) => {
     const rise = (field: 'runMs' | 'steps' | 'waitedMs'): number => totals[field] - (before.groups[i]?.[field] ?? 0);

@@ -35,7 +35,10 @@ export function openSocket({ host, port, tls }: Endpoint): Socket {
   }).setNoDelay(true);
 }
 
-/** A server's `timeout` is at least one second. A `Wire` is silent for at most two of these intervals. */
+/**
+ * The interval of the keep-alive timer. A `Wire` is silent for at most two intervals, which is less than the shortest
+ * idle `timeout` of a server, one second.
+ */
 const KEEP_OPEN_MS = 400;
 
 /** Calls `ping` at short intervals until the socket closes, because servers and firewalls close idle connections. */
@@ -52,7 +55,10 @@ export class Wire {
   #failure: Error | undefined;
   #isCorked = false;
   #wasUsed = false;
-  /** No PING is sent during a transaction, because it would become part of the transaction. */
+  /**
+   * True between MULTI and EXEC or DISCARD. No keep-alive PING is sent while it is true, because the PING would become
+   * part of the transaction.
+   */
   #isInTransaction = false;
 
   constructor(target: Endpoint, socket: Duplex = openSocket(target)) {

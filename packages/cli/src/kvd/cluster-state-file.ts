@@ -14,7 +14,10 @@ const CONTENT = `The cluster of this kvd node has formed. While this file exists
 on an empty data directory. Delete the file on every node to found a new one.
 `;
 
-/** Throws CliError if the file cannot be looked up, because assuming `new` could create a second cluster. */
+/**
+ * Returns 'existing' if the cluster state file exists, and undefined if it does not or no path is given. Throws
+ * CliError if the file cannot be looked up, because assuming `new` could create a second cluster.
+ */
 export function recordedClusterState(path: string | undefined): 'existing' | undefined {
   if (path === undefined) return undefined;
   const file = localPath(path);

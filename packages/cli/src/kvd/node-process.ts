@@ -35,8 +35,9 @@ export interface CoreProcess {
 }
 
 /**
- * The child has its own process group, so that Ctrl-C in a terminal reaches only the supervisor, which chooses the
- * order in which nodes stop. The IPC channel ensures that the child cannot outlive the supervisor (`--supervised`).
+ * Starts a node as a child process. The child has its own process group, so that Ctrl-C in a terminal reaches only the
+ * supervisor, which chooses the order in which nodes stop. The IPC channel ensures that the child cannot outlive the
+ * supervisor (`--supervised`).
  */
 export function spawnNode(
   flags: readonly string[],
@@ -75,7 +76,7 @@ export function spawnNode(
     for (const socket of onTheirWay.values()) events.notTaken?.(socket);
     onTheirWay.clear();
   });
-  // Errors are ignored. A core that has just exited gets the information when it starts again.
+  // Errors of the send are ignored. A core that has just exited gets the message's information when it restarts.
   const tell = (message: CoreMessage): void => void child.send(message, () => {});
   return { kill: (signal) => void child.kill(signal), give, tell };
 }
@@ -114,7 +115,8 @@ function watch(child: ChildProcess, events: CoreEvents): void {
 }
 
 /**
- * The flags of one node are derived from those of the cluster, so the advice must name flags that the user can type.
+ * Replaces the advice in the error of a node that refuses to start. The node's own flags are derived from the cluster's
+ * flags, so this text names the cluster's flags, which the user can type.
  */
 const ADVICE = 'give --nodes, --cores, --zones, --host and --port as when this cluster was made, or another --data';
 

@@ -57,8 +57,8 @@ function openMemtable(job: FlushJob): JobInput {
 }
 
 /**
- * Each table is a separate source of the merge, with the runs in the order of the job. A table that the merge has not
- * reached yet waits in the heap and costs no comparisons.
+ * Opens the input tables of a compaction. Each table is a separate source of the merging iterator, with the runs in the
+ * job's order. A table that the merge has not reached yet waits in the iterator's heap and costs no comparisons.
  */
 function openTables(job: CompactJob, fileSystem: FileSystem): JobInput {
   const counters = createReadCounters();
@@ -69,7 +69,8 @@ function openTables(job: CompactJob, fileSystem: FileSystem): JobInput {
     blobs.close();
     for (const reader of readers) reader.close();
   };
-  // The indexes of the readers that have a descriptor, oldest first. A closed reader opens its file again to read on.
+  // The positions in `readers` of the readers whose file is open, oldest first. A reader that was closed reopens its
+  // file at its next read.
   const open: number[] = [];
   const opened = (index: number): void => {
     if (open.push(index) > openMax) readers[open.shift() as number]?.close();

@@ -13,7 +13,10 @@ import { decodeSnappy, Scratch } from './snappy-decoder.ts';
 import { LsmError } from '../errors.ts';
 import type { CodecName } from '../options.ts';
 
-/** Where the addon cannot be loaded, new blocks are stored uncompressed, and snappy-decoder.ts reads the old ones. */
+/**
+ * The native snappy addon. If it cannot be loaded, new blocks are stored uncompressed, and snappy-decoder.ts decodes
+ * existing blocks.
+ */
 const snappy = loadAddon<typeof import('snappy')>('snappy');
 
 /** On disk. */
@@ -21,9 +24,12 @@ export const CODEC_NONE = 0;
 export const CODEC_SNAPPY = 1;
 export const CODEC_ZSTD = 2;
 
-/** A block must shrink by an eighth, or decoding it at each read costs more than the bytes are worth. */
+/**
+ * A block is stored compressed only if it shrinks by `length >>> SAVING_SHIFT` bytes, an eighth. A smaller saving is
+ * not worth decoding the block at each read.
+ */
 const SAVING_SHIFT = 3;
-/** After this many blocks in a row that did not shrink, only one in this many is tried. */
+/** After this many consecutive blocks did not shrink, the compressor tries only one of every SAMPLE_BLOCKS blocks. */
 const SAMPLE_BLOCKS = 16;
 /**
  * The densest snappy element expands 3 bytes to 64, so no valid block has more than this many bytes per stored byte.
@@ -116,7 +122,10 @@ function decodeWithoutAddon(stored: Buffer, length: number): Buffer {
   return target.first(length);
 }
 
-/** The length prefix limits the allocation that a corrupt frame can cause. */
+/**
+ * Decompresses a zstd block. The block starts with its uncompressed length, which limits the memory that a corrupt
+ * frame can allocate.
+ */
 function uncompressZstd(stored: Buffer): Buffer {
   const cursor = { at: 0 };
   const length = readVarint(stored, cursor);

@@ -31,7 +31,10 @@ import { type RecoveryDependencies, Replay } from './replay.ts';
 import { assertNoLogWritten, type LogHistory, readLogs } from '../wal/log-history.ts';
 import type { LogRecord } from '../wal/log-reader.ts';
 
-/** A crash is most likely to have harmed the newest tables. The others are opened by their first read. */
+/**
+ * How many of the newest tables recovery opens to check them. A crash is most likely to have corrupted these. Older
+ * tables are opened by their first read, unless they are known to be corrupt.
+ */
 export const TABLES_OPENED_MAX = 32;
 const SIZES_PER_TURN = 128;
 
@@ -128,8 +131,8 @@ interface FoundState {
 function readState({ fileSystem, directory, options }: RecoveryDependencies, names: readonly string[]): FoundState {
   if (!names.includes(CURRENT_FILE)) {
     const foreign = foreignFiles(fileSystem, directory, names, EMPTY_STATE.nextFileNumber);
-    // Only for a log does the content prove that it belongs to another program. A table that looks foreign may be all
-    // that is left of a large engine.
+    // Ignore logs that belong to another program, because their content proves it. Do not ignore tables that look like
+    // another program's: such a table may be all that is left of a large engine.
     assertNeverUsed(names.filter((name) => !(foreign.has(name) && parseFileName(name).type === 'log')));
     if (options.readOnly)
       throw new LsmError('LSM_OPTIONS', `${directory} holds no engine, and readOnly does not create one`);

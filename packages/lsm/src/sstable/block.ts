@@ -19,7 +19,7 @@ export class Block extends CacheNode {
   readonly restarts: number;
   /** End of the entries, beginning of the restart offsets. */
   readonly entriesEnd: number;
-  /** For an index block: the number of searches so far, and what makes further ones faster (index-cursor.ts). */
+  /** For an index block: the number of searches so far, and key prefixes that speed up later ones (index-cursor.ts). */
   searches = 0;
   prefixes: { restartsBefore(key: Buffer): number } | undefined = undefined;
   /** For a cached data block: its keys (key-directory.ts). */

@@ -42,7 +42,10 @@ export const DATA_RESTART_INTERVAL = 16;
 export const INDEX_RESTART_INTERVAL = 1;
 /** An index that grows over this is cut into partitions below a top index. */
 export const INDEX_BLOCK_BYTES = 32 * 1024;
-/** The indexes of deep levels may not fit into the cache, so their partitions must be cheap to read. */
+/**
+ * Tables in `level` and deeper use index partitions of `blockBytes`. Their indexes may not fit into the cache, so a
+ * partition must be cheap to read.
+ */
 const DEEP_INDEX = { level: 3, blockBytes: 4 * 1024 };
 
 export function indexBlockBytesOf(level: number): number {

@@ -36,7 +36,7 @@ export const PROPERTY_KEY_BYTES = 'kvd.key-bytes';
 export const PROPERTY_VALUE_BYTES = 'kvd.value-bytes';
 export const PROPERTY_SMALLEST_SEQUENCE = 'kvd.smallest-sequence';
 export const PROPERTY_LARGEST_SEQUENCE = 'kvd.largest-sequence';
-/** In the MANIFEST only: keys and values, range deletes included, before compression. */
+/** The uncompressed size of the table's keys and values, including range deletes. Stored only in the MANIFEST. */
 export const PROPERTY_DATA_BYTES = 'kvd.data-bytes';
 /** In the MANIFEST only: entries that were kept for snapshots alone. */
 export const PROPERTY_SUPERSEDED = 'kvd.superseded';
@@ -49,10 +49,13 @@ export const PROPERTY_CORRUPTION = 'kvd.damage';
 export const PROPERTY_RANGE_DELETES = 'kvd.range-deletes';
 /** The handle of the range-delete block: offset varint, length varint. */
 export const PROPERTY_RANGE_DELETE_BLOCK = 'kvd.range-delete-block';
-/** Only in a table that refers to blob values (blob/table-references.ts). The first is in the MANIFEST too. */
+/**
+ * These two properties exist only in a table that refers to blob values (blob/table-references.ts). `kvd.references` is
+ * also stored in the MANIFEST.
+ */
 export const PROPERTY_REFERENCES = 'kvd.references';
 export const PROPERTY_BLOB_BYTES = 'kvd.blob-bytes';
-/** Internal keys. */
+/** The smallest and the largest internal key of the table. */
 export const PROPERTY_SMALLEST = 'kvd.smallest';
 export const PROPERTY_LARGEST = 'kvd.largest';
 

@@ -58,7 +58,7 @@ export interface TableProperties {
   readonly merges: number;
   readonly rangeDeletes: number;
   readonly dataBlocks: number;
-  /** Internal keys. */
+  /** The smallest and the largest internal key of the table. */
   readonly smallest: Buffer;
   readonly largest: Buffer;
   readonly smallestSequence: number;
@@ -76,7 +76,7 @@ export interface TableIteratorOptions {
 
 /** The approximate memory of an open table's objects and descriptor. */
 const READER_BYTES = 8 * 1024;
-/** Many larger blocks in flight would take too much memory. */
+/** The largest block that is prefetched. Many concurrent loads of larger blocks would take too much memory. */
 const LOADED_BLOCK_BYTES_MAX = 1024 * 1024;
 
 /** The buffer for the seek key of point reads. They are synchronous, so they never use it at the same time. */
@@ -193,7 +193,10 @@ export class TableReader implements BlockSource {
     );
   }
 
-  /** A range delete hides what is older, in this table and in all that lie below it. */
+  /**
+   * Like `find`, for a table with range deletes. A range delete that covers the key hides its older entries, in this
+   * table and in all tables below it, so the lookup ends here.
+   */
   #findUnderRanges(rangeDeletes: FragmentList, lookup: Lookup): boolean {
     lookup.cover = rangeDeletes.coverAt(lookup.userKey, lookup.userKey.length, lookup.sequence);
     return this.#findEntries(lookup) || lookup.cover > 0;

@@ -34,7 +34,7 @@ export interface MetricSources {
   lastBackupMs?(): number;
   /** The cost per second of the heaviest connection. */
   heaviestCost?(): number;
-  /** The counters are this node's own. */
+  /** The status of each database that is used as a cache. The counters cover only this node, not the whole cluster. */
   caches?(): readonly CacheStatus[];
 }
 
@@ -65,7 +65,7 @@ export class Metrics {
   readonly #sources: () => MetricSources | undefined;
   readonly #turns: TimeHistogram;
 
-  /** `turns`: for how long the event loop worked in each of its turns. */
+  /** `turns` is the histogram of how long the event loop worked in each of its turns. */
   constructor(sources: () => MetricSources | undefined, turns = new TimeHistogram()) {
     this.#sources = sources;
     this.#turns = turns;
@@ -190,7 +190,10 @@ function transactionFamilies(databases: readonly DatabaseStatus[]): readonly Met
   ];
 }
 
-/** No metric has a shard label, so the number of series does not grow with the number of shards. */
+/**
+ * Returns the metrics of the consistent databases. No metric has a shard label, so the number of series does not grow
+ * with the number of shards.
+ */
 function databaseFamilies(statuses: readonly DatabaseStatus[]): readonly MetricFamily[] {
   type Shards = readonly DatabaseStatus[];
   const databases = [...Map.groupBy(statuses, ({ database }) => String(database))];

@@ -48,12 +48,15 @@ export interface BegunDatabase extends Begun {
 
 interface DatabaseFailure extends MemberFailure {
   readonly database: number;
-  /** If true, the member is not asked again for this database. A member that only refused may supply other shards. */
+  /**
+   * True if the member's copy of the database could not be read. The member is then not asked again for this database.
+   * A member that only refused a request may still supply other shards.
+   */
   readonly isUnreadable?: boolean;
 }
 
 interface CheckpointOptions {
-  /** Go on even if acknowledged writes may be missing. */
+  /** If true, the backup or export continues even if acknowledged writes may be missing. */
   readonly allowsIncomplete: boolean;
 }
 
@@ -102,7 +105,10 @@ export class ClusterCheckpoints implements Disposable {
     this.connections[Symbol.dispose]();
   }
 
-  /** `isWanted` chooses the consistent databases. Throws CliError. */
+  /**
+   * Takes the checkpoints of all members, and of the consistent databases for which `isWanted` returns true. Throws
+   * CliError.
+   */
   async begin(isWanted: (database: number, isLoading: boolean) => boolean): Promise<BegunCheckpoints> {
     const first = await this.onEach(begin);
     const latest = await this.onEach(begin);

@@ -61,7 +61,7 @@ export interface Manifest {
   /** The cluster's time when the backup began, in milliseconds since 1970. */
   readonly timeMs: number;
   readonly clusterId: string;
-  /** An estimate. */
+  /** The estimated number of keys. */
   readonly keys: number;
   /** False if so many members are absent that acknowledged writes may be missing. */
   readonly isComplete: boolean;
@@ -115,7 +115,7 @@ function sumOf(backup: unknown, keyId = ''): string {
   return hashOf('sha256', keyId + JSON.stringify(backup));
 }
 
-/** With `keyId`, `backup` is the sealed manifest in base64. */
+/** The outer JSON object of a manifest file. If `keyId` is set, `backup` is the encrypted manifest in base64. */
 interface Envelope {
   readonly format?: number;
   readonly keyId?: string;

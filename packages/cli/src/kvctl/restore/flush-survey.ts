@@ -72,15 +72,16 @@ function ofAllMembers({ id }: FlushNote, held: readonly Copy[], survey: Survey):
     const why = whyAbsent(survey.get(member), id);
     return why === undefined ? [] : { member, why };
   });
-  // An acknowledged write is on W nodes.
+  // An acknowledged write is on W nodes, so the sources have every such write if fewer than W nodes are absent.
   const absentNodes = new Set(absent.map(({ member }) => nodes.get(member))).size;
   const isComplete = held.every(({ reply }) => absentNodes < reply.leastCopies);
-  // A member that was being rebuilt may have keys that were deleted long ago, so it is the last resort.
+  // A member that was being rebuilt may have keys that were deleted long ago. Use it as a source only if acknowledged
+  // writes may be missing.
   const sources = held.filter(({ note }) => note.isFit || !isComplete).map(({ member }) => ({ member, name: id }));
   return { keys: Math.max(...held.map(({ note }) => note.keys)), sources, absent, isComplete };
 }
 
-/** A consistent database needs one replica of each shard that had keys. */
+/** Chooses the sources from which to restore a flushed consistent database: one replica of each shard that had keys. */
 function ofOneReplica({ generation }: FlushNote, held: readonly Copy[], copies: readonly Copy[]): Contents {
   const chosen = Array.from(Map.groupBy(held, ({ note }) => note.shard).values(), ([first]) => first as Copy);
   const sources = Array.from(

@@ -50,18 +50,30 @@ const OVERLAP_TABLES_MAX = 10;
  * may be thousands of tables.
  */
 const SMALLER_PLANS_MAX = 200;
-/** A compaction below level 0 takes further tables while its inputs stay within this many tables' worth. */
+/**
+ * The size limit for the inputs of a compaction below level 0, as a multiple of the table size. The compaction adds
+ * neighbouring tables only while its inputs stay within this limit.
+ */
 export const COMPACTION_TABLES = 25;
-/** The inputs must also stay within this share of the free space, because they are removed only at the end. */
+/**
+ * The share of the free disk space up to which a compaction adds neighbouring tables to its inputs. The limit is needed
+ * because the inputs are removed only when the compaction ends.
+ */
 const FREE_SHARE = 1 / 16;
 /** A compaction opens all its inputs at once, and ingestion can put thousands of tables into level 0. */
 export const LEVEL0_INPUTS_MAX = 128;
 /** Approximately the size ratio between levels that gives the lowest write amplification. */
 const RATIO_LEAST = 4;
-/** The ratio rises so that this level could hold all data, because each further level slows reads down. */
+/**
+ * The level that should be able to hold all data. The size ratio between levels rises to achieve this, because each
+ * further level slows reads down.
+ */
 const FITTED_LEVEL = 4;
 
-/** `undefined` when no level is over its bound. `pointers[level]` is where the last compaction of the level ended. */
+/**
+ * Returns the plan of the next compaction, or undefined if no level is over its limit. `pointers[level]` is the key at
+ * which the last compaction of that level ended.
+ */
 export function pickCompaction(
   version: Version,
   pointers: readonly (Buffer | undefined)[],
@@ -73,7 +85,8 @@ export function pickCompaction(
   if (level === undefined) return undefined;
   const movable = quarantine.movable(version, level);
   const upper = level === 0 ? movable.slice(-LEVEL0_INPUTS_MAX) : [nextTable(movable, pointers[level])];
-  // The quarantine expects a table to go down by exactly one level, and its neighbours may be corrupt.
+  // While any table is corrupt, skip no levels and add no neighbouring tables. The quarantine expects a table to move
+  // down by exactly one level, and the neighbours may be corrupt.
   if (level === 0 || quarantine.tables.size > 0)
     return planOf(version, { level, upper, outputLevel: level + 1 }, options, quarantine);
   const descent = { level, upper, outputLevel: outputLevelOf(version, level, scaled) };
@@ -96,8 +109,8 @@ function outputLevelOf(version: Version, level: number, options: PickerOptions):
 }
 
 /**
- * Adds the following tables of the level while it stays over its target. Two neighbours usually share a table of the
- * output level, which separate compactions would write twice.
+ * Adds the tables that follow the picked table to a compaction, as long as their level would stay over its target size.
+ * Two neighbours usually overlap the same table of the output level, which separate compactions would write twice.
  */
 function withNeighbours(version: Version, descent: Descent, options: PickerOptions): Descent {
   const { level, outputLevel } = descent;
@@ -250,7 +263,10 @@ function splitOf(upper: readonly TableMeta[], damaged: readonly TableMeta[]): Co
   return { ...places, bottommost: false, isMove: false, cutKeys: edgesOf(damaged) };
 }
 
-/** The keys that separate the outputs that stay above from those that go down. */
+/**
+ * Returns the sorted bounds of the corrupt tables. Outputs are split at these keys, because data within the range of a
+ * corrupt table stays in its level, while all other data moves down.
+ */
 function edgesOf(blockers: readonly TableMeta[]): Buffer[] {
   return blockers
     .map(spanOf)
@@ -258,7 +274,7 @@ function edgesOf(blockers: readonly TableMeta[]): Buffer[] {
     .sort((a, b) => a.compare(b));
 }
 
-/** Nothing below the level holds a key of the range. */
+/** Returns true if no table below `level` overlaps the key range. */
 export function isBottommost(version: Version, level: number, smallest: Buffer, largest: Buffer): boolean {
   for (let below = level + 1; below < LEVELS; below++) {
     if (version.overlapping(below, smallest, largest).length > 0) return false;

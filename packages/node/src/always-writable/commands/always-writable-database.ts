@@ -39,7 +39,7 @@ import { trimmingInSteps } from './steps/large-trims.ts';
 import { withStagedRenames } from './steps/staged-renames.ts';
 import { watchKeys } from './watch.ts';
 
-/** Makes a command's handler from the usual one of its kind. */
+/** Builds a command's handler from `usual`, the default handler for that kind of command. */
 type Route = (usual: Handler, spec: CommandSpec) => Handler;
 
 function filtering(filter: Filter): Handler {
@@ -125,7 +125,7 @@ export class AlwaysWritableDatabase implements Database {
     runThere(call, { commands, keys: [key], isReadOnly, watched }, done);
   }
 
-  /** Waits for copies of the connection's last write, and creates the copies that are missing. */
+  /** Waits until replicas have stored the connection's last write, and sends the write to owners that lack it. */
   awaitCopies(call: Call, wanted: WantedCopies, done: (copies: Copies) => void): void {
     const { flushed, last } = call.session.writes;
     if (flushed !== undefined) return done({ nodes: flushed, here: true });
@@ -140,7 +140,10 @@ export class AlwaysWritableDatabase implements Database {
     return this.entry.keysHeld();
   }
 
-  /** Keys are spread evenly over the slots, unless the database has only one. */
+  /**
+   * Estimates the number of keys in the whole database from this node's count. Assumes that keys are spread evenly over
+   * the slots, unless the database has only one slot.
+   */
   estimatedKeys(): KeyCounts {
     const [{ keys, expiring }, slots] = [this.keysHeld(), slotsOwnedBy(this.cluster.ring(), this.cluster.config.id)];
     if (layoutOf(this.cluster.generation()).name !== 'spread') return { keys, expiring };
@@ -150,8 +153,9 @@ export class AlwaysWritableDatabase implements Database {
 }
 
 /**
- * Returns the count for a connection that has written nothing. As in Redis, all reachable replicas count. Cluster
- * clients send WAIT to every node and take the smallest reply, so a 0 here would hide the reply that matters.
+ * Returns the number of replicas that WAIT reports to a connection that has written nothing. As in Redis, all reachable
+ * replicas count. Cluster clients send WAIT to every node and take the smallest reply, so a 0 here would hide the reply
+ * of the node that took the write.
  */
 function reachableCopies({ services, session }: Call): Copies {
   const { members } = services.ring().near(services.config.id);

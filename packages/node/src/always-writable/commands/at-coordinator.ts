@@ -58,7 +58,8 @@ export function atCoordinator(spec: CommandSpec): Handler {
   const mayNeedSteps = spec.name in REMOVALS || spec.pop !== undefined;
   return (call) => {
     const keys = keysOf(spec, call.args);
-    // The command reports an invalid number of keys before it looks at the store.
+    // Without keys, the command only reports its invalid number of keys. It does so before it reads, so it needs no
+    // store.
     if (keys.length === 0) return call.reply(replyFrom(undefined as never, spec.run as Read, call.args));
     const assuredBytes = memoryPlan(call.services.config).assuredWrittenBytes;
     const isLong =
@@ -83,7 +84,10 @@ function addLarge(call: Call, { name }: CommandSpec, keys: readonly Buffer[], st
   );
 }
 
-/** The call for the atomic attempt at a removal. If that is refused for its size, the command runs in steps. */
+/**
+ * Wraps the call of a command that removes elements. The command is first tried atomically. If it is refused for its
+ * size, the wrapper runs it in steps where the command allows that.
+ */
 function stepsIfTooMuch(call: Call, { name, pop }: CommandSpec, keys: readonly Buffer[]): Call {
   const removal = REMOVALS[name];
   const reply = (refusal: RespValue): void => {
@@ -107,7 +111,10 @@ function stepwise<How>(
   });
 }
 
-/** `context` is the context of the first key after the commands have run. */
+/**
+ * Receives the reply to each command, or undefined if a watched key has changed. `context` is the context of the first
+ * key after the commands have run.
+ */
 export type OnReplies = (replies: readonly RespValue[] | undefined, context?: Uint8Array) => void;
 
 export interface CommandsThere {
@@ -157,8 +164,8 @@ export function runOneThere(call: Call, request: CommandsThere, done: (reply: Re
 }
 
 /**
- * `done` gets the reply to each command, or undefined if a watched key has changed. If the whole request fails, the
- * client gets the error.
+ * Runs commands at the coordinator of their slot. `done` gets the reply to each command, or undefined if a watched key
+ * has changed. If the whole request fails, the client gets the error.
  */
 export function runThere(call: Call, request: CommandsThere, done: OnReplies): void {
   const problem = problemOf(call, request);

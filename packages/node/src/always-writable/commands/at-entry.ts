@@ -60,7 +60,10 @@ export function atEntry(spec: CommandSpec, read: Read): Handler {
   };
 }
 
-/** `keys` must share a slot and a keyspace. */
+/**
+ * Fetches the records of `keys`, runs `read` on them at the entry node, and replies. The keys must share a slot and a
+ * keyspace.
+ */
 export function readAtEntry(call: Call, read: Read, keys: readonly Buffer[], options?: RequestOptions): void {
   readRecords(call, { keys, options }, (records, failed) =>
     records === undefined
@@ -91,7 +94,7 @@ export function lookUpAtEntry(spec: CommandSpec, lookup: Lookup): Handler {
     const isPlain = !('refusal' in consistency) && isPlainSession(call, consistency);
     const isValid = (keyProblem(key) ?? argumentProblem(call, call.args)) === undefined;
     if (names.length !== 1 || !isPlain || !isValid) return toCoordinator(call);
-    // R replicas could miss a write that the coordinator has.
+    // With R + W ≤ N, read at the coordinator, because R replicas could miss a write that the coordinator has.
     if (consistency.r + consistency.w <= consistency.n) return toCoordinator(call);
     const subkey = Buffer.concat([code, names[0] as Buffer]);
     const done = (outcome: ReadOutcome): void => {
@@ -109,8 +112,8 @@ export function lookUpAtEntry(spec: CommandSpec, lookup: Lookup): Handler {
 }
 
 /**
- * Returns false with STRICT, CAUSAL or WATCH, or across data centres. These need more work for each key than a shared
- * request does.
+ * Returns whether the session's commands may share a request for several keys. They may not with STRICT, CAUSAL or
+ * WATCH, or across data centres, because each key then needs more work than a shared request does.
  */
 export function isPlainSession({ services, session }: Call, consistency: Consistency): boolean {
   const isPlain = consistency.mode === 'sloppy' && session.causal === undefined && session.watched.size === 0;

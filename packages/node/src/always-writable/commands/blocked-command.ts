@@ -106,7 +106,8 @@ export class BlockedCommand implements Waiter, Blocked {
     session.blocked = this;
     this.#isWaiting = true;
     clusterOf(services).waitingClients.enter(this);
-    // No node signals a key that was deleted between the first attempt and the announcement.
+    // Retry all keys once. No node reports a key that was deleted after the command's first attempt but before the
+    // client was registered as waiting.
     if (this.#wait.endsWithKey) for (const index of this.keys.keys()) this.wake(index);
   }
 
@@ -118,7 +119,8 @@ export class BlockedCommand implements Waiter, Blocked {
     const { isReadOnly } = this.#wait;
     let earlyReply: Uint8Array | undefined;
     const consistency = consistencyOf(this.#call, keys[0]);
-    // An exact pop has taken nothing until it is committed.
+    // Only a pop that is not an exact decision needs the coordinator's early reply. An exact pop has removed nothing
+    // until it is committed.
     const isFinal = isReadOnly || 'refusal' in consistency || entryOf(services).isExact(consistency);
     const early = isFinal
       ? undefined
@@ -193,7 +195,7 @@ export class BlockedCommand implements Waiter, Blocked {
     const { services, session } = this.#call;
     for (const timer of [this.#timeout, this.#retry, ...this.#wakeTimers.values()])
       if (timer !== undefined) this.#timers.clear(timer);
-    // Nothing may run after the end.
+    // Pretend that an attempt is running, so that no new attempt starts after the command has ended.
     this.#isRunning = true;
     if (this.#isWaiting) {
       session.blocked = undefined;

@@ -155,7 +155,7 @@ function outcomeOf({ kind, outcome, consistency }: ExplainedRequest): Record<str
   if (outcome === undefined) return { outcome: 'none' };
   if (outcome.status !== 'ok') return { outcome: outcome.status, need, why: outcome.detail };
   if ('answered' in outcome) return { outcome: 'ok', need, met: outcome.answered, degraded: outcome.degraded ? 1 : 0 };
-  // A collection is read at an owner, which has asked the other owners first.
+  // A collection read has no replica counts to report. It runs at one owner, which has asked the other owners first.
   if (kind === 'read' || !('hinted' in outcome)) return { outcome: 'ok' };
   return { outcome: 'ok', need, met: outcome.acknowledged, hinted: outcome.hinted };
 }

@@ -32,8 +32,8 @@ export function writeFailed(outcome: WriteFailure, services: Pick<DatabaseServic
   const names = full.map(({ id }) => id).join(', ');
   const more = full.length === 0 ? '' : `; ${services.runtime.fileSystem.whyFull ?? `the disk is full on ${names}`}`;
   if (outcome.status === 'failed') return readFailed(outcome, more);
-  // Do not use one of the `CODES` below. Client libraries retry automatically on them, so an addition would count
-  // twice.
+  // Do not use one of the `CODES` below for a write that may have happened. Client libraries retry automatically on
+  // those codes, so an increment could count twice.
   const { parts } = ErrorReply.parse(`UNCERTAIN kvd: ${outcome.detail}`);
   return new ErrorReply({ ...parts, advice: `${more}; the write may still appear` });
 }

@@ -97,7 +97,11 @@ export function sendOperation(
   requestsOf(call).write(key, operation, consistency, isOwn ? notingOwn(call, key, operation, done) : done);
 }
 
-/** NOLOOP skips only a value that replaces all others. Any other write may build on changes that the client has not seen. */
+/**
+ * Wraps `done` to record a successful put as the client's own change, for which tracking with NOLOOP sends no
+ * invalidation. This applies only to a put that replaces all values of the key. Any other write may build on changes
+ * that the client has not seen.
+ */
 function notingOwn(
   { session, services }: Call,
   key: Buffer,

@@ -97,7 +97,8 @@ function gatherTransaction(first: PipelinedCall, { r, w }: Consistency): Group {
     for (const args of commandsOf(call)) count += argumentProblem(call, args) === undefined ? args.length : Infinity;
     if (count > ARGUMENTS_MAX) return false;
     if (first.grouping === 'key') return hasSameKey(call, first) && !isRead(call) && !needsNoOwner(call);
-    // A read that shares a transaction with writes relies on the W replicas that the writes reach.
+    // Mix reads and writes only if R ≤ W. A read in a transaction with writes relies on the W replicas that the writes
+    // reach.
     return r <= w || isRead(call) === isRead(first);
   });
 }
@@ -162,7 +163,10 @@ function sendReads(group: Group): void {
   readRecords(first, { keys, options }, settled, () => regroup(group, 'key'));
 }
 
-/** `consistency` is needed only if the group deletes keys. */
+/**
+ * Sends a group of commands to their coordinator as one transaction. `consistency` is needed only if the group deletes
+ * keys.
+ */
 function sendTransaction(group: Group, consistency?: Consistency): void {
   const first = group[0] as PipelinedCall;
   const smaller = first.grouping === 'slot' ? 'key' : 'none';
@@ -171,7 +175,8 @@ function sendTransaction(group: Group, consistency?: Consistency): void {
     const maySucceed =
       isRejected(failure) || (lacksOwner(failure) && (group.some(needsNoOwner) || hasMergesAndOthers(group)));
     if (!maySucceed && (lastWrite === undefined || !group.some(isRead))) return false;
-    // Reads may succeed where writes fail, so they run again, unless they could see a write that was sent after them.
+    // Retry the reads of the failed group, because reads may succeed where writes fail. If the writes may have
+    // happened, fail each read that precedes a write, because a retry could see that later write.
     for (const call of maySucceed ? [] : group) {
       if (!isRead(call)) call.failure = writeFailed(failure, first.services);
       else if (failure.status === 'indeterminate') call.failure = OVERTAKEN;

@@ -27,7 +27,8 @@ export function evaluating(isReadOnly: boolean): Handler {
     const keys = declaredKeys(call.args);
     if (keys.length > 0) return runOneThere(call, { commands, keys, isReadOnly }, call.reply);
     fetchScripts(call.services, commands, () => {
-      // With the same seed, the second run picks the same first key.
+      // The script may run twice: here, and then at a coordinator. Both runs use one random seed, so that they pick the
+      // same first key.
       const seed = call.services.runtime.random.uint32();
       const ran = runWithoutKeys(call, seed);
       if (ran instanceof NeedsSlot) runOneThere(call, { commands, keys: [ran.key], isReadOnly, seed }, call.reply);

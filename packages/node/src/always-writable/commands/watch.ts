@@ -54,7 +54,7 @@ export function watchKeys(call: Call, keys: readonly WatchedKey[]): void {
 export function isAnyGone({ services }: Call, watched: readonly WatchedKey[]): boolean {
   const [generation, nowMs] = [services.generation(), services.nowMs()];
   if (watched.some((key) => key.untilMs > 0 && (key.generation !== generation || key.untilMs <= nowMs))) return true;
-  // The key may have been deleted since, with no tombstone left to show it.
+  // A key may have been deleted after WATCH, and its tombstone may already have been collected.
   return watched.some(({ sinceMs }) => sinceMs < clusterOf(services).collectedUntilMs());
 }
 

@@ -20,12 +20,17 @@ import type { PlacedKey } from '../maintenance/bulk-load/new-records.ts';
 import type { RequestEffects } from '../requests/stages.ts';
 import type { DriverParts } from './driver-parts.ts';
 
-/** An owner installs a table between two compactions, so it may take long. */
+/**
+ * The timeout of each kind of request. They are long, because an owner can ingest a table only between two compactions.
+ */
 const TIMEOUTS_MS = { 'load-table': 30_000, 'load-keys': 90_000 } as const;
-/** After a start, a copy is current only once it has been compared. */
+/**
+ * How long a load waits for a temporary obstacle to end. For example, after a start this node's replica counts as
+ * current only once it has been compared with other replicas.
+ */
 const CURRENT_WAIT_MS = 3000;
 const POLL_MS = 50;
-/** A page is in memory about five times while it is coordinated. */
+/** The most pages that this node coordinates at once. Each takes about five times its size in memory. */
 const PAGES_MAX = 4;
 
 type Request = LoadKeysMessage | LoadTableMessage;
@@ -63,7 +68,10 @@ export class BulkLoads {
     return this.#deps.hasEvents() ? 'keyspace notifications are on' : undefined;
   }
 
-  /** `slot` is that of the first key. Never rejects. */
+  /**
+   * Sends a page of keys to the first owner of `slot`, which loads them. `slot` is the slot of the first key. Never
+   * rejects.
+   */
   async load(slot: number, keys: Uint8Array): Promise<LoadOutcome> {
     const { placement, keyspaces } = this.#parts;
     const generations = Array.from({ length: DATABASES }, (_, database) => keyspaces.generationOf(database));
@@ -171,7 +179,8 @@ export class BulkLoads {
   async #replicate(message: LoadTableMessage): Promise<LoadOutcome> {
     const { loadTables, placement } = this.#parts;
     await loadTables.merge(message);
-    // The copy must not count towards a quorum of former owners.
+    // Refuse if the owners of a slot have changed, because this replica must not count towards a quorum of former
+    // owners.
     const hasMoved = slotsOf(message).some((slot) => placement.isOutdated(slot, message.ringEpoch));
     return hasMoved ? refused('the ring is changing') : STORED;
   }
@@ -184,7 +193,7 @@ export class BulkLoads {
     let isSent = false;
     const isOver = (): boolean => {
       if (!this.#asked.has(stream) || !transport.reachable(to)) return true;
-      // The queue to the peer may be full.
+      // Repeat the send at each poll until it succeeds, because the queue to the peer may be full.
       isSent ||= transport.send(to, { ...request, stream });
       return false;
     };
@@ -194,7 +203,7 @@ export class BulkLoads {
     return promise.finally(() => this.#asked.delete(stream));
   }
 
-  /** Resolves with false after the timeout. */
+  /** Polls `condition`. Resolves with true as soon as it returns true, or with false after the timeout. */
   #until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
     const untilMs = this.#deps.now() + timeoutMs;
     return new Promise((resolve) => {

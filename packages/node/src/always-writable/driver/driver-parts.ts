@@ -33,6 +33,6 @@ export interface DriverParts extends ClusterParts, Pick<ReplicaParts, 'databases
   readonly expiry: Expiry;
   /** The deleted collections that still have elements. */
   readonly gone: ExpiryIndex;
-  /** By database. node-caches.ts keeps them up to date. */
+  /** The cache state of each database, indexed by database. node-caches.ts keeps the entries up to date. */
   readonly caches: (Cache | undefined)[];
 }

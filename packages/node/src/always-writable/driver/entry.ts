@@ -63,7 +63,7 @@ export class Entry implements KeyRequests {
   readonly #delays: Delays;
   #contextKey: Uint8Array | undefined;
 
-  /** `services` are those of the entry's database. */
+  /** `services` belong to the database whose requests this object handles. */
   constructor(services: Dependencies, driver: QuorumDriver, delays: Delays) {
     this.#services = services;
     this.#driver = driver;
@@ -88,7 +88,8 @@ export class Entry implements KeyRequests {
     const { rule, version } = this.#services.keyspaceOf(key);
     read.rule = rule;
     read.keyspaceVersion = version;
-    // What the connection has seen is gone if the database was emptied since the failed attempt.
+    // A retry must still return what the connection has seen, unless the database was flushed after the failed attempt.
+    // The flush has removed that data.
     if (failed === undefined) read.includes = options?.includes;
     else if (generationOfAddress(failed.address) === generation) read.includes = failed.includes;
     read.elements = options?.subkeys && elementsOf(read.address, options.subkeys);
@@ -177,7 +178,7 @@ export class Entry implements KeyRequests {
     };
     if (failure.status === 'ok' || failure.cause !== 'memory-in-use')
       return retryOrEnd(runtime, failed, failure, again, this.#driver);
-    // After the wait, its timeout and its attempts begin again.
+    // Wait for memory. After the wait, the request gets its full timeout and all its retries again.
     [failed.hasWaitedForMemory, failed.tries] = [true, 0];
     const route = (request: Routed): void => this.#machines.router.route(request);
     awaitMemory(route, failed, () => again(failed.timeoutMs));
@@ -203,7 +204,10 @@ export class Entry implements KeyRequests {
     this.#machines.traces.end(trace);
   }
 
-  /** A position in an older generation sorts before everything in a newer one, so its slot is scanned from the start. */
+  /**
+   * Runs one request of a key scan. If the scan's position is from an older generation, its slot is scanned from the
+   * start, because that position sorts before all addresses of the newer generation.
+   */
   scan(request: ScanRequest, done: (outcome: ScanOutcome) => void): void {
     const attempt = (timeoutMs: number, ended: typeof done): void => {
       const consistency = within(request.consistency, timeoutMs);
@@ -222,7 +226,8 @@ export class Entry implements KeyRequests {
     const { placement, self, keeper, counting, replica } = this.#parts;
     const runs = placement.ring.runs().filter(({ row }) => row.includes(self));
     try {
-      // A script runs within a batch of writes. An exact count would move the expiry index past that batch's entries.
+      // Use the in-memory count while a script runs. A script runs within a batch of writes, and an exact count would
+      // move the expiry index past that batch's entries.
       const count = this.#services.lua.isRunning
         ? keeper.keysInMemory(this.#services.database, runs)
         : keeper.keys(this.#services.database, runs, replica.nowMs());

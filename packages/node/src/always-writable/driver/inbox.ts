@@ -53,7 +53,7 @@ export class Inbox {
     this.#effects = effects;
   }
 
-  /** `sentAt` is a hybrid time. */
+  /** Handles a message from the peer `from`. `sentAt` is the hybrid time at which the peer sent it. */
   receive(from: string, received: Message, sentAt: number): void {
     const machines = this.#machines;
     if (isReply(received)) machines.status.slow.answered(from, received.stream);
@@ -70,7 +70,7 @@ export class Inbox {
     } else this.dispatch(from, message, staleAt);
   }
 
-  /** The sender has a later ring. The request waits until this node has learned it. */
+  /** Queues a request whose sender has a newer ring, until this node has learned that ring. */
   #waitForRing(request: AheadOfRing): void {
     if (this.#ahead.length === AHEAD_MAX) this.#ahead.shift();
     this.#ahead.push(request);

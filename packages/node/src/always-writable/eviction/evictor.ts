@@ -113,7 +113,8 @@ export class Evictor implements SizeObserver {
     if (!this.meter.isCounted && !this.#counting.isDue) this.#counting.soon();
     const pool = this.#currentPool();
     if (this.#isInRound || runtime.clock.monotonicMs() < this.#nextRoundMs) return;
-    // The local size may include keys that are gone elsewhere.
+    // Pause eviction if this node may have missed deletes. Its local size may then include keys that other replicas
+    // have removed.
     const isStale = failed() || engine.state === 'full' || currentSlots.keepers.length > 0;
     cache.eviction = cache.isConfirmed && !isStale ? 'running' : 'paused';
     cache.unsweptBytes = 0;
@@ -169,7 +170,7 @@ export class Evictor implements SizeObserver {
     const nowMs = this.#deps.runtime.clock.monotonicMs();
     if (!this.isUrgent && nowMs - this.#lastRoundMs < GATHERING.ms) return;
     this.#lastRoundMs = nowMs;
-    // The other owners see the same excess.
+    // Evict only this owner's share of the excess, because the other owners see the same excess and evict too.
     const bytes = Math.min(ROUND_BYTES_MAX, excessBytes / placement.ring.row(0).length);
     const { keys } = keeper.stores.sums.count(database, 0, SLOT_MAX);
     const place = { database, generation: () => generation };
@@ -189,7 +190,8 @@ export class Evictor implements SizeObserver {
 
   #foundNone({ candidates }: Sample): void {
     if (candidates.length === 0) return;
-    // If only protected keys are left, their writers must not wait for this node.
+    // If all sampled keys are protected from eviction, pause eviction, so that writers do not wait for this node to
+    // free space.
     if (candidates.every(({ key }) => this.#cache.isProtected(key))) this.#cache.eviction = 'paused';
     else {
       this.#lastRoundMs = -Infinity;

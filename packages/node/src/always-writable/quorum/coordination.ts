@@ -112,7 +112,8 @@ export class Coordination {
     if (!isCurrent(address, keyspaces)) return OTHER_GENERATION;
     if (operation.type !== 'commands' || !across.crosses(operation.isReadOnly ? 'read' : 'write', consistency, address))
       return undefined;
-    // The client asks for an answer from all data centres, and these commands answer from only one.
+    // The request needs an answer from other data centres too. Refuse commands that can answer only from this data
+    // centre's data.
     const readsHere =
       operation.isReadOnly ||
       operation.watched.length > 0 ||

@@ -45,8 +45,8 @@ const ONE_RECORD: Scope = {};
 const DEADLINES_APART_MS = 20;
 
 /**
- * How long a write waits for its collection to be brought up to date. A later write will find the collection up to
- * date. No write may wait longer, because its client may have retried it elsewhere by then.
+ * How long a write waits for the local replica of its collection to be brought up to date. After this time the write is
+ * refused, because its client may have retried it elsewhere. A later write will find the collection up to date.
  */
 const COMPARE_WITHIN_MS = 900;
 
@@ -96,12 +96,12 @@ export class PlannedBatches {
     });
   }
 
-  /** True if the outcome does not count, because a script gets another round. */
+  /** Returns true if the request is a failed script that will run again. The caller must then ignore this outcome. */
   runsAgain(request: Received, outcome: WriteOutcome): boolean {
     return outcome.status === 'failed' && this.undeclared.runsAgain(request);
   }
 
-  /** Adds a request that has waited. `seen` holds the records from other data centres. */
+  /** Like `add`, for a single request that resumes after a wait. `seen` holds the records from other data centres. */
   addAlone(request: Received, header: RequestHeader, seen: readonly Uint8Array[], made?: CommandPlan): void {
     const now = this.#deps.now();
     this.#deps.noticePause(now);
@@ -203,7 +203,11 @@ export class PlannedBatches {
     return stale.length > 0 ? undefined : made;
   }
 
-  /** Other fallbacks may have hints of the records that the commands name. Collections are not compared. */
+  /**
+   * Plans commands that this node coordinates as a fallback, or refuses them and returns undefined. The plan lists the
+   * records that the commands name, because other fallbacks may have hints for them. Collections are not compared with
+   * other replicas.
+   */
   #planAtFallback(request: Received, replicas: WriteReplicas): CommandPlan | undefined {
     const { operation, consistency, isDecision } = request;
     if (isDecision || consistency.mode === 'strict' || !needsNoOwner(this.#deps.commandTable, operation))
@@ -240,7 +244,7 @@ export class PlannedBatches {
         if (--open > 0) return;
         const waitedMs = now() - begunMs;
         if (least < (mayLack ? 1 : r) || waitedMs > COMPARE_WITHIN_MS) return this.#out.refuse(request, refusal);
-        // The comparison was with the earlier owners.
+        // Refuse if the slot's owners have changed, because the collections were compared with the former owners.
         if (placement.isOutdated(request.slot, epoch)) return this.#out.refuse(request, OTHER_RING);
         // Any N - W + 1 in-sync copies together hold every write that W nodes have acknowledged.
         const collections = leastInSync < n - w + 1 ? 'partial' : 'complete';

@@ -5,10 +5,13 @@ import { createSecureContext, getCACertificates } from 'node:tls';
 import { CliError } from '../../../errors.ts';
 
 const SOCKETS_MAX = 50;
-/** A proxy could not reach a server on this machine's loopback address. */
+/** The hosts that always bypass the proxy, because a proxy cannot reach this machine's loopback addresses. */
 const LOOPBACK = ['localhost', '::1', '127.0.0.0-127.255.255.255'];
 
-/** `authorities` are trusted besides those of Node.js. Throws CliError for a proxy that Node.js cannot use. */
+/**
+ * Creates the HTTP and HTTPS agents for S3. They trust the certificates in `authorities` in addition to those of
+ * Node.js. Throws CliError for a proxy that Node.js cannot use.
+ */
 export function s3Agents(authorities: Buffer | undefined): { httpAgent: HttpAgent; httpsAgent: HttpsAgent } {
   const options = { keepAlive: true, maxSockets: SOCKETS_MAX, proxyEnv: proxyEnv() };
   const secureContext = authorities && createSecureContext({ ca: [...getCACertificates(), authorities] });
@@ -23,7 +26,11 @@ function proxyEnv(): ProxyEnv {
   return { HTTP_PROXY: proxyUrl('http_proxy'), HTTPS_PROXY: proxyUrl('https_proxy'), NO_PROXY };
 }
 
-/** Node.js does not read ALL_PROXY, and would silently bypass a proxy without a scheme, or with an unknown one. */
+/**
+ * Returns the proxy URL from the environment variable `name` or from ALL_PROXY, or '' if neither is set. Adds `http://`
+ * if the URL has no scheme, and throws CliError for a scheme other than HTTP or HTTPS. Node.js itself does not read
+ * ALL_PROXY, and would silently bypass a proxy with a missing or unknown scheme.
+ */
 function proxyUrl(name: string): string {
   const given = variable(name) || variable('all_proxy');
   if (given === '') return '';

@@ -6,7 +6,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { StorageError } from './object-storage.ts';
 
 const RETRY_PERIOD_MS = 20_000;
-/** On a busy machine or a stalled connection, a single attempt can outlast the period. */
+/**
+ * The number of attempts that a request gets even if RETRY_PERIOD_MS has passed. On a busy machine or a stalled
+ * connection, a single attempt can take longer than that period.
+ */
 const ATTEMPTS_MIN = 5;
 const DELAY_MS_MIN = 100;
 const DELAY_MS_MAX = 4000;
@@ -35,8 +38,8 @@ const ADVICE: readonly (readonly [problem: RegExp, advice: string])[] = [
 export class S3Retries {
   readonly #attemptsMax: number = Number(process.env['AWS_MAX_ATTEMPTS']) || Infinity;
   /**
-   * True from when a request runs out of retries until one succeeds. Meanwhile removals get only one attempt, so that
-   * the clean-up after an outage does not wait again.
+   * Set when a request runs out of retries, and cleared when any request succeeds. While it is set, a removal gets only
+   * one attempt, so that the clean-up after an outage does not wait for retries too.
    */
   #hasGivenUp = false;
   readonly #renewCredentials: () => void;

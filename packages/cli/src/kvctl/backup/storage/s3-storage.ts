@@ -31,7 +31,7 @@ export class S3Storage implements ObjectStorage, Bucket {
   private constructor(settings: S3ClientConfig, location: S3Location) {
     this.#client = new S3(settings);
     this.#location = location;
-    // A new client looks for its credentials again.
+    // Expired credentials are renewed by replacing the client, because a new client looks its credentials up afresh.
     this.#retries = new S3Retries(() => {
       this.#client = new S3(settings);
     });
@@ -167,7 +167,8 @@ export class S3Storage implements ObjectStorage, Bucket {
         const reply = await this.#client
           .completeMultipartUpload({ ...upload, MultipartUpload: { Parts } })
           .catch(unlessMissing);
-        // The upload is gone if an attempt whose reply was lost has completed it.
+        // If the upload no longer exists, an earlier attempt may have completed it and lost the reply. Check whether
+        // the object exists.
         return (reply ?? (await this.#client.headObject(object))).ETag;
       });
     } catch (error) {
@@ -190,7 +191,10 @@ export class S3Storage implements ObjectStorage, Bucket {
   }
 }
 
-/** The library finds server, region and credentials. Clients that are made from one result share their connections. */
+/**
+ * Returns the configuration for S3 clients. The AWS SDK finds the server, the region and the credentials. Clients that
+ * are created from the same configuration object share their connections.
+ */
 async function clientConfig(): Promise<S3ClientConfig> {
   const { style, authorities } = await s3Settings();
   const { config } = new S3({});
@@ -217,7 +221,10 @@ function bodyOf(bytes: Buffer): { readonly Body: Buffer; readonly ContentMD5: st
   return { Body: bytes, ContentMD5: hash('md5', bytes, 'base64') };
 }
 
-/** A reply with status 200 may hold an error. The library misses it if, for example, a newline follows. */
+/**
+ * Returns a field of an S3 reply, and throws if the field is missing or empty. A reply with status 200 may hold an
+ * error instead of a result. The AWS SDK misses that error if, for example, a newline follows it.
+ */
 function required<Value>(field: Value | undefined): Value {
   if (field === undefined || field === '') throw new Error('the reply has status 200, but no result');
   return field;

@@ -35,7 +35,7 @@ const BAR_WIDTH = 30;
 /** The rate at which a node fetches data while it serves requests, measured on a small machine (decision 0019). */
 const MIB_PER_SECOND = 10;
 const MIB = 1024 * 1024;
-/** A change may take this long even without data, because it goes through several rings. */
+/** The time that a membership change may take even if no data moves, because it goes through several rings. */
 const STEPS_MS = 60_000;
 
 /** How many arguments each action takes. */
@@ -384,8 +384,8 @@ export function shardsLine({ moved, all, elapsedMs }: Pick<Progress, 'moved' | '
 
 export function progressLine({ moved, all, elapsedMs, change, transfer }: Progress): string {
   const share = moved / all;
-  // Slots count as moved only in large steps. Before the first step, the rate that the receivers report is the better
-  // estimate.
+  // The count of moved slots rises only in large jumps. Before the first jump, the rate that the receiving nodes report
+  // is the better estimate.
   const perSecond = share > 0.02 ? (1000 * moved) / elapsedMs : (transfer?.slotsPerSecond ?? 0);
   const left =
     perSecond > 0 ? `, ${Math.round(perSecond)} slots/s, about ${Math.ceil((all - moved) / perSecond)} s left` : '';

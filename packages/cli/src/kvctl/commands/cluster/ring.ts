@@ -32,7 +32,7 @@ export async function slotRunsOf(
   connection: Connection,
   members: readonly { readonly id: string }[],
 ): Promise<SlotRun[]> {
-  // Loaded here, so that the other commands start without it.
+  // Import the node package only here, so that the other commands start without loading it.
   const { clusterIdOf } = await import('@kvd/node/internal');
   const names = new Map(members.map(({ id }) => [clusterIdOf(id), id]));
   return parseShards(await connection.command('KVD.CLUSTER', 'RING'), names);

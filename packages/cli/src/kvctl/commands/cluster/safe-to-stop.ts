@@ -12,7 +12,7 @@ import { type MemberStatus, parseMembers } from '../../replies.ts';
 import { byShard } from '../../shards.ts';
 import { type ClusterState, movingShardsLine } from './cluster-state.ts';
 
-/** A member that is slow to answer is a reason to wait. */
+/** How long the check waits for each member's reply. A slower member counts as a reason not to stop the node yet. */
 const MEMBER_TIMEOUT_MS = 3000;
 
 export interface StopFacts {
@@ -21,7 +21,7 @@ export interface StopFacts {
   readonly others: readonly MemberStatus[];
   /** Each other member's own view of all members. */
   readonly views: ReadonlyMap<string, readonly MemberStatus[] | CliError>;
-  /** The stats of each member. They contain the status of each shard instead of summaries. */
+  /** The stats of each member, with the status of every shard instead of the usual summaries. */
   readonly stats: StatsByMember;
   readonly state: Pick<ClusterState, 'change' | 'movingShards'>;
   /** The quorums of the default keyspace. */
@@ -50,7 +50,7 @@ export async function runSafeToStop(
   const stats = await statsWithShards(connections, members);
   const viewOf = async (id: string): Promise<readonly MemberStatus[] | CliError> => {
     const own = stats.get(id);
-    // Without a member's stats, its hints are unknown.
+    // Treat a member whose stats could not be fetched as failed, because its pending hints are unknown.
     if (own instanceof CliError) return own;
     return own?.members === undefined ? connections.ask(id, membersOf) : parseMembers(own.members);
   };
@@ -110,7 +110,8 @@ export function reasonsToWait(facts: StopFacts): readonly string[] {
       : []),
     ...(state.change !== undefined && state.change.state !== 'staged' ? ['a membership change is under way'] : []),
     ...(state.movingShards === undefined ? [] : [movingShardsLine(state.movingShards)]),
-    // For a shard with fewer than three voters, waiting never helps. So a rollout may time out on these reasons.
+    // A shard with fewer than three voters loses its majority when one stops, however long the caller waits. So these
+    // reasons are not part of `faultsOf`, and a rollout may ignore them after its timeout.
     ...majoritiesAtRisk(
       small,
       stopping.map(({ id }) => id),

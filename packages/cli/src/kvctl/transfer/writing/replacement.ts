@@ -11,7 +11,10 @@ import { asRefusal, type ClusterClient } from '../cluster-client.ts';
 import { type Batch, ChangedMeanwhile, GuardedKey } from './guarded-key.ts';
 import { cappedExpiry, type Element, hasExpired, type KeyData } from '../key-data.ts';
 
-/** The most that a node with the minimum memory can write atomically. */
+/**
+ * The size limits of a value that is sent in one RESTORE. A node with the minimum memory can write this much
+ * atomically.
+ */
 const RESTORED_AT_ONCE = { elements: 16_000, bytes: 8 * 2 ** 20 } as const;
 /** The lifetime of the staged key. Each batch renews it, so the key expires if the run is killed. */
 const STAGED_FOR_MS = 120_000;
@@ -23,14 +26,17 @@ const STAGED_KEY_LOST = 'ERR its new value was flushed or has expired before it 
 
 export type Replaced = 'written' | 'expired';
 
-/** `batchesFor` returns the commands that build the value under a given key. Throws the errors of a channel. */
+/**
+ * Replaces the value of an existing key with `data`. `batchesFor` returns the commands that build the value under a
+ * given key. Throws the same errors as `Channel`.
+ */
 export async function replaceKey(
   client: ClusterClient,
   data: KeyData,
   batchesFor: (key: Buffer) => Iterable<Batch>,
 ): Promise<Replaced> {
   const { database, key } = data;
-  // The lanes of `alone` limit how many payloads are in memory.
+  // `alone` runs only a few calls at a time, which limits how many RESTORE payloads are in memory.
   if (await client.alone(database, (channel) => restoreAtOnce(channel, data))) return 'written';
   const staged = stagedKeyOf(key, () => randomInt(2 ** 32));
   const startedMs = performance.now();
@@ -77,7 +83,10 @@ async function stage(client: ClusterClient, staged: KeyData, batches: Iterable<B
   ]);
 }
 
-/** A node answers only when it has copied all elements, which takes about as long as it took to stage them. */
+/**
+ * Sends the RENAME of the staged key, with a timeout that grows with `stagingMs`. The node replies only after it has
+ * copied all elements, which takes about as long as it took to write them to the staged key.
+ */
 async function rename(client: ClusterClient, database: number, command: Command, stagingMs: number): Promise<void> {
   let attempts = 0;
   const isLost = await client.run(database, async () => {

@@ -32,12 +32,13 @@ export async function writeSiblings(channel: Channel, data: KeyData, mustKeep: b
     if (!(reply instanceof ErrorReply)) return reply === 1;
     if (reply.message.includes(' exceeds max-value')) throw reply;
   }
-  // The user may not run the command, or the siblings are too large for one write.
+  // KVD.LOAD cannot be used: the user lacks the permission, or the siblings are too large for one write.
   const latest = siblings.at(-1) as Element;
   const isSet = await channel.send(['SET', key, latest.value, ...lifetimeOf(latest), 'NX']);
   if (isSet === null && !mustKeep) throw new ErrorReply(NOT_AT_ONCE);
   if (isSet === null) return false;
-  // Try KVD.PUT with the latest value first. If that command is refused too, the key still has its latest value.
+  // Test KVD.PUT with the latest value before writing any older sibling. If the node refuses KVD.PUT, the key still has
+  // its latest value.
   await channel.send(['KVD.PUT', key, latest.value, ...lifetimeOf(latest)]);
   await channel.sendAll(siblings.map((each, i) => [i === 0 ? 'SET' : 'KVD.PUT', key, each.value, ...lifetimeOf(each)]));
   return true;

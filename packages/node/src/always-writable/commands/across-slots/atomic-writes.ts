@@ -22,7 +22,10 @@ export type WriteOne = (
   round?: Round,
 ) => void;
 
-/** Replies with the number of keys that were changed, for DEL. For MSET, any number means success. */
+/**
+ * Runs MSET or DEL on keys of one slot, atomically if possible. For DEL, replies with the number of keys that were
+ * changed. For MSET, any number in the reply means success.
+ */
 export function writeAtomically(
   call: Call,
   keys: readonly Buffer[],

@@ -52,7 +52,10 @@ export function writeJointly(call: Call, write: (call: Call, round: Round | unde
   write(derivedCall(call, { reply }), first);
 }
 
-/** `runThere` for commands that replace all their keys, and may then change the deadlines. */
+/**
+ * Like `runThere`, but runs the commands as part of a joint write if `round` is given. The commands must replace all
+ * their keys, and may afterwards change the keys' expiry times.
+ */
 export function runInRound(call: Call, round: Round | undefined, request: CommandsThere, done: OnReplies): void {
   if (round === undefined) return runThere(call, request, done);
   const times = [round.joint.time, round.joint.firstTime].map((time) => Buffer.from(String(time)));

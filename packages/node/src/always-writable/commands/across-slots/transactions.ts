@@ -72,7 +72,10 @@ export function execAcrossSlots(
   else write(derivedCall(call, { reply }));
 }
 
-/** Runs the parts of each stage concurrently. Replies OK, or with the first failure. */
+/**
+ * Runs the stages one after another. A stage holds the commands of several slots, and these slots run concurrently.
+ * Replies OK, or with the first failure.
+ */
 function runStages(
   call: Call,
   [stage, ...later]: readonly (readonly Part[])[],

@@ -17,7 +17,10 @@ import type { ScanPlace } from '../../quorum/reads/scan-reader.ts';
 const MARKS = 2 ** 39;
 const HIGH_BITS = 0x7f;
 const CURSOR_DIGITS_MAX = 20;
-/** An address begins with its slot. A position that is not longer than this has no mark. */
+/**
+ * The length of the slot number with which every address begins. A scan position that is no longer than this is the
+ * start of a slot, so its cursor has no hash of an address.
+ */
 const SLOT_BYTES = 2;
 
 /** The position at which a scan continues. A `mark` of 0 means the start of the slot. */

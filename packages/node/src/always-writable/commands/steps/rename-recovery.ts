@@ -67,7 +67,7 @@ export class RenameRecovery {
     return localStrings(this.#engine, services, INTENT_PREFIX).flatMap((entry) => StagedRename.decode(...entry) ?? []);
   }
 
-  /** If a step fails, a later check retries it. */
+  /** Runs the remaining steps of a staged rename. If a step fails, a later periodic check resumes the rename. */
   #resume(services: DatabaseServices, rename: StagedRename, done: () => void): void {
     const keptUntil = Buffer.from(`${Math.floor(services.nowMs() + DROPPED_KEPT_MS)}`);
     this.#run(services, [RESUME_COPY, ...rename.keys, keptUntil], rename.keys, (reply) => {
@@ -82,7 +82,10 @@ export class RenameRecovery {
     });
   }
 
-  /** `done` gets the string in the reply, which is empty if there is none, or undefined after an error. */
+  /**
+   * Runs one command at the coordinator of `keys`. `done` gets the string in the reply, '' if the reply has no string,
+   * or undefined after an error.
+   */
   #run(
     services: DatabaseServices,
     args: Command,

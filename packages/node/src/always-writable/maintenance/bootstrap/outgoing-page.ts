@@ -15,7 +15,10 @@ const NOTHING = Buffer.alloc(0);
 const RECORDS_PER_STEP = 2048;
 /** After this many unwanted entries in a row, a seek is quicker than going on. */
 const SKIPPED_MAX = 8;
-/** A page that is `atSlot` full ends after the current slot. If the next slot was not requested, `atGap` is enough. */
+/**
+ * The fractions of its full size at which a page may end after the current slot. `atSlot` applies if the adjacent slot
+ * was requested too, and `atGap` applies if it was not.
+ */
 const ENOUGH = { atSlot: 3 / 4, atGap: 1 / 8 };
 /**
  * Pages shrink to this share of a table while requests are late, because both nodes also have steps that process an
@@ -39,7 +42,10 @@ export class OutgoingPage {
   /** The prefixes of the records of each slot and database, ascending. */
   readonly #places: readonly Buffer[];
   #at = 0;
-  /** True during `add`, the only place where a step cannot be interrupted and resumed. */
+  /**
+   * True while a record is added to the page's table. This is the only time when a step cannot be interrupted and
+   * resumed.
+   */
   #isAdding = false;
 
   constructor(deps: OutgoingPageDependencies, request: TableRequest, done: (page: TablePage | undefined) => void) {
@@ -64,7 +70,10 @@ export class OutgoingPage {
     fileTransfer.read({ ...source, backlog: this.#backlog }, this.#done, (error) => this.#failed(error));
   }
 
-  /** The slots before the unreadable one can still be sent. */
+  /**
+   * Handles an error while reading a slot. Builds a new page from the slots before the unreadable one, if there are
+   * any.
+   */
   #failed(error: unknown): void {
     this.#deps.unreadable(error);
     const slots = this.#request.slots.slice(0, this.#slotsDone);
@@ -95,7 +104,7 @@ export class OutgoingPage {
         return this.#finish(addressOfStorageKey(builder.lastKey as Buffer, FAMILY.records));
       } else {
         skipped = 0;
-        // A large value has a block of its own, which is read only now.
+        // Read the value before `#isAdding` is set. A large value has its own block, which is read only at this access.
         void cursor.valueView;
         this.#isAdding = true;
         builder.add(cursor);
@@ -106,8 +115,9 @@ export class OutgoingPage {
   }
 
   /**
-   * Ends all places before the key, or all remaining places if `key` is undefined. Returns false if the page ends
-   * there.
+   * Advances to the first prefix in `#places` that is not before `key`, and finishes each prefix that it passes. Passes
+   * all remaining prefixes if `key` is undefined. Returns false if the page ends: no prefix is left, or it is full
+   * enough.
    */
   #advanceTo(key: Buffer | undefined): boolean {
     for (let place = this.#places[this.#at] as Buffer; key === undefined || compareToPlace(key, place) > 0;) {
@@ -126,7 +136,7 @@ export class OutgoingPage {
   }
 }
 
-/** 0 if the key begins with the prefix. */
+/** Compares the start of `key` with `prefix`. Returns 0 if the key begins with the prefix. */
 function compareToPlace(key: Buffer, prefix: Buffer): number {
   for (let at = 0; at < prefix.length; at++)
     if (key[at] !== prefix[at]) return (key[at] ?? -1) - (prefix[at] as number);

@@ -1,5 +1,6 @@
 /**
- * Bootstrap by tables, as anti-entropy sees it. A table that is small, or cannot be ingested, is merged record by record.
+ * Lets anti-entropy bootstrap a replica by transferring whole tables. A table that is small, or cannot be ingested, is
+ * merged record by record.
  */
 import { Buffer } from 'node:buffer';
 import { type KeyRange, TableImage, tableSizeBytesOf } from '@kvd/lsm/internal';
@@ -85,7 +86,10 @@ export class BootstrapTables implements Omit<TableTransfer, 'isSupported'> {
     });
   }
 
-  /** Records must not arrive in a slot that this node has dropped meanwhile. */
+  /**
+   * Runs `merge` if this node still holds all slots of `spans`, and rejects if it does not. Records must not be stored
+   * in a slot that this node has dropped during the transfer.
+   */
   #whileHeld(spans: readonly SlotSpan[], merge: (done: (error?: Error) => void) => void): Promise<void> {
     return new Promise((resolve, reject) => {
       if (!spans.every(({ slot }) => this.#deps.placement.holds(slot))) reject(badState('the slots have moved away'));

@@ -3,7 +3,10 @@
  * during the flush, or if its disk is restored from a snapshot. Such writes are in an older generation, so they are
  * copied into the current one before generation-sweeper.ts drops the older one.
  *
- *   a flush arrives late ─► marked, in the batch of the table ─► values written after the flush go to their owners ─► unmarked
+ *   1. The node learns of a flush late. It marks the database as having late writes, in the batch that stores the new
+ *      keyspace table.
+ *   2. The values that were written after the flush are sent to their owners.
+ *   3. The node removes the mark.
  *
  *   node-local area   `late/`, database u16 → hybrid time of the flush, u64
  *
@@ -55,7 +58,10 @@ const MARKS = localKey(FAMILY.nodeState, Buffer.from('late/'));
 export interface LateWritesDependencies extends JobDependencies<'placement' | 'dots'> {
   readonly keyspaces: Pick<KeyspaceRegistry, 'onPrepare' | 'onGeneration'>;
   readonly merges: () => Pick<ReplicaMerge, 'merge' | 'keepHint'>;
-  /** In a restored directory, values from before this time were copied or deleted long ago (old-values.ts). */
+  /**
+   * Returns the time before which values are not copied. In a restored directory, such values were copied or deleted
+   * long ago (old-values.ts).
+   */
   readonly old: () => HybridTime;
   readonly log: Runtime['log'];
   /** Called when a database's older generations may be dropped. */
@@ -75,7 +81,10 @@ export class LateWrites {
   readonly #deps: LateWritesDependencies;
   /** The time of the missed flush, for each marked database. */
   readonly #marks = new Map<number, HybridTime>();
-  /** The marks that were added to the batch that stores the next keyspace table. */
+  /**
+   * The time of the missed flush, for each database whose mark was added to the batch that stores the next keyspace
+   * table.
+   */
   readonly #prepared = new Map<number, HybridTime>();
   readonly #next: BackgroundJob;
   #pass: Pass | undefined;
@@ -120,7 +129,7 @@ export class LateWrites {
       const generation = table.generationOf(database);
       if (generation === generations.generationOf(database)) continue;
       const flush = flushTimeOf(table, database);
-      // A consistent database takes only what its Raft log has.
+      // Never copy late writes into a consistent database, because it accepts data only from its Raft log.
       if (flush !== undefined && layoutOf(generation).kind !== 'consistent' && dots.takeTimes() > flush.answeredBy) {
         const time = Buffer.alloc(8);
         time.writeBigUInt64BE(BigInt(flush.at));
@@ -150,7 +159,7 @@ export class LateWrites {
       try {
         dots.retire(slot, 'drop', batch);
       } catch (error) {
-        // An unreadable tenure is not used again either.
+        // Only report the error. A tenure that cannot be read is never reused, so it has ended too.
         engine.report(error);
       }
     }
@@ -205,7 +214,10 @@ export class LateWrites {
     return { items, isLast: false };
   }
 
-  /** Goes backwards within a slot, so that elements come before their header. */
+  /**
+   * Yields the records and hints of the database's generations before `generation`. Iterates backwards within a slot,
+   * so that a collection's elements come before its header.
+   */
   *#older(database: number, generation: number): Generator<ReplicaItem | undefined> {
     const { engine, databases } = this.#deps;
     if (!databases.list.includes(database)) return;
@@ -257,7 +269,7 @@ export class LateWrites {
   #unmark(pass: Pass, done: (error?: Error) => void): void {
     const { engine, log, onReleased } = this.#deps;
     const { database, records } = pass;
-    // The table that is being stored has marked the database again.
+    // Keep the mark if a keyspace table that is being stored has marked the database for another missed flush.
     if (this.#prepared.has(database) && this.#prepared.get(database) !== this.#marks.get(database))
       return done(new Error('another flush has arrived'));
     engine.commit(new WriteBatch().useReserve().delete(markOf(database)), 'sync', (error) => {
@@ -282,12 +294,13 @@ interface Page {
  * that values which the record has superseded do not come back from another owner.
  */
 function writtenAfter(time: HybridTime, bytes: Uint8Array): Buffer | undefined {
-  // A hint by reference has no record.
+  // Skip a hint that only refers to a stored record and has no bytes of its own.
   if (bytes.length === 0) return undefined;
   try {
     const record = decodeOutline(bytes);
     const values = record.values.filter(({ hybridTime }) => hybridTime > time);
-    // An outline in a bundle lacks its value, which the stored record has.
+    // Skip a record whose value was omitted, as it may be in the bundle of a long write. The stored record has that
+    // value.
     return values.length === 0 || hasOmitted(record) ? undefined : encodeRecord({ ...record, values });
   } catch (error) {
     // A malformed record would fail every pass. The other owners copy theirs.

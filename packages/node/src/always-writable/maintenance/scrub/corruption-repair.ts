@@ -108,7 +108,10 @@ export class CorruptionRepair {
     return { placesFound: this.#placesFound, placesHealed: this.#isAllHealed ? this.#placesFound : this.#placesHealed };
   }
 
-  /** Notes that the engine's directory was refused and then salvaged, except for `corruptRanges` places. */
+  /**
+   * Adds `corruptRanges` to the count of corruption found. Called after a data directory that the engine refused to
+   * open was salvaged without that many ranges.
+   */
   tookOver(corruptRanges: number): void {
     this.#placesFound += corruptRanges;
   }
@@ -181,7 +184,10 @@ export class CorruptionRepair {
     this.#deps.runtime.log('error', 'data-damaged', todo === undefined ? place : { ...place, todo });
   }
 
-  /** Runs before the corrupt table is removed, so that no later start treats these slots as in sync. */
+  /**
+   * Durably marks this node's replicas of the slots in `ranges` as missing. Runs before the corrupt table is removed,
+   * so that no later start treats these slots as in sync.
+   */
   #note(ranges: readonly LostRange[]): Promise<void> {
     const { copies, counting, dots, engine, saveSelf } = this.#deps;
     const slots = new Set<number>();
@@ -193,11 +199,12 @@ export class CorruptionRepair {
     const isSelfLost = slots.delete(SLOT_MAX + 1);
     // The node's own state belongs to no slot.
     this.#healing = [...this.healing, ...ranges.map(slotsOf).filter(({ from }) => from <= SLOT_MAX)];
-    // Mark the copies now, for readers in the meantime, and again below, to discard comparisons made since.
+    // Mark the replicas as missing now, so that reads avoid them during the commit below. They are marked again after
+    // the commit, to discard any comparisons with other replicas that were made in between.
     copies.lost(slots);
     // The sums of all slots are stored together in the node-local area.
     counting.recount(isSelfLost ? ALL_SLOTS : slots);
-    // Older tenures may reappear, and must never be used again.
+    // Forget the tenures of these slots. The repair may uncover older tenures, which must never be used again.
     const batch = new WriteBatch().useReserve();
     for (const slot of slots) dots.forget(slot, batch);
     return new Promise((resolve, reject) => {

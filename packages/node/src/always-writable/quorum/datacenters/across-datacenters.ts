@@ -95,7 +95,7 @@ export class AcrossDatacenters {
   readonly writes: RemoteWrites;
   readonly #deps: AcrossDatacentersDependencies;
   readonly #questions = new Set<Question>();
-  /** The question of each message in flight, by stream. */
+  /** The pending query to another data centre that each message in flight belongs to, by stream. */
   readonly #byStream = new Map<number, Question>();
   /** The writes that wait for other data centres, by the coordinator's stream. */
   readonly #awaited = new Map<number, Awaited>();
@@ -263,7 +263,10 @@ export class AcrossDatacenters {
     done(verdict === 'met' ? outcome : notHeld(tally));
   }
 
-  /** `readHere` asks the owners of this data centre. */
+  /**
+   * Reads a record in this data centre and in the others, and merges the answers. `readHere` asks the owners of this
+   * data centre.
+   */
   read(request: ReadAcross, readHere: (consistency: Consistency, done: ReadAcross['done']) => void): void {
     const { here } = this;
     const { consistency, address, includes, done } = request;
@@ -287,7 +290,8 @@ export class AcrossDatacenters {
       }
       const { record: merged } = mergeAnswers(answers, here, request.rule);
       const isShort = isBehind(merged, includes);
-      // A data centre that has not answered yet may have what the reader has seen.
+      // The merged record lacks writes that the client has seen. Keep waiting, because a data centre that has not
+      // answered yet may have them.
       if (isShort && open > 0) return;
       isOver = true;
       if (isShort) return done(BEHIND);

@@ -54,7 +54,10 @@ export class HomeRequests {
     return placement.ring.home?.name !== placement.datacenter;
   }
 
-  /** The request ends exactly once. */
+  /**
+   * Reads the contexts of the request's keys in this data centre, and sends the request with them to the home data
+   * centre. The request gets exactly one outcome.
+   */
   route(request: Routed): void {
     const { placement, gateway, router, readRouter, scheduler, now } = this.#deps;
     const keys = keysOfRequest(this.#deps.commandTable, request);

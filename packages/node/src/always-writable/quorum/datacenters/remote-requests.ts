@@ -95,7 +95,8 @@ export class RemoteRequests {
     const slot = slotOfAddress(write.address);
     const refusal = this.#deps.refusal();
     if (refusal !== undefined) return this.#refuse(request, refusal);
-    // `Coordination` refuses these requests, and reports to the entry node what it has missed.
+    // Do not wait for records if this node is not a decider or the generation is not current. `Coordination` refuses
+    // such a request, and reports to the entry node what that node has missed.
     if (!decidersOf(placement.ring, slot).includes(self) || !isCurrent(write.address, keyspaces))
       return this.#start(request);
     request.lacking = request.lacking.filter((held) => !this.#has(held));
@@ -159,7 +160,10 @@ export class RemoteRequests {
     return fitted({ ...consistency, n: Math.max(n, consistency.n), r, w }, n);
   }
 
-  /** A decision holds even if the entry node's data centre does not get it in time. */
+  /**
+   * Replies to the entry node. After a decision, first waits a limited time for the entry node's data centre to store
+   * it. The decision stays valid even if that wait times out.
+   */
   #answer(request: RemoteRequest, received: Received, outcome: WriteOutcome): void {
     const { across, runtime, run, now } = this.#deps;
     const { datacenter, header, item, origin, receivedMs } = request;

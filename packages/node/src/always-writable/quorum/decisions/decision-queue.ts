@@ -83,7 +83,7 @@ interface Line {
   waiting: QueuedWrite[];
   /** The requests of the decision under way. */
   running: readonly QueuedWrite[] | undefined;
-  /** True while the queue waits for a callback, which clears this flag. */
+  /** True while the slot's queue is paused. The callback that resumes the queue clears this flag. */
   isParked: boolean;
   notBeforeMs: number;
   refusals: number;
@@ -91,7 +91,7 @@ interface Line {
 
 export interface DecisionQueueDependencies extends DecidersDependencies, DecisionSpreadDependencies {
   readonly hybridNow: () => HybridTime;
-  /** The request has run, so the scripts that wait for it may go on. */
+  /** Called after a request has run, so that the scripts that wait for this request can continue. */
   readonly onRan: (write: Received) => void;
   readonly finish: (write: Received, outcome: WriteOutcome) => void;
 }
@@ -131,7 +131,7 @@ export class DecisionQueue implements DeciderListener {
     return now >= sinceMs + GAP_WAIT_MS;
   }
 
-  /** Takes the writes of a batch whose pre-read is over. */
+  /** Queues the writes of a batch by slot. The batch has finished its pre-read. */
   add(batch: WriteBatchRequest<PlannedWrite>, deadline: number): void {
     for (const write of batch.writes) {
       const line = this.#lines.getOrInsertComputed(write.slot, newLine);
@@ -269,7 +269,7 @@ export class DecisionQueue implements DeciderListener {
       this.#deps.runtime.probe?.('request-found-by-receipt');
       return { status: 'ok', context: this.#contextOf(write), acknowledged: 2, hinted: 0, result: earlier };
     }
-    // A counter remembers the ids that clients give.
+    // A retry with a client's request token is safe without a stored result, because a counter remembers these tokens.
     const isNamed = 'requestToken' in operation && operation.requestToken !== undefined;
     if (repeated && !isNamed && (earlier === 'unknown' || !this.#isBelievable(since))) return NO_RECEIPT;
     if (!repeated && earlier === 'unknown' && this.#isBelievable(chain.head.time)) return LATE;
@@ -278,7 +278,10 @@ export class DecisionQueue implements DeciderListener {
     return stale?.refused;
   }
 
-  /** The stored context of the key, which includes that of the request's first run. */
+  /**
+   * Returns the key's stored context, for the reply to a retried request. It includes the context of the request's
+   * first run.
+   */
   #contextOf({ address }: PlannedWrite): Uint8Array {
     try {
       const record = this.#deps.replica.store.read(address, undefined, 'outline');
@@ -458,7 +461,10 @@ export class DecisionQueue implements DeciderListener {
     else this.#answer(queued, outcome);
   }
 
-  /** The requests that wait may have lost their second decider. */
+  /**
+   * Called when `node` becomes unreachable. Refuses the waiting requests of slots that can no longer decide, for
+   * example because `node` was their second decider.
+   */
   unreachable(node: string, now: number): void {
     this.deciders.unreachable(node, now);
     for (const line of this.#lines.values()) {
@@ -467,7 +473,10 @@ export class DecisionQueue implements DeciderListener {
     }
   }
 
-  /** An open intent stays on disk, and is resumed by the next start. */
+  /**
+   * Refuses the waiting requests, and reports an unknown outcome for the running ones. An open intent stays on disk,
+   * and the node resumes it at its next start.
+   */
   stop(): void {
     for (const line of this.#lines.values()) {
       for (const queued of line.running ?? []) this.#answer(queued, uncertain('stopping', STOPPING.detail));
@@ -489,7 +498,10 @@ function marginOf({ consistency }: WriteBatchRequest<PlannedWrite>): number {
   return Math.min(MARGIN.ms, MARGIN.share * consistency.timeoutMs);
 }
 
-/** The requests of a decision have one database and generation, and need the same copies. */
+/**
+ * Returns whether two requests may share a decision. They must have the same database and generation, and need the same
+ * quorums and durability.
+ */
 function mayShare(first: QueuedWrite, next: QueuedWrite): boolean {
   const { write: one } = first;
   const { write: other } = next;
@@ -521,7 +533,7 @@ function resultOf({ ran }: QueuedWrite): OperationResult | undefined {
   return ran !== undefined && 'result' in ran ? ran.result : undefined;
 }
 
-/** `copies` is the outcome of the decision's replication. */
+/** Returns the outcome of one request of a decision. `copies` is the outcome of replicating the decision. */
 function outcomeOf({ ran }: QueuedWrite, copies: WriteOutcome): WriteOutcome {
   if (ran !== undefined && 'rejected' in ran) return failed('rejected', ran.rejected);
   if (copies.status !== 'ok') return copies;

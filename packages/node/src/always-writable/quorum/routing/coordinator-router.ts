@@ -85,14 +85,18 @@ export class CoordinatorRouter {
     return { forwarded: this.#forwarded, rerouted: this.#failovers.counters.rerouted };
   }
 
-  /** The request ends exactly once, possibly within this call. */
+  /**
+   * Sends a request to the coordinator of its slot. The request gets exactly one outcome, possibly before this call
+   * returns.
+   */
   route(write: Routed): void {
     const { routes, spread, status } = this.#deps;
     const { consistency, operation } = write;
     const refusal = this.#deps.refusal();
     this.inFlight++;
     if (refusal !== undefined) return this.#refuse(write, refusal);
-    // With W above 1, the second node refuses a generation that a flush has ended.
+    // Refuse a write with W ≤ 1 if this node may have missed a flush. A larger W is safe, because the second node
+    // refuses a write to a flushed generation.
     if (consistency.w <= 1 && spread.mayHaveMissedFlush()) return this.#refuse(write, UNSURE_AND_ALONE);
     const route = routes.of(write.slot, write.forHome?.copies ?? consistency.n);
     const needsOwner = consistency.mode === 'strict' || (operation.type !== 'put' && !this.#mayFallBack(write, route));
@@ -107,7 +111,10 @@ export class CoordinatorRouter {
     else this.#open.add(write, coordinator, write.address.length + valueBytesOf(operation));
   }
 
-  /** A fallback knows nothing of a collection, so it gets commands only if no owner can be reached. */
+  /**
+   * Returns whether a fallback may coordinate the request. A fallback knows nothing of a collection, so it gets
+   * commands only if no owner can be reached.
+   */
   #mayFallBack({ operation }: Routed, { owners }: Route): boolean {
     if (operation.type !== 'commands') return needsNoOwner(this.#deps.commandTable, operation);
     return (
@@ -188,7 +195,8 @@ export class CoordinatorRouter {
       sent.writes[item] = undefined;
       this.#answered(write, from, outcome);
     }
-    // An earlier reply may have been dropped. Its writes are then treated like those of a silent node.
+    // Keep the batch after its last reply if some writes are unanswered, because an earlier reply may have been
+    // dropped. Those writes are treated as if the coordinator had not answered.
     if (isLast && sent.writes.every((write) => write === undefined)) this.#sent.delete(stream);
   }
 
@@ -235,7 +243,7 @@ export class CoordinatorRouter {
     this.#failovers.stop();
   }
 
-  /** Gives the unanswered first attempts of the batch to the failovers. */
+  /** Starts a failover for each unanswered write of the batch that does not have one yet. */
   #handOver({ writes, node }: SentBatch): readonly Failover[] {
     return writes.flatMap((write) =>
       write === undefined || write.failover !== undefined ? [] : this.#failovers.adopt(write, node),
@@ -257,8 +265,9 @@ export class CoordinatorRouter {
   }
 
   /**
-   * Whether the write should wait for its first owner, which is only briefly disconnected: this node was paused, or that
-   * owner has just dialled in. It still coordinates for other nodes, and a second coordinator would not see its writes.
+   * Returns whether the write should wait for its first owner to reconnect. The disconnection is probably brief if this
+   * node was just paused, or if the owner has just dialled in. That owner still coordinates for other nodes, and a
+   * second coordinator would not see those writes.
    */
   #awaitsFirstOwner({ operation, candidates: [first] }: Routed): boolean {
     const { status } = this.#deps;

@@ -43,7 +43,7 @@ function* decoded(results: readonly { readonly value: Uint8Array }[]): Generator
 
 interface Queued {
   readonly messages: Iterable<Command> | undefined;
-  /** Set if the write's result also holds the messages. */
+  /** The replies without the messages. Set only if the write's result holds both replies and messages. */
   readonly replies?: readonly SequenceResult[];
   deadline?: number;
   /** Set once the write has its outcome. */
@@ -54,7 +54,10 @@ type Dependencies = Pick<ExecutorServices, 'events' | 'runtime' | 'scheduler' | 
 
 export class TransactionMessages implements WriteMessages {
   readonly #services: () => Dependencies;
-  /** By slot, in the order of the writes. An entry of `afterWrites` is its own key. */
+  /**
+   * The queue of each slot, in the order of its writes. An entry's map key is its write. An entry that `afterWrites`
+   * added has no write, and uses itself as the key.
+   */
   readonly #queues = new Map<number, Map<Received | Queued, Queued>>();
 
   constructor(services: () => Dependencies) {

@@ -167,18 +167,20 @@ export class WriteCoordination {
   }
 
   /**
-   * Refuses a write that was sent here before its entry node heard that another owner comes first. Later ones are
-   * run, because their entry node may be unable to reach the better coordinator.
+   * Returns a refusal for a write that was sent here before its entry node could learn that another owner is now the
+   * preferred coordinator. Writes that were sent later are run, because their entry node may be unable to reach that
+   * owner.
    */
   #refusalIfHandedOver({ slot, operation, sending, consistency, status: stage }: Received): Refusal | undefined {
     const { status, routes, self, clock } = this.#deps;
-    // The next coordinator waits for a conditional write that was admitted.
+    // A conditional write that was already admitted may run here, because the next coordinator waits for it.
     if (sending?.repeated !== false || isReadOnly(operation) || (stage === 'admitted' && restsOnHeld(operation)))
       return undefined;
     const { candidates, coordinator } = routes.of(slot, consistency.n).owners;
     if (coordinator === self || !candidates.includes(self)) return undefined;
     const sentMs = this.#deps.now() - Math.max(0, clock.wallMs() - wallMsOf(sending.since));
-    // A plain write does no harm at a second healthy coordinator.
+    // A change in a rebuild matters only for writes that depend on the stored value. Other writes are harmless at a
+    // second healthy coordinator.
     const changedMs = Math.max(status.slow.changedMs, restsOnHeld(operation) ? status.rebuildChangedMs : -Infinity);
     return sentMs > changedMs + REPORT_MS + status.lateMs ? undefined : PASSED_OVER;
   }
@@ -208,7 +210,10 @@ export class WriteCoordination {
     else this.#deps.across.settle(request.remoteStream, outcome, request.origin.answer.bind(request.origin, request));
   }
 
-  /** The write stays in flight until its messages are delivered. */
+  /**
+   * Answers a write after its keyspace events and other messages are delivered. The write counts as in flight until
+   * then.
+   */
   #finishWithMessages(write: Received, outcome: WriteOutcome): void {
     const deps = this.#deps;
     const reply = (final: WriteOutcome): void =>
