@@ -24,7 +24,7 @@ import {
 } from './cluster/directory/local-state.ts';
 import { dialledHost, whoIsThere } from './cluster/member-addresses.ts';
 import { readHealth } from './cluster/replicas/rebuild-progress.ts';
-import { buildCommandTable } from './commands/all-commands.ts';
+import { buildCommandTable } from './commands/command-table.ts';
 import { announcePort } from './commands/cluster/cluster-ports.ts';
 import { withViews } from './commands/grants.ts';
 import { CONFIG_VIEWS, takeSettings } from './commands/server/config-command.ts';

@@ -27,7 +27,7 @@ import type { Driver } from '../src/cluster/driver/driver.ts';
 import { KnownIncarnations } from '../src/cluster/known-incarnations.ts';
 import { CurrentSlots } from '../src/cluster/replicas/current-slots.ts';
 import { StableTime } from '../src/cluster/replicas/stable-time.ts';
-import { buildCommandTable } from '../src/commands/all-commands.ts';
+import { buildCommandTable } from '../src/commands/command-table.ts';
 import { interpreterFor } from '../src/database/scripts/script-run.ts';
 import type { NodeParts } from '../src/lifecycle/node-parts.ts';
 import { buildServices } from '../src/lifecycle/services.ts';

@@ -1,5 +1,5 @@
 /**
- * What administrative commands may touch beyond their database. all-commands.ts grants each family the views that it
+ * What administrative commands may touch beyond their database. command-table.ts grants each family the views that it
  * needs, and other commands cannot reach them. Each callback is called exactly once, possibly within the call.
  */
 import type { Ring } from '@kvd/ring';

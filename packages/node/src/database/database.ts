@@ -135,7 +135,7 @@ export interface Unresolved {
 
 export type Resolved = FoundSpec | Unresolved;
 
-/** The commands of a node. commands/all-commands.ts builds it. */
+/** The commands of a node. commands/command-table.ts builds it. */
 export interface CommandTable {
   /** Sorted by name. */
   readonly specs: readonly CommandSpec[];

@@ -2,7 +2,7 @@
  * CLIENT PAUSE at one node: commands of its clients are held back, unread and undone, until the time is over or CLIENT UNPAUSE.
  *
  * Invariants: what the other nodes ask of this one is not held back; a pause only grows, in time and in what it holds.
- * Which commands it holds: `isHeldBack` in commands/all-commands.ts.
+ * Which commands it holds: `isHeldBack` in commands/command-table.ts.
  */
 import type { Runtime, TimerHandle } from '../runtime/runtime.ts';
 

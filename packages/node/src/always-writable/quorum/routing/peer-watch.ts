@@ -11,7 +11,7 @@ import {
   type ReplicateMessage,
   slotOfAddress,
 } from '@kvd/replication';
-import { HintKeeper } from '../../maintenance/hints/hint-keeper.ts';
+import { HintKeeper } from '../../maintenance/hint-keeper.ts';
 import type { CurrentSlots } from '../../../cluster/replicas/current-slots.ts';
 import { isAddress } from '../../replica/records/known-address.ts';
 import type { StageDependencies } from '../stage.ts';

@@ -8,9 +8,9 @@
  * Invariants: a hint is counted as lost only when the node stops, the engine has failed, or WAITING_HINTS_BYTES wait for space already. They
  * go in the order in which they came, so that a small one does not starve the rest.
  */
-import type { Scheduler } from '../../../resources/scheduler.ts';
-import type { Replica } from '../../replica/replica.ts';
-import { WAITING_HINTS_BYTES } from '../../../resources/memory-plan.ts';
+import type { Scheduler } from '../../resources/scheduler.ts';
+import type { Replica } from '../replica/replica.ts';
+import { WAITING_HINTS_BYTES } from '../../resources/memory-plan.ts';
 
 /** The delay after the engine had no space. A flush takes about this long. */
 const RETRY_MS = 50;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { HintKeeper } from '../../../../src/always-writable/maintenance/hints/hint-keeper.ts';
+import { HintKeeper } from '../../../src/always-writable/maintenance/hint-keeper.ts';
 
 const BUSY = Object.assign(new Error('too much waits for its flush'), { code: 'LSM_BUSY' });
 const A = Buffer.from('a');

@@ -3,7 +3,7 @@ import { globMatches } from '../../../redis/src/arguments/glob.ts';
 import { encodeReply } from '../../../redis/src/resp/encoder.ts';
 import documented from '../../src/commands/docs.json' with { type: 'json' };
 import { commandDocs } from '../../src/commands/docs.ts';
-import { HashedCommandTable } from '../../src/database/command-table.ts';
+import { HashedCommandTable } from '../../src/database/command-lookup.ts';
 import { arityFits, takesKeys } from '../../src/database/command-traits.ts';
 import type { CommandSpec } from '../../src/database/database.ts';
 import { keySpecsOf } from '../../src/database/rights/key-specs.ts';

@@ -1,5 +1,5 @@
 /** Builds a node's command table, and says which views of the node (grants.ts) each family of commands gets. */
-import { HashedCommandTable } from '../database/command-table.ts';
+import { HashedCommandTable } from '../database/command-lookup.ts';
 import type { CommandSpec, CommandTable } from '../database/database.ts';
 import { withStatistics } from '../database/executor/key-lookups.ts';
 import { ACL_COMMAND } from './access/acl.ts';

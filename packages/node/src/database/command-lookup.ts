@@ -1,4 +1,4 @@
-/** Finds a command by its name. */
+/** Finds a command by its name. commands/command-table.ts builds the table that is searched. */
 import { Buffer } from 'node:buffer';
 import {
   type Command,
