@@ -65,11 +65,14 @@ export interface EngineParts extends Locked, Kept, Writers {
   readonly rows: RowCache | undefined;
   readonly leaks: LeakWatch;
   readonly space: SpaceWatch;
-  /** Set while the disk is too full for writes. It resumes writing when there is space. */
+  /** Reopens the engine for writing once the disk has space. Set only while the disk is too full for writes. */
   readonly resumption?: Resumption<EngineParts> | undefined;
 }
 
-/** Takes the directory and recovers it. Throws LSM_LOCKED, LSM_CORRUPTION, LSM_INCOMPATIBLE_FORMAT, LSM_IO, LSM_OPTIONS. */
+/**
+ * Locks the directory, recovers it, and returns the engine's components. Throws LSM_LOCKED, LSM_CORRUPTION,
+ * LSM_INCOMPATIBLE_FORMAT, LSM_IO, LSM_OPTIONS.
+ */
 export async function openParts(
   directory: string,
   options: ResolvedOptions,
@@ -162,7 +165,7 @@ interface Locked {
   readonly options: ResolvedOptions;
   readonly dependencies: EngineDependencies;
   readonly lock: DirectoryLock;
-  /** Incompatible feature bits to add to those that the directory has. */
+  /** The feature bits to add to the directory's incompatible features, which an engine must support to open it. */
   readonly features: number;
 }
 
@@ -188,12 +191,13 @@ interface Base extends Locked, Kept {
    * reused.
    */
   fileNumberMin: number;
-  /** The file names that existed before an unfinished open. Set until the files that this open created are removed. */
+  /** The directory's file names from before an unfinished open. Cleared once that open's new files are removed. */
   namesBefore?: ReadonlySet<string> | undefined;
 }
 
 /**
- * Builds the parts from the files. If it runs out of disk space or file descriptors, it removes the files it created.
+ * Makes one attempt to build the engine's components from the directory's files. If disk space or file descriptors run
+ * out, removes the files that the attempt created.
  */
 async function openOnce(base: Base): Promise<EngineParts> {
   removeMade(base);
@@ -238,7 +242,8 @@ function assertRoom(fileSystem: FileSystem, directory: string): void {
 }
 
 /**
- * Opens on a full disk. Reads work at once, and writes when there is space (resumption.ts). Refuses an empty directory.
+ * Opens the engine on a full disk. Reads work at once, and writes resume when there is space (resumption.ts). Refuses
+ * an empty directory.
  */
 async function openFull(base: Base, why: unknown): Promise<EngineParts> {
   const { directory, health, events } = base;
@@ -311,7 +316,7 @@ async function build(base: Base, recovered: Recovered): Promise<EngineParts> {
   }
 }
 
-/** The parts of an engine that is opened to be read only. */
+/** Returns the `Writers` components for a read-only engine, which has no log. */
 function readersOnly({ directory, dependencies, lock, health }: Base, { state, manifestNumber }: Recovered): Writers {
   const { fileSystem, timers, log } = dependencies;
   const remover = new FileRemover(fileSystem, directory, log);
@@ -404,8 +409,8 @@ function assemble(base: Base, writers: Writers, recovered: Recovered): EnginePar
     },
     onDegraded: (error) => patientWrites.refuse(error),
   });
-  // Look for compactions when the free space changes. On a nearly full disk, it pays to rewrite tables with fewer
-  // deletes than usual.
+  // Look for compactions when the free space changes. On a nearly full disk, a table is worth rewriting even if it
+  // holds fewer deletes than are usually required.
   events.subscribe(({ type }) => type === 'space' && background.poke());
   health.onFailure((error) => {
     logs.abandon(error);

@@ -53,7 +53,7 @@ import { transientRange } from './encoding/copy-bytes.ts';
 import { TRANSIENT, HEAD, TRANSIENT_HEAD } from './reads/lookup.ts';
 
 export interface ReadOptions {
-  /** Read from this state. @default the newest */
+  /** The snapshot to read from. @default the newest state */
   readonly snapshot?: Snapshot | undefined;
 }
 
@@ -63,14 +63,14 @@ export interface TextOptions {
 }
 
 export interface WriteOptions {
-  /** @default the engine's `durability` option */
+  /** How durable the write must be before it completes. @default the engine's `durability` option */
   readonly durability?: Durability | undefined;
 }
 
 export interface IterateOptions extends RangeOptions {
-  /** False gives empty keys. @default true */
+  /** If false, the iteration returns an empty key for each entry. @default true */
   readonly keys?: boolean;
-  /** False gives empty values. @default true */
+  /** If false, the iteration returns an empty value for each entry. @default true */
   readonly values?: boolean;
 }
 
@@ -88,7 +88,7 @@ export class Engine implements AsyncDisposable {
     partsOf = (engine) => engine.#parts;
   }
 
-  /** Replaced at most once: when the disk was full at open and later has space. */
+  /** The engine's components. They are replaced at most once: when the disk was full at open and later has space. */
   #parts: EngineParts;
   /** Set if the engine created its own task runner, which it must then close. */
   readonly #ownTasks: WorkerRunner | undefined;
@@ -143,7 +143,7 @@ export class Engine implements AsyncDisposable {
     }
   }
 
-  /** What the last open found. */
+  /** The report of the recovery that ran when the engine last opened its directory. */
   get recovery(): RecoveryReport {
     return this.#parts.recovery;
   }
@@ -152,7 +152,10 @@ export class Engine implements AsyncDisposable {
     return this.#parts.health.status;
   }
 
-  /** Called once when the engine fails, with LSM_DURABILITY_LOST; at once if it has failed already. */
+  /**
+   * Registers a listener that is called once, with LSM_DURABILITY_LOST, when the engine fails. If the engine has
+   * already failed, the listener is called at once.
+   */
   onFailure(listener: FailureListener): void {
     this.#parts.health.onFailure(listener);
   }
@@ -184,13 +187,13 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * The value of `key` at the time of the call, `undefined` when absent. While `isDiskSlow`, it waits for the disk off the
-   * main thread. Rejects with LSM_CLOSED, LSM_IO, LSM_CORRUPTION.
+   * Returns the value of `key` at the time of the call, or `undefined` if the key is absent. While `isDiskSlow` is
+   * true, the disk is read off the main thread. Rejects with LSM_CLOSED, LSM_IO, LSM_CORRUPTION.
    */
   get(key: Data, options: ReadOptions & TextOptions): Promise<string | undefined>;
   get(key: Data, options?: ReadOptions): Promise<Buffer | undefined>;
   async get(key: Data, options?: ReadOptions): Promise<Buffer | string | undefined> {
-    // An `await` in this function would slow cached reads down too.
+    // Use `then`, because an `await` in this function would also slow down the reads that need no disk access.
     return this.isDiskSlow ? this.#getFromDisk([key], options).then(([value]) => value) : this.getSync(key, options);
   }
 
@@ -321,7 +324,10 @@ export class Engine implements AsyncDisposable {
     return this.#write(() => this.#batch.clear().deleteRange(gte, lt), options);
   }
 
-  /** Gives `operand` to the merge operator. Rejects with LSM_OPTIONS when there is none. */
+  /**
+   * Writes `operand` for the merge operator to combine with the value of `key`. Rejects with LSM_OPTIONS if the engine
+   * has no merge operator.
+   */
   merge(key: Data, operand: Data, options?: WriteOptions): Promise<void> {
     return this.#write(() => this.#batch.clear().merge(key, operand), options);
   }
@@ -345,8 +351,8 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Iterates over the entries in key order, as they were at the first step. Reads synchronously, and yields to the
-   * event loop at intervals.
+   * Iterates over the entries in key order, as they were when the first entry was requested. Reads synchronously, and
+   * yields to the event loop at intervals.
    */
   iterate(options: IterateOptions & TextOptions): AsyncIterable<[string, string]>;
   iterate(options?: IterateOptions): AsyncIterable<[Buffer, Buffer]>;
@@ -393,7 +399,7 @@ export class Engine implements AsyncDisposable {
     return cursor;
   }
 
-  /** Keeps the present state readable until it is released. */
+  /** Returns a snapshot, which keeps the current state readable until the snapshot is released. */
   snapshot(): Snapshot {
     const { health, snapshots, tree, dependencies } = this.#parts;
     health.assertReadable();
@@ -409,7 +415,7 @@ export class Engine implements AsyncDisposable {
     await called((done) => background.whenFlushed(done));
   }
 
-  /** Fulfilled when no flush or compaction is left to do. Rejects with LSM_COMPACTION when they keep failing. */
+  /** Waits until no flush or compaction is left to do. Rejects with LSM_COMPACTION if those jobs keep failing. */
   async settled(): Promise<void> {
     const { health, background } = this.#parts;
     if (health.refusal !== undefined) throw health.refusal;
@@ -475,10 +481,10 @@ export class Engine implements AsyncDisposable {
   }
 
   /**
-   * Atomically adds tables that `TableBuilder` wrote. First reads each table completely, a piece at a time. Their keys
-   * then count as newer than any write that was made meanwhile. The files are linked, so they must be on the same file
-   * system, and the caller may remove them afterwards. Rejects with LSM_OPTIONS if the tables overlap or were not
-   * written by `TableBuilder`. Also rejects with LSM_CORRUPTION, LSM_IO, LSM_CLOSED.
+   * Atomically adds tables that `TableBuilder` wrote. First reads each table completely, a piece at a time. The tables'
+   * entries count as newer than any write made during that reading. The files are hard-linked, so they must be on the
+   * same file system, and the caller may remove them afterwards. Rejects with LSM_OPTIONS if the tables overlap or were
+   * not written by `TableBuilder`. Also rejects with LSM_CORRUPTION, LSM_IO, LSM_CLOSED.
    */
   async ingest(paths: readonly string[]): Promise<void> {
     const { health } = this.#parts;
@@ -539,7 +545,8 @@ export class Engine implements AsyncDisposable {
     try {
       lock.check();
     } catch (error) {
-      // A temporary read error does not mean that the disk was replaced.
+      // Fail the engine only on EBUSY, which means that the lock is lost. Another read error may be temporary, and does
+      // not mean that the disk was replaced.
       if (errorCode(error) === 'EBUSY')
         health.fail(error, `${this.#parts.directory} was removed, or another process has it`);
     }
@@ -613,7 +620,10 @@ export class Engine implements AsyncDisposable {
     versions.apply({ ...background.damaged.unrecorded(versions.current), logs: live }, done);
   }
 
-  /** Anything that `fill` throws, and any other wrong use, becomes a rejection like all other errors. */
+  /**
+   * Writes the batch that `fill` returns. Errors from `fill` and invalid arguments reject the promise, like all other
+   * errors, instead of being thrown.
+   */
   #write(fill: () => WriteBatch, options: WriteOptions | undefined): Promise<void> {
     return called((done) => {
       const batch = fill();
@@ -647,7 +657,7 @@ export class Engine implements AsyncDisposable {
   }
 }
 
-/** Throws LSM_OPTIONS for an unknown encoding. */
+/** Returns whether the options ask for strings instead of Buffers. Throws LSM_OPTIONS for an unknown encoding. */
 function wantsText(options: object | null): boolean {
   const encoding = (options as Partial<TextOptions> | null)?.encoding;
   if (encoding === undefined || encoding === 'utf8') return encoding !== undefined;

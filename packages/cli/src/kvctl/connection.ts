@@ -7,9 +7,9 @@ import { CliError } from '../errors.ts';
 import { type Endpoint, ErrorReply, Wire } from './wire.ts';
 
 export interface ConnectionTarget extends Endpoint {
-  /** @default 0 */
+  /** The database to select. @default 0 */
   readonly database?: number;
-  /** @default 'default' */
+  /** The user to log in as. @default 'default' */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
   /** The timeout for connecting, and again for each command. */
@@ -18,21 +18,24 @@ export interface ConnectionTarget extends Endpoint {
   readonly open?: () => Duplex;
 }
 
-/** Bulk strings are bytes: a value need not be text. */
+/** A node's reply to a command. Bulk strings are Buffers, because a value need not be text. */
 export type Reply = Buffer | string | number | null | readonly Reply[];
 
 type None = Record<string, never>;
 type KvdCommands = RedisClientType<{ kvd: typeof kvdModule }, None, None, 3, { 36: BufferConstructor }>['kvd'];
 
 export interface Connection extends Disposable {
-  /** Throws CliError: CLI_COMMAND_FAILED with the node's error message, or CLI_CANNOT_CONNECT. */
+  /**
+   * Sends a command and returns its reply. Throws CliError: CLI_COMMAND_FAILED with the node's error message, or
+   * CLI_CANNOT_CONNECT.
+   */
   command(...args: readonly (string | Buffer)[]): Promise<Reply>;
-  /** The typed commands of kvd, with the same errors. */
+  /** Typed methods for kvd's own commands. They throw the same errors as `command`. */
   readonly kvd: KvdCommands;
   close(): void;
 }
 
-/** A connection for heavy load. Its commands have no timeout, and their errors are not translated. */
+/** A connection for sending many commands. The commands have no timeout, and errors are not turned into CliError. */
 export type LoadConnection = Pick<Wire, 'send' | 'isOpen' | 'close'>;
 
 export async function connect(target: ConnectionTarget): Promise<Connection> {
@@ -150,7 +153,10 @@ function inWords(message: string): string {
 
 const OTHER_NODE = 'is kvd running there? --host and --port name another node';
 
-/** If a host name has several addresses and all refuse, Node.js throws an AggregateError without a message. */
+/**
+ * Returns an error's message. Joins the inner messages of an AggregateError that has no message, which Node.js throws
+ * if all addresses of a host name refuse the connection.
+ */
 function reasonOf(error: unknown): string {
   if (error instanceof AggregateError && error.message === '') return error.errors.map(reasonOf).join(', ');
   return error instanceof Error ? error.message : String(error);
@@ -161,7 +167,7 @@ export function isForbidden(error: unknown): boolean {
   return error instanceof CliError && error.message.startsWith('NOPERM');
 }
 
-/** Whether a node runs, but does not accept the password, or has a certificate that is not accepted. */
+/** Returns whether the error means that a running node refused the login, or that its certificate was rejected. */
 export function isLoginRefused(error: unknown): boolean {
   return error instanceof CliError && /^(?:WRONGPASS|NOAUTH)|failed logins|certificate/.test(error.message);
 }

@@ -6,10 +6,10 @@ import { type Connection, type ConnectionTarget, isLoginRefused } from './connec
 import { MemberConnections } from './member-connections.ts';
 import { type CertificateReport, type MemberStatus, parseInfo, parseJson, textOf } from './replies.ts';
 
-/** How long a report waits for each member. */
+/** How long `quickStats` waits for each member's reply. */
 const BRIEF_TIMEOUT_MS = 1000;
 
-/** The optional fields are missing in the replies of earlier builds. */
+/** A member's reply to KVD.STATS. Earlier builds of kvd do not send the optional fields. */
 export interface MemberStats extends Partial<MachineReport> {
   readonly version: string;
   readonly certificateExpiresAtMs?: number;
@@ -68,7 +68,7 @@ export async function quickStats(target: ConnectionTarget, members: readonly Mem
   return await statsOfAll(connections, members);
 }
 
-/** The sum over all members that are bootstrapping. Undefined if none is. */
+/** Returns the summed transfer progress of all bootstrapping members, or undefined if no member is bootstrapping. */
 export function totalTransfer(stats: StatsByMember): TransferProgress | undefined {
   const all = [...stats.keys()].flatMap((id) => answered(stats, id)?.transfer ?? []);
   const sum = (name: keyof TransferProgress): number => all.reduce((total, each) => total + each[name], 0);
@@ -89,7 +89,7 @@ export function givingWayClause(stats: StatsByMember): string {
   return [...stats.keys()].some((id) => answered(stats, id)?.isGivingWay) ? ', giving way to clients' : '';
 }
 
-/** Undefined if the member has not answered. */
+/** Returns the stats of member `id`, or undefined if the member has not answered. */
 export function answered(stats: StatsByMember, id: string): MemberStats | undefined {
   const own = stats.get(id);
   return own instanceof CliError ? undefined : own;

@@ -21,7 +21,7 @@ const LINE_TYPES = '+-:,(#_';
 const BLOB_TYPES = '$=!';
 const AGGREGATE_TYPES = '*~>%|';
 const TYPES = LINE_TYPES + BLOB_TYPES + AGGREGATE_TYPES;
-/** A verbatim string begins with its format, such as `txt:`. */
+/** The length of the format prefix, such as `txt:`, with which a RESP3 verbatim string begins. */
 const FORMAT_BYTES = 4;
 
 export class ReplyDecoder {
@@ -117,7 +117,10 @@ function valueOfBlob(type: string, bytes: Buffer): Buffer | string | ErrorReply 
 
 type Pair = readonly [name: unknown, value: unknown];
 
-/** The pairs of each decoded map. An object's names are text, so they cannot hold bytes that are not UTF-8. */
+/**
+ * The original name-value pairs of each decoded map. A map is decoded to an object, whose property names are strings
+ * and cannot hold bytes that are not UTF-8.
+ */
 const PAIRS = new WeakMap<object, readonly Pair[]>();
 
 function objectOf(items: readonly unknown[]): Record<string, unknown> {

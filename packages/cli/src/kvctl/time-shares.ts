@@ -1,4 +1,7 @@
-/** Why a member is slow: the groups that have used its time, and the clients that have asked for most. */
+/**
+ * Helps to explain why a member is slow. Reports the share of its time that each scheduling group (such as consensus or
+ * maintenance) has used, and the clients that cause the most load.
+ */
 import type { GroupTotals, HeavyClient } from '@kvd/node/internal';
 import { formatTable, printable } from '../output.ts';
 import type { Connection } from './connection.ts';
@@ -9,17 +12,17 @@ const CLIENTS_SHOWN = 5;
 
 export interface GroupShare {
   readonly group: GroupTotals['group'];
-  /** The group's share of the time between the two samples. */
+  /** The percentage of the time between two samples of a member's stats that this scheduling group ran. */
   readonly percent: number;
-  /** The mean wait of the steps that were queued. */
+  /** The mean time that the group's queued steps waited before they ran. */
   readonly waitMs: number;
 }
 
 export type MemberClient = HeavyClient & { readonly member: string };
 
 /**
- * Returns each group's share of a member's time between two samples of its stats. The member must not have restarted
- * between the samples.
+ * Returns each scheduling group's share of a member's time between two samples of the member's stats. The member must
+ * not have restarted between the samples.
  */
 export function groupShares(before: MemberStats, now: MemberStats): readonly GroupShare[] {
   return now.groups.map((totals, i) => {
@@ -36,7 +39,7 @@ export async function heavyClientsOf(connection: Connection): Promise<readonly H
   return clients;
 }
 
-/** Returns the heaviest clients across all members, heaviest first. */
+/** Returns the clients with the highest cost per second across all members, highest first. */
 export function heaviest(
   answers: readonly { readonly member: string; readonly result?: readonly HeavyClient[] }[],
 ): readonly MemberClient[] {

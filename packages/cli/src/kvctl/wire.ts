@@ -20,7 +20,7 @@ interface Waiting {
 export interface Endpoint {
   readonly host: string;
   readonly port: number;
-  /** If absent, the connection is not encrypted. */
+  /** The TLS settings. If absent, the connection is not encrypted. */
   readonly tls?: ClientTls | undefined;
 }
 
@@ -50,7 +50,7 @@ export function keepOpen(socket: Duplex, ping: () => void): void {
 export class Wire {
   readonly #socket: Duplex;
   readonly #decoder = new ReplyDecoder((reply) => this.#settle(reply));
-  /** One for each command that was sent and not answered, the oldest first. */
+  /** The commands that were sent and still wait for their replies, oldest first. */
   readonly #waiting: Waiting[] = [];
   #failure: Error | undefined;
   #isCorked = false;

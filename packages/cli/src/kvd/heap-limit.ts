@@ -1,6 +1,7 @@
 /**
- * V8 fixes its heap size when a process starts, but the setting that determines it may be in a file. So `kvd start`
- * executes itself again, as the same process, with the flags. `kvd dev` passes them to its nodes directly.
+ * Sets the heap size of a node's process. V8 fixes the size when a process starts, but the setting that determines the
+ * size may be in a file. So `kvd start` executes itself again, as the same process, with V8's heap flags. `kvd dev`
+ * passes the flags to its nodes directly.
  */
 import { heapFlags } from '@kvd/node/memory-shares';
 import type { SettingsOf, SettingsSchema } from '../settings/settings.ts';
@@ -32,7 +33,8 @@ export function beginWithHeapFlags(
   variables: Readonly<Record<string, string>>,
 ): void {
   const given = [...process.execArgv, process.env['NODE_OPTIONS'] ?? ''].join(' ');
-  // A channel to the parent would not survive the exec, and a profiler's timer would survive and kill the process.
+  // Skip the exec if there is an IPC channel to the parent, which would not survive it, or a CPU profiler, whose
+  // timer would survive it and kill the process.
   if (/max[-_]old[-_]space|--cpu-prof/.test(given) || process.send !== undefined) return;
   const flags = [...heapFlagsOf(settings), ...process.execArgv];
   process.execve?.(process.execPath, [process.execPath, ...flags, ...process.argv.slice(1)], {

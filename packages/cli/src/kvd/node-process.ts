@@ -1,4 +1,4 @@
-/** Starts `kvd start` as a child process and turns what it does into events. */
+/** Runs `kvd start` as a child process, and reports the child's output, messages and exit as events. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { extname } from 'node:path';
 import type { Socket } from 'node:net';
@@ -10,7 +10,7 @@ import { heapFlagsOf, processVariables } from './heap-limit.ts';
 import type { CoreMessage, NodeMessage } from './start.ts';
 import type { NodeProcess, NodeProcessEvents } from './supervisor.ts';
 
-/** `kvd.ts` when this runs from sources, `kvd.js` when it runs from dist. */
+/** The path of the kvd program: `kvd.ts` when run from the sources, `kvd.js` when run from dist. */
 const program = fileURLToPath(new URL(`../bin/kvd${extname(import.meta.url)}`, import.meta.url));
 
 type StartRefusal = Extract<NodeMessage, { readonly kvd: 'refused' }>;
@@ -18,7 +18,7 @@ type StartRefusal = Extract<NodeMessage, { readonly kvd: 'refused' }>;
 /** The events of a core, in addition to those of every node. */
 interface CoreEvents extends NodeProcessEvents {
   clientLeft?(): void;
-  /** The core takes clients from now on. */
+  /** Called when the core starts to accept client connections. */
   takesClients?(): void;
   /** The core did not accept this connection, because it has exited or accepts no clients at the moment. */
   notTaken?(socket: Socket): void;
@@ -55,8 +55,8 @@ export function spawnNode(
     },
   );
   /**
-   * Connections in transit, by number. Each stays open here until the core has it. Otherwise a core that dies first
-   * would leave the client waiting for ever.
+   * The client connections that are being passed to the core, by number. Each stays open in this process until the core
+   * has taken it. Otherwise the client would wait for ever if the core died first.
    */
   const onTheirWay = new Map<number, Socket>();
   watch(child, events);
@@ -76,7 +76,7 @@ export function spawnNode(
     for (const socket of onTheirWay.values()) events.notTaken?.(socket);
     onTheirWay.clear();
   });
-  // Errors of the send are ignored. A core that has just exited gets the message's information when it restarts.
+  // Ignore send errors. A core that has exited gets the same information when it restarts.
   const tell = (message: CoreMessage): void => void child.send(message, () => {});
   return { kill: (signal) => void child.kill(signal), give, tell };
 }
@@ -105,7 +105,7 @@ function watch(child: ChildProcess, events: CoreEvents): void {
   });
   child.on('error', (error) => {
     spawnError = error.message;
-    // Without a process there is no `close` to wait for.
+    // If the spawn failed, there is no process whose `close` event to wait for, so report the exit now.
     if (child.pid === undefined) events.exited({ exitCode: null, signal: null, reason: spawnError });
   });
   // Wait for `close` rather than `exit`, because by then all output of the child has been read.
@@ -115,8 +115,8 @@ function watch(child: ChildProcess, events: CoreEvents): void {
 }
 
 /**
- * Replaces the advice in the error of a node that refuses to start. The node's own flags are derived from the cluster's
- * flags, so this text names the cluster's flags, which the user can type.
+ * The advice that replaces a node's own advice when the node refuses to start. It names the flags of the whole cluster,
+ * because the user types those, and each node's flags are derived from them.
  */
 const ADVICE = 'give --nodes, --cores, --zones, --host and --port as when this cluster was made, or another --data';
 

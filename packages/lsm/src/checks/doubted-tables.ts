@@ -1,7 +1,7 @@
 /**
- * Files that the file system has failed to read (LSM_IO). The failure may be temporary, such as a loose cable or a
- * server that restarts. Data that is still unreadable after some seconds counts as lost, and the table is corrupt from
- * then on.
+ * Checks a table or blob file again some seconds after the file system has failed to read it (LSM_IO). The failure may
+ * be temporary, such as a loose cable or a server that restarts. Data that is still unreadable at the check counts as
+ * lost, and the file counts as corrupt.
  */
 import { LsmError } from '../errors.ts';
 import { numberOfFile } from '../file-system/file-names.ts';

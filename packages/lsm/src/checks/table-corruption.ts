@@ -20,12 +20,12 @@ import type { Directory } from '../blob/blob-file.ts';
 import { isBlobFile, type TableMeta, type Version } from '../version/version.ts';
 import type { VersionSet } from '../version/version-set.ts';
 
-/** About a millisecond of work. */
+/** The number of entries that a check reads before it yields to other work. They take about a millisecond. */
 const ENTRIES_PER_SLICE = 1024;
 
 /**
- * Yields 0 after each slice, and returns the corrupt parts. If the table cannot be opened or contradicts the MANIFEST,
- * the entire table counts as corrupt.
+ * Reads all entries of a table and returns its corrupt parts. Yields 0 at intervals, so that other work can run. If the
+ * table cannot be opened or contradicts the MANIFEST, the entire table counts as corrupt.
  */
 export function* lossesInSlices(table: TableMeta, file: CheckedTable): Generator<number, readonly Loss[]> {
   let found: LsmError;
@@ -41,7 +41,10 @@ export function* lossesInSlices(table: TableMeta, file: CheckedTable): Generator
   return parts.length > 0 ? parts : [{ file: file.path, error: found, after: undefined, upTo: undefined }];
 }
 
-/** Scans the table a second time and continues after errors. Returns no losses if the table cannot be opened. */
+/**
+ * Returns the unreadable parts of a table, found by a scan that continues after errors. Returns an empty list if the
+ * table cannot be opened.
+ */
 function* lostParts(file: CheckedTable): Generator<number, readonly Loss[]> {
   const losses: Loss[] = [];
   let reader: TableReader;
@@ -71,7 +74,10 @@ export interface TableCorruptionDependencies {
   readonly versions: VersionSet;
 }
 
-/** Runs a check of the current version, and retains its files until the check ends. Other work runs between slices. */
+/**
+ * Runs a check of the current version's files, and retains the files until the check ends. Other work runs whenever the
+ * check yields.
+ */
 export async function checkVersion<Result>(
   { timers, health, versions }: TableCorruptionDependencies,
   check: (version: Version) => Generator<number, Result>,
@@ -81,7 +87,7 @@ export async function checkVersion<Result>(
   try {
     return await inTurns(check(version), async () => {
       await nextTurn(timers);
-      // The engine may have been closed, and another engine may own the files by now.
+      // Stop if the engine has been closed, because another engine may own the files by now.
       health.assertReadable();
     });
   } finally {

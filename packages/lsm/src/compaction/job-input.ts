@@ -1,4 +1,7 @@
-/** The input of a job: a sealed memtable, or runs of tables. It provides the sorted entries and the range deletes. */
+/**
+ * Opens the input of a flush or compaction job: a sealed memtable, or sorted runs of tables. The input provides the
+ * sorted entries and the range deletes.
+ */
 import { Buffer } from 'node:buffer';
 import { decodeReference } from '../blob/blob-format.ts';
 import { TableCache } from '../cache/table-cache.ts';
@@ -21,20 +24,20 @@ const BLOB_INDEX_BYTES = 8 * 1024 * 1024;
 
 export interface JobInput {
   readonly iterator: InternalIterator;
-  /** Work that must be done before the iterator is used, in slices. */
+  /** Work that must finish before `iterator` is used. Each iteration does one short slice of the work. */
   readonly preparation?: Iterable<number>;
   /** The number of entries according to the tables' properties. Undefined for a memtable or a corrupt table. */
   readonly entries: number | undefined;
   readonly rangeDeletes: readonly RangeDelete[];
   /** Collects the unreadable parts as they are met. If absent, an unreadable part is an error. */
   readonly losses?: readonly Loss[];
-  /** The value of a reference, or undefined if it is lost. */
+  /** Reads the value that a blob reference points to. Returns undefined if the value is lost. */
   readonly readBlob?: (reference: Buffer) => Buffer | undefined;
   bytesRead(): number;
   close(): void;
 }
 
-/** Throws LSM_CORRUPTION, LSM_IO or LSM_INCOMPATIBLE_FORMAT if a table cannot be opened. */
+/** Opens the job's input. Throws LSM_CORRUPTION, LSM_IO or LSM_INCOMPATIBLE_FORMAT if a table cannot be opened. */
 export function openInput(job: WritingJob, fileSystem: FileSystem): JobInput {
   if (job.type === 'flush') return openMemtable(job);
   return job.mends ? openCorrupt(job, fileSystem) : openTables(job, fileSystem);
@@ -122,7 +125,7 @@ function openCorrupt(job: CompactJob, fileSystem: FileSystem): JobInput {
   };
 }
 
-/** A Buffer that was sent from another thread arrives as a plain Uint8Array. */
+/** Wraps the bytes in a Buffer without copying. A Buffer sent from another thread arrives as a plain Uint8Array. */
 function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

@@ -24,7 +24,7 @@ import { isSpanWithin, type KeySpan, spanOf, spansOverlap } from './key-span.ts'
 
 export interface Descent {
   readonly level: number;
-  /** Tables of `level`, in the order of the version. */
+  /** The input tables from `level`, in the order in which the version lists them. */
   readonly upper: readonly TableMeta[];
   readonly outputLevel: number;
 }
@@ -42,7 +42,8 @@ export class Quarantine {
   }
 
   /**
-   * Quarantines the file that a corruption error names. Returns false if it names none, or one that is in quarantine.
+   * Quarantines the file that a corruption error names. Returns false if the error names no file, or if the file is
+   * already quarantined.
    */
   add(error: unknown): boolean {
     if (!(error instanceof LsmError) || error.code !== 'LSM_CORRUPTION') return false;
@@ -64,7 +65,7 @@ export class Quarantine {
     }
   }
 
-  /** Lifts the quarantine because the whole file could be read. True if it was in quarantine. */
+  /** Releases a file from quarantine after all of it could be read. Returns true if the file was quarantined. */
   lift(number: number): boolean {
     if (!this.#tables.delete(number) && !this.blobs.delete(number)) return false;
     this.#isRecorded = false;
@@ -94,7 +95,7 @@ export class Quarantine {
     return this.#tables.has(number);
   }
 
-  /** Forgets files that are gone. */
+  /** Removes the files that are no longer in `version` from the quarantine. */
   keepOnly(version: Version): void {
     if (this.#tables.size + this.blobs.size === 0) return;
     const left = new Set(version.files().map(({ number }) => number));
@@ -110,7 +111,10 @@ export class Quarantine {
     return version.level(level).filter((table) => !this.has(table) && !isWithinAny(spanOf(table), below));
   }
 
-  /** Returns the `pressing` tables that may move down now, in the order of the level. In level 0 they move together. */
+  /**
+   * Returns the tables of a level that a compaction may move down now, in the level's order. They are a subset of the
+   * result of `pressing`. In level 0, the returned tables move together.
+   */
   movable(version: Version, level: number): readonly TableMeta[] {
     if (this.#tables.size === 0 || level > 0) return this.pressing(version, level);
     // In level 0, the tables that are older than a corrupt table must move down before the newer ones. Otherwise a read
@@ -118,10 +122,10 @@ export class Quarantine {
     return this.#groups(version).find((group) => group.length > 0) ?? [];
   }
 
-  /** Returns the corrupt tables of the output level that block the descent. No data may move into their key ranges. */
+  /** Returns the corrupt tables of the output level that block the compaction. No data may move into their ranges. */
   blockers(version: Version, { level, upper, outputLevel }: Descent): readonly TableMeta[] {
     if (this.#tables.size === 0 || outputLevel === level) return [];
-    // A corrupt table that lies between two upper tables also counts, because no output may span it.
+    // A corrupt table that lies between two input tables also blocks, because no output table may span it.
     const all = hullOf(upper.map(spanOf));
     return this.#damaged(version, outputLevel).filter((table) => spansOverlap(all, spanOf(table)));
   }
@@ -141,8 +145,8 @@ export class Quarantine {
   }
 
   /**
-   * Returns true if tables of level 0 have been split, or lie below a corrupt table. They then move down without
-   * waiting for more tables.
+   * Returns true if level 0 should be compacted without waiting for more tables. That is the case if level 0 has a
+   * corrupt table, and its movable tables have already been split or lie below the corrupt table.
    */
   isUrgent(version: Version): boolean {
     if (this.#tables.size === 0 || this.#damaged(version, 0).length === 0) return false;
@@ -150,7 +154,10 @@ export class Quarantine {
     return upper.length > 0 && this.splits(version, { level: 0, upper, outputLevel: 1 }).length === 0;
   }
 
-  /** Returns the unsettled tables of level 0 in groups that the corrupt tables separate, oldest group first. */
+  /**
+   * Returns the tables of level 0 that compaction can still act on (those not settled, see the top of this file). The
+   * corrupt tables separate them into groups, and the oldest group comes first.
+   */
   #groups(version: Version): TableMeta[][] {
     const below = this.#damaged(version, 1).map(spanOf);
     const groups: TableMeta[][] = [[]];

@@ -19,7 +19,7 @@ import type { CodecName } from '../options.ts';
  */
 const snappy = loadAddon<typeof import('snappy')>('snappy');
 
-/** On disk. */
+/** The codec ids, as stored on disk in each block's trailer. */
 export const CODEC_NONE = 0;
 export const CODEC_SNAPPY = 1;
 export const CODEC_ZSTD = 2;
@@ -37,7 +37,7 @@ const SAMPLE_BLOCKS = 16;
  */
 const SNAPPY_EXPANSION_MAX = 22;
 const SNAPPY_LENGTH_MAX = 0xffffffff;
-/** Level 1 is fast, and still compresses much better than snappy. */
+/** Selects zstd's compression level 1, which is fast and still compresses much better than snappy. */
 const ZSTD_OPTIONS = { params: { [constants.ZSTD_c_compressionLevel]: 1 } };
 
 /** The stored bytes, and the codec that produced them. */
@@ -48,7 +48,7 @@ export interface Compressed {
 
 export const hasSnappy = snappy !== undefined;
 
-/** The compressed bytes, or `undefined` when they would not save an eighth, or the codec cannot be loaded. */
+/** Compresses a block. Returns undefined if that would save less than an eighth, or if the codec cannot be loaded. */
 export function compress(codec: CodecName, bytes: Buffer): Compressed | undefined {
   if (bytes.length === 0) return undefined;
   const compressed = compressedBy(codec, bytes);
@@ -56,17 +56,17 @@ export function compress(codec: CodecName, bytes: Buffer): Compressed | undefine
   return compressed.bytes.length <= bytes.length - (bytes.length >>> SAVING_SHIFT) ? compressed : undefined;
 }
 
-/** Compresses the data blocks of one table. While they do not shrink, it tries only a sample of them. */
+/** Compresses the data blocks of one table. While blocks fail to shrink, only a sample of the blocks is tried. */
 export class BlockCompressor {
   readonly #codec: CodecName;
-  /** Blocks since the last one that shrank. */
+  /** The number of blocks since the last block that shrank. */
   #misses = 0;
 
   constructor(codec: CodecName) {
     this.#codec = codec;
   }
 
-  /** As `compress`. */
+  /** Returns the compressed block, or undefined if the module's `compress` does or if sampling skips the block. */
   compress(bytes: Buffer): Compressed | undefined {
     const isTried = this.#misses < SAMPLE_BLOCKS || this.#misses % SAMPLE_BLOCKS === 0;
     const compressed = isTried ? compress(this.#codec, bytes) : undefined;

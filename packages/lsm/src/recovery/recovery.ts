@@ -65,7 +65,10 @@ export interface Recovered {
   /** The replayed memtables, oldest first, if they were not flushed. */
   readonly memtables: readonly Memtable[];
   readonly arenas: ArenaPool;
-  /** The batches of `memtables`. They must be durable in the new log before a MANIFEST lists that log. */
+  /**
+   * The write batches that were replayed into `memtables`. The batches must be durable in the new log before a MANIFEST
+   * lists that log.
+   */
   readonly carried: readonly LogRecord[];
   /** The names of other programs' files that look like the engine's. */
   readonly foreign: ReadonlySet<string>;
@@ -111,7 +114,10 @@ export async function recover(dependencies: RecoveryDependencies): Promise<Recov
   };
 }
 
-/** Name of the merge operator to use: the one recorded, or the first one given. */
+/**
+ * Returns the name of the merge operator to use. Throws LSM_OPTIONS if the directory has recorded a name and `given`
+ * differs from it.
+ */
 function agreeOnMergeOperator(recorded: string, given: string): string {
   if (recorded === '' || recorded === given) return given;
   const found = given === '' ? 'none' : `'${given}'`;
@@ -131,8 +137,8 @@ interface FoundState {
 function readState({ fileSystem, directory, options }: RecoveryDependencies, names: readonly string[]): FoundState {
   if (!names.includes(CURRENT_FILE)) {
     const foreign = foreignFiles(fileSystem, directory, names, EMPTY_STATE.nextFileNumber);
-    // Ignore logs that belong to another program, because their content proves it. Do not ignore tables that look like
-    // another program's: such a table may be all that is left of a large engine.
+    // Ignore logs whose content proves that they belong to another program. Do not ignore tables that look like another
+    // program's, because such a table may be all that is left of a large engine's data.
     assertNeverUsed(names.filter((name) => !(foreign.has(name) && parseFileName(name).type === 'log')));
     if (options.readOnly)
       throw new LsmError('LSM_OPTIONS', `${directory} holds no engine, and readOnly does not create one`);
@@ -156,8 +162,8 @@ function readState({ fileSystem, directory, options }: RecoveryDependencies, nam
 }
 
 /**
- * Throws if data files exist without CURRENT. They are created only after CURRENT is durable, so it must have been
- * lost.
+ * Throws if the directory, which has no CURRENT file, holds data files. Data files are created only after CURRENT is
+ * durable, so CURRENT must have been lost.
  */
 function assertNeverUsed(names: readonly string[]): void {
   const data = names.find((name) => ['log', 'table', 'blob'].includes(parseFileName(name).type));

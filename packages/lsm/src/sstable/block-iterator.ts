@@ -9,7 +9,7 @@ import { compareKeyRange } from '../encoding/key-order.ts';
 import { type Block, corruptBlock, EntryHeader, restartOf } from './block.ts';
 import { searchStart } from './key-directory.ts';
 
-/** Below this many bytes, a loop beats a call into the runtime. */
+/** Up to this many bytes are copied with a loop, which is faster for short copies than `Buffer.copy`. */
 const LOOP_COPY_BYTES = 32;
 /** The initial size of the buffer for the keys of one restart interval. */
 const INTERVAL_BYTES = 1024;
@@ -104,7 +104,7 @@ export class BlockIterator implements InternalIterator {
     this.#setKey(block.bytes, header.keyAt, header.shared, header.unshared + TRAILER_BYTES);
   }
 
-  /** Makes the key its first `keep` bytes followed by `length` bytes of `source`. */
+  /** Keeps the first `keep` bytes of the current key, and appends `length` bytes of `source`, starting at `from`. */
   #setKey(source: Buffer, from: number, keep: number, length: number): void {
     const end = keep + length;
     if (end > this.#key.length) this.#growKey(end);
@@ -141,11 +141,11 @@ interface IntervalEntry {
   keyEnd: number;
 }
 
-/** Entries before the current one, of one restart interval, with their whole keys. */
+/** For backward iteration: the entries of one restart interval that precede the current entry, with full keys. */
 class Interval {
   keys = NOTHING;
   count = 0;
-  /** Offset of the entry that follows the last one kept. */
+  /** The offset in the block of the entry that follows the last entry in this interval. */
   endAt = -1;
   readonly #entries: IntervalEntry[] = [];
 

@@ -17,19 +17,19 @@ export class Block extends CacheNode {
   readonly bytes: Buffer;
   /** Number of restart points, at least 1. */
   readonly restarts: number;
-  /** End of the entries, beginning of the restart offsets. */
+  /** The offset at which the entries end and the array of restart offsets begins. */
   readonly entriesEnd: number;
   /** For an index block: the number of searches so far, and key prefixes that speed up later ones (index-cursor.ts). */
   searches = 0;
   prefixes: { restartsBefore(key: Buffer): number } | undefined = undefined;
-  /** For a cached data block: its keys (key-directory.ts). */
+  /** A compact copy of the user keys of a cached data block, which speeds up searches (key-directory.ts). */
   directory: string | undefined = undefined;
   /** For the block cache: the table that holds the block, its offset there, and the next block of its bucket. */
   cachedIn: { evicted(block: Block): void } | undefined = undefined;
   offset = 0;
   nextInBucket: Block | undefined = undefined;
 
-  /** Throws LSM_CORRUPTION when the restart points do not fit. */
+  /** Wraps the uncompressed bytes of a block. Throws LSM_CORRUPTION if the count of restart points is invalid. */
   constructor(bytes: Buffer) {
     super(0);
     this.bytes = bytes;
@@ -53,18 +53,18 @@ export function corruptBlock(what: string): LsmError {
 
 /** One entry's header, decoded in place. Reused, so that a walk allocates nothing. */
 export class EntryHeader {
-  /** Bytes of the user key taken from the entry before. */
+  /** The number of leading bytes that the user key shares with the previous entry's key. */
   shared = 0;
-  /** Bytes of the user key in this entry. */
+  /** The number of bytes of the user key that follow the shared prefix and are stored in this entry. */
   unshared = 0;
-  /** Offset of those bytes; the trailer follows them. */
+  /** The offset of the unshared bytes of the user key. The internal key's trailer follows these bytes. */
   keyAt = 0;
   valueAt = 0;
   /** End of the value, which is where the next entry begins. */
   end = 0;
   readonly #cursor = { at: 0 };
 
-  /** Throws LSM_CORRUPTION when the entry does not lie within the block. */
+  /** Decodes the header of the entry at offset `at`. Throws LSM_CORRUPTION if the entry is not within the block. */
   decode(block: Block, at: number): void {
     const bytes = block.bytes;
     const shared = bytes[at] as number;
@@ -103,7 +103,8 @@ export function compareRestart(block: Block, ordinal: number, key: Buffer): numb
 }
 
 /**
- * Returns the number of restart points whose key is before `key`. This is the ordinal of the first one at or after it.
+ * Returns the number of restart points whose key is before `key`. That number is also the ordinal of the first restart
+ * point at or after `key`.
  */
 export function restartsBefore(block: Block, key: Buffer): number {
   let low = 0;
@@ -128,11 +129,11 @@ export function restartOf(block: Block, entryAt: number): number {
   return low;
 }
 
-/** The key has no more entries, so later blocks need not be read. */
+/** A result of `findInBlock`: the sought key has no more entries, so later blocks need not be read. */
 export const FIND_ENDED = 0;
-/** The lookup needs no older entry. */
+/** A result of `findInBlock`: the lookup has its answer and needs no older entry. */
 export const FIND_DONE = 1;
-/** The block ended, and the next block may have entries of the key. */
+/** A result of `findInBlock`: the block ended, and the next block may have entries of the sought key. */
 export const FIND_CONTINUES = 2;
 export type FindResult = 0 | 1 | 2;
 
@@ -181,8 +182,8 @@ function isBehind(bytes: Buffer, matched: number, seekKey: Buffer): boolean {
 }
 
 /**
- * Gives entries to the lookup, from the decoded one (which has the sought user key) until the lookup needs no more or
- * the key ends.
+ * Passes the entries of the sought user key to `lookup`, starting with the entry in `header`, which must have that key.
+ * Stops when the lookup needs no more entries, or at the end of the key's entries or of the block.
  */
 function giveEntries(block: Block, seekKey: Buffer, lookup: Lookup): FindResult {
   for (;;) {

@@ -35,12 +35,12 @@ import { LsmError } from '../errors.ts';
 
 const TABLE_FORMAT = 1;
 export const FOOTER_BYTES = 80;
-/** codec u8 | crc32 u32 */
+/** The size of the trailer after each block: codec u8 | crc32 u32. */
 export const BLOCK_TRAILER_BYTES = 5;
 /** The number of entries between restart points. In an index block, every entry is a restart point. */
 export const DATA_RESTART_INTERVAL = 16;
 export const INDEX_RESTART_INTERVAL = 1;
-/** An index that grows over this is cut into partitions below a top index. */
+/** An index larger than this size is split into partitions, with a top-level index that points to them. */
 export const INDEX_BLOCK_BYTES = 32 * 1024;
 /**
  * Tables in `level` and deeper use index partitions of `blockBytes`. Their indexes may not fit into the cache, so a
@@ -72,9 +72,9 @@ export interface BlockHandle {
 
 export interface Footer {
   readonly salt: TableSalt;
-  /** Length 0: the table has no entries, only range deletes. */
+  /** The position of the index block. Its length is 0 if the table has only range deletes and no entries. */
   readonly index: BlockHandle;
-  /** The length is 0 if the table has no filter. */
+  /** The position of the filter block. Its length is 0 if the table has no filter. */
   readonly filter: BlockHandle;
   readonly properties: BlockHandle;
   /** 1: `index` points at data blocks. 2: it points at index partitions. */
@@ -98,7 +98,10 @@ export function encodeFooter(footer: Footer, hasReferences = false): Buffer {
   return bytes;
 }
 
-/** Throws LSM_CORRUPTION, or LSM_INCOMPATIBLE_FORMAT for a table of a newer version. `file` is for the message. */
+/**
+ * Decodes and checks a table's footer. Throws LSM_CORRUPTION, or LSM_INCOMPATIBLE_FORMAT for a table in a newer format.
+ * `file` is used only in error messages.
+ */
 export function decodeFooter(bytes: Buffer, file: string): Footer {
   if (!bytes.subarray(MAGIC_AT).equals(TABLE_MAGIC)) throw corruptFooter(file, 'has no table magic');
   const expected = bytes.readUInt32LE(CHECKSUM_AT);
@@ -147,7 +150,7 @@ function readHandle(bytes: Buffer, at: number): BlockHandle {
 
 const offsetBytes = Buffer.alloc(8);
 
-/** The salt's share of every block checksum of a table; computed once per table. */
+/** Returns the CRC of a table's salt. It is computed once per table, and goes into every block checksum. */
 export function saltChecksum(salt: TableSalt): number {
   const bytes = Buffer.alloc(8);
   bytes.writeUInt32LE(salt[0], 0);

@@ -27,7 +27,7 @@ import { LsmError } from '../errors.ts';
 
 export type PropertyBag = ReadonlyMap<string, Buffer>;
 
-/** On disk. Numbers are u64 little-endian. */
+/** The names of table properties, as stored on disk. Numeric values are u64 little-endian. */
 export const PROPERTY_ENTRIES = 'kvd.entries';
 export const PROPERTY_DELETES = 'kvd.deletes';
 export const PROPERTY_MERGES = 'kvd.merges';
@@ -38,20 +38,23 @@ export const PROPERTY_SMALLEST_SEQUENCE = 'kvd.smallest-sequence';
 export const PROPERTY_LARGEST_SEQUENCE = 'kvd.largest-sequence';
 /** The uncompressed size of the table's keys and values, including range deletes. Stored only in the MANIFEST. */
 export const PROPERTY_DATA_BYTES = 'kvd.data-bytes';
-/** In the MANIFEST only: entries that were kept for snapshots alone. */
+/** The number of overwritten or deleted entries that the table keeps only for snapshots. Only in the MANIFEST. */
 export const PROPERTY_SUPERSEDED = 'kvd.superseded';
 /**
  * In the MANIFEST only: marks the table as corrupt (compaction/quarantine.ts). The value is UTF-8 text: the kind of
  * corruption, a space, and the message.
  */
 export const PROPERTY_CORRUPTION = 'kvd.damage';
-/** The number of sequences in all range-delete fragments. Only in a table with range deletes. Also in the MANIFEST. */
+/**
+ * The total count of sequence numbers in the table's range-delete fragments. Only a table with range deletes has this
+ * property. It is also stored in the MANIFEST.
+ */
 export const PROPERTY_RANGE_DELETES = 'kvd.range-deletes';
 /** The handle of the range-delete block: offset varint, length varint. */
 export const PROPERTY_RANGE_DELETE_BLOCK = 'kvd.range-delete-block';
 /**
- * These two properties exist only in a table that refers to blob values (blob/table-references.ts). `kvd.references` is
- * also stored in the MANIFEST.
+ * The properties that describe a table's references to blob values (blob/table-references.ts). A table without such
+ * references has neither property. `kvd.references` is also stored in the MANIFEST.
  */
 export const PROPERTY_REFERENCES = 'kvd.references';
 export const PROPERTY_BLOB_BYTES = 'kvd.blob-bytes';
@@ -65,7 +68,7 @@ export function encodeProperties(bag: PropertyBag): Buffer {
   return Buffer.concat([varints(sorted.length), ...sorted.flatMap(({ name, value }) => [sized(name), sized(value)])]);
 }
 
-/** Throws LSM_CORRUPTION. */
+/** Decodes a properties block into a map from names to values. Throws LSM_CORRUPTION if the block is malformed. */
 export function decodeProperties(bytes: Buffer): PropertyBag {
   const bag = new Map<string, Buffer>();
   const cursor = { at: 0 };
@@ -83,14 +86,14 @@ export function encodeNumber(value: number): Buffer {
   return bytes;
 }
 
-/** Throws LSM_CORRUPTION if the property is missing or is not a number. */
+/** Returns a property's value as a number. Throws LSM_CORRUPTION if the property is missing or is not a number. */
 export function numberProperty(bag: PropertyBag, name: string): number {
   const value = bytesProperty(bag, name);
   if (value.length !== 8) throw damaged(`${name} is not a valid number`);
   return readUInt64LE(value, 0);
 }
 
-/** Throws LSM_CORRUPTION when the property is missing. */
+/** Returns a property's value as bytes. Throws LSM_CORRUPTION if the property is missing. */
 export function bytesProperty(bag: PropertyBag, name: string): Buffer {
   const value = bag.get(name);
   if (value === undefined) throw damaged(`${name} is missing`);

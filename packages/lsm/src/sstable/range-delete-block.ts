@@ -20,7 +20,7 @@ import { BlockBuilder } from './block-builder.ts';
 import { BlockIterator } from './block-iterator.ts';
 import { DATA_RESTART_INTERVAL } from './format.ts';
 
-/** `fragments` must be sorted, disjoint and not empty. */
+/** Encodes range-delete fragments as a block. `fragments` must be sorted, disjoint and not empty. */
 export function encodeRangeDeletes(fragments: readonly Fragment[]): Buffer {
   const builder = new BlockBuilder(DATA_RESTART_INTERVAL);
   for (const { start, end, sequences } of fragments) {
@@ -29,7 +29,7 @@ export function encodeRangeDeletes(fragments: readonly Fragment[]): Buffer {
   return builder.finish();
 }
 
-/** Throws LSM_CORRUPTION unless the entries are fragments, sorted and disjoint. */
+/** Decodes a range-delete block. Throws LSM_CORRUPTION unless its entries form sorted, disjoint fragments. */
 export function decodeRangeDeletes(block: Block): Fragment[] {
   const fragments: Fragment[] = [];
   let last: { start: Buffer; end: Buffer; sequences: number[] } | undefined;

@@ -27,7 +27,9 @@ export class TableIterator implements InternalIterator {
   /** The current block and its offset. A seek within this block needs no read. */
   #block: Block | undefined;
   #offset = 0;
-  /** Set while a step is under way, and left set when it threw. */
+  /**
+   * True while the iterator is moving. Stays true if the move throws, so that later calls throw until the next seek.
+   */
   #broken = false;
   #error: unknown = undefined;
 

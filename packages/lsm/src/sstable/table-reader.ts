@@ -41,7 +41,7 @@ import { type BlockSource, TableIterator } from './table-iterator.ts';
 
 export interface TableReaderDependencies extends TableFileDependencies {
   /**
-   * If not 0, every entry counts as written at this sequence.
+   * If not 0, the sequence number that replaces the stored sequence number of every entry.
    * @default 0
    */
   readonly globalSequence?: number;
@@ -88,9 +88,9 @@ export class TableReader implements BlockSource {
   readonly #dependencies: TableReaderDependencies;
   readonly #file: TableFile;
   readonly #filter: FilterProbe | undefined;
-  /** Undefined in a table without entries. */
+  /** The index block, or the top level of a partitioned index. Undefined in a table without entries. */
   readonly #index: Block | undefined;
-  /** Undefined in a table without range deletes. */
+  /** The table's range deletes, or undefined if it has none. */
   readonly rangeDeletes: FragmentList | undefined;
   readonly #indexLevels: 1 | 2;
   readonly #cached: TableBlocks | undefined;
@@ -99,7 +99,7 @@ export class TableReader implements BlockSource {
   /** The approximate memory that the reader keeps for the table. */
   readonly memoryBytes: number;
 
-  /** Use `openSync`. */
+  /** The constructor is private. Use `openSync` to open a table. */
   private constructor(dependencies: TableReaderDependencies, file: TableFile, footer: Footer) {
     this.#dependencies = dependencies;
     this.#file = file;
@@ -142,8 +142,9 @@ export class TableReader implements BlockSource {
   }
 
   /**
-   * Predicts `find` without reading the file: its result, or the first block that is worth a `load`. It looks at one data
-   * block, though the versions of a key may fill several.
+   * Predicts the result of `find` without reading the file. If a block that `find` needs is not cached and is small
+   * enough to prefetch, returns the block's handle for `load` instead. Looks at only one data block, though the
+   * versions of a key may fill several.
    */
   findCached(lookup: Lookup): boolean | BlockHandle {
     let block = this.#index;
@@ -159,7 +160,10 @@ export class TableReader implements BlockSource {
     return findInBlock(block, searchStart(block, seekKey), seekKey, lookup) === FIND_DONE;
   }
 
-  /** Returns the first block near the start of a range that is worth a `load`. Looks at only one index partition. */
+  /**
+   * Returns the first uncached block near the start of a range that is worth prefetching with `load`. Looks at only one
+   * index partition.
+   */
   firstUncached(gte: Buffer, lt: Buffer, blocksMax: number): BlockHandle | undefined {
     const seekKey = makeInternalKey(gte, SEQUENCE_MAX, KIND_SEEK);
     let cursor = new IndexCursor(this.#index, undefined);
@@ -173,7 +177,8 @@ export class TableReader implements BlockSource {
     for (let blocks = 0; cursor.valid && blocks < blocksMax; blocks++, cursor.next()) {
       const block = this.#cached?.get(cursor.offset);
       if (block === undefined && !cursor.isLone) return cursor;
-      // A walk ends at the first entry beyond its range, which may be in the next block.
+      // Stop once a block reaches `lt`. An iterator reads up to the first entry beyond its range, so it may need the
+      // block after the range's last entry.
       if (userKeyOf(block === undefined ? cursor.key : lastKeyOf(block)).compare(lt) >= 0) break;
     }
     return undefined;
@@ -184,7 +189,7 @@ export class TableReader implements BlockSource {
     const isCached = (): boolean => this.#cached?.get(handle.offset) !== undefined;
     this.#file.readBlockAsync(handle, (raw) =>
       done(() => {
-        // A reader that was closed meanwhile has given up its part of the cache.
+        // Do not cache the block if the reader was closed during the read, because closing releases its cache space.
         if (raw === undefined || !this.isOpen) return false;
         this.#dependencies.counters.cacheMisses++;
         if (!isCached()) this.#keep(new Block(this.#file.decodeBlock(raw, handle)), handle);
@@ -253,7 +258,7 @@ export class TableReader implements BlockSource {
     return this.#cachedBlock(handle) ?? this.#readBlock(handle, fillCache);
   }
 
-  /** A block for a point read. It may be valid only until the next read. */
+  /** Returns a block for a point read. An uncached block may be valid only until the next read. */
   #blockToSearch(handle: BlockHandle): Block {
     const cached = this.#cachedBlock(handle);
     if (cached !== undefined) return cached;
@@ -306,7 +311,7 @@ export class TableReader implements BlockSource {
     return this.#file.isOpen;
   }
 
-  /** Gives up the descriptor and the cached blocks. A later read opens the file again. */
+  /** Releases the file descriptor and the cached blocks. A later read opens the file again. */
   close(): void {
     this.#cached?.clear();
     this.#file.close();

@@ -24,15 +24,15 @@ export interface MetricSources {
   readonly clients: ClientRegistry<Session>;
   /** Other members of the ring, and whether each can be reached. */
   peers(): readonly { readonly id: string; readonly reachable: boolean }[];
-  /** The offset of this node's wall clock from the agreed time. */
+  /** How far this node's wall clock is ahead of the cluster's agreed time. */
   clockAheadMs(): number;
   readonly tls?: TlsStatus | undefined;
   readonly memoryMaxBytes?: number;
   readonly cpu?: Pick<Cpu, 'limitCores'> | undefined;
-  /** The keys of which this node holds a replica. */
+  /** The number of keys of which this node holds a replica. */
   keys?(): number;
   lastBackupMs?(): number;
-  /** The cost per second of the heaviest connection. */
+  /** The highest recent cost per second of any client connection, in the units of resources/client-usage.ts. */
   heaviestCost?(): number;
   /** The status of each database that is used as a cache. The counters cover only this node, not the whole cluster. */
   caches?(): readonly CacheStatus[];
@@ -72,7 +72,8 @@ export class Metrics {
   }
 
   async text(): Promise<string> {
-    // prom-client wakes the process every 10 ms to sample its lag, so it starts only once somebody reads the metrics.
+    // Start prom-client's default metrics only at the first scrape, because they wake the process every 10 ms to sample
+    // the event loop's lag.
     if (this.#process.getMetricsAsArray().length === 0) collectDefaultMetrics({ register: this.#process });
     const sources = this.#sources();
     const families = [pauseFamily(this.#turns), ...(sources === undefined ? [] : metricFamilies(sources))];
@@ -309,7 +310,7 @@ function clientFamilies(clients: ClientRegistry): readonly MetricFamily[] {
   ];
 }
 
-/** Prometheus buckets are cumulative: each includes the buckets below it. */
+/** Converts a histogram to Prometheus samples. Their buckets are cumulative: each includes the buckets below it. */
 function histogramSamples(
   name: string,
   labels: Sample['labels'],

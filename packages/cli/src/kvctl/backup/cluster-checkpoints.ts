@@ -20,10 +20,10 @@ import { whileFrozen, withRetries } from './one-moment.ts';
 import type { Cluster } from './mount/member-checkpoints.ts';
 import { allEnded } from './work.ts';
 
-/** A checkpoint waits for a flush, which may wait for compactions. */
+/** How long to wait for a member's reply. A checkpoint waits for a flush, which may wait for compactions. */
 const MEMBER_TIMEOUT_MS = 60_000;
 
-/** The reply of KVD.BACKUP BEGIN. */
+/** A checkpoint that a member has taken, as the reply to KVD.BACKUP BEGIN describes it. */
 export interface Begun extends Omit<StoredCheckpoint, 'files'> {
   readonly number: number;
   readonly name: string;
@@ -33,7 +33,7 @@ export interface Begun extends Omit<StoredCheckpoint, 'files'> {
   readonly isInTransit: boolean;
   readonly leastCopies: number;
   readonly keys: number;
-  /** The consistent databases. Each of their shards is taken from one voter. */
+  /** The numbers of the consistent databases. A backup copies each of their shards from one voter. */
   readonly consistent?: readonly number[];
   /** The consistent databases that are being loaded and cannot be read. */
   readonly loading?: readonly number[];
@@ -62,12 +62,12 @@ interface CheckpointOptions {
 
 export interface BegunCheckpoints {
   readonly ofMembers: readonly Begun[];
-  /** The second checkpoint of each member. */
+  /** The later of the two checkpoints that each member takes. */
   readonly latest: readonly Begun[];
   readonly ofDatabases: readonly BegunDatabase[];
   /** The number of shards of each consistent database. */
   readonly databases: ReadonlyMap<number, number>;
-  /** The consistent databases that were not wanted. */
+  /** The consistent databases that were left out because the caller of `begin` did not want them. */
   readonly omitted: readonly number[];
   readonly timeMs: number;
 }
@@ -77,11 +77,11 @@ export class ClusterCheckpoints implements Disposable {
   readonly connections: MemberConnections;
   readonly cluster: Cluster;
   readonly #options: CheckpointOptions;
-  /** Why each absent member is absent. */
+  /** Maps each member that takes no part in the backup or export to the reason. */
   readonly absent = new Map<string, string>();
-  /** Why members could not supply a consistent database. That does not make them absent. */
+  /** The failures of members to supply a consistent database. Such a failure does not add the member to `absent`. */
   readonly failures: DatabaseFailure[] = [];
-  /** By database: the reason why its checkpoints may contain incomplete transactions. */
+  /** Maps each database whose checkpoints may contain incomplete transactions to the reason. */
   readonly #unfrozen = new Map<number, string>();
   #hasCuts = false;
 
@@ -91,7 +91,7 @@ export class ClusterCheckpoints implements Disposable {
     this.#options = options;
   }
 
-  /** Throws CliError. */
+  /** Prepares to take checkpoints on the cluster's members. Throws CliError. */
   static async open(
     { connection, target }: Pick<CommandContext, 'connection' | 'target'>,
     options: CheckpointOptions,
@@ -199,7 +199,10 @@ export class ClusterCheckpoints implements Disposable {
     );
   }
 
-  /** Throws CliError. */
+  /**
+   * Checkpoints the `count` shards of a database at one common point, called a cut. Tells the supplying members to
+   * expect the cut, makes the cut through `cutter`, and collects the checkpoints. Throws CliError.
+   */
   async #beginAtCut(cutter: Connection, database: number, count: number): Promise<readonly BegunDatabase[]> {
     const cut = [`${database}`, `${randomInt(2 ** 47)}`];
     const suppliers = await this.#findSuppliers(database, missingShards(count, []), async (connection, left) => {
@@ -263,7 +266,10 @@ export class ClusterCheckpoints implements Disposable {
     );
   }
 
-  /** Throws if a member has joined since the backup began. Data could have moved to it, and it has no checkpoint. */
+  /**
+   * Throws if a member has joined since the backup began. Data could have moved to the new member, which has no
+   * checkpoint.
+   */
   async #checkMembers(): Promise<void> {
     const views = await this.onEach(membersOf);
     const newcomer = views

@@ -27,7 +27,7 @@ export interface StoredFile {
   readonly name: string;
   readonly sizeBytes: number;
   readonly sha256: string;
-  /** The file's name in `files/`. Absent if the name is `sha256`. */
+  /** The name under which the file is stored in `files/`. Absent if that name is the file's `sha256` value. */
   readonly object?: string;
 }
 
@@ -36,7 +36,7 @@ export interface StoredCheckpoint {
   readonly version: string;
   /** The format of the member's data directory. */
   readonly format: number;
-  /** Set if this is the member's replica of a consistent database. */
+  /** The database number, if this checkpoint holds the member's replica of a consistent database. */
   readonly database?: number | undefined;
   /** The shards to read from this checkpoint. Set only if the database has several shards. */
   readonly shards?: readonly StoredShard[] | undefined;
@@ -72,7 +72,7 @@ export interface Manifest {
    * are none.
    */
   readonly loadingDatabases?: readonly number[];
-  /** One cut for each database that has a change log. Absent if no database has one. */
+  /** The backup's position in the change log of each database that has one. Absent if no database has a change log. */
   readonly cuts?: readonly StoredCut[];
   readonly absent: readonly { readonly member: string; readonly why: string }[];
   /** Set in a compact backup: the members whose checkpoints were merged into one. */
@@ -80,7 +80,7 @@ export interface Manifest {
   readonly checkpoints: readonly StoredCheckpoint[];
 }
 
-/** Whether the backup has every acknowledged write, and no half-loaded key. */
+/** Returns whether the backup has every acknowledged write, and no key that an import or restore left unfinished. */
 export function holdsAll({ isComplete, incompleteKeys }: Manifest): boolean {
   return isComplete && incompleteKeys === undefined;
 }
@@ -132,7 +132,10 @@ export function encodeManifest(manifest: Manifest, encryption: Encryption | unde
   );
 }
 
-/** Throws CliError: CLI_BAD_CONFIG if the key does not fit, CLI_BACKUP_DAMAGED, or CLI_NOT_AVAILABLE. */
+/**
+ * Decodes a manifest file, and decrypts it if necessary. Throws CliError: CLI_BAD_CONFIG if the encryption key does not
+ * match, CLI_BACKUP_DAMAGED if the manifest is corrupt, or CLI_NOT_AVAILABLE if it is from a newer release.
+ */
 export function decodeManifest(bytes: Buffer, id: string, encryption: Encryption | undefined): Manifest {
   const damaged = (): never => {
     throw new CliError(

@@ -77,7 +77,10 @@ export function addBackup({ add, run, terminal, environment }: KvctlBuilder): vo
   });
 }
 
-/** Returns undefined if the flags give no retention rule. A period with the count 0 is ignored. */
+/**
+ * Returns the retention rule that the `--keep` flags give, or undefined if they give none. A period with the count 0 is
+ * ignored.
+ */
 function retentionOf(flags: Flags): Retention | undefined {
   const given = PERIODS.filter(([period]) => (flags[flagKey(`keep-${period}`)] ?? '0') !== '0');
   if (given.length === 0 && flags['keep'] === undefined) return undefined;

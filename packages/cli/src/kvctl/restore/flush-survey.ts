@@ -1,4 +1,7 @@
-/** Combines the members' reports of their kept flushes, and decides which flush a restore undoes. */
+/**
+ * Combines the members' reports of the flushes (FLUSHDB or FLUSHALL) whose data they still keep, and decides which
+ * flush a restore undoes.
+ */
 import type { StoredShard } from '@kvd/node/backup';
 import { type FlushNote, nameOfNote, layoutOf } from '@kvd/node/internal';
 import { CliError } from '../../errors.ts';
@@ -6,7 +9,10 @@ import { formatTime } from '../../past-time.ts';
 import { missingShards, shardNames } from '../shards.ts';
 import type { RestoreOptions } from './request.ts';
 
-/** FLUSHALL empties consistent databases one after the other. Flushes this close together count as one command. */
+/**
+ * Database flushes within this time of each other count as one command, because FLUSHALL empties consistent databases
+ * one after the other.
+ */
 const ONE_COMMAND_MS = 5000;
 const LIST = '"kvctl restore --flushed --list"';
 
@@ -17,10 +23,10 @@ export interface MemberFlushes {
   readonly flushes: readonly FlushNote[];
 }
 
-/** By member: its reply, or why there is none. */
+/** Maps each member to its reply to KVD.BACKUP FLUSHES, or to the reason why it gave none. */
 export type Survey = ReadonlyMap<string, MemberFlushes | string>;
 
-/** A checkpoint that is to be read. */
+/** A member's checkpoint of a flushed database, from which a restore reads. */
 export interface FlushSource {
   readonly member: string;
   /** The name to pass to KVD.BACKUP FLUSHED. */
@@ -47,7 +53,7 @@ interface Copy {
 
 type Contents = Pick<KeptFlush, 'keys' | 'sources' | 'absent' | 'isComplete'>;
 
-/** Oldest first. */
+/** Returns the database flushes whose data some member still keeps, oldest first. */
 export function keptFlushesOf(survey: Survey): readonly KeptFlush[] {
   const all = [...survey].flatMap(([member, reply]) =>
     typeof reply === 'string' ? [] : reply.flushes.map((note) => ({ member, note, reply })),

@@ -19,15 +19,15 @@ import type { VersionEdit } from '../../version/version-edit.ts';
 export interface CompactionPlan extends Descent {
   /** The input tables from `outputLevel`. None of them is corrupt. */
   readonly lower: readonly TableMeta[];
-  /** Runs, the newest first; the tables of a run are sorted and do not overlap. */
+  /** The input tables, grouped into runs, newest run first. The tables of a run are sorted and do not overlap. */
   readonly runs: readonly (readonly TableMeta[])[];
-  /** No level below the output holds any key of the range. */
+  /** True if no level below the output level holds any key in the compaction's key range. */
   readonly bottommost: boolean;
   /** True if there is nothing to merge with. The single input table changes its level and keeps its file. */
   readonly isMove: boolean;
   /** User keys that no output table may span. */
   readonly cutKeys: readonly Buffer[];
-  /** Corrupt tables. An output that lies within the key range of one of them stays in `level`. */
+  /** The corrupt tables that block the compaction. An output table within the key range of one stays in `level`. */
   readonly blockers: readonly TableMeta[];
 }
 
@@ -42,7 +42,8 @@ export type PickerOptions = Pick<
 const NOTHING_CORRUPT = new Quarantine();
 
 /**
- * The most data, in table sizes, that a table may overlap in the next level. With more, its compaction takes too long.
+ * The most data that a table may overlap in the next level, as a multiple of the table size. With more overlap, the
+ * table's compaction takes too long.
  */
 const OVERLAP_TABLES_MAX = 10;
 /**
@@ -60,7 +61,10 @@ export const COMPACTION_TABLES = 25;
  * because the inputs are removed only when the compaction ends.
  */
 const FREE_SHARE = 1 / 16;
-/** A compaction opens all its inputs at once, and ingestion can put thousands of tables into level 0. */
+/**
+ * The most tables of level 0 that one compaction takes. A compaction opens all its inputs at once, and ingestion can
+ * put thousands of tables into level 0.
+ */
 export const LEVEL0_INPUTS_MAX = 128;
 /** Approximately the size ratio between levels that gives the lowest write amplification. */
 const RATIO_LEAST = 4;
@@ -93,15 +97,19 @@ export function pickCompaction(
   return planOf(version, withNeighbours(version, descent, scaled), options);
 }
 
-/** The ratio between the targets of two levels. It rises with the data, up to `levelSizeRatio`. */
+/**
+ * Returns the ratio between the target sizes of adjacent levels. The ratio rises with the amount of data, up to
+ * `levelSizeRatio`.
+ */
 function fittedRatio(version: Version, { level1SizeBytes, levelSizeRatio }: PickerOptions): number {
   const needed = (bytesBelow(version, 0) / level1SizeBytes) ** (1 / (FITTED_LEVEL - 1));
   return Math.min(levelSizeRatio, Math.max(RATIO_LEAST, needed));
 }
 
 /**
- * Skips empty levels if all data below them would fit into the first of them. Ingested tables lie deeper than their
- * size requires. Without the skip, newer values would collect above them and never replace the old values.
+ * Returns the output level for a compaction of `level`. Skips empty levels if all deeper data would fit into the first
+ * empty level. Ingested tables lie deeper than their size requires, so without the skip, newer values would collect
+ * above those tables and never replace the old values.
  */
 function outputLevelOf(version: Version, level: number, options: PickerOptions): number {
   const occupied = version.levels.findIndex((tables, other) => other > level && tables.length > 0);
@@ -180,7 +188,7 @@ export function fitted(
   return usual;
 }
 
-/** Target size of a level below 0. */
+/** Returns the target size of a level, for level 1 and deeper. */
 export function levelTargetBytes(level: number, options: PickerOptions): number {
   return options.level1SizeBytes * options.levelSizeRatio ** (level - 1);
 }
@@ -224,8 +232,8 @@ export function nextTable(tables: readonly TableMeta[], pointer: Buffer | undefi
 }
 
 /**
- * Builds the plan for a descent. `upper` holds tables of level 0 that move down together, or disjoint tables of a
- * deeper level. `outputLevel` is a deeper level, or equals `level` for a rewrite in place.
+ * Builds the compaction plan for the tables `descent.upper`. These are tables of level 0 that move down together, or
+ * disjoint tables of a deeper level. `outputLevel` is deeper than `level`, or equals `level` for a rewrite in place.
  */
 export function planOf(
   version: Version,
@@ -312,7 +320,10 @@ export function sizeOf(tables: readonly Pick<TableMeta, 'sizeBytes'>[]): number 
   return tables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
 }
 
-/** Outputs go to the output level, except those that lie within the key range of a corrupt table. */
+/**
+ * Returns the version edit that replaces a compaction's inputs with its output `tables`. An output goes to the output
+ * level, unless it lies within the key range of a corrupt table. Such an output stays in `plan.level`.
+ */
 export function compactionEdit(plan: CompactionPlan, tables: readonly TableMeta[]): VersionEdit {
   const last = plan.upper.at(-1) as TableMeta;
   const blocked = plan.blockers.map(spanOf);

@@ -46,7 +46,7 @@ function filtering(filter: Filter): Handler {
   return inOneSlotOr(allKeys, (call) => filterAcrossSlots(call, allKeys(call.args), filter));
 }
 
-/** The commands that have their own route, by full name. */
+/** The handlers of the commands that do not use a default handler, by full command name. */
 const OWN_HANDLERS: Readonly<Record<string, (call: Call, spec: CommandSpec) => void>> = {
   ...SCAN_ROUTES,
   ...VERSION_ROUTES,
@@ -67,7 +67,7 @@ const OWN_HANDLERS: Readonly<Record<string, (call: Call, spec: CommandSpec) => v
   'kvd.explain': explain,
 };
 
-/** The commands that leave their usual route if they have keys of several slots, or are very large. */
+/** The commands that bypass their default handler if they have keys of several slots, or are very large. */
 const DETOURS: Readonly<Record<string, Route>> = {
   msetex: msetexBySlot,
   'json.mget': jsonMgetBySlot,

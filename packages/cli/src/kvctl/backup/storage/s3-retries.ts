@@ -1,5 +1,5 @@
 /**
- * Retries requests to S3, and explains those that fail permanently. The library's own retries are off, because they do
+ * Retries requests to S3, and explains those that fail permanently. The AWS SDK's own retries are off, because they do
  * not cover a truncated body or a reply that lacks its result.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -48,7 +48,10 @@ export class S3Retries {
     this.#renewCredentials = renewCredentials;
   }
 
-  /** `request` must be safe to repeat. `what` completes "cannot …". Rejects with StorageError. */
+  /**
+   * Runs `request`, and retries it after transient failures, so it must be safe to repeat. Rejects with StorageError.
+   * `what` names the operation, and follows the word "cannot" in the error message.
+   */
   async run<Result>(what: string, request: () => Promise<Result>, kind?: 'removal'): Promise<Result> {
     let deadlineMs: number | undefined;
     for (let attempt = 1; ; attempt++) {
@@ -69,7 +72,7 @@ export class S3Retries {
   }
 }
 
-/** The HTTP status of an error of the library; 0 if there was no reply. */
+/** Returns the HTTP status of an error from the AWS SDK, or 0 if there was no reply. */
 export function statusOf(error: unknown): number {
   return (error as { readonly $metadata?: { readonly httpStatusCode?: number } }).$metadata?.httpStatusCode ?? 0;
 }
@@ -80,7 +83,7 @@ function replyStatusOf(error: NodeJS.ErrnoException & { readonly statusCode?: nu
 }
 
 function isTransient(error: NodeJS.ErrnoException): boolean {
-  // The connection can be reset during a reply of any status.
+  // Retry a reset connection regardless of the HTTP status, because a reset can interrupt any reply.
   if (error.code === 'ECONNRESET' || EXPIRED.test(error.name)) return true;
   const status = replyStatusOf(error);
   if (status < 300) return !MISCONFIGURED.test(String(error));

@@ -1,4 +1,4 @@
-/** Backups below a prefix in an S3 bucket. */
+/** Stores backups in an S3 bucket, under a key prefix. */
 import { hash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { type CompletedPart, S3, type S3ClientConfig } from '@aws-sdk/client-s3';
@@ -16,7 +16,7 @@ import type { S3Location } from './s3-location.ts';
 import { S3Retries, statusOf } from './s3-retries.ts';
 import { FRESH_FILES, s3Settings } from './s3-settings.ts';
 
-/** S3 requires at least 5 MiB of each part but the last. */
+/** The part size of a multipart upload. S3 requires at least 5 MiB for each part but the last. */
 const PART_BYTES = 8 * 2 ** 20;
 const PARTS_MAX = 10_000;
 const REMOVALS_AT_ONCE = 16;
@@ -37,7 +37,7 @@ export class S3Storage implements ObjectStorage, Bucket {
     });
   }
 
-  /** Throws CliError. */
+  /** Creates the storage for an S3 location. Throws CliError. */
   static async open(location: S3Location): Promise<S3Storage> {
     return new S3Storage(await clientConfig(), location);
   }
@@ -53,7 +53,7 @@ export class S3Storage implements ObjectStorage, Bucket {
     do {
       token = await this.#retries.run(`list ${folder}/`, async () => {
         const page = await this.#client.listObjectsV2({ Bucket, Prefix, Delimiter: '/', ContinuationToken: token });
-        // If a truncated list were taken as complete, a prune would remove files that are needed.
+        // Require the paging fields. If a truncated list were taken as complete, a prune would remove needed files.
         const next = required(page.IsTruncated) ? required(page.NextContinuationToken) : undefined;
         for (const { Key = Prefix, Size: sizeBytes = 0, LastModified, StorageClass } of page.Contents ?? [])
           if (Key !== Prefix)
@@ -75,7 +75,8 @@ export class S3Storage implements ObjectStorage, Bucket {
       try {
         const { Body, ContentRange = '' } = await this.#client.getObject({ ...this.#at(path), Range });
         const bytes = Buffer.concat(await (Body as Readable).toArray());
-        // A body without a length ends without an error when its connection closes. The file would then look corrupt.
+        // Check the body's length against Content-Range. A body without Content-Length ends without an error when its
+        // connection closes, and the truncated file would look corrupt.
         const [first = 0, last = -1] = ContentRange.match(/\d+/g)?.map(Number) ?? [];
         if (bytes.length <= last - first) throw new Error('the download was aborted');
         return bytes;
@@ -101,12 +102,13 @@ export class S3Storage implements ObjectStorage, Bucket {
       try {
         required((await this.#client.putObject({ ...request, IfNoneMatch: '*' })).ETag);
       } catch (error) {
-        // Some servers have no conditional writes.
+        // A server that does not support conditional writes replies 501, so write without the condition.
         if (statusOf(error) === 501) await this.#client.putObject(request);
         else if (statusOf(error) !== 412) throw error;
       }
     });
-    // If the object already existed, an earlier attempt whose reply was lost may have written it.
+    // Compare the stored bytes to see whether this call created the object. An object that already existed may come
+    // from an earlier attempt whose reply was lost.
     return (await this.read(path))?.equals(bytes) ?? true;
   }
 

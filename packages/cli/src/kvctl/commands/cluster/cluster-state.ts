@@ -1,4 +1,4 @@
-/** The ring and its current change, as a node reports them. */
+/** The ring and any membership change in progress, as a node reports them. */
 import type { Connection } from '../../connection.ts';
 import { parseJson } from '../../replies.ts';
 
@@ -27,17 +27,20 @@ export const STANDINGS = {
 export interface ClusterState {
   readonly epoch: number;
   readonly replicas: number;
-  /** The data centre that makes the decisions. Absent unless there are several. */
+  /** The home data centre, which holds the deciders. Absent unless the cluster has several data centres. */
   readonly home?: string;
   /** The previous home data centre. Set only while the home moves. */
   readonly formerHome?: string;
-  /** Slots with two copies on the cores of one node. Absent if there are none. */
+  /** The number of slots that have two copies on cores of the same node. Absent if there are none. */
   readonly slotsSharingNode?: number;
-  /** Shards of consistent databases that lack their planned voters, also after a change. Absent if there are none. */
+  /**
+   * The number of shards that do not have their planned voters yet. Shards may still be moving after a membership
+   * change has ended. Absent if there are none.
+   */
   readonly movingShards?: number;
   /** The persistent rate limit on each node's transfers. Absent if there is none. */
   readonly mibPerSecond?: number;
-  /** Absent if transfers give way to clients. */
+  /** `fast` if data transfers do not slow down for client requests. Absent if they do. */
   readonly pace?: 'fast';
   readonly members: readonly MemberOfRing[];
   readonly change?: {
@@ -45,13 +48,13 @@ export interface ClusterState {
     readonly members: readonly Pick<MemberOfRing, 'id' | 'weight' | 'zone'>[];
     /** The names of the members before the change. */
     readonly before: readonly string[];
-    /** Copies of slots that have not reached their new owners yet; absent while the change is staged. */
+    /** The number of slot copies that have not reached their new owners. Absent until the change is committed. */
     readonly left?: number;
     readonly moving?: number;
-    /** 0: no limit. */
+    /** The rate limit on each node's transfers, or 0 for no limit. */
     readonly mibPerSecond: number;
     readonly waitsFor: readonly string[];
-    /** The members that the asked node cannot reach. */
+    /** The members that the reporting node cannot reach. */
     readonly silent: readonly string[];
     /** The unreachable members that are new and asked to join a moment ago. */
     readonly starting: readonly string[];

@@ -29,16 +29,19 @@ import { percentOfSlots, SLOTS } from './ring.ts';
 import { runSafeToStop } from './safe-to-stop.ts';
 
 const LOOK_EVERY_MS = 500;
-/** The polling interval for a busy cluster. Each poll costs every member some milliseconds, which clients need. */
+/**
+ * The polling interval while transfers slow down for clients. It is longer than usual, because each poll takes some
+ * milliseconds from every member's work for clients.
+ */
 const BUSY_LOOK_EVERY_MS = 2000;
 const BAR_WIDTH = 30;
 /** The rate at which a node fetches data while it serves requests, measured on a small machine (decision 0019). */
 const MIB_PER_SECOND = 10;
 const MIB = 1024 * 1024;
-/** The time that a membership change may take even if no data moves, because it goes through several rings. */
+/** The time that a membership change may take even if no data moves, because the ring is replaced several times. */
 const STEPS_MS = 60_000;
 
-/** How many arguments each action takes. */
+/** For each action: the minimum and maximum number of arguments, and a description of the arguments. */
 const ACTIONS = {
   status: [0, 0, ''],
   join: [1, 64, 'the names of nodes that ask to join'],
@@ -70,12 +73,12 @@ const WORDS: Partial<Record<Action, string>> = {
   pace: 'gentle|fast',
 };
 
-/** The consequences of continuing without members that are gone. */
+/** The consequences of forcing the ring to continue without the members that are gone. */
 interface Forced {
   readonly isForced: boolean;
   readonly staying: readonly string[];
   readonly lost: readonly string[];
-  /** Slots of which no remaining member has a copy. */
+  /** The number of slots of which no remaining member has a copy. */
   readonly slotsLost: number;
   readonly consistent?: readonly VoterChange[];
 }
@@ -84,11 +87,11 @@ interface Plan {
   readonly copies: number;
   readonly keys: number;
   readonly bytes: number;
-  /** Copies that each key should have. */
+  /** The number of copies that each key should have. */
   readonly replicas: number;
-  /** Slots that would have two copies in one zone. */
+  /** The number of slots that would have two copies in one zone. */
   readonly slotsSharingZone: number;
-  /** 0: no limit. */
+  /** The rate limit on each node's transfers, or 0 for no limit. */
   readonly mibPerSecond: number;
   readonly consistent?: readonly VoterChange[];
   readonly members: readonly {
@@ -133,7 +136,7 @@ export function addCluster({ add, run, environment }: KvctlBuilder): void {
   });
 }
 
-/** Throws CliError. */
+/** Returns `word` as an action of `kvctl cluster`. Throws CliError if there is no such action. */
 function actionOf(word: string): Action {
   if (Object.hasOwn(ACTIONS, word)) return word as Action;
   const hint = suggestOrList(word, Object.keys(ACTIONS), 'it is one of');
@@ -301,7 +304,7 @@ function printPlan(context: CommandContext, plan: Plan): number {
   return EXIT_CODES.ok;
 }
 
-/** Estimates the duration from the node that receives the most data. */
+/** Returns lines that estimate how long the plan takes, based on the node that receives the most data. */
 function timeOf({ copies, bytes, members, mibPerSecond = 0, consistent = [] }: Plan): readonly string[] {
   if (copies === 0) return [];
   const ofShards = (id: string): number =>
@@ -363,7 +366,7 @@ async function watch(context: CommandContext, target: ConnectionTarget): Promise
 }
 
 interface Progress {
-  /** The copies of slots that have moved since the watch began. `all` is the number that had to move at that time. */
+  /** The number of slot copies that have moved since the watch began. `all` is how many had to move when it began. */
   readonly moved: number;
   readonly all: number;
   readonly elapsedMs: number;

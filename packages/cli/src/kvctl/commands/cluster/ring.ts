@@ -67,7 +67,7 @@ function runTable(runs: readonly SlotRun[]): readonly string[] {
   return formatTable([['SLOTS', 'OWNERS'], ...runs.map(({ from, to, row }) => [`${from}-${to}`, row.join(', ')])]);
 }
 
-/** `kvctl locate KEY`. */
+/** Runs `kvctl locate KEY`, which prints the key's slot and the nodes that store it. */
 export async function runLocate(context: CommandContext, key: string): Promise<void> {
   const answer = parseJson(await context.connection.command('KVD.LOCATE', key));
   const { slot, primary, row, fallbacks, zones, datacenters } = parseLocation(answer);

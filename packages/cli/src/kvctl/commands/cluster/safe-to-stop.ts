@@ -19,7 +19,7 @@ export interface StopFacts {
   /** The member to stop, and the other cores of its node. */
   readonly stopping: readonly MemberStatus[];
   readonly others: readonly MemberStatus[];
-  /** Each other member's own view of all members. */
+  /** Maps each member that keeps running to the status of all members as it sees them, or to an error. */
   readonly views: ReadonlyMap<string, readonly MemberStatus[] | CliError>;
   /** The stats of each member, with the status of every shard instead of the usual summaries. */
   readonly stats: StatsByMember;
@@ -67,8 +67,8 @@ export async function runSafeToStop(
 }
 
 /**
- * Fetches the stats of all members, with the status of each shard. If a member refuses the login, the first node's view
- * of the shards is used.
+ * Fetches the stats of all members, with the status of each shard. If a member refuses the login, the node that kvctl
+ * first connected to is asked for the status of that member's shards.
  */
 async function statsWithShards(
   connections: MemberConnections,

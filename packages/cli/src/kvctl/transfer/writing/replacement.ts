@@ -1,6 +1,7 @@
 /**
- * Replaces an existing key by a value of several chunks, so that a failure leaves the old value or the new one. A value
- * that fits into one RESTORE is sent as such. A larger one is built in a staged key, which is then renamed.
+ * Replaces an existing key with a value of several chunks, so that a failure leaves either the old value or the new
+ * one. A value that fits is sent in one RESTORE. A larger value is built under a temporary key (the staged key), which
+ * is then renamed.
  */
 import { randomInt } from 'node:crypto';
 import { stagedKeyOf } from '@kvd/node/internal';
@@ -16,7 +17,7 @@ import { cappedExpiry, type Element, hasExpired, type KeyData } from '../key-dat
  * atomically.
  */
 const RESTORED_AT_ONCE = { elements: 16_000, bytes: 8 * 2 ** 20 } as const;
-/** The lifetime of the staged key. Each batch renews it, so the key expires if the run is killed. */
+/** The time to live of the staged (temporary) key. Each batch renews it, so the key expires if kvctl is killed. */
 const STAGED_FOR_MS = 120_000;
 const NEEDS_SPACE = 'The old value was kept, because replacing so large a key needs space for both values';
 const NOT_STAGED = 'The old value was kept. Delete the key, and run it again';
@@ -49,7 +50,8 @@ export async function replaceKey(
   } catch (error) {
     const reply = error instanceof ErrorReply ? error.message : '';
     const isUnavailable = reply.startsWith('NOPERM') || (isRenaming && reply.endsWith('nothing was done'));
-    // After any other failure of RENAME, the staged key may be the only complete value.
+    // Delete the staged key only if RENAME was not sent or was refused. After any other failure of RENAME, the staged
+    // key may hold the only complete value.
     if (!isRenaming || isUnavailable || reply.startsWith('OOM'))
       await client.run(database, (channel) => channel.send(['DEL', staged]).catch(asRefusal));
     if (isUnavailable) throw new ErrorReply(`${reply}. ${NOT_STAGED}`);
@@ -59,7 +61,10 @@ export async function replaceKey(
   }
 }
 
-/** Returns false if the value is a string or too large, or if the cluster rejects the command. */
+/**
+ * Tries to replace the key with a single RESTORE. Returns false if the value is a string or too large, or if the
+ * cluster rejects the command.
+ */
 async function restoreAtOnce(channel: Channel, data: KeyData): Promise<boolean> {
   if (data.type === 'string') return false;
   const elements: Element[] = [];

@@ -1,6 +1,6 @@
 /**
- * Writes a string with its siblings. They go in one request, because a GET between two requests would return an
- * outdated sibling.
+ * Writes a string key with all its siblings. The siblings go in one request, because a GET between two requests would
+ * return an outdated sibling.
  */
 import { ErrorReply } from '../../wire.ts';
 import type { Channel, Command } from '../channel.ts';
@@ -18,8 +18,8 @@ export async function holdsSiblings(channel: Channel, key: Buffer): Promise<bool
 }
 
 /**
- * Returns false if an existing key was kept. An expired sibling is written too, so that it still hides the older
- * siblings.
+ * Writes a string key with its siblings. Returns false if the key exists and was kept because of `mustKeep`. An expired
+ * sibling is written too, so that it still hides the older siblings.
  */
 export async function writeSiblings(channel: Channel, data: KeyData, mustKeep: boolean): Promise<boolean> {
   const { key, expiresAtMs, laterSiblings = [] } = data;

@@ -13,7 +13,7 @@ import { areOneKey, consistencyOf, readOutline, spansDatacenters } from '../key-
 import { type Round, runInRound, writeJointly } from './joint-write.ts';
 import { type Settled, scatter } from './scatter.ts';
 
-/** Writes one key, whose arguments are `args[at]` and those after it. The result says whether it changed the key. */
+/** Writes one key, whose arguments start at `call.args[at]`. `settled` receives whether the key was changed. */
 export type WriteOne = (
   call: Call,
   consistency: Consistency,

@@ -17,12 +17,12 @@ import { type CommandsThere, type OnReplies, runThere } from '../at-coordinator.
 import { clusterOf } from '../cluster-access.ts';
 import { withoutResend } from '../steps/several-writes.ts';
 
-/** The first protocol version with joint writes. */
+/** The first protocol version that supports joint writes, which give all keys of a multi-slot write the same time. */
 const JOINT_VERSION = 9;
 
 export class Round {
   readonly joint: Joint;
-  /** The latest time that a coordinator has reported, or 0. */
+  /** The latest time of a competing write that a coordinator has reported, or 0 if none was reported. */
   rival: HybridTime = 0;
 
   constructor(joint: Joint) {
@@ -36,8 +36,9 @@ export class Round {
 }
 
 /**
- * Calls `write` once or twice. It must replace the same keys each time, and reply. If its `round` is undefined, it must
- * make an ordinary write.
+ * Runs `write` as a joint write (see the top of this file). Calls `write` a second time, with a later time, if a
+ * coordinator reports a later write. `write` must replace the same keys each time, and reply to its `call`. If `round`
+ * is undefined, `write` must make an ordinary write.
  */
 export function writeJointly(call: Call, write: (call: Call, round: Round | undefined) => void): void {
   const { services } = call;
@@ -53,8 +54,8 @@ export function writeJointly(call: Call, write: (call: Call, round: Round | unde
 }
 
 /**
- * Like `runThere`, but runs the commands as part of a joint write if `round` is given. The commands must replace all
- * their keys, and may afterwards change the keys' expiry times.
+ * Runs commands at the coordinator of their slot, like `runThere`, and as part of a joint write if `round` is given.
+ * The commands must replace all their keys, and may afterwards change the keys' expiry times.
  */
 export function runInRound(call: Call, round: Round | undefined, request: CommandsThere, done: OnReplies): void {
   if (round === undefined) return runThere(call, request, done);

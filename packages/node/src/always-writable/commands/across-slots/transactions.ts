@@ -92,8 +92,9 @@ function runStages(
 }
 
 /**
- * Returns the position of a slot's commands in the order of execution. As in a pipeline, a slot waits for slots with
- * writes of a lower rank. Slots are ordered by their highest rank, and then by their lowest.
+ * Returns the position of a slot's commands in the order of execution. Writes are ranked (`RANK`): values come first,
+ * then references to them, then deletes. As in a pipeline, a slot waits for slots with writes of a lower rank. Slots
+ * are ordered by their highest rank, and then by their lowest.
  */
 function stageOf(part: Part): number {
   const ranks = [...new Set(part.map(({ spec }) => Math.max(spec.rank ?? RANK.value, RANK.value)))];
@@ -112,7 +113,10 @@ function arePlain(table: CommandTable, queued: readonly Queued[]): boolean {
   );
 }
 
-/** Whether the result is the same whatever the keys held, and however often the commands run. */
+/**
+ * Returns whether the commands overwrite all their keys, so that the result depends neither on the old values nor on
+ * how often the commands run.
+ */
 function replaceAllKeys(commands: readonly Queued[]): boolean {
   const replaced = new Set<string>();
   return commands.every(({ spec, args, keys }) => {
