@@ -52,14 +52,14 @@ const NOT_WATCHED: readonly SeenKey[] = [];
 const SCRIPT_TIMEOUTS = 3;
 const PIPELINE_END = [Buffer.from(PIPELINED)];
 
-/** The route of a command that is always sent to the coordinator of its keys. */
+/** Returns the handler for a command that is always sent to the coordinator of its keys. */
 export function atCoordinator(spec: CommandSpec): Handler {
   const isRead = isReadOnly(spec);
   const mayNeedSteps = spec.name in REMOVALS || spec.pop !== undefined;
   return (call) => {
     const keys = keysOf(spec, call.args);
-    // Without keys, the command only reports its invalid number of keys. It does so before it reads, so it needs no
-    // store.
+    // A call without keys has an invalid key count. Run the command here to get its error reply. The command fails
+    // before it reads anything, so it needs no store.
     if (keys.length === 0) return call.reply(replyFrom(undefined as never, spec.run as Read, call.args));
     const assuredBytes = memoryPlan(call.services.config).assuredWrittenBytes;
     const isLong =
@@ -119,11 +119,14 @@ export type OnReplies = (replies: readonly RespValue[] | undefined, context?: Ui
 
 export interface CommandsThere {
   readonly commands: readonly (readonly Buffer[])[];
-  /** At least one key. */
+  /** The keys of the commands. There must be at least one. */
   readonly keys: readonly Buffer[];
   readonly isReadOnly: boolean;
   readonly watched?: readonly SeenKey[];
-  /** @default that of the client */
+  /**
+   * The RESP version in which the replies are encoded.
+   * @default the client's version
+   */
   readonly protocol?: RespProtocol;
   /** True if a long reply may come in pieces. Otherwise it is collected first. */
   readonly takesPieces?: boolean;
@@ -146,7 +149,10 @@ export function isRejected({ status, reason }: WriteFailure): boolean {
   return status === 'failed' && (reason === 'rejected' || reason === 'limit');
 }
 
-/** A `recover` that calls `separately` if the request was rejected or, with `mayFallBack`, found no owner. */
+/**
+ * Returns a `recover` callback for a failed request. The callback calls `separately` if the request cannot run as a
+ * whole, or if `mayFallBack` is set and no owner could coordinate the request.
+ */
 export function orElse(separately: () => void, mayFallBack: boolean): (failure: WriteFailure) => boolean {
   return (failure) => {
     const mayRecover = isRejected(failure) || (mayFallBack && lacksOwner(failure));
@@ -176,8 +182,8 @@ export function runThere(call: Call, request: CommandsThere, done: OnReplies): v
 }
 
 /**
- * Extends the timeout, unless the client has set its own TIMEOUT. A script or a large request within the limits can
- * take seconds to run, and another half of that time to merge.
+ * Returns the consistency with a longer timeout, unless the client has set its own TIMEOUT. A script or a large request
+ * can take seconds to run, and replicas can take half as long to merge its changes.
  */
 function withScriptTimeout(call: Call, consistency: Consistency): Consistency {
   if ((call.overrides?.timeoutMs ?? call.session.overrides.timeoutMs) !== undefined) return consistency;

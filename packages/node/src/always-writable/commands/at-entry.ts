@@ -44,9 +44,9 @@ import { type EncodedRecords, elementView, RecordView } from './record-view.ts';
 
 const EXISTS = Buffer.from('EXISTS');
 
-/** The route of a read of one key. */
+/** Returns the handler for a command that reads one key. The handler runs `read` at the entry node. */
 export function atEntry(spec: CommandSpec, read: Read): Handler {
-  // A bound function takes less than half the memory of a closure.
+  // Each call binds this function, because a bound function takes less than half the memory of a closure.
   function answer(this: Call, outcome: ReadOutcome): void {
     if (outcome.status !== 'ok') return this.reply(readFailed(outcome));
     noteIfWatched(this, this.args[1] as Buffer, outcome.record);
@@ -80,8 +80,8 @@ function replyFromView(call: Call, read: Read, view: RecordView, keys?: readonly
 }
 
 /**
- * The route of a command that looks elements up by name. Several elements go to the coordinator: hints and
- * repairs arrive record by record, so R replicas may together show half of a write.
+ * Returns the handler for a command that looks elements up by name. A lookup of several elements goes to the
+ * coordinator. Hints and repairs arrive record by record, so R replicas may together show half of a write.
  */
 export function lookUpAtEntry(spec: CommandSpec, lookup: Lookup): Handler {
   const toCoordinator = atCoordinator(spec);
@@ -98,7 +98,8 @@ export function lookUpAtEntry(spec: CommandSpec, lookup: Lookup): Handler {
     if (consistency.r + consistency.w <= consistency.n) return toCoordinator(call);
     const subkey = Buffer.concat([code, names[0] as Buffer]);
     const done = (outcome: ReadOutcome): void => {
-      // The coordinator may reach owners that this node cannot, but a read that has timed out leaves it no time.
+      // If owners were unreachable, try the coordinator, which may reach them. Report any other failure, because after
+      // a timeout no time is left for the coordinator.
       if (outcome.status !== 'ok' && outcome.reason !== 'unreachable') return call.reply(readFailed(outcome));
       const view = outcome.status === 'ok' ? elementView(outcome, type, subkey, call.services.nowMs()) : undefined;
       if (view === undefined) return toCoordinator(call);

@@ -111,7 +111,10 @@ export class BlockedCommand implements Waiter, Blocked {
     if (this.#wait.endsWithKey) for (const index of this.keys.keys()) this.wake(index);
   }
 
-  /** `index` identifies the key that has woken the client. It is undefined for a first attempt. */
+  /**
+   * Makes one attempt to run the command. `index` is the index of the key that has woken the client, or undefined for a
+   * first attempt.
+   */
   #run({ args, keys, beside }: Attempt, index: number | undefined): void {
     const { services, session } = this.#call;
     const denial = whyNotPermitted(services, session, this.#call.args);
@@ -119,8 +122,8 @@ export class BlockedCommand implements Waiter, Blocked {
     const { isReadOnly } = this.#wait;
     let earlyReply: Uint8Array | undefined;
     const consistency = consistencyOf(this.#call, keys[0]);
-    // Only a pop that is not an exact decision needs the coordinator's early reply. An exact pop has removed nothing
-    // until it is committed.
+    // Ask the coordinator to report a popped element before the write is confirmed, so that a failure cannot lose the
+    // element. A pop that is an exact decision needs no such report, because it removes nothing until it is committed.
     const isFinal = isReadOnly || 'refusal' in consistency || entryOf(services).isExact(consistency);
     const early = isFinal
       ? undefined
@@ -153,8 +156,9 @@ export class BlockedCommand implements Waiter, Blocked {
     const { clock } = services.runtime;
     const consistency = consistencyOf(this.#call, this.keys[0]);
     if ('refusal' in consistency) return this.#end(consistency.refusal);
-    // The coordinator removed an element but could not confirm the write. Return the element, because otherwise it may
-    // be lost. It may then be delivered twice. After a conflict, the other coordinator's client probably has it.
+    // If the coordinator removed an element but could not confirm the write, return the element. It may then be
+    // delivered twice, but otherwise it may be lost. The exception is a conflict with another coordinator, whose client
+    // has probably received the element.
     const isUnconfirmed = failure.status === 'indeterminate' && failure.cause !== 'conflict';
     if (isUnconfirmed && earlyReply !== undefined && consistency.mode === 'sloppy')
       return this.#found({ kind: 'encoded', bytes: earlyReply });

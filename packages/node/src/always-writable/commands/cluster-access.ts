@@ -9,7 +9,7 @@ export type ClusterAccess = DatabasePlace &
   Membership &
   ClusterTime &
   Pick<Messaging, 'waitingClients'> & {
-    /** For a script without keys, which runs at the entry node. */
+    /** Returns the services needed to run a script without keys, which runs at the entry node. */
     executorServices(database: number): ExecutorServices;
   };
 

@@ -98,7 +98,7 @@ function traced({ runtime, config }: DatabaseServices, inner: KeyRequests, reque
   };
 }
 
-/** A step, and the node that reported it. */
+/** A step of a request's trace, and the node that reported the step. */
 interface ReportedStep extends TraceStep {
   readonly by: string;
 }

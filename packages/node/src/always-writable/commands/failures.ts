@@ -12,7 +12,7 @@ import { clusterOf } from './cluster-access.ts';
 
 export const CROSS_SLOT_ERROR = failure(CROSS_SLOT);
 
-/** The error for a node's own copy that is still being rebuilt and lacks the key. The key may exist elsewhere. */
+/** The error for a key that this node's replica lacks while it is being rebuilt. The key may exist on other nodes. */
 export const NOT_HERE_YET = failure(
   'TRYAGAIN kvd: the replica on this node is being rebuilt and does not have this key yet',
 );
@@ -20,7 +20,8 @@ export const NOT_HERE_YET = failure(
 type ReadFailure = Exclude<ReadOutcome, { readonly status: 'ok' }>;
 
 /**
- * The error says whether the write may have happened. It names members that refuse writes because their disks are full.
+ * Returns the error reply for a failed write. The reply says whether the write may have happened, and names members
+ * that refuse writes because their disks are full.
  */
 export function writeFailed(outcome: WriteFailure, services: Pick<DatabaseServices, 'kinds' | 'runtime'>): RespValue {
   const isFewerThanAsked = outcome.reason === 'quorum' || outcome.reason === 'refused';
@@ -38,7 +39,7 @@ export function writeFailed(outcome: WriteFailure, services: Pick<DatabaseServic
   return new ErrorReply({ ...parts, advice: `${more}; the write may still appear` });
 }
 
-/** The error code for each reason of a request that has certainly done nothing. */
+/** Maps each failure reason to the error code for a request that has certainly had no effect. */
 const CODES: Readonly<Record<Exclude<FailureReason, 'rejected'>, string>> = {
   ...{ quorum: 'NOREPLICAS', refused: 'NOREPLICAS', unclear: 'NOREPLICAS', filling: 'NOREPLICAS' },
   ...{ overload: 'TRYAGAIN', busy: 'TRYAGAIN', outdated: 'TRYAGAIN', late: 'TRYAGAIN' },

@@ -24,7 +24,10 @@ import type { Settled } from './across-slots/scatter.ts';
 import { causalRequests } from './causal-requests.ts';
 import { CLIENT_GONE, NOT_HERE_YET, readFailed, writeFailed } from './failures.ts';
 
-/** Caches the last result of `ofReads`. Requests that share a consistency object join a batch without a comparison. */
+/**
+ * The last argument and result of `ofReads`. Reusing the result lets requests share one consistency object, so that
+ * they can join a batch without a comparison of its fields.
+ */
 let lastOfReads: Record<'from' | 'made', Consistency> | undefined;
 
 /** The options of a read that needs no value. */
@@ -73,7 +76,10 @@ export function entryOf({ kinds }: Pick<DatabaseServices, 'kinds'>): Entry {
   return (kinds.alwaysWritable as Database & { readonly entry: Entry }).entry;
 }
 
-/** The requests of a command, with the guarantees of its session. No write starts for a client that has gone. */
+/**
+ * Returns the object through which a command sends its reads and writes. The object enforces the guarantees of the
+ * session, and starts no write for a client that has disconnected.
+ */
 export function requestsOf({ services, session, via }: Call): KeyRequests {
   let requests: KeyRequests = entryOf(services);
   if (via !== undefined) requests = (via as Via)(requests);
@@ -182,7 +188,7 @@ export function readRecord(
   readBytes(call, consistency, key, decode, options);
 }
 
-/** Like `readRecord`, but a large string may lack its bytes. */
+/** Like `readRecord`, but the record may omit the bytes of a large string value. */
 export function readOutline(call: Call, consistency: Consistency, key: Buffer, settled: Settled<DottedRecord>): void {
   readRecord(call, consistency, key, settled, OUTLINE);
 }
@@ -191,7 +197,7 @@ export function noteIfWatched(call: Call, key: Buffer, record: Uint8Array | unde
   watchOf(call, key)?.noteRead(record ? decodeRecordContext(record) : VersionVector.EMPTY);
 }
 
-/** The key's entry, if the connection watches it. */
+/** Returns the WATCH state of the key, or undefined if the connection does not watch the key. */
 export function watchOf({ session, services }: Call, key: Buffer): WatchedKey | undefined {
   const watched = session.watched.size === 0 ? undefined : session.watched.get(watchName(services.database, key));
   return watched?.hasBegun === true ? watched : undefined;

@@ -38,11 +38,14 @@ import { type EncodedRecords, RecordView } from './record-view.ts';
 
 /** The most arguments in a transaction. Most commands write no more records than they have arguments. */
 const ARGUMENTS_MAX = 1000;
-/** The limit for a sequence that mixes additions and deadlines, because each of them is applied separately. */
+/**
+ * The most operations in a sequence that mixes increments and expiry changes. The limit is needed because each
+ * operation of such a sequence is applied separately.
+ */
 const WITH_DEADLINES_MAX = 64;
 /**
- * A run of this many operations on one key, or reads of records, gets its own request. That costs less than a
- * transaction.
+ * This many consecutive operations on one key, or consecutive reads of records, get their own request, which costs less
+ * than a transaction.
  */
 const WORTH_A_REQUEST = 16;
 
@@ -52,7 +55,10 @@ const OVERTAKEN = failure(
 
 type Group = readonly PipelinedCall[];
 
-/** Returns false if the first command has to run alone. */
+/**
+ * Sends `first` and the queued commands that can join it as one request. Returns false, and sends nothing, if `first`
+ * has to run alone.
+ */
 export function sendPipeline(first: PipelinedCall): boolean {
   const consistency = consistencyOf(first, first.keys[0]);
   if ('refusal' in consistency) return false;
@@ -84,7 +90,7 @@ function gatherOperations(first: PipelinedCall): readonly SingleOperation[] {
     if (operation.type === 'expire') hasDeadline = true;
     else if (operation.type === 'add' || operation.type === 'add-float') hasAddition = true;
     else hasOther = true;
-    // A sequence has one dot, which cannot stand for both an addition and a value.
+    // Do not mix increments with writes of a value. A sequence has only one dot, which cannot identify both.
     if (hasAddition && (hasOther || (hasDeadline && operations.length >= WITH_DEADLINES_MAX))) return false;
     return operations.push(operation) > 0;
   });
@@ -193,7 +199,7 @@ function sendTransaction(group: Group, consistency?: Consistency): void {
     if (before === undefined) return regroup(group, smaller);
     const commands = [...before, ...group.flatMap(commandsOf)];
     const options = { decides: group.some((call) => specOfCall(call).queued !== undefined && isDeciding(call)) };
-    // The request is named after the key of the last write, which WAIT asks about.
+    // Use the keys of the last write as the request's keys, because a later WAIT asks about that write.
     const keys = (lastWrite ?? first).keys;
     const request = { commands, keys, isReadOnly: lastWrite === undefined, isPipelined: true, recover, options };
     runThere(derivedCall(first, { reply: replyToAll }), request, (replies = []) => {
@@ -242,7 +248,7 @@ function needsNoOwner(call: PipelinedCall): boolean {
   return spec.operation !== undefined || spec.local === true || deletesKeys(spec) || spec.name === 'mset';
 }
 
-/** DEL and UNLINK must also delete a value that only other replicas hold. */
+/** Whether the command is DEL or UNLINK. These commands must also delete a value that only other replicas hold. */
 function deletesKeys({ name }: CommandSpec): boolean {
   return name === 'del' || name === 'unlink';
 }

@@ -10,7 +10,7 @@ import { clusterOf } from './cluster-access.ts';
 
 /** Sends EVAL, EVALSHA and FCALL to the coordinator of their keys. */
 
-/** Ends a script without keys at its first command that needs a slot. */
+/** Thrown to stop a script that declares no keys, when the script first runs a command on a key. */
 class NeedsSlot {
   readonly key: Buffer;
 

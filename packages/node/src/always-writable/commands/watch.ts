@@ -50,7 +50,10 @@ export function watchKeys(call: Call, keys: readonly WatchedKey[]): void {
   );
 }
 
-/** Whether a key has changed in a way that its coordinator cannot see. */
+/**
+ * Whether a watched key may have changed in a way that its coordinator cannot see: by a flush, by expiry, or by a
+ * delete whose tombstone has been collected.
+ */
 export function isAnyGone({ services }: Call, watched: readonly WatchedKey[]): boolean {
   const [generation, nowMs] = [services.generation(), services.nowMs()];
   if (watched.some((key) => key.untilMs > 0 && (key.generation !== generation || key.untilMs <= nowMs))) return true;

@@ -59,7 +59,7 @@ export class BulkLoads {
     this.#timer = new NextStep(parts.runtime.timers, () => this.#poll());
   }
 
-  /** Why the database cannot be loaded in bulk at present. */
+  /** Returns the reason why the database cannot be loaded in bulk at present, or undefined if it can. */
   obstacleOf(database: number, generation: number): string | undefined {
     const { placement, caches } = this.#parts;
     if (layoutOf(generation).kind === 'consistent') return 'the database is consistent';
@@ -128,8 +128,8 @@ export class BulkLoads {
   }
 
   /**
-   * Creates the table. An open intent may have found one of the keys absent, and may create it. In that case, waits for
-   * the intent to end and builds the table again.
+   * Builds and ingests the table of `keys`. An open intent may be about to create one of the keys. In that case, this
+   * method waits for the intent to end, and builds the table again.
    */
   async #create(keys: readonly PlacedKey[], mayInstall: () => boolean): Promise<LoadTable> {
     const { loadTables, replica } = this.#parts;
@@ -143,7 +143,7 @@ export class BulkLoads {
     }
   }
 
-  /** Throws Refused unless this node may coordinate the page. */
+  /** Returns the other owners of the page's keys. Throws Refused unless this node may coordinate the page. */
   #otherOwners(
     keys: readonly PlacedKey[],
     slots: readonly number[],
@@ -163,7 +163,10 @@ export class BulkLoads {
     return row.slice(1);
   }
 
-  /** Returns the keys that belong on all owners, and the number of owners that must store them. */
+  /**
+   * Selects the keys whose N is at least `owners`, so that every owner stores them. `copies` is the number of owners
+   * that must acknowledge those keys.
+   */
   #byQuorum(keys: readonly PlacedKey[], owners: number): { readonly fitting: PlacedKey[]; readonly copies: number } {
     const { keyspaces, config, placement } = this.#parts;
     let copies = Math.floor(owners / 2) + 1;

@@ -23,7 +23,7 @@ export interface DriverParts extends ClusterParts, Pick<ReplicaParts, 'databases
   readonly clusterId: Buffer;
   readonly messages: WriteMessages;
   readonly store: ReplicaStore;
-  /** The same store, but its merges run under the background scheduler. */
+  /** A variant of `store` whose merges run under the background scheduler. */
   readonly backgroundStore: ReplicaStore;
   readonly transferMeter: TransferMeter;
   readonly throttle: TransferThrottle;

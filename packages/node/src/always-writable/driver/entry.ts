@@ -49,7 +49,7 @@ const CONTEXT_KEY_LABEL = Buffer.from('kvd context tokens 1');
 
 export interface CopiesRequest extends WantedCopies, Pick<LastWrite, 'key' | 'context' | 'consistency'> {}
 
-/** Returns true if a write has to wait for eviction. It then calls `send` later. */
+/** Holds back a write that has to wait for eviction. In that case it returns true, and calls `send` later. */
 type Delays = (cache: Cache, send: () => void) => boolean;
 
 type Dependencies = Pick<DatabaseServices, 'database' | 'generation' | 'hot' | 'keyspaceOf' | 'lua'>;
@@ -199,7 +199,7 @@ export class Entry implements KeyRequests {
     return this.#contextKey;
   }
 
-  /** Whoever gave a trace to a request must call this. */
+  /** Stops recording into `trace`. Every caller that passed a trace to a request must call this method. */
   endTrace(trace: Trace): void {
     this.#machines.traces.end(trace);
   }
@@ -233,7 +233,7 @@ export class Entry implements KeyRequests {
         : keeper.keys(this.#services.database, runs, replica.nowMs());
       return { ...count, progress: counting.progress };
     } catch {
-      // The stored counts are corrupt. Health and the log report that.
+      // Return zeros, because the stored counts are corrupt. The node's health status and log report the corruption.
       return { keys: 0, expiring: 0, progress: 0 };
     }
   }

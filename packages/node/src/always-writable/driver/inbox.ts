@@ -134,7 +134,7 @@ export class Inbox {
         machines.keys.receive(from, message, now);
         return machines.scans.receive(from, message, now);
       case 'health-reply':
-        // This node has answered its own probe.
+        // A health reply arrives here only when this node has answered its own health probe.
         return machines.status.slow.answered(from, message.stream);
       case 'lease':
       case 'lease-reply':
@@ -157,8 +157,8 @@ export class Inbox {
   }
 
   /**
-   * Answers an exchange of keys. Prefetches the records, because a command on a collection may be waiting for the
-   * answer. A background exchange is not prefetched, because it must stay within its step.
+   * Answers an anti-entropy request to compare keys. Prefetches the records, because a command on a collection may be
+   * waiting for the answer. A background request is not prefetched, because its work must stay within its step.
    */
   #compareKeys(from: string, message: ExchangeKeysMessage): void {
     const { prefetches, repair } = this.#machines;
@@ -226,7 +226,7 @@ function withoutOutdatedData(reply: Message): Message {
   }
 }
 
-/** Adds the causes that a peer of protocol 8 has sent as texts. */
+/** Sets the `cause` of each failed outcome from its error text. A peer on protocol version 8 sends only the text. */
 function withCauses(reply: ForwardBatchReplyMessage): ForwardBatchReplyMessage {
   const outcomes = reply.outcomes.map(({ item, outcome }) => ({
     item,

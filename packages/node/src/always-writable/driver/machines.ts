@@ -192,7 +192,7 @@ export class Machines {
     };
   }
 
-  /** Unanswered requests, as entry node and as coordinator. A write counts for each of these roles. */
+  /** The number of unanswered requests of this node as entry node and as coordinator. A write counts once per role. */
   get inFlight(): number {
     return this.reads.unanswered + this.router.inFlight + this.local.inFlight;
   }

@@ -33,8 +33,8 @@ import { type LocalDatabase, SizeMeter } from './size-meter.ts';
 /** The pause after a round that has freed nothing here. It doubles with each such round. */
 const BACKOFF_MS = { min: 10, max: 5000 };
 /**
- * The deletes of a round share messages and syncs. So an excess below `share` of the size and below `bytes` waits until
- * `ms` after the last round, to make a larger round.
+ * Delays the eviction of a small excess, so that more deletes share messages and syncs. If the excess is below `share`
+ * of the database's size and below `bytes`, the next eviction round starts `ms` after the last one.
  */
 const GATHERING = { share: 0.01, bytes: 16 * 1024 * 1024, ms: 400 };
 const COUNT_AGAIN_MS = 1000;
@@ -107,7 +107,7 @@ export class Evictor implements SizeObserver {
     this.meter.recount(slot);
   }
 
-  /** Starts a round if one is needed. */
+  /** Starts a round of sampling and deleting keys, if the database is over its size limit and eviction may run. */
   evict(): void {
     const [cache, { runtime, failed, engine, currentSlots }] = [this.#cache, this.#deps];
     if (!this.meter.isCounted && !this.#counting.isDue) this.#counting.soon();
@@ -231,7 +231,7 @@ export class Evictor implements SizeObserver {
     }
   }
 
-  /** Calls `done` with the number of evicted keys. */
+  /** Sends a write that evicts keys to their coordinator. Calls `done` with the number of evicted keys. */
   #send(key: Uint8Array, operation: CommandsOperation, done: (evicted: number) => void): void {
     const consistency = this.#services.consistency({}, key);
     if (typeof consistency === 'string') return done(0);

@@ -46,7 +46,7 @@ export class Coordination {
     return this.#prefetching + this.reads.inFlight + this.writes.inFlight;
   }
 
-  /** The origin gets one answer for each request. Call it within an event. */
+  /** Coordinates a batch of requests. `origin` gets one answer for each request. Call this method within an event. */
   coordinate(header: RequestHeader, writes: readonly ForwardedWrite[], origin: Origin): void {
     const { prefetches } = this.#deps;
     if (!prefetches.isNeeded) return this.#receive(header, writes, origin);

@@ -54,7 +54,7 @@ interface CommandPlan extends Scope {
   readonly plan: WritePlan;
 }
 
-/** The usual plan: the local copy is current. */
+/** The usual plan for commands: run them without a pre-read, because the local replica is up to date. */
 const ON_OWN_COPY: CommandPlan = { plan: 'write' };
 
 interface PlannedBatch {
@@ -66,11 +66,11 @@ interface PlannedBatch {
   readonly writes: PlannedWrite[];
 }
 
-/** What the paths of reads and of writes share. */
+/** The dependencies that the coordinator's read path and write path share. */
 export interface PathDependencies extends StageDependencies {
   readonly collectionSync: CollectionSync;
   readonly slotComparison: SlotComparison;
-  /** Why this node does not coordinate the request at all. */
+  /** Returns the reason why this node refuses to coordinate the request, or undefined if there is none. */
   readonly refusalOf: (request: Received) => Refusal | undefined;
 }
 
@@ -108,7 +108,7 @@ export class PlannedBatches {
     this.add(request, header, this.#deps.routes.of(request.slot, request.consistency.n).writes, now, seen, made);
   }
 
-  /** Adds the request to the batch with its replicas and plan, unless it is refused or has to wait. */
+  /** Adds the request to a batch that has the same replicas and plan, unless the request is refused or has to wait. */
   add(
     received: Received,
     header: RequestHeader,
@@ -156,7 +156,8 @@ export class PlannedBatches {
   }
 
   /**
-   * Returns undefined if the request is refused or has to wait. After the wait, the request is added again with `seen`.
+   * Returns the plan for running the request's commands, or undefined if the request is refused or has to wait. After
+   * the wait, the request is passed to `add` again with the records in `seen`.
    */
   #planCommands(
     request: Received,
@@ -224,7 +225,7 @@ export class PlannedBatches {
     );
   }
 
-  /** Brings collections up to date before commands read them: other nodes may have written to them without this one. */
+  /** Brings the `stale` collections up to date before commands read them, because this node may have missed writes. */
   #compareFirst(
     request: Received,
     header: RequestHeader,
@@ -253,7 +254,10 @@ export class PlannedBatches {
     }
   }
 
-  /** Plans a script again when it needs another round, or has waited for scripts that need one. */
+  /**
+   * Plans a script again after it has touched undeclared keys that may be stale, or after it has waited for other
+   * scripts that did so.
+   */
   #replan(request: Received, header: RequestHeader, waitedMs: number): void {
     const isLate = waitedMs >= Math.min(COMPARE_WITHIN_MS, header.remainingMs);
     const refusal = this.#deps.refusal() ?? (isLate ? SCRIPTS_WAITING : undefined);
@@ -263,8 +267,9 @@ export class PlannedBatches {
   }
 
   /**
-   * Compares the slot's leaf with those of the other owners. Reports false where that is not enough: equal leaves do
-   * not show what is durable, or which hints a fallback holds.
+   * Compares the slot's leaf with the leaves of the other owners, and tells `done` whether they are equal. Reports
+   * false without comparing if equal leaves would not be enough for the request. Leaves do not show which writes are
+   * durable, or which hints a fallback holds.
    */
   #compareSlot({ slot, consistency, sending }: Received, done: (isEqual: boolean) => void): void {
     const { routes, status, self, slotComparison } = this.#deps;

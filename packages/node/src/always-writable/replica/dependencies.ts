@@ -14,7 +14,10 @@ import type { SlotSums } from './records/slot-sums.ts';
 import type { UnfinishedCommands } from './replica-contract.ts';
 import type { ReplicatedStore } from './store/replicated-store.ts';
 
-/** The parts of the local copy that the replica, its store and the background jobs share. Each picks what it needs. */
+/**
+ * The components that the local replica, its store and the background jobs share. Each of these picks the components
+ * that it needs.
+ */
 export interface ReplicaParts extends DatabaseEngine, Omit<RecordStoreDependencies, 'probe'> {
   readonly scheduler: Scheduler;
   readonly sums: SlotSums;
@@ -25,7 +28,7 @@ export interface ReplicaParts extends DatabaseEngine, Omit<RecordStoreDependenci
 export interface ReplicaDependencies extends ReplicaParts {
   /** Whether the slot lost records to corruption and has not been recounted yet. */
   readonly isUncounted: (slot: number) => boolean;
-  /** Whether the numbers of keys are being rebuilt, and would be far too low. */
+  /** Whether the key counts are being rebuilt. Until the rebuild ends, they are far too low. */
   readonly isRebuildingCounts: () => boolean;
   /** Recounts a slot for which `isUncounted` is true, if that is possible right now. */
   readonly countNow: (slot: number) => void;

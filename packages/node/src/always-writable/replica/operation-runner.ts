@@ -64,7 +64,10 @@ export class OperationRunner {
     this.#commands = commands;
   }
 
-  /** Throws LeaseUsedUp, and what the engine or the operation throws. */
+  /**
+   * Runs the request's operation and puts its changes into `batch`, unless the request is declined. Throws LeaseUsedUp,
+   * and any error of the engine or the operation.
+   */
   run(request: Planned, batch: WriteBatch): Ran {
     const { operation } = request;
     const refusal = this.#commands.refusalOf(request);
@@ -129,8 +132,8 @@ export class OperationRunner {
   }
 
   /**
-   * Applies a joint write, which replaces keys of several slots under one timestamp, to one of its keys. If the
-   * existing record wins, it is replicated unchanged, so that the winning write is as safe as this one.
+   * Applies a joint write to one of its keys. A joint write replaces keys of several slots under one timestamp. If the
+   * key's existing record wins, that record is replicated unchanged, so that it is as safe as the joint write would be.
    */
   #applyJoint(request: Planned, joint: Joint, base: DottedRecord | undefined, batch: WriteBatch): Applied {
     const { jointWrites } = this.#store;
@@ -151,7 +154,10 @@ export class OperationRunner {
     return mayStay ? record : this.#store.withValue(request.address, record);
   }
 
-  /** Whether the write replaces a plain string with another one, so that nothing has to be merged. Sets `#old`. */
+  /**
+   * Whether the write replaces a plain string with another plain string, so that nothing has to be merged. As a side
+   * effect, decodes the stored record `held` into `#old`.
+   */
   #mayOverwrite({ operation, seen, sending }: Planned, held: Buffer | undefined): boolean {
     if (!isPlainSet(operation) || seen.length > 0 || sending?.repeated) return false;
     const { deadline, joint } = operation as PlainSet;
@@ -194,14 +200,18 @@ export class OperationRunner {
     return 'record' in emptied ? (emptied.record ?? base) : base;
   }
 
-  /** Whether DEL hits an emptied collection. It then removes the record, and replies that there was no key. */
+  /**
+   * Whether the request is a DEL of a collection that has no elements left. Such a DEL removes the key's record, and
+   * replies that the key did not exist.
+   */
   #findsNoKey(request: Planned, found: DottedRecord | undefined, batch: WriteBatch): boolean {
     const { address, operation, sending } = request;
     if (!isDel(operation) || !hasHeader(found) || sending?.repeated === true) return false;
     const { mayExpire } = this.#deps.summaries.of(address);
     if (!mayExpire && !mayLackElements(request)) return false;
     const transaction = this.#commands.transactionOf(request, batch);
-    // A node that has been away may have missed the deadlines of a hash's fields.
+    // Check a hash even if none of its fields is known to expire, because a node that has been away may have missed the
+    // fields' deadlines.
     return (mayExpire || transaction.records.key(address).type === 'hash') && transaction.hasNoElements(address);
   }
 

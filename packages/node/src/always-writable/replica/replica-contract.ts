@@ -37,7 +37,7 @@ export function refusedScan(reason: string): Omit<ScanReplyMessage, 'kind' | 'st
   return { status: 'refused', reason, doubt: true, records: [], covered: NOTHING };
 }
 
-/** Errors caused by the client's request, not by a fault of this node. */
+/** The error codes for exceeding a limit on siblings. The client's request causes them, not a fault of this node. */
 const SIBLINGS: ReadonlySet<string> = new Set(['REPLICATION_TOO_MANY_SIBLINGS', 'REPLICATION_SIBLINGS_TOO_LARGE']);
 
 /** Whether the error means that the write would have left too many siblings, or siblings that are too large. */
@@ -45,7 +45,10 @@ export function isAboutSiblings(error: unknown): boolean {
   return error instanceof ReplicationError && SIBLINGS.has(error.code);
 }
 
-/** Returns 'limit' if the client's request caused the error. After any other error, it is unknown what has changed. */
+/**
+ * Returns the failure reason for an error: 'limit' if the client's request caused it, and otherwise 'engine'. After an
+ * 'engine' error, it is unknown what has changed.
+ */
 function reasonOfError(error: unknown): FailureReason {
   const isBadContext = error instanceof ReplicationError && error.code === 'REPLICATION_BAD_CONTEXT';
   return isBadContext || isAboutSiblings(error) ? 'limit' : 'engine';

@@ -28,14 +28,14 @@ import {
 } from './replica-contract.ts';
 import { failed, type Refusal } from '../requests/refusals.ts';
 
-/** When the records and replies of a batch are this large, its other writes wait for a later turn. */
+/** Once a batch has produced this many bytes of records and replies, its remaining writes wait for a later turn. */
 const BATCH_BYTES_MAX = 128 * 1024;
 
 const TOO_LATE = declined('quorum', 'the write timed out while it waited at its coordinator');
 
 const ABANDONED = declined('refused', 'the coordinator was paused while it had the write');
 
-/** The parameters that stay fixed while writes wait here. */
+/** The parameters that a group of writes keeps while it waits to run on the local replica. */
 interface Terms {
   readonly durability: Durability;
   /** The ring's epoch when the wait began. */
@@ -89,8 +89,9 @@ export class ReplicaWrites {
   }
 
   /**
-   * Runs writes that have waited here since the ring of `epoch`. During the wait, the local replica may have missed
-   * writes, or the client may have given up and written again. `error` says why no dots are available.
+   * Resumes writes that began to wait when the ring had the given `epoch`. They are checked again, because the local
+   * replica may have missed writes, or the client may have given up and written again. `error` is set if no dots are
+   * available.
    */
   #resume(writes: readonly RunningWrite[], { durability, epoch }: Terms, error?: Error): void {
     const ready = this.#stillWanted(writes, epoch, error);
@@ -162,7 +163,7 @@ export class ReplicaWrites {
       const write = writes[next++] as RunningWrite;
       this.#add(run, write);
       bytes += (write.effect.state?.length ?? 0) + (write.effect.result.value?.length ?? 0);
-      // Only commands can take long without being large.
+      // Check the time only after commands. Other operations take long only if they are large, which `bytes` limits.
       if (write.operation.type === 'commands' && clock.monotonicMs() > untilMs) break;
     }
     this.#commit(run);
@@ -223,8 +224,8 @@ export class ReplicaWrites {
     }
     if ('state' in ran) {
       const bytes = (ran.state?.length ?? 0) + (ran.result.value?.length ?? 0);
-      // The intermediate buffers of a large result are garbage at this point, and messages are about to copy the
-      // result.
+      // Count a large result's memory, and call `keepAlive` now. The buffers that built the result are already garbage,
+      // and the result is about to be copied into messages.
       if (this.#deps.memory.hold(received, bytes)) this.#deps.scheduler.keepAlive();
       write.effect = ran;
       run.uncommitted.push(write);

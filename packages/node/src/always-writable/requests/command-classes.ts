@@ -111,7 +111,7 @@ export function decides(table: CommandTable, operation: WriteOperation): boolean
     case 'delete':
       return operation.supersedes === 'held' && operation.answer === undefined;
     case 'expire':
-      // PERSIST travels as an EXPIRE with XX.
+      // An expiry with a condition decides. The exception is PERSIST, which is sent as an EXPIRE XX to `FOREVER_MS`.
       return operation.condition !== undefined && operation.atMs !== FOREVER_MS;
     case 'merge':
       return false;
@@ -124,7 +124,10 @@ export function decides(table: CommandTable, operation: WriteOperation): boolean
   }
 }
 
-/** These commands merge, but they return the value. A fallback would report the value as absent. */
+/**
+ * The commands that merge but also return the stored value. A fallback must not run them, because it would report the
+ * value as absent.
+ */
 const RETURN_VALUES: ReadonlySet<string> = new Set(['getex', 'hgetex']);
 
 /** Whether a fallback may run the command. The command must merge, and read nothing except a count. */
@@ -132,7 +135,10 @@ export function onlyMerges(table: CommandTable, command: Command): boolean {
   return classOf(table, command) === 'merges' && !RETURN_VALUES.has(specOf(table, unwrapped(command))?.name ?? '');
 }
 
-/** Whether a fallback may coordinate the write, unless it is strict or an exact decision. */
+/**
+ * Whether a fallback may coordinate the operation. The result does not apply to strict writes and exact decisions,
+ * which always need an owner.
+ */
 export function needsNoOwner(table: CommandTable, operation: WriteOperation): boolean {
   if (operation.type === 'sequence') return operation.operations.every((each) => needsNoOwner(table, each));
   if (operation.type === 'expire') return operation.answer === 'presence';

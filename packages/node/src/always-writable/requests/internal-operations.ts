@@ -18,8 +18,8 @@ import { isShipped } from '../../database/scripts/shipping.ts';
 import type { LookedAt } from './stages.ts';
 
 /**
- * The last command of an operation that groups the commands of a pipeline. If the commands are too much work for one
- * turn, each is sent separately.
+ * A marker that is appended as the last command of an operation that groups pipelined commands. If the marked commands
+ * are too much work for one turn, each is sent separately.
  */
 export const PIPELINED = 'pipelined';
 
@@ -95,7 +95,8 @@ export function lookedAt(table: CommandTable, { commands }: CommandsOperation, a
       }
     }
   }
-  // A transaction that reads a whole collection runs only on a node that is not behind on any of its keys (command-runner.ts).
+  // If a command reads a whole collection, list all keys of the transaction. Such a transaction runs only on a node
+  // that is up to date on every one of its keys (command-runner.ts).
   const collections = hasWhole ? [...keys.values()] : [];
   return { records: [...records.values()], collections, isTaking, needsValues, hasScripts: commands.some(isShipped) };
 }

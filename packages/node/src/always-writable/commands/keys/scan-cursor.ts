@@ -13,7 +13,7 @@ import type { Buffer } from 'node:buffer';
 import { murmur3 } from '@kvd/replication';
 import type { ScanPlace } from '../../quorum/reads/scan-reader.ts';
 
-/** The number of possible marks in a slot. */
+/** The number of possible values of a cursor's `mark`, the 39-bit hash of the last address that was scanned. */
 const MARKS = 2 ** 39;
 const HIGH_BITS = 0x7f;
 const CURSOR_DIGITS_MAX = 20;
@@ -23,13 +23,13 @@ const CURSOR_DIGITS_MAX = 20;
  */
 const SLOT_BYTES = 2;
 
-/** The position at which a scan continues. A `mark` of 0 means the start of the slot. */
+/** The position at which a scan continues. `mark` is a hash of the last scanned address, or 0 at the slot's start. */
 export interface ScanCursor {
   readonly slot: number;
   readonly mark: number;
 }
 
-/** Accepts only digits, as Redis does; `undefined` for an invalid cursor. */
+/** Parses a SCAN cursor, which may contain only digits, as in Redis. Returns undefined for an invalid cursor. */
 export function readCursor(word: Buffer): ScanCursor | undefined {
   const text = word.toString('latin1', 0, CURSOR_DIGITS_MAX + 1);
   if (!/^\d{1,20}$/.test(text)) return undefined;
@@ -37,7 +37,9 @@ export function readCursor(word: Buffer): ScanCursor | undefined {
   return Number.isSafeInteger(number) ? { slot: Math.floor(number / MARKS), mark: number % MARKS } : undefined;
 }
 
-/** Returns '0' when the scan is complete. */
+/**
+ * Encodes a scan position as a SCAN cursor. Returns '0' if `place` is undefined, which means that the scan is complete.
+ */
 export function cursorOf(place: ScanPlace | undefined): string {
   if (place === undefined) return '0';
   return String(place.slot * MARKS + (place.after.length > SLOT_BYTES ? markOf(place.after) : 0));

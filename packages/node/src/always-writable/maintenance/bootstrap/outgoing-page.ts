@@ -1,6 +1,7 @@
 /**
- * Reads one page of whole slots for a node that bootstraps, in steps of the file transfer. Each step reads from
- * one snapshot. Nothing is kept between two pages, so a crash of the source costs only the page.
+ * Reads one page of whole slots for a bootstrapping node. The read runs in steps that the file transfer schedules, and
+ * each step reads from one snapshot. No state is kept between two pages, so a crash of this node loses only the current
+ * page.
  */
 import { Buffer } from 'node:buffer';
 import { tableSizeBytesOf } from '@kvd/lsm/internal';
@@ -13,7 +14,7 @@ import { PageBuilder, type PageDependencies } from './page-builder.ts';
 
 const NOTHING = Buffer.alloc(0);
 const RECORDS_PER_STEP = 2048;
-/** After this many unwanted entries in a row, a seek is quicker than going on. */
+/** After skipping this many unwanted entries in a row, the cursor seeks, which is faster than iterating further. */
 const SKIPPED_MAX = 8;
 /**
  * The fractions of its full size at which a page may end after the current slot. `atSlot` applies if the adjacent slot
@@ -21,8 +22,8 @@ const SKIPPED_MAX = 8;
  */
 const ENOUGH = { atSlot: 3 / 4, atGap: 1 / 8 };
 /**
- * Pages shrink to this share of a table while requests are late, because both nodes also have steps that process an
- * entire page at once. Pages also shrink with the CPU limit.
+ * The fraction of a table's size to which pages may shrink while client requests are delayed. Smaller pages help
+ * because the sender and the receiver both have steps that process an entire page. A CPU limit shrinks pages further.
  */
 const TABLE_SHARE_MIN = 1 / 4;
 
@@ -86,7 +87,7 @@ export class OutgoingPage {
     return place === undefined ? slots.length : slots.indexOf(slotOfAddress(place));
   }
 
-  /** Returns the page once it is complete. */
+  /** Adds the next records to the page. Returns the page once it is complete, and undefined until then. */
   #step(): TablePage | undefined {
     const [builder, { engine, background }, { after, slots }] = [this.#builder, this.#deps, this.#request];
     const first = this.#places[this.#at];

@@ -72,8 +72,8 @@ export class BootstrapTables implements Omit<TableTransfer, 'isSupported'> {
   }
 
   /**
-   * Returns the key ranges of the span's records. They include all elements of its last key, because this node may have
-   * more of them than the source.
+   * Returns the engine key ranges of the records in a span of a slot. The ranges include all elements of the span's
+   * last key, because this node may have more elements than the source node.
    */
   #rangesOf({ slot, after, until }: SlotSpan): KeyRange[] {
     const { databases, generations } = this.#deps;
@@ -109,7 +109,7 @@ export function* recordsOf(image: TableImage | undefined, items: readonly Replic
   yield* items.slice(next);
 }
 
-/** Cuts the records into pieces, each with the part of the spans that it covers. */
+/** Splits the records into pieces limited by `PIECE_MAX`. Yields each piece with the address ranges that it covers. */
 function* inPieces(
   records: Iterable<ReplicaItem>,
   spans: readonly SlotSpan[],

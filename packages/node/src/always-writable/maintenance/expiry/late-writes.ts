@@ -49,7 +49,7 @@ import { unappliedBundles } from '../../replica/long-writes/unapplied-bundles.ts
 import { PLACE_BYTES, placeOf } from '../../replica/records/known-address.ts';
 import type { ReplicaMerge } from '../../replica/replica-merge.ts';
 
-/** A step ends after about a millisecond of work. */
+/** The most iterator advances, records and bytes in one step. They amount to about a millisecond of work. */
 const STEP = { looks: 1024, records: 64, bytes: 256 * 1024 } as const;
 /** The pause after the engine was too busy or full, or could not read. */
 const PAUSE_AFTER_ERROR_MS = 1000;
@@ -90,7 +90,7 @@ export class LateWrites {
   #pass: Pass | undefined;
   #isBusy = false;
 
-  /** Construct this before any component that drops data subscribes to new generations. */
+  /** The constructor subscribes to new generations. It must run before any component that drops data subscribes. */
   constructor(dependencies: LateWritesDependencies) {
     const { engine, keyspaces } = dependencies;
     this.#deps = dependencies;
@@ -103,12 +103,15 @@ export class LateWrites {
     if (this.pending > 0) this.#endTenures();
   }
 
-  /** The number of marked databases. */
+  /** The number of databases that are marked as having writes to copy after a missed flush. */
   get pending(): number {
     return this.#marks.size;
   }
 
-  /** The oldest generation that must not be dropped yet, in this database or in any. */
+  /**
+   * Returns the oldest generation that must be kept: 0 while writes from after a missed flush remain to be copied, and
+   * otherwise Infinity. Considers all databases if `database` is undefined.
+   */
   oldestNeeded(database?: number): number {
     return (database === undefined ? this.pending > 0 : this.#marks.has(database)) ? 0 : Infinity;
   }
@@ -239,7 +242,10 @@ export class LateWrites {
     }
   }
 
-  /** Stores the items of this node's slots, and keeps hints for all other owners. Calls back once all is durable. */
+  /**
+   * Stores the items that belong to this node's slots, and keeps hints for all other owners. Calls `done` once the
+   * items and the hints are durable.
+   */
   #deliver(items: readonly ReplicaItem[], done: (error?: Error) => void): void {
     if (items.length === 0) return done();
     const { placement } = this.#deps;
@@ -303,7 +309,8 @@ function writtenAfter(time: HybridTime, bytes: Uint8Array): Buffer | undefined {
     // value.
     return values.length === 0 || hasOmitted(record) ? undefined : encodeRecord({ ...record, values });
   } catch (error) {
-    // A malformed record would fail every pass. The other owners copy theirs.
+    // Skip a malformed record, because it would make every attempt to copy the database fail. The other owners copy
+    // their own replicas of the record.
     if (error instanceof ReplicationError) return undefined;
     throw error;
   }

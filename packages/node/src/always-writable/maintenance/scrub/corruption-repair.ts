@@ -39,7 +39,7 @@ const REPAIRED_NOTICE_MS = 15_000;
 export interface CorruptionRepairDependencies extends Pick<ReplicaParts, 'engine' | 'copies' | 'dots'> {
   readonly counting: Recount;
   readonly runtime: Pick<Runtime, 'timers' | 'log'>;
-  /** Whether other nodes hold what this one holds. */
+  /** Whether other nodes hold replicas of this node's data. */
   readonly hasOtherCopies: () => boolean;
   /** Called when the result of `health` has changed, or when replicas are no longer in sync and can be rebuilt. */
   readonly changed: () => void;
@@ -59,7 +59,7 @@ export class CorruptionRepair {
   /** The slots that have lost data here since all replicas were last in sync. */
   #healing: readonly SlotsOfRun[] = [];
   #placesFound = 0;
-  /** The number of corrupt places found before the copies were last rebuilt. */
+  /** The number of corrupt key ranges that had been found when this node's replicas were last completely rebuilt. */
   #placesHealed = 0;
   #isRepairing = false;
   readonly #nextScrub: NextStep;
@@ -81,7 +81,8 @@ export class CorruptionRepair {
   start(): void {
     const { engine } = this.#deps;
     engine.events.subscribe((event) => {
-      // Permanently corrupt data may since have been deleted or flushed.
+      // Check again when the engine drops whole tables. A delete or a flush may have removed data that was beyond
+      // repair.
       const isPerhapsGone = event.type === 'excision' && this.#lost.length > 0;
       if (event.type !== 'corruption' && !isPerhapsGone) return;
       this.#isMoreFound = true;
@@ -103,20 +104,23 @@ export class CorruptionRepair {
     this.#repairedNotice.cancel();
   }
 
-  /** The number of corrupt places found since the start, and how many of them were rebuilt from other nodes. */
+  /** The number of corrupt key ranges found since the node started, and how many were rebuilt from other nodes. */
   get counters(): { readonly placesFound: number; readonly placesHealed: number } {
     return { placesFound: this.#placesFound, placesHealed: this.#isAllHealed ? this.#placesFound : this.#placesHealed };
   }
 
   /**
-   * Adds `corruptRanges` to the count of corruption found. Called after a data directory that the engine refused to
-   * open was salvaged without that many ranges.
+   * Adds `corruptRanges` to the count of corrupt key ranges. Called after the salvage of a data directory that the
+   * engine refused to open. `corruptRanges` is the number of ranges that the salvage left out.
    */
   tookOver(corruptRanges: number): void {
     this.#placesFound += corruptRanges;
   }
 
-  /** `undefined` if this node has no permanently corrupt data, and has not repaired any recently. */
+  /**
+   * Returns the health status that reports corruption. Returns undefined if this node has no permanently corrupt data,
+   * and has not repaired any recently.
+   */
   health(): string | undefined {
     if (this.#lost.length > 0) return corruptHealth(this.#lost.map(slotsOf));
     return this.#repairedNotice.isDue ? MENDED : undefined;
@@ -167,7 +171,7 @@ export class CorruptionRepair {
   /** Records and logs the lost ranges. Returns true if they have changed. */
   #reportLosses(ranges: readonly LostRange[]): boolean {
     const before = this.#lost;
-    // A blob file can lose thousands of single keys.
+    // Look up the known ranges in a set, because one corrupt blob file can produce thousands of single-key ranges.
     const startOf = ({ gte }: LostRange): string => Buffer.from(gte).toString('latin1');
     const known = new Set(before.map(startOf));
     const news = ranges.filter((range) => !known.has(startOf(range)));
@@ -197,12 +201,12 @@ export class CorruptionRepair {
       this.#log(range);
     }
     const isSelfLost = slots.delete(SLOT_MAX + 1);
-    // The node's own state belongs to no slot.
+    // Leave out ranges that hold only the node's own state, which belongs to no slot.
     this.#healing = [...this.healing, ...ranges.map(slotsOf).filter(({ from }) => from <= SLOT_MAX)];
     // Mark the replicas as missing now, so that reads avoid them during the commit below. They are marked again after
     // the commit, to discard any comparisons with other replicas that were made in between.
     copies.lost(slots);
-    // The sums of all slots are stored together in the node-local area.
+    // Recount every slot if the node's own state is corrupt, because the sums of all slots are stored with that state.
     counting.recount(isSelfLost ? ALL_SLOTS : slots);
     // Forget the tenures of these slots. The repair may uncover older tenures, which must never be used again.
     const batch = new WriteBatch().useReserve();
@@ -238,7 +242,7 @@ export class CorruptionRepair {
     const { engine, hasOtherCopies } = this.#deps;
     const again = (): void => {
       this.#nextScrub.after(SCRUB_EVERY_MS);
-      // Corruption may have spread in a table that cannot be repaired.
+      // Determine the corrupt ranges again, because corruption may have spread in a table that cannot be repaired.
       if (!hasOtherCopies()) this.#repairLater();
     };
     // resources/disk-shares.ts sets the pace of the scrub.

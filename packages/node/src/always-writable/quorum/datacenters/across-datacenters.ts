@@ -44,11 +44,11 @@ export interface AcrossDatacentersDependencies extends Omit<MachineDependencies,
   };
   /** Returns how many copies of the record the data centre has. */
   readonly copiesOf: (datacenter: string, address: Uint8Array) => number;
-  /** Merges the state into the copies of this data centre, until a quorum of its owners holds it. */
+  /** Merges `record` into this data centre's replicas. The merge succeeds once a quorum of the owners holds it. */
   readonly mergeHere: (address: Uint8Array, record: Uint8Array, done: (outcome: WriteOutcome) => void) => void;
 }
 
-/** What a data centre answered. */
+/** Receives another data centre's reply to a request for its record. */
 type Consulted = (datacenter: string, reply: Pick<ConsultReplyMessage, 'status' | 'reason' | 'record'>) => void;
 
 /** A request for which this node asks other data centres for their record. */
@@ -154,7 +154,7 @@ export class AcrossDatacenters {
     }));
   }
 
-  /** The node that receives data for the data centre, for any slot. */
+  /** Returns the reachable node of `datacenter` to which the slot's data is sent. Owners of the slot are preferred. */
   gatewayOf(datacenter: string, slot: number): string | undefined {
     return this.#gateways(datacenter, slot)[0];
   }
@@ -174,8 +174,8 @@ export class AcrossDatacenters {
   }
 
   /**
-   * Runs before a write is coordinated here. `go` gets the records that other data centres hold, or the reason why the
-   * write fails.
+   * Prepares a write that other data centres must answer too, before this node coordinates it. `go` gets the records
+   * that the other data centres hold, or the reason why the write fails.
    */
   prepare(write: WriteAcross, go: (seen: readonly Uint8Array[], problem?: WriteOutcome) => void): void {
     const { stream, consistency, operation, header, address } = write;
@@ -217,8 +217,8 @@ export class AcrossDatacenters {
   }
 
   /**
-   * Sends the result of a write coordinated here to the other data centres. `hinted` lists those for which the write's
-   * batch has a hint.
+   * Sends the result of a write that this node coordinated to the other data centres. `hinted` lists the data centres
+   * for which the write's batch has a hint.
    */
   spread(stream: number, address: Uint8Array, record: Uint8Array, hinted: readonly string[]): void {
     const { others } = this;
@@ -348,7 +348,7 @@ export class AcrossDatacenters {
     }
   }
 
-  /** Asks the next node of that data centre that has not been asked yet. */
+  /** Sends the question to the next node of `question.datacenter` that has not been asked yet. */
   #ask(question: Question, now: Millis): void {
     const { asked, untilMs } = question;
     const { header, address, consistency } = question.request;
@@ -377,7 +377,7 @@ export class AcrossDatacenters {
     this.#answered(question, reply);
   }
 
-  /** Called when the node will not answer. Another node of its data centre may. */
+  /** Gives up on an answer from `node`, and asks another node of the same data centre if one is left. */
   #lose(question: Question, node: string, now: Millis): void {
     const stream = question.asked.get(node);
     if (stream === undefined || !this.#byStream.delete(stream)) return;

@@ -32,7 +32,7 @@ import { keysOfRequest } from './home-requests.ts';
 
 /** The first and the longest delay between checks of the local copy. The delay doubles after each check. */
 const POLL_MS = { first: 2, max: 32 };
-/** Records that have not arrived within this time are fetched. */
+/** How long a request waits for missing records before it fetches them from the entry node's data centre. */
 const FETCH_AFTER_MS = 100;
 /** The most slots that are fetched at a time. */
 const FETCHES_MAX = 8;
@@ -47,7 +47,7 @@ export interface RemoteRequestsDependencies extends StageDependencies {
   readonly local: Coordination;
 }
 
-/** A key, and what the entry node's data centre has seen of it. */
+/** A key's address, and the key's context in the entry node's data centre. */
 type Held = readonly [address: Uint8Array, context: VersionVector];
 
 interface RemoteRequest {
@@ -58,7 +58,7 @@ interface RemoteRequest {
   readonly item: number;
   readonly origin: Origin;
   readonly receivedMs: number;
-  /** The keys of which the local copy lacks writes. */
+  /** The keys for which the local replica lacks writes that the entry node's data centre has. */
   lacking: readonly Held[];
   /** The remote owners that were asked for the slot, and how many of their copies were merged. */
   readonly fetched: { readonly from: string[]; merged: number };
@@ -66,14 +66,17 @@ interface RemoteRequest {
 
 export class RemoteRequests {
   readonly #deps: RemoteRequestsDependencies;
-  /** The slots that are being fetched. */
+  /** The slots whose records this node is currently fetching from another data centre. */
   readonly #fetching = new Set<number>();
 
   constructor(dependencies: RemoteRequestsDependencies) {
     this.#deps = dependencies;
   }
 
-  /** The origin gets one answer for each request. Call it within an event. */
+  /**
+   * Coordinates a batch of requests from another data centre. `origin` gets one answer for each request. Call this
+   * method within an event.
+   */
   coordinate(datacenter: string, { header, writes, held }: ForwardBatchMessage, origin: Origin): void {
     const receivedMs = this.#deps.now();
     for (const [item, write] of writes.entries()) {
@@ -101,8 +104,8 @@ export class RemoteRequests {
       return this.#start(request);
     request.lacking = request.lacking.filter((held) => !this.#has(held));
     const owners = placement.ring.datacenters.get(datacenter)?.row(slot) ?? [];
-    // A context may also name writes whose tombstones have been collected. A majority of the owners has all writes that
-    // still matter.
+    // Start once no writes are lacking, or once the replicas of a majority of the remote owners are merged. A context
+    // may name writes whose tombstones were collected, but a majority has all writes that still matter.
     if (request.lacking.length === 0 || 2 * fetched.merged > owners.length)
       return gateway.afterArrived(() => run(() => this.#start(request)));
     const waitedMs = now() - request.receivedMs;
@@ -148,8 +151,8 @@ export class RemoteRequests {
   }
 
   /**
-   * Adapts the consistency to this data centre. The entry node has counted the copies in its own data centre. If this
-   * one keeps a different number, a write needs at least a majority.
+   * Adapts the request's consistency to this data centre. The entry node has based it on the number of replicas in its
+   * own data centre. If this data centre keeps a different number, a write needs at least a majority.
    */
   #consistencyHere({ origin: { consistency }, write }: RemoteRequest): Consistency {
     const { gateway, placement } = this.#deps;

@@ -53,7 +53,10 @@ const GAP_POLL_MS = 25;
 /** After this many consecutive refused proposals, the waiting requests are returned to their entry nodes. */
 const REFUSALS_MAX = 4;
 const BACKOFF_MS = 8;
-/** A waiting request is refused this much before its deadline, so that its entry node still hears the refusal. */
+/**
+ * How long before its deadline a waiting request is refused, so that the refusal reaches its entry node in time. The
+ * margin is `ms` or `share` of the request's timeout, whichever is smaller.
+ */
 const MARGIN = { ms: 100, share: 0.1 };
 
 const NO_CONTEXT = VersionVector.EMPTY.encode();
@@ -152,7 +155,10 @@ export class DecisionQueue implements DeciderListener {
     this.#deps.flushSoon();
   }
 
-  /** Starts the decisions of this turn. They share a sync, and a message to each partner. */
+  /**
+   * Starts the decisions that were queued in this turn. They share one disk sync, and one message to each other
+   * decider.
+   */
   start(): void {
     if (this.#due.size > 0) this.#startDue();
   }
@@ -208,7 +214,10 @@ export class DecisionQueue implements DeciderListener {
     this.#propose(line, running, run);
   }
 
-  /** Whether the slot can propose now. If not, its requests are refused, or something will wake them. */
+  /**
+   * Whether this node can propose a decision for the slot now. If not, the slot's waiting requests have been refused,
+   * or will be resumed by a timer or at the end of the current decision.
+   */
   #isReady(line: Line): boolean {
     const { slot } = line;
     const { chains, decider, catchUp } = this.deciders;
@@ -259,7 +268,7 @@ export class DecisionQueue implements DeciderListener {
     return 'later';
   }
 
-  /** The outcome of a request that must not run here. */
+  /** Returns the stored result or the refusal for a request that must not run here, or undefined if it may run. */
   #outcomeWithoutRun({ write, batch }: QueuedWrite): WriteOutcome | undefined {
     const { received, slot, operation } = write;
     const { since = 0, repeated = false } = write.sending ?? {};
@@ -301,8 +310,8 @@ export class DecisionQueue implements DeciderListener {
   }
 
   /**
-   * Runs a long request in steps. The slot is held meanwhile, so no decision of another node is applied. If such a
-   * decision was accepted, the run is discarded.
+   * Runs a long request in steps. The slot is locked during the run, so that no decision of another node is applied. If
+   * this node has accepted such a decision in that time, the run is discarded.
    */
   *#runLong(line: Line, queued: QueuedWrite, resume: () => void): Job {
     const { replica, run: event } = this.#deps;
@@ -519,8 +528,9 @@ function mayShare(first: QueuedWrite, next: QueuedWrite): boolean {
 }
 
 /**
- * Returns the write to run. Clears `repeated`, because the receipts have shown that a retry has not run before. Asks
- * for values after a refusal, because a partner may have refused the last run for lack of a value.
+ * Returns the write in the form in which it runs. Clears `repeated`, because the receipts have shown that the retried
+ * write has not run before. Sets `needsValues` after a refused proposal, because the other decider may have refused it
+ * for lack of a value.
  */
 function toRun({ refusals }: Line, { write, batch }: QueuedWrite): PlannedWrite {
   const { sending, scope } = write;

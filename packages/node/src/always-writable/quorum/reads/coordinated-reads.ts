@@ -16,7 +16,7 @@ import { PASSED_OVER } from '../../requests/refusals.ts';
 import type { Planned, Received } from '../../requests/stages.ts';
 import { type PathDependencies, PlannedBatches } from '../planned-batches.ts';
 
-/** When the replies of a batch are this large, its other reads wait for a later turn. */
+/** Once a batch has produced this many reply bytes, the batch's remaining reads wait for a later turn. */
 const BATCH_BYTES_MAX = 128 * 1024;
 
 const TOO_LATE: WriteOutcome = {
@@ -30,7 +30,7 @@ type Terms = Readonly<Record<'epoch' | 'deadline', number>>;
 
 const CONFIRMATION: PreRead = { isRequired: false, ownCopy: 'in-sync', suspects: undefined };
 
-/** Receives a failure if the write's outcome is not confirmed. */
+/** Called when the attempt to confirm a write with another owner ends. `failure` is set if it was not confirmed. */
 type Confirmed = (failure?: WriteOutcome) => void;
 
 export class CoordinatedReads {
@@ -137,7 +137,7 @@ export class CoordinatedReads {
     this.#deps.scheduler.later(() => this.#runSome(reads, terms, true));
   }
 
-  /** Returns the size of the reply, if it is ready. */
+  /** Runs one read on the local replica. Returns the size of the reply in bytes, or 0 if no reply is ready. */
   #runOne(read: Planned, terms: Terms, stale: NotRun | undefined): number {
     const { now, replica, scheduler } = this.#deps;
     const ran = stale ?? replica.commands.read(read);
@@ -154,7 +154,8 @@ export class CoordinatedReads {
       );
     else {
       if (now() >= terms.deadline) this.#answer(read, TOO_LATE);
-      // A read that has timed out keeps counting elements, so that less work is left for the next request.
+      // Resume the read even if it has timed out. It goes on counting the collection's elements, which leaves less work
+      // for the next request.
       ran.diskWait.whenLoaded(() => this.#runLater([read], terms));
     }
     return 0;
@@ -167,7 +168,7 @@ export class CoordinatedReads {
   }
 }
 
-/** Between nodes, the answer of a read has the form of a write's outcome without copies. */
+/** Wraps the result of a read in a `WriteOutcome` that counts no replicas. Nodes send read results in this form. */
 export function answerOf(context: Uint8Array, result: OperationResult): WriteOutcome {
   return { status: 'ok', context, acknowledged: 0, hinted: 0, result };
 }

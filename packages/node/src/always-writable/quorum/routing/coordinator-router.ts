@@ -39,7 +39,7 @@ interface SentBatch {
   readonly node: string;
   readonly deadline: number;
   readonly timeoutMs: number;
-  /** By index in the message; undefined once answered. */
+  /** The batch's writes, by their index in the message. An entry becomes undefined once its write is answered. */
   readonly writes: (Routed | undefined)[];
   wakeAt: number;
 }
@@ -47,7 +47,7 @@ interface SentBatch {
 export interface CoordinatorRouterDependencies extends StageDependencies {
   readonly transport: Transport;
   readonly versions: MemberVersions;
-  /** Takes `count` consecutive times, and returns the first. */
+  /** Reserves `count` consecutive hybrid times, and returns the first. */
   readonly hybridNow: (count?: number) => HybridTime;
 }
 
@@ -256,8 +256,8 @@ export class CoordinatorRouter {
   }
 
   /**
-   * Returns true just after a pause. Peers may have closed their connections, and a write that is sent on a closed
-   * connection has an unknown outcome.
+   * Returns whether this process has just resumed after a pause. Peers may have closed their connections during the
+   * pause, and a write that is sent on a closed connection has an unknown outcome.
    */
   #hasJustResumed(now: number): boolean {
     const sinceMs = now - this.#deps.noticePause(now);
@@ -266,8 +266,8 @@ export class CoordinatorRouter {
 
   /**
    * Returns whether the write should wait for its first owner to reconnect. The disconnection is probably brief if this
-   * node was just paused, or if the owner has just dialled in. That owner still coordinates for other nodes, and a
-   * second coordinator would not see those writes.
+   * node was just paused, or if the owner has just dialled this node. The owner still coordinates the writes of other
+   * nodes, which a second coordinator would not see.
    */
   #awaitsFirstOwner({ operation, candidates: [first] }: Routed): boolean {
     const { status } = this.#deps;

@@ -46,7 +46,7 @@ interface Queued {
   /** The replies without the messages. Set only if the write's result holds both replies and messages. */
   readonly replies?: readonly SequenceResult[];
   deadline?: number;
-  /** Set once the write has its outcome. */
+  /** Publishes the entry's messages. Set once the write has succeeded, and called when all earlier entries are done. */
   release?: () => void;
 }
 
@@ -120,7 +120,10 @@ export class TransactionMessages implements WriteMessages {
     this.#queues.delete(slot);
   }
 
-  /** Returns a function that replies once. A timer calls it too, so that a slow message cannot fail a finished write. */
+  /**
+   * Returns a function that calls `reply` at most once. A timer also calls that function, so that the slow delivery of
+   * a message cannot make a finished write time out.
+   */
   #inTime({ deadline = 0 }: Queued, reply: () => void): () => void {
     const { clock, timers } = this.#services().runtime;
     let hasReplied = false;

@@ -128,7 +128,7 @@ export class WriteCoordination {
     else this.#planned.add(write, header, replicas, now);
   }
 
-  /** Returns false if the write waits for the lease of its slot, or is refused. */
+  /** Returns true if the write may run now. Otherwise refuses it, or makes it wait for the lease of its slot. */
   #admit(write: Received, header: RequestHeader, { isOwner, holders }: WriteReplicas, now: number): boolean {
     if (write.status === 'admitted' || !isOwner || isReadOnly(write.operation)) return true;
     if (this.leases.admits(write, header, holders.row, now)) return true;
@@ -153,7 +153,7 @@ export class WriteCoordination {
     this.decisions.stop();
   }
 
-  /** Reads what the other data centres hold, and then runs the write alone. */
+  /** Reads the key's records from the other data centres, and then runs the write in a batch of its own. */
   #consultDatacenters(write: Received, header: RequestHeader, begunMs: number): void {
     const deps = this.#deps;
     const { consistency, address, operation } = write;
@@ -173,14 +173,15 @@ export class WriteCoordination {
    */
   #refusalIfHandedOver({ slot, operation, sending, consistency, status: stage }: Received): Refusal | undefined {
     const { status, routes, self, clock } = this.#deps;
-    // A conditional write that was already admitted may run here, because the next coordinator waits for it.
+    // A conditional write that was already admitted under the slot's lease may run here, because the next coordinator
+    // waits for that write.
     if (sending?.repeated !== false || isReadOnly(operation) || (stage === 'admitted' && restsOnHeld(operation)))
       return undefined;
     const { candidates, coordinator } = routes.of(slot, consistency.n).owners;
     if (coordinator === self || !candidates.includes(self)) return undefined;
     const sentMs = this.#deps.now() - Math.max(0, clock.wallMs() - wallMsOf(sending.since));
-    // A change in a rebuild matters only for writes that depend on the stored value. Other writes are harmless at a
-    // second healthy coordinator.
+    // The start or end of a rebuild counts only for writes that depend on the stored value. Other writes do no harm if
+    // they run at a second healthy coordinator.
     const changedMs = Math.max(status.slow.changedMs, restsOnHeld(operation) ? status.rebuildChangedMs : -Infinity);
     return sentMs > changedMs + REPORT_MS + status.lateMs ? undefined : PASSED_OVER;
   }

@@ -231,7 +231,10 @@ export class CommandRunner {
     else this.#longWrites.mergeRecord(batch, item);
   }
 
-  /** Returns the state to send to the other owners; undefined if nothing changed. */
+  /**
+   * Puts the changed records into `batch`. Returns the encoded changes to send to the other owners, or undefined if
+   * nothing changed.
+   */
   putChanges(
     batch: WriteBatch,
     request: Planned,
@@ -263,7 +266,10 @@ export class CommandRunner {
     return isAlone && receipt === undefined ? first.record : encodeBundle(items, watched, receipt);
   }
 
-  /** Runs the commands. If `shared` is given, it keeps the changes, and the result has no `items`. */
+  /**
+   * Runs the operation's commands in a transaction. If `shared` is given, the changes are kept in `shared`, and the
+   * result has no `items`.
+   */
   run(
     request: Planned,
     operation: CommandsOperation,

@@ -71,10 +71,10 @@ class CoordinatorExecutor extends Executor<ReplicatedStore> {
   readonly #replies: SequenceResult[] = [];
   #published: SequenceResult[] | undefined;
   #counts: RunCounts | undefined;
-  /** Set if the only command has a long reply. */
+  /** The read that produces a long reply. Set only if the request has a single command, and its reply is long. */
   #longRead: LongRead | undefined;
 
-  /** Throws Refused. */
+  /** Prepares to run the operation's commands on `store`. Throws Refused if they must not run. */
   constructor(store: ReplicatedStore, services: ExecutorServices, operation: CommandsOperation, writer: RespWriter) {
     const { commands, protocol } = operation;
     super(store, services, protocol === 3 ? 3 : 2, store.records.isRepeated);

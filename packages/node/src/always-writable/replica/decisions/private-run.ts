@@ -33,7 +33,7 @@ export class PrivateRun {
   readonly #fromCounter: number;
   #longItems: readonly Changed[] | undefined;
 
-  /** The slot must have no open intent. Call it inside the callback of `DotIssuer.whenReady`. */
+  /** Starts a run for a slot, which must have no open intent. Construct it in the callback of `DotIssuer.whenReady`. */
   constructor(dependencies: ReplicaDependencies, commands: CommandRunner, slot: number) {
     this.#deps = dependencies;
     this.#commands = commands;
