@@ -44,7 +44,7 @@ export class CommandGate {
     );
   }
 
-  /** Whether this command may be taken. If not, the connection is flushed when it should ask again. */
+  /** Whether the connection may start this command now. If not, the connection is woken when it should ask again. */
   admits(args: Command): boolean {
     const { scheduler, services, session } = this.#context;
     const { admission, pause } = session.clients;

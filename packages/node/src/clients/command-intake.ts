@@ -34,7 +34,7 @@ const WATCHED_KEY_BYTES = 400;
  * as changed.
  */
 const REFUSED_WATCH = 'refused';
-/** These commands run at once and are not queued. */
+/** The commands that run at once inside MULTI, instead of being queued. */
 const ABOUT_IT: ReadonlySet<string> = new Set(['multi', 'discard', 'watch', 'reset', 'quit']);
 
 /** Whether the command would start work on keys now. Within a transaction, only EXEC does. */
@@ -85,8 +85,8 @@ export function resolveFor(services: DatabaseServices, session: Session, args: C
 }
 
 /**
- * Whether the command may have very many arguments. Other commands keep much more than a Buffer for each argument, such
- * as an open collection or a subscription.
+ * Whether the command may have more than MANY_ARGUMENTS arguments. The commands that may not would need much memory for
+ * each argument, such as an open collection or a subscription.
  */
 function takesMany(table: CommandTable, args: Command): boolean {
   return table
@@ -121,7 +121,10 @@ function whyTooMuch({ clients: { requests } }: Session, bytes: number, tooLong =
   return requests.isFull && requests.isTooLarge(bytes) ? TOO_MANY_REQUESTS : undefined;
 }
 
-/** A WATCH that exceeds a limit makes the next EXEC fail. As in Redis, a malformed or forbidden one has no effect. */
+/**
+ * Resolves a WATCH. A WATCH that exceeds a limit is refused and makes the next EXEC fail. As in Redis, a malformed or
+ * forbidden WATCH has no effect on EXEC.
+ */
 function resolveWatch(session: Session, args: Command, bytes: number, { spec, name, refusal }: Resolved): Resolved {
   if (spec === undefined && refusal !== TOO_MANY_ARGUMENTS) return { spec, name, refusal };
   const keys = args.slice(1);

@@ -1,9 +1,9 @@
 /**
- * Tells cluster clients to go elsewhere before this node leaves the cluster. No node answers MOVED, so without it such a
- * client would find out only when its connection breaks.
+ * Tells cluster clients to go elsewhere before this node leaves the cluster. No node answers MOVED, so without this
+ * notice a client would find out only when its connection breaks.
  *
- * The notice is the push SMIGRATED of Redis's maintenance notifications: docs/internals/protocol.md "Notice of
- * leaving".
+ * The notice is the push SMIGRATED of Redis's maintenance notifications:
+ * docs/internals/protocol.md "Notice of leaving".
  */
 import type { RespValue } from '@kvd/redis';
 import type { Member, Ring } from '@kvd/ring';
@@ -25,8 +25,8 @@ export function beginsToLeave(services: DatabaseServices, before: Ring, after: R
 }
 
 /**
- * Builds the notice from this node's ring. It assigns all slots to nodes that stay, because the client's own slot map
- * may be of any age. Returns undefined if it can name no such node.
+ * Builds the SMIGRATED notice from this node's ring. The notice assigns all slots to nodes that stay, because the
+ * client's own slot map may be outdated. Returns undefined if no staying node can be named.
  */
 export function leaveNotice(services: Services): RespValue | undefined {
   const { ring, nodes, ranges } = clusterView(services);
@@ -61,7 +61,9 @@ function closingPorts(services: DatabaseServices, ring: Ring, member: Member): r
   return direct === undefined || stays(ring, member, 'direct') || ownsSlots([member.id]) ? shared : [...shared, direct];
 }
 
-/** Whether some core behind that port of the member is still a member when the change under way is done. */
+/**
+ * Whether a core that serves the member's shared or direct port will still be a member after the current ring change.
+ */
 function stays(ring: Ring, member: Member, port: 'shared' | 'direct'): boolean {
   const { change } = ring.near(member.id);
   if (change === undefined || change.state === 'staged') return true;

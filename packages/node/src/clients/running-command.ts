@@ -55,7 +55,7 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
    */
   rank: Rank | undefined = undefined;
   number = 0;
-  /** The number of the last write that the command waits for, while the command is held back. */
+  /** While rank-order.ts holds this command back, the `number` of the last write that it waits for. Otherwise 0. */
   awaited = 0;
 
   stage: Stage = 'waiting';
@@ -63,10 +63,10 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
   isRepeatable = false;
   grouping: Grouping = 'slot';
   failure: RespValue | undefined = undefined;
-  /** What the command counts towards the limit on all clients' commands. */
+  /** The units of load that this command counts towards the node's admission limit (admission.ts). */
   load = 0;
   cohort: Cohort | undefined = undefined;
-  /** The capacity that a large write reserves once it has started. */
+  /** The reservation that a large write holds while it runs: see large-requests.ts. */
   place: Place | undefined = undefined;
   /**
    * When the command arrived, or when it started if it is large. Infinity once it has blocked, so that its duration is
@@ -78,12 +78,12 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
 
   value: RespValue | undefined = undefined;
   hasFailed = false;
-  /** The size of the reply. While the command is postponed, the expected size. */
+  /** The size of the reply. While the command waits for memory for its reply, this is the expected size. */
   weight = 0;
   protocol: RespProtocol;
   /** True when CLIENT REPLY has switched the reply off. */
   silent = false;
-  /** The rest of a long reply of which a part may have been sent. */
+  /** The unsent remainder of a long reply. The start of the reply may have been sent already. */
   rest: LongReply | ReplyInPieces | undefined = undefined;
 
   constructor(owner: CommandOwner, services: DatabaseServices, args: Command, resolved: Resolved, requestBytes = 0) {
@@ -104,7 +104,7 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
     return this.kind === 'write' || (this.kind === 'other' && this.resolved.spec?.flags.includes('write') === true);
   }
 
-  /** Empty if the command has no keys, or too many to list. */
+  /** The command's keys. The list is empty if the command has no keys, or more than ORDERED_KEYS_MAX. */
   get keys(): readonly Buffer[] {
     return (this.#keys ??= keysOf(this.resolved.spec as CommandSpec, this.args));
   }
@@ -128,13 +128,14 @@ export class RunningCommand implements PipelinedCall, QueuedCommand<RunningComma
 
   /** Finds the command's keys, and what it has to wait for. */
   #classify(spec: CommandSpec): void {
-    // A command may have 100,000 keys: do not even list them.
+    // A command may have 100,000 keys. Above ORDERED_KEYS_MAX, the keys are not listed, to save the work.
     const isLong = this.args.length - 1 > ORDERED_KEYS_MAX * (spec.keyStep ?? 1);
     const onlyKey = isLong ? undefined : onlyKeyOf(spec, this.args);
     if (!isLong) this.#keys = undefined;
     const hasKeys = isLong ? takesKeys(spec) : onlyKey !== undefined || this.keys.length > 0;
     if (hasKeys) this.kind = isReadOnly(spec) ? 'read' : 'write';
-    // KVD.WITH is ordered like the command that it runs. A script that declares no keys may use any.
+    // KVD.WITH is ordered like the command that it runs. A script that declares no keys may use any key, so it waits
+    // for all earlier commands.
     const inner = spec.behind && this.services.commandTable.chain(this.args).at(-1);
     const { alone, mayBlock, rank } = inner?.[0].spec ?? spec;
     const args = inner?.[1] ?? this.args;

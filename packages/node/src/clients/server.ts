@@ -31,7 +31,9 @@ const STOP = { lookEveryMs: 10, refuseMs: 1000, abandonMs: 2000, cutOffMs: 3000 
 
 /** How long a rejected client has to read the reason. */
 const TURNED_AWAY_MS = 250;
-/** While more clients than this are being turned away, each has only CROWD_AWAY_MS to read why. */
+/**
+ * If more rejected connections than this are open, a newly rejected client has only CROWD_AWAY_MS to read its error.
+ */
 const TURNED_AWAY_MAX = 32;
 const CROWD_AWAY_MS = 5;
 
@@ -41,7 +43,10 @@ const CROWD_AWAY_MS = 5;
  */
 const FLUSHED_AT_ONCE = 8;
 
-/** Client IDs differ between members, so a REDIRECT through a load balancer cannot name the wrong client. */
+/**
+ * The size of each member's range of client IDs. The ranges do not overlap, so a CLIENT TRACKING REDIRECT through a
+ * load balancer cannot name the wrong client.
+ */
 const IDS_PER_MEMBER = 1_000_000_000;
 const TOO_MANY = encodeReply(failure('ERR max number of clients reached'), 2);
 const OUT_OF_MEMORY = encodeReply(
@@ -50,7 +55,10 @@ const OUT_OF_MEMORY = encodeReply(
   ),
   2,
 );
-/** The first two sentences are those of Redis, which clients match on. The advice is kvd's own. */
+/**
+ * The error for a client that protected mode rejects. The first two sentences are those of Redis, because clients match
+ * on them. The advice is kvd's own.
+ */
 const DENIED = encodeReply(
   failure(
     'DENIED Redis is running in protected mode because protected mode is enabled and no password is set for the default user. In this mode connections are only accepted from the loopback interface. If you want to connect from external computers to kvd you may adopt one of the following solutions: 1) Set a password: start the node with --requirepass-file. A single node also takes CONFIG SET requirepass from the loopback interface, which holds until it ends. 2) Where everybody who can reach the node is trusted, start it with --unsafe-no-auth.',
@@ -58,7 +66,10 @@ const DENIED = encodeReply(
   2,
 );
 
-/** The server admits clients, answers other members' requests for statistics, and runs the Sentinel port. */
+/**
+ * The views of the node (grants.ts) that the server needs to admit clients, to answer other members' requests for
+ * statistics, and to run the Sentinel port.
+ */
 export const SERVER_VIEWS = ['backups', 'membership', 'observers', 'security', 'status'] as const;
 type ServerServices = Granted<(typeof SERVER_VIEWS)[number]>;
 
@@ -70,14 +81,16 @@ export class RespServer implements ConnectionOwner {
   readonly clients: ClientRegistry<Session>;
   readonly #connections = new Set<Connection>();
   readonly #inPlainText = new WeakSet<Connection>();
-  /** The check for clients that read or send nothing. It is not due while there are no connections. */
+  /**
+   * The timer of the periodic check for clients that read or send nothing. It is off while there are no connections.
+   */
   readonly #look: NextStep;
   /** Unauthenticated connections, each with the timer that ends it. */
   readonly #unauthenticated = new Map<Connection, TimerHandle>();
   #turnedAway = 0;
   /**
-   * The highest number of connections so far. The process keeps the memory of closed connections, and new ones reuse
-   * it.
+   * The highest number of simultaneous connections so far. Up to this number, new connections reuse the memory that the
+   * process has kept from closed connections.
    */
   #connectionsPeak = 0;
   readonly #toFlush: Connection[] = [];
@@ -109,7 +122,7 @@ export class RespServer implements ConnectionOwner {
     return this.#listener.port;
   }
 
-  /** Listens. Rejects with NODE_PORT_IN_USE or NODE_LISTEN. */
+  /** Starts to listen on the client port. Rejects with NODE_PORT_IN_USE or NODE_LISTEN. */
   start(): Promise<void> {
     const { host, port } = this.#node.config;
     return new Promise((resolve, reject) => {
@@ -169,7 +182,10 @@ export class RespServer implements ConnectionOwner {
     }
   }
 
-  /** Tells the clients that have asked for it when this node is about to leave the cluster. */
+  /**
+   * Handles a new ring. If this node is about to leave the cluster, notifies the clients that have asked for
+   * maintenance notifications. Also closes the connections that lack the required protection.
+   */
   ringChanged({ before, after }: RingChanged): void {
     const notice = beginsToLeave(this.#node, before, after) ? leaveNotice(this.#node) : undefined;
     if (notice !== undefined) for (const connection of this.#connections) connection.notify(notice);
@@ -278,8 +294,8 @@ export class RespServer implements ConnectionOwner {
   }
 
   /**
-   * Ends the oldest unauthenticated connection. If the new one were refused, idle sockets could keep all new clients
-   * out.
+   * Closes the oldest unauthenticated connection to make room for a new connection. If new connections were refused
+   * instead, idle sockets could keep all new clients out.
    */
   #endOldestUnauthenticated(): void {
     const [oldest] = this.#unauthenticated.keys();

@@ -15,8 +15,9 @@ interface Accesses {
 }
 
 /**
- * Call it before the command starts, and call the result when it is answered. An invalidation in between is sent after
- * the reply, so the client never keeps a value that is not tracked. `queued`: the commands since MULTI.
+ * Tracks the keys of a command for CLIENT TRACKING. Call this function before the command starts, and call the returned
+ * function when the command is answered. An invalidation between the two calls is sent after the reply, so the client
+ * never caches a value that is not tracked. `queued` holds the commands since MULTI.
  */
 export function trackCommand(entry: RunningCommand, queued: Iterable<Command> = []): (() => void) | undefined {
   const { args, resolved, session } = entry;
@@ -91,7 +92,7 @@ function invalidateReads(
   if (tracker === undefined) return;
   const { read, hasScript } = accessesOf(commandTable, commands, () => true);
   if (read.size > 0 || hasScript) tracker.client.invalidate(hasScript ? null : [...read]);
-  // A redirected invalidation may overtake the reply.
+  // An invalidation that is redirected to another connection may overtake the reply, so the keys are tracked again.
   if (tracker.options.redirect !== 0 && tracker.options.mode !== 'bcast') tracking.track(tracker, read);
 }
 

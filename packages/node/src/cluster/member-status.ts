@@ -47,7 +47,7 @@ export class MemberStatus {
     this.#unheard.delete(node);
   }
 
-  /** `atMs` is undefined when the node's connection to this one has closed. */
+  /** Records when `node` opened its connection to this node. `atMs` is undefined when that connection has closed. */
   calledBy(node: string, atMs: number | undefined): void {
     if (atMs === undefined) this.#calledAtMs.delete(node);
     else this.#calledAtMs.set(node, atMs);
@@ -73,7 +73,7 @@ export class MemberStatus {
     return this.slow.isSlow(node);
   }
 
-  /** Whether other owners substitute for the node in this slot, because it is slow or cedes the slot. */
+  /** Whether other owners substitute for the node in this slot, because the node is slow or has asked them to. */
   isPassedOver(node: string, slot: number): boolean {
     return portionOf(slot) < this.slow.portionsOf(node);
   }
@@ -87,7 +87,8 @@ export class MemberStatus {
   }
 
   /**
-   * Whether the node has been away so long that its copies are not waited for. True at once if it was never heard of.
+   * Whether the node has been unreachable for so long that this node no longer waits for its replicas. An unreachable
+   * node that this node has never heard from counts as gone at once.
    */
   isGone(node: string): boolean {
     if (this.reachable(node)) return false;
@@ -105,8 +106,8 @@ export class MemberStatus {
   }
 
   /**
-   * Whether some node of the data centre may have data: it is reachable, has been heard of, or has not been dialled
-   * yet. While this node's own data centre is new, the other one is assumed to have data even if none of its nodes was
+   * Whether some node of `datacenter` may have data: the node is reachable, has been heard of, or has not been dialled
+   * yet. While this node's own data centre is new, `datacenter` is assumed to have data even if none of its nodes was
    * ever heard. Silence proves nothing in that case: this node got the ring through a client port, and the peer ports
    * may still be closed.
    */

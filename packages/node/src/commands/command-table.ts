@@ -34,7 +34,10 @@ import { MONITOR_COMMAND } from './server/monitor.ts';
 import { ROLE_COMMAND, SERVER_COMMANDS } from './server/server-commands.ts';
 import { SLOW_LOG_COMMANDS } from './server/slow-log-commands.ts';
 
-/** `grants` is called only when a command runs, so the table can be built before the parts that use it. */
+/**
+ * Builds the table of all commands. `grants` is called only when a command runs, so the table can be built before the
+ * parts of the node that `grants` returns.
+ */
 export function buildCommandTable(grants: () => Grants): CommandTable {
   const grant = <Name extends keyof Grants>(
     specs: readonly CommandSpec<Granted<NoInfer<Name>>>[],

@@ -42,7 +42,7 @@ const HELP: CommandDocs = {
 };
 const DOCS = new Map(Object.entries(docs) as [string, CommandDocs][]);
 
-/** Throws for a command that is not documented. */
+/** Returns the documentation of the command. Throws if the command is not documented. */
 export function commandDocs(name: string): CommandDocs {
   const found = name.endsWith('|help') ? HELP : DOCS.get(name);
   if (found === undefined) throw new Error(`${name} is not in docs.json`);

@@ -1,6 +1,7 @@
 /**
- * What administrative commands may touch beyond their database. command-table.ts grants each family the views that it
- * needs, and other commands cannot reach them. Each callback is called exactly once, possibly within the call.
+ * Defines the views of the node: interfaces through which administrative commands reach beyond their database.
+ * command-table.ts grants each family of commands the views that it needs, and other commands cannot reach them. Each
+ * callback of a view is called exactly once, possibly synchronously.
  */
 import type { Ring } from '@kvd/ring';
 import type { Checkpoints } from '../backup/checkpoints.ts';
@@ -28,8 +29,8 @@ export interface RingControl {
    */
   changeRing(make: (ring: Ring) => Ring, done: (error?: Error) => void): void;
   /**
-   * Removes the unreachable members without a majority. `done` gets the plan, or the reason for the refusal. If
-   * `isMeant` is false, this is a dry run.
+   * Removes the unreachable members from the ring, without requiring a majority to agree. `done` gets the plan, or the
+   * reason for the refusal. If `isMeant` is false, this is a dry run.
    */
   forceRing(isMeant: boolean, done: (plan: ForcedPlan | Error) => void): void;
   /** The members that the running ring change waits for. */
@@ -110,7 +111,10 @@ export function withViews<Name extends keyof Grants>(
   return Object.assign({}, ...names.map((name) => grants[name]), services);
 }
 
-/** The command, with the named views added to the services of each call. `grants` is first called when it runs. */
+/**
+ * Returns a copy of the spec whose handlers get the named views in their services. `grants` is not called until the
+ * command runs.
+ */
 export function withGrants<Name extends keyof Grants>(
   spec: CommandSpec<Granted<NoInfer<Name>>>,
   grants: () => Grants,

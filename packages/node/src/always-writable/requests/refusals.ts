@@ -48,8 +48,8 @@ export const NOT_IN_SYNC = failed(
   'the coordinator is still comparing its copy of the collection with those of other owners, or they do not answer; try again in a few seconds',
 );
 /**
- * The refusal of a coordinator that is still comparing a large collection with other owners. The entry node treats the
- * comparison as long work, so it may retry beyond the request's timeout.
+ * The refusal of a coordinator that is still comparing a large collection with other owners. The comparison can take
+ * seconds, so the entry node may keep retrying beyond the request's timeout.
  */
 export const COMPARING = failed(
   'filling',

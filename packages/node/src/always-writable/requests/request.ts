@@ -31,13 +31,16 @@ abstract class Request<Outcome extends ReadOutcome | WriteOutcome> {
   ringEpoch = 0;
   /** Nonzero if KVD.EXPLAIN traces the request. A traced request is not batched with others. */
   traceId = 0;
-  /** Set when the request joins a batch; monotonic ms. */
+  /** When this attempt times out, in monotonic ms. It is set when the request joins a batch. */
   deadline = 0;
   /** The number of this attempt, from 1. */
   tries = 1;
   /** The timeout of the first attempt. */
   timeoutMs: number;
-  /** If set, it receives a failure instead of `done`. It must either start another attempt or call `done`. */
+  /**
+   * If set, this callback is called in place of `done` when the request fails. The callback must either start another
+   * attempt or call `done`.
+   */
   onFailure: ((request: this, failure: Outcome) => void) | undefined = undefined;
 
   constructor(address: Uint8Array, consistency: Consistency, done: (outcome: Outcome) => void) {
@@ -65,7 +68,10 @@ abstract class Request<Outcome extends ReadOutcome | WriteOutcome> {
 export class Read extends Request<ReadOutcome> implements BatchedRead {
   elements: readonly Uint8Array[] | undefined = undefined;
   rule: ConflictRule = 'siblings';
-  /** The versions that the answer must include. A read that sets this is not batched with others. */
+  /**
+   * A version vector that the context of the returned record must include. A read that sets it is not batched with
+   * other reads.
+   */
   includes: VersionVector | undefined = undefined;
 }
 
@@ -77,7 +83,7 @@ export class Routed extends Request<WriteOutcome> implements ForwardedWrite {
   /** The nodes that may coordinate the request, best first. */
   candidates: readonly string[] = NONE;
   sending: Sending = UNSENT;
-  /** Whether the request must be an exact decision of its slot. */
+  /** Whether the request must run as a decision, which two deciders of its slot commit together. */
   isDecision = false;
   /** Set for a decision that goes to the home from another data centre: see home-requests.ts. */
   forHome: { readonly copies: number; readonly held: Uint8Array } | undefined = undefined;
@@ -86,7 +92,9 @@ export class Routed extends Request<WriteOutcome> implements ForwardedWrite {
    * identifies its memory permit.
    */
   hasWaitedForMemory = false;
-  /** Set once the first coordinator has failed, or is silent. */
+  /**
+   * The state of the request's failover. It is set once the first coordinator has failed or has not answered in time.
+   */
   failover: Failover | undefined = undefined;
 
   constructor(
@@ -120,7 +128,9 @@ export interface RequestOptions {
    * True for a read that needs no value. The outcome may then contain an outline: the record without its large value.
    */
   readonly takesOutline?: boolean;
-  /** True if the pipeline contains a MULTI that decides. This cannot be derived from its commands alone. */
+  /**
+   * True if the pipeline contains a MULTI that must run as a decision. The pipeline's commands alone do not show this.
+   */
   readonly decides?: boolean;
   /** The only node that may coordinate the request. */
   readonly at?: string;
@@ -144,7 +154,10 @@ export interface Failover {
   giveUpAt: number;
   /** True if a node was lost before it answered. That node may have begun the write. */
   doubtful: boolean;
-  /** The last node that was asked at a time when certainly no node had run the write. */
+  /**
+   * The node that was asked most recently while it was certain that no node had run the write. Nodes that are asked
+   * after this one are warned that the write may have run already.
+   */
   unwarned: string;
   /**
    * True if a node other than `unwarned` has answered. The write was marked as repeated for that node, so the node knew
@@ -153,17 +166,18 @@ export interface Failover {
   isMarked: boolean;
   /** When the write was first given to a node that may have run it. */
   since: HybridTime;
-  /** How many times a coordinator refused the write as late, without running it. */
+  /** How many times a coordinator refused the write without running it, because the write arrived too late. */
   lateCount: number;
   /**
-   * True if some node may have changed data for the write. False while every node has refused it or found it `unclear`.
+   * True if some node may have changed data for the write. False while every answer is a refusal or `unclear`, which
+   * means that the node did nothing because it could not rule out an earlier run.
    */
   hasRun: boolean;
   /** The answer that the client will be given, once no node may run the request any more. */
   answer: WriteOutcome | undefined;
   /**
-   * The first failure of a coordinator that could not reach enough nodes. The client gets it if no other coordinator
-   * can either.
+   * The first refusal by a coordinator that was overloaded, busy, rebuilding or unable to reach enough nodes. The
+   * client gets this refusal if no other coordinator runs the write.
    */
   shortage: WriteOutcome | undefined;
 }
@@ -180,8 +194,8 @@ export interface KeyRequests {
   /** Reads the key's encoded record from R replicas. */
   read(key: Uint8Array, consistency: Consistency, done: (outcome: ReadOutcome) => void, options?: RequestOptions): void;
   /**
-   * Runs read-only commands at the coordinator. It has complete collections, and can read several keys as of one
-   * moment.
+   * Runs read-only commands at the coordinator. The coordinator has complete collections, and can read several keys as
+   * of one moment.
    */
   query(
     key: Uint8Array,
@@ -210,7 +224,9 @@ export type Send = <Outcome extends QueryOutcome>(
   options?: RequestOptions,
 ) => void;
 
-/** Wraps the queries and the writes of `inner` in the same way. */
+/**
+ * Returns a `KeyRequests` whose `query` and `write` are those of `inner`, passed through `wrap`. `read` is not wrapped.
+ */
 export function wrapping(inner: KeyRequests, wrap: (send: Send, kind: 'read' | 'write') => Send): KeyRequests {
   const [query, write] = [
     wrap(inner.query.bind(inner) as Send, 'read'),
@@ -220,7 +236,7 @@ export function wrapping(inner: KeyRequests, wrap: (send: Send, kind: 'read' | '
 }
 
 /**
- * The type of `Call.via` in an always-writable database. It receives the `KeyRequests` of the database that the command
- * uses.
+ * The type of `Call.via` in an always-writable database. The function receives the `KeyRequests` of the command's
+ * database, and returns the `KeyRequests` that the command should use.
  */
 export type Via = (requests: KeyRequests) => KeyRequests;

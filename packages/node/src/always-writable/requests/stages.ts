@@ -44,15 +44,15 @@ export interface Received {
   readonly operation: WriteOperation;
   readonly consistency: Consistency;
   /**
-   * When the write was first sent, and whether it is repeated. Undefined for a record from another data centre, which
-   * is never declined as late.
+   * When the write was first sent, and whether another coordinator may have run it. Undefined for a record from another
+   * data centre, because such a record is never refused for arriving late.
    */
   readonly sending: Sending | undefined;
-  /** True if the request must be an exact decision, and the slot has other deciders. */
+  /** True if the request must run as a decision, and the slot has deciders besides this node. */
   readonly isDecision: boolean;
   /** The request's progress at its coordinator. slot-leases.ts counts the request as running while it is `admitted`. */
   status: 'new' | 'admitted' | 'answered';
-  /** The write's number in across-datacenters.ts if other data centres must store it too. Otherwise 0. */
+  /** The id under which across-datacenters.ts tracks the write if other data centres must store it too. Otherwise 0. */
   remoteStream: number;
 }
 
@@ -84,7 +84,7 @@ export interface LookedAt {
   readonly hasScripts: boolean;
 }
 
-/** What was done to bring the local copy up to date for commands. */
+/** Describes the local data that a request's commands run on, and what was done to bring that data up to date. */
 export interface Scope {
   /** The changed records must carry their large values, because another owner may lack them. */
   readonly needsValues?: boolean;
@@ -93,13 +93,14 @@ export interface Scope {
   /** Other records of the slot that a pre-read fetches. */
   readonly records?: readonly Uint8Array[];
   /**
-   * Set if the commands read whole collections. Other replicas must then have no changes to them that this one lacks.
-   * `partial` means that too few in-sync owners were compared to be sure of all acknowledged elements.
+   * Set if the commands read whole collections. The local replica must then have every change that other replicas have
+   * made to those collections. `partial` means that too few in-sync owners were compared to be sure that no
+   * acknowledged element is missing.
    */
   readonly collections?: 'complete' | 'partial' | undefined;
   /**
-   * Receives all keys that scripts have accessed. It is called when they end, and earlier if there are many keys. If it
-   * returns false, the run is discarded.
+   * Receives the addresses of all keys that the request's scripts have accessed. The callback is called when the
+   * scripts end, and earlier if there are many keys. If the callback returns false, the run is discarded.
    */
   readonly acceptsKeys?: ((addresses: readonly Uint8Array[], isUnfinished?: boolean) => boolean) | undefined;
 }
@@ -109,7 +110,7 @@ export interface Planned extends BatchedOperation, Pick<Received, 'slot' | 'send
   /** The freshness of the local copy when the request was planned. */
   readonly freshness: Freshness;
   readonly scope: Scope;
-  /** Set only for a write, once its pre-read has ended. */
+  /** The batch in which the write runs. It is set once the write's pre-read has ended, and never for a read. */
   batch: RunningBatch | undefined;
 }
 
@@ -124,29 +125,32 @@ export interface RunningWrite extends PlannedWrite {
 export interface Effect extends WriteEffect {
   /** Whether the key had a value before an operation on it. */
   readonly keyExisted?: boolean;
-  /** The time against which the operation checked deadlines. */
+  /** The wall-clock time that the operation used to decide whether values had expired. */
   readonly ranAtMs?: number;
 }
 
 /**
- * A batch of writes that share a tally, while the local replica runs them. Each write is passed to `refused`,
- * `postponed` or `merged`.
+ * A batch of writes that the local replica is running, and whose acknowledgements are counted together. The replica
+ * passes each write to `refused`, `postponed` or `merged`.
  */
 export interface RunningBatch {
   readonly request: WriteBatchRequest<PlannedWrite>;
-  /** The client may write again from this time on, so a write that still waits is dropped. */
+  /**
+   * When the batch times out. A write that is still waiting at that time is dropped, because its client may already
+   * have sent a newer write.
+   */
   readonly deadline: number;
-  /** Unreachable owners and data centres. Their hints go into the same commit. */
+  /** The unreachable owners and data centres that get hints. The hints are stored in the same commit as the writes. */
   readonly hintFor: readonly string[];
   /**
    * How many request ids a counter in the write's slot must remember. The ids detect additions that another coordinator
    * also runs.
    */
   idsToRemember(write: Received): number;
-  /** The coordinator's reason not to run a write that has waited. */
+  /** Returns the coordinator's refusal of a write that has had to wait, or undefined if the write may still run. */
   refusalOf(write: Received): Refusal | undefined;
   refused(write: RunningWrite, failure: Failure): void;
-  /** The writes will run later. They may get another `batch`. */
+  /** Reports that these writes will run later, possibly as part of another batch. */
   postponed(writes: readonly RunningWrite[]): void;
   /**
    * Reports that these writes have their `effect` and are in the memtable. It is called at most once, and never with an
@@ -154,17 +158,17 @@ export interface RunningBatch {
    */
   merged(writes: readonly RunningWrite[]): void;
   /**
-   * Called after `merged`, once the writes and all data that they have read are as durable as requested, or once that
-   * has failed.
+   * Called after `merged`, once the writes and all data that they have read are as durable as requested. If storing has
+   * failed, it is called with the error.
    */
   stored(error?: Error): void;
 }
 
-/** Publishes the messages of the writes that this node coordinates. */
+/** Publishes the pub/sub messages that result from the writes that this node coordinates. */
 export interface WriteMessages {
   /** Queues the messages of a write that has run. Call it in the order in which the writes have run. */
   ran(write: PlannedWrite, deadline: number): void;
-  /** Whether the write has messages. `settle` must then get its outcome. */
+  /** Whether the write has messages to publish. If so, the caller must pass the write's outcome to `settle`. */
   has(write: Received): boolean;
   /**
    * Reports the outcome of a write that has messages. `reply` gets the outcome for the client, perhaps in a later turn.
@@ -182,14 +186,17 @@ export function isReadOnly(operation: WriteOperation): boolean {
   return operation.type === 'commands' && operation.isReadOnly;
 }
 
-/** Whether other nodes may hold elements that are not here. A collection without elements is then not known to be empty. */
+/**
+ * Whether other nodes may hold elements that the local replica lacks. If so, a collection that has no local elements is
+ * not known to be empty.
+ */
 export function mayLackElements({ scope: { collections }, freshness }: Planned): boolean {
   return collections === undefined ? freshness !== 'current' : collections === 'partial';
 }
 
 /**
- * Whether W owners must store all data that the reply depends on. This also applies to a record from another data
- * centre, which the other owners may lack.
+ * Whether W owners must store all data that the reply depends on. That is required in strict mode, and for a record
+ * from another data centre, because the other owners may lack that record.
  */
 export function isStrict({ received: { consistency }, operation }: Planned): boolean {
   return consistency.mode === 'strict' || operation.type === 'merge';

@@ -7,9 +7,12 @@ import type { Runtime } from '../../runtime/runtime.ts';
 
 const FIRST_DELAY_MS = 5;
 const DELAY_MS_MAX = 160;
-/** Members that disagree on a ring or a flush update each other within one round trip and one sync. */
+/**
+ * The limit on attempts after failures due to an outdated ring or flush, or to a pause of this node. A few attempts are
+ * enough, because members update each other within one round trip and one sync.
+ */
 const OUTDATED_TRIES_MAX = 9;
-/** The limit on attempts that failed because they waited for the long work of another request. */
+/** The limit on attempts that failed because a member was busy with another, long-running request. */
 const BUSY_TRIES_MAX = 32;
 /**
  * The least time that an attempt needs. A shorter attempt would end with an unknown outcome, although the client could
@@ -21,11 +24,11 @@ export interface Pauses {
   /** When this node last resumed after a pause, monotonic ms. */
   readonly resumedMs: number;
   /**
-   * When a member last did long work. Returns -Infinity if `timeoutMs` is under half of the default timeout, because
-   * such a request does not wait for long work.
+   * Returns when a member was last busy with long-running work. Returns -Infinity if `timeoutMs` is under half of the
+   * default timeout, because a request with such a short timeout does not wait for busy members.
    */
   busyMs(timeoutMs: number, isComparing?: boolean): number;
-  /** Whether unreachable owners are expected back at once. */
+  /** Whether owners may seem unreachable only briefly, because this node has just resumed or a member is busy. */
   readonly isShortageBrief: boolean;
 }
 
@@ -37,8 +40,8 @@ interface Outcome {
 }
 
 /**
- * Calls `attempt` with the time that is left, until an outcome is final. `attempt` uses what the node knows at that
- * moment.
+ * Calls `attempt` repeatedly with the remaining time, and passes the final outcome to `done`. Each attempt uses the
+ * node's current view of the cluster.
  */
 export function withRetries<Result extends Outcome>(
   runtime: Pick<Runtime, 'clock' | 'timers'>,
@@ -65,11 +68,14 @@ interface Attempt<Result> {
   readonly timeoutMs: number;
   readonly consistency: { readonly timeoutMs: number };
   readonly done: (outcome: Result) => void;
-  /** Set if a coordinator runs the request. */
+  /** The operation that a coordinator runs for the request. Absent if the request has no coordinator. */
   readonly operation?: unknown;
 }
 
-/** Calls `again` with the time that is left after a delay, or ends the request with the outcome. */
+/**
+ * Retries or ends a request after an attempt. To retry, it waits for a backoff delay and calls `again` with the
+ * remaining time. Otherwise it passes the outcome to the attempt's `done`.
+ */
 export function retryOrEnd<Result extends Outcome>(
   { clock, timers }: Pick<Runtime, 'clock' | 'timers'>,
   attempt: Attempt<Result>,
@@ -96,9 +102,9 @@ export function retryOrEnd<Result extends Outcome>(
 }
 
 /**
- * Whether the failure is temporary. It is if a replica is being rebuilt or compared, or if a member has another ring,
- * database generation or coordinator. It also is if busy owners were too late for a pre-read, which ends long before
- * its request's timeout.
+ * Whether the failure is temporary. That is the case while a replica is being rebuilt or compared, and while a member
+ * has another ring, database generation or coordinator. A pre-read that busy owners did not answer in time is also a
+ * temporary failure, because a pre-read times out long before its request does.
  */
 function isTemporary(outcome: Outcome, { tries, operation }: Attempt<never>): boolean {
   const { status, reason } = outcome;

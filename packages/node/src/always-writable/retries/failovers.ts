@@ -33,8 +33,9 @@ import { isReadOnly, type RequestEffects } from '../requests/stages.ts';
  */
 const PATIENCE = 0.25;
 /**
- * The most times that a write is resent after a coordinator has declined it as late, because other nodes have written
- * to its slot since it was sent. Beyond this limit, it is run as a repeated write.
+ * The most times that a write is resent as new after a coordinator has refused it as late. A write is late if other
+ * nodes have written to its slot since it was sent. Beyond this limit, the write is marked as one that may have run
+ * already.
  */
 const LATE_MAX = 3;
 /** A coordinator whose engine is busy is asked again after this time. The engine is still flushing earlier writes. */
@@ -45,14 +46,20 @@ type Why = Omit<Failure, 'reason'>;
 
 export interface Coordinators {
   reachable(node: string): boolean;
-  /** Whether the node is known to work as quickly as the others. Its silence then means that the request takes long. */
+  /**
+   * Whether the node is known to work as quickly as the others. If such a node has not answered yet, the cause is a
+   * slow request and not a slow node.
+   */
   isResponsive(node: string): boolean;
 }
 
 export interface FailoverEffects extends Wakeups {
-  /** Gives the attempt to that node. `answer` or `unreachable` must follow, unless the node stays silent. */
+  /**
+   * Sends the attempt to `node`. The driver must later call `Failovers.answer` or `Failovers.unreachable`, unless the
+   * node stays connected and never answers.
+   */
   send(node: string, attempt: Routed, now: number): void;
-  /** Called once for each write. */
+  /** Delivers the final outcome of a write. It is called exactly once for each write. */
   finish(write: Routed, outcome: WriteOutcome): void;
   /** The next time of this node's hybrid clock. */
   hybridNow(): HybridTime;
@@ -80,7 +87,7 @@ export class Failovers {
     this.#next(this.#enter(write), now);
   }
 
-  /** Takes over a write that only `node` has been given. `answer`, `silent` or `unreachable` must follow. */
+  /** Takes over a write that was sent only to `node`. The caller must next call `answer`, `silent` or `unreachable`. */
   adopt(write: Routed, node: string): Failover {
     const failover = this.#enter(write);
     failover.at = node;
@@ -116,7 +123,7 @@ export class Failovers {
     return failover;
   }
 
-  /** A coordinator's answer, from here or from another node. */
+  /** Handles the answer of the coordinator `from`, which may be this node. */
   answer(failover: Failover, from: string, outcome: WriteOutcome, now: number): void {
     if (!this.#failovers.has(failover.number) || !close(failover, from)) return;
     if (outcome.status === 'failed') this.#failed(failover, from, outcome, now);
@@ -129,7 +136,8 @@ export class Failovers {
       // and answered, so that answer is used.
       if (!failover.doubtful && !isRun && failover.hasRun && !failover.open.includes(failover.unwarned))
         return this.#settle(failover, now);
-      // The write was marked as repeated only because it was late too often.
+      // No node has run the write. `from` suspected an earlier run only because the write was marked as repeated after
+      // too many late arrivals. So reset the count and ask `from` again.
       if (!isRun && !failover.hasRun && !mayHaveRun(failover) && failover.lateCount > LATE_MAX) {
         [failover.lateCount, failover.answer] = [0, undefined];
         return this.#askAgainSoon(failover, from, now);
@@ -137,8 +145,8 @@ export class Failovers {
       if (!failover.doubtful && !failover.hasRun && from === failover.unwarned) failover.answer = undefined;
       failover.hasRun ||= isRun;
       if (certainty(outcome) > certainty(failover.answer)) failover.answer = outcome;
-      // Settle the write, unless `from` held back because of an earlier run that never happened. In that case all nodes
-      // that received the write before `from` have refused it, so it is sent again.
+      // Settle the write if it has run or may have run. Otherwise `from` declined because it suspected an earlier run,
+      // but all earlier nodes have refused the write, so the write is sent again.
       if (from === failover.unwarned || failover.hasRun || mayHaveRun(failover)) return this.#settle(failover, now);
       failover.answer = undefined;
       failover.tried = without(failover.tried, from);
@@ -193,15 +201,15 @@ export class Failovers {
 
   /** Handles a refusal, which guarantees that nothing happened at the node `from`. */
   #failed(failover: Failover, from: string, outcome: Refusal, now: number): void {
-    // Another node may have declined to run the write only because `from` might have run it. `from` has not, so that
-    // node's answer is discarded.
+    // Another node may have declined to run the write only because `from` might have run it. The refusal proves that
+    // `from` did not run the write, so the other node's answer is discarded.
     const wasPossiblyStale = failover.answer !== undefined && !failover.hasRun && !mayHaveRun(failover);
     if (wasPossiblyStale) failover.answer = undefined;
     const isLast = (failover.at === from || wasPossiblyStale) && failover.answer === undefined;
     if (wasPossiblyStale) failover.tried = [from];
     if (SHORTAGES.has(outcome.reason)) failover.shortage ??= outcome;
-    // A coordinator that was busy for seconds refuses the requests that waited meanwhile. It is still the best
-    // coordinator.
+    // A coordinator that was busy for seconds refuses the requests that grew too old in its queue. That node is still
+    // the best coordinator, so it may be asked again.
     const isStale = outcome.reason === 'refused' && now - failover.askedAt > FORWARD_AGE_MAX_MS / 2;
     if (isLast && (outcome.reason === 'late' || (isStale && !mayHaveRun(failover))))
       this.#sendAnew(failover, from, now);
@@ -214,16 +222,16 @@ export class Failovers {
 
   /**
    * Whether to wait for a busy coordinator instead of failing over. A write that depends on the key's value waits for
-   * up to half of its timeout. Other writes continue at the busy coordinator, and a second coordinator would not see
-   * them.
+   * up to half of its timeout, because a second coordinator would not see the writes that the busy one is still
+   * running.
    */
   #isToWaitFor({ write, deadline }: Failover, now: number): boolean {
     return restsOnHeld(write.operation) && deadline - now > write.consistency.timeoutMs / 2;
   }
 
   /**
-   * Sends the write again. `node` has not run it, so it may be chosen again. The write counts as newly sent unless
-   * another node has it.
+   * Resends a write that `node` has refused as late or too old. `node` has not run the write, so `node` may be chosen
+   * again. The write gets a new send time unless another node may have run it.
    */
   #sendAnew(failover: Failover, node: string, now: number): void {
     failover.lateCount++;
@@ -290,14 +298,16 @@ export class Failovers {
 
   /**
    * Whether a write of elements has too little time left to start in a busy cluster, where it might end with an unknown
-   * outcome. It is better to fail it clearly, because backoff.ts then sends it again with a whole timeout.
+   * outcome. A definite failure is better, because backoff.ts retries a failed write with a full timeout.
    */
   #needsMoreTime({ write, deadline }: Failover, now: number): boolean {
     const isShort = changesElements(write.operation) && deadline - now < write.consistency.timeoutMs / 2;
     return isShort && this.#out.mayOverrun(deadline, write.timeoutMs, now);
   }
 
-  /** Ends the write, unless a node still has it and the cluster is only busy. */
+  /**
+   * Ends a write whose deadline has passed. Keeps waiting instead if a node may still answer and the cluster is busy.
+   */
   #timeOut(failover: Failover, now: number, why: Why): void {
     if (failover.open.length > 0 && this.#out.mayOverrun(failover.deadline, failover.write.timeoutMs, now))
       this.#giveUp(failover, now + OVERRUN_STEP_MS);
@@ -330,8 +340,9 @@ export class Failovers {
   }
 
   /**
-   * Ends with the known answer. The outcome is indeterminate if there is none and some node may have run the write, or
-   * if one node found nothing to do and another may still apply it.
+   * Ends the write with the best answer received. The outcome is indeterminate if no node has answered and some node
+   * may have run the write. It is also indeterminate if one node found nothing to do and another may still apply the
+   * write.
    */
   #end(failover: Failover, why: Why): void {
     const { answer, open } = failover;
@@ -400,8 +411,8 @@ function mayHaveRun({ doubtful, open }: Failover): boolean {
 }
 
 /**
- * Marks an addition as repeated: the counter must remember for a long time that the request may also be in another
- * coordinator's sum.
+ * Marks an addition to a counter as repeated, and returns other operations unchanged. The mark makes the counter
+ * remember the request for a long time, because another coordinator may also have applied the addition.
  */
 function repeated(operation: WriteOperation): WriteOperation {
   return isAddition(operation) ? { ...operation, repeated: true } : operation;
@@ -417,8 +428,8 @@ function isBusy(outcome: WriteOutcome | undefined): boolean {
 
 /**
  * Whether the write may change elements. Such a write goes to a second coordinator only if the first has refused it or
- * is lost. While the first is connected, a client can remove an element that its run has written, and a concurrent
- * second run would bring that element back.
+ * is lost. While the first coordinator is connected, a client can remove an element that the write has added there. A
+ * concurrent run at a second coordinator would bring that element back.
  */
 function changesElements(operation: WriteOperation): boolean {
   return operation.type === 'commands' && !operation.isReadOnly;

@@ -1,4 +1,7 @@
-/** The entry node's side of a request that its coordinator has sent back for lack of memory (replica/coordinator-memory.ts). */
+/**
+ * Makes the entry node wait and resend when a coordinator has refused a request for lack of memory. The coordinator's
+ * side is in replica/coordinator-memory.ts.
+ */
 import type { WriteOutcome } from '@kvd/replication';
 import { PERMIT_REQUEST } from '../requests/internal-operations.ts';
 import { Routed } from '../requests/request.ts';
@@ -6,7 +9,10 @@ import { Routed } from '../requests/request.ts';
 /** The timeout of a request for a memory permit. The client's own timeout, which may be short, does not apply. */
 const ASK_TIMEOUT_MS = 5000;
 
-/** Waits for a memory permit. Calls `again` when the request should be resent with the same id, or ends the request. */
+/**
+ * Asks the coordinator for a permit, which reserves memory for the request. Calls `again` when the request should be
+ * resent with the same id. Ends the request if the coordinator refuses the permit for lack of memory.
+ */
 export function awaitMemory(route: (request: Routed) => void, request: Routed, again: () => void): void {
   const answered = (outcome: WriteOutcome): void => {
     if (outcome.status !== 'ok' && outcome.cause === 'memory-in-use') request.done(outcome);

@@ -83,7 +83,10 @@ export class BackupReader implements AsyncDisposable {
     this.#timeMs = timeMs;
   }
 
-  /** `directories` hold one checkpoint each. What had expired at `timeMs` is left out. Rejects as `Engine.open` does. */
+  /**
+   * Opens a backup from `directories`, which hold one checkpoint each. The reader leaves out data that had expired at
+   * `timeMs`. Rejects as `Engine.open` does.
+   */
   static async open(directories: readonly string[], timeMs: number, fileSystem?: FileSystem): Promise<BackupReader> {
     const engines: Engine[] = [];
     try {
@@ -113,7 +116,7 @@ export class BackupReader implements AsyncDisposable {
     );
   }
 
-  /** 1 unless the database is consistent and has several shards. */
+  /** Returns the database's number of shards, which is 1 unless the database is consistent and has several shards. */
   shardCount(database: number): number {
     return layoutOf(this.#generationOf(database) ?? 0).shards;
   }
@@ -162,7 +165,10 @@ export class BackupReader implements AsyncDisposable {
     });
   }
 
-  /** Makes the reader show only the data that the flush has removed. Use it with the checkpoints of a kept flush. */
+  /**
+   * Makes the reader show only the data that the flush has removed. Use it with the checkpoints that `--keep-flushed`
+   * has kept.
+   */
   rewindTo(flushed: Flushed): void {
     this.#flushed = flushed;
   }
@@ -222,7 +228,10 @@ export class BackupReader implements AsyncDisposable {
         yield { database, ...found, laterSiblings: NO_SIBLINGS };
   }
 
-  /** Reads one key, without a scan. In a consistent database, a deadline up to `nowMs` counts as expired. */
+  /**
+   * Reads one key, without a scan. In a consistent database, data counts as expired if its expiry time is at or before
+   * `nowMs`.
+   */
   find(database: number, key: Buffer, nowMs: number = this.#timeMs): StoredKey | undefined {
     if (key.length > KEY_BYTES_MAX) return undefined;
     if (!this.#consistent.has(database))
@@ -241,7 +250,7 @@ export class BackupReader implements AsyncDisposable {
     return this.#flushed.database === database ? this.#flushed.generation : undefined;
   }
 
-  /** Undefined if an incomplete backup lacks the key's shard. */
+  /** Returns the checkpoint of the key's shard, or undefined if the backup is incomplete and lacks that shard. */
   #shardOf(database: number, key: Buffer): PagedCheckpoint | undefined {
     const wanted = shardOfKey(key, this.shardCount(database));
     const found = this.#consistent.get(database)?.find(({ shard }) => shard === wanted);

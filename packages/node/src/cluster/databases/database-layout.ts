@@ -21,7 +21,7 @@ export type LayoutName = 'spread' | 'single-slot' | 'consistent';
 export interface DatabaseLayout {
   readonly name: LayoutName;
   readonly kind: 'always-writable' | 'consistent';
-  /** 1 unless the database is consistent and has several shards. */
+  /** The number of shards. It is 1 unless the database is consistent and has several shards. */
   readonly shards: number;
 }
 
@@ -39,14 +39,15 @@ const FIRST_GENERATIONS = { spread: 0, 'single-slot': 2 ** 30, consistent: 2 ** 
 const FIRST_SHARDED_GENERATION = 3 * 2 ** 30;
 
 /**
- * On disk and on the wire: the slot of each single-slot database. In the first ring of two, three or five nodes,
- * consecutive databases have different first owners until every node has one.
+ * The slot that holds all keys of a single-slot database, indexed by database number. These values are used on disk and
+ * on the wire. They are chosen so that, in the first ring of two, three or five nodes, consecutive databases have
+ * different primaries until every node is the primary of one.
  */
 export const SLOT_OF_DATABASE: readonly number[] = [
   0, 200, 1120, 7104, 8479, 5760, 4672, 13494, 4214, 13216, 11050, 12219, 3612, 15068, 6688, 14224,
 ];
 
-/** A database as a node knows it now. */
+/** Identifies a database, and gives its current generation as this node knows it. */
 export interface DatabasePlace {
   readonly database: number;
   generation(): number;
@@ -62,7 +63,7 @@ export function shardOfKey(key: Uint8Array, shards: number): number {
   return shards === 1 ? 0 : shardOfSlot(slotOf(key), shards);
 }
 
-/** False if neither this generation nor an earlier one is consistent. */
+/** Whether a database of this generation may be consistent, or may have been in an earlier generation. */
 export function mayHaveBeenConsistent(generation: number): boolean {
   return generation > FIRST_GENERATIONS.consistent;
 }
@@ -94,7 +95,7 @@ export function addressIn(place: DatabasePlace, key: Uint8Array): Buffer {
   return encodeAddress({ slot: slotIn(place, key), keyspace, generation, key, subkey: new Uint8Array() });
 }
 
-/** The slot that all keys are in; undefined if they are in several. There must be a key. */
+/** Returns the slot that all the keys share, or undefined if they are in several slots. `keys` must not be empty. */
 export function commonSlot(place: DatabasePlace, keys: readonly Uint8Array[]): number | undefined {
   const only = onlySlotOf(place.database, place.generation());
   if (only !== undefined) return only;

@@ -28,9 +28,13 @@ export type FlushOutcome =
 
 export interface FlushRequest {
   readonly databases: readonly number[];
-  /** Milliseconds for each of the two steps. */
+  /** The timeout of each of the flush's two steps: asking all members, and sending them the new generation. */
   readonly timeoutMs: number;
-  /** @default the layout that each database has */
+  /**
+   * The layout that the databases get.
+   *
+   * @default the layout that each database has
+   */
   readonly layout?: LayoutName | undefined;
   /** The number of shards, for the layout `consistent`. */
   readonly shards?: number | undefined;

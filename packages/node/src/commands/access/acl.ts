@@ -172,7 +172,7 @@ function generatePassword({ services, args, reply }: Call): void {
   reply(bytes.toString('hex').slice(0, Math.ceil(bits / 4)));
 }
 
-/** `ACL LOG [count | RESET]`, of this node alone. */
+/** `ACL LOG [count | RESET]`: shows or clears the log of denied requests. The log covers only this node. */
 function log({ services, session, args, reply }: Call): void {
   const { denials } = session.clients;
   if (args.length > 3) return reply(wrongUse('acl', args[1] as Buffer));

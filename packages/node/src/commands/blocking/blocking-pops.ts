@@ -35,7 +35,7 @@ interface Pop {
   /** Returns the same command, restricted to the given source keys. */
   readonly narrowed: (args: Args, sources: Args) => Args;
   readonly run: Run;
-  /** Whether a list is popped from its left end. Absent where the element goes to another key. */
+  /** Whether the command pops from the left end of a list. Absent for commands that move the element to another key. */
   readonly isLeft?: (args: Args) => boolean;
 }
 

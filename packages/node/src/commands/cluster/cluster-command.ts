@@ -52,7 +52,7 @@ function nodeOfShard({ member, port, clusterId, isReachable }: ClusterNode, isFi
   });
 }
 
-/** One line per node. A node is the master of the slots for which it is asked first. */
+/** CLUSTER NODES: replies with one line per node. Each node is shown as the master of the slots that it coordinates. */
 function nodes(call: Call<Services>): void {
   const view = clusterView(call.services);
   call.reply(verbatim(view.nodes.map((node) => lineOf(node, view)).join('')));
@@ -97,7 +97,10 @@ function info(call: Call<Services>): void {
   call.reply(verbatim(lines.map((line) => `${line}\r\n`).join('')));
 }
 
-/** Whether plain reads and writes through this node find as many nodes as they need, counting fallbacks if they may serve. */
+/**
+ * Whether reads and writes with the session's consistency can reach enough nodes for every slot. Fallbacks count unless
+ * the mode is strict.
+ */
 function isAnswering({ services, session }: Call, all: readonly ClusterNode[]): boolean {
   const made = session.consistency(services);
   if (typeof made === 'string') return false;
@@ -133,7 +136,7 @@ function getKeysInSlot(call: Call): void {
   keysInSlot(call, count, (keys) => call.reply(keys));
 }
 
-/** One link to each other member that can be reached, as dialled by this node. */
+/** CLUSTER LINKS: lists one outgoing link for each other member that is reachable. */
 function links(call: Call<Services>): void {
   const { nodes: all } = clusterView(call.services);
   const linked = all.filter((node) => node.isReachable && !node.isSelf);
@@ -160,7 +163,7 @@ function aboutNode(answer: (node: ClusterNode, call: Call<Services>) => RespValu
   };
 }
 
-/** As in CLUSTER NODES, every node is a master, and none is the replica of another. */
+/** CLUSTER REPLICAS: the list is always empty, because CLUSTER NODES shows every node as a master. */
 const replicas = aboutNode(() => []);
 
 /** How many members report that they do not hear the node. */

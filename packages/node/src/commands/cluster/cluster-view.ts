@@ -17,13 +17,16 @@ type Services = Granted<'membership'>;
 
 export interface ClusterNode {
   readonly member: Member;
-  /** Where cluster clients reach it: its direct port, or else the port in the ring. */
+  /**
+   * The port at which cluster clients reach the node: the member's own direct port if it has one, or else its port in
+   * the ring.
+   */
   readonly port: number;
-  /** 40 hexadecimal digits, as Redis Cluster has. */
+  /** The node's id in CLUSTER replies: 40 hexadecimal digits, as in Redis Cluster. */
   readonly clusterId: string;
   readonly isSelf: boolean;
   readonly isReachable: boolean;
-  /** The state according to the members; it maps to pfail and fail of Redis. */
+  /** The node's state according to the members. Redis calls `suspect` pfail, and `dead` or `left` fail. */
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
 }
 

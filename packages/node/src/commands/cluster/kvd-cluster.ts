@@ -277,7 +277,10 @@ function home(call: Call<Services>): void {
   });
 }
 
-/** The new member takes the weight of the old one, and also its data centre and zone unless it names its own. */
+/**
+ * KVD.CLUSTER REPLACE: stages the replacement of a member by a joining node. The new member takes the old member's
+ * weight and data centre. It also takes the old member's zone, unless it names a zone of its own.
+ */
 function replace(call: Call<Services>): void {
   const [old, id] = [textAt(call, 2), textAt(call, 3)];
   stage(call, (members, ring) => {
@@ -319,8 +322,8 @@ function lose(call: Call<Services>): void {
 }
 
 /**
- * `KVD.CLUSTER FORCE [YES]`: removes the unreachable members without a majority. Without YES, nothing changes, and the
- * reply only says what would be lost.
+ * `KVD.CLUSTER FORCE [YES]`: removes the unreachable members, without requiring a majority to agree. Without YES,
+ * nothing changes, and the reply only says what would be lost.
  */
 function force(call: Call<Services>): void {
   const word = call.args[2]?.toString('latin1').toUpperCase();
@@ -352,13 +355,16 @@ function affectedDatabases(services: DatabaseServices, plannedRing: () => Ring):
   });
 }
 
-/** The ring at the end of its change. */
+/** Returns the ring as it will be once its current change has finished. */
 function completed(ring: Ring): Ring {
   const { next } = nextStep(ring, { hasRing: () => true, isFilled: () => true, isEmptied: () => true }, SLOT_COUNT);
   return next === undefined ? ring : completed(next);
 }
 
-/** Sent by a node that wants to join. Once it is a member, the reply has what it needs to start. */
+/**
+ * Handles the request of a node that wants to join. Once that node is a member, the reply contains the ring and the
+ * other data that the node needs to start.
+ */
 function apply(call: Call<Services>): void {
   const { services } = call;
   const application = parseApplication(textAt(call, 2));
@@ -421,7 +427,8 @@ function stateOf(services: Services): object {
       datacenters: Object.fromEntries(ring.standings),
       waitsFor,
       silent,
-      // A new member connects only after it has learned that it was accepted, and has opened its directory.
+      // Joining nodes that are silent are reported as starting. A new member connects only after it has learned that it
+      // was accepted, and has opened its directory.
       starting: silent.filter((id) => services.applicants.find(id) !== undefined),
     },
     applicants: services.applicants
@@ -456,7 +463,7 @@ function slotsSharingNode(ring: Ring): number {
     .reduce((sum, { from, to }) => sum + to - from + 1, 0);
 }
 
-/** What each member would own, and which copies would move. */
+/** KVD.CLUSTER PLAN: reports what each member would own after the staged change, and which replicas would move. */
 function plan(call: Call<Services>): void {
   const { services } = call;
   const ring = services.ring();

@@ -124,7 +124,10 @@ function locationInShard(services: Services, key: Buffer): object | undefined {
   };
 }
 
-/** `KVD.STATS [LOADING | MEMBER id]`. */
+/**
+ * `KVD.STATS [LOADING | MEMBER id]`: reports the statistics of this node or of the named member. With LOADING, it lists
+ * the markers of keys that an import or restore has not finished.
+ */
 function stats(call: Call<Services>): void {
   const { services, session, args, reply } = call;
   if (args.length === 1) return reply(JSON.stringify(statsOf(services, session.clients)));

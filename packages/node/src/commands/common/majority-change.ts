@@ -1,6 +1,7 @@
 /**
- * Changes users, function libraries, or a setting of the cluster, and replies. Such changes have one order, so each builds
- * on every change that succeeded before it, and cannot bring back what was deleted.
+ * Changes users, function libraries or a cluster setting at a majority of the members, and replies to the client. These
+ * changes are totally ordered. Each builds on every change that succeeded before it, so it cannot bring back what was
+ * deleted.
  */
 import { failure, Refused, type RespValue } from '@kvd/redis';
 import type { TableChange } from '../../cluster/keyspaces/registry.ts';

@@ -1,4 +1,4 @@
-/** PING ECHO HELLO AUTH SELECT QUIT RESET. */
+/** The commands that test, set up or end a connection: PING, ECHO, HELLO, AUTH, SELECT, QUIT and RESET. */
 import { Buffer } from 'node:buffer';
 import { failure, fieldMap, int64Of, OK, Refused, type RespValue, simple, wrongArity } from '@kvd/redis';
 import { DATABASES } from '@kvd/replication';

@@ -111,7 +111,10 @@ function preset(call: Call, name: string): void {
   adopt(call, { ...kept, ...presetOverrides(services, base, name) });
 }
 
-/** CAUSAL OFF forgets what was seen. CAUSAL ON starts with nothing seen, or changes nothing if it is already on. */
+/**
+ * Turns the session's CAUSAL or ORDERED setting on or off. CAUSAL OFF forgets the versions that the session has seen.
+ * CAUSAL ON starts with no versions, or changes nothing if CAUSAL is already on.
+ */
 function toggle({ session, reply }: Call, name: 'CAUSAL' | 'ORDERED', word: string): void {
   if (word !== 'ON' && word !== 'OFF') return reply(failure(`ERR syntax error: ${name} takes ON or OFF`));
   if (name === 'ORDERED') session.isOrdered = word === 'ON';

@@ -46,8 +46,8 @@ function discard({ session, reply }: Call): void {
 }
 
 /**
- * Why the command cannot be part of a transaction. The error is sent before EXEC, which then does nothing: after a
- * refused SELECT, the other commands would write to the wrong database.
+ * Returns the error for a command that cannot be part of a transaction, or undefined. The error also makes EXEC fail.
+ * Otherwise, after a refused SELECT for example, the other commands would write to the wrong database.
  */
 export function whyNotInside(
   services: Call['services'],
@@ -131,7 +131,7 @@ export function execSpec(
 }
 
 function exec(call: Call, queued: readonly Queued[], watched: readonly WatchedKey[], publishesHere: boolean): void {
-  // A client may send EXEC without reading the error of its WATCH.
+  // A key whose WATCH has failed counts as changed, because a client may send EXEC without reading WATCH's error.
   if (watched.some(({ isSeen }) => !isSeen)) return call.reply(CHANGED);
   if (watched.some((key) => key.database !== call.services.database)) return call.reply(OTHER_DATABASE);
   const problem = orderProblem(queued, watched.length > 0) ?? keylessProblem(queued, isConsistent(call.services));
@@ -160,11 +160,14 @@ function execAfter(call: Call, early: readonly Queued[], queued: readonly Queued
   callHere(derivedCall(call, { reply: execRest }), early, replies);
 }
 
-/** Runs the commands without keys on this node, one by one, after those with keys. Then answers all in their order. */
+/**
+ * Runs the transaction's commands without keys on this node, one by one, after the commands with keys have run. Then
+ * answers EXEC with all replies in their original order.
+ */
 function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, RespValue>): void {
   const { services } = call;
-  // EXEC has forgotten its watched keys already. Any keys that the session watches at this point come from a later
-  // WATCH in the pipeline.
+  // A queued UNWATCH gets OK without running. EXEC has already cleared its own watched keys, so UNWATCH would only
+  // clear those of a later WATCH in the pipeline.
   for (const each of queued) if (each.spec.name === 'unwatch') replies.set(each, OK);
   const here = queued.filter((each) => !replies.has(each));
   let begun = 0;
@@ -173,7 +176,8 @@ function callHere(call: Call, queued: readonly Queued[], replies: Map<Queued, Re
       if (services.scheduler.isSpent) return services.scheduler.later(goOn);
       const next = here[begun++] as Queued;
       const { args } = next;
-      // Most commands reply synchronously and the loop continues: thousands of nested calls would overflow the stack.
+      // After a synchronous reply, the loop continues instead of `reply` calling `goOn`. Thousands of nested calls
+      // would overflow the stack.
       let isWithinCall = true;
       const reply = (value: RespValue): void => {
         replies.set(next, value);

@@ -31,7 +31,10 @@ export function commandBehindOptions(args: readonly Buffer[]): readonly Buffer[]
   return unlessRefused(() => args.slice(readOptions(args).commandAt)) ?? [];
 }
 
-/** The keys of a command behind a prefix. They order it among the commands of its connection. */
+/**
+ * Returns the keys of the inner command that a prefix such as KVD.WITH runs. These keys determine which earlier
+ * commands of the connection the prefixed command waits for.
+ */
 export function keysOfInner(table: CommandTable, command: readonly Buffer[]): readonly Buffer[] {
   if (command.length === 0) return [];
   const { spec } = table.resolve(command);

@@ -39,7 +39,10 @@ function checkKind({ services }: Call): void {
   );
 }
 
-/** `KVD.DATABASE HISTORY n [KEEP ms] [MAXBYTES size]`. Throws Refused. */
+/**
+ * `KVD.DATABASE HISTORY n [KEEP ms] [MAXBYTES size]`: shows or changes the settings of the database's change log.
+ * Throws Refused.
+ */
 export function history(call: Call<Services>): void {
   const { args } = call;
   const change: { keepMs?: number; bytesMax?: number } = {};
@@ -66,7 +69,9 @@ function bytesMaxOf(argument: Buffer): number {
   throw new Refused('ERR kvd: the size of a change log must be at least 1 MiB, such as 10gb');
 }
 
-/** `KVD.DATABASE ROLE n PRIMARY|LOADING|STANDBY [FROM role]`. Throws Refused. */
+/**
+ * `KVD.DATABASE ROLE n PRIMARY|LOADING|STANDBY [FROM role]`: changes the role of a consistent database. Throws Refused.
+ */
 export function role(call: Call<Services>): void {
   const { services, args, reply } = call;
   const [wanted, from] = [args[3], args[5]].map((word) => ROLES.find((each) => word && spells(word, each)));
@@ -104,7 +109,10 @@ function apply(call: Call<Services>, make: TableChange): void {
   });
 }
 
-/** `KVD.ADVANCE from to ms [key]`. */
+/**
+ * `KVD.ADVANCE from to ms [key]`: lets the transaction write to a standby, and moves the standby's position in the
+ * change log from `from` to `to`.
+ */
 const advance: Run = (store, args) => {
   if (args.length > 5) throw new Refused(SYNTAX);
   const timeMs = readDecimal(args[3] as Buffer);

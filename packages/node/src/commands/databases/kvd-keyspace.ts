@@ -26,7 +26,7 @@ import { container, family } from '../spec-builders.ts';
 
 type Services = Granted<'settingChanges'>;
 
-/** The most bytes of an argument that are logged. Only a prefix can be longer. */
+/** The most bytes of an argument that are logged. Among valid arguments, only a key prefix can be longer. */
 const WORD_BYTES_LOGGED = 128;
 const NO_PREFIX = Buffer.alloc(0);
 const NO_TARGET = failure('ERR syntax error: expected DEFAULT, or PREFIX and a key prefix');
@@ -43,7 +43,7 @@ const SET_BY_PRESET = ['r', 'w', 'pr', 'pw', 'dw'] as const;
 
 interface Target {
   readonly prefix: Buffer;
-  /** The index of the first argument after the target. */
+  /** The index of the first argument after `DEFAULT` or `PREFIX prefix`. */
   readonly at: number;
 }
 
@@ -145,7 +145,7 @@ function readTarget(args: readonly Buffer[]): Target {
   return word === 'PREFIX' && prefix !== undefined && prefix.length > 0 ? { prefix, at: 4 } : refuse(NO_TARGET);
 }
 
-/** Parses the options of KVD.WITH, which may be mixed with RULE and PRESET. */
+/** Parses the settings of KVD.KEYSPACE SET. They are the options of KVD.WITH, plus RULE and PRESET, in any order. */
 function readSettings(args: readonly Buffer[], from: number): Given {
   let settings: KeyspaceSettings = {};
   let preset: PresetName | undefined;

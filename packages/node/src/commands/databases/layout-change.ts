@@ -19,10 +19,13 @@ import { flushReply } from '../keys/flush-commands.ts';
 type Services = Granted<'flushing' | 'membership' | 'status'>;
 
 const CLOSING: Feature = { name: 'a change of the layout beside writers', version: 9 };
-/** How long the members get to finish and deliver the writes that they took before the database was closed. */
+/**
+ * How long to wait, and how often to poll, for the members to finish and deliver the writes that they accepted before
+ * the database was closed to writes.
+ */
 const SETTLE = { limitMs: 5000, pollMs: 100 } as const;
 
-/** The part of a member's report that shows what it holds. */
+/** The fields of a member's statistics that show whether the member holds keys, hints or unfinished writes. */
 interface Holdings {
   /** The number of keys in each database that the member has ever used. */
   readonly keysByDatabase: Readonly<Record<number, number>>;

@@ -1,4 +1,7 @@
-/** FLUSHDB and FLUSHALL: at all members, or refused with nothing done (cluster/databases/flush.ts). */
+/**
+ * FLUSHDB and FLUSHALL. A flush that needs all members is refused, with nothing done, unless all of them answer
+ * (cluster/databases/flush.ts).
+ */
 
 import { errorOf, failure, OK, type RespValue } from '@kvd/redis';
 import { isConsistent } from '../../cluster/databases/database-layout.ts';

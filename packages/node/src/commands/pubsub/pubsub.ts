@@ -31,7 +31,10 @@ const SUBSCRIBE_TO: Readonly<Record<SubscriptionKind, Buffer>> = {
 };
 const ALLOWED_WHILE_SUBSCRIBED = /^([ps]?(un)?subscribe|ping|quit|reset)$/;
 
-/** In RESP2, a client cannot distinguish messages from replies, so a subscriber may send only a few commands. */
+/**
+ * Returns the error for a command that a RESP2 subscriber may not send, or undefined. Such a client may send only a few
+ * commands, because it cannot distinguish messages from replies.
+ */
 export function whyNotWhileSubscribed(session: Session, name: string): RespValue | undefined {
   if (!session.isOnlyListening || ALLOWED_WHILE_SUBSCRIBED.test(name)) return undefined;
   return failure(
@@ -62,8 +65,8 @@ function subscribe(kind: SubscriptionKind): Handler<Services> {
 }
 
 /**
- * Whether the user may still receive the topic. It can take seconds to disconnect a subscriber that has lost a right,
- * and no message may reach it meanwhile.
+ * Whether the user may still receive messages of the topic. Disconnecting a subscriber that has lost a right can take
+ * seconds, and no message may reach the subscriber in that time.
  */
 function mayReceive(services: DatabaseServices, { user }: Session, topic: string): boolean {
   if (user === undefined) return true;

@@ -65,7 +65,7 @@ function restore(call: Call<Services>): void {
     throw new Refused('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
   const codes = readLibraryPayload(args[2] as Buffer, LIBRARIES_BYTES_MAX);
   const libraries = new Map<string, Library>();
-  // Each library may take as long as a script, so each gets a turn of its own.
+  // Checking a library may take as long as running a script, so each library is checked in a turn of its own.
   const checkNext = (): void => {
     const code = codes[libraries.size];
     if (code === undefined) return change(call, adding(call, [...libraries.values()], policy), OK);

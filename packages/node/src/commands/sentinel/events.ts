@@ -9,7 +9,10 @@ type Services = Granted<'membership'>;
 
 export const CHECK_MS = 100;
 export const SWITCH_MASTER = '+switch-master';
-/** node-redis listens only to this event. */
+/**
+ * The event that reports an instance as down. It is also published when a master changes, because node-redis listens
+ * only to this event.
+ */
 const DOWN = '+sdown';
 
 type Publish = (channel: string, message: string) => void;
@@ -41,7 +44,9 @@ export class MasterEvents {
   }
 }
 
-/** Reports that another sentinel is new, down or back. As in Redis, there is one event for each name. */
+/**
+ * Publishes events when another sentinel is new, down or back. As in Redis, there is one event for each master name.
+ */
 export class SentinelEvents {
   readonly #services: Services;
   readonly #state: SentinelState;

@@ -23,7 +23,7 @@ export interface Master {
   readonly port: number;
   /** True if this node may be cut off, so that clients should ask another node. */
   readonly isDown: boolean;
-  /** True if the node is only a temporary choice, while a consistent database has no leader. */
+  /** True if the chosen master is only temporary, because the database is consistent and has no leader at present. */
   readonly isInterim: boolean;
 }
 
@@ -34,7 +34,7 @@ export interface OtherSentinel {
   readonly isReachable: boolean;
 }
 
-/** `db0` to `db15`, and then the names that the operator has given. */
+/** Returns the master for each name: first `db0` to `db15`, and then the names that the operator has configured. */
 export function mastersOf(services: Services): readonly Master[] {
   const masters = mastersByDatabase(services);
   const named = [...sentinelNamesOf(services.config.sentinelNames)];
@@ -78,8 +78,8 @@ function nodeOf({ host, port }: Member): string {
 }
 
 /**
- * Whether this node reaches a quorum. If there are enough nodes for each replica to have its own, the cores of a node
- * count once. Otherwise a single node would be a quorum by itself.
+ * Whether this node reaches a quorum. If the cluster has at least N nodes, all cores of a node count as one, so that a
+ * single node cannot be a quorum by itself.
  */
 function reachesQuorum(services: Services, members: readonly Member[]): boolean {
   const consistency = services.consistency({});

@@ -19,7 +19,10 @@ export function isOffered({ config }: DatabaseServices, { sentinel }: Session, n
   return name !== 'sentinel' || config.clientPortSentinel !== 'no';
 }
 
-/** What the command resolves to on the port of the client. */
+/**
+ * Restricts `resolved` to the port that the client is connected to. A command that the port does not offer becomes an
+ * unknown command, and PUBLISH on the Sentinel port is refused.
+ */
 export function onOwnPort(
   services: DatabaseServices,
   session: Session,

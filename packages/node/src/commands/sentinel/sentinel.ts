@@ -14,7 +14,10 @@ import { type Master, mastersOf, type OtherSentinel, otherSentinels, quorumOf } 
 
 type Services = Granted<'membership'>;
 
-/** Redis describes its link to each instance. As in CLIENT INFO, fields that kvd does not have are 0. */
+/**
+ * The fields in which Redis Sentinel describes its link to an instance. As in CLIENT INFO, the values that kvd does not
+ * track are 0.
+ */
 const LINK_FIELDS = {
   'link-pending-commands': '0',
   'link-refcount': '0',
@@ -43,7 +46,7 @@ function namedMaster(call: Call<Services>): Master {
  */
 function refer({ services, session }: Call, masters: readonly Master[], name?: string): void {
   const { cores } = services.ring();
-  // The shared port of a node leads to any of its cores.
+  // Record the referral for all cores of each master's node, because the node's shared port can lead to any of them.
   const members = new Set(masters.flatMap(({ id, isDown }) => (isDown ? [] : [id, ...(cores.get(id) ?? [])])));
   for (const member of members) session.sentinel?.refer(session, member, name);
 }

@@ -182,7 +182,10 @@ export function takeSettings(
     unlessRefused(() => changeOf(place, name, Buffer.from(value, 'utf8')))?.();
 }
 
-/** Applies a setting that was checked. The functions that return one throw Refused for an invalid value. */
+/**
+ * A function that applies a validated change of a setting. The functions that create a `Change` throw Refused for an
+ * invalid value.
+ */
 type Change = () => void;
 
 interface Place {
@@ -226,8 +229,8 @@ function thresholdChange({ clients }: Place, name: string, threshold: EncodingTh
 }
 
 /**
- * The password applies to new connections; '' removes it. The password is lost when the process ends, so it cannot
- * protect a cluster.
+ * Validates CONFIG SET requirepass, and returns the change. The password applies to new connections, and '' removes it.
+ * A cluster of several nodes refuses a new password, because the password is lost when the process ends.
  */
 function passwordChange({ services, client }: Place, password: Buffer): Change {
   if (password.length > PASSWORD_CHARACTERS_MAX) refuse(PASSWORD_TOO_LONG);

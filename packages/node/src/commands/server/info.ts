@@ -14,7 +14,7 @@ import { family } from '../spec-builders.ts';
 
 type Services = Granted<'membership' | 'status' | 'time'>;
 
-/** A field without a value is left out. */
+/** The names and values of an INFO section's fields. A field whose value is undefined is left out of the reply. */
 type Fields = readonly (readonly [string, string | number | undefined])[];
 
 interface Section {
@@ -125,7 +125,7 @@ function clients({ session, services }: Call<Services>): Fields {
   ];
 }
 
-/** The `kvd_memory_*` components add up to `used_memory_rss`. */
+/** The Memory section of INFO. The `kvd_memory_*` fields add up to `used_memory_rss`. */
 function memory({ services, session }: Call<Services>, { engine }: NodeStats): Fields {
   const usage = services.runtime.processUsage?.();
   const resident = usage?.residentBytes;
@@ -214,12 +214,12 @@ function statistics({ session, services }: Call, stats: NodeStats): Fields {
   ];
 }
 
-/** The keys whose copy on this node has expired since the node started. */
+/** The number of keys that have expired on this node since the node started. */
 export function expiredKeys({ counters }: NodeStats): number {
   return counters['expiry_keys'] ?? 0;
 }
 
-/** Formats with as many digits as Redis does. */
+/** Formats a byte count as kilobytes with two decimals, as Redis does. */
 function kilobytes(bytes: number): string {
   return (bytes / 1024).toFixed(2);
 }
@@ -265,7 +265,7 @@ function commandStats({ session }: Call): Fields {
   });
 }
 
-/** The keys of all databases of which this node holds a replica. */
+/** The number of keys that this node stores, summed over all databases. */
 export function keysHere(services: DatabaseServices): number {
   return services.databases().reduce((sum, database) => sum + kindOf(services.inDatabase(database)).keysHeld().keys, 0);
 }
