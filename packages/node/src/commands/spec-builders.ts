@@ -1,15 +1,16 @@
 /**
- * Builds command specs. A family states once what its commands share, so that each command spec needs only a name, an
- * arity and a function. A command with subcommands gets a HELP in the format of Redis.
+ * Builds command specs. A family is a set of commands with common fields, such as flags. The family states those fields
+ * once, so each spec needs only a name, an arity and a function. A command with subcommands gets a HELP in the format
+ * of Redis.
  */
 import { type RespValue, simple } from '@kvd/redis';
 import type { Call, CommandSpec, Handler, DatabaseServices } from '../database/database.ts';
 import { type ArgumentDoc, type CommandDocs, commandDocs } from './docs.ts';
 
-/** The fields of a spec that the commands of a family can share. */
+/** The fields of a spec that related commands can have in common, such as their flags. */
 type Traits = Omit<CommandSpec, 'name' | 'arity' | 'subcommands' | 'handler'>;
 
-/** Builds the spec of one command of a family. `own` overrides the traits of the family. */
+/** Builds the spec of one command from fields that related commands share. `own` overrides the shared fields. */
 export type SpecBuilder = <Services = DatabaseServices>(
   name: string,
   arity: number,
@@ -17,12 +18,18 @@ export type SpecBuilder = <Services = DatabaseServices>(
   own?: Partial<Traits>,
 ) => CommandSpec<Services>;
 
-/** Returns the spec builder for a family. A command without a handler is run by the client's database. */
+/**
+ * Returns a function that builds specs with the `shared` fields. A command without a handler is run by the client's
+ * database.
+ */
 export function family(shared: Traits): SpecBuilder {
   return (name, arity, handler, own) => ({ name, arity, ...shared, ...own, handler });
 }
 
-/** A command with these subcommands and HELP. It belongs to the group of its first subcommand. */
+/**
+ * Builds the spec of a command that has subcommands, and adds a HELP subcommand. The command belongs to the same
+ * command group as its first subcommand.
+ */
 export function container<Services = DatabaseServices>(
   name: string,
   subcommands: readonly CommandSpec<Services>[],

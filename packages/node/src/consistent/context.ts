@@ -29,7 +29,10 @@ import type { KeyVersions } from './reads/key-versions.ts';
  */
 export const TICK_MS = 100;
 
-/** A generation of pages that FLUSHDB has ended. The engine has all its writes, and has not deleted it yet. */
+/**
+ * Identifies the data of one shard that FLUSHDB has removed. The engine has all writes to that data, and has not
+ * deleted the data yet.
+ */
 export interface FlushedPages {
   readonly engine: Engine;
   readonly database: number;
@@ -54,21 +57,21 @@ export interface NodeFacilities {
   readonly commandTable: CommandTable;
   readonly fileTransfer: FileTransfer;
   /**
-   * How urgent a transfer is. A planned transfer is part of a membership change, and does not replace a missing
-   * replica.
+   * Returns the urgency of a snapshot transfer. A planned transfer is part of a membership change, and does not replace
+   * a missing replica.
    */
   readonly backlogOfTransfer: (isPlanned: boolean) => Backlog;
-  /** Whether the member answers late or warms up, so that it should not become a leader without need. */
+  /** Whether the member answers late or is still warming up. Such a member should become a leader only if necessary. */
   readonly isSlow: (node: string) => boolean;
   readonly scheduler: Scheduler;
   readonly memory: MemoryAccount;
   readonly caches: Caches;
-  /** The history settings, indexed by database. The items are replaced when the settings change. */
+  /** The change log settings of each database, by database number. An item is replaced when its settings change. */
   readonly histories: readonly HistorySettings[];
   readonly events: () => KeyspaceEvents;
   readonly invalidations: () => Invalidations;
   readonly ring: () => Ring;
-  /** The time on which the members agree. */
+  /** Returns the wall-clock time on which the cluster's members agree. */
   readonly nowMs: () => number;
   readonly keepAlive: () => void;
   /**
@@ -102,7 +105,7 @@ export interface GroupContext extends DatabaseContext {
   readonly leaderRamp: HandOverRamp;
   readonly sizes: LedSizes;
   readonly watches: Watches;
-  /** Set if the database has several shards. */
+  /** Tracks which keys have changed, to validate lock-free reads. Set only if the database has several shards. */
   readonly versions: KeyVersions | undefined;
   readonly totals: TransactionTotals;
   readonly forwarderOf: (shard: number) => ShardRoute;
@@ -110,8 +113,8 @@ export interface GroupContext extends DatabaseContext {
   readonly maySendSnapshot: () => boolean;
   readonly mayRebuildReplica: () => boolean;
   /**
-   * Returns false if the message certainly will not arrive. A message to this node is delivered after the current
-   * event.
+   * Sends a message to a node. Returns false if the message certainly will not arrive. A message to this node is
+   * delivered after the current event.
    */
   readonly send: (to: string, body: Body) => boolean;
   /** Requests a call of the group's `endTurn` at the end of this turn. */

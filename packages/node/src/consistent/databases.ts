@@ -1,4 +1,7 @@
-/** The consistent databases of a node. It keeps a `Host` for each, as the keyspace table says, and connects them to the peers. */
+/**
+ * The consistent databases of a node. This module keeps a `Host` for each database that the keyspace table marks as
+ * consistent, and passes messages between the hosts and the peers.
+ */
 import type { EngineStats } from '@kvd/lsm';
 import { DATABASES, type Message } from '@kvd/replication';
 import { ByteReader, type MemberId, nodeOf } from '@kvd/replication/internal';
@@ -28,15 +31,21 @@ export class ConsistentDatabases {
   readonly #deps: DatabasesDependencies;
   readonly #hosts = new Map<number, Host>();
   /**
-   * The peers whose gossip has arrived. Gossip reveals whether its sender knows this node's directory to be an old
-   * copy, so these peers have had their chance to report that.
+   * The peers from which this node has received gossip. A peer that knows this node's directory to be an old copy says
+   * so in its gossip, so each of these peers has had the chance to say so.
    */
   readonly #heard = new Set<string>();
-  /** The consistent databases that a node which is alone has not created yet, because no request has needed them. */
+  /**
+   * The consistent databases that have not been created yet. A node that runs alone creates each one on its first
+   * request.
+   */
   readonly #unused = new Set<number>();
   #closing: Promise<void> = Promise.resolve();
   #isRunning = false;
-  /** Each promise resolves when a flush has its checkpoint. A layout change must not close the engine before then. */
+  /**
+   * One promise for each flush whose checkpoint is still being made. A layout change must not close the engine before
+   * these promises resolve.
+   */
   readonly #keeping = new Set<PromiseWithResolvers<void>>();
 
   constructor(dependencies: DatabasesDependencies) {
@@ -44,12 +53,15 @@ export class ConsistentDatabases {
     dependencies.keyspaces.onGeneration((database) => this.#update(database));
   }
 
-  /** Undefined unless the database is consistent and in use, and the node runs. */
+  /** Returns the database's `Host`. Undefined unless the database is consistent and in use, and the node is running. */
   host(database: number): Host | undefined {
     return this.#hosts.get(database);
   }
 
-  /** Like `host`, but it creates a database that is unused so far. */
+  /**
+   * Returns the database's `Host`, like `host`, but first creates the database if its creation was deferred until first
+   * use.
+   */
   use(database: number): Host | undefined {
     if (this.#unused.has(database)) this.#update(database);
     return this.#hosts.get(database);
@@ -106,7 +118,10 @@ export class ConsistentDatabases {
     for (let database = 0; database < DATABASES; database++) if (!this.#unused.has(database)) this.#update(database);
   }
 
-  /** Gives up all leaderships. Returns true while another voter has yet to take one over. */
+  /**
+   * Asks every shard that this node leads to hand over its leadership. Returns true while this node still leads a shard
+   * that a reachable voter could take over.
+   */
   handOver(): boolean {
     for (const group of this.groups) {
       group.replica.isStopping = true;
@@ -126,7 +141,7 @@ export class ConsistentDatabases {
   /** Handles a message from a peer. Call it with every message, after the driver has processed the message. */
   receive(from: string, message: Message): void {
     const isGossip = message.kind === 'gossip' || message.kind === 'gossip-reply';
-    // The driver ignores gossip from outside its ring.
+    // Count only gossip from members of the ring, because the driver ignores gossip from other nodes.
     if (isGossip && this.#deps.facilities.ring().member(from) !== undefined) this.#heard.add(from);
     if (message.kind !== 'consistent' || !this.#isAcceptedBy(from)) return;
     try {

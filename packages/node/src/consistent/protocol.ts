@@ -22,7 +22,7 @@ export interface Transaction {
   readonly commands: List<Command>;
   /** The keys that the client watches, each with the version that a `watch` request has returned for it. */
   readonly watched: readonly { readonly key: Buffer; readonly version: string }[];
-  /** Whether the result may be `partial`. */
+  /** Whether the leader may return a long reply in pieces, as results with the status `partial`. */
   readonly takesPieces?: boolean | undefined;
 }
 
@@ -41,7 +41,9 @@ export interface WaitRequest {
 interface RunRequest<Kind> {
   readonly kind: Kind;
   readonly protocol: RespProtocol;
-  /** The leader may answer only the first few transactions. In that case the others have not run. */
+  /**
+   * The transactions to run, in order. The leader may answer only the first few, in which case the others have not run.
+   */
   readonly transactions: readonly Transaction[];
 }
 
@@ -73,7 +75,10 @@ export interface Result {
    */
   readonly status: 'ok' | 'changed' | 'aborted' | 'partial' | 'trace';
   readonly replies: List<Buffer>;
-  /** The answer to a lock request as an object. It replaces the encoded answer if both shards are led by one node. */
+  /**
+   * The unencoded answer to a lock request. It replaces the encoded answer if one node leads both the requesting shard
+   * and the answering shard.
+   */
   readonly grant?: Grant;
 }
 
@@ -84,7 +89,7 @@ export const ONE_BY_ONE: Result = aborted(
   'one-by-one',
 );
 
-/** `error` is an encoded reply. */
+/** Builds the result of an aborted transaction. `error` is an encoded error reply. */
 export function aborted(error: Buffer, cause: FailureCause | undefined): Result {
   return { status: 'aborted', replies: cause === undefined ? [error] : [error, Buffer.from(cause)] };
 }
@@ -97,15 +102,18 @@ export function causeOf({ replies }: Result): string | undefined {
 
 export interface Answer {
   readonly id: number;
-  /** Undefined if the client is now blocked, or if the offer is accepted. In both cases another answer follows. */
+  /**
+   * The request's results. Undefined if the client is now blocked, or if the leader is ready for a large request that
+   * was offered. In both cases another answer follows.
+   */
   readonly results: readonly Result[] | undefined;
   /** The size of the results, if the sender knows it. It is not sent. */
   readonly replyBytes?: number;
 }
 
 /**
- * A session lasts from one start of an entry node until it stops. Its messages are valid only in the term that they
- * name.
+ * The common fields of the messages between an entry node and a leader. A session lasts from one start of the entry
+ * node until that node stops. A message is valid only in the term that it names.
  */
 interface OfSession<Type> {
   readonly type: Type;
@@ -126,7 +134,9 @@ export interface OpenRequests extends OfSession<'open'> {
   readonly ids: readonly number[];
 }
 
-/** A message with no answers means that the leader is working on a large request. */
+/**
+ * The leader's answers to an entry node's requests. An empty list means that the leader is working on a large request.
+ */
 export interface Answers extends OfSession<'answers'> {
   /** The answers do not depend on any log entry after this index. */
   readonly index: number;
@@ -140,7 +150,7 @@ export interface AnnouncedMember {
   readonly isResponsive: boolean;
 }
 
-/** The leader sends this message to all nodes. `index` is the leader's commit index. */
+/** The state of a shard, which its leader sends to all nodes. `index` is the leader's commit index. */
 export interface Announcement extends LogPosition {
   readonly type: 'announcement';
   readonly isServing: boolean;
@@ -155,21 +165,31 @@ export interface Announcement extends LogPosition {
   readonly dataBytes: number;
 }
 
-/** A readable replica. The position is that of its last entry. */
+/**
+ * Describes a replica that a node can read from its disk. `index` and `term` are those of the replica's last log entry.
+ */
 export interface StoredReplica extends LogPosition {
   readonly epoch: number;
   readonly voters: readonly MemberId[];
 }
 
-/** Describes the replica that a node holds. It is the answer to a survey, or (with round 0) to an announcement. */
+/**
+ * Describes the replica that a node holds. A node sends a report in answer to a `survey` message, or (with round 0) to
+ * the leader's announcement.
+ */
 export interface Report {
   readonly type: 'report';
   readonly round: number;
   readonly ringEpoch: number;
-  /** Undefined unless a replica takes part in the group. */
+  /**
+   * The Raft member id of the node's replica. Undefined if the node has no replica that takes part in the Raft group.
+   */
   readonly member: MemberId | undefined;
   readonly stored: StoredReplica | undefined;
-  /** `oversized`: the replica has no space to catch up, but a new one would fit in its place. */
+  /**
+   * The health of the replica. `oversized` means that the replica has no disk space to catch up, but a new replica
+   * would fit in its place.
+   */
   readonly condition: 'ok' | 'stopping' | 'stalled' | 'full' | 'corrupted' | 'oversized';
 }
 
@@ -177,7 +197,7 @@ export interface SnapshotChunk {
   readonly type: 'chunk';
   readonly transfer: number;
   readonly number: number;
-  /** A table image. It is empty if no record was left. */
+  /** The chunk's records, in the format of an engine table file. Empty if no records were left to send. */
   readonly table: Buffer;
   readonly isLast: boolean;
   /** The receiver passes this message to its Raft machine once all chunks are stored. */
@@ -188,7 +208,7 @@ export interface SnapshotChunk {
 export interface SendSnapshot extends SnapshotRequest {
   readonly type: 'send-snapshot';
   readonly transfer: number;
-  /** The leader's log begins after this index, so the snapshot must reach it. */
+  /** The leader's log begins after this index, so the snapshot must include all entries up to this index. */
   readonly baseIndex: number;
 }
 
@@ -332,7 +352,7 @@ export function bytesOfRequest(request: Request, overheadBytes = ARGUMENT_OVERHE
   return bytes;
 }
 
-/** Each 4 KiB of a value cost as much as a short command. */
+/** Converts the size of a value to a scheduler cost: each 4 KiB costs as much as a short command. */
 const VALUE_SHIFT = 12;
 
 /** Returns the cost of a request for the scheduler. A short command costs 1. */
@@ -348,7 +368,7 @@ export function costOfRequest(request: Request): number {
     const { commands } = request.transactions[i] as Transaction;
     const lone = commands.length === 1 ? (commands.at(0) as Command) : undefined;
     if (lone === undefined) cost += commands.length;
-    // A large value is usually the third or the last argument.
+    // Look only at the third and the last argument, because a large value is usually one of the two.
     else
       cost +=
         1 +

@@ -1,6 +1,6 @@
 /**
- * Small views of the node, one for each subject. Each component names the views that it needs, and
- * lifecycle/services.ts builds them. commands/grants.ts has the views that only administrative commands get.
+ * Small interfaces to the node, one for each subject. Each component declares the interfaces that it needs, and
+ * lifecycle/services.ts implements them. commands/grants.ts has the interfaces that only administrative commands get.
  */
 import type { Consistency, HybridTime, Keyspace, KeyspaceTable, MemberView } from '@kvd/replication';
 import type { Ring } from '@kvd/ring';
@@ -22,11 +22,14 @@ export interface NodeResources {
 /** This node's copy of the keyspace table, which also holds users, functions and the settings of databases. */
 export interface KeyspaceSettings {
   keyspaces(): KeyspaceTable;
-  /** Returns the same object until the settings change. Without a key, it returns the default keyspace. */
+  /**
+   * Returns the key's keyspace, or the default keyspace if no key is given. The result is the same object until the
+   * settings change.
+   */
   keyspaceOf(key?: Uint8Array): Keyspace;
   /**
-   * Applies the overrides to the consistency of the key's keyspace. If they are invalid, returns an error text without
-   * a code.
+   * Returns the consistency settings of the key's keyspace with the overrides applied. If the overrides are invalid,
+   * returns an error message without an error code.
    */
   consistency(overrides: ConsistencyOverrides, key?: Uint8Array): Consistency | string;
   readonly keyspaceSync: Pick<KeyspaceSpread, 'catchUp' | 'hasHeardMajority' | 'isCaughtUpWith'>;
@@ -49,9 +52,14 @@ export interface Membership {
 export interface ClusterTime {
   /** Returns a hybrid time that is later than every time that this node has seen. */
   mark(): HybridTime;
-  /** Whether all writes before the given time are on all owners. Their tombstones may have been collected. */
+  /**
+   * Whether all writes before the given time are on all owners. If so, the tombstones from before that time may have
+   * been collected.
+   */
   isStable(mark: HybridTime): boolean;
-  /** No member has collected a tombstone that was written after this time. */
+  /**
+   * Returns the limit of tombstone collection: no member has collected a tombstone that was written after this time.
+   */
   collectedUntilMs(): number;
   /** Whether most members' clocks agree. If not, this node may be using a wrong clock. */
   isTimeAgreed(): boolean;

@@ -15,7 +15,10 @@ import type { CommandSpec, CommandTable, FoundSpec, Resolved, Unresolved } from 
 import { refusedByDesign } from './refused-commands.ts';
 import { rankOf } from './write-ranks.ts';
 
-/** KVD.EXPLAIN KVD.WITH … is the longest chain of prefixes; a longer one is refused when it runs. */
+/**
+ * The most prefix commands that may wrap one command, as in `KVD.EXPLAIN KVD.WITH …`. A longer chain is refused when it
+ * runs.
+ */
 const PREFIXES_MAX = 2;
 const BUCKETS = 1024;
 /** Setting this bit makes an ASCII letter lower case. */
@@ -43,12 +46,12 @@ function ofOneShape(specs: readonly CommandSpec[]): readonly CommandSpec[] {
 export class HashedCommandTable implements CommandTable {
   readonly specs: readonly CommandSpec[];
   readonly #byName = new Map<string, FoundSpec>();
-  /** The commands without their subcommands, by a hash of the name, so that a lookup creates no string. */
+  /** A hash table of the top-level commands. It hashes the bytes of a name, so that a lookup creates no string. */
   readonly #buckets = Array.from({ length: BUCKETS }, (): FoundSpec[] => []);
 
   /**
-   * `specsOf` gets the table because some commands look up others when they run. `specsOf` itself must not use the
-   * table.
+   * Builds the table from the specs that `specsOf` returns. `specsOf` gets the table so that commands can look up other
+   * commands when they run. `specsOf` itself must not use the table.
    */
   constructor(specsOf: (table: CommandTable) => readonly CommandSpec[]) {
     const specs = ofOneShape(specsOf(this));

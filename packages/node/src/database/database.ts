@@ -37,7 +37,7 @@ export interface Database {
    * run the command alone.
    */
   runPipeline(first: PipelinedCall): boolean;
-  /** Notes the present versions of the keys, and replies. */
+  /** Runs WATCH: records the current versions of the keys, and replies. */
   watch(call: Call, keys: readonly WatchedKey[]): void;
   /** Runs the commands of an EXEC that use keys. `done` gets undefined if a watched key has changed. */
   exec(call: Call, transaction: QueuedTransaction, done: (replies: Map<Queued, RespValue> | undefined) => void): void;
@@ -55,16 +55,19 @@ export interface Database {
    * chunks (key-formats/loading-markers.ts).
    */
   loadingMarkers(call: Call, most: number, done: (markers: readonly Buffer[]) => void): void;
-  /** The keys of which this node holds a replica. The count is maintained, so it is cheap. */
+  /** Counts the keys of which this node holds a replica. The call is cheap, because the node keeps a running count. */
   keysHeld(): KeyCounts & { readonly progress: number };
-  /** Estimates the keys of the whole cluster without asking other nodes. */
+  /** Estimates the number of the database's keys in the whole cluster, without asking other nodes. */
   estimatedKeys(): KeyCounts;
-  /** Empty unless the database is consistent and in use. The ring places all other keys. */
+  /**
+   * The database's shards. Empty unless the database is consistent and in use. In an always-writable database, the ring
+   * places the keys instead.
+   */
   readonly shards: readonly Shard[];
   readonly status: DatabaseStatus | undefined;
 }
 
-/** What every command gets: its database, and what a request on keys needs of the node. */
+/** The services that every command gets: its database, and the parts of the node that a request on keys needs. */
 export interface DatabaseServices extends DatabasePlace, NodeResources, KeyspaceSettings {
   /** The database's implementation for each kind. A flush can change the kind, so call `kindOf` for each request. */
   readonly kinds: Readonly<Record<'alwaysWritable' | 'consistent', Database>>;
@@ -123,10 +126,10 @@ export interface FoundSpec {
   readonly refusal: undefined;
 }
 
-/** The error to reply with instead of running the command. */
+/** The result of looking up a command that cannot be run. `refusal` is the error to reply with. */
 export interface Unresolved {
   readonly spec: undefined;
-  /** Empty if there is no such command. */
+  /** The command's name. Empty if there is no such command. */
   readonly name: string;
   readonly refusal: RespValue;
   /** True if Redis would not know the command or its subcommand either. */
@@ -135,15 +138,15 @@ export interface Unresolved {
 
 export type Resolved = FoundSpec | Unresolved;
 
-/** The commands of a node. commands/command-table.ts builds it. */
+/** The table of all commands that a node knows. commands/command-table.ts builds the table. */
 export interface CommandTable {
-  /** Sorted by name. */
+  /** The specs of the top-level commands, sorted by name. */
   readonly specs: readonly CommandSpec[];
   /** The number of names, including those of subcommands. */
   readonly nameCount: number;
   /** Finds a spec by its full name in lower case: `get`, `client|id`. */
   find(name: string): FoundSpec | undefined;
-  /** Finds the command that a client names, in any case. */
+  /** Finds a top-level command by the name that a client has sent. The match is case-insensitive. */
   lookUp(name: Buffer): FoundSpec | undefined;
   /** Finds the spec of the command, or of its subcommand if it has one, and checks the number of arguments. */
   resolve(args: Command): Resolved;
@@ -154,7 +157,7 @@ export interface CommandTable {
   chain(args: Command): readonly (readonly [FoundSpec, Command])[];
 }
 
-/** One command as it runs. */
+/** One invocation of a command: its arguments, the client's session, and the function that sends the reply. */
 export interface Call<Services = DatabaseServices> {
   readonly services: Services;
   readonly session: Session;
@@ -163,17 +166,20 @@ export interface Call<Services = DatabaseServices> {
    * RESET overtake waiting commands.
    */
   readonly protocol: RespProtocol;
-  /** Name and arguments; valid until the reply. */
+  /** The command's name and arguments. The buffers are valid only until `reply` is called. */
   readonly args: readonly Buffer[];
-  /** Set by KVD.WITH; undefined: the session's settings apply. */
+  /** The consistency settings that KVD.WITH gives for this command. If undefined, the session's settings apply. */
   readonly overrides: ConsistencyOverrides | undefined;
   /** The client's own id for the request, 16 bytes, set by KVD.WITH REQUEST. Only for specs that are `repeatable`. */
   readonly requestToken?: Uint8Array | undefined;
   /** Set by KVD.LOCAL: use only this node's own store. */
   readonly local: boolean;
-  /** Set by a kind of database, to trace or retry the command's requests. Only that kind reads it. */
+  /**
+   * Private state with which a database's implementation traces or retries the command's requests. Only the
+   * implementation that sets this field reads it.
+   */
   readonly via?: unknown;
-  /** To be called exactly once, now or later. */
+  /** Sends the reply to the client. Call it exactly once, synchronously or later. */
   readonly reply: (value: RespValue) => void;
 }
 
@@ -185,22 +191,25 @@ export function derivedCall<Services>(call: Call<Services>, changes: Partial<Cal
   return { services, session, protocol, args, overrides, requestToken, local, via, reply, ...changes };
 }
 
-/** Which neighbouring commands may share a request with a command. */
+/**
+ * Which adjacent commands of a pipeline may share a request with a command: those in the same slot, those on the same
+ * key, or none.
+ */
 export type Grouping = 'slot' | 'key' | 'none';
 
 /**
- * `postponed`: the command waits for memory for its reply. `overtaken`: the command runs, but an earlier read of its
- * request is postponed.
+ * The state of a pipelined command. `postponed`: the command waits for memory for its reply. `overtaken`: the command
+ * is running, but an earlier read in the same request is postponed.
  */
 export type Stage = 'waiting' | 'running' | 'overtaken' | 'postponed';
 
 export interface PipelinedCall extends Call {
   readonly resolved: { readonly spec: CommandSpec | undefined };
   readonly keys: readonly Buffer[];
-  /** The slot of all its keys; undefined if they are in several. */
+  /** The slot of the command's keys. Undefined if the keys are in several slots. */
   readonly slot: number | undefined;
   readonly requestBytes: number;
-  /** The next command in its queue. */
+  /** The next command in the connection's queue. */
   readonly next: PipelinedCall | undefined;
   stage: Stage;
   /** Whether the command may run again if there is no memory for its reply. */
@@ -223,7 +232,10 @@ export interface Queued {
 export interface QueuedTransaction {
   readonly queued: readonly Queued[];
   readonly watched: readonly WatchedKey[];
-  /** True if each PUBLISH has to run at the entry node, in order with changes of rights or subscriptions. */
+  /**
+   * True if each PUBLISH must run at the entry node, to keep its order relative to the transaction's changes of
+   * permissions or subscriptions.
+   */
   readonly publishesHere: boolean;
 }
 
@@ -249,22 +261,22 @@ export interface WantedCopies {
   readonly timeoutMs: number;
 }
 
-/** `expiring` counts the keys that have a deadline. */
+/** The number of all keys, and the number of keys that have a deadline (`expiring`). */
 export type KeyCounts = Readonly<Record<'keys' | 'expiring', number>>;
 
 export interface Shard {
   readonly shard: number;
   readonly status: DatabaseStatus;
-  /** Undefined if this node reaches no leader. */
+  /** The node that leads the shard. Undefined if this node can reach no leader. */
   readonly leaderNode: string | undefined;
-  /** The last known leader is first. */
+  /** The nodes of the shard's voters, with the last known leader first. */
   readonly voters: readonly string[];
   readonly dataBytes: number | undefined;
   /** Returns the nodes that should be the shard's voters under the given ring. */
   votersIn(ring: Ring): readonly string[];
 }
 
-/** Undefined unless the database is consistent and in use. */
+/** Returns the shard that holds the key. Undefined unless the database is consistent and in use. */
 export function shardWithKey(services: DatabaseServices, key: Uint8Array): Shard | undefined {
   return kindOf(services).shards[shardOfKey(key, layoutOf(services.generation()).shards)];
 }

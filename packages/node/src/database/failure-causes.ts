@@ -5,16 +5,19 @@ import type { FailureCause } from '@kvd/replication';
 import { MemoryInUse } from '../resources/request-budget.ts';
 import { ScriptUnknown } from './scripts/shipping.ts';
 
-/** The cause that an exception of a command stands for, if it has one. */
+/** Maps an exception that a command has thrown to a failure cause. Returns undefined if no cause matches. */
 export function causeOfError(error: unknown): FailureCause | undefined {
   if (error instanceof MemoryInUse) return 'memory-in-use';
   return error instanceof ScriptUnknown ? 'script-unknown' : undefined;
 }
 
-/** The first protocol version that sends causes. */
+/** The first version of the protocol between nodes that sends a failure cause with an error. */
 export const CAUSES_VERSION = 9;
 
-/** Protocol 8 sends and recognizes only these texts. While a node speaks it, they must not change. */
+/**
+ * Maps error texts to failure causes for protocol version 8, which sends and recognizes only the texts. The texts must
+ * not change while any node speaks version 8.
+ */
 export const CAUSES_OF_PROTOCOL_8: ReadonlyMap<string | undefined, FailureCause> = new Map([
   ["TRYAGAIN kvd: other large requests use the node's memory; nothing was done", 'memory-in-use'],
   ['ERR kvd: the coordinator does not have the script', 'script-unknown'],

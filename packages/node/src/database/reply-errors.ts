@@ -1,7 +1,7 @@
 /**
- * The error replies of the cluster say what happened, and what to do instead. Prefixes are chosen so that clients do the
- * right thing (docs/manual/reference/errors.md "Error replies"). The connection changes a prefix where a client would
- * resend too much after it (clients/resends.ts).
+ * The error replies of the cluster. Each says what happened, and what to do instead. Its prefix is chosen so that
+ * client libraries react correctly (docs/manual/reference/errors.md "Error replies"). The connection replaces a prefix
+ * that would make a client resend too much (clients/resends.ts).
  */
 import { failure, Refused, type RespValue, SYNTAX } from '@kvd/redis';
 import { hasCode } from '../errors.ts';
@@ -11,7 +11,9 @@ import type { Call, Handler } from './database.ts';
 export const SYNTAX_ERROR = failure(SYNTAX);
 export const NOT_AUTHENTICATED = failure('NOAUTH Authentication required.');
 
-/** A command that gets this error has done nothing. */
+/**
+ * The error for a command that is refused because unread replies use too much memory. The command has had no effect.
+ */
 export const TOO_MANY_REPLIES = failure(
   'TRYAGAIN kvd: unread replies use a quarter of --max-memory-bytes on this node',
 );

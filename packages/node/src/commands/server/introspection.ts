@@ -74,7 +74,7 @@ function allSpecs(table: CommandTable): readonly FoundSpec[] {
   return table.specs.map((spec) => ({ spec, name: spec.name, refusal: undefined }));
 }
 
-/** Whether the client's port has the command. `name` may include a subcommand. */
+/** Whether the command is available on the port that the client is connected to. `name` may include a subcommand. */
 function isOfferedTo({ services, session }: Call, name: string): boolean {
   return isOffered(services, session, name.split('|')[0] as string);
 }
@@ -85,7 +85,10 @@ function offeredSpecs(call: Call): readonly FoundSpec[] {
 
 const TOO_MANY_NAMES = 'ERR kvd: more names than there are commands; omit the names to list all commands';
 
-/** The commands that the arguments name, or all. Undefined stands for an unknown name. */
+/**
+ * Returns the specs of the commands that the arguments name, or of all available commands if there are no names. An
+ * unknown name gives an undefined item.
+ */
 function specsAsked(call: Call): readonly (FoundSpec | undefined)[] {
   const { args } = call;
   if (args.length - 2 > call.services.commandTable.nameCount) throw new Refused(TOO_MANY_NAMES);

@@ -103,7 +103,10 @@ function refuseIfUnfit(services: Services): void {
     throw new Refused(`TRYAGAIN kvd: its health is ${readHealth(health).word}, so its replicas may lack data`);
 }
 
-/** Whether data may move from here to another member and then be dropped here: hints, and slots that change owners. */
+/**
+ * Whether this member may hand data to another member and then drop its own copy. Such data is hints, and slots that
+ * change owners.
+ */
 function isInTransit(services: Services): boolean {
   const { hintsPending } = services.stats();
   return Object.keys(hintsPending).length > 0 || services.ring().change !== undefined || services.holdsFormerSlots();

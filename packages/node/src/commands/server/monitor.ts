@@ -1,4 +1,4 @@
-/** MONITOR: the commands that clients send to this node, as they are taken, and those that their scripts call. */
+/** MONITOR: streams the commands that this node accepts from clients, and the commands that their scripts call. */
 import { OK, simple } from '@kvd/redis';
 import type { CommandSpec, DatabaseServices } from '../../database/database.ts';
 import { mayMonitor } from '../../database/rights/authorization.ts';
@@ -9,11 +9,14 @@ import { family } from '../spec-builders.ts';
 
 type Services = Granted<'observers'>;
 
-/** As in Redis, administrative commands are left out, and credentials are hidden. */
+/**
+ * Sends a client's command to the clients that run MONITOR. As in Redis, administrative commands are left out, and
+ * credentials are hidden.
+ */
 export function showToMonitors(services: DatabaseServices, session: Session, args: readonly Buffer[]): void {
   const chain = services.commandTable.chain(args);
   const [last, own] = chain.at(-1) ?? [];
-  // An unknown command after a prefix is not shown, because it may be a mistyped AUTH.
+  // Do not show an unknown command that follows a prefix such as KVD.WITH, because the command may be a mistyped AUTH.
   if (last === undefined || own === undefined || last.spec.behind !== undefined || last.spec.flags.includes('admin'))
     return;
   const shown = args.slice(0, MONITORED_ARGUMENTS_MAX).map(quoted);

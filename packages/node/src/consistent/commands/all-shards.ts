@@ -60,7 +60,7 @@ export function keysOfSlot(
     if (slot !== onlySlotOf(services.database, services.generation())) return done([]);
     return ask(call, ['KEYS', '*'], (all) => done(bulkStrings(all).slice(0, most)));
   }
-  // A shard does not order its keys by slot, so this may read all their names.
+  // A shard does not order its keys by slot, so the scan may have to read every key name in the shard.
   const from = (cursor: string): void =>
     askShard(call, shardOfSlot(slot, shardCount(call)), ['SCAN', cursor, 'COUNT', '250'], (page) => {
       const [next, ...names] = bulkStrings(page);

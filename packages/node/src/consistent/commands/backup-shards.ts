@@ -69,7 +69,10 @@ function whenCaughtUp(call: Call, shardsAt: number, work: (groups: readonly Grou
     });
 }
 
-/** The shards that the command names. It may leave out the only shard of a database. Throws Refused. */
+/**
+ * Returns the shards that the command's arguments name. The arguments may be omitted if the database has only one
+ * shard. Throws Refused if a shard number is missing or invalid.
+ */
 function namedShards({ services, args }: Call, shardsAt: number): readonly Group[] {
   const [{ groups }, named] = [hostOf(services), new Set(args.slice(shardsAt).map((each) => integerOf(each)))];
   if (named.size === 0 && groups.length > 1)
@@ -92,7 +95,8 @@ async function checkpointShards({ services, session }: Call, groups: readonly Gr
   const engine = current[0]?.partition.engine;
   if (engine === undefined) throw new Refused(BEHIND);
   const made = await checkpointsOf(services).begin(session, engine);
-  // The keys of a replica that was replaced or removed meanwhile may be missing from the checkpoint.
+  // Leave out each replica that was replaced or removed while the checkpoint was made. The checkpoint may lack its
+  // keys.
   const shards = current
     .filter(({ group, partition }) => partition.engine === engine && group.replica.member?.log.partition === partition)
     .map(({ group, partition }) => ({ shard: group.shard, prefix: partition.prefix }))

@@ -1,9 +1,10 @@
 /**
- * A blocking command of a consistent database, at its entry node. The client waits at the leader, which serves it within
- * the write that wakes it. The timeout runs here, so it outlasts a failover. A client that needs several shards waits
- * in each, and makes its attempts from here.
+ * Runs a blocking command of a consistent database, at the entry node. The client waits at the shard's leader, which
+ * serves the client within the write that wakes it. The timeout runs on the entry node, so it survives a failover. If
+ * the keys are in several shards, the client waits in each shard, and the entry node retries the command.
  *
- * An attempt runs the command on all its keys, because the key that wakes the client may not be the one that it prefers.
+ * Each retry runs the command on all its keys, because the key that wakes the client may not be the client's first
+ * choice.
  */
 import { type Command, errorOf, failure, firstsOf, NO_ARRAY, type RespValue } from '@kvd/redis';
 import { shardOfKey, layoutOf } from '../../cluster/databases/database-layout.ts';
@@ -111,8 +112,8 @@ function attemptsOf(wait: Wait, onAll: Command | undefined): WaitRequest['attemp
 }
 
 /**
- * Sends the reply. If the client has disconnected or lost its rights meanwhile, puts the popped element back where
- * possible.
+ * Sends the reply of a blocking command. If the client has disconnected or lost its permissions while it waited, puts
+ * the popped element back where possible.
  */
 function deliver(call: Call, { undo }: Wait, reply: RespValue): void {
   const { services, session } = call;

@@ -44,13 +44,13 @@ export interface Execution {
   readonly commands: List<Command>;
   /** Whether the transaction is a write. The replies and messages of a write are also stored as its receipt. */
   readonly isWrite: boolean;
-  /** The limit on the replies and messages. */
+  /** The limit on the total size of the transaction's replies and published messages. */
   readonly outputBytesMax: number;
   /** If true, commands that add data are refused. */
   readonly isDiskFull: boolean;
   /** Set by the first command that adds data. */
   addsData: boolean;
-  /** Created when the first statistic is counted. Commit it once the run is final. */
+  /** The command statistics of this run, created on first use. Commit them once the transaction will not run again. */
   counts?: RunCounts | undefined;
   /** The published messages. Created at the first PUBLISH. */
   messages: PackedList<Command> | undefined;
@@ -76,7 +76,10 @@ export class CommandsAtLeader {
     this.#messageLists = new MessageLists(() => servicesOf(0));
   }
 
-  /** Returns the encoded replies. An exception aborts the transaction. */
+  /**
+   * Runs the transaction's commands on the store, and returns their encoded replies. An exception aborts the
+   * transaction.
+   */
   run(store: PagedStore, execution: Execution): List<Buffer> {
     return new LeaderExecutor(store, this.#servicesOf(execution.database), execution, this.#writer).run();
   }
@@ -198,7 +201,10 @@ class LeaderExecutor extends Executor<PagedStore> {
     if (listsKeys && store.mayRunAgain && store.prepareCursor?.() === false) throw STILL_SORTING;
   }
 
-  /** The store counts the command's own lookups where it can, which saves a second lookup of each key. */
+  /**
+   * Counts the command's keyspace hits and misses. Where possible, the store counts them while the command runs, which
+   * saves a second lookup of each key.
+   */
   #countLookups(spec: CommandSpec, args: Command): void {
     const isKeyByKey = spec.firstKey === spec.lastKey ? spec.findKeys === undefined : KEY_BY_KEY.has(spec.name);
     if (spec.lookups === 'all' && isKeyByKey) {
@@ -230,7 +236,8 @@ class LeaderExecutor extends Executor<PagedStore> {
   }
 
   protected addReply(_: Command, reply: RespValue): void {
-    // A standby that skipped a failed change would differ from its source.
+    // Abort the whole transaction if a change from a standby's source fails. Skipping the change would make the standby
+    // differ from its source.
     if (this.store.progress !== undefined && isFailure(reply)) throw new TooMuch(reply.text);
     this.store.lookups = undefined;
     this.store.budget.endCommand();
@@ -246,7 +253,10 @@ class LeaderExecutor extends Executor<PagedStore> {
     this.#execution.messages.push(args);
   }
 
-  /** Counts a reply or a message. Throws TooMuch. */
+  /**
+   * Adds the size of a reply or a published message to the transaction's output. Throws TooMuch if the output is too
+   * large.
+   */
   #countOutput(bytes: number): void {
     const { config, memory } = this.services;
     const { isWrite, outputBytesMax } = this.#execution;

@@ -18,7 +18,10 @@ type Join = (replies: readonly Buffer[]) => Buffer;
 const sum: Join = (replies) =>
   Buffer.from(`:${replies.reduce((total, reply) => total + Number(reply.toString('latin1', 1)), 0)}\r\n`);
 
-/** These commands run once for each key. None of them fails on a key of a valid length. */
+/**
+ * For each command that can be split into one read per key, the function that joins the replies. None of these commands
+ * fails on a key of a valid length.
+ */
 const JOINS: Readonly<Record<string, Join>> = {
   exists: sum,
   touch: sum,

@@ -72,19 +72,25 @@ export interface ClientTransaction extends Transaction {
   /** True for a command that is meant for the given shard, whatever its keys are. */
   readonly isForShard?: boolean;
   /**
-   * The number of requests with writes that the pipeline needs from this transaction on, if each request has one shard.
-   * It is computed on first use.
+   * The number of write requests that are needed to send this transaction and the rest of its pipeline, if each request
+   * goes to a single shard. The number is computed on first use.
    */
   writeRequests?: number | undefined;
   /** False if none of the commands is a script. */
   readonly mayHaveScripts?: boolean;
-  /** Gets the error if the whole transaction fails. */
+  /** The client's call. It gets an error reply if the whole transaction fails. */
   readonly call: Call;
-  /** Gets undefined if a watched key has changed. If `done` is absent, the single reply goes directly to the client. */
+  /**
+   * Called with the replies, or with undefined if a watched key has changed. If `done` is absent, the single reply goes
+   * directly to the client.
+   */
   readonly done?: ((replies: readonly RespValue[] | undefined) => void) | undefined;
 }
 
-/** The transaction of one command, or of an EXEC that needs nothing else. */
+/**
+ * Builds the transaction for a single command, or for an EXEC whose commands are in `spec.queued` and that watches no
+ * keys.
+ */
 export function transactionOf(call: Call, spec: CommandSpec): ClientTransaction {
   const done = spec.queued && (call.reply as ClientTransaction['done']);
   return {
@@ -122,7 +128,7 @@ function shardOf(transaction: ClientTransaction): number {
   ));
 }
 
-/** How many of the transactions come before the first of another shard. */
+/** Counts the consecutive transactions at the start of the list that belong to the same shard. */
 function countInFirstShard(transactions: readonly ClientTransaction[]): number {
   const first = transactions[0] as ClientTransaction;
   if (layoutOf(first.call.services.generation()).shards === 1) return transactions.length;
@@ -186,8 +192,9 @@ export function runInOrder(transactions: readonly ClientTransaction[], most?: nu
 }
 
 /**
- * Plans an optimistic read for the leading transactions. Returns undefined if there is no usable plan, or if a later
- * transaction needs a request that can include the leading ones.
+ * Plans an optimistic (lock-free) read for the read-only transactions at the start of the list. Returns undefined if
+ * there is no usable plan. Also returns undefined if the next transaction needs a request that can carry those reads
+ * too.
  */
 function planReads(transactions: readonly ClientTransaction[], shards: number): ReadPlan | undefined {
   const plan = new ReadPlan(shards);
@@ -206,7 +213,10 @@ function planReads(transactions: readonly ClientTransaction[], shards: number): 
   return plan.isUsable ? plan : undefined;
 }
 
-/** Starts an optimistic read for the leading read-only transactions. Returns false if it could not start one. */
+/**
+ * Starts an optimistic (lock-free) read for the read-only transactions at the start of the list. Returns false if no
+ * read was started.
+ */
 function tryReading(transactions: readonly ClientTransaction[]): boolean {
   const { call } = transactions[0] as ClientTransaction;
   const { services, session, protocol } = call;
@@ -237,8 +247,8 @@ function sendFirst(transactions: readonly ClientTransaction[], most = transactio
   const count = allowed.length === 1 ? 1 : countInFirstShard(allowed);
   const joined = count < allowed.length ? countToJoin(transactions, most) : 0;
   const first = count === allowed.length ? allowed : allowed.slice(0, joined || count);
-  // Send a transaction across shards to a shard other than that of its first command. A leader that cannot run the
-  // first command itself coordinates the whole request.
+  // If the transactions are joined into one transaction across shards, send them to a shard that does not hold the
+  // first command's keys. That shard's leader cannot run the first command itself, so it coordinates the whole request.
   const shard = shardOf(allowed[joined > 0 ? count : 0] as ClientTransaction);
   if (first.some(hasScripts)) sendScripts(transactions, first, shard, withBodies);
   else send(transactions, first, shard);
@@ -302,7 +312,7 @@ function send(transactions: readonly ClientTransaction[], sent: readonly Transac
   });
 }
 
-/** Whether a transaction across shards had to start again, or was given up. */
+/** Whether a transaction across shards was restarted or abandoned. */
 function hasConflicted(outcome: Outcome): boolean {
   const last = typeof outcome === 'string' ? undefined : outcome.at(-1);
   return last?.status !== 'trace' || fields.decode(TRACE, last.replies.at(0) as Buffer).attempts > 1;
@@ -391,7 +401,10 @@ export function checkpointsOf({ kinds }: DatabaseServices): Checkpoints {
   return (kinds.consistent as Database & { readonly checkpoints: Checkpoints }).checkpoints;
 }
 
-/** Creates the database if it is unused so far. Throws Refused. */
+/**
+ * Returns the `Host` of the selected database, and creates the host on first use. Throws Refused if the database is not
+ * consistent.
+ */
 export function hostOf(services: DatabaseServices): Host {
   const host = databasesOf(services).use(services.database);
   if (host === undefined)

@@ -33,7 +33,7 @@ export function watchAtLeader(call: Call, keys: readonly WatchedKey[]): void {
 export const execAtLeader: Database['exec'] = (call, { queued, watched, publishesHere }, done) => {
   const isOnKeys = ({ spec }: Queued): boolean => spec.handler === undefined || spec.usesAllKeys === true;
   if (watched.length === 0 && !queued.some(isOnKeys)) return done(new Map());
-  // TIME must return the moment at which the other commands run.
+  // Send TIME to the leader too, because TIME must return the moment at which the commands on keys run.
   const there = queued.filter((each) => isOnKeys(each) || (!publishesHere && each.spec.name === 'time'));
   const sent = publishesHere ? there : withMessages(call, queued, there);
   runAtLeader({

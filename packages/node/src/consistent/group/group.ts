@@ -1,8 +1,8 @@
 /**
- * One shard on one node. It passes each event to the part that handles it.
+ * One shard on one node. A `Group` passes each event to the component that handles it.
  *
  * In a database with several shards, a shard that has nothing to wait for goes idle: it gets no ticks, and so sends no
- * heartbeats and no announcements. It still handles messages, and any event that leaves it with work ends the idling.
+ * heartbeats and no announcements. An idle shard still handles messages, and wakes when an event leaves it with work.
  */
 import { nodeOf } from '@kvd/replication/internal';
 import type { Ring } from '@kvd/ring';
@@ -19,18 +19,21 @@ import { Routes } from './routes.ts';
 import { type Outage, outageOf, statusOf } from './status.ts';
 import { Survey } from './survey.ts';
 
-/** How many ticks a woken shard stays awake. This is long enough for an announcement and the reports that answer it. */
+/**
+ * The number of ticks for which a shard stays awake after it is woken. This is long enough for the leader to announce
+ * the shard's state, and for the other nodes to answer.
+ */
 const WOKEN_TICKS = 8;
-/** The number of ticks between the reminders that a node sends while it needs something from the leader. */
+/** The number of ticks between the `wake` messages that a node sends to keep the leader from going idle. */
 const REMINDER_TICKS = 3;
 
-/** What the groups of a host share. */
+/** The components and callbacks that all shards of one database share on this node. */
 export interface SharedParts {
   readonly network: Network;
   readonly outbox: Outbox;
   readonly heartbeats: Heartbeats;
   readonly storage: ReplicaStorage;
-  /** Resolves when the previous generation is closed. */
+  /** Resolves when the database's previous generation has been closed on this node. */
   readonly earlier: Promise<void>;
   /** Called when the group has found that this node's disk has lost writes that the node had acknowledged. */
   readonly onOutdated: (group: Group) => void;
@@ -90,12 +93,12 @@ export class Group {
     return this.announcement?.dataBytes;
   }
 
-  /** The latest announcement that this node knows. */
+  /** The leader's latest announcement of the shard's state, as far as this node knows. */
   get announcement(): Announcement | undefined {
     return this.replica.member?.steering?.announcement() ?? this.forwarder.last?.announcement;
   }
 
-  /** Set while this node leads. */
+  /** The shard, epoch and term of this node's leadership. Undefined unless this node leads the shard. */
   get leadership(): Leadership | undefined {
     const { member, epoch } = this.replica;
     return member?.steering && { shard: this.shard, epoch, term: member.term };
@@ -105,7 +108,7 @@ export class Group {
     return this.forwarder.leader !== undefined && this.replica.isRebuilding;
   }
 
-  /** The shard's number for messages, or undefined if the database has only one shard. */
+  /** The shard number to show in statuses and error texts, or undefined if the database has only one shard. */
   get #namedShard(): number | undefined {
     return this.#context.shards > 1 ? this.shard : undefined;
   }
@@ -145,7 +148,10 @@ export class Group {
     return log !== undefined && log.appliedIndex >= index && !log.isTorn ? log.partition : undefined;
   }
 
-  /** Why a recovery cannot succeed now, if that is known. */
+  /**
+   * Returns the reason why the shard cannot recover from a lost majority now: a member does not answer, or no replica
+   * is left. Undefined if no obstacle is known.
+   */
   recoveryObstacle(mayBeEmpty: boolean): 'silence' | 'no-replica' | undefined {
     const { silent, loss } = this.#survey;
     if (silent.length > 0) return 'silence';
@@ -178,7 +184,9 @@ export class Group {
     this.replica.member?.busy(node);
   }
 
-  /** Keeps the group awake for a few ticks. Call it after a change that the group does not watch itself. */
+  /**
+   * Keeps the shard from going idle for a few ticks. Call it after a change that the shard would not detect by itself.
+   */
   wake(): void {
     this.idleUntilMs = 0;
     this.#wokenTicks = WOKEN_TICKS;
@@ -260,8 +268,8 @@ export class Group {
   }
 
   /**
-   * Checks the shard's leader against the heartbeats of the leader's node, and pauses a follower's Raft clock while
-   * they confirm it. Returns whether they confirm the leader and term that this node knows.
+   * Checks whether the heartbeats of the leader's node confirm the leader and term that this node knows, and returns
+   * the result. On a follower, also pauses the Raft clock for as long as the heartbeats confirm the leader.
    */
   #followHost(): boolean {
     const [{ member }, { leader }, { heartbeats }] = [this.replica, this.forwarder, this.#shared];
@@ -280,7 +288,10 @@ export class Group {
     return this.#shared.heartbeats.confirms(node, { shard: this.shard, epoch: this.replica.epoch, term });
   }
 
-  /** Whether this node needs nothing from the leader, apart from answers. */
+  /**
+   * Whether this node's replica is in a steady state, so that the node needs nothing from the leader except answers to
+   * requests.
+   */
   #isSettled(): boolean {
     const [{ replica }, announcement] = [this, this.#followHost() ? this.forwarder.leader?.announcement : undefined];
     if (announcement?.isServing !== true || !replica.isSettled(announcement)) return false;
@@ -344,7 +355,7 @@ export class Group {
       for (let next = this.#local.shift(); next !== undefined; next = this.#local.shift()) this.#dispatch(self, next);
       if (wasIdle && !(this.forwarder.isIdle && this.#isSettled())) this.idleUntilMs = 0;
     } catch (error) {
-      // Only this shard fails. Its replica starts again from its disk, and lost requests are sent again.
+      // Confine the error to this shard. The replica reloads its state from disk, and entry nodes resend lost requests.
       this.#local = [];
       this.replica.fail(error);
     }

@@ -1,9 +1,9 @@
 /**
- * This node's replica of a shard, if it has one: creates, opens, replaces and removes it, one step at a time.
+ * Creates, opens, replaces and removes this node's replica of a shard, one step at a time.
  *
- * - A replica takes part only if it belongs to the latest group, and has never lost data. Otherwise it could break
- *   promises that it has forgotten. Its successor gets a new member id.
- * - Data is removed only after a leader has announced a committed membership without it.
+ * - A replica takes part in Raft only if it belongs to the latest Raft group, and has never lost data. Otherwise it
+ *   could contradict votes and acknowledgements that it has forgotten. A replacement replica gets a new member id.
+ * - A replica's data is removed only after a leader has announced a committed membership without that replica.
  * - A replica with committed entries that the leader lacks is never removed, but set aside for an operator.
  */
 import { type DataLoser, type MemberId, memberId, nodeOf } from '@kvd/replication/internal';
@@ -32,7 +32,8 @@ export interface ReplicaHooks extends Pick<MemberSetup, 'enter' | 'onSteppedDown
   readonly onEpoch: () => void;
   readonly onIdle: () => void;
   /**
-   * Called when the log lacks entries that this node has acknowledged, which means that the disk has gone back in time.
+   * Called when the log lacks entries that this node has acknowledged, which means that the disk has reverted to an
+   * earlier state.
    */
   readonly onOutdated: () => void;
   /** Called when the replica has failed, is corrupted, or may have lost writes. The call may come outside any event. */
@@ -41,7 +42,10 @@ export interface ReplicaHooks extends Pick<MemberSetup, 'enter' | 'onSteppedDown
 
 export class LocalReplica implements StorageUser {
   readonly shard: number;
-  /** The highest epoch that this node has heard of. */
+  /**
+   * The highest epoch of the shard's Raft group that this node has heard of. Each newly founded group has its own
+   * epoch.
+   */
   epoch = 0;
   member: Member | undefined;
   isStopping = false;
@@ -58,7 +62,10 @@ export class LocalReplica implements StorageUser {
   #acknowledgement: NextStep | undefined;
   /** The Raft member on this node whose log contradicts the group's log, if there is one. */
   #diverged: { readonly id: MemberId; readonly whose: DataLoser } | undefined;
-  /** Whether the replica was on the disk when the node started, or has been made since. */
+  /**
+   * Where the replica comes from. `disk`: it existed when the node started. `outdated disk`: it existed, but the disk
+   * has lost writes. `made`: it was created after the start.
+   */
   #origin: 'disk' | 'outdated disk' | 'made' = 'disk';
   #isCorrupted = false;
   #hasFailedForSpace = false;
@@ -66,13 +73,13 @@ export class LocalReplica implements StorageUser {
   /** The size of the leader's data, as last announced. */
   #dataBytes: number | undefined;
   #uncheckedSpaceMs = 0;
-  /** For how much longer each node counts as full. */
+  /** For each node that has reported a full disk, the time until that report expires. */
   readonly #fullForMs = new Map<string, number>();
   #isClosed = false;
   #steps: Promise<void>;
   #stepCount = 0;
   #retryInMs = Infinity;
-  /** When the last removal began. */
+  /** The monotonic time at which this node last began to remove its replica. */
   #removalMs = -Infinity;
   #isCreating = false;
 
@@ -134,7 +141,7 @@ export class LocalReplica implements StorageUser {
     this.member?.receive(node, { type: 'disk-full' });
   }
 
-  /** Returns the report on this replica, or undefined while this node does not know what it holds. */
+  /** Describes this node's replica for another node. Returns undefined while the replica's contents are unknown. */
   report(round: number): Report | undefined {
     // Send no report while the replica's contents are unknown. A node that surveys the replicas must not mistake one
     // that cannot be opened for an empty one.
@@ -159,7 +166,10 @@ export class LocalReplica implements StorageUser {
     this.#hooks.onTrouble();
   }
 
-  /** Creates or removes the replica, as the leader wants. */
+  /**
+   * Handles the leader's announcement: creates or removes this node's replica if the announced membership calls for
+   * that.
+   */
   announced(announcement: Announcement): void {
     const { members, index } = announcement;
     this.member?.log.noteHeld(
@@ -240,8 +250,8 @@ export class LocalReplica implements StorageUser {
   }
 
   /**
-   * Acknowledges a snapshot chunk. The sender waits for the acknowledgement, so a delay enforces the throttle. The
-   * delay is limited, so that the sender does not mistake it for silence.
+   * Acknowledges a snapshot chunk. The sender waits for the acknowledgement, so delaying it limits the transfer rate.
+   * The delay is capped, so that the sender does not time out.
    */
   #acknowledge(from: string, { transfer, table, isLast }: SnapshotChunk): void {
     const { runtime, fileTransfer, send } = this.#context;
@@ -292,9 +302,9 @@ export class LocalReplica implements StorageUser {
   }
 
   /**
-   * Tells all members if the replica lacks disk space, and decides whether it asks to be replaced. A replica without
-   * space cannot apply the deletes that would free space. It asks only when a new replica would fit, because until then
-   * its data and its vote may still be needed.
+   * If the replica lacks disk space, notifies all members and decides whether to ask for a replacement replica. A
+   * replica without space cannot apply the deletes that would free space. The node asks only when a new replica would
+   * fit, because until then the old replica's data and vote may still be needed.
    */
   #checkSpace(): void {
     this.#uncheckedSpaceMs = 0;
@@ -345,7 +355,7 @@ export class LocalReplica implements StorageUser {
     this.#step(() => this.#load());
   }
 
-  /** Starts again from what is on disk. */
+  /** Closes the replica, and reopens it from the state on disk. */
   async #load(): Promise<void> {
     const { clusterId, generation } = this.#context;
     await this.#closeFolders();
@@ -363,7 +373,7 @@ export class LocalReplica implements StorageUser {
     this.#raiseEpoch(isOwn ? this.#trustedEpoch(file) : 0);
     const stored = isOwn ? file.replica : undefined;
     this.setAside = this.#storage.setAside(this);
-    // Save the identity again. After a failed write, its file may be readable without being durable.
+    // Rewrite the replica's identity file. After a failed write, the file may be readable without being durable.
     await this.#save(stored && this.#withDivergence(stored));
     if (stored === undefined) return this.#remove();
     await this.#dropSpare();

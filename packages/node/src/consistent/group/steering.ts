@@ -1,4 +1,7 @@
-/** What a leader does beside requests: it changes the members, hands over to a better leader, and announces itself. */
+/**
+ * A leader's duties besides serving requests: changing the membership, handing over to a better leader, and announcing
+ * the shard's state.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { type MemberId, type MembershipChange, nodeOf, type Raft } from '@kvd/replication/internal';
 import { type GroupContext, TICK_MS } from '../context.ts';
@@ -8,9 +11,9 @@ import type { Announcement, Report } from '../protocol.ts';
 import { usefulChanges } from './voters.ts';
 
 const ANNOUNCE_MS = 500;
-/** The preferred leader takes over once it has kept up for this long. */
+/** The preferred leader takes over once it has kept up with the current leader's log for this long. */
 const STEADY_MS = 5000;
-/** A voter keeps up if it has what was committed this many ticks ago. */
+/** A voter counts as up to date if it has all entries that were committed this many ticks ago. */
 const LAG_TICKS = 5;
 
 export interface Leadership {
@@ -63,8 +66,8 @@ export class Steering {
   }
 
   /**
-   * The space for new data that a majority of the voters has. Unresponsive voters are not counted. This node's own
-   * space is a limit only if it cannot hand over the leadership.
+   * Returns the disk space for new data that a majority of the voters has. Unresponsive voters are not counted. This
+   * node's own space also caps the result if no voter could take over the leadership.
    */
   spareBytes(own: number, others: ReadonlyMap<string, number>): number {
     const { progress, membership } = this.#leadership.raft;
@@ -77,7 +80,9 @@ export class Steering {
     return Math.min(...majority, this.successors.length > 0 ? Infinity : own);
   }
 
-  /** Whether ticks would change nothing. A member whose host is silent needs nothing until that host is heard again. */
+  /**
+   * Whether the leader can do without ticks. A member whose node sends no heartbeats needs nothing until they resume.
+   */
   isIdle(hears: (node: string) => boolean): boolean {
     const { raft, log } = this.#leadership;
     const areCurrent = raft.progress.every(({ member, isResponsive, matchIndex }) =>
@@ -115,7 +120,7 @@ export class Steering {
     this.#unannouncedMs += TICK_MS;
   }
 
-  /** Announces at intervals, and after each committed membership change. */
+  /** Sends the shard's state to all members at intervals, and after each committed membership change. */
   announceIfDue(): void {
     const { raft, log } = this.#leadership;
     const change = log.membershipEntries().findLast(({ index }) => index <= raft.commitIndex)?.index ?? 0;
@@ -188,7 +193,8 @@ export class Steering {
     const mayStay = condition === 'ok' && this.#wanted.includes(self);
     const best = successors.find((member) => !isSlow(nodeOf(member))) ?? (mayStay ? undefined : successors[0]);
     if (best === undefined) return false;
-    // A snapshot transfer counts against a handover, because a new leader would have to send it from the start.
+    // A busy node that leads only one shard postpones the handover if it may remain the leader, or if a snapshot is
+    // being transferred. A new leader would have to restart that transfer.
     const isRebuilding = this.#leadership.raft.progress.some(({ mode }) => mode === 'snapshot');
     if ((mayStay || isRebuilding) && shards === 1 && leaderRamp.isFutile(ledShards)) this.#steadyMs = new Map();
     const isDue =

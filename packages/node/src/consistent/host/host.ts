@@ -29,7 +29,10 @@ import { SharedStep } from './shared-step.ts';
 import { summaryOf } from './shard-summary.ts';
 
 const MOVES_MAX = { outgoing: 2, incoming: 3 };
-/** One shard is woken in turn every this many ticks, so that the announcements of idle shards do not become stale. */
+/**
+ * The number of ticks between wake-ups of the shards, one shard at a time in rotation. The wake-ups keep the announced
+ * state of idle shards from becoming stale.
+ */
 const REFRESH_TICKS = 20;
 /** A node is busy if less than this share of its time is spare. */
 const BUSY_BELOW_SPARE = 0.5;
@@ -54,7 +57,9 @@ export class Host {
   readonly #ticks: NextStep;
   #tickCount = 0;
   #isTurnEndDue = false;
-  /** The encoded leaderships for this host's heartbeat. Undefined if they may have changed. */
+  /**
+   * The encoded list of the shards that this node leads, cached for heartbeats. Undefined if the list may have changed.
+   */
   #led: Buffer | undefined;
   /** The values that idle shards assume to be constant. All shards are woken when one of them changes. */
   #surroundings: readonly unknown[] = [];
@@ -140,7 +145,9 @@ export class Host {
     return counts;
   }
 
-  /** Throws ReplicationError if the message is malformed. */
+  /**
+   * Decodes a peer's messages, and passes each one to its receiver. Throws ReplicationError if a message is malformed.
+   */
   receive(from: string, reader: ByteReader): void {
     while (reader.remaining > 0) {
       const shard = this.groups.length > 1 ? reader.uint8() : 0;
@@ -215,8 +222,8 @@ export class Host {
   }
 
   /**
-   * Returns the data of the ring that shards depend on, as text. A membership change has many epochs, and most of them
-   * move only slots.
+   * Returns the ring's members and each shard's wanted voters, as text to compare. Comparing rings would wake the
+   * shards too often: a membership change goes through many epochs, and most of them only move slots.
    */
   #placementIn(ring: Ring): string {
     if (this.#placement?.ring !== ring)
@@ -269,7 +276,7 @@ export class Host {
     return Math.ceil(shards / Math.max(1, ring().near(self).members.length - 1));
   }
 
-  /** Watched keys may take half as much memory as the caches of all leaders. */
+  /** The memory limit for watched keys: half of the total cache size of this database's leaders on this node. */
   get #watchBytes(): number {
     return (this.#sharesOfLeader().cacheBytes * this.#ledShardsMax) / 2;
   }

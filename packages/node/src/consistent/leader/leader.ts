@@ -52,7 +52,7 @@ import { Pipelines } from './pipelines.ts';
 import { type Session, Sessions, Task } from './sessions.ts';
 import { TransactionRunner } from './transaction-runner.ts';
 
-/** A batch of this size does not wait for the previous batch. */
+/** A batch that reaches this size is sent to the log at once, without waiting for the previous batch to commit. */
 const LARGE_BATCH_BYTES = 512 * 1024;
 const PREFETCHED_KEYS_MAX = 1024;
 /**
@@ -67,17 +67,17 @@ const EXPIRY_LAG_MS = 5000;
 export interface Consensus extends Partition {
   readonly epoch: number;
   readonly term: number;
-  /** Returns the index of the last entry. */
+  /** Appends the bytes to the Raft log, and returns the index of the log's last entry. */
   propose(bytes: Buffer, kind: PieceKind): number;
   /** Whether Raft accepts proposals, and fewer than `uncommittedMax` entries are waiting to be committed and synced. */
   takesMore(uncommittedMax: number): boolean;
-  /** Runs an event of this leader, unless Raft accepts no proposals from it now. */
+  /** Calls `event` as an event of this leader. Does nothing if Raft does not accept proposals from this leader now. */
   enter(event: () => void): void;
   /** The previous leader, if it has failed a short time ago and is not back. */
   failedPredecessor(): string | undefined;
   read(id: number): void;
   voters(): readonly string[];
-  /** Gets every exception that has aborted a transaction. */
+  /** Called with every exception that has aborted a transaction. */
   onError(error: unknown): void;
 }
 
@@ -85,7 +85,7 @@ type Queued = { readonly task: Task; readonly request: Request };
 
 export class Leader {
   readonly runner: TransactionRunner;
-  /** Whether this group has taken a write before. */
+  /** Whether this Raft group had already accepted a write when this leader's term began. */
   readonly hasServed: boolean;
   /** Handles transactions across shards. Set only if the database has several shards. */
   readonly across: AcrossShards | undefined;
@@ -98,17 +98,20 @@ export class Leader {
   readonly #large = new LongWork(() => this.#context.soon());
   readonly #pipelines: Pipelines;
   readonly #flushWait: NextStep;
-  /** No request runs while a new leader waits for its clock (change-log.ts). */
+  /**
+   * The timer with which a new leader waits until its clock has reached the change log's timestamps (change-log.ts). No
+   * request runs while the timer is set.
+   */
   #clockWait: NextStep | undefined;
   readonly #sealed = new Fifo<Batch>();
   readonly #pendingBytesMax: number;
   readonly #memory: LeaderMemory;
-  /** The sealed batch that is not completely in the log. */
+  /** The batch that is entering the Raft log in parts, and the parts that have yet to be proposed. */
   #proposal: { readonly batch: Batch; readonly parts: Iterator<EffectsPart> } | undefined;
   #open = newBatch();
   #lastSealed: Batch | undefined;
   #heldBytes = 0;
-  /** The number of tasks whose messages are being published. */
+  /** The number of requests whose pub/sub messages are being published. */
   #publishing = 0;
   #lastReadId = 0;
   /** This leader's changes up to this version are committed. */
@@ -128,7 +131,10 @@ export class Leader {
   /** The oldest unconfirmed batch at the last tick. */
   #sealedAtTick: Batch | undefined;
 
-  /** The engine must have applied all earlier terms. Throws what the engine does. */
+  /**
+   * Creates the leader of a term. The engine must have applied the entries of all earlier terms. Errors from the engine
+   * are thrown to the caller.
+   */
   constructor(context: GroupContext, consensus: Consensus) {
     const { epoch, onError } = consensus;
     this.#context = context;
@@ -226,18 +232,22 @@ export class Leader {
     if (message.type === 'requests') this.#context.scheduler.clients.noteRequest(this.#nowMs);
     if (message.type === 'requests') for (const { id, request } of message.requests) this.#accept(session, id, request);
     else {
-      // The message lists the entry node's open requests. After that node was absent, only this list shows which of its
-      // blocked clients still wait.
+      // The message lists the entry node's open requests. If that node has been out of contact, only this list shows
+      // which of its blocked clients still wait.
       this.#sessions.acknowledge(session, message);
       if (session.isAbsent) this.runner.waiters.wakeAll();
       session.silentMs = 0;
-      // An entry node does not resend a waiting request, so it would not notice a lost answer.
+      // Resend the answers of finished blocking requests. An entry node does not resend a blocked request, so it would
+      // not notice a lost answer.
       for (const task of session.tasks.values()) if (task.kind === 'wait' && task.state === 'done') this.#answer(task);
     }
     this.#context.soon();
   }
 
-  /** Calls back once all changes so far to the keys in these buckets are committed. That may be within this call. */
+  /**
+   * Calls `done` once all changes so far to the keys in these hash buckets are committed. `done` may be called
+   * synchronously.
+   */
   whenCommitted(buckets: readonly number[], done: () => void): void {
     const isOpenChanged = this.runner.cache.openBytes > 0 || this.#open.commitsAhead;
     const batch = isOpenChanged ? this.#open : this.#lastSealed;
@@ -276,7 +286,10 @@ export class Leader {
     for (const session of this.#sessions.byId.values()) if (session.tasks.size > 0) this.#send(session, 0, []);
   }
 
-  /** Runs the small requests, and offers the next batch. Call it only while Raft accepts proposals. */
+  /**
+   * Runs the small requests, and offers the open batch for the next group commit. Call it only while Raft accepts
+   * proposals.
+   */
   work(): void {
     if (this.#proposal !== undefined && this.#consensus.takesMore(UNCOMMITTED_MAX.batch)) this.#proposePart();
     if (this.#isLargeOwed) this.#runLarge();
@@ -284,7 +297,7 @@ export class Leader {
     const { runner } = this;
     const tasksBefore = this.#beginStep();
     const settings = this.#context.histories[this.#context.database] as HistorySettings;
-    // New settings wait while a long transaction runs, because it began with the earlier settings.
+    // Defer new change log settings while a long transaction runs, because the transaction began with the old settings.
     if (settings.version > runner.history.state.settings.version && runner.held === undefined)
       this.#takeSettings(settings);
     const cache = this.#context.caches[this.#context.database];
@@ -340,8 +353,8 @@ export class Leader {
   }
 
   /**
-   * Runs the small requests. Reading them may have used up the turn's budget, so they get their own budget. Otherwise
-   * the batches would shrink under load.
+   * Runs the small requests. They get a time budget of their own, because receiving them may have used up the turn's
+   * budget. Otherwise the batches would shrink under load.
    */
   readonly #runSmall = (): void => {
     const { runner, across } = this;
@@ -444,7 +457,7 @@ export class Leader {
     };
   }
 
-  /** Releases the batches that a majority has confirmed, and sends all answers. */
+  /** Finishes the requests of each batch that a majority has confirmed, and sends all pending answers. */
   release({ commitIndex, readId }: { readonly commitIndex: number; readonly readId: number }): void {
     for (let batch = this.#sealed.first; batch !== undefined; batch = this.#sealed.first) {
       if (batch.index > commitIndex || batch.readId > readId) break;
@@ -636,8 +649,9 @@ export class Leader {
   }
 
   /**
-   * Records the expiries of a step in the open batch. The time is fixed during a step, so its expiries come after all
-   * earlier tasks, and may come before the step's own tasks.
+   * Moves the count and the notifications of the keys that expired in a step into the open batch. The time is fixed
+   * during a step, so the notifications are ordered after the batch's first `tasksBefore` requests, and before the
+   * step's own requests.
    */
   #noteExpiries(tasksBefore: number): void {
     const { runner } = this;
@@ -676,7 +690,10 @@ export class Leader {
     this.#open = newBatch();
   }
 
-  /** Seals the batch with its change log entries. They count towards the pending memory, as the replies do. */
+  /**
+   * Seals the batch together with its change log entries. Like replies, the entries count towards the memory limit for
+   * pending batches.
+   */
   #sealWithHistory(batch: Batch, others: readonly RawChange[]): Iterable<EffectsPart> | undefined {
     const { cache, history, nowMs } = this.runner;
     batch.replyBytes += history.openBytes;
@@ -696,8 +713,8 @@ export class Leader {
   }
 
   /**
-   * Publishes the task's messages, and then answers it. The answer waits because the client's next message may be
-   * published from another node, and must not overtake these.
+   * Publishes the request's pub/sub messages, and then answers the request. The answer waits because the client's next
+   * message may be published from another node, and must not overtake the request's messages.
    */
   #finish(task: Task): void {
     const { messages } = task;
@@ -716,7 +733,7 @@ export class Leader {
     task.state = 'done';
     this.#answer(task);
     if (isLarge) task.answeredAtMs = this.#nowMs;
-    // A read can run again if its answer is lost.
+    // Do not keep the answer of a read without effects. If the answer is lost, the read can run again.
     else if ((task.kind === 'read' || task.kind === 'log') && !task.hasEffects) this.#sessions.close(task);
   }
 

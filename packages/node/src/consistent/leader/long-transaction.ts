@@ -21,7 +21,8 @@ import type { Task } from './sessions.ts';
 import type { TransactionRunner } from './transaction-runner.ts';
 
 /**
- * One step locks this many times more keys than it may change, because locking a key is much faster than changing it.
+ * The number of keys that one step locks, as a multiple of the number of keys that one step may change. Locking a key
+ * is much faster than changing it.
  */
 const LOCKS_PER_ITEM = 8;
 

@@ -36,17 +36,20 @@ import type { Task } from './sessions.ts';
 import { Waiters } from './waiters.ts';
 
 /**
- * The limit on a transaction's work: some tens of seconds. If the amount of work is known in advance, a transaction
- * that exceeds the limit is refused before it begins.
+ * The limit on a transaction's work, which is measured in bytes. The limit corresponds to some tens of seconds. If the
+ * amount of work is known in advance, a transaction that exceeds the limit is refused before it begins.
  */
 const WORK_BYTES_MAX = 10 * 1024 ** 3;
-/** A value is stored in a log entry and in the data. The engine also writes each of the two to its own log. */
+/**
+ * How many times a written value is stored on disk: in a Raft log entry and in the data, and for each of the two also
+ * in the engine's write-ahead log.
+ */
 const COPIES_ON_DISK = 4;
 const LOOK_AHEAD_MS = 5000;
 const ALWAYS = (): boolean => true;
 
 export interface RunnerHooks {
-  /** Gets every exception that has aborted a transaction. */
+  /** Called with every exception that has aborted a transaction. */
   readonly onError: (error: unknown) => void;
   /** Called with the memory use of a task's transaction once the task counts as a large request. May throw TooMuch. */
   readonly onLarge: (task: Task, bytes: number) => void;
@@ -81,7 +84,9 @@ export class TransactionRunner {
   readonly #context: GroupContext;
   readonly #onError: (error: unknown) => void;
   readonly options: Omit<TransactionOptions, 'nowMs' | 'sweptUntilMs'> & { nowMs: number; sweptUntilMs: number };
-  /** The expiry index has nothing before this time, so most sweeps need no cursor. */
+  /**
+   * No entry of the expiry index is due before this time. Most expiry sweeps check only this time, and open no cursor.
+   */
   #dueMs = 0;
   #startedMs = 0;
   #running: Task | undefined;
@@ -211,14 +216,19 @@ export class TransactionRunner {
       throw new TooMuch(noSpace(this.#context.runtime));
   }
 
-  /** Returns the result of a transaction that has thrown `error`. Rethrows the error if it is an interruption. */
+  /**
+   * Returns the result of a transaction that has thrown `error`. Rethrows the error if the transaction should be
+   * retried.
+   */
   failed(error: unknown): Result {
     if (error instanceof StillExpiring) return this.#expireSome(error);
     if (isInterruption(error)) throw error;
     return this.aborted(error);
   }
 
-  /** Runs a later step of the task's transaction. */
+  /**
+   * Calls `step` with `task` set as the running request, so that the step's memory use is attributed to that request.
+   */
   runFor<Value>(task: Task, step: () => Value): Value {
     this.#running = task;
     try {
@@ -238,7 +248,7 @@ export class TransactionRunner {
     if (this.held === undefined) return;
     this.options.guard = this.held.outer;
     this.held = undefined;
-    // Expiry sweeps have skipped the locked keys.
+    // Move the expiry sweep's position back, because sweeps have skipped the keys that were locked.
     this.options.sweptUntilMs = Math.min(this.options.sweptUntilMs, this.#dueMs);
   }
 
@@ -254,10 +264,12 @@ export class TransactionRunner {
       frozen: (snapshot) => cache.frozen(snapshot),
     });
     this.#headerBefore = header;
-    // Treat all keys as changed, so that a read with a later time cannot pass its validation before this transaction.
+    // Mark all keys as changed, so that a lock-free read with a later timestamp fails its validation instead of missing
+    // this transaction's writes.
     this.#context.versions?.changeAll();
     [store.guard, store.onLongWork, store.mayRunAgain] = [own, 'defer', true];
-    // Clients may begin to watch or track keys before the transaction ends.
+    // Always record changed and expired keys, because clients may begin to watch or track keys before the transaction
+    // ends.
     [store.keys.changed, store.keys.expiries] = [new Set(), []];
     store.keys.reserveObjectId = () =>
       this.#transact(({ keys }) => {
@@ -290,15 +302,18 @@ export class TransactionRunner {
   }
 
   /**
-   * Checks the command's keys against the locks, and turns off further lock checks in the store. The check must happen
-   * now, because the remaining part of a long reply is read later from the current state.
+   * Checks the command's keys against the locks, and turns off further lock checks in the store. The check cannot wait,
+   * because the rest of a long reply is read later, but from the state that the keys have now.
    */
   #admitRest(store: PagedStore, command: Command): void {
     for (const key of keysNamed(this.#context.commandTable, command)) store.guard?.admit(key, store.access);
     store.guard = undefined;
   }
 
-  /** Whether the command would serve a blocked client. The check changes no data. Throws Locked. */
+  /**
+   * Whether the command would return something that ends a blocked client's wait. The check changes no data. Throws
+   * Locked if a key is locked.
+   */
   wouldServe(command: Command, protocol: RespProtocol): boolean {
     const { database, commands: handlers } = this.#context;
     const limits = { isWrite: true, outputBytesMax: ANSWER_BYTES_MAX, isDiskFull: false };
@@ -358,7 +373,7 @@ export class TransactionRunner {
     return Buffer.from(this.#context.watches.add(binaryOf(key), this.#context.shard, exists));
   }
 
-  /** False if `sweep` would find nothing to do. */
+  /** Whether expiry or eviction may have work for `sweep`. Also trims the change log. */
   needsSweep(): boolean {
     if (this.history.state.segments.length > 0) this.history.trim(this.nowMs);
     if (this.#isStandby) return false;
@@ -372,7 +387,10 @@ export class TransactionRunner {
     return false;
   }
 
-  /** Removes some expired keys, and some that exceed the size limit. Returns true if more are due. */
+  /**
+   * Removes some expired keys, and evicts some keys if the database exceeds its size limit. Returns true if work
+   * remains.
+   */
   sweep(): boolean {
     if (this.#isStandby) return false;
     try {
@@ -398,7 +416,10 @@ export class TransactionRunner {
     }
   }
 
-  /** The keys of a standby expire or are evicted only through the changes that come from its source. */
+  /**
+   * Whether the database is a standby, which copies a source database. The keys of a standby expire or are evicted only
+   * through the changes that come from its source.
+   */
   get #isStandby(): boolean {
     return this.history.state.settings.role !== 'primary';
   }
@@ -539,8 +560,8 @@ export class TransactionRunner {
   }
 
   /**
-   * Sends invalidations to tracking clients. They need not wait for the commit, because the reads that follow them wait
-   * for it.
+   * Sends invalidations to the clients that use CLIENT TRACKING. An invalidation may be sent before the commit, because
+   * any read that a client makes in response waits for the commit.
    */
   #notify({ keys: { expiries, changed, isCleared } }: PagedStore, task: Pick<Task, 'name'> | undefined): void {
     if (expiries === undefined) return;
@@ -560,7 +581,9 @@ export class TransactionRunner {
   }
 }
 
-/** Whether the transaction should run again, at another time or in another way. */
+/**
+ * Whether the error only interrupts a transaction, so that the transaction should be retried later or in another way.
+ */
 export function isInterruption(error: unknown): boolean {
   if (error === ELSEWHERE || error === TAKES_LONG || error === INDIVISIBLE || error === STILL_SORTING) return true;
   return [Locked, ColdRead, MemoryInUse, StillExpiring].some((kind) => error instanceof kind);

@@ -41,13 +41,14 @@ import { type AttemptId, GRANT, locksWholeShard, type Step, wholeRetryMs } from 
 import { encodeWrites, type Writes, writesByShard } from './writes.ts';
 
 /**
- * A pipeline runs again whenever it has missed data from other shards. After this many runs in one pass, the
- * coordinator gives up with ONE_BY_ONE. A pipeline that needs many pages runs faster at the shards that store them.
+ * The limit on a pipeline's runs in one pass (attempt-time.ts). A pipeline runs again whenever it needs data that has
+ * not been fetched from other shards. At the limit, the coordinator gives up with ONE_BY_ONE, because a pipeline that
+ * needs many pages runs faster at the shards that store them.
  */
 const PIPELINE_RUNS_MAX = 12;
 /**
- * While new history settings spread, the shards may have different ones. A transaction that only some shards log would
- * leave a gap, so the coordinator retries it after this time.
+ * The delay before a transaction is retried because its shards have different change log settings. The settings differ
+ * while an update spreads, and a transaction that only some shards log would leave a gap in the change log.
  */
 const SETTINGS_RETRY_MS = 20;
 const ADVICE = 'send it in smaller parts, or give its keys one hash tag; nothing was done';
@@ -109,12 +110,15 @@ export class Coordinator {
     else this.#waitsForLeader(this.#attempt.awaitedShards);
   }
 
-  /** A transaction that watches keys is alone in its request. */
+  /**
+   * The keys that the request watches. Only the first transaction is checked, because a transaction that watches keys
+   * is alone in its request.
+   */
   get #watched(): TransactionsRequest['transactions'][number]['watched'] {
     return this.#request.transactions[0]?.watched ?? [];
   }
 
-  /** The memory limit for the fetched data and the run together. */
+  /** The limit on the combined memory of the fetched data and the running commands. */
   get #memoryBytes(): number {
     return this.#task.memory === undefined ? SMALL_REQUEST_BYTES : this.#home.runner.options.memoryBytes;
   }
@@ -214,8 +218,8 @@ export class Coordinator {
   }
 
   /**
-   * Delays `work` until the attempt's time has come. The shards adopt that time, and if it were ahead of their clocks,
-   * other keys would expire early.
+   * Delays `work` until the clock reaches the attempt's timestamp. The shards adopt that timestamp, so a timestamp
+   * ahead of their clocks would make other keys expire early.
    */
   #atItsTime(work: () => void): void {
     const aheadMs = this.#attempt.time.aheadMs(this.#home.runner.nowMs);

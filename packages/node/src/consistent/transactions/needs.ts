@@ -1,25 +1,31 @@
-/** The reads that an attempt has yet to send, and how the shards share its memory. */
+/**
+ * Tracks the reads that an attempt of a transaction across shards has yet to send, and divides the attempt's memory
+ * among the shards' answers.
+ */
 import { type Command, spells } from '@kvd/redis';
 import type { CommandTable } from '../../database/database.ts';
 import type { Read } from './steps.ts';
 
 /** The assumed size of a key's record. */
 const USUAL_BYTES = 512;
-/** Half of the maximum size of a message. */
+/** The limit on one shard's answer to a lock request: half of the maximum size of a message. */
 const GRANT_BYTES_MAX = 128 * 1024 * 1024;
 
 export interface Need {
   readonly read: Read;
   /** The expected size of the answer. */
   readonly bytes?: number;
-  /** True if the read may turn out to be unnecessary. Such a read is sent only once, and never causes a refusal. */
+  /**
+   * True if the read is speculative, and may turn out to be unnecessary. Such a read is sent only once, and never
+   * causes the transaction to be refused.
+   */
   readonly isGuess?: boolean;
 }
 
 export class Needs {
   /** The reads that have yet to be sent, by shard and then by the name of the read. */
   readonly byShard = new Map<number, Map<string, Need>>();
-  /** The shards from which the attempt has ever needed a read that is not a guess. */
+  /** The shards from which the attempt has ever needed a read for certain, rather than speculatively (`isGuess`). */
   readonly certainShards = new Set<number>();
 
   get isEmpty(): boolean {
@@ -45,7 +51,7 @@ export class Needs {
     return true;
   }
 
-  /** Removes and returns the shard's needs. */
+  /** Removes and returns the reads that have yet to be sent to the shard. */
   take(shard: number): Iterable<readonly [string, Need]> {
     const needs = this.byShard.get(shard) ?? [];
     this.byShard.delete(shard);

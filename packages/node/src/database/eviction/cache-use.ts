@@ -1,4 +1,7 @@
-/** In a database with a size limit, commands count as uses of their keys, and are refused when the database is full. */
+/**
+ * Applies a database's size limit to commands. It records which keys the commands use, for eviction, and refuses
+ * commands that add data when the database is full.
+ */
 import { type Command, failure, nameOf, type RespValue, type Store, TooMuch } from '@kvd/redis';
 import { keyProblem } from '../argument-checks.ts';
 import { isReadOnly, keysOf } from '../command-traits.ts';
@@ -7,12 +10,15 @@ import { EVICT } from '../executor/internal-commands.ts';
 import { replyOfError } from '../reply-errors.ts';
 import type { Cache } from './cache.ts';
 
-/** As in Redis, these commands only inspect a key, so they do not count as a use. */
+/** The commands that only inspect a key. As in Redis, eviction does not count them as a use of the key. */
 const NO_USE = new Set('exists type ttl pttl expiretime pexpiretime object memory'.split(' '));
 /** These commands delete their keys, so there is no use to record. */
 const DELETES = new Set(['del', 'unlink', EVICT]);
 
-/** Records the hit or miss, and the use, of a key that the entry node has read. */
+/**
+ * Records a cache hit or miss for a key that the entry node has read. A hit also counts as a use of the key, for
+ * eviction.
+ */
 export function noteLookup(cache: Cache, { args, session }: Call, key: Buffer, isHit: boolean): void {
   const name = nameOf(args[0] as Buffer);
   if (NO_USE.has(name)) return;
@@ -51,20 +57,29 @@ export class CacheUse {
   readonly #cache: Cache;
   readonly #store: Store;
 
-  /** `isRepeated`: another node may have run the transaction, so it is too late to refuse it. */
+  /**
+   * `isRepeated` is true if another node may already have run the transaction. The quota never refuses such a
+   * transaction.
+   */
   constructor(cache: Cache, store: Store, isRepeated = false) {
     this.#cache = cache;
     this.#store = store;
     this.refusal = isRepeated ? undefined : cache.refusal();
   }
 
-  /** Checks a command outside of scripts, which have their own rules (script-run.ts). Throws TooMuch. */
+  /**
+   * Throws TooMuch if the command adds data to a full database, unless all its keys are pinned. Commands in scripts
+   * have their own rules (script-run.ts).
+   */
   admit(spec: CommandSpec, args: Command): void {
     if (this.refusal === undefined || !spec.flags.includes('denyoom')) return;
     if (!keysOf(spec, args).every((key) => this.#cache.isPinned(key))) throw new TooMuch(this.refusal);
   }
 
-  /** Counts the hits and uses of a command that only reads. Call it within a command of the store. */
+  /**
+   * Records the cache hits, misses and key uses of a read-only command. Call it only while the store is executing a
+   * command.
+   */
   noteReads(spec: CommandSpec, args: Command): void {
     if (!isLookup(spec) || NO_USE.has(nameOf(args[0] as Buffer))) return;
     for (const key of keysOf(spec, args)) {
@@ -74,7 +89,10 @@ export class CacheUse {
     }
   }
 
-  /** As in Redis, a write uses all of its keys, including its sources and those that it leaves unchanged. */
+  /**
+   * Records a write command's keys as used, for eviction. As in Redis, all keys count, including source keys and keys
+   * that the command leaves unchanged.
+   */
   noteWrite(spec: CommandSpec, args: Command): void {
     if (isLookup(spec) || !spec.flags.includes('write') || DELETES.has(spec.name)) return;
     for (const key of keysOf(spec, args)) this.#cache.noteUse(key);

@@ -31,7 +31,7 @@ import { specOf, type Wrapper, wrapperOf } from './internal-commands.ts';
 /** A store that counts its memory and work, and can leave the rest of a long command for later steps. */
 export interface TransactionStore extends Store {
   readonly budget: RequestBudget;
-  /** `items`: the commands or elements of one step. */
+  /** `items` is the number of commands or elements that one step processes. */
   readonly sizes: { readonly items: number };
   readonly rest: Rest<unknown> | undefined;
   fate: Fate | undefined;
@@ -40,7 +40,7 @@ export interface TransactionStore extends Store {
 
 /** The implementation of a command. It is the command's spec, unless the kind of database needs a different one. */
 export interface Runnable extends Pick<DataCommand, 'run' | 'operation' | 'read'> {
-  /** The reply that a client would get, if `run` returns something else. */
+  /** Converts the result of `run` to the reply that a client would get. Set only if the two differ. */
   readonly clientReply?: (reply: RespValue) => RespValue;
 }
 
@@ -52,12 +52,15 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
   readonly nowMs: number;
   protected readonly store: On;
   protected readonly cacheUse: CacheUse | undefined;
-  /** The steps of scripts that the budget has not counted yet. */
+  /** The Lua interpreter steps that have not been charged to the request's budget yet. */
   #uncountedSteps = 0;
-  /** Publishes the events of the command that is under way. */
+  /** Publishes the keyspace events of the running command, given its final reply. */
   #publishEvents: ((reply: RespValue) => void) | undefined;
 
-  /** `isRepeated`: another node may have run the transaction, so it is too late for a quota to refuse it. */
+  /**
+   * `isRepeated` is true if another node may already have run the transaction. A quota never refuses such a
+   * transaction.
+   */
   constructor(store: On, services: ExecutorServices, protocol: RespProtocol, isRepeated: boolean) {
     const cache = services.caches[services.database];
     this.store = store;
@@ -67,14 +70,17 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
     this.cacheUse = cache && new CacheUse(cache, store, isRepeated);
   }
 
-  /** The statistics of this run, which count once it has taken effect. */
+  /** The command statistics of this run. They are added to the node's totals once the transaction has taken effect. */
   protected abstract get counts(): RunCounts;
   /**
    * The number of records written so far, or 0 if the store's cost does not depend on that number. A transaction with
    * many records counts as long, like one with many arguments.
    */
   protected abstract get writtenRecords(): number;
-  /** Returns what runs for the command on this store, or undefined if nothing does. Throws TooMuch. */
+  /**
+   * Returns the implementation to run for the command on this store, or undefined if the command does not run on keys.
+   * Throws TooMuch if the command is refused.
+   */
   protected abstract prepare(spec: CommandSpec, args: Command, wrapper: Wrapper | undefined): Runnable | undefined;
   /**
    * Runs one command on the store, and turns an error into a reply. `mayBeLong` is true if the reply goes straight to a
@@ -83,7 +89,7 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
   protected abstract execute(runnable: Runnable, args: Command, spec: CommandSpec, mayBeLong: boolean): RespValue;
   /** Runs the work that a command has left in `store.rest`, and pauses after each step. Returns the final reply. */
   protected abstract finish(command: Command, first: RespValue): Generator<undefined, RespValue>;
-  /** Keeps the reply for the client, within the limit on output. */
+  /** Adds a command's reply to the transaction's replies, and enforces the limit on their size. */
   protected abstract addReply(command: Command, reply: RespValue): void;
   abstract publishLater(args: Command): void;
 
@@ -163,7 +169,9 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
     }
   }
 
-  /** Charges the scripts that have run to the budget. Throws TooMuch. */
+  /**
+   * Charges the work of the scripts that have run to the request's budget. Throws TooMuch if the budget is exceeded.
+   */
   protected countScripts(): void {
     if (this.#uncountedSteps > 0) this.store.budget.work(this.#uncountedSteps * WORK_BYTES_PER_STEP);
     this.#uncountedSteps = 0;
@@ -185,7 +193,9 @@ export abstract class Executor<On extends TransactionStore> implements Surroundi
   }
 }
 
-/** A command counts as one item, and as one more for each pair of arguments beyond its fifth. */
+/**
+ * Returns how many items of work a command counts as beyond the first: one for each pair of arguments after the fifth.
+ */
 function extraItemsOf(command: Command): number {
   return Math.max(0, command.length - 5) / 2;
 }

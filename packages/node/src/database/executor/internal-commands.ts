@@ -80,7 +80,7 @@ const copyTo: Run = (store, args) => {
   return 1;
 };
 
-/** A payload of DUMP ends with its CRC-64. */
+/** Returns the CRC-64 of a DUMP payload, which is stored in the payload's last 8 bytes. */
 export function checksumOf(payload: Buffer): Buffer {
   return Buffer.from(payload.subarray(-8));
 }
@@ -140,9 +140,9 @@ export function internalSpec(args: readonly Buffer[]): CommandSpec | undefined {
 
 /** What a coordinator must know about an attempt of a blocking command. */
 export interface AttemptOptions {
-  /** False once the client is blocked. */
+  /** True for the command's first attempt. False for the attempts after the client has blocked. */
   readonly isFirst: boolean;
-  /** The topic to which the coordinator sends the reply as a notice, before it replicates the write. */
+  /** The pub/sub topic to which the coordinator sends an early copy of the reply, before it replicates the write. */
   readonly reportTo: Buffer | undefined;
 }
 
@@ -157,15 +157,18 @@ export function attemptOf(args: readonly Buffer[], { isFirst, reportTo }: Attemp
 /** An internal command that carries a client's command. */
 export interface Wrapper {
   readonly args: Command;
-  /** Set for a step of a large removal or push. */
+  /**
+   * The progress that the previous step has returned, or empty in the first step. Set only for a step of a large
+   * removal or push.
+   */
   readonly progress?: Buffer;
   readonly attempt?: AttemptOptions;
 }
 
-/** Undefined unless the command wraps another one. */
+/** Parses an internal command that wraps a client's command. Returns undefined for any other command. */
 export function wrapperOf(command: Command): Wrapper | undefined {
   const name = command[0] as Buffer;
-  // No command of Redis has a hyphen, so most commands need no comparison.
+  // Every wrapper's name has a hyphen and no Redis command's name does, so most commands skip the comparisons below.
   if (!Uint8Array.prototype.includes.call(name, HYPHEN)) return undefined;
   const detail = command[1] as Buffer;
   if (spells(name, IN_SHARD)) return { args: command.slice(1) };

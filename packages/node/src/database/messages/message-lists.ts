@@ -1,7 +1,7 @@
 /**
- * Publishes the messages of transactions in the order of the calls. A long list is sent in slices, and each slice waits
- * until the other nodes have received the previous one. So the messages of a list are never all in memory at once, and
- * no backlog overflows.
+ * Publishes the pub/sub messages of transactions, in the order in which their lists are queued. A long list is sent in
+ * slices, and each slice waits until the other nodes have received the previous one. So the messages of a list are
+ * never all in memory at once, and no backlog overflows.
  */
 import { bytesIn, type Command } from '@kvd/redis';
 import { Fifo } from '../../runtime/fifo.ts';

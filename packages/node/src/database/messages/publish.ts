@@ -1,4 +1,4 @@
-/** PUBLISH and SPUBLISH: finds the topics that a channel's message goes to. */
+/** Implements PUBLISH and SPUBLISH: checks a message, and sends it to the subscriptions that match its channel. */
 import { Refused, type RespValue, refuse, spells, valueTooLarge } from '@kvd/redis';
 import { type Publishing, SHARD_CHANNEL } from '../../messaging/subscriptions.ts';
 import { KEY_BYTES_MAX } from '../../settings/config.ts';
@@ -22,14 +22,17 @@ export function isPublishCommand([name]: readonly Uint8Array[]): boolean {
   return spells(name as Uint8Array, 'publish') || spells(name as Uint8Array, 'spublish');
 }
 
-/** Returns the arguments of the command. Throws Refused if one is too long. */
+/**
+ * Checks the sizes of a PUBLISH command's channel and message, and returns `args`. Throws Refused if either is too
+ * long.
+ */
 export function checkedPublish({ config }: DatabaseServices, args: readonly Buffer[]): readonly Buffer[] {
   const { length } = args[2] as Buffer;
   channelName(args[1] as Buffer);
   return length > config.maxValueBytes ? refuse(valueTooLarge(length, config.maxValueBytes)) : args;
 }
 
-/** Runs the command, and returns the number of receivers. */
+/** Runs a PUBLISH or SPUBLISH command, and returns the number of receivers. */
 export function publish(
   services: Pick<DatabaseServices, 'subscriptions'>,
   args: readonly Buffer[],
@@ -38,7 +41,10 @@ export function publish(
   return services.subscriptions.publish(topicsOf(services, args), args[1] as Buffer, args[2] as Buffer, publishing);
 }
 
-/** Like `publish`, at the client's own node. */
+/**
+ * Runs a PUBLISH or SPUBLISH command at the entry node, and records which nodes the message was sent to, for
+ * `afterEarlierMessages`.
+ */
 export function publishAtEntry({ services, session }: Call, args: readonly Buffer[]): number {
   const sentTo = UNCONFIRMED.get(session) ?? new Set<string>();
   UNCONFIRMED.set(session, sentTo);
@@ -58,7 +64,10 @@ export function afterEarlierMessages({ services, session }: Call, done: () => vo
   });
 }
 
-/** Replies to a PUBLISH of a transaction or a script with the number of receivers that it would have now. */
+/**
+ * Queues a PUBLISH of a transaction or a script, to be published later. Returns the number of receivers that the
+ * message would have now.
+ */
 export function deferPublish(
   args: readonly Buffer[],
   transaction: { readonly services: DatabaseServices; publishLater(args: readonly Buffer[]): void },

@@ -15,11 +15,14 @@ export interface Denial {
   readonly reason: (typeof REASONS)[number];
   /** The name of the command, the key or the channel, or the number of the database. */
   readonly object: string;
-  /** How many of the command's keys or channels were allowed before this one. */
+  /** How many of the command's keys or channels were allowed before the denied key or channel. */
   readonly position?: number;
 }
 
-/** If several selectors deny a command, the denial whose reason comes last in this list is reported. */
+/**
+ * The reasons for a denial, from least to most specific. If several ACL selectors deny a command, the most specific
+ * denial is reported.
+ */
 const REASONS = ['command', 'database', 'key', 'channel'] as const;
 export const ALL_DATABASES: readonly number[] = Array.from({ length: DATABASES }, (_, database) => database);
 const DATA_CATEGORIES: readonly string[] = ['keyspace', 'read', 'write'];
@@ -41,8 +44,8 @@ export class Permissions {
   }
 
   /**
-   * Returns undefined if the user may run the command, or if the command cannot be run at all. A prefix such as
-   * KVD.WITH gives no rights.
+   * Returns why the user may not run the command. Returns undefined if the user may run it, or if the command cannot be
+   * run at all. A command behind a prefix such as KVD.WITH is checked too.
    */
   denialOf(table: CommandTable, args: readonly Buffer[], database: number): Denial | undefined {
     for (const [command, own] of table.chain(args)) {
@@ -144,7 +147,10 @@ class CompiledSelector {
     );
   }
 
-  /** As in Redis, a command that neither reads nor writes a key's content, such as EXISTS, needs either right. */
+  /**
+   * Whether the key patterns allow the access that `flags` describes. As in Redis, a command that neither reads nor
+   * writes a key's content, such as EXISTS, needs either read or write permission.
+   */
   #mayAccess(key: Buffer, flags: readonly string[]): boolean {
     const [reads, writes] = [flags.includes('access'), flags.some((flag) => WRITING_FLAGS.includes(flag))];
     const name = targetOfStaged(key) ?? key;
@@ -179,7 +185,7 @@ function channelsOf(name: string, args: readonly Buffer[]): readonly Buffer[] {
 
 const COMPILED = new WeakMap<UserEntry, Permissions>();
 
-/** Undefined if there is no such user. */
+/** Returns the named user's permissions, or undefined if there is no such user. */
 export function permissionsOf(table: KeyspaceTable, name: string): Permissions | undefined {
   const entry = table.users.get(name);
   if (entry === undefined || entry.definition === '') return undefined;
@@ -197,13 +203,17 @@ export function currentPermissions(table: KeyspaceTable, login: NonNullable<Sess
   return permissions?.user.createdAt === login.createdAt ? permissions : undefined;
 }
 
-/** The error of Redis, without the prefix NOPERM. It names no key and no channel. */
+/**
+ * Returns the error text that Redis gives for the denial, without the prefix NOPERM. The text names no key or channel.
+ */
 export function describeDenial(user: string, denial: Denial): string {
   if (denial.reason === 'command') return explainDenial(user, denial);
   return `No permissions to access ${denial.reason === 'database' ? '' : 'a '}${denial.reason}`;
 }
 
-/** The reply of ACL DRYRUN. */
+/**
+ * Returns the text with which ACL DRYRUN reports a denial. The text names the denied command, database, key or channel.
+ */
 export function explainDenial(user: string, { reason, object }: Denial): string {
   const what = reason === 'database' ? `database ${object}` : `the '${object}' ${reason}`;
   return `User ${user} has no permissions to ${reason === 'command' ? 'run' : 'access'} ${what}`;
