@@ -1,18 +1,21 @@
 import { FormatError } from '@kvd/redis/rdb';
 
-/** Codes are API and have a heading each in docs/manual/reference/errors.md; messages are not API. */
+/**
+ * The codes of a NodeError. The codes are part of the API, and each has a heading in docs/manual/reference/errors.md.
+ * The messages are not part of the API.
+ */
 export type NodeErrorCode =
   | 'NODE_BAD_CONFIG' // a setting is missing, unknown or out of its range
   | 'NODE_PORT_IN_USE' // another process listens on the port
-  | 'NODE_LISTEN' // listening failed for another reason
-  | 'NODE_NOT_STARTED' // used before start
-  | 'NODE_STOPPED' // stopped while it started, or waited to join a cluster
+  | 'NODE_LISTEN' // listening on a port or socket failed, but not because a port is in use
+  | 'NODE_NOT_STARTED' // the node was used before it was started
+  | 'NODE_STOPPED' // the node was stopped while it was starting or waiting to join a cluster
   | 'NODE_WRONG_DIRECTORY' // the data directory belongs to another node
   | 'NODE_NEWER_FORMAT' // the data directory has a format that this release does not know
   | 'NODE_INTERNAL' // a bug has ended a request or stopped a replica
   | 'NODE_BAD_STATE' // the node's own state cannot be read
   | 'NODE_IDENTITY_CONFLICT' // others know a later incarnation of this node
-  | 'NODE_BAD_KEYSPACE' // what is set for a keyspace makes no sense
+  | 'NODE_BAD_KEYSPACE' // a keyspace's settings are invalid
   | 'NODE_BAD_FRAME' // bytes from a peer are not a frame of this protocol
   | 'NODE_BAD_HELLO' // a peer's first frame is not a hello
   | 'NODE_BAD_RDB' // bytes are not an RDB file or a DUMP payload of Redis
@@ -21,8 +24,8 @@ export type NodeErrorCode =
 export interface NodeErrorDetails {
   readonly cause?: unknown;
   /**
-   * The end of the message: what to do, in flags of `kvd start`. It is separate so that callers with other flags can
-   * replace it.
+   * The last part of the error message, which tells the user what to do in terms of `kvd start` flags. It is stored
+   * separately so that callers with other flags can replace it.
    */
   readonly advice?: string;
 }
@@ -39,7 +42,8 @@ export class NodeError extends Error {
   }
 }
 
-// `@kvd/node/rdb` promises to throw NodeErrors, and @kvd/redis cannot import this class.
+// Make every FormatError an instance of NodeError, which `@kvd/node/rdb` promises to throw. FormatError cannot extend
+// NodeError directly, because @kvd/redis cannot import this package.
 Object.setPrototypeOf(FormatError.prototype, NodeError.prototype);
 
 /** Creates a NODE_BAD_STATE error. */
@@ -48,7 +52,10 @@ export function badState(what: string, cause?: unknown): NodeError {
   return new NodeError('NODE_BAD_STATE', text, { cause });
 }
 
-/** Our own errors have one of our codes. Any other error is a bug and must not be hidden: see `reportBug`. */
+/**
+ * Whether the error has a code, other than an `ERR_` code of Node.js. All of kvd's own errors have one. Any other error
+ * is a bug and must not be hidden: see `reportBug`.
+ */
 export function hasCode(error: unknown): error is Error & { readonly code: string } {
   return error instanceof Error && 'code' in error && typeof error.code === 'string' && !error.code.startsWith('ERR_');
 }

@@ -79,7 +79,8 @@ const DISMISS_MS = 2000;
 /** How long a node keeps running after it has stopped being a member. */
 const LEAVE_MS = 1000;
 /**
- * How many times one process may take a later incarnation. If it needs more, another process is running as this node.
+ * How many times one process may restart the node with a later incarnation because its directory is out of date.
+ * Needing more restarts means that another process runs under this node's id.
  */
 const REBIRTHS_MAX = 3;
 
@@ -103,7 +104,10 @@ export class KvdNode {
   /** True if this node is no longer a member because another node has its name. */
   isReplaced = false;
   #isLeaving = false;
-  /** What other members know about this node's later incarnation, if the data directory does not record it. */
+  /**
+   * The later incarnation that other members know for this node, and whether this node has lost data. It is kept here
+   * while the data directory does not record it.
+   */
   #outgrownState: Outgrown | undefined;
   /**
    * The stable time, reported by other members, that proved this node's directory to be an old copy. 0 if there is
@@ -113,13 +117,15 @@ export class KvdNode {
   /** True if this process has found the data directory empty. */
   #beganEmpty = false;
   #rebirths = 0;
-  /** The start or the latest restart of the node. It never rejects. */
+  /** Resolves when the node's start, or its latest restart, has ended. It never rejects. */
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
   readonly #running: Running = { jobs: [] };
   readonly #context: NodeContext;
   readonly #firstStarts: FirstStarts;
-  /** Changes by CONFIG SET last until the process ends, even if the node restarts within the process. */
+  /**
+   * The settings that CONFIG SET can change. Changes last until the process ends, even if the node restarts within it.
+   */
   readonly #liveSettings: LiveSettings;
   readonly #access: Access;
   readonly #commandTable: CommandTable = buildCommandTable(() => this.#services.grants);
@@ -129,7 +135,7 @@ export class KvdNode {
   #warmUp: WarmUp | undefined;
   #phase: Phase = 'starting';
 
-  /** Throws NodeError NODE_BAD_CONFIG. */
+  /** Creates a node that is not started yet. Throws NodeError NODE_BAD_CONFIG if the configuration is invalid. */
   constructor(config: NodeConfig, runtime: Runtime) {
     this.config = resolveConfig(config);
     if (this.config.tlsCertFile !== '' && runtime.tls === undefined) {
@@ -194,7 +200,7 @@ export class KvdNode {
     return this.#phase === 'ready' && this.#warmUp?.isAsking === true;
   }
 
-  /** Why a node that serves should get no clients yet. `undefined` once it has warmed up, or needs no warm-up. */
+  /** Why clients should not be sent to this node yet. `undefined` once the node has warmed up, or if it need not. */
   get warmingUp(): string | undefined {
     if (this.mayWarmUp) return 'finding out whether to warm up';
     const seconds = this.#warmUp?.secondsLeft;
@@ -230,7 +236,10 @@ export class KvdNode {
     };
   }
 
-  /** Database 0, with every view of the node. Throws NODE_NOT_STARTED. */
+  /**
+   * The services of database 0, with access to all administrative interfaces of the node (commands/grants.ts). Throws
+   * NODE_NOT_STARTED before the start.
+   */
   get services(): NodeServices['unrestricted'] {
     return this.#services.unrestricted;
   }
@@ -284,7 +293,8 @@ export class KvdNode {
 
   async #stop(): Promise<void> {
     this.#phase = 'stopping';
-    // A start in progress sees the phase and ends. Only then do we know all that it opened and can close it.
+    // Wait for a start in progress, which ends when it sees the new phase. Until then it may open more parts that must
+    // be closed.
     await this.#starting;
     await this.#leave();
     await this.#running.engine?.close();
@@ -344,7 +354,10 @@ export class KvdNode {
     return parts;
   }
 
-  /** `first`: the initial state of a new directory; undefined if the node has joined before and has a directory. */
+  /**
+   * Opens the data directory, builds and starts the node's parts, and serves clients. `first` is the initial state for
+   * a new directory. It is undefined if the node has joined before and has a directory.
+   */
   async #run(first: FirstStart | undefined): Promise<void> {
     throwIfStopped(this.#context);
     const parts = await openDirectory(this.#context, {
@@ -426,8 +439,8 @@ export class KvdNode {
   }
 
   /**
-   * The directory is older than what others know of this node, so its incarnation must not write any more. All parts
-   * are rebuilt with a later incarnation, in the same process.
+   * Restarts the node within this process, with a later incarnation. Other members know a later incarnation than the
+   * data directory does, so the current incarnation must not write any more.
    */
   async #beginAgain(first: FirstStart | undefined, engine: Engine): Promise<void> {
     const known = this.#outgrownBy as number;
@@ -459,14 +472,14 @@ export class KvdNode {
     });
     this.#running.cluster?.membership.setHealth('READ_ONLY');
     await this.#leave();
-    // Closing only reports the same failure again.
+    // Ignore an error from `close`: it only repeats the disk-full error that was logged above.
     await engine.close().catch(() => {});
     while (this.#phase === 'starting') {
       try {
         return await this.#run(this.#firstStarts.asBefore());
       } catch (failure) {
         if (!isDiskFull(failure)) return this.#engineFailed(failure as Error);
-        // The disk is full again.
+        // The disk is still full. Close what this attempt has opened, and retry after a pause.
         await this.#leave();
         await this.#running.engine?.close().catch(() => {});
         await pause(this.#context, DISK_RETRY_MS);
@@ -475,8 +488,8 @@ export class KvdNode {
   }
 
   /**
-   * Leaves because the ring no longer has this node. If another node has its name, it leaves at once so as not to
-   * disturb that node.
+   * Logs that the ring no longer has this node, and resolves `left` after `afterMs`. If another node has taken this
+   * node's name, there is no delay, so that this node does not disturb the other one.
    */
   #leftCluster(ring: Ring, afterMs = 0): void {
     const { id, dataDirectory } = this.config;
@@ -491,7 +504,10 @@ export class KvdNode {
     this.#runtime.timers.set(other === undefined ? afterMs : 0, this.#left.resolve);
   }
 
-  /** The node must restart with a later incarnation than `known`. `hasLostData`: its directory is new or an old copy. */
+  /**
+   * Restarts the node with a later incarnation than `known`, the one that other members know. `hasLostData` is true if
+   * the node's directory is new or an old copy.
+   */
   #outgrown(engine: Engine, known: number, hasLostData: boolean, { incarnation }: LocalState): void {
     if (this.#outgrownBy !== undefined) return;
     this.#outgrownBy = known;

@@ -23,8 +23,8 @@ export function run(resolved: Resolved, call: Call): void {
 }
 
 /**
- * Creates the call for a command that the node itself issues. `done` gets the encoded reply. If the command fails, the
- * client gets the error instead.
+ * Creates the call for a command that the node issues while it handles the client's `call`. `done` gets the encoded
+ * reply. If the command fails, `done` is not called, and the client gets the error.
  */
 export function ownCall(call: Call, words: readonly (Buffer | string)[], done: (reply: Buffer) => void): Call {
   const reply = (value: RespValue): void =>

@@ -81,8 +81,8 @@ function nested(group: string, values: object): Record<string, number> {
 }
 
 /**
- * Converts names to snake case with the prefix, which is never doubled: `readRepairs` with the prefix `read` becomes
- * `read_repairs`, not `read_read_repairs`.
+ * Returns the counters with their names prefixed and in snake case. The prefix is never doubled: `readRepairs` with the
+ * prefix `read` becomes `read_repairs`, not `read_read_repairs`.
  */
 function prefixed(prefix: string, counters: object): Record<string, number> {
   return numbersOf(counters, (name) => {

@@ -1,11 +1,15 @@
 /**
- * A node that has just started is not ready until its consistent databases serve. It does not wait while a member is
- * absent, because the nodes of a cluster may be started one by one. So the last node to start waits for the cluster.
+ * Delays the readiness of a node that has just started until its consistent databases serve. The node does not wait
+ * while a member is unreachable, because the nodes of a cluster may be started one by one. In that case only the last
+ * node to start waits.
  */
 import type { Outage } from '../consistent/group/status.ts';
 import type { NodeContext } from './node-context.ts';
 
-/** The longest wait. A database that stays down must not keep clients from using the node's other databases. */
+/**
+ * The longest time that a starting node waits for its consistent databases to serve. A database that stays down must
+ * not keep clients from using the node's other databases.
+ */
 const WAIT_MS_MAX = 30_000;
 
 export class FirstLeaders {
@@ -18,7 +22,8 @@ export class FirstLeaders {
   }
 
   /**
-   * Describes what the node waits for, if anything. Once all databases have served, the node ignores later elections.
+   * Returns why a consistent database does not serve yet, or undefined if the node need not wait. Once all databases
+   * have served, the node never waits again, even during a later election.
    */
   awaited(): string | undefined {
     const { parts, transport, consistent } = this.#node.running;

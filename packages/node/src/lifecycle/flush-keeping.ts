@@ -14,8 +14,8 @@ import { mayLackWrites } from '../cluster/replicas/rebuild-progress.ts';
 import { type NodeContext, reportHealth } from './node-context.ts';
 
 /**
- * The free disk space that kept flushes must leave, as a multiple of the engine's reserve. An engine refuses writes
- * when the free space falls to one reserve, and a consistent database when it falls to two.
+ * The disk space that must stay free while flushed data is kept for an undo, as a multiple of the engine's reserve. An
+ * engine refuses writes when the free space falls to one reserve, and a consistent database when it falls to two.
  */
 const FREE_RESERVES_MIN = 3;
 
@@ -25,7 +25,8 @@ type Parts = Pick<
 >;
 
 /**
- * Call this before anything else listens for new generations, so that the old generation's counts are still available.
+ * Creates the `KeptFlushes`, and reports each flush of an always-writable database to it. Call this before anything
+ * else listens for new generations, so that the old generation's key counts are still available.
  */
 export function keepFlushes(node: NodeContext, parts: Parts, onReleased: () => void): KeptFlushes {
   const { config, runtime } = node;
@@ -49,7 +50,8 @@ export function keepFlushes(node: NodeContext, parts: Parts, onReleased: () => v
   });
   keyspaces.onGeneration((database) => {
     const note = prepared.get(database);
-    // Check only now whether the flushed generation is empty, because writes continued while the note was synced.
+    // Check for emptiness here and not in `onPrepare`, because writes to the flushed generation continued while the
+    // flush's note was synced to disk.
     if (note !== undefined)
       flushes.keep(holdsNothing(parts, database) ? { ...note, isEmpty: true, members: [] } : note);
   });
@@ -57,8 +59,8 @@ export function keepFlushes(node: NodeContext, parts: Parts, onReleased: () => v
 }
 
 /**
- * Returns the function that keeps a flush of a consistent database, so that it can be undone. The flush's note names no
- * other members, because one replica has all writes of a shard.
+ * Returns the function that keeps the flushed data of a consistent database, so that the flush can be undone. The note
+ * that describes the flush lists no other members, because each replica has all writes of its shard.
  */
 export function keepConsistentFlush(flushes: KeptFlushes, clock: Parts['clock']): NodeFacilities['keepFlushed'] {
   return ({ engine, index, tag, shard, prefix, ...place }, done) => {
@@ -79,7 +81,7 @@ export function keepConsistentFlush(flushes: KeptFlushes, clock: Parts['clock'])
     };
     const isGone = (): boolean => estimateKeys({ engine, prefix }, pagedGeneration) === 0;
     if (keys > 0) return flushes.keep(note, { engine, done, ...(tag !== undefined && { isGone }) });
-    // Keep the note of an empty shard too, because a restore must distinguish an empty shard from a missing one.
+    // Record the flush of an empty shard too, because a restore must distinguish an empty shard from a missing one.
     if (tag !== undefined) flushes.keep(note);
     done();
   };

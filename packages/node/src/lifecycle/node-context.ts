@@ -1,4 +1,4 @@
-/** The state that the steps of starting and stopping a node share, and the health that follows from it. */
+/** The state that is shared by the code that starts and stops a node, and the node's health as derived from it. */
 import type { Engine, EngineStats } from '@kvd/lsm';
 import type { QuorumDriver } from '../always-writable/driver/quorum-driver.ts';
 import type { CorruptionRepair } from '../always-writable/maintenance/scrub/corruption-repair.ts';
@@ -21,7 +21,10 @@ import type { NodeParts } from './node-parts.ts';
 
 const POLL_MS = 5;
 
-/** The parts that exist so far. A restart within the process replaces them one by one, so read them at each use. */
+/**
+ * The parts of the node that have been built so far. A restart within the process replaces the parts one by one, so
+ * read a field at each use instead of keeping its value.
+ */
 export interface Running {
   engine?: Engine;
   diskShares?: DiskShares;
@@ -43,13 +46,13 @@ export interface Running {
   failure?: Error;
 }
 
-/** What commands see of the node. services.ts builds it. */
+/** The services through which commands access the node. services.ts builds them. */
 export interface NodeServices {
   /** The services of database 0. */
   readonly services: DatabaseServices;
   readonly executorServices: (database: number) => ExecutorServices;
   readonly grants: Grants;
-  /** Database 0 with every view, for the node's own metrics and health. */
+  /** The services of database 0 with all administrative interfaces, for the node's own metrics and health. */
   readonly unrestricted: ExecutorServices & Granted<keyof Grants>;
   /** The job that enforces the size limits of all databases. */
   readonly nodeCaches: NodeCaches;
@@ -71,7 +74,9 @@ export interface NodeContext {
   readonly isOutgrown: () => boolean;
 }
 
-/** The context of each `KvdNode`. It is kept here because the members of that class are public. */
+/**
+ * The context of each `KvdNode`. It is not a property of `KvdNode`, because that would make it part of the public API.
+ */
 export const NODE_CONTEXTS = new WeakMap<object, NodeContext>();
 
 export function pause({ runtime }: NodeContext, ms: number): Promise<void> {
@@ -89,7 +94,7 @@ export async function waitWhile(node: NodeContext, timeoutMs: number, isWaiting:
   return true;
 }
 
-/** Throws NODE_STOPPED. */
+/** Throws NODE_STOPPED if the node is no longer starting, so that a stop aborts the start. */
 export function throwIfStopped(node: NodeContext): void {
   if (!node.isStarting()) throw new NodeError('NODE_STOPPED', 'the node was stopped while it started');
 }
@@ -115,7 +120,7 @@ export function reportHealth(running: Running): string {
  */
 function healthOf(engine: EngineStats | undefined, ofData: string | undefined): string {
   if (ofData?.startsWith('FILLING')) return ofData;
-  // On a full disk the engine's background work fails too.
+  // Check for a full disk first. It also makes the engine's background work fail, which would be reported as DEGRADED.
   if (engine?.state === 'full' || engine?.space.isLow) return 'READ_ONLY';
   return engine?.degraded === undefined ? (ofData ?? 'OK') : 'DEGRADED';
 }

@@ -16,7 +16,7 @@ import { NODE_CONTEXTS, type NodeContext, type Running } from './node-context.ts
 export class NodeControls {
   readonly #node: NodeContext;
 
-  /** `node` is a `KvdNode`. */
+  /** Creates the controls for `node`, which must be a `KvdNode`. */
   constructor(node: object) {
     this.#node = NODE_CONTEXTS.get(node) as NodeContext;
   }
@@ -43,8 +43,8 @@ export class NodeControls {
   }
 
   /**
-   * Whether every shard in use has a leader and all its voters. A new shard starts to serve before it could survive the
-   * loss of a node.
+   * Whether every shard in use has a leader and all its voters. Serving alone does not show this: a new shard serves
+   * before it has enough voters to survive the loss of a node.
    */
   get areShardsComplete(): boolean {
     return this.#running.consistent.groups.every(({ forwarder: { leader } }) => {
@@ -54,13 +54,19 @@ export class NodeControls {
     });
   }
 
-  /** Whether writes are refused for lack of space, or soon will be. A flush frees its space in the background. */
+  /**
+   * Whether writes are refused for lack of disk space, or soon will be. This may stay true for a while after FLUSHDB or
+   * FLUSHALL, which free their space in the background.
+   */
   get isNearlyFull(): boolean {
     const [{ runtime, config }, { isLow, reserveBytes }] = [this.#node, this.#running.engine.stats().space];
     return isLow || (runtime.fileSystem.space?.(config.dataDirectory)?.freeBytes ?? Infinity) < 2 * reserveBytes;
   }
 
-  /** Ends the subscriptions, waits and pauses of this node's clients, and clears its logs and counters. Connections stay open. */
+  /**
+   * Ends the subscriptions, blocking commands and CLIENT PAUSE of this node's clients. Also resets the node's slow log,
+   * latency history, ACL log and statistics. Connections stay open.
+   */
   async resetClients(): Promise<void> {
     const { clients } = this.#running.server;
     clients.pause.end(this.#node.runtime);
@@ -73,8 +79,8 @@ export class NodeControls {
   }
 
   /**
-   * Removes the keys, logged changes, scripts, functions and users of the whole cluster, and promotes its standbys.
-   * Rejects with NODE_BAD_STATE if a step is refused.
+   * Removes the keys, change history, scripts, functions and users of the whole cluster, and makes each standby
+   * database a primary. Rejects with NODE_BAD_STATE if one of these commands is refused.
    */
   async resetCluster(): Promise<void> {
     const users = ((await this.#command(['ACL', 'USERS'])) as readonly Buffer[]).filter(
@@ -97,7 +103,7 @@ export class NodeControls {
   async settle(): Promise<void> {
     const { consistent } = this.#running;
     const serving = consistent.numbers.filter((each) => consistent.host(each)?.groups[0]?.forwarder.isServing);
-    // A leader removes the expired keys before it counts the others.
+    // DBSIZE makes the leaders remove their expired keys, which they do before they count.
     await Promise.allSettled(serving.map((database) => this.#command(['DBSIZE'], database)));
     const { expiry } = this.#running.parts;
     for (let before = -1; before !== expiry.counters.records;) {

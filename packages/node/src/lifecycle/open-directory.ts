@@ -15,23 +15,31 @@ import { refuse, takeOver, unfinishedRefusal } from './salvage.ts';
 
 export const DISK_RETRY_MS = 500;
 /**
- * How many leading bytes of a value in a blob file the engine also keeps beside its key. This is enough for the outline
- * of a collection's leaf page whose only element has a name of 115 bytes.
+ * How many leading bytes of a value in a blob file the engine also keeps beside its key. This is enough to read a
+ * collection's one-element leaf page, except for the element's value, if the element's name has up to 115 bytes.
  */
 const LEAF_HEAD_BYTES = 128;
-/** Keys are spread by their hash, so each compaction of level 0 rewrites all of level 1. A tall level 0 makes that rare. */
+/**
+ * The level 0 settings for a disk of normal size. Keys are spread by their hash, so each compaction of level 0 rewrites
+ * all of level 1. Allowing many tables in level 0 makes these compactions rare.
+ */
 const TIERED_LEVEL_0 = { level0CompactionTables: 16, level0TablesMax: 64 };
 /** The level 0 settings for a small disk. */
 const SHORT_LEVEL_0 = { level0CompactionTables: 2, level0TablesMax: 8 };
 const LEVEL_0_TABLES = 8;
-/** Twice the engine's default, so that the open tables cover twice the data. */
+/**
+ * The size of a table. It is twice the engine's default, so that the same number of open files covers twice the data.
+ */
 const TABLE_BYTES = 8 * 1024 * 1024;
 /** The minimum size of a table or a memtable, however small the disk is. */
 const SMALLEST_BYTES = 64 * 1024;
-/** Every key begins with its slot. */
+/** The size of the slot number with which every engine key begins. */
 const SLOT_BYTES = 2;
 const DATABASE_TABLES_MAX = 2048;
-/** Data that is unreadable for this long counts as corrupt. A shorter failure may be a cable or a controller reset. */
+/**
+ * Data that is unreadable for this long counts as corrupt. A shorter failure may be only a loose cable or a reset of
+ * the disk controller.
+ */
 const UNREADABLE_MS = 10_000;
 /** Errors that mean that the disk cannot read the data. Permission errors are not included. */
 const UNREADABLE = ['EIO', 'EUCLEAN', 'EBADMSG', 'EISDIR', 'ENOTDIR'];
@@ -41,13 +49,13 @@ export interface Opening<Loaded> {
   readonly openTablesMax: number;
   /** Builds the node's parts on an open engine. */
   readonly load: (engine: Engine) => Promise<Loaded>;
-  /** Stops the parts that a failed `load` has left. */
+  /** Stops the parts that `load` had built before it failed. */
   readonly leave: () => Promise<void>;
 }
 
 /**
- * Opens the engine and loads the node's parts. A corrupt directory is moved aside, unless no other node has this node's
- * data. Only in that case does corruption prevent the start.
+ * Opens the engine and loads the node's parts. If other nodes have this node's data, a corrupt directory is moved aside
+ * and the start continues. Otherwise corruption makes the start fail.
  */
 export async function openDirectory<Loaded>(node: NodeContext, opening: Opening<Loaded>): Promise<Loaded> {
   const { running } = node;
@@ -106,7 +114,7 @@ async function openEngine(node: NodeContext, openTablesMax: number): Promise<Eng
       level0CompactionTables: LEVEL_0_TABLES,
       tablePrefixBytes: SLOT_BYTES,
       ...caches,
-      // A caller who sizes the memtable gets the engine's defaults for the related sizes.
+      // If the configuration sets the memtable size, leave the related sizes at the engine's defaults.
       ...(config.engine.memtableSizeBytes === undefined && {
         ...sizes,
         ...small,
@@ -127,8 +135,8 @@ async function openEngine(node: NodeContext, openTablesMax: number): Promise<Eng
 
 /**
  * Returns the engine sizes for a small disk, or undefined if the usual tables are small enough. Only compactions free
- * the space of deleted data, and they get a twentieth of a full disk. That space must hold level 0 together with level
- * 1, or one table together with the dozen tables that it overlaps.
+ * the space of deleted data, and on a full disk they may use a twentieth of its size. That space must hold level 0
+ * together with level 1, or one table together with the dozen tables that it overlaps.
  */
 function sizesForSmallDisk(diskBytes: number, memtableBytes: number): EngineOptions | undefined {
   const share = (parts: number): number => Math.max(SMALLEST_BYTES, Math.floor(diskBytes / 20 / parts));
@@ -213,7 +221,7 @@ export function shareFiles(node: NodeContext): FileShares {
   return shares;
 }
 
-/** Whether other nodes hold what this one holds. */
+/** Whether the ring keeps more than one replica of each key, so that other nodes also hold this node's data. */
 export function hasOtherCopies(ring: Ring): boolean {
   return ring.copies > 1;
 }

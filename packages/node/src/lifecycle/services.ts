@@ -1,4 +1,7 @@
-/** Builds what commands see of a running node: the services of each database, and the views that some are granted. */
+/**
+ * Builds the services through which commands access a running node: those of each database, and the administrative
+ * interfaces that only some commands are granted.
+ */
 import { type Consistency, type Keyspace, wallMsOf } from '@kvd/replication';
 import { AlwaysWritableDatabase } from '../always-writable/commands/always-writable-database.ts';
 import { Entry } from '../always-writable/driver/entry.ts';

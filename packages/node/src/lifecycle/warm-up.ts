@@ -1,14 +1,14 @@
 /**
- * A node that starts in a busy cluster is not ready until it can take its share of the requests. Until V8 has compiled
- * its code, a request costs it several times the usual CPU.
+ * Warms up a node that starts in a busy cluster. The node is not ready until it can take its share of the requests.
+ * Until V8 has compiled the node's code, a request costs several times the usual CPU.
  *
  *   ask a member for its load ─► not busy: ready
  *                                └► busy: run a workload like that member's ─► catch up ─► take over ─► ready
  *
- * Until it takes over, the node stores its replicas and answers any client, but it asks the others to skip it as a
- * coordinator and as a leader. The other members' requests then return in portions, and its own clients come once it
- * has time to spare. Members that have just started themselves do not count, so a whole cluster starts without a
- * warm-up.
+ * Until it takes over, the node stores its replicas and answers any client, but it asks the other members to skip it as
+ * a coordinator and as a leader. When it takes over, the other members gradually send it requests again. It reports
+ * that it is ready for clients once it has spare time. The load of members that have just started is ignored, so a
+ * whole cluster starts without a warm-up.
  */
 import { layoutOf } from '../cluster/databases/database-layout.ts';
 import type { Messaging } from '../messaging/node-messaging.ts';
@@ -16,22 +16,25 @@ import type { WarmUpWork } from '../runtime/runtime.ts';
 import { type NodeContext, pause, reportHealth, waitWhile } from './node-context.ts';
 import type { NodeParts } from './node-parts.ts';
 
-/** A member with a shorter uptime cannot serve better than this node. */
+/**
+ * The uptime from which a member's load counts when this node decides whether to warm up. A member with a shorter
+ * uptime cannot serve better than this node.
+ */
 const ESTABLISHED_MS = 15_000;
 const HEAR_MS_MAX = 1000;
 const SAMPLE_MS = 300;
 const MEMBERS_ASKED = 3;
 /**
- * The requests per second and core from which a member counts as busy. Below this rate, a cold node keeps up: 500
- * requests take a fifth of a core.
+ * The rate, in requests per second per core, at which a member counts as busy. Below this rate, a node keeps up without
+ * a warm-up: 500 requests per second take a fifth of a core.
  */
 const BUSY_PER_CORE = 500;
 const VALUE_BYTES = { least: 16, most: 1024 };
-/** The time left is estimated only once this share of the workload has run. */
+/** The fraction of the warm-up workload that must have run before the remaining time is estimated from its pace. */
 const ESTIMATE_FROM = 0.1;
 /**
- * After taking over, the node waits until the share `spare` of its time is unused. It waits at least `leastMs` and at
- * most `mostMs`.
+ * Limits for the last phase of a warm-up, in which the node takes requests from other members again. The phase ends
+ * when the fraction `spare` of the node's time is idle, but lasts at least `leastMs` and at most `mostMs`.
  */
 const TAKE_OVER = { spare: 0.3, leastMs: 1500, mostMs: 4000 } as const;
 
@@ -71,7 +74,7 @@ export class WarmUp {
     return this.#state === 'asking';
   }
 
-  /** Undefined unless the node is warming up. */
+  /** The estimated number of seconds until the warm-up ends. Undefined unless the node is warming up. */
   get secondsLeft(): number | undefined {
     if (this.#state === 'taking-over') return Math.ceil(TAKE_OVER.leastMs / 1000);
     if (this.#state !== 'running') return undefined;
@@ -89,7 +92,7 @@ export class WarmUp {
         .finally(() => this.#enter('over'));
   }
 
-  /** Resolves once the workload has ended. */
+  /** Ends the warm-up. Resolves once the sample workload has stopped. */
   async stop(): Promise<void> {
     const isRunning = this.#state === 'running';
     this.#state = 'over';
@@ -149,8 +152,8 @@ export class WarmUp {
   async #isBehind(): Promise<boolean> {
     const { currentSlots, consistent, self } = this.#parts;
     if (consistent.isBehind) return true;
-    // Ask the members for their reports, which show only the hints. Gossip is not enough: a member also lists this node
-    // there while writes bypass this node, and they do so throughout the warm-up.
+    // Ask the members directly whether they hold hints for this node. Gossip cannot tell: it also lists this node as
+    // behind while writes bypass it, which they do throughout the warm-up.
     const reports = await Promise.all(currentSlots.keepers.map((member) => this.#reportOf(member)));
     return reports.some((report) => report?.hintsPending[self] !== undefined);
   }
@@ -167,7 +170,10 @@ export class WarmUp {
     return { shards, isAlwaysWritable: hasRecords || shards === 0 };
   }
 
-  /** Undefined if no established member serves clients. */
+  /**
+   * Returns the highest load among a few members that have been up for `ESTABLISHED_MS`. Undefined if none of them
+   * serves clients.
+   */
   async #busiestLoad(): Promise<Load | undefined> {
     const { placement, self, transport, config } = this.#parts;
     const others = placement.near.members.map(({ id }) => id).filter((id) => id !== self);
@@ -175,7 +181,7 @@ export class WarmUp {
       transport.reachable(id) ? (this.#node.running.cluster?.membership.member(id)?.heartbeat ?? 0) : 0;
     const isUnheard = (id: string): boolean => heartbeatOf(id) === 0 && !transport.hasFailed(id);
     await waitWhile(this.#node, HEAR_MS_MAX, () => this.isAsking && others.some(isUnheard));
-    // A member that is starting itself would not answer.
+    // Ask only members that have been up for a while, because a member that is still starting would not answer.
     const established = others.filter((id) => (heartbeatOf(id) + 1) * config.gossipIntervalMs >= ESTABLISHED_MS);
     const loads = await Promise.all(established.slice(0, MEMBERS_ASKED).map((id) => this.#loadOf(id)));
     return loads.filter((load) => load !== undefined).sort((a, b) => b.perSecond - a.perSecond)[0];

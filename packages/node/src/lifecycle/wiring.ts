@@ -74,18 +74,20 @@ import { hasOtherCopies, openDatabaseEngine } from './open-directory.ts';
 /** The hint ids of an incarnation start at this number times the incarnation. */
 const HINT_IDS_PER_INCARNATION = 2 ** 32;
 
-/** What the parts need of the node that outlives them. */
+/** The state and callbacks that a node provides to its parts. The node outlives the parts, which a restart rebuilds. */
 export interface Host {
   readonly access: Access;
   readonly applicants: Applicants;
   /** True if this process has found the data directory empty. */
   readonly beganEmpty: boolean;
   readonly commandTable: CommandTable;
-  /** Call it only once the node runs. The services are built from the parts. */
+  /**
+   * Returns a database's services. Call this only once the node runs, because the services are built from the parts.
+   */
   readonly servicesOf: (database: number) => ExecutorServices;
   /** Called when this node is no longer in the ring. */
   readonly onLeft: (ring: Ring) => void;
-  /** The node must restart with a later incarnation than `known`. */
+  /** Called when the node must restart with a later incarnation than `known`, the one that other members know. */
   readonly onOutgrown: (known: number, hasLostData: boolean) => void;
   readonly onOutdated: NodeParts['onOutdated'];
 }
@@ -147,7 +149,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
   };
   const summaries = new Summaries({ engine, expiry: index, gone, emptied, cluster, memory: memoryPlan(config) });
   const keeper = new RecordKeeper({ ...known, sums, expiry: index, over, summaries, seed, clock });
-  // Use the ring's value, not this node's configuration: all owners must compute the same sums.
+  // Take the number of replicas from the ring, not from this node's configuration, because all owners must compute the
+  // same anti-entropy sums.
   const group = ring.replicas;
   const { timers } = runtime;
   const background = scheduler.maintenance;
@@ -447,8 +450,8 @@ export function buildParts(node: NodeContext, host: Host, engine: Engine, state:
 }
 
 /**
- * The ring overrides the configuration, and differences are logged. A setting of `3` replicas is not logged, because it
- * may be only the default.
+ * Returns the node's configuration with the ring's values taking precedence, and logs a differing zone or number of
+ * replicas. A configured value of `3` replicas is not logged, because it may be only the default.
  */
 function effectiveConfig(node: NodeContext, ring: Ring): Required<NodeConfig> {
   const config = configIn(ring, node.config);

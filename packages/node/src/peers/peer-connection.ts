@@ -44,7 +44,7 @@ export type CloseReason =
   | { readonly kind: 'ended' | 'silent' | 'slow-handshake' | 'replaced' | 'stopped' }
   | { readonly kind: 'error'; readonly error: Error | undefined }
   | { readonly kind: 'bad-frame' | 'bad-message'; readonly error: Error }
-  /** `by`: which end refused. `peer`: the name that the other end gave. */
+  /** The handshake was refused. `by` is the end that refused, and `peer` is the name that the other end gave. */
   | {
       readonly kind: 'refused';
       readonly by: 'here' | 'peer';
@@ -57,7 +57,7 @@ export interface ConnectionOwner {
   now(): number;
   /** The clock reading that this node reports to its peers. */
   reading(): ClockReading;
-  /** The peer has reported its time, read within the last round trip. */
+  /** Called with the peer's clock reading, which the peer took during the round trip that has just ended. */
   timeReported(connection: PeerConnection, reading: ClockReading, roundTripMs: number): void;
   opened(connection: PeerConnection, peer: AcceptedPeer): void;
   /** The peer has announced that long work blocks its event loop. */
@@ -66,15 +66,15 @@ export interface ConnectionOwner {
   longWrite?(): void;
   /** Whether the message is delivered even if the time budget of this turn is spent. */
   isUrgent(type: number, payload: Buffer): boolean;
-  /** `payload` belongs to the receiver. */
+  /** Called with each message from the peer. The owner may keep `payload`. */
   message(connection: PeerConnection, type: number, payload: Buffer): void;
   closed(connection: PeerConnection, reason: CloseReason): void;
   gone(connection: PeerConnection): void;
   /** Whether the peer is in another data centre. */
   isFar(peer: string): boolean;
   /**
-   * About how many bytes the connection may write to another data centre now. After returning 0, the owner flushes the
-   * connection when it may write again.
+   * Returns about how many bytes the connection may write to another data centre now. If the result is 0, the owner
+   * flushes the connection as soon as the bandwidth limit allows another write.
    */
   remoteCapacity(connection: PeerConnection): number;
   crossed(bytes: number): void;
@@ -93,11 +93,11 @@ export interface ConnectionSetup {
 }
 
 const PING_BYTES = 8;
-/** The ping that announces long work. */
+/** The payload of the ping that tells the peer that long work blocks this node's event loop. */
 const BUSY_PING = Buffer.alloc(PING_BYTES);
-/** The ping that announces a long write. */
+/** The payload of the ping that tells the peer that this node runs a slow write, but still answers other requests. */
 const LONG_WRITE_PING = Buffer.alloc(PING_BYTES, 0xff);
-/** A pong holds the bytes of the ping, the wall clock and the agreed time. */
+/** The size of a pong. It holds the ping's payload, the sender's wall-clock time and the cluster's agreed time. */
 const TIMED_PONG_BYTES = PING_BYTES + 16;
 /**
  * A connection that receives nothing for this long is closed. The time spans several heartbeats, so a busy peer is not
@@ -113,8 +113,8 @@ const FRAME_MS = 30_000;
 const HANDSHAKE_MS = 3000;
 const SMALL_MESSAGE_BYTES = 8 * 1024;
 /**
- * How many writes of other messages may go before a bulk frame (of large background messages) that is ready to be sent.
- * The limit lets bulk frames make progress on a link that is always full.
+ * How many socket writes of ordinary messages may go ahead of a bulk frame that is ready to be sent. A bulk frame
+ * carries large background messages. The limit lets them make progress on a link that is always full.
  */
 const WRITES_PER_BULK_FRAME = 2;
 
@@ -133,7 +133,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   readonly #decoder: FrameDecoder;
   readonly #queue: OutgoingQueue;
   readonly #bulkWindow = new BulkWindow();
-  /** The writes of other messages since the last bulk frame. */
+  /** The number of socket writes of ordinary messages since the last frame of large background messages. */
   #writesSinceBulk = 0;
   /** Received messages that wait for a later turn of the event loop. */
   #unread: { readonly type: number; readonly payload: Buffer }[] = [];
@@ -146,7 +146,9 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   #since: number;
   /** The time since anything arrived, counted in this node's heartbeats. */
   #unheardMs = 0;
-  /** When the last whole frame arrived, to within a heartbeat, and the number of frames at that time. */
+  /**
+   * When the last complete frame arrived, to within a heartbeat. `#frames` is the decoder's frame count at that time.
+   */
   #framedAt: number;
   #frames = 0;
   #pingedAt = 0;
@@ -155,8 +157,8 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   /** When the connection was opened, in monotonic milliseconds. `undefined` if it never was. */
   openedAt: number | undefined;
   /**
-   * The shortest time from ping to pong, once measured. The minimum shows the network's delay without that of a busy
-   * node.
+   * The shortest measured time from ping to pong. The minimum is kept because it reflects the network's delay, and not
+   * the time that a busy node takes to answer.
    */
   roundTripMs: number | undefined;
 
@@ -257,8 +259,8 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   tick(now: number): void {
     const { heartbeatMs } = this.#options;
     if (this.#state === 'open') {
-      // Count this node's heartbeats, not time: after the process has stalled, timers run before the received data is
-      // read.
+      // Measure the silence in this node's heartbeats, not by the clock. After the process has stalled, timers run
+      // before the received data is read, so the clock would make a live peer look silent.
       this.#unheardMs = this.isBehind ? 0 : this.#unheardMs + heartbeatMs;
       if (this.#decoder.frames !== this.#frames)
         [this.#frames, this.#framedAt] = [this.#decoder.frames, now - heartbeatMs];
@@ -277,7 +279,7 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   close(reason: CloseReason): void {
     if (this.#state === 'closed') return;
     if (reason.kind !== 'bad-message' && reason.kind !== 'bad-frame') while (this.#unread.length > 0) this.#readOne();
-    // One of these messages may have closed the connection.
+    // Delivering the unread messages may have closed the connection.
     if ((this.#state as string) === 'closed') return;
     const isReported = this.#state === 'refused';
     this.#become('closed');
@@ -300,8 +302,6 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   destroy(): void {
     this.#socket?.destroy();
   }
-
-  // Socket events.
 
   connected(): void {
     if (this.#state !== 'handshake' || this.dialled === undefined) return;
@@ -332,8 +332,6 @@ export class PeerConnection implements SocketHandlers, MessageSink {
     this.#owner.gone(this);
   }
 
-  // Frame handlers.
-
   message(type: number, payload: Buffer): void {
     if (this.#state === 'handshake')
       throw new NodeError('NODE_BAD_FRAME', 'a message came before the handshake was done');
@@ -347,8 +345,8 @@ export class PeerConnection implements SocketHandlers, MessageSink {
   }
 
   /**
-   * Schedules a step that processes the unread messages. The step gets the priority of a small request if its first
-   * message is small, because one step serves many clients.
+   * Schedules a step that processes the unread messages. If the first message is small, the step gets the priority of a
+   * small request, because the messages may carry the requests of many clients.
    */
   #readLater(): void {
     const { scheduler } = this.#owner;
@@ -442,14 +440,15 @@ export class PeerConnection implements SocketHandlers, MessageSink {
 
   /** Asks the peer for a sign of life, and for its time. */
   ping(now: number): void {
-    // A clock may start at 0, which would read as BUSY_PING.
+    // Never send a time of 0, at which a clock may start. The peer would take those bytes for BUSY_PING.
     this.#pingedAt = now || Number.MIN_VALUE;
     this.#pushControl(pingFrame(this.#pingedAt));
   }
 
   /**
-   * Announces long work at once, and again after each interval. Queued messages are not sent with the announcement.
-   * Returns false if the socket is full.
+   * Tells the peer that long work blocks this node's event loop. The first call in a turn writes a ping at once, and
+   * later calls write one per `intervalMs`. Queued messages are not sent with the ping. Returns false if the socket is
+   * full.
    */
   keepAlive(now: number, intervalMs: number = this.#options.heartbeatMs): boolean {
     if (!this.isOpen || this.#blocked || now - this.#keptAliveAt < intervalMs) return !this.#blocked;

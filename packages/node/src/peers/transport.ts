@@ -54,13 +54,15 @@ export interface TransportSetup {
   >;
   /** Limits the time that one turn of the event loop may take. */
   readonly scheduler: Scheduler;
-  /** Receives the clock readings of the peers, and supplies this node's reading for them. */
+  /**
+   * The cluster's agreed clock. The transport passes it the peers' clock readings, and sends its reading to the peers.
+   */
   readonly clock: Pick<AgreedClock, 'reading' | 'heard'>;
   /** Returns the nodes to connect to, which may include this node. Called at each heartbeat. */
   readonly peers: () => readonly PeerAddress[];
   /** The hybrid time to put on a message. */
   readonly hybridNow: () => number;
-  /** The bytes in `message` belong to the receiver. */
+  /** Called with each message from a peer. The callback may keep the bytes in `message`. */
   readonly onMessage: (from: NodeId, message: Message, hybridTime: number) => void;
   readonly onHandshake?: (peer: AcceptedPeer) => void;
   /** Whether peers of another cluster generation should prove their generation. Called for each connection. */
@@ -71,7 +73,7 @@ export interface TransportSetup {
   readonly onUnreachable: (node: NodeId) => void;
   /** Reports whether the connection that `node` has dialled, which carries its requests, is open. */
   readonly onCaller?: (node: NodeId, isThere: boolean) => void;
-  /** The node has announced that it blocks its event loop with long work. */
+  /** Called when a peer has announced that long work blocks its event loop. */
   readonly onBusy?: (node: NodeId) => void;
   readonly onLongWrite?: () => void;
   /**
@@ -102,9 +104,15 @@ const STOP_MS = 500;
 const QUEUE_MS = 10_000;
 /** The most connections that have not finished their handshake. When another one arrives, the oldest is closed. */
 const UNAUTHENTICATED_MAX = 64;
-/** A turn that has worked this long is announced to the peers, well before they would find this node slow. */
+/**
+ * Once a turn has worked this long, `keepAlive` tells the peers that this node is busy. That is well before the peers
+ * would consider this node slow.
+ */
 const BUSY_MS = 8;
-/** The minimum size of a bulk message. A shorter background message does not delay other traffic. */
+/**
+ * The minimum size of a bulk message: a large handoff or repair message that gives way to other traffic. A shorter
+ * background message does not delay other traffic, so it is queued as usual.
+ */
 const BULK_BYTES_MIN = 32 * 1024;
 
 interface EncodedMessage {
@@ -112,9 +120,12 @@ interface EncodedMessage {
   readonly payload: MessageBytes;
 }
 
-/** A placeholder for a `consistent` message that is already encoded. */
+/** Stands in for any already encoded message of a consistent database, where only the message's kind is needed. */
 const CONSISTENT: Message = { kind: 'consistent', stream: 0, payload: new Uint8Array(0) };
-/** One in this many attempts to reach a silent core of this host uses TCP. */
+/**
+ * One in this many attempts to dial another core of this host uses TCP instead of the local socket. This applies only
+ * while that core has no connection to this node.
+ */
 const TCP_EVERY = 4;
 
 export class Transport implements ConnectionOwner {
@@ -128,7 +139,7 @@ export class Transport implements ConnectionOwner {
   readonly #links = new Map<NodeId, PeerLink>();
   /** For each peer, the connection that the peer has dialled. */
   readonly #accepted = new Map<NodeId, PeerConnection>();
-  /** Connections whose next deferred requests are answered in a later turn. */
+  /** Connections with deferred requests left over when a turn's time budget ran out. A later turn handles them. */
   readonly #nextTurn = new Set<PeerConnection>();
   /** All connections that have a socket. */
   readonly #connections = new Set<PeerConnection>();
@@ -136,7 +147,7 @@ export class Transport implements ConnectionOwner {
   readonly #unauthenticated = new Set<PeerConnection>();
   readonly #dirty: PeerConnection[] = [];
   readonly #pace: LinkPace;
-  /** Connections that wait to write to another data centre, in the order of their turns. */
+  /** Connections to other data centres that wait for the bandwidth limit, in the order in which they may write. */
   readonly #toCross = new Set<PeerConnection>();
   #paceTimer: TimerHandle | undefined;
   #listener: Listener | undefined;
@@ -159,13 +170,13 @@ export class Transport implements ConnectionOwner {
     this.#identity = { id, incarnation, clusterId: setup.cluster.id, generation: setup.cluster.generation };
   }
 
-  /** True while received messages are unprocessed. Code that judges peers by their silence must wait meanwhile. */
+  /** True while received messages are unprocessed. While this is true, a peer's silence must not count as a failure. */
   get isBehind(): boolean {
     for (const connection of this.#connections) if (connection.isBehind) return true;
     return false;
   }
 
-  /** Whether replies of the node have arrived and are unprocessed. */
+  /** Whether replies from the given peer have arrived and are not processed yet. */
   hasUnread(node: NodeId): boolean {
     return this.#links.get(node)?.open?.isBehind === true;
   }
@@ -195,8 +206,8 @@ export class Transport implements ConnectionOwner {
   }
 
   /**
-   * Listens on the local socket. If that fails, the cores use TCP. But if the name is in use, the start fails, because
-   * the other cores would dial the process that has the name.
+   * Listens on the Unix socket for the other cores of this host. If that fails, the cores use TCP. But if another
+   * process holds the socket's name, the start fails, because the other cores would dial that process.
    */
   #listenLocally(done: (error?: NodeError) => void): void {
     const { network, log } = this.#setup.runtime;
@@ -235,8 +246,8 @@ export class Transport implements ConnectionOwner {
   }
 
   /**
-   * Sends a message of a consistent database. It has no reply, so either connection will do. A node that has just left
-   * the ring has only the one that it has dialled.
+   * Sends a message of a consistent database. Such a message has no reply, so it may use the connection that either
+   * node has dialled. A node that has just left the ring has only the connection that it has dialled itself.
    */
   sendConsistent(to: NodeId, payload: Payload): boolean {
     const connection = this.#links.get(to)?.open ?? this.#accepted.get(to);
@@ -300,7 +311,7 @@ export class Transport implements ConnectionOwner {
     return this.#links.get(node)?.hasFailed === true;
   }
 
-  /** The node's incarnation, according to the connection to it. */
+  /** Returns the incarnation that the peer gave in the handshake, or undefined if the peer is unreachable. */
   incarnation(node: NodeId): number | undefined {
     return this.#links.get(node)?.open?.peer?.incarnation;
   }
@@ -329,7 +340,7 @@ export class Transport implements ConnectionOwner {
     return bytes;
   }
 
-  /** The most bytes of replies that wait for any one node. */
+  /** Returns the size of the largest queue of unsent replies to a single peer. */
   unsentReplyBytes(): number {
     let bytes = 0;
     for (const connection of this.#accepted.values()) bytes = Math.max(bytes, connection.queuedBytes);
@@ -342,8 +353,9 @@ export class Transport implements ConnectionOwner {
   }
 
   /**
-   * Call it every few milliseconds during work that cannot yield the event loop. Peers then keep their connections, and
-   * wait for this node instead of skipping it. Returns whether the announcement goes out to all of them.
+   * Tells the peers that this node is busy. Call this every few milliseconds during work that cannot yield the event
+   * loop. The peers then keep their connections, and wait for this node instead of skipping it. Returns whether the
+   * announcement goes out to all peers.
    */
   keepAlive(intervalMs?: number): boolean {
     if ((this.#setup.runtime.workedMs?.() ?? Infinity) < BUSY_MS) return false;
@@ -352,12 +364,12 @@ export class Transport implements ConnectionOwner {
     return areAllTold;
   }
 
-  /** Announces a long write to all peers, which then let their requests wait beyond the timeout. */
+  /** Tells all peers that a slow write is in progress here. They then let their requests wait beyond the timeout. */
   announceLongWrite(): void {
     for (const connection of this.#connections) connection.announceLongWrite();
   }
 
-  /** Dials again because the node has a new address. */
+  /** Dials the peer again. Call this when the peer's address has changed. */
   redial(node: NodeId): void {
     this.#links.get(node)?.redial();
   }
@@ -390,8 +402,6 @@ export class Transport implements ConnectionOwner {
     this.#listener?.close(finished);
     if (this.#connections.size === 0) timers.defer(this.#stopped);
   }
-
-  // Callbacks from the connections.
 
   now(): number {
     return this.#setup.runtime.clock.monotonicMs();
@@ -430,9 +440,10 @@ export class Transport implements ConnectionOwner {
   }
 
   /**
-   * Consistent databases work and send in every turn, outside the time budget. If their messages waited for the budget,
-   * a busy node would read fewer messages than its peers write, and Raft would treat the growing delay as a failure.
-   * Long messages do wait, because they would otherwise fill the memory.
+   * Whether a message is delivered even if the turn's time budget is spent. This holds for short messages of consistent
+   * databases, which work and send in every turn, outside the budget. If these messages waited, a busy node would read
+   * fewer messages than its peers write, and Raft would treat the growing delay as a failure. Long messages do wait,
+   * because they would otherwise fill the memory.
    */
   isUrgent(type: number, payload: Buffer): boolean {
     return payload.length <= CHUNK_BYTES / 2 && type === messageType(CONSISTENT);
@@ -449,7 +460,7 @@ export class Transport implements ConnectionOwner {
       return;
     }
     this.counters.received++;
-    // The decoder has just made this object, so nobody else sees the change.
+    // Give the request a local stream number. Changing it in place is safe, because the message was just decoded.
     if (!isReply(message) && message.kind !== 'consistent' && message.kind !== 'decide')
       (message as { stream: number }).stream = this.#take(connection, message.stream);
     if (isAnsweredAtLength(message) && this.#mustHold(connection)) {
@@ -460,8 +471,8 @@ export class Transport implements ConnectionOwner {
   }
 
   /**
-   * Gives a request a stream number of this node, and remembers the sender's number for the reply. The low two bits stay,
-   * because they say which kind of machine has asked (cluster/driver/stream-ids.ts).
+   * Gives an incoming request a local stream number, and remembers the sender's number for the reply. The low two bits
+   * are kept, because they identify the kind of state machine that sent the request (cluster/driver/stream-ids.ts).
    */
   #take({ unanswered }: PeerConnection, stream: number): number {
     const next = this.#lastStream - (this.#lastStream & 3) + 4;
@@ -569,7 +580,7 @@ export class Transport implements ConnectionOwner {
   flush(): void {
     if (this.#dirty.length === 0) return;
     const dirty = this.#dirty.slice();
-    // Reuse the array. Unlike a new one, it already has capacity.
+    // Empty `#dirty` in place instead of replacing it, so that the array keeps its allocated capacity.
     while (this.#dirty.length > 0) this.#dirty.pop();
     for (const connection of dirty) connection.flush();
   }
@@ -609,8 +620,9 @@ export class Transport implements ConnectionOwner {
   }
 
   /**
-   * Whether to dial the peer's local socket. If the core has dialled this node, this node uses the same kind of socket.
-   * A silent core is sometimes tried by TCP, since it may have no local socket.
+   * Whether to dial the peer by its local socket instead of TCP. Only another core of this host has such a socket. If
+   * that core has dialled this node, this node uses the same kind of socket. Otherwise some attempts use TCP, because
+   * the core may have no local socket.
    */
   #isLocal(id: NodeId): boolean {
     if (this.#localListener === undefined || this.#setup.isSameHost?.(id) !== true) return false;
@@ -646,7 +658,8 @@ export class Transport implements ConnectionOwner {
   }
 
   /**
-   * Closes the oldest unidentified connection. If the new one were refused, idle sockets could keep the members out.
+   * Makes room for a new connection by closing the oldest one that has not finished its handshake. If new connections
+   * were refused instead, idle sockets could keep the members out.
    */
   #closeOldestUnauthenticated(): void {
     const [oldest] = this.#unauthenticated;
@@ -708,18 +721,21 @@ export class Transport implements ConnectionOwner {
   }
 }
 
-/** The kind of each reply is that of its request, followed by `-reply`. */
+/** Whether the message is a reply. The kind of each reply is that of its request, followed by `-reply`. */
 export function isReply(message: Message): boolean {
   return message.kind.endsWith('-reply');
 }
 
-/** The receiver handles these messages in the background, so nothing relies on their order among the others. */
+/**
+ * Whether the message belongs to a handoff or to anti-entropy. The receiver handles such messages in the background, so
+ * they may be reordered relative to other messages.
+ */
 function isCatchUp(message: Message): boolean {
   if (message.kind === 'replicate') return message.purpose === 'handoff' || message.purpose === 'exchange';
   return message.kind === 'exchange-table-reply';
 }
 
-/** Milliseconds that the sender of a message still waits for its effect. */
+/** Returns how many milliseconds the message may wait in the send queue before its sender no longer needs it. */
 function remainingMs(message: Message): number {
   // Forwarded writes and their replies never expire in the queue, because the outcome of a dropped write would be
   // unknown. The coordinator refuses a write that arrives too late.

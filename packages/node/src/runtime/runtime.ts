@@ -17,7 +17,10 @@ export interface Clock {
    * peers/agreed-clock.ts use it.
    */
   wallMs(): number;
-  /** How far a test has moved the time that clients see: deadlines, TIME and blocking timeouts. Neither clock includes it. */
+  /**
+   * How far a test has advanced the time that clients see: deadlines, TIME and blocking timeouts. Neither `monotonicMs`
+   * nor `wallMs` includes this offset.
+   */
   readonly advancedMs?: number;
 }
 
@@ -35,7 +38,7 @@ export interface Timers {
   setIdle?(delayMs: number, callback: () => void): TimerHandle;
   /** Cancels a timer. Does nothing if the timer has already fired or been cleared. */
   clear(handle: TimerHandle): void;
-  /** Runs `callback` after what is ready in this turn of the event loop (setImmediate). */
+  /** Runs `callback` after the events that are ready in this turn of the event loop, like `setImmediate`. */
   defer(callback: () => void): void;
 }
 
@@ -59,7 +62,7 @@ export type Mac = (key: Uint8Array, bytes: Uint8Array) => Buffer;
 
 export interface Address {
   readonly host: string;
-  /** 0 when listening: any free port, reported by `Listener.port`. */
+  /** The TCP port. When listening, 0 picks any free port, which `Listener.port` then reports. */
   readonly port: number;
   /** True for a client port. A network with TLS treats it differently from a peer port. */
   readonly isForClients?: boolean;
@@ -69,15 +72,18 @@ export interface Address {
 
 /** The events that a socket reports to its owner. No handler is called after `closed`. */
 export interface SocketHandlers {
-  /** Only for a dialled socket: the other end has answered. The socket may be written to before that. */
+  /** Called when an outgoing connection is established. The socket may be written to before this call. */
   connected?(): void;
-  /** Bytes in order. Unless `mayKeep`, `chunk` is valid only during the call: its memory may be reused. */
+  /**
+   * Called with received bytes, in order. Unless `mayKeep` is true, `chunk` is valid only during the call, because its
+   * memory may be reused.
+   */
   data(chunk: Buffer, mayKeep?: boolean): void;
   /** Called after a `write` has returned false, once the buffered bytes have been passed to the system. */
   drained?(): void;
   /**
-   * The other end will send no more. Written data still goes out. Without this handler, the socket calls `end` in
-   * return.
+   * Called when the other end will send no more. Data written to this socket still goes out. If this handler is absent,
+   * the socket calls its own `end`.
    */
   ended?(): void;
   /**
@@ -90,7 +96,7 @@ export interface SocketHandlers {
 export interface Socket {
   /** `host:port` of the other end, as well as it is known. For the log. */
   readonly remoteAddress: string;
-  /** Set if several processes share a port: a number that is unique among their connections. */
+  /** A connection number that is unique among all processes that share the port. Set only if the port is shared. */
   readonly number?: number | undefined;
   /** True if the bytes cross a network without TLS. */
   readonly isPlainText?: boolean;
@@ -102,9 +108,9 @@ export interface Socket {
    */
   handle(handlers: SocketHandlers): void;
   /**
-   * Accepts all of `bytes`. The caller must never change them, unless `bufferedBytes` is 0 when the call returns.
-   * Returns false if the buffered data exceeds the socket's high-water mark: the caller should then wait for `drained`.
-   * Writes after the end are ignored.
+   * Sends or buffers all of `bytes`. The caller must never change the bytes afterwards, unless `bufferedBytes` is 0
+   * when the call returns. Returns false if the buffered data exceeds the socket's high-water mark: the caller should
+   * then wait for `drained`. Writes after the socket has ended are ignored.
    */
   write(bytes: Uint8Array): boolean;
   /** Stops `data` events until `resume`. Incoming bytes are buffered at first, and then the sender is slowed down. */
@@ -122,7 +128,7 @@ export interface Listener {
   close(done: () => void): void;
 }
 
-/** Stream sockets, found by addresses of type `At`. */
+/** Listens for and opens stream connections. `At` is the type of an address. */
 export interface Sockets<At> {
   /**
    * Calls `done` with the listener, or with an error whose code is EADDRINUSE, EADDRNOTAVAIL, EACCES, …. `accept` must
@@ -130,7 +136,8 @@ export interface Sockets<At> {
    */
   listen(address: At, accept: (socket: Socket) => void, done: (error?: Error, listener?: Listener) => void): void;
   /**
-   * Never throws. If the connection cannot be made, `handlers.closed` gets an error with a code such as ECONNREFUSED.
+   * Opens a connection to `address`. Never throws: if the connection cannot be made, `handlers.closed` gets an error
+   * with a code such as ECONNREFUSED.
    */
   connect(address: At, handlers: SocketHandlers): Socket;
 }
@@ -140,15 +147,15 @@ export const LOCAL_ADDRESS = 'local';
 
 export interface Network extends Sockets<Address> {
   /**
-   * Sockets between the processes of one host, found by a name of at most 107 bytes. They cost less than TCP. Present
-   * where this process is one of several cores, and the system has them.
+   * Unix sockets between the processes of one host, addressed by a name of at most 107 bytes. They cost less than TCP.
+   * Present only if this process is one of a node's several cores, and the system supports such sockets.
    */
   readonly local?: Sockets<string> | undefined;
 }
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
-/** `event` is a constant in kebab-case; what varies goes into `fields`. Never throws. */
+/** Writes a log entry, and never throws. `event` is a constant in kebab-case, and variable data goes into `fields`. */
 export type Log = (level: LogLevel, event: string, fields?: Readonly<Record<string, unknown>>) => void;
 
 /** The machine resources that the process uses. */
@@ -166,20 +173,23 @@ export interface ProcessUsage {
   readonly cpuSystemUs: number;
 }
 
-/** The CPU that the process may use, and has used. The limit can change while the process runs. No call throws. */
+/** Reports how much CPU the process may use, and has used. The limit can change while it runs. No method throws. */
 export interface Cpu {
   /**
    * The cores that the process may use: the smallest quota of its cgroup and that group's ancestors, or else the
    * available parallelism. The processes of one node each get an equal part. The value may be a second old.
    */
   limitCores(): number;
-  /** The period over which a quota is enforced. Undefined without a quota. */
+  /** The period over which the cgroup's CPU quota is enforced. Undefined without a quota. */
   periodMs(): number | undefined;
   /** The CPU time of all threads since the process began. Each call is a system call. */
   usedMs(): number;
 }
 
-/** Shares settings between the processes of one host that clients see as one node. Names are those of CONFIG. */
+/**
+ * Shares settings between the processes of one host that clients see as one node. The settings have the names that the
+ * CONFIG command uses.
+ */
 export interface SharedSettings {
   /** Sends settings changed here to the other processes. After `done`, new connections see them in every process. */
   tell(settings: Readonly<Record<string, string>>, done: () => void): void;
@@ -196,8 +206,8 @@ export interface Authority {
 
 export interface CertificateReport {
   /**
-   * Why the files on disk cannot be used. The node keeps using the files that it loaded earlier, but a restart would
-   * fail.
+   * Why the TLS files on disk cannot be used. The node keeps using the files that it loaded earlier, but a restart
+   * would fail.
    */
   readonly problem: string | undefined;
   /** The id of the authority that peers must trust. Undefined if the node has no peers that use TLS. */
@@ -218,16 +228,18 @@ export interface TlsStatus {
   verify?(peerName: () => string | undefined): Promise<void>;
 }
 
-/** What a warm-up imitates. */
+/** Describes the workload that a starting node runs to warm up. It imitates the requests of a busy member. */
 export interface WarmUpWork {
   /** Whether an always-writable database is in use. */
   readonly isAlwaysWritable: boolean;
-  /** The most shards of a consistent database. 0 if there is none. */
+  /** The highest shard count among the consistent databases. 0 if there is no consistent database. */
   readonly shards: number;
   /** How often clients have lately sent each command, by its name. */
   readonly commands: Readonly<Record<string, number>>;
   readonly valueBytes: number;
-  /** Called before each request with the share that is done, 0 to 1. False ends the warm-up. */
+  /**
+   * Called before each request with the fraction of the workload that is done, 0 to 1. Return false to end the warm-up.
+   */
   readonly goesOn: (share: number) => boolean;
 }
 
@@ -240,7 +252,9 @@ export interface WarmUpResult {
 export interface Runtime {
   readonly clock: Clock;
   readonly timers: Timers;
-  /** For the timeouts of blocking commands. These timers also count `clock.advancedMs`. Absent: `timers`. */
+  /**
+   * The timers for the timeouts of blocking commands. They also count `clock.advancedMs`. If absent, `timers` is used.
+   */
   readonly clientTimers?: Timers;
   readonly random: Random;
   readonly secrets: Secrets;
@@ -251,24 +265,30 @@ export interface Runtime {
   readonly fileSystem: FileSystem;
   readonly tasks: TaskRunner;
   readonly log: Log;
-  /** For INFO alone; absent where a process is shared by many nodes. */
+  /** Returns the process's memory and CPU use, for INFO only. Absent if many nodes share the process. */
   readonly processUsage?: () => ProcessUsage;
-  /** Absent: the limit is unknown. */
+  /** The process's CPU limit and use. If absent, the limit is unknown. */
   readonly cpu?: Cpu;
   /** The most files and connections that the process may have open at once. Absent: no limit. */
   readonly openFilesMax?: number | undefined;
-  /** Absent if the node has only this process. */
+  /** Shares CONFIG settings with the node's other processes. Absent if the node has only this process. */
   readonly sharedSettings?: SharedSettings | undefined;
   /**
    * How many milliseconds this turn of the event loop has worked so far. If absent, the scheduler assumes 0, and the
    * transport assumes that any turn may be long.
    */
   readonly workedMs?: () => number;
-  /** Called about every millisecond of a long turn. It may collect garbage. */
+  /** Gives the runtime a chance to collect garbage. Called about every millisecond of a long turn. */
   readonly relieveMemory?: () => void;
-  /** How much more memory the process can get, if its node has this many processes. Absent: none beyond its budget. */
+  /**
+   * Returns how much more memory this process can get, given the number of processes of its node. If absent, the
+   * process gets no memory beyond its budget.
+   */
   readonly spareMemoryBytes?: (processes: number) => number;
-  /** The total time for which the event loop has waited for events, ms. Absent: as if requests took no time. */
+  /**
+   * Returns the total milliseconds that the event loop has waited for events. If absent, requests are assumed to take
+   * no time.
+   */
   readonly idleMs?: () => number;
   /**
    * Reports the work that begins now (a command, a message or a job), or '' when it has ended. stats/pause-watch.ts
@@ -286,9 +306,9 @@ export interface Runtime {
    * creates a consistent database only when it is first used.
    */
   readonly isAlone?: boolean;
-  /** Makes even small transactions run in several steps, so that a simulation reaches those paths. */
+  /** Makes even small transactions run in several steps, so that a simulation tests the code for large ones. */
   readonly hasTinySteps?: boolean;
-  /** Marks that an interesting place was reached; the simulator counts them. */
+  /** Reports that the code path `name` was reached. The simulator counts these reports. */
   probe?(name: string): void;
   /** Called when the members know that this node wants to join, and the node waits to be admitted. */
   readonly waitsToJoin?: () => void;

@@ -33,7 +33,7 @@ export class CausalSession {
   /** The contexts in order of use, with the most recent last. */
   readonly #seen = new Map<string, Seen>();
   readonly #keysMax: number;
-  /** True once a key was dropped: a key that is not in the table may still have been seen. */
+  /** True once a key was evicted from `#seen`. From then on, the session may have seen a key that `#seen` lacks. */
   isForgetful = false;
 
   constructor(keysMax = KEYS_MAX) {
@@ -58,12 +58,12 @@ export class CausalSession {
     return true;
   }
 
-  /** What the session has seen of the key. */
+  /** Returns the context that the session has seen for the key, or undefined if it remembers none. */
   seenOf(database: number, generation: number, key: Uint8Array): Seen | undefined {
     return this.#seen.get(nameOf(database, generation, key));
   }
 
-  /** Notes a record that one of the session's requests has read or written. */
+  /** Remembers the context of a record that one of the session's requests has read or written. */
   saw(marks: Marks, generation: number, key: Uint8Array, context: VersionVector): void {
     this.#note(marks, nameOf(marks.database, generation, key), context);
   }
@@ -81,8 +81,9 @@ export class CausalSession {
 }
 
 /**
- * The table's name for a key in one generation of its database, so nothing seen before a flush applies after it. The
- * name is short for any key. If two keys collide, they only wait for each other's writes needlessly.
+ * Returns the string under which the session remembers a key's context. It includes the database's generation, so that
+ * nothing seen before a flush applies afterwards. The key is hashed to keep the string short. If two keys collide,
+ * their reads only wait needlessly for each other's writes.
  */
 function nameOf(database: number, generation: number, key: Uint8Array): string {
   const hash = Buffer.from(leafBytes(murmur3(key, key.length, HASH_SEED))).toString('latin1');

@@ -18,8 +18,9 @@ export const GC_COUNT_KIB = 3;
 export const DEBUG_RECORD = { bytes: 100, what: 12, source: 16, line: 20 } as const;
 
 /**
- * Where Lua keeps its stack, in 32-bit words: the fields of `lua_State`, of a value on the stack, and of a string, whose
- * bytes follow its header. patches.ts refuses any other build of Lua.
+ * The memory layout of Lua's stack, in 32-bit words. `STATE` has the field offsets of `lua_State`, `VALUE` describes a
+ * value on the stack, and `STRING_HEADER` the header before a string's bytes. patches.ts refuses a build of Lua other
+ * than the one that these numbers describe.
  */
 export const STATE = { top: 2, base: 3 } as const;
 export const VALUE = { words: 4, pointer: 0, type: 2 } as const;

@@ -8,7 +8,7 @@ import { integerOf, optionName, timeoutOf } from '../arguments/arguments.ts';
 import { endEntry, entriesAt, idOf, isSign, replyOfEntry } from './ids.ts';
 
 export interface StreamRead {
-  /** Undefined without BLOCK. 0 means no timeout. */
+  /** The timeout of the BLOCK option, where 0 means no timeout. Undefined without BLOCK. */
   readonly blockMs: number | undefined;
   readonly keys: readonly Buffer[];
   /** The position of the first key's ID among the arguments. */
@@ -53,12 +53,12 @@ export function parseStreamRead(args: readonly Buffer[]): StreamRead {
   throw new Refused(SYNTAX);
 }
 
-/** Returns no keys if the arguments are invalid. The command itself reports the error. */
+/** Returns the keys of an XREAD or XREADGROUP, or none if its arguments are invalid. Running it reports that error. */
 export function keysOfStreamRead(args: readonly Buffer[]): readonly Buffer[] {
   return unlessRefused(() => parseStreamRead(args).keys) ?? [];
 }
 
-/** Reads one stream. Undefined: the reply leaves the stream out. */
+/** Reads the entries of one stream. Returns undefined if the reply should omit the stream. */
 type Reader = () => readonly RespValue[] | undefined;
 
 function plainReader(stream: Stream, position: Buffer, count: number): Reader {
@@ -88,7 +88,7 @@ function groupReader(stream: Stream, key: Buffer, position: Buffer, read: Stream
     );
   const after = isSign(position, '>') ? ID_MAX : idOf(position);
   return () => {
-    // The command may name one stream twice.
+    // Look up the group again: the command may name one stream twice, and the first read may have changed the group.
     const group = stream.group(name) as Group;
     const replies = after === ID_MAX ? readNew(group, consumer, read) : readPending(group, consumer, after, read.count);
     const isActive = replies !== undefined && after === ID_MAX && read.tracksPending;
@@ -119,7 +119,7 @@ function readPending(group: Group, consumer: Buffer, after: StreamId, count: num
   });
 }
 
-/** `isWoken`: the client is blocked, and this is not its first attempt. */
+/** Runs XREAD or XREADGROUP without blocking. `isWoken` is true if a blocked client is retrying the command. */
 export function xread(store: Store, args: readonly Buffer[], isWoken = false): RespValue {
   const read = parseStreamRead(args);
   const readers = read.keys.map((key, i) => {

@@ -1,4 +1,7 @@
-/** What rounds and the answering side share with AntiEntropy: its collaborators, its counters, and the latest time. */
+/**
+ * The dependencies, counters and latest time that `AntiEntropy` shares with its rounds (comparisons with one peer) and
+ * with the code that answers the rounds of peers.
+ */
 import type { Alarm } from '../alarm.ts';
 import type { RecordSenderDependencies } from '../background.ts';
 import type { Millis, Reachability } from '../effects.ts';
@@ -11,14 +14,14 @@ import type { AntiEntropyOptions } from './options.ts';
 export interface AntiEntropyDependencies extends RecordSenderDependencies {
   readonly self: NodeId;
   /**
-   * Returns the slots that this node shares with each other owner in the current ring, one entry per owner and replica
-   * group.
+   * Returns the slots that this node shares with each other owner in the current ring. There is one entry for each
+   * owner and each replica count N.
    */
   readonly peers: () => Iterable<SharedSlots>;
   readonly ringEpoch: () => number;
   /**
-   * Returns all slots that this node owns. If absent, the node does not answer peers that compare slots which they no
-   * longer own.
+   * Returns all slots that this node owns. If absent, this node does not answer a peer that asks to compare slots which
+   * that peer no longer owns.
    */
   readonly ownSlots?: () => Iterable<SlotRun>;
   readonly reach: Reachability;
@@ -43,19 +46,21 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
    */
   readonly onCompared?: (peer: NodeId, sinceMs: Millis) => void;
   /**
-   * Whether some local replica needs a comparison before it counts as in sync. If so, a round that a peer has refused
-   * is repeated soon.
+   * Whether some local replica needs a comparison before it counts as in sync. If so, a comparison that a peer has
+   * refused is retried soon.
    */
   readonly awaitsComparison?: () => boolean;
   /** Describes the local replicas that must be rebuilt. If absent, there are none. */
   readonly filling?: Filling;
-  /** Called when a page of a rebuild has arrived. `slots` is the number of slots that the page completes. */
+  /**
+   * Called when a page of records for a rebuild has arrived. `slots` is the number of slots that the page completes.
+   */
   readonly onFetched?: (page: { readonly bytes: number; readonly slots: number }) => void;
-  /** Absent: slots are fetched and sent only as records. */
+  /** Transfers whole slots as storage files. If absent, slots are fetched and sent only as individual records. */
   readonly tables?: TableTransfer;
   /** The most bytes per second that are fetched to rebuild replicas. 0 or absent: no limit. */
   readonly rebuildBytesPerSecond?: () => number;
-  /** A limit that other transfers of the node share. It replaces `rebuildBytesPerSecond`. */
+  /** A bandwidth limit that rebuilds share with the node's other transfers. It replaces `rebuildBytesPerSecond`. */
   readonly throttle?: Pick<TransferThrottle, 'pieceBytesMax' | 'charge'>;
   /**
    * How many requests about slots may be in flight to the peer at once. More requests make better use of a link with
@@ -78,11 +83,13 @@ export interface AntiEntropyDependencies extends RecordSenderDependencies {
 
 export type TableRequest = Pick<ExchangeTableMessage, 'slots' | 'after' | 'bytesMax'>;
 
-/** Moves pages of whole slots as storage files. */
+/**
+ * Transfers the records of whole slots between nodes as storage files, one page (a piece of limited size) at a time.
+ */
 export interface TableTransfer {
   /** Whether all peers answer `exchange-table`. */
   isSupported(): boolean;
-  /** Reads a page. `done` gets undefined if the first slot cannot be read. */
+  /** Reads one page of the requested slots' records. `done` gets undefined if the first slot cannot be read. */
   read(request: TableRequest, done: (page: TablePage | undefined) => void): void;
   /** Has the effect of `ReplicaStore.merge` on all records of the page. */
   merge(page: TablePage, done: (error?: Error) => void, spans: readonly SlotSpan[]): void;
@@ -93,11 +100,14 @@ export interface Filling {
   /** Whether the local replica of the slot is not in sync, and lacks what the peer holds. */
   lacks(peer: NodeId, slot: number): boolean;
   /**
-   * Whether the replica has everything that one in-sync owner held. Other in-sync owners then need to send only their
-   * differences.
+   * Whether the local replica of the slot has everything that one in-sync owner held. The other in-sync owners then
+   * need to send only the records that differ.
    */
   isConfirmed?(slot: number): boolean;
-  /** Whether the peer is only a future owner, and would send the same data that a current owner has yet to send. */
+  /**
+   * Whether fetching the slot from this peer should wait. That is so if the peer is only a future owner, and would send
+   * the same data that a current owner has yet to send.
+   */
   comesLater?(peer: NodeId, slot: number): boolean;
   /** Whether any local replica lacks data that some peer holds. */
   isAnyMissing(): boolean;
@@ -109,8 +119,8 @@ export interface Filling {
   /** Whether some local replicas lack data that the peer holds. */
   waitsFor(peer: NodeId): boolean;
   /**
-   * Whether the entire replica is being fetched, from this peer or nearer ones. Sending it key by key as well would
-   * slow the fetch.
+   * Whether the entire replica of the slot is being fetched, from this peer or from nearer peers. Exchanging the slot
+   * key by key as well would slow the fetch.
    */
   isFetched(peer: NodeId, slot: number): boolean;
 }
@@ -120,31 +130,33 @@ export interface Agreement {
   readonly group: number;
   readonly fromSlot: number;
   readonly toSlot: number;
-  /** A time before the peer was asked. This node holds all that the peer held then. */
+  /**
+   * A time before the peer was asked for the comparison. This node holds everything that the peer held at that time.
+   */
   readonly sinceMs: Millis;
 }
 
-/** How a round ended. */
+/** The outcome of a round, which is one comparison of the slots that this node shares with a peer. */
 export type RoundEnd = 'complete' | 'refused' | 'timeout' | 'unreachable' | 'epoch' | 'protocol';
 
 export interface AntiEntropyCounters extends ReturnType<typeof newCounters> {}
 
 export function newCounters() {
   return {
-    /** Rounds begun here, and how they ended. */
+    /** The number of comparison rounds that this node has begun. `ends` counts them by outcome. */
     rounds: 0,
     ends: { complete: 0, refused: 0, timeout: 0, unreachable: 0, epoch: 0, protocol: 0 },
-    /** Leaves (not zero) sent to be compared. */
+    /** The number of non-zero leaves that were sent to peers for comparison. */
     leavesSent: 0,
     slotsDiffering: 0,
     /** Slots whose leaves differed although all their keys matched. A write was in flight, or a leaf is wrong. */
     slotsPhantom: 0,
-    /** Slots given up in a round after an error or a refusal. */
+    /** The number of slots whose comparison was abandoned after an error or a refusal. */
     slotsFailed: 0,
     keysListed: 0,
     recordsSent: 0,
     recordsReceived: 0,
-    /** Reads and merges that the local store failed. */
+    /** The number of reads and merges that failed in the local store. */
     storeErrors: 0,
     /** The next three counters concern other nodes' rounds: requests answered, requests refused, and records sent. */
     answered: 0,
@@ -153,12 +165,12 @@ export function newCounters() {
   };
 }
 
-/** What the fetches of all rounds share. */
+/** The state that is shared by all concurrent fetches of missing replicas. */
 export interface RebuildState {
-  /** The slots that are being fetched. No two peers send the same one. */
+  /** The slots that are being fetched. A slot is fetched from only one peer at a time. */
   readonly claimed: Set<number>;
   readonly throttle: NonNullable<AntiEntropyDependencies['throttle']>;
-  /** The bytes of tables that may be on their way from one peer. It shrinks if a link is too slow for them. */
+  /** The most bytes of tables that may be in flight from one peer. The limit shrinks if a link is too slow. */
   windowBytes: number;
 }
 
@@ -168,13 +180,13 @@ export interface AntiEntropyContext {
   readonly counters: AntiEntropyCounters;
   readonly alarm: Alarm;
   readonly rebuild: RebuildState;
-  /** The latest time passed in. Callbacks of the store use it. */
+  /** The latest time that the caller has passed to `AntiEntropy`. Callbacks of the store use it as the current time. */
   now: Millis;
 }
 
 /**
- * Whether a page with these slots, which was requested under `ringEpoch`, is still valid. It is if the ring is
- * unchanged, or if the peer is in this data centre and none of the slots has moved.
+ * Whether a page of records from these slots, requested under `ringEpoch`, is still valid. The page is valid if the
+ * ring is unchanged, or if the peer is in this data centre and none of the slots has moved.
  */
 export function isStillShared(
   { deps }: AntiEntropyContext,

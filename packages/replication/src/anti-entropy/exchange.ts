@@ -31,10 +31,10 @@ import { RangeAnswers } from './range-answers.ts';
 import { newRebuildState } from './rebuild.ts';
 import { type ExchangeReply, Round } from './round.ts';
 
-/** A round that left something to be fetched is tried again after this time. */
+/** The delay before another round with a peer that still holds data which the local replicas lack. */
 const REBUILD_RETRY_MS = 1000;
 const REFUSED_RETRY_MS = 10_000;
-/** The most peers that missing copies are fetched from at once. */
+/** The most peers that missing replicas are fetched from at once. */
 const SOURCES_MAX = 3;
 
 export type ExchangeMessage =
@@ -64,18 +64,18 @@ export class AntiEntropy {
     return this.#context.counters;
   }
 
-  /** A peer can be reached again: compare with it soon. */
+  /** Schedules a comparison soon with a peer that has become reachable again. */
   memberReturned(node: NodeId, now: Millis): void {
     const { options, deps, alarm } = this.#context;
     this.#context.now = now;
     const later = now + options.returnedAfterMs + below(deps.random, options.returnedAfterMs + 1);
     const at = deps.filling?.waitsFor(node) ? now : later;
-    // A peer whose connection flaps must not put its round off again and again.
+    // Keep an earlier due time, so that a flapping connection cannot postpone the comparison forever.
     this.#due.set(node, Math.min(at, this.#due.get(node) ?? Infinity));
     alarm.set(at);
   }
 
-  /** Call this when local replicas are no longer in sync. They are then rebuilt from all reachable peers. */
+  /** Starts to rebuild the local replicas from all reachable peers. Call this when replicas are no longer in sync. */
   fill(now: Millis): void {
     this.#context.now = now;
     for (const { peer } of this.#context.deps.peers()) this.#due.set(peer, now);
@@ -98,7 +98,10 @@ export class AntiEntropy {
     for (const { atMs } of this.#rounds.values()) alarm.set(atMs);
   }
 
-  /** Ignores replies that match no request in flight, so the caller may pass in every `replicate-reply`. */
+  /**
+   * Answers a peer's request, or passes a reply to the round with that peer. Replies that match no request in flight
+   * are ignored, so the caller may pass in every `replicate-reply`.
+   */
   receive(from: NodeId, message: ExchangeMessage, now: Millis): void {
     const context = this.#context;
     context.now = now;
@@ -116,7 +119,7 @@ export class AntiEntropy {
     }
   }
 
-  /** Makes every peer due when an interval begins. Returns the start of the next interval. */
+  /** Schedules a round with every peer if a new interval has begun. Returns the start of the next interval. */
   #interval(now: Millis): Millis {
     const { options, deps } = this.#context;
     this.#nextIntervalMs ??= now + below(deps.random, options.intervalMs);
@@ -127,8 +130,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Returns when the next round is due. It ignores peers that wait for a running round, because the end of that round
-   * wakes them.
+   * Returns when the next round is due. Peers that must wait for a running round are ignored, because the end of that
+   * round sets the alarm for them.
    */
   #earliestDue(): Millis {
     let earliest = Infinity;
@@ -141,8 +144,9 @@ export class AntiEntropy {
   }
 
   /**
-   * Usually one near and one far round may run. While copies are missing, either several near rounds run, or one far
-   * round, which asks for what no near peer has.
+   * Whether a round with the peer must wait for a running round. Usually one round may run within this data centre, and
+   * one with another data centre. While replicas are missing, either several rounds run within this data centre, or a
+   * single round fetches from another data centre what no nearer peer has.
    */
   #mustWait(peer: NodeId): boolean {
     if (this.#rounds.size === 0) return false;
@@ -188,8 +192,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Schedules more rounds, because another peer may have the data that the last one could not supply. Other data
-   * centres are asked only after all nearer peers.
+   * Schedules a round with each reachable peer that holds missing data, because it may have what the previous peer
+   * could not supply. Other data centres are asked only after all nearer peers.
    */
   #continueRebuild(now: Millis): void {
     const { deps } = this.#context;

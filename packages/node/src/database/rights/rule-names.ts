@@ -4,12 +4,12 @@
  */
 import type { CommandSpec, CommandTable, FoundSpec } from '../database.ts';
 
-/** The category of a group has the name of the group, except for these. Some groups have no category. */
+/** The ACL categories that are not named after their command group. Some groups have no category. */
 const GROUP_CATEGORIES: Readonly<Partial<Record<CommandSpec['group'], string>>> = {
   generic: 'keyspace',
   'sorted-set': 'sortedset',
   transactions: 'transaction',
-  // The `pubsub` flag decides this category, so that PUBSUB HELP is not in it.
+  // This group implies no category. Commands get @pubsub from their `pubsub` flag, which PUBSUB HELP lacks.
   pubsub: '',
 };
 
@@ -60,7 +60,7 @@ const FOREIGN: ReadonlySet<string> = new Set([
 /** Matches the command of a Redis module, such as `ft.search`. */
 const OF_A_MODULE = /^(?!kvd\.)\w+\.[\w.-]+(?:\|[\w-]+)?$/;
 
-/** Whether this is a category with its at-sign, a command or a subcommand. `name` is in lower case. */
+/** Whether an ACL rule may contain `name`: a category (with its `@`), a command or a subcommand, in lower case. */
 export function isRuleName(table: CommandTable, name: string): boolean {
   if (FOREIGN.has(name) || OF_A_MODULE.test(name)) return true;
   return name.startsWith('@') ? CATEGORIES.includes(name.slice(1)) : table.find(name) !== undefined;
@@ -91,8 +91,8 @@ const ADMIN_COUNTERPARTS: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * Returns the Redis command that gives the same power as this kvd command. Rules that were written for Redis deny only
- * the Redis command, but `+@all -get` must not allow KVD.GET either.
+ * Returns the Redis command that gives the same access as this kvd command. A rule that denies the Redis command must
+ * deny the kvd command too, because rules written for Redis do not name it: `+@all -get` must not allow KVD.GET.
  */
 export function counterpartOf({ name, spec }: FoundSpec): string | undefined {
   return (spec.flags.includes('admin') ? ADMIN_COUNTERPARTS : COUNTERPARTS).get(name.split('|')[0] as string);

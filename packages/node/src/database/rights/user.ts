@@ -1,6 +1,6 @@
 /**
- * A user, and the rules of Redis's ACL that change one. The keyspace table holds each user as the JSON of `User`
- * (docs/internals/formats.md "Keyspace table"). Text has one character per byte.
+ * Defines an ACL user, and applies Redis's ACL rules to it. The keyspace table holds each user as the JSON of `User`
+ * (docs/internals/formats.md "Keyspace table"). Strings are latin1, with one character per byte.
  */
 import { Buffer } from 'node:buffer';
 import { checkedPattern, Refused } from '@kvd/redis';
@@ -13,7 +13,7 @@ export interface KeyPattern {
   readonly access: 'R' | 'W' | 'RW';
 }
 
-/** A command is allowed if one selector allows it together with all its keys. */
+/** One set of a user's permissions. A command is allowed if a single selector allows both it and all its keys. */
 export interface Selector {
   /**
    * Rules such as `+@read`, `-keys` or `+config|get`. The last rule that matches a command decides. If no rule matches,
@@ -22,16 +22,21 @@ export interface Selector {
   readonly commands: readonly string[];
   readonly keys: readonly KeyPattern[];
   readonly channels: readonly string[];
-  /** Ascending. Absent: all databases. */
+  /** The numbers of the allowed databases, in ascending order. If absent, all databases are allowed. */
   readonly databases?: readonly number[] | undefined;
 }
 
 export interface User {
-  /** Distinguishes this user from an earlier one of the same name, whose connections must not gain the new rights. */
+  /**
+   * When the user was created. It distinguishes this user from an earlier one of the same name, whose connections must
+   * not gain the new rights.
+   */
   readonly createdAt: number;
   readonly isEnabled: boolean;
   readonly takesAnyPassword: boolean;
-  /** SHA-256 in hex, as in Redis, so that the lines of its ACL LIST can be used here. */
+  /**
+   * The SHA-256 hashes of the passwords, in hex. Redis uses the same form, so its ACL LIST output can be loaded here.
+   */
   readonly passwords: readonly string[];
   readonly root: Selector;
   readonly selectors: readonly Selector[];
@@ -40,7 +45,7 @@ export interface User {
 const NO_RIGHTS: Selector = { commands: [], keys: [], channels: [] };
 export const ALL_RIGHTS: Selector = { commands: ['+@all'], keys: [{ pattern: '*', access: 'RW' }], channels: ['*'] };
 
-/** As in Valkey, a rule may name a database that does not exist. */
+/** The highest database number in a rule. As in Valkey, a rule may name a database that does not exist. */
 const DATABASE_MAX = 2 ** 31 - 1;
 const ALIASES: ReadonlyMap<string, string> = new Map([
   ['allkeys', '~*'],
@@ -138,7 +143,10 @@ function withRight(table: CommandTable, selector: Selector, written: string): Se
   return { ...selector, channels: [...new Set([...selector.channels, pattern])] };
 }
 
-/** Only ASCII counts: `\s` would also match the byte 0xA0, which is part of many UTF-8 characters. */
+/**
+ * Whether the text contains ASCII white space or a NUL byte. The pattern avoids `\s`, which would also match the byte
+ * 0xA0 in many UTF-8 characters.
+ */
 export function hasSpace(text: string): boolean {
   return /[ \t-\r\0]/.test(text);
 }
@@ -171,7 +179,10 @@ function withCommand(table: CommandTable, rules: readonly string[], written: str
   return [...rules.filter((each) => each.slice(1) !== target && !each.startsWith(`${target}|`, 1)), rule];
 }
 
-/** A command without subcommands can be allowed for one first argument, as in `+select|1`. */
+/**
+ * Validates a rule that allows a command only with a given first argument, as in `+select|1`. Throws BadRule if the
+ * rule is invalid. Only a command without subcommands can have such a rule.
+ */
 function checkFirstArgument(table: CommandTable, rule: string): void {
   const [, name = '', argument = ''] = /^\+([^@].*)\|(.*)$/s.exec(rule) ?? [];
   if (!isRuleName(table, name) || table.find(name)?.spec.subcommands !== undefined)
@@ -181,8 +192,8 @@ function checkFirstArgument(table: CommandTable, rule: string): void {
 }
 
 /**
- * Returns the rule as an error may show it. A rule that could be a password is hidden, because a forgotten `>` makes a
- * password look like a rule.
+ * Returns the text that stands for the rule in an error message. Anything that could be a password is hidden, because a
+ * password whose `>` was forgotten is parsed as a rule.
  */
 function shown(rule: string): string {
   const parts = rule.startsWith('(') ? rule.slice(1).split(' ') : [rule];
@@ -211,7 +222,7 @@ export function describeSelector({ commands, keys, channels, databases }: Select
   };
 }
 
-/** The rules that make this user out of a new one. */
+/** Returns the ACL rules that recreate this user when they are applied to a new user. */
 export function rulesOf(user: User): readonly string[] {
   const rules = (selector: Selector): readonly string[] => {
     const { commands, keys, channels, databases = '' } = describeSelector(selector);

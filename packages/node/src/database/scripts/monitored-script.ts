@@ -2,7 +2,7 @@ import type { ExecutorServices } from '../database.ts';
 
 /** Formats commands for MONITOR, and collects those that a script calls. */
 
-/** Longer commands are cut short, so that one line never holds up the node. */
+/** The most arguments of a command that MONITOR shows. The limit keeps one line from blocking the node. */
 export const MONITORED_ARGUMENTS_MAX = 128;
 const ARGUMENT_BYTES_MAX = 1024;
 const SCRIPT_BYTES_MAX = 256 * 1024;
@@ -16,7 +16,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '\b': '\\b',
 };
 
-/** Collects the commands of one run of a script, for the monitors of its entry node. */
+/** Collects the commands of one run of a script, for the MONITOR clients of the script's entry node. */
 export class MonitoredScript {
   readonly #services: Pick<ExecutorServices, 'database' | 'scriptBridge'>;
   readonly #entryNode: string;

@@ -7,14 +7,14 @@ import type { Call, DatabaseServices, ExecutorServices } from '../database.ts';
 import { run } from '../run-command.ts';
 
 /**
- * The script steps that these commands cost. They take longer than commands on keys, and a loop that calls them must
- * reach the step limit just as quickly.
+ * How many steps INFO, PUBSUB and LOLWUT count towards a script's step limit. These commands take longer than commands
+ * on keys, so they cost more steps: a loop of them must reach the limit in about the same time.
  */
 const CALL_STEPS = 2000;
 const INFO_STEPS = 200_000;
 const CHANNEL_STEPS = 100;
 
-/** `name`: the full name of a command. */
+/** Whether the command is INFO, LOLWUT or a PUBSUB subcommand. `name` is a full name, such as `pubsub|channels`. */
 export function isAboutNode(name: string): boolean {
   return name === 'info' || name === 'lolwut' || name.startsWith('pubsub|');
 }
@@ -26,14 +26,16 @@ export function stepsOf({ subscriptions }: DatabaseServices, name: string): numb
 }
 
 /**
- * Runs a command about the node. A starting node may run scripts before it serves clients, and then uses an empty
- * client registry.
+ * Runs INFO, PUBSUB or LOLWUT for a script. A starting node may run scripts before it serves clients. In that case the
+ * command sees an empty client registry.
  */
 export function askNode(services: ExecutorServices, args: Command): RespValue {
   return services.scriptBridge.inspect?.(services.database, args) ?? runDetached(services, new ClientRegistry(), args);
 }
 
-/** Runs a command without a connection. Its handler must reply within the call. */
+/**
+ * Runs a command without a client connection, and returns its reply. The command's handler must reply synchronously.
+ */
 export function runDetached(services: DatabaseServices, clients: ClientRegistry<Session>, args: Command): RespValue {
   let result: RespValue = null;
   run(
@@ -43,7 +45,7 @@ export function runDetached(services: DatabaseServices, clients: ClientRegistry<
   return result;
 }
 
-/** A call of the node itself, which has no connection. */
+/** Creates the `Call` for a command that the node itself issues, without a client connection. */
 export function detachedCall(
   services: DatabaseServices,
   clients: ClientRegistry<Session>,

@@ -33,7 +33,7 @@ import { askNode, isAboutNode, stepsOf } from './node-commands.ts';
 import { type ScriptCall, WRITE_FLAG } from './shipping.ts';
 import type { Speculation } from './speculation.ts';
 
-/** Where a script runs. */
+/** The environment in which a script runs: its database, its time, and the callbacks that run its commands. */
 export interface Surroundings {
   /** The services of the script's database. */
   readonly services: ExecutorServices;
@@ -42,22 +42,28 @@ export interface Surroundings {
   readonly nowMs: number;
   /** The error for commands that add data, if the database is full. */
   readonly quotaRefusal?: string | undefined;
-  /** Limits the script's work after it has missed data from another shard. Set only if the store may lack data. */
+  /**
+   * Limits the script's work once it has read data that another shard has not sent yet. Set only if data may be
+   * missing.
+   */
   readonly speculation?: Speculation | undefined;
   /**
-   * Returns the object that records whether this run of the transaction takes effect. If it does not, a function's
-   * library is loaded anew, because the run may have changed the library's local variables.
+   * Returns the object that records whether this run of the transaction takes effect. If the run is discarded, the
+   * library of a called function is reloaded, because the run may have changed the library's local variables.
    */
   readonly fate: () => Fate;
   /** Whether `runOnKeys` can also run commands that use all keys of the database. */
   readonly seesAllKeys?: boolean;
   /** Runs a command on the keys of a slot. An exception ends the script. */
   readonly runOnKeys: (spec: CommandSpec, args: readonly Buffer[], keys: readonly Buffer[]) => RespValue;
-  /** Keeps a PUBLISH until the script has taken effect. */
+  /** Holds back a PUBLISH from the script until the script has taken effect. */
   readonly publishLater: (args: readonly Buffer[]) => void;
 }
 
-/** The memory limit for the keys that one script reads for a tracking client, and the overhead of each key. */
+/**
+ * The memory limit for remembering which keys one script has read, for a client with CLIENT TRACKING. Each key counts
+ * its length plus `TRACKED_KEY_BYTES`.
+ */
 const TRACKED_BYTES_MAX = 4 * 1024 * 1024;
 const TRACKED_KEY_BYTES = 64;
 
@@ -69,13 +75,16 @@ const OTHER_DATABASE = failure('ERR kvd: a script stays in its database; send SE
 
 type Keyless = (args: readonly Buffer[], surroundings: Surroundings) => RespValue;
 
-/** The commands that scripts may call although they have no `run`. Their handlers need a connection. */
+/**
+ * The script versions of commands that do not run on keys. Their usual handlers need a connection, which a script
+ * lacks.
+ */
 const KEYLESS: ReadonlyMap<string, Keyless> = new Map<string, Keyless>([
   ['time', (_, { nowMs }) => timeReply(nowMs)],
   ['ping', (args) => (args.length > 2 ? wrongArity('ping') : (args[1] ?? simple('PONG')))],
   ['publish', deferPublish],
   ['spublish', deferPublish],
-  // A script cannot wait, and no replica or disk has its writes yet.
+  // WAIT and WAITAOF report 0 at once: a script cannot block, and no replica or disk has its writes yet.
   ['wait', (args) => integerProblem(args) ?? 0],
   ['waitaof', (args) => integerProblem(args) ?? [0, 0]],
   ['copy', () => failure('ERR kvd: a script stays in its database; send COPY with DB before or after the script')],
@@ -127,7 +136,7 @@ class Host implements ScriptHost {
   readonly #call: ScriptCall;
   readonly #surroundings: Surroundings;
   readonly #isReadOnly: boolean;
-  /** The keys that were read for a tracking client, as latin1. */
+  /** The keys that the script has read, as latin1 strings. Collected only for a client with CLIENT TRACKING. */
   #reads: Set<string> | undefined;
   #readBytes = 0;
   /** True if the database is full, until the script has written. */
@@ -143,7 +152,10 @@ class Host implements ScriptHost {
     this.#isOverQuota = surroundings.quotaRefusal !== undefined;
   }
 
-  /** If true, the script may have seen wrong data, so nothing that it does may become visible. */
+  /**
+   * Whether the script has read data that another shard has not sent yet. It may then have seen wrong values, so none
+   * of its effects may become visible.
+   */
   get isSpeculating(): boolean {
     return this.#surroundings.speculation?.hasBegun === true;
   }
@@ -183,9 +195,9 @@ class Host implements ScriptHost {
 
   /**
    * Checks a script's command while the database is full, and returns the error if the command is refused. As in Redis,
-   * a script that has already written may continue, so that workers can drain a full queue. If the script declares
-   * flags, this throws TooMuch instead. Such a script must not catch the error, because Redis would not have started
-   * it.
+   * a script that has already written may continue, so that workers can drain a full queue. For a script that declares
+   * flags, the error is thrown as TooMuch instead of returned. Such a script must not be able to catch the error,
+   * because Redis would not have started the script at all.
    */
   #quotaProblem({ flags }: CommandSpec): RespValue | undefined {
     const { quotaRefusal = '', services } = this.#surroundings;
@@ -233,8 +245,8 @@ class Host implements ScriptHost {
   }
 
   /**
-   * Logs the denial and returns the error. The client may be connected to another node, so the log entry has only its
-   * user.
+   * Adds the denial to the ACL log and returns the error. The entry identifies the client only by its user, because the
+   * client may be connected to another node.
    */
   #deny(denial: Denial): RespValue {
     const { services } = this.#surroundings;
@@ -258,7 +270,9 @@ class Host implements ScriptHost {
   }
 }
 
-/** The flags of a function, or those in a shebang. Undefined for a script without a shebang. */
+/**
+ * Returns the flags that a function declares, or that a script declares in its `#!` line. Undefined without that line.
+ */
 function declaredFlags(
   services: DatabaseServices,
   { script, functionName }: ScriptCall,

@@ -25,7 +25,7 @@ import type { Call, DatabaseServices } from '../database.ts';
 import { identityOf, scriptWithBody } from './bodies.ts';
 import { catalogOf, currentCatalog } from './libraries.ts';
 
-/** `reply-error text` takes the place of a script that cannot run. */
+/** The name of the internal command `reply-error text`, which replaces a script that cannot run and replies `text`. */
 export const REPLY_ERROR = 'reply-error';
 /** The coordinator lacks the script. The entry node then sends the script again, with its body. */
 export class ScriptUnknown extends Refused {
@@ -46,16 +46,16 @@ export const SHIPPED_COUNT_AT = 6;
 /** One EVAL, EVALSHA or FCALL, ready to run on any node. */
 export interface ScriptCall {
   readonly script: Source;
-  /** Set if `script` is a library. */
+  /** The name of the function to call. Set only if `script` is a function library. */
   readonly functionName?: string | undefined;
   /** True for EVAL_RO, EVALSHA_RO and a function with the flag `no-writes`. */
   readonly isReadOnly: boolean;
   readonly seed: number;
-  /** Set if the client tracks the keys that the script reads. */
+  /** The client to notify when keys that the script reads change. Set only if the client tracks those keys. */
   readonly reader?: Reader | undefined;
   /** The entry node, if it has clients that have sent MONITOR. */
   readonly monitoredAt?: string | undefined;
-  /** Undefined for the default user. */
+  /** The ACL user who runs the script. Undefined for the default user. */
   readonly user: Session['user'];
   readonly keys: readonly Buffer[];
   readonly args: readonly Buffer[];
@@ -104,8 +104,8 @@ export function fetchScripts(
 }
 
 /**
- * Stores the body of an EVAL or a queued SCRIPT LOAD as soon as the connection has read it. The command may have to
- * wait, and a later EVALSHA for another slot could overtake it.
+ * Stores the script of an EVAL or a queued SCRIPT LOAD as soon as the connection has read the command. Otherwise a
+ * later EVALSHA for another slot could overtake the waiting command, and would not find the script.
  */
 export function storeEarly(services: DatabaseServices, session: Session, name: string, command: Command): void {
   const isLoad = name === 'script|load' && session.queued !== undefined;
@@ -113,7 +113,10 @@ export function storeEarly(services: DatabaseServices, session: Session, name: s
   unlessRefused(() => scriptWithBody({ services, session }, command[isLoad ? 2 : 1] as Buffer));
 }
 
-/** Call `fetchScripts` first. Throws Refused. */
+/**
+ * Resolves an EVAL, EVALSHA or FCALL to its script, keys and arguments. Call `fetchScripts` first. Throws Refused if
+ * the script is unknown or the command is invalid.
+ */
 export function scriptCallOf({ services, session }: Call, command: Command, seed: number): ScriptCall {
   const { 0: name, 1: source } = command as [Buffer, Buffer];
   const isTracked = (session.tracker?.scriptReads.size ?? 0) > 0;
@@ -154,8 +157,8 @@ interface Shipment {
 }
 
 /**
- * Replaces the scripts among the commands with internal ones. `send` gets a function that lists the commands with or
- * without the bodies.
+ * Replaces each EVAL, EVALSHA and FCALL among the commands with an internal command for the coordinator. `send` gets a
+ * function that lists the resulting commands, with or without the scripts' bodies.
  */
 export function ship(
   call: Call,
@@ -212,8 +215,8 @@ export function isShipped(command: readonly Uint8Array[]): boolean {
 }
 
 /**
- * Most of these arguments are empty or have no space. Calling `split` on them would take longer than the rest of
- * `decodeShipped`.
+ * Splits an argument at its spaces. Most arguments are empty or have no space, and skip `split`, which would take
+ * longer than the rest of `decodeShipped`.
  */
 function wordsOf(argument: Buffer): readonly string[] {
   const text = argument.length === 0 ? '' : latin1Of(argument);
@@ -222,7 +225,7 @@ function wordsOf(argument: Buffer): readonly string[] {
 
 const DIGEST_OF_NOTHING = 'da39a3ee5e6b4b0d3255bfef95601890afd80709';
 
-/** Decodes a shipped script at the coordinator. Throws ScriptUnknown. */
+/** Decodes a `run-script` command at the coordinator. Throws ScriptUnknown if this node lacks the script's body. */
 export function decodeShipped(services: DatabaseServices, command: Command): ScriptCall {
   const { scripts } = services;
   const { 1: name, 2: body, 3: mode, 4: seed, 5: login } = command as [Buffer, Buffer, Buffer, Buffer, Buffer, Buffer];

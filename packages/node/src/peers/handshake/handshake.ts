@@ -32,8 +32,9 @@ import {
 } from './protocol-version.ts';
 
 /**
- * The capability that asks for evidence: a peer that refuses this node for its cluster generation then sends its own
- * generation, with a proof. Only nodes that use the evidence offer this capability.
+ * The capability bit that asks for evidence of a generation mismatch. A peer that refuses this node because their
+ * cluster generations differ then sends its own generation, with a proof. Only nodes that use this evidence offer the
+ * capability.
  */
 const CAPABILITY_EVIDENCE = 16;
 
@@ -45,22 +46,24 @@ export interface Identity {
   readonly generation: number;
 }
 
-/** The peer, with what both ends have negotiated. */
+/** A peer whose hello was accepted, with the protocol version that both ends have negotiated. */
 export interface AcceptedPeer {
   readonly id: string;
   readonly incarnation: number;
-  /** The highest version that both speak. */
+  /** The highest protocol version that both ends support. */
   readonly version: number;
 }
 
 export type HandshakeResult =
-  /** The node that dialled must send `proof` before anything else. */
+  /** The handshake has succeeded. If `proof` is set, the caller must send it before anything else. */
   | { readonly status: 'accepted'; readonly peer: AcceptedPeer; readonly proof?: Buffer }
   /** The hello is valid. The caller must answer with `hello()`, and the peer's next frame must be its proof. */
   | { readonly status: 'challenged'; readonly peer: AcceptedPeer }
   /** The caller must send `refusal`. `peer` is the name that the other end gave, if it could be read. */
   | { readonly status: 'refused'; readonly refusal: HandshakeRefusal; readonly peer: string | undefined }
-  /** The other end has refused this node. The refusal has evidence only if its proof is valid. */
+  /**
+   * The other end has refused this node. `refusal.evidence` (the peer's generation) is dropped if its proof is invalid.
+   */
   | { readonly status: 'rejected'; readonly refusal: HandshakeRefusal };
 
 export interface HandshakeOptions {
@@ -75,7 +78,7 @@ export interface HandshakeOptions {
   readonly objection?: (hello: Hello) => HandshakeRefusal | undefined;
   /** The secret that both ends must have; `undefined`: no proof is asked for or given. */
   readonly secret?: PeerSecret | undefined;
-  /** Whether to ask a peer that refuses this node for its cluster generation to send and prove its own generation. */
+  /** Whether to ask the peer to send and prove its cluster generation if it refuses this node because theirs differ. */
   readonly wantsEvidence?: boolean | undefined;
 }
 
@@ -101,7 +104,10 @@ export class Handshake {
     return this.#unproven?.peer.id;
   }
 
-  /** Returns the payload of this node's hello to `to`. With a secret, an answer or a probe includes a proof. */
+  /**
+   * Returns the payload of this node's hello to `to`. With a peer secret, the hello includes a proof if it answers the
+   * peer's hello, or if it is a membership probe (`to` is `NOBODY`).
+   */
   hello(to: string): Buffer {
     const { secret } = this.#options;
     this.#sent = this.#plainHello(to);
@@ -180,7 +186,7 @@ export class Handshake {
     return { status: 'challenged', peer };
   }
 
-  /** Runs at the node that dialled. The answer must carry a proof, and this node replies with its own proof. */
+  /** Checks the proof in the peer's answer, at the node that dialled. If it is valid, returns this node's own proof. */
   #judgeAnswer(payload: Buffer, peer: AcceptedPeer, secret: PeerSecret): HandshakeResult {
     const { proof, unproven } = splitProof(payload);
     const transcript = { dialled: this.#sent, answer: unproven };
@@ -189,8 +195,8 @@ export class Handshake {
   }
 
   /**
-   * Runs at the node that accepted. It checks for objections again, because a newer incarnation may have connected
-   * since the hello.
+   * Checks the peer's proof, at the node that accepted the connection. It also calls `objection` a second time, because
+   * a newer incarnation of the peer may have connected since the hello.
    */
   #judgeProof(unproven: Unproven, type: number, proof: Buffer): HandshakeResult {
     const { objection, secret } = this.#options;
@@ -223,8 +229,8 @@ interface Expectation {
 }
 
 /**
- * Returns the first reason to refuse the sender of `hello`. The texts name both nodes, because an operator may read
- * them on either one.
+ * Returns the first reason to refuse the sender of `hello`. The reasons name both nodes, because an operator may read
+ * them in the log of either node.
  */
 function objectionTo(hello: Hello, { self, auth, expected }: Expectation): HandshakeRefusal | undefined {
   return (

@@ -42,7 +42,7 @@
 import { Buffer } from 'node:buffer';
 import { NodeError } from '../../errors.ts';
 
-/** 'kvdp'. */
+/** The first four bytes of every hello: 'kvdp' in ASCII. */
 const HELLO_MAGIC = 0x6b766470;
 const FIXED_BYTES = 61;
 /** The maximum size of a hello, a refusal, or any other frame before the handshake is done. */
@@ -50,7 +50,7 @@ export const HELLO_BYTES_MAX = 4096;
 const NAME_BYTES_MAX = 32;
 const REASON_BYTES_MAX = 1024;
 const GENERATION_BYTES = 4;
-/** An empty proof: its length, which is 0. */
+/** The encoding of an empty proof: only the two-byte length field, which is 0. */
 const NO_PROOF = Buffer.alloc(2);
 export const NONCE_BYTES = 16;
 
@@ -68,7 +68,7 @@ export interface Hello {
   readonly offered: number;
   /** The capability bits that the receiver must support. */
   readonly required: number;
-  /** Random and new for each connection. The proof covers it. */
+  /** Random bytes that are new for each connection. The proof of the peer secret covers them. */
   readonly nonce: Uint8Array;
   readonly auth: number;
   readonly from: string;
@@ -76,7 +76,7 @@ export interface Hello {
   readonly to: string;
 }
 
-/** Why a peer was refused. Numbers are on the wire: docs/internals/protocol.md "Handshake". */
+/** The codes for why a peer was refused. They are sent on the wire: docs/internals/protocol.md "Handshake". */
 export const REFUSAL = {
   hello: 1,
   version: 2,
@@ -126,7 +126,7 @@ function writeName(target: Buffer, at: number, name: Buffer): number {
   return at + 1 + name.length;
 }
 
-/** Throws NODE_BAD_HELLO. Keeps no reference to `bytes`. */
+/** Decodes a hello, and keeps no reference to `bytes`. Throws NODE_BAD_HELLO if the bytes are not a valid hello. */
 export function decodeHello(bytes: Buffer): Hello {
   if (bytes.length < FIXED_BYTES || bytes.readUInt32BE(0) !== HELLO_MAGIC) bad('it is not one');
   const incarnation = Number(bytes.readBigUInt64BE(28));
@@ -205,7 +205,10 @@ export function encodeGeneration(generation: number): Buffer {
   return bytes;
 }
 
-/** Never throws: an unreadable refusal is still a refusal. Control characters are removed to protect the log. */
+/**
+ * Decodes a refusal. Never throws, because an unreadable refusal is still a refusal. Control characters in the reason
+ * are replaced with spaces to protect the log.
+ */
 export function decodeRefusal(bytes: Buffer): HandshakeRefusal {
   const reasonEnd = bytes[0] === REFUSAL.generation ? bytes.indexOf(0) : -1;
   const rest = bytes.subarray(reasonEnd + 1);
