@@ -22,16 +22,22 @@ export interface Wakeups {
   wakeAt(at: Millis): void;
 }
 
-/** What the node can reach now, by its connections and never by gossip. The node itself is always reachable. */
+/**
+ * Tells which nodes this node can reach now. The answer depends on open connections, never on gossip. This node can
+ * always reach itself.
+ */
 export interface Reachability {
   reachable(node: NodeId): boolean;
-  /** Whether the node says that its copies lack data. Reads ask such a node last. Absent: no node does. */
+  /** Whether the node reports that its replicas lack data. Reads ask such a node last. Defaults to false. */
   isKnownToRebuild?(node: NodeId): boolean;
-  /** Whether the node answers much more slowly than the others. Only a quorum waits for it. Absent: no node does. */
+  /**
+   * Whether the node answers much more slowly than the others. Requests wait for such a node only if their quorum needs
+   * it. Defaults to false.
+   */
   isSlow?(node: NodeId): boolean;
   /**
-   * Measured values for the waits that CoordinatorOptions leaves unset. `lateMs` is used for `hedgeAfterMs`, and
-   * `patienceMs` for `standInAfterMs` and `preReadTimeoutMs`.
+   * Waiting times that are derived from measurements, and apply where CoordinatorOptions sets none. `lateMs` is the
+   * default for `hedgeAfterMs`, and `patienceMs` is the default for `standInAfterMs` and `preReadTimeoutMs`.
    */
   readonly lateMs?: Millis;
   readonly patienceMs?: Millis;

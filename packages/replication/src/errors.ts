@@ -1,4 +1,7 @@
-/** Codes are API and have a heading each in docs/manual/reference/errors.md; messages are not API. */
+/**
+ * The codes of ReplicationError. The codes are part of the API, and each has a heading in
+ * docs/manual/reference/errors.md. The error messages are not part of the API.
+ */
 export type ReplicationErrorCode =
   | 'REPLICATION_BAD_RECORD' // bytes are not the canonical form of a record
   | 'REPLICATION_BAD_CONTEXT' // bytes are not the canonical form of a version vector

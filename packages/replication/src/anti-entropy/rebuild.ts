@@ -1,13 +1,13 @@
 /**
- * Fetches entire slots whose local replica is not in sync, because of a new or replaced disk or corruption. The node
- * lists no keys and asks for everything, with many slots in each page. It merges the fetched records like any others.
+ * Rebuilds slots whose local replica is not in sync, because of a new or replaced disk or corruption. The node asks a
+ * peer for all records of those slots without comparing keys, and receives many slots in each page.
  *
- * An owner that is in sync is asked for a table (`exchange-table`). Any other peer is asked for records:
- * `exchange-keys` without keys.
+ * An owner that is in sync is asked for a table file (`exchange-table`), which this node ingests into its engine. Any
+ * other peer is asked for records (`exchange-keys` without keys), which this node merges like any other records.
  *
- * A key for which the receiver already has an entry is merged, not ingested. Records are merged one by one if the table
- * is small, a collection has over 2048 elements or 2 MiB, the receiver has old or many records in the range, or the
- * source is not in sync. A slot is the unit of progress: after a crash, a partly fetched one is recounted and fetched
+ * A key for which this node already has an entry is merged, not ingested. Records are also merged one by one if the
+ * table is small, a collection has over 2048 elements or 2 MiB, this node has old or many records in the range, or the
+ * peer is not in sync. Progress is tracked by slot: after a crash, a partly fetched slot is recounted and fetched
  * again.
  */
 
@@ -34,13 +34,13 @@ import type { Lane, LaneReply } from './slot-exchange.ts';
 
 /** The most slots in one request. */
 const SLOTS_PER_PAGE = 256;
-/** The most records in one page. Reading a page in one go must not delay requests. */
+/** The most records in one page. A page is read without yielding, so a larger page would delay client requests. */
 const RECORDS_PER_PAGE = 768;
 
 /**
- * A page takes at most this long to arrive (not counting the round trip), and at most this long to merge. If it takes
- * longer, one of the two nodes is serving requests or is short of processor time. Then the next page waits, as LEDBAT
- * (RFC 6817) yields to other traffic.
+ * The time that a page normally needs at most to arrive (not counting the round trip), and again to merge. A longer
+ * time means that one of the two nodes is serving requests or is short of processor time. The request for the next page
+ * is then delayed, in the way that LEDBAT (RFC 6817) yields to other traffic.
  */
 const PAGE_MS = 15;
 const GIVE_WAY_MS_MAX = 250;
@@ -65,11 +65,11 @@ export interface RebuildPlan {
   readonly group: number;
   /** The slots to fetch, in ascending order. There is at least one. */
   readonly slots: readonly number[];
-  /** This fetch's share of the bytes that may be in flight from the peer. */
+  /** The fraction that this fetch may use of the limit on bytes in flight from the peer. */
   readonly share: number;
   /** Returns why the fetch from this peer must end, or undefined if it may continue. */
   readonly problem: () => RoundEnd | undefined;
-  /** Called when everything that the peer held of the slot is merged here. */
+  /** Called when all of the peer's records of the slot have been merged into the local replica. */
   readonly merged: (slot: number) => void;
   /** Called when the fetch ends. `problem` is undefined if all slots were fetched. */
   readonly ended: (problem: RoundEnd | undefined) => void;
@@ -83,12 +83,13 @@ interface FetchedPage {
   readonly ends: readonly number[];
   /** The slot of which the page holds only a part, because the page ends inside it. */
   readonly begins: number | undefined;
-  /** The spans that the items belong to. */
+  /** The address range that the page covers in each of its slots. */
   readonly spans: readonly SlotSpan[];
 }
 
 /**
- * The requesting side of a rebuild. It only moves forward, and requests the next page before it merges the last one.
+ * The requesting side of a rebuild. It fetches the slots page by page and never goes back to an earlier page. It
+ * requests the next page before it merges the page that has just arrived.
  */
 export class SlotRebuild implements Lane {
   readonly #context: AntiEntropyContext;
@@ -106,8 +107,8 @@ export class SlotRebuild implements Lane {
   /** The index of the first slot that the merged pages have not completed. */
   #mergedUntil = 0;
   /**
-   * A slot for which the merge of an earlier page has failed. It does not count as in sync when its last page is
-   * merged.
+   * A slot for which the merge of an earlier page has failed. The slot does not count as in sync, even after its last
+   * page is merged.
    */
   #incomplete: number | undefined;
   #refusals = 0;
@@ -133,7 +134,8 @@ export class SlotRebuild implements Lane {
 
   tick(): void {
     if (this.#isOver || this.#context.now < this.atMs) return;
-    // A slow merge is not the link's fault. A timeout would discard the next page, and make all later ones small.
+    // Do not time out during a pause or a local merge, because the peer is not the cause of the delay. A timeout would
+    // discard the next page, and make all later pages small.
     if (this.#isPaced || this.#isMerging) return this.next();
     const { rebuild } = this.#context;
     rebuild.windowBytes = Math.max(WINDOW_BYTES.min, rebuild.windowBytes / 4);
@@ -159,8 +161,8 @@ export class SlotRebuild implements Lane {
   }
 
   /**
-   * Whether the pages in flight are still valid. A new ring ends the fetch, but valid pages are merged first, or they
-   * would be sent twice.
+   * Whether the pages in flight are still valid under the current ring. A new ring ends the fetch, but valid pages are
+   * merged first, so that the peer does not have to send them again.
    */
   get #arePagesValid(): boolean {
     return isStillShared(this.#context, this.#plan, this.#plan.slots.slice(this.#mergedUntil));
@@ -200,8 +202,8 @@ export class SlotRebuild implements Lane {
     const bytes = page.items.reduce((sum, { address, record }) => sum + address.length + record.length, tableBytes);
     counters.recordsReceived += page.items.length + ('table' in page ? page.records : 0);
     deps.onFetched?.({ bytes, slots: this.#fetched.ends.length });
-    // A busy source also causes timeouts, and small pages cost it more. So after a quick page the window grows back
-    // fast.
+    // After a quick page, grow the page size limit (`windowBytes`) fast. The timeout that shrank the limit may have
+    // come from a busy peer, and small pages cost that peer more work.
     const isQuick = now - this.#askedMs < QUICK_SHARE * options.replyTimeoutMs;
     const growth = Math.max(WINDOW_BYTES.step, isQuick ? bytes : 0);
     rebuild.windowBytes = Math.min(WINDOW_BYTES.max, rebuild.windowBytes + growth);
@@ -237,7 +239,10 @@ export class SlotRebuild implements Lane {
     return this.#plan.slots.slice(this.#at, this.#at + SLOTS_PER_PAGE);
   }
 
-  /** Advances past the page. Undefined if the page breaks the rules, makes no progress, or has unrequested data. */
+  /**
+   * Validates a received page, and moves the fetch position past it. Returns undefined if the page is malformed, makes
+   * no progress, or has data that was not requested.
+   */
   #pageOf(page: Page): FetchedPage | undefined {
     const { items, covered, slotsDone = covered.length === 0 ? 1 : 0 } = page;
     const asked = this.#asked();
@@ -282,7 +287,7 @@ export class SlotRebuild implements Lane {
     const { store, tables, filling } = this.#context.deps;
     const confirmed = spans.filter(({ slot }) => filling?.isWhole(this.#plan.peer, slot));
     if (!('table' in page)) store.merge(page.items, merged, confirmed);
-    // Discard the table, because the peer has turned out not to be in sync. The next round asks it for records.
+    // Discard the table, because the peer has turned out not to be in sync. The next round asks for records instead.
     else if (confirmed.length < spans.length) this.end('refused');
     else tables?.merge(page, merged, spans);
   }

@@ -34,7 +34,7 @@ const REFUSED_SLOTS_MAX = 8;
  * one slot is compared at a time while requests wait for a processor.
  */
 const URGENT_AT_ONCE = 4;
-/** A fetch claims at most this many slots at a time, so that other rounds can take the next ones. */
+/** A rebuild fetch reserves at most this many slots at a time, so that rounds with other peers can fetch the rest. */
 const CLAIMED_SLOTS = 512;
 const CLAIM_CHECK_MS = 10;
 /**
@@ -46,7 +46,7 @@ const SLOTS_BETWEEN_CHECKS = 16;
 export class Round {
   readonly peer: NodeId;
   readonly #context: AntiEntropyContext;
-  /** The slots that this node shares with the peer, one entry for each replica group. */
+  /** The slots that this node shares with the peer, with one entry for each replication factor (N). */
   readonly #shared: readonly SharedSlots[];
   readonly #epoch: number;
   readonly #ended: (end: RoundEnd) => void;
@@ -56,19 +56,22 @@ export class Round {
   #stream = 0;
   #sharedIndex = 0;
   #sums: SpanSums | undefined;
-  /** The slots of the group that remain to be compared leaf by leaf. */
+  /** The slots of the current replication factor (N) that remain to be compared leaf by leaf. */
   #parts: readonly SharedSlots[] = [];
   #partIndex = 0;
   #nextSlot = 0;
   /** Where the comparison of leaves resumes after the slots in `#toConfirm` have been compared a second time. */
   #resumeAt: readonly [parts: readonly SharedSlots[], partIndex: number, nextSlot: number] | undefined;
   #chunk: LeafChunk | undefined;
-  /** When the sums or leaves were asked for. */
+  /** When this node last sent the peer leaves, or sums of leaves, to compare. */
   #askedMs: Millis = 0;
-  /** Slots that differed. They are compared again after all chunks, but not before `#confirmMs`. */
+  /**
+   * Slots whose leaves differed in the first comparison. They are compared a second time after the other slots, but not
+   * before `#confirmMs`.
+   */
   #toConfirm: number[] = [];
   #confirmMs: Millis = 0;
-  /** The differing slots of the chunk that remain to be exchanged, in descending order. */
+  /** The slots that differed in the latest comparison of leaves and remain to be exchanged, in descending order. */
   #differing: number[] = [];
   /** The fetches and slot exchanges that are in progress. */
   #lanes: readonly Lane[] = [];
@@ -123,8 +126,8 @@ export class Round {
   #askSums(): void {
     const shared = this.#shared[this.#sharedIndex];
     if (shared === undefined) return this.#end('complete');
-    // For slots that this node has left, skip the sums and compare the leaves. The sums would not match, because the
-    // owner's sums also cover slots that this node has not given up.
+    // For slots that this node no longer owns, compare single leaves instead of sums of leaves. The sums would not
+    // match, because the peer's sums also cover slots that this node has not given up.
     if (shared.group === LEFT_SLOTS) return this.#compareParts([shared]);
     const { deps, counters } = this.#context;
     const sums = readSums(shared, deps.store);
@@ -144,7 +147,8 @@ export class Round {
   }
 
   /**
-   * Schedules the leaf-by-leaf comparison of these slots after a pause. The round then moves to the next replica group.
+   * Schedules the leaf-by-leaf comparison of these slots after a pause. After that comparison, the round continues with
+   * the slots of the next replication factor (N).
    */
   #compareParts(parts: readonly SharedSlots[]): void {
     this.#sharedIndex++;
@@ -163,7 +167,7 @@ export class Round {
     return this.#toConfirm.filter((slot) => !this.#context.rebuild.claimed.has(slot));
   }
 
-  /** Compares the slots that differed again. */
+  /** Schedules the second comparison of the slots whose leaves differed in the first one. */
   #confirm(group: number): void {
     const runs = this.#confirmable.sort((a, b) => a - b).map((slot) => [slot, slot] as const);
     if (runs.length === 0) return this.#proceed(CLAIM_CHECK_MS);
@@ -176,8 +180,8 @@ export class Round {
   }
 
   #askLeaves(): void {
-    // During a rebuild, do the second comparison as soon as enough slots wait for it. Missing replicas then come into
-    // sync gradually, instead of all at the end of the rebuild.
+    // During a rebuild, compare the differing slots a second time as soon as enough of them have accumulated. Missing
+    // replicas then come into sync gradually, instead of all at the end of the rebuild.
     const isEarly =
       !this.#isConfirming && this.#context.deps.filling?.isAnyMissing() && this.#confirmable.length >= CLAIMED_SLOTS;
     const chunk = isEarly ? undefined : this.#nextChunk();
@@ -212,8 +216,8 @@ export class Round {
   #leavesAnswered(reply: ExchangeLeavesReplyMessage): void {
     const chunk = this.#chunk;
     if (reply.status === 'refused' || chunk === undefined) return this.#end('refused');
-    // Index the requested slots in an array. In a second comparison each slot is a run of its own, so searching the
-    // runs would take quadratic time.
+    // Build a lookup table of the requested slots. In a second comparison, `chunk.runs` has a separate range for each
+    // slot, so searching those ranges would take quadratic time.
     const isInRuns = new Uint8Array(SLOT_MAX + 1);
     for (const [from, to] of chunk.runs) isInRuns.fill(1, from, to + 1);
     const asked = (slot: number): boolean => isInRuns[slot] === 1 && !chunk.unreadable.has(slot);
@@ -243,12 +247,12 @@ export class Round {
     this.#fetch(lacked, chunk.group, Math.min(CLAIMED_SLOTS, Math.ceil(lacked.length / this.#lanesMax)));
   }
 
-  /** A far peer gets several requests at once, so that the link is not idle. */
+  /** The most requests in flight to the peer. A distant peer gets several at once, so that the link is not idle. */
   get #lanesMax(): number {
     return this.#context.deps.lanesTo?.(this.peer) ?? 1;
   }
 
-  /** Fetches the slots, `count` in each lane. `slots` is in descending order. */
+  /** Rebuilds the slots from the peer with parallel fetches of up to `count` slots. `slots` is in descending order. */
   #fetch(slots: number[], group: number, count: number): void {
     this.#phase = 'slots';
     while (this.#phase === 'slots' && this.#lanes.length < this.#lanesMax) {
@@ -309,13 +313,13 @@ export class Round {
       this.#lanes = [...this.#lanes, exchange];
       exchange.begin(isAfterOther);
     }
-    // An exchange that ended at once has already moved the round on.
+    // Check the phase, because an exchange that ended synchronously has already scheduled the round's next step.
     if (this.#lanes.length === 0 && this.#phase === 'slots') this.#proceed();
   }
 
   #agreed(group: number, fromSlot: number, toSlot: number): void {
-    // Report the agreement only if the ring is unchanged. Under a newer ring, a slot that this node had left may belong
-    // to it again, with an empty replica.
+    // Report that the replicas match only if the ring is unchanged. Under a newer ring, this node may again own a slot
+    // that it had given up, and its replica of that slot may be empty.
     if (this.#context.deps.ringEpoch() === this.#epoch) this.#report(group, fromSlot, toSlot);
   }
 

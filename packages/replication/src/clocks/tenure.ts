@@ -47,14 +47,14 @@ export interface TenureTableOptions {
   readonly memberNumber: number;
   /** The stored era, or 0 in a new directory. Tenures of earlier eras are never resumed. */
   readonly era: number;
-  /** The reason for the present era, to be shown to people. */
+  /** Why the current era began. It is used only for display. */
   readonly eraReason?: TenureReason;
 }
 
-/** The facts that show whether this node has lost some of its own writes to a record that a peer has sent. */
+/** The facts about one record, received from a peer, that show whether this node has lost some of its own writes. */
 export interface TenureEvidence {
   readonly incoming: VersionVector;
-  /** The context of the record here; undefined when it is absent or cannot be read. */
+  /** The context of the local copy of the record. Undefined if that copy is absent or cannot be read. */
   readonly held: VersionVector | undefined;
   /**
    * The highest counter that this node may have issued in a dot. After a restart, it is the end of the range of
@@ -66,21 +66,21 @@ export interface TenureEvidence {
 interface SlotTenures {
   current: Actor | undefined;
   /**
-   * This node's known tenures of the slot that must not be used again, in their stored form, with the latest last. A
-   * node that was often killed has hundreds in each slot, and strings would fill its heap.
+   * This node's retired tenures of the slot, which must not be used again, with the latest last. They are packed into a
+   * buffer as on disk, because a node that was often killed has hundreds in each slot, and strings would fill its heap.
    */
   former: Buffer;
   due: TenureReason;
 }
 
 /**
- * The most former tenures remembered for one slot. Beyond that, the oldest is forgotten. This is safe: a state that
- * names it then counts as evidence of lost data, so the tenure ends and a new one is minted, as on any doubt.
+ * The most former tenures remembered for one slot. Beyond this limit, the oldest is forgotten. Forgetting is safe: a
+ * record that names a forgotten tenure counts as evidence of lost data, so the node starts a new tenure.
  */
 const FORMER_MAX = 512;
 const NONE = Buffer.alloc(0);
 
-// This value is stored on disk.
+// The version of the format in which a slot's tenures are stored. This number is itself stored on disk.
 const FORMAT = 1;
 const STATE_BYTES = 16;
 
@@ -88,7 +88,7 @@ export class TenureTable {
   readonly #memberNumber: number;
   #era: number;
   #eraReason: TenureReason;
-  /** By slot. */
+  /** The current and former tenures of each slot, indexed by slot number. */
   readonly #slots = new Array<SlotTenures | undefined>(SLOT_MAX + 1).fill(undefined);
 
   constructor(options: TenureTableOptions) {
@@ -101,19 +101,22 @@ export class TenureTable {
     return this.#era;
   }
 
-  /** The actor to issue dots as; undefined: mint one first. */
+  /** Returns the actor for this node's dots in the slot. If it returns undefined, call `mint` before issuing a dot. */
   current(slot: number): Actor | undefined {
     return this.#slots[slot]?.current;
   }
 
-  /** Why a tenure must be minted before the next dot in the slot. Undefined if the slot has a current tenure. */
+  /** Returns why the slot needs a new tenure before its next dot, or undefined if the slot has a current tenure. */
   dueBecause(slot: number): TenureReason | undefined {
     const tenures = this.#slots[slot];
     if (tenures === undefined) return 'first-use';
     return tenures.current === undefined ? tenures.due : undefined;
   }
 
-  /** A new tenure for a slot that has none. Store `encode(slot)` in the batch of its first dot. */
+  /**
+   * Starts a tenure for a slot that has none, and returns its actor. The caller must store `encode(slot)` in the same
+   * batch as the tenure's first dot.
+   */
   mint(slot: number, random: Random): Actor {
     const tenures = this.#at(slot);
     if (tenures.current !== undefined) throw new Error(`slot ${slot} has tenure ${formatActor(tenures.current)}`);
@@ -127,7 +130,9 @@ export class TenureTable {
     return actor;
   }
 
-  /** Ends the slot's tenure, if it has one. Store `encode(slot)` in the same batch as the change that causes this. */
+  /**
+   * Ends the slot's tenure, if it has one. Store `encode(slot)` in the same batch as the change that ends the tenure.
+   */
   retire(slot: number, reason: TenureReason): void {
     const tenures = this.#slots[slot];
     if (tenures?.current === undefined) return;
@@ -136,7 +141,10 @@ export class TenureTable {
     tenures.due = reason;
   }
 
-  /** Ends every slot's tenure, loaded or not. Returns the new era: store it, synced, before the next dot. */
+  /**
+   * Ends the tenures of all slots, including slots that are not loaded, by raising the era. Returns the new era, which
+   * the caller must store and sync before it issues the next dot.
+   */
   retireAll(reason: TenureReason): number {
     for (const slot of this.#slots.keys()) this.retire(slot, reason);
     this.#eraReason = reason;
@@ -145,9 +153,9 @@ export class TenureTable {
   }
 
   /**
-   * Checks an incoming state for evidence that this node has lost some of its own writes. If there is any, retires the
-   * tenure and returns the reason. Call it before the state is merged. If it returns a reason, store `encode(slot)`
-   * with the merge.
+   * Checks a record from a peer for evidence that this node has lost some of its own writes. If there is such evidence,
+   * retires the slot's tenure and returns the reason. Call this before the record is merged. If a reason is returned,
+   * store `encode(slot)` together with the merged record.
    */
   observe(slot: number, evidence: TenureEvidence): TenureReason | undefined {
     const { incoming } = evidence;
@@ -169,7 +177,7 @@ export class TenureTable {
     }
     const isKnown = placeOf(tenures.former, actor) >= 0;
     // Add an unknown tenure to the list, so that it counts as evidence of lost data only once. If the list is full,
-    // move a known tenure to its end, so that tenures that records still carry are forgotten last.
+    // move a known tenure to the end of the list, so that tenures still in use by records are forgotten last.
     if (!isKnown || tenures.former.length >= FORMER_MAX * ACTOR_BYTES) {
       tenures.former = withLatest(tenures.former, actor);
     }
@@ -185,7 +193,7 @@ export class TenureTable {
     return tenures;
   }
 
-  /** The slot's state as it is to be stored. */
+  /** Encodes the slot's current and former tenures, with the era, for storage. */
   encode(slot: number): Buffer {
     const tenures = this.#at(slot);
     const writer = new ByteWriter(STATE_BYTES + tenures.former.length);

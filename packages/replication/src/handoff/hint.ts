@@ -23,10 +23,10 @@ export class Delivery {
   dueMs: Millis = Infinity;
   /** In the phase `sent`, the deadline for the acknowledgement. */
   deadlineMs: Millis = Infinity;
-  /** The stream of the message in flight. 0: none. */
+  /** The stream number of the message in flight, or 0 if there is none. */
   stream = 0;
   batch: readonly Hint[] = [];
-  /** The limits of one message. */
+  /** The most hints and bytes in one message. */
   readonly limits: BatchLimits;
   /** The target is in another data centre. */
   readonly isFar: boolean;
@@ -46,14 +46,17 @@ export class Delivery {
 
 export interface BatchLimits {
   readonly count: number;
-  /** An approximate limit: at least one record is always sent. */
+  /** The approximate limit on the bytes of a batch. At least one record is always sent. */
   readonly bytes: number;
 }
 
-/** Acknowledgements from another data centre are slow, so messages are larger: about 6 MB/s at an 80 ms round trip. */
+/**
+ * The batch limits for a target in another data centre. They are large because acknowledgements are slow, and allow
+ * about 6 MB/s at an 80 ms round trip.
+ */
 const FAR: BatchLimits = { count: 512, bytes: 512 * 1024 };
 
-/** The next hints to deliver, without those set aside. Throws what the store throws. */
+/** Returns the next hints to deliver. It skips hints that are set aside after a refusal. Store errors propagate. */
 export function nextBatch(delivery: Delivery, store: ReplicaStore, now: Millis): HintListing {
   const { target, count, aside } = delivery;
   const { bytes } = delivery.limits;
@@ -69,7 +72,10 @@ export function nextBatch(delivery: Delivery, store: ReplicaStore, now: Millis):
   return { hints: batch, complete };
 }
 
-/** The wait after `failures` in a row. It doubles up to a limit, and half of it is random to spread senders out. */
+/**
+ * Returns the wait before a retry after `failures` consecutive failures. The wait doubles with each failure, up to a
+ * limit. Half of the wait is random, so that the senders do not all retry at once.
+ */
 export function backoffMs(failures: number, options: Required<HandoffOptions>, random: Random): number {
   const doubled = Math.min(options.retryAfterMsMax, options.retryAfterMs * 2 ** Math.min(failures - 1, 30));
   return Math.ceil(doubled / 2) + below(random, Math.floor(doubled / 2) + 1);

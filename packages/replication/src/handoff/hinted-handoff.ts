@@ -21,20 +21,20 @@ export interface HandoffDependencies extends RecordSenderDependencies {
   readonly options?: HandoffOptions;
 }
 
-/** The state of one delivery, for people. */
+/** The state of the delivery of hints to one target, for display to operators. */
 export interface HandoffProgress {
   readonly target: NodeId;
   readonly reachable: boolean;
   readonly phase: Delivery['phase'];
   /** Tries that failed in a row. */
   readonly failures: number;
-  /** When the next try is due, by the monotonic clock; `undefined`: none is. */
+  /** When the next attempt is due, by the monotonic clock. Undefined if no attempt is scheduled. */
   readonly nextTryMs: Millis | undefined;
-  /** Hints that the target refuses. */
+  /** The number of hints that the target has refused, and that are skipped until a later retry. */
   readonly setAside: number;
 }
 
-/** Refusals that may be the fault of one item; others concern the target as a whole. */
+/** The reasons for refusing a batch that a single hint may cause. All other reasons concern the target as a whole. */
 const ABOUT_THE_ITEMS: ReadonlySet<string> = new Set(['corrupt', 'not-owner', 'failed']);
 
 export class HintedHandoff {
@@ -51,7 +51,7 @@ export class HintedHandoff {
   readonly #alarm: Alarm;
   readonly #byStream = new Map<number, Delivery>();
   #sweepMs: Millis = -Infinity;
-  /** The latest time passed in. Callbacks of the store use it. */
+  /** The latest `now` that a method has received. The store's callbacks use it, because they are given no time. */
   #now: Millis = 0;
 
   constructor(dependencies: HandoffDependencies) {
@@ -78,13 +78,17 @@ export class HintedHandoff {
   reachable(node: NodeId, now: Millis): void {
     this.#now = now;
     const delivery = this.#delivery(node);
-    // Another node of a data centre may accept what one has refused.
+    // If the target is a data centre, restart the delivery even though the target was already reachable. The newly
+    // connected node may accept hints that another node there has refused.
     if (delivery.reachable && !delivery.isFar) return;
     delivery.reachable = true;
     this.#beginAnew(delivery, now);
   }
 
-  /** The connection is lost, so no acknowledgement will come. The batch in flight stays in the store. */
+  /**
+   * Call this when the connection to the node is lost. It suspends the delivery and stops waiting for an
+   * acknowledgement. The hints in flight stay in the store.
+   */
   unreachable(node: NodeId, now: Millis): void {
     this.#now = now;
     const delivery = this.#deliveries.get(node);
@@ -107,7 +111,7 @@ export class HintedHandoff {
     if (at < delivery.dueMs) this.#due(delivery, at);
   }
 
-  /** The target has reported that it accepts writes again. The delivery restarts without waiting for its backoff. */
+  /** Call this when the target reports that it accepts writes again. The delivery restarts without its backoff. */
   takesWritesAgain(target: NodeId, now: Millis): void {
     this.#now = now;
     const delivery = this.#deliveries.get(target);
@@ -122,7 +126,7 @@ export class HintedHandoff {
     for (const delivery of this.#deliveries.values()) {
       if (delivery.phase === 'sent' && now >= delivery.deadlineMs) {
         this.counters.timeouts++;
-        // The link may be too slow to carry this batch within the timeout.
+        // Halve the next batch, because the link may be too slow to carry a batch of this size within the timeout.
         delivery.count = Math.ceil(delivery.batch.length / 2);
         this.#fail(delivery, now);
       } else if (delivery.phase === 'idle' && now >= delivery.dueMs) {
@@ -152,7 +156,7 @@ export class HintedHandoff {
     return delivery;
   }
 
-  /** Restarts the delivery: the node may now accept what it refused before. */
+  /** Restarts the delivery and forgets its failures, because the target may now accept the hints that it refused. */
   #beginAnew(delivery: Delivery, now: Millis): void {
     delivery.failures = 0;
     // The link to another data centre is as slow as before, so keep the batch size that was found for it.
@@ -162,7 +166,10 @@ export class HintedHandoff {
     this.#due(delivery, now + below(this.#deps.random, this.#options.startWithinMs + 1));
   }
 
-  /** Looks for hints that no delivery covers, such as hints kept after the target's last delivery ended. */
+  /**
+   * Schedules a delivery for targets that have hints but no delivery in progress. This finds, for example, hints that
+   * were stored after the target's last delivery ended.
+   */
   #sweep(now: Millis): void {
     this.#sweepMs = now + this.#options.sweepIntervalMs;
     const targets = this.#attempt(() => this.#deps.store.hintTargets()) ?? [];
@@ -222,7 +229,8 @@ export class HintedHandoff {
   }
 
   /**
-   * One of the hints has caused the refusal. Halves the batch to find that hint, and sets it aside once it is alone.
+   * Handles a refusal that a single hint may have caused. It halves the batch to find that hint. Once a batch of one
+   * hint is refused, that hint is set aside for a later retry.
    */
   #narrow(delivery: Delivery, now: Millis): void {
     const { length, 0: first } = delivery.batch;
@@ -239,7 +247,7 @@ export class HintedHandoff {
     this.#due(delivery, now + backoffMs(delivery.failures, this.#options, this.#deps.random));
   }
 
-  /** Ends a delivery that has no hints left, except those set aside. */
+  /** Ends a delivery that has no hints left to send. If refused hints were set aside, it schedules their retry. */
   #finished(delivery: Delivery): void {
     delivery.failures = 0;
     const earliest = Math.min(Infinity, ...delivery.aside.values());

@@ -11,9 +11,9 @@ export interface HandoffOptions {
    */
   readonly batchBytes?: number;
   /**
-   * The least milliseconds between an acknowledgement and the next batch, so that client requests can run. Within a
-   * data centre the pause is also at least as long as the batch took, so an overloaded target keeps half of its time.
-   * With 0 there is no pause, for callers that schedule the work themselves.
+   * The minimum pause in milliseconds between an acknowledgement and the next batch, so that client requests can run.
+   * Within a data centre the pause is also at least as long as the batch took, so an overloaded target spends at most
+   * half of its time on hints. With 0 there is no pause, for callers that schedule the work themselves.
    * @default 5
    */
   readonly pauseMs?: number;
@@ -45,7 +45,7 @@ export interface HandoffOptions {
    */
   readonly sweepIntervalMs?: number;
   /**
-   * The most hints per target that are set aside after a refusal while the others are delivered.
+   * The most refused hints per target that are skipped until a later retry, so that the other hints can be delivered.
    * @default 256
    */
   readonly setAsideMax?: number;

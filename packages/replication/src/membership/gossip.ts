@@ -41,11 +41,11 @@ export interface MembershipDependencies extends BackgroundDependencies {
   };
   /** The members of the ring; this node may be among them. */
   readonly members: readonly MemberAddress[];
-  /** The members that are always tried, whatever their state. Default: all of `members`. */
+  /** The members that this node keeps contacting, even if they seem dead. Default: all of `members`. */
   readonly seeds?: readonly NodeId[];
-  /** Whether a name may enter the table. Default: those of `members` only. */
+  /** Whether a node may be added to the membership table. By default, only the nodes in `members` may. */
   readonly allowed?: (id: NodeId) => boolean;
-  /** A member's state, incarnation, address or health has changed (a mere heartbeat is no change). */
+  /** Called when a member's state, incarnation, address or health has changed, but not for a new heartbeat alone. */
   readonly onChange?: (member: MemberView, before: MemberView | undefined) => void;
   /**
    * Called when another member knows a later incarnation of this node, or another start (`life`) with the same
@@ -55,15 +55,15 @@ export interface MembershipDependencies extends BackgroundDependencies {
    */
   readonly onNewerSelf?: (incarnation: number, life: number) => void;
   /**
-   * Returns the latest incarnation and `life` of a member that this node knew before its own start. Gossip reports them
-   * to all members, including that member itself.
+   * Returns a member's latest incarnation and `life` (the random id of its start), as this node knew them before this
+   * node started. Gossip reports both to all members, including that member itself.
    */
   readonly knownLife?: (id: NodeId) => Pick<MemberDigest, 'incarnation' | 'life'> | undefined;
-  /** The nodes for which this node keeps hints. Sent with each message; `to` is its receiver. */
+  /** Returns the nodes for which this node keeps hints. Each gossip message carries the list; `to` is the receiver. */
   readonly keeping?: (to: NodeId) => readonly NodeId[];
-  /** A member has said for whom it keeps hints. */
+  /** Called when the member `from` reports the nodes for which it keeps hints. */
   readonly onKeeping?: (from: NodeId, keeping: readonly NodeId[], now: Millis) => void;
-  /** The members to ask in each round, in addition to the random ones. */
+  /** Returns the members to gossip with in each round, in addition to the randomly chosen members. */
   readonly curious?: () => readonly NodeId[];
   /** The digest of this node's keyspace table. Sent with each message. */
   readonly keyspaces?: () => string;
@@ -85,7 +85,7 @@ export class Membership {
   readonly #table = new Map<NodeId, MemberView>();
   #seeds: readonly NodeId[] = [];
   #allowed: (id: NodeId) => boolean = () => false;
-  /** The members to which this node's last message reported that it keeps hints for them. */
+  /** The members that were told, in this node's last message to them, that this node keeps hints for them. */
   readonly #told = new Set<NodeId>();
   #self: MemberView;
   #evidence: Evidence;
@@ -141,7 +141,9 @@ export class Membership {
     this.#deps.onChange?.(this.#self, before);
   }
 
-  /** The first call starts the rounds; each asks for the next by `wakeAt`. */
+  /**
+   * Runs a gossip round if one is due. The first call starts the rounds, and each round schedules the next by `wakeAt`.
+   */
   tick(now: Millis): void {
     this.#forgivePause(now);
     this.#pauses.running(now);
@@ -169,7 +171,7 @@ export class Membership {
     if (member !== this.#self.id && this.#allowed(member)) this.#greet(member);
   }
 
-  /** Tells a reachable member that a hint is kept for it here, unless the last message to it already said so. */
+  /** Tells a reachable member that this node keeps hints for it, unless the last message to the member said so. */
   keepsFor(member: NodeId): void {
     if (!this.#told.has(member)) this.reachable(member);
   }
@@ -178,8 +180,8 @@ export class Membership {
     this.#self = { ...this.#self, heartbeat: this.#self.heartbeat + 1, movedAtMs: now };
     const round = ++this.counters.rounds;
     const targets = new Set<NodeId>();
-    // Suspect and dead members are asked in addition to a live one. Otherwise live members would hear less from each
-    // other when one dies.
+    // Always gossip with a live member, and contact suspect or dead members only in addition. Otherwise live members
+    // would hear less from each other when a member dies.
     this.#pick(this.#inState('alive'), targets);
     if (round % this.#options.seedEveryRounds === 0) this.#pick(this.#seeds, targets);
     if (targets.size === 0 || round % this.#options.silentEveryRounds === 0) {
@@ -269,8 +271,8 @@ export class Membership {
   }
 
   /**
-   * At the first tick, and after a pause of the process, discounts the time in which this node was not listening from
-   * each member's silence.
+   * Subtracts the time in which this node was not running from the time for which each member has been silent. This
+   * applies at the first tick, and after a pause of the process.
    */
   #forgivePause(now: Millis): void {
     const pauseMs = this.#pauses.check(now, -Infinity);

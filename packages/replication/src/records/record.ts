@@ -45,14 +45,14 @@ import {
 export { deadlineMsOf, FOREVER_MS } from './deadline.ts';
 export type { Deadline } from './record-types.ts';
 
-/** A write that would leave more siblings than this is refused; a merge never is. */
+/** The most siblings that a write may leave in a record. A write beyond this limit is refused, but a merge never is. */
 export const SIBLINGS_MAX = 64;
 const MEGABYTE = 1024 * 1024;
 
 /**
- * The most bytes that siblings may have together, given the limit for one value. A write beyond it is refused; a merge
- * never is. Messages and the engine accept several times the largest such limit, because after a partition the siblings
- * of all sides end up in one record.
+ * Returns the most bytes that a record's siblings may have together, given the limit for one value. A write beyond this
+ * limit is refused, but a merge never is. Messages and the engine accept several times the largest such limit, because
+ * after a partition the siblings of all sides end up in one record.
  */
 export function siblingsBytesMax(valueBytesMax: number): number {
   return Math.min(4 * valueBytesMax, 64 * MEGABYTE);
@@ -61,7 +61,7 @@ export function siblingsBytesMax(valueBytesMax: number): number {
 const NO_VALUES: readonly DottedValue[] = [];
 
 export interface RecordWrite {
-  /** Must be above every counter that the record's context has for its actor. */
+  /** The write's dot. Its counter must be higher than the counter that the record's context has for the same actor. */
   readonly dot: Dot;
   readonly hybridTime: HybridTime;
   readonly value: Uint8Array | 'tombstone';
@@ -72,9 +72,9 @@ export interface RecordWrite {
   readonly supersedes: 'held' | 'nothing' | VersionVector;
   /** The additions to a counter that the writing client has seen. Used only if `supersedes` is a context. */
   readonly seen?: SeenAdditions | undefined;
-  /** The value's deadline; not with a tombstone. */
+  /** When the value expires. It does not apply to a tombstone. */
   readonly deadlineMs?: number | undefined;
-  /** Everything written before this time is on all owners. */
+  /** The stable time. Everything written before this time is on all owners. */
   readonly stable?: HybridTime | undefined;
   /**
    * The most bytes of the value and its remaining siblings together.
@@ -90,16 +90,19 @@ export interface RecordWrite {
    * For a collection header: the EXPIRE or PERSIST that has set or removed its deadline. See collection-deadline.ts.
    */
   readonly deadlineOrigin?: DeadlineOrigin | undefined;
-  /** For a write that modifies the previous value, such as APPEND: what the new value keeps from it. See lineage.ts. */
+  /**
+   * For a write that modifies the previous value, such as APPEND: what the new value inherits from the previous value,
+   * such as its deadlines. See lineage.ts.
+   */
   readonly inheritance?: Inheritance | undefined;
   /** For a score that ZADD GT or LT writes: which of the two comparisons applies. See crdt/bound.ts. */
   readonly bound?: Bound | undefined;
 }
 
 /**
- * The record after one write, coordinated here. The bytes of the value are kept, not copied. Throws
- * REPLICATION_DOT_REUSED, REPLICATION_BAD_CONTEXT (the context to supersede covers the new dot),
- * REPLICATION_TOO_MANY_SIBLINGS, REPLICATION_SIBLINGS_TOO_LARGE.
+ * Returns the record after a write that this node coordinates. The record refers to the value's bytes without copying
+ * them. Throws REPLICATION_DOT_REUSED, REPLICATION_BAD_CONTEXT (the context to supersede covers the new dot),
+ * REPLICATION_TOO_MANY_SIBLINGS or REPLICATION_SIBLINGS_TOO_LARGE.
  */
 export function applyWrite(base: DottedRecord | undefined, write: RecordWrite): DottedRecord {
   assertFresh(base, write.dot);
@@ -156,9 +159,9 @@ function removedAfter(
 }
 
 /**
- * Whether two values are runs of the same write. Two coordinators may have run one write that leaves siblings
- * (repeated-write.ts). Both runs carry the time at which the write was first sent, and readers and writers treat them
- * as one value.
+ * Whether two values come from the same write, run twice. Two coordinators may both run one write and so leave two
+ * siblings (repeated-write.ts). Both siblings carry the time at which the write was first sent, and readers and writers
+ * treat them as one value.
  */
 export function areOneWrite(left: DottedValue, right: DottedValue): boolean {
   return (
@@ -174,7 +177,8 @@ export function areOneWrite(left: DottedValue, right: DottedValue): boolean {
 
 /**
  * Returns the record after an EXPIRE or PERSIST, which replaces the deadlines of all values. A value that has expired
- * at `nowMs`, or was stripped, keeps its own deadline. It must not come back, especially not on only some replicas.
+ * at `nowMs`, or whose bytes expiry has already removed, keeps its own deadline. Otherwise an expired value could come
+ * back, possibly on only some replicas.
  */
 export function applyDeadline(base: DottedRecord, deadline: Deadline, nowMs = 0): DottedRecord {
   assertFresh(base, deadline.dot);
@@ -327,8 +331,8 @@ function deadlinesOfDelta(
   const [mine, theirs] = [deadlinesOfRun(left, value), deadlinesOfRun(right, value)];
   if (mine !== undefined && theirs !== undefined)
     return mergeDotted(mine, theirs, left.context, right.context, sameDeadline);
-  // One side has not seen this run of additions. The deadlines that this side has set on the counter's other values
-  // apply to the run too.
+  // One of the two records has not seen the additions that this delta sums up. The deadlines that this record has set
+  // on the counter's other values apply to the delta too.
   const [holder, other] = mine === undefined ? [right, left] : [left, right];
   const given = other.values
     .filter((each) => merged.some(({ dot }) => dot.actor === each.dot.actor))
@@ -407,8 +411,8 @@ function mergeDotted<T extends { readonly dot: Dot }>(
 }
 
 /**
- * Merges two replicas' copies of one write. They may differ in the deadlines that were set later, and in whether the
- * bytes were stripped.
+ * Merges two replicas' copies of one write. The copies may differ in the deadlines that were set later, and in whether
+ * expiry has removed the value's bytes.
  */
 function mergeValue(
   left: DottedValue,
@@ -431,8 +435,8 @@ function sameDeadline(left: Deadline, right: Deadline): Deadline {
 }
 
 /**
- * A dot is the identity of one write: two writes under one dot mean that an actor has issued it twice, and no merge is
- * right.
+ * Throws REPLICATION_DOT_REUSED if two values with the same dot are different writes. An actor has then issued the dot
+ * twice, and the values cannot be merged correctly.
  */
 function assertSameWrite(left: DottedValue, right: DottedValue): void {
   const same =
@@ -476,9 +480,10 @@ export function winningRegister(record: DottedRecord, nowMs: number): LiveValue 
 }
 
 /**
- * Returns the values as readers see them, where two runs of one write count as one value. An EXPIRE or PERSIST that has
- * reached only one run applies to both. With KEEPTTL, each run has kept the deadline that its coordinator knew. The
- * longest then counts, as with all concurrent deadlines.
+ * Returns the values with their deadlines reconciled where two coordinators have run the same write, so that readers
+ * see both copies as one value. An EXPIRE or PERSIST that has reached only one copy applies to both. With KEEPTTL, each
+ * copy has kept the deadline that its coordinator knew. The longest deadline then counts, as with all concurrent
+ * deadlines.
  */
 function asOneWrite(values: readonly DottedValue[]): readonly DottedValue[] {
   if (values.length < 2 || !values.some((value, i) => values.slice(0, i).some((other) => areOneWrite(other, value)))) {
@@ -491,8 +496,8 @@ function asOneWrite(values: readonly DottedValue[]): readonly DottedValue[] {
     const told = hasLaterDeadline(value) ? [value] : others.filter(hasLaterDeadline);
     const from = told.length > 0 ? told : runs;
     const deadlines = from.some((run) => run.deadlines.length === 0) ? [] : from.flatMap((run) => run.deadlines);
-    // Take the bytes from any run that still has them. The run with the shorter deadline may have expired and lost its
-    // bytes.
+    // Take the bytes from any copy of the write that still has them. The copy with the shorter deadline may have
+    // expired and lost its bytes.
     return { ...value, deadlines, bytes: runs.find(({ bytes }) => bytes !== undefined)?.bytes };
   });
 }
@@ -542,11 +547,11 @@ export function siblings(record: DottedRecord, nowMs = 0): readonly LiveValue[] 
 }
 
 /**
- * The record without the bytes of values that have expired at `nowMs`; itself when there are none. Dots, deadlines,
- * checksums and lengths stay, and so does the record's hash.
+ * Returns the record without the bytes of values that have expired at `nowMs`, or the same record if there are no such
+ * values. Dots, deadlines, checksums and lengths stay, so the record's hash does not change.
  */
 export function stripExpired(record: DottedRecord, nowMs: number): DottedRecord {
-  // Deltas are not stripped. A delta is small, and its sum is needed when it is superseded.
+  // Keep the bytes of an expired delta. They are few, and the delta's sum is needed when the delta is superseded.
   const due = (value: DottedValue): boolean => value.bytes !== undefined && !value.delta && isDue(value, nowMs);
   if (!record.values.some(due)) return record;
   return { ...record, values: record.values.map((value) => (due(value) ? { ...value, bytes: undefined } : value)) };
@@ -565,8 +570,9 @@ export function shownUntilMs(record: DottedRecord): number {
 }
 
 /**
- * Returns when expiry must next process the record, to strip bytes or because the key ends. Undefined means never. A
- * counter is due only at its end, because its deltas are small and each is needed as long as another one lasts.
+ * Returns when expiry must next process the record, to remove an expired value's bytes or because the key expires.
+ * Undefined means never. A counter is due only when the whole counter expires, because its deltas are small and each
+ * delta is needed as long as any other delta lasts.
  */
 export function expiryDueMs(record: DottedRecord): number | undefined {
   if (isCounter(record)) {
@@ -582,8 +588,8 @@ export function expiryDueMs(record: DottedRecord): number | undefined {
 }
 
 /**
- * When the last of the record's values was deleted or expires. Once that is stable (membership/stability.ts) the record
- * can be forgotten. Undefined: it has a value that never expires.
+ * Returns when the last of the record's values was deleted or expires, or undefined if a value never expires. Once the
+ * stable time (membership/stability.ts) has passed the returned time, the record can be dropped.
  */
 export function endOf(record: DottedRecord): HybridTime | undefined {
   let end = 0;
@@ -596,9 +602,10 @@ export function endOf(record: DottedRecord): HybridTime | undefined {
 }
 
 /**
- * Whether the record has ended and its end is stable. Each owner drops such a record when it next meets it. Until then
- * it already counts as dropped, so that owners that have dropped it are not given it again. If clocks were set back, a
- * future deadline may lie before the stable time.
+ * Whether the record can be dropped, because all its values were deleted or expired before the stable time. Each owner
+ * drops such a record when it next accesses the record. Until then the record already counts as dropped, so that it is
+ * not sent again to owners that have dropped it. The check against `nowMs` is needed because, if clocks were set back,
+ * a future deadline may lie before the stable time.
  */
 export function isForgotten(record: DottedRecord, stable: HybridTime, nowMs: number): boolean {
   const end = endOf(record);
@@ -607,16 +614,17 @@ export function isForgotten(record: DottedRecord, stable: HybridTime, nowMs: num
 
 /**
  * Removes from the context the actors that wrote none of the record's current values. Returns the record itself if no
- * actor can be removed. These entries guard against nodes that might still send a superseded value. No node does that
- * once the current value is older than `stable`, because it is then on all owners, and no older value exists anywhere.
- * Without this step, each actor that ever wrote to a key would stay in its context for ever.
+ * actor can be removed. The context entries of such actors guard against nodes that might still send a superseded
+ * value. No node sends one once the current value is older than `stable`, because the current value is then on all
+ * owners, and no older value exists anywhere. Without this cleanup, each actor that ever wrote to a key would stay in
+ * the key's context for ever.
  *
- * Records with deadlines or counters stay unchanged. A deadline may be set later than its value, and a counter
+ * Records with deadlines or counters stay unchanged, because a deadline may be set later than its value, and a counter
  * remembers the additions that it has absorbed.
  */
 export function withoutFormerActors(record: DottedRecord, stable: HybridTime): DottedRecord {
   const { context, values } = record;
-  // The context of a collection's key also covers its elements.
+  // Leave the record of a collection's key unchanged, because its context also covers the collection's elements.
   if (context.size <= values.length || record.removed !== undefined) return record;
   const isPlain = ({ hybridTime, delta, collection, deadlines, extensions }: DottedValue): boolean =>
     hybridTime < stable &&
@@ -629,7 +637,7 @@ export function withoutFormerActors(record: DottedRecord, stable: HybridTime): D
   return present.size === context.size ? record : { ...record, context: context.about(present) };
 }
 
-/** True when both are the same state: their canonical bytes are equal. */
+/** Whether two records are identical, which means that their canonical encodings are equal. */
 export function recordsEqual(left: DottedRecord, right: DottedRecord): boolean {
   if (left === right) return true;
   if (left.values.length !== right.values.length || !left.context.equals(right.context)) return false;
@@ -666,7 +674,7 @@ export function isString({ collection, isDocument }: DottedValue): boolean {
   return collection !== 'mark' && isDocument !== true;
 }
 
-/** The type that the header of a collection names, or that of a single value. */
+/** Returns the key's type: the type that a collection header names, or else `json` or `string`. */
 export function typeOfValue({ collection, isDocument, bytes }: LiveValue): KeyType {
   if (isDocument) return 'json';
   return (collection === 'mark' ? KEY_TYPES[bytes[0] as number] : undefined) ?? 'string';
@@ -674,8 +682,8 @@ export function typeOfValue({ collection, isDocument, bytes }: LiveValue): KeyTy
 
 /**
  * Returns the element to store, without the values that were removed with its collection. Returns undefined if the
- * element can be forgotten. If its context has writes that `removed` does not cover, the element is kept even if
- * readers see none of its values. Dropping it would let the values that it superseded come back.
+ * element can be dropped. If the element's context has writes that `removed` does not cover, the element is kept even
+ * if readers see none of its values. Dropping such an element would let the values that it superseded come back.
  */
 export function withoutRemoved(part: DottedRecord, removed: VersionVector): DottedRecord | undefined {
   if (removed.includes(part.context)) return undefined;

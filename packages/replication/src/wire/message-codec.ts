@@ -164,13 +164,13 @@ const step = structure<TraceStep>({
   note: text,
 });
 
-/** The first fields of every request of an exchange. */
+/** The codecs of the fields with which every anti-entropy request (`exchange-*`) begins. */
 const exchange = { stream: number, ringEpoch: number, group: number };
 const runs = list(structure<SlotsOfRun>({ from: short, to: short }));
 
 const scanned = structure<ScannedRecord>({ address: bytes, hash, live: flag, expires: flag, type: byte });
 
-/** The messages are listed in the order of their type numbers, so new ones must be appended. */
+/** The field codecs of each kind of message. The order determines the type numbers, so new kinds must be appended. */
 const MESSAGES: Variants<
   | Exclude<Message, FetchMessage | ForwardBatchMessage | HealthMessage | ScanMessage>
   | Omit<HealthMessage, 'ceded'>
@@ -334,7 +334,7 @@ const MESSAGES: Variants<
   decide: { stream: number, ringEpoch: number, areAllUpgraded: flag, notes: bytes },
 };
 
-/** Types 1 to 17 are free. Types from 0xF0 on belong to the connection. */
+/** The frame type of the first message kind. Types 1 to 17 are unused, and the connection uses types from 0xF0 on. */
 const FIRST_TYPE = 18;
 const KINDS = Object.keys(MESSAGES) as Message['kind'][];
 /** The kinds with a fixed type number. All other kinds are numbered in the order of MESSAGES. */
@@ -360,13 +360,13 @@ const CODECS = new Map(
   }),
 );
 const EXTENSION_BYTES_MIN = 2;
-/** The tag of the extension with the `held` of a fetch or a forwarded batch. */
+/** The tag of the message extension that carries the field `held` of a `fetch` or `forward-batch` message. */
 const HELD_TAG = 1;
-/** The tag of the empty extension that stands for `takesOutlines`. */
+/** The tag of the empty message extension whose presence sets `takesOutlines` in a `fetch` message. */
 const OUTLINES_TAG = 2;
 /** The tag of the extension with the `pattern` of a scan. */
 const PATTERN_TAG = 3;
-/** The tag of the extension with the `ceded` of a health message. */
+/** The tag of the message extension that carries the field `ceded` of a `health` message. */
 const CEDED_TAG = 4;
 /** The tag of the extension with the causes of the failures in a forwarded batch's reply. */
 const CAUSES_TAG = 5;
@@ -389,7 +389,7 @@ export function encodeMessage(message: Message, hybridTime: HybridTime): Buffer 
   const pattern = message.kind === 'scan' ? message.pattern : undefined;
   const portions = message.kind === 'health' ? message.ceded : undefined;
   const outcomes = message.kind === 'forward-batch-reply' && hasCauses(message) ? message.outcomes : undefined;
-  // Only a fetch can have two extensions.
+  // Write the number of extensions. A `fetch` message can have two, and any other message at most one.
   writer.varint(Number((headers ?? pattern ?? portions ?? outcomes) !== undefined) + Number(takesOutlines));
   if (headers !== undefined) {
     writer.varint(HELD_TAG);
@@ -428,8 +428,9 @@ function withCause({ item, outcome }: ForwardedOutcome, cause: FailureCause | un
 }
 
 /**
- * The message in a frame's payload. Byte strings are views: the payload must not be reused while the message lives.
- * Throws REPLICATION_BAD_MESSAGE, also for a type that is not a message type's.
+ * Decodes the message in a frame's payload. The message's byte strings are views into the payload, so the payload must
+ * not be reused while the message is in use. Throws REPLICATION_BAD_MESSAGE if the payload is malformed or `type` is
+ * not a message type.
  */
 export function decodeMessage(type: number, payload: Uint8Array): { message: Message; hybridTime: HybridTime } {
   const codec = CODECS.get(type);

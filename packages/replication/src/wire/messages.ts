@@ -1,10 +1,10 @@
 /**
- * Everything nodes say to each other. Plain data; message-codec.ts gives the bytes (docs/internals/protocol.md
- * "Messages").
+ * Defines all messages that nodes send to each other. They are plain data, which message-codec.ts encodes
+ * (docs/internals/protocol.md "Messages").
  *
- * A request carries `stream`, chosen by the sender and unique among its requests in flight to anybody; the reply repeats it.
- * Every message travels with the sender's hybrid time (in the envelope, not here). Every handler is idempotent: messages may
- * be lost, repeated, reordered, and arrive late.
+ * A request carries a `stream` number, which the reply repeats. The sender chooses a number that is unique among all of
+ * its requests in flight. Every message travels with the sender's hybrid time, which is in the envelope and not in
+ * these types. Every handler is idempotent, because messages may be lost, repeated, reordered or late.
  */
 import type { HybridTime } from '../clocks/hybrid-clock.ts';
 import type { OperationResult, WriteOperation } from '../records/operation-types.ts';
@@ -38,9 +38,9 @@ export interface RequestHeader {
   readonly slotPhase: number;
   /** The database of the key, as in its address. */
   readonly keyspace: number;
-  /** The version of the prefix's entry that the entry node used for the request. 0: nothing is set. */
+  /** The version of the keyspace settings that the entry node used for the request. 0 if the keyspace has none set. */
   readonly keyspaceVersion: number;
-  /** 0: not traced. */
+  /** The id of the trace that records the request's steps, or 0 if the request is not traced. */
   readonly traceId: number;
 }
 
@@ -61,14 +61,14 @@ export interface Consistency {
   readonly durability: Durability;
   readonly timeoutMs: number;
   /**
-   * Where the counts must be met. `local` means in the coordinator's data centre. `each` requires more than half of the
-   * replicas in each data centre, and `all` more than half of all replicas. The default is `all` in strict mode, and
-   * `local` otherwise. Without data centres there is no difference.
+   * Which data centres must supply the read or write quorum. `local` means the coordinator's data centre. `each`
+   * requires more than half of the replicas in each data centre, and `all` more than half of all replicas. The default
+   * is `all` in strict mode, and `local` otherwise. Without data centres there is no difference.
    */
   readonly datacenters?: DatacenterScope;
   /**
-   * `local`: each side of a partition and each data centre decides for itself, and the results merge later. Absent: `exact`.
-   * Only the entry node needs it, so no message carries it.
+   * How decisions are committed. The default is `exact`. With `local`, each side of a partition and each data centre
+   * decides for itself, and the results merge later. Only the entry node needs this setting, so no message carries it.
    */
   readonly decisions?: 'exact' | 'local';
 }
@@ -92,35 +92,35 @@ export type {
   WriteOperation,
 } from '../records/operation-types.ts';
 
-/** A record and where it belongs. `address`: canonical bytes, see address.ts. `record`: see record-codec.ts. */
+/** A record with its address, both encoded: see address.ts for the canonical address, and record-codec.ts. */
 export interface ReplicaItem {
   readonly address: Uint8Array;
   readonly record: Uint8Array;
 }
 
 /**
- * The write is stored, but it has not seen a write of another coordinator that the owner held already. Reported only
- * for client writes.
+ * The reason that an owner reports when it has stored a write, but already held another coordinator's write that the
+ * new write has not seen. Reported only for client writes.
  */
 export const OVERTAKEN = 'overtaken';
 
 /**
  * The reason that a replica reports if the sender was skipped as slow, and another node has coordinated writes of the
- * slot in its place. The replica still stores the write or returns the records. A sender that has not done a pre-read
- * cannot trust its own result.
+ * slot in the sender's place. The replica still stores the write or returns the records. The sender may have missed
+ * those writes, so it cannot trust its own result unless it has done a pre-read.
  */
 export const FENCED = 'fenced';
 
-/** Whether an item with this reason was stored all the same. */
+/** Whether a replica that reports this reason for an item has nevertheless stored the item. */
 export function isStoredDespite(reason: string): boolean {
   return reason === OVERTAKEN || reason === FENCED;
 }
 
 /** An item of a message that was refused, or that was OVERTAKEN or FENCED. */
 export interface RefusedItem {
-  /** Its place in the message. */
+  /** The item's index in the `replicate` message. */
   readonly item: number;
-  /** As in ReplicateReplyMessage. */
+  /** Why the item was refused (the values of `ReplicateReplyMessage.reason`), or OVERTAKEN or FENCED. */
   readonly reason: string;
 }
 
@@ -134,7 +134,7 @@ export type ReplicatePurpose = 'write' | 'repair' | 'handoff' | 'exchange' | 'da
 /**
  * What a coordinator must know so that a write takes effect only once (repeated-write.ts). `since` is when the write
  * was first sent to a coordinator that may have run it, by the entry node's hybrid clock. `repeated` is true if that
- * was another coordinator.
+ * first coordinator was a different node from the current one.
  */
 export interface Sending {
   readonly since: HybridTime;
@@ -145,7 +145,7 @@ export interface Sending {
 
 /** One write of a `forward-batch`. */
 export interface ForwardedWrite {
-  /** The number in its request id. The rest of the id is that of the message. */
+  /** The `n` of this write's RequestId. The other fields of the id are in the message's header. */
   readonly n: number;
   readonly address: Uint8Array;
   readonly operation: WriteOperation;
@@ -158,10 +158,10 @@ export interface ForwardBatchMessage extends BaseMessage<'forward-batch'> {
   readonly consistency: Consistency;
   readonly writes: readonly ForwardedWrite[];
   /**
-   * The contexts that the sender knows for the keys, with one entry for each request. For a read that an in-sync owner
-   * sends, the entry is the context of that owner's record of the key, and replaces that owner's answer to a pre-read.
-   * Nodes before protocol 7 ignore it. For a decision from another data centre, the entry holds the contexts that the
-   * decision's keys have in that data centre, one after the other.
+   * The contexts that the sender knows for the keys, with one entry for each request. If the sender is an in-sync owner
+   * and the request is a read, the entry is the context of the sender's record, and replaces the sender's answer to a
+   * pre-read. Nodes before protocol 7 ignore such an entry. For a decision from another data centre, the entry holds
+   * the contexts that the decision's keys have in that data centre, one after the other.
    */
   readonly held?: readonly (Uint8Array | undefined)[];
 }
@@ -189,7 +189,7 @@ export interface ForwardBatchReplyMessage extends BaseMessage<'forward-batch-rep
  */
 export type TraceWord = (typeof TRACE_WORDS)[number];
 
-/** The position of a word is its number on the wire. */
+/** The kinds of steps in a traced request. A kind's index in this list is its number on the wire. */
 export const TRACE_WORDS = [
   'forwarded',
   'coordinates',
@@ -218,7 +218,7 @@ export interface TraceStep {
    * The encoded version vector of the step's record. Undefined if the record is absent, or if the step has no record.
    */
   readonly context: Uint8Array | undefined;
-  /** Values in that record, tombstones too. */
+  /** The number of values in the step's record, including tombstones. */
   readonly siblings: number;
   /** A note for human readers. */
   readonly note: string;
@@ -241,7 +241,7 @@ export interface ReplicateReplyMessage extends BaseMessage<'replicate-reply'> {
    * 'overload' | 'corrupt' | 'generation' | 'epoch'.
    */
   readonly reason: string;
-  /** If all items are stored, this list has only those that were OVERTAKEN or FENCED. */
+  /** The items that were refused, OVERTAKEN or FENCED. OVERTAKEN and FENCED items are stored nevertheless. */
   readonly refused: readonly RefusedItem[];
 }
 
@@ -257,7 +257,7 @@ export interface FetchMessage extends BaseMessage<'fetch'> {
    * header, the receiver may answer with an empty record.
    */
   readonly held?: readonly (Uint8Array | undefined)[];
-  /** The receiver may answer with outlines (records/outline.ts). */
+  /** Allows the receiver to answer with outlines: records without the bytes of a large value (records/outline.ts). */
   readonly takesOutlines?: true;
 }
 
@@ -277,7 +277,7 @@ export interface FetchReplyMessage extends BaseMessage<'fetch-reply'> {
    * answer does not count for a strict quorum.
    */
   readonly doubt: boolean;
-  /** One per address, `undefined` = absent. Empty when refused. */
+  /** The encoded record for each requested address, or undefined if it is absent. Empty if the fetch was refused. */
   readonly records: readonly (Uint8Array | undefined)[];
 }
 
@@ -297,7 +297,7 @@ export interface MemberDigest {
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
   /** The distinct nodes that have independently reported the member as silent in this incarnation, sorted. */
   readonly suspectedBy: readonly NodeId[];
-  /** Failure state of the node itself: 'OK', 'FAILED', … */
+  /** The health state that the member reports about itself, such as 'OK' or 'FAILED'. */
   readonly health: string;
 }
 
@@ -317,8 +317,8 @@ export interface GossipMessage extends BaseMessage<'gossip'> {
   /** The sender's stable time. Everything written before it is on all owners, and nowhere else. */
   readonly stable: HybridTime;
   /**
-   * The latest time that the sender has reported for its last stability step, or has learned to be stable. If a
-   * member's stable time is later than this, the sender's directory is an old copy.
+   * The latest time that the sender has reported for the final entry of `steps`, or has learned to be stable. If any
+   * member's stable time is later than this time, the sender's directory is an old copy.
    */
   readonly said?: HybridTime;
 }
@@ -327,14 +327,14 @@ export type GossipReplyMessage = Omit<GossipMessage, 'kind'> & { readonly kind: 
 
 /** Carries the sender's entire keyspace table. The receiver merges it, and answers once the result is durable. */
 export interface KeyspacesMessage extends BaseMessage<'keyspaces'> {
-  /** Encoded; see keyspaces/table.ts. */
+  /** The encoded keyspace table. See keyspaces/table.ts. */
   readonly table: Uint8Array;
 }
 
 export interface KeyspacesReplyMessage extends BaseMessage<'keyspaces-reply'> {
   /** `stored` means that all entries of the received table are durable at the answering node. */
   readonly status: 'stored' | 'refused';
-  /** The table of the answering node, if it knows more. */
+  /** The answering node's encoded keyspace table, if that table has changes that the received one lacks. */
   readonly table: Uint8Array | undefined;
 }
 
@@ -342,7 +342,7 @@ export interface KeyspacesReplyMessage extends BaseMessage<'keyspaces-reply'> {
 export interface SharedScript {
   readonly body: Uint8Array;
   readonly storedAt: HybridTime;
-  /** True if it came by SCRIPT LOAD. */
+  /** Whether the script was stored by SCRIPT LOAD. */
   readonly isLoaded: boolean;
 }
 
@@ -351,7 +351,7 @@ export interface SharedScript {
  * digests of those that it wants. Digests are SHA-1 in hex. Sent only to peers with the capability for scripts.
  */
 export interface ScriptsMessage extends BaseMessage<'scripts'> {
-  /** The scripts that were stored until this time are to be forgotten. */
+  /** The time of the latest flush of the script cache. The receiver drops the scripts that were stored up to then. */
   readonly flushedAt: HybridTime;
   readonly scripts: readonly SharedScript[];
   readonly offered: readonly string[];
@@ -360,37 +360,38 @@ export interface ScriptsMessage extends BaseMessage<'scripts'> {
 
 export interface ScriptsReplyMessage extends BaseMessage<'scripts-reply'> {
   readonly flushedAt: HybridTime;
-  /** The wanted scripts that the sender has. */
+  /** The scripts that the request listed in `wanted`, as far as the answering node has them. */
   readonly scripts: readonly SharedScript[];
 }
 
-/** 128 bits as four u32; see anti-entropy/record-hash.ts. */
+/** A 128-bit hash, as four unsigned 32-bit integers. See anti-entropy/record-hash.ts. */
 export type Hash128 = readonly [number, number, number, number];
 
 /**
- * Carries sums of record hashes. Each sum covers one slot, or the shared slots of one span (anti-entropy/spans.ts). Any
- * sum in [fromSlot, toSlot] that the message omits is zero.
+ * Carries sums of record hashes, for the receiver to compare with its own. Each sum covers one slot, or the slots that
+ * both nodes own in one span of 256 slots (anti-entropy/spans.ts). Any sum in [fromSlot, toSlot] that the message omits
+ * is zero.
  */
 export interface ExchangeLeavesMessage extends BaseMessage<'exchange-leaves'> {
   readonly ringEpoch: number;
-  /** The N of the replica group. */
+  /** The replication factor (N) of the replicas that are compared. */
   readonly group: number;
   readonly fromSlot: number;
   readonly toSlot: number;
-  /** How many slots a leaf covers: 1, or a whole span. `slot` is the first of them. */
+  /** How many slots each entry of `leaves` covers, starting at its `slot`: 1, or a whole span (SPAN_SLOTS). */
   readonly width: number;
   readonly leaves: readonly { readonly slot: number; readonly leaf: Hash128 }[];
 }
 
 export interface ExchangeLeavesReplyMessage extends BaseMessage<'exchange-leaves-reply'> {
   readonly status: 'ok' | 'refused';
-  /** The parts of the asked range that both nodes own and whose leaves differ, by first slot, ascending. */
+  /** The first slot of each leaf that differs, in ascending order. Only slots that both nodes own are compared. */
   readonly differing: readonly number[];
 }
 
 /**
- * What the sender holds in one slot, from `after` (exclusive, empty = start) to `until` (inclusive, empty = end of slot), by
- * address.
+ * Lists the address and hash of each record that the sender holds in one range of a slot. The range begins after the
+ * address `after`, and ends with the address `until`. An empty bound means the start or the end of the slot.
  */
 export interface ExchangeKeysMessage extends BaseMessage<'exchange-keys'> {
   readonly ringEpoch: number;
@@ -408,16 +409,16 @@ export interface ExchangeKeysMessage extends BaseMessage<'exchange-keys'> {
 
 export interface ExchangeKeysReplyMessage extends BaseMessage<'exchange-keys-reply'> {
   readonly status: 'ok' | 'refused';
-  /** Addresses whose records the answering node lacks or holds differently: send them. */
+  /** The addresses of the records that the requester should send, because they are absent or differ at the receiver. */
   readonly wanted: readonly Uint8Array[];
   /**
    * The answering node's records in the range that differ or that the requester lacks. Their number is limited: see
    * `covered`.
    */
   readonly items: readonly ReplicaItem[];
-  /** The range is answered up to this address (inclusive); empty = the whole range. */
+  /** The last address that this reply covers. Empty if the reply covers the whole requested range. */
   readonly covered: Uint8Array;
-  /** When whole slots are fetched: how many are answered completely. `covered` refers to the slot after them. */
+  /** In a rebuild: how many of the requested slots this reply completes. `covered` then refers to the next slot. */
   readonly slotsDone?: number;
 }
 
@@ -425,14 +426,14 @@ export interface ExchangeKeysReplyMessage extends BaseMessage<'exchange-keys-rep
 export interface ExchangeTableMessage extends BaseMessage<'exchange-table'> {
   readonly ringEpoch: number;
   readonly group: number;
-  /** Ascending. The page begins in the first one, after the address `after`. */
+  /** The slots to fetch, in ascending order. The page begins in the first slot, after the address `after`. */
   readonly slots: readonly number[];
   readonly after: Uint8Array;
   /** The approximate limit on the size of the page. */
   readonly bytesMax: number;
 }
 
-/** Each record of the page is either in `table` or in `items`. */
+/** One page of the records that a rebuild fetches. Each record is either in the table file `table` or in `items`. */
 export interface TablePage extends Required<Pick<ExchangeKeysReplyMessage, 'items' | 'covered' | 'slotsDone'>> {
   readonly table: Uint8Array;
   /** The number of records in the table. */
@@ -442,7 +443,7 @@ export interface TablePage extends Required<Pick<ExchangeKeysReplyMessage, 'item
 }
 
 export interface ExchangeTableReplyMessage extends BaseMessage<'exchange-table-reply'> {
-  /** Undefined: refused. */
+  /** The requested page, or undefined if the request was refused. */
   readonly page: TablePage | undefined;
 }
 
@@ -480,13 +481,13 @@ export interface ExchangeRangesMessage extends BaseMessage<'exchange-ranges'> {
   readonly ringEpoch: number;
   readonly group: number;
   readonly slot: number;
-  /** The first range begins after this bound; empty: at the start of the slot. */
+  /** The exclusive lower bound of the first range. Empty if that range begins at the start of the slot. */
   readonly after: Uint8Array;
   /** The sender has at most this many records in each range. */
   readonly recordsMax: number;
   /**
-   * A range ends at a bound (inclusive; empty: the end of the slot), which is the first `shared` bytes of the bound
-   * before it, and then `rest`.
+   * The ranges, each with its inclusive upper bound and the sum of its record hashes. Bounds are prefix-compressed: a
+   * bound is the first `shared` bytes of the previous bound, followed by `rest`. An empty bound is the end of the slot.
    */
   readonly ranges: readonly { readonly shared: number; readonly rest: Uint8Array; readonly sum: Hash128 }[];
 }
@@ -497,7 +498,7 @@ export interface ExchangeRangesReplyMessage extends BaseMessage<'exchange-ranges
   readonly differing: readonly number[];
 }
 
-/** Asks another data centre what it holds of a record. */
+/** Asks another data centre for its copy of a record. */
 export interface ConsultMessage extends BaseMessage<'consult'> {
   readonly header: RequestHeader;
   readonly address: Uint8Array;
@@ -507,40 +508,43 @@ export interface ConsultMessage extends BaseMessage<'consult'> {
 export interface ConsultReplyMessage extends BaseMessage<'consult-reply'> {
   readonly status: 'ok' | 'refused';
   readonly reason: string;
-  /** The merge of what more than half of the owners there hold; undefined: absent. */
+  /** The merged record of more than half of the owners in the answering data centre. Undefined if it is absent. */
   readonly record: Uint8Array | undefined;
 }
 
-/** Asks an owner for a page of what it holds in a range of slots: SCAN, KEYS, DBSIZE. */
+/** Asks an owner for one page of its records in a range of slots. SCAN, KEYS and DBSIZE use this message. */
 export interface ScanMessage extends BaseMessage<'scan'> {
   readonly header: RequestHeader;
   readonly fromSlot: number;
   readonly toSlot: number;
-  /** Exclusive, in the order of addresses; empty: from the first of the range. Any bytes will do, not only an address. */
+  /**
+   * The page begins after this bound in address order, or at the start of the slot range if the bound is empty. The
+   * bound may be any bytes, and need not be a valid address.
+   */
   readonly after: Uint8Array;
-  /** The most records to return. A shorter answer does not mean the end. */
+  /** The most records to return. A reply with fewer records does not mean that the scan is complete. */
   readonly limit: number;
   /** Number of the database; the page has only its keys. */
   readonly database: number;
   /** The sender's generation of the database. A node in another generation refuses. */
   readonly generation: number;
-  /** Asks for the number of keys in these runs of slots, instead of a page. */
+  /** If set, the receiver returns the number of keys in these slot ranges instead of a page. */
   readonly counted?: readonly SlotsOfRun[];
   /** Leaves out the keys that do not match this glob. They count towards `limit` all the same. */
   readonly pattern?: Uint8Array | undefined;
 }
 
-/** A run of slots, both ends included. */
+/** A range of consecutive slots, with both ends included. */
 export interface SlotsOfRun {
   readonly from: number;
   readonly to: number;
 }
 
-/** One record of a page, live or not. The node that merges pages must know of deletes too. */
+/** One record in a page of a scan. Deleted records are listed too, because the node that merges pages needs them. */
 export interface ScannedRecord {
   readonly address: Uint8Array;
   readonly hash: Hash128;
-  /** GET would find a value now, by the time that the answering node goes by. */
+  /** Whether GET would find a value now, according to the answering node's clock. */
   readonly live: boolean;
   readonly expires: boolean;
   /** The key's type, as an index into KEY_TYPES. */
@@ -551,40 +555,50 @@ export interface ScanReplyMessage extends BaseMessage<'scan-reply'> {
   readonly status: 'ok' | 'refused';
   /** Why the scan was refused, if the reason is 'generation', 'epoch' or 'corrupt'. Empty in all other cases. */
   readonly reason: string;
-  /** As in FetchReplyMessage. */
+  /** True if the replica is possibly stale, like `FetchReplyMessage.doubt`. */
   readonly doubt: boolean;
-  /** Ascending by address. */
+  /** The records of the page, in ascending order of address. */
   readonly records: readonly ScannedRecord[];
   /** The page is complete up to and including this address. Empty if the page covers the whole range. */
   readonly covered: Uint8Array;
-  /** Keys in the runs that were asked for. */
+  /** The number of keys in the slot ranges that the request listed in `counted`. */
   readonly count?: number;
 }
 
-/** A published message or a wake-up, for the receiver's clients that are interested in one of the topics. */
+/**
+ * A notification, such as a pub/sub message or a wake-up for blocked clients. It is meant for the receiver's clients
+ * that are interested in one of its topics.
+ */
 export interface Notice {
   readonly topics: readonly Uint8Array[];
   readonly args: readonly Uint8Array[];
 }
 
-/** Changes of the sender's interests, and notices for the receiver. None of it is stored. */
+/**
+ * Tells the receiver of changes in the topics that the sender subscribes to (its interests), and delivers notices to
+ * the receiver. Neither the interests nor the notices are stored on disk.
+ */
 export interface NotifyMessage extends BaseMessage<'notify'> {
-  /** The receiver first forgets all earlier interests of the sender. */
+  /** If true, the receiver forgets the topics that the sender has subscribed to before it applies `interests`. */
   readonly isFirst: boolean;
-  /** A value of 0 withdraws the interest. */
+  /** Changes to the topics that the sender subscribes to. A `value` of 0 unsubscribes from the topic. */
   readonly interests: readonly { readonly topic: Uint8Array; readonly value: number }[];
   readonly notices: readonly Notice[];
 }
 
 export interface NotifyReplyMessage extends BaseMessage<'notify-reply'> {}
 
-/** A probe, and a report of the members that the sender finds slow. It is answered once the receiver's log is synced. */
+/**
+ * Probes the receiver, and reports the members that the sender finds slow. The receiver answers once its log is synced.
+ */
 export interface HealthMessage extends BaseMessage<'health'> {
-  /** The members that the sender finds slow. The list also names the receiver if any other node finds it slow. */
+  /**
+   * The members that the sender finds slow. The list also names the receiver if any other node finds the receiver slow.
+   */
   readonly slow: readonly NodeId[];
   /**
-   * For the sender or the receiver: how many portions of the slots that node leaves to other owners to coordinate,
-   * although it is not slow. A portion is a seventh of the slots: see docs/internals/protocol.md "Ceded portions".
+   * How many portions of its slots `node` lets other owners coordinate, although `node` is not slow. `node` is the
+   * sender or the receiver. A portion is a seventh of the slots: see docs/internals/protocol.md "Ceded portions".
    */
   readonly ceded?: readonly { readonly node: NodeId; readonly portions: number }[];
 }
@@ -598,7 +612,7 @@ export interface HealthReplyMessage extends BaseMessage<'health-reply'> {}
 
 /** Claims the right to coordinate the writes of these slots. */
 export interface LeaseMessage extends BaseMessage<'lease'> {
-  /** A Lamport time. Of two open claims, the earlier one goes first. */
+  /** The Lamport timestamp of the claim. Of two claims that are not yet granted, the earlier one has priority. */
   readonly time: number;
   readonly slots: readonly number[];
 }
@@ -614,23 +628,26 @@ export interface LeaseReplyMessage extends BaseMessage<'lease-reply'> {
   readonly takenOver: readonly number[];
 }
 
-/** The notes that the sender produces as a decider in one turn, from protocol 9 on. The message gets no reply. */
+/**
+ * Carries the messages between deciders (notes) that the sender has produced in one turn. It is sent from protocol 9
+ * on, and gets no reply.
+ */
 export interface DecideMessage extends BaseMessage<'decide'> {
   readonly ringEpoch: number;
   /** The sender knows that all members speak protocol 9. */
   readonly areAllUpgraded: boolean;
-  /** Encoded: see decisions/notes.ts. */
+  /** The encoded messages from one decider to another. See decisions/notes.ts. */
   readonly notes: Uint8Array;
 }
 
-/** Reports which ring the sender uses, and asks for the receiver's progress. */
+/** Reports which ring the sender uses, and asks how far the receiver is with the current ring change. */
 export interface RingMessage extends BaseMessage<'ring'> {
   readonly epoch: number;
-  /** An encoded ring. The receiver adopts it, unless it has a later one, and then answers. */
+  /** An encoded ring. The receiver adopts this ring before it answers, unless the receiver already has a later ring. */
   readonly ring: Uint8Array | undefined;
   /**
-   * The nodes that the current change waits for. The member that drives it sends them, so any node can tell an
-   * operator.
+   * The nodes that the current ring change waits for. The member that drives the change sends this list, so that any
+   * node can show it to an operator.
    */
   readonly waitsFor: readonly NodeId[];
 }
@@ -645,7 +662,7 @@ export interface ForceMessage extends BaseMessage<'force'> {
   readonly ring: Uint8Array;
 }
 
-/** Reports a node's progress with its current ring. */
+/** Answers a `ring` message with the node's progress in moving data for its current ring. */
 export interface RingReplyMessage extends BaseMessage<'ring-reply'> {
   readonly epoch: number;
   /** The node's encoded ring, if it is later than the asker's. */
@@ -661,18 +678,20 @@ export interface RingReplyMessage extends BaseMessage<'ring-reply'> {
   readonly directory: number;
   /** False if the ring names another data directory for this node. */
   readonly mayVote: boolean;
-  /** The node has lost its votes, and may not vote before a ring names its directory. */
+  /**
+   * Whether the node has lost its stored votes on rings. It may then not vote until a ring names its data directory.
+   */
   readonly hasForgotten: boolean;
 }
 
-/** An attempt to have a ring decided. Ballots are ordered by round, then by node. */
+/** Identifies one Paxos attempt to agree on the next ring. Ballots are ordered by round, then by node. */
 export interface Ballot {
   readonly round: number;
   /** The node that makes the attempt. */
   readonly by: NodeId;
 }
 
-/** A ring, encoded, that a node has voted for, and the ballot in which it did. */
+/** An encoded ring that a node has voted for, and the ballot in which the node cast that vote. */
 export interface AcceptedValue {
   readonly ballot: Ballot;
   readonly value: Uint8Array;
@@ -695,9 +714,9 @@ export interface RingVoteReplyMessage extends BaseMessage<'ring-vote-reply'> {
   readonly status: 'granted' | 'refused' | 'forgotten';
   /** The epoch of the answering node's ring. */
   readonly epoch: number;
-  /** The highest ballot that it has promised for the ring that was asked about. */
+  /** The highest ballot that the answering node has promised in the vote on the requested ring. */
   readonly promised: Ballot | undefined;
-  /** With a promise: what the node accepted last, if it has accepted a ring of this epoch. */
+  /** In the reply to a request for a promise: the ring of this epoch that the node accepted last, if any. */
   readonly accepted: AcceptedValue | undefined;
 }
 
@@ -749,11 +768,11 @@ export type WriteOutcome =
   | {
       readonly status: 'ok';
       /**
-       * What the writer has now seen, encoded by encodeSeen: the record after the write, without the siblings that the
-       * write left in place.
+       * The context that the writer has now seen, encoded by encodeSeen. It covers the record after the write, except
+       * for the siblings that the write left in place.
        */
       readonly context: Uint8Array;
-      /** Distinct nodes that hold it to the durability asked for. */
+      /** The number of distinct nodes that have stored the write with the requested durability. */
       readonly acknowledged: number;
       /** How many of the acknowledging nodes are fallbacks, which hold the write as a hint. */
       readonly hinted: number;
@@ -765,26 +784,28 @@ export type WriteOutcome =
 export type ReadOutcome =
   | {
       readonly status: 'ok';
-      /** The merge of all answers, `undefined` = absent everywhere asked. */
+      /**
+       * The record that results from merging all answers. Undefined if none of the nodes that answered has the record.
+       */
       readonly record: Uint8Array | undefined;
-      /** If the read has named elements of the key's collection: the merge for each, like `record`. */
+      /** The merged record of each collection element that the read asked for. An absent element is undefined. */
       readonly elements?: readonly (Uint8Array | undefined)[] | undefined;
       readonly answered: number;
-      /** A fallback's answer was needed: what owners hold may be newer. */
+      /** Whether the quorum needed a fallback's answer. If so, the owners may hold a newer record. */
       readonly degraded: boolean;
     }
   | ({ readonly status: 'failed' } & Failure);
 
 export interface Failure {
   readonly reason: FailureReason;
-  /** The text for people. */
+  /** A human-readable description of the failure. */
   readonly detail: string;
   readonly cause?: FailureCause | undefined;
 }
 
 /** The failures that an entry node handles specially. The order is part of the wire format. */
 export const FAILURE_CAUSES = [
-  'memory-in-use', // other requests hold the coordinator's memory
+  'memory-in-use', // other requests are using the coordinator's memory budget
   'script-unknown', // the coordinator needs the script's body
   'passed-over', // another owner coordinates the slot now
   'comparing', // the coordinator is comparing a large collection with the other owners
@@ -799,14 +820,14 @@ export type FailureReason =
   | 'unreachable' // too few replicas can be reached
   | 'refused'
   | 'overload'
-  | 'busy' // the engine must first write out what it has accepted
+  | 'busy' // the engine must first write its buffered data to disk
   | 'engine'
   | 'limit'
   | 'rejected' // the operation does not fit the stored value; the detail is the error for the client
   | 'stopping'
-  | 'outdated' // a node has another generation or ring; the nodes exchange them, and a retry then succeeds
-  | 'late' // another coordinator has written since the write was sent, so it must be sent again
-  | 'unclear' // an earlier coordinator may have run the write, and the record does not show it
+  | 'outdated' // a node has another generation or ring; a retry succeeds once the nodes have updated each other
+  | 'late' // the write must be sent again, because another coordinator has written since it was sent
+  | 'unclear' // an earlier coordinator may have run the write, and the record does not show whether it did
   | 'filling'; // enough owners can be reached, but some are still being rebuilt
 
 /** Whether a node refused because its database generation or its ring differs from the sender's. */

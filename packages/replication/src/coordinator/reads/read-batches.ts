@@ -46,10 +46,10 @@ import { decodeRecordContext } from '../../records/record-codec.ts';
 import type { VersionVector } from '../../clocks/version-vector.ts';
 import { headersOf, withConfirmed } from './version-checks.ts';
 
-/** The stream of requests whose replies nobody waits for. */
+/** The stream number for requests whose replies nobody waits for. */
 export const NO_STREAM = 0;
 
-/** The detail of a read that R fallbacks have answered without a record. */
+/** The error text for a read that only fallbacks have answered, none of which had the record. */
 export const NO_OWNER = 'no owner of the key can be reached, and their fallbacks do not have it';
 
 /**
@@ -64,7 +64,7 @@ interface WaitingBatch<Read extends BatchedRead> {
 }
 
 export interface ReadBatchEffects<Read extends BatchedRead> extends Sender, Wakeups {
-  /** Called once for each read. */
+  /** Reports the outcome of a read. It is called once for each read. */
   finish(read: Read, outcome: ReadOutcome): void;
 }
 
@@ -75,7 +75,7 @@ export interface ReadBatchesDependencies<Read extends BatchedRead> {
   readonly out: ReadBatchEffects<Read>;
   /** Returns a new stream number for a read that is split off from its batch. */
   readonly nextStream: () => number;
-  /** Whether the local replica answers a sloppy read within the turn. It is then asked before the others. */
+  /** Whether the local replica answers a sloppy read within the same turn. If so, it is asked before other replicas. */
   readonly answersAtOnce?: () => boolean;
 }
 
@@ -88,11 +88,11 @@ export class ReadBatches<Read extends BatchedRead> {
   readonly #deadlines: DeadlineQueue;
   readonly #answers: ByteBudget;
   readonly #waits: Waits;
-  /** Reads that wait until others release large values. First come, first served. */
+  /** The queue of batches that wait until other reads release the memory of their large values. */
   #waiting: WaitingBatch<Read>[] = [];
-  /** When a read was last answered while others waited. */
+  /** When a read was last answered while other reads waited for memory. It extends the waiting reads' deadlines. */
   #progressAt: Millis = -Infinity;
-  /** Reads that have no answer yet. */
+  /** The number of reads that have no answer yet. */
   unanswered = 0;
   #stopped = false;
 
@@ -105,7 +105,7 @@ export class ReadBatches<Read extends BatchedRead> {
     this.#deadlines = new DeadlineQueue(this.#out, (stream, at) => this.#entries.get(stream)?.wakeAt === at);
   }
 
-  /** The number of batches that are unanswered, or that still wait for late answers to compare. */
+  /** The number of batches that are unanswered, or that still wait for late replicas in order to do read repair. */
   get inFlight(): number {
     return this.#entries.size;
   }
@@ -115,7 +115,10 @@ export class ReadBatches<Read extends BatchedRead> {
     return this.#answers.held;
   }
 
-  /** Begins a batch, or has it wait for space. Throws RangeError for a stream in use: a mistake of the driver, not of a client. */
+  /**
+   * Begins a batch of reads, or queues it until there is enough memory. Throws RangeError if its stream number is in
+   * use, which is a bug in the driver and not a client's mistake.
+   */
   start(request: ReadBatchRequest<Read>, now: Millis): void {
     this.unanswered += request.reads.length;
     if (!this.#isCrowded() && this.#waiting.length === 0) return this.#begin(request, now);
@@ -125,8 +128,9 @@ export class ReadBatches<Read extends BatchedRead> {
   }
 
   /**
-   * Whether the answers hold too much memory to begin another read. If so, this first releases the answered reads that
-   * only wait for late answers to compare. Otherwise one stalled node would make all reads wait.
+   * Whether the replicas' answers use too much memory to begin another read. Before it returns true, it releases the
+   * finished reads that only wait for late answers for read repair. Otherwise one stalled node would make all reads
+   * wait.
    */
   #isCrowded(): boolean {
     const bytesMax = this.#options.readBytesMax * CROWDED;
@@ -218,7 +222,7 @@ export class ReadBatches<Read extends BatchedRead> {
     }
   }
 
-  /** The request was dropped before it was sent, so the node will not answer it. */
+  /** Call this when the request to the node was dropped before it was sent. The read stops waiting for that node. */
   undelivered(stream: number, node: NodeId, now: Millis): void {
     const entry = this.#entries.get(stream);
     const asked = entry?.find(node);
@@ -233,7 +237,7 @@ export class ReadBatches<Read extends BatchedRead> {
     if (this.#waiting.length > 0) this.#beginWaiting(now);
   }
 
-  /** Ends every request with `stopping`. Later starts fail. */
+  /** Fails every unanswered read with the reason `stopping`. Later calls of `start` fail their reads too. */
   stop(_now: Millis): void {
     this.#stopped = true;
     const waiting = this.#waiting;
@@ -255,9 +259,7 @@ export class ReadBatches<Read extends BatchedRead> {
       this.#waiting.push({ request: { ...request, stream: this.#deps.nextStream(), reads: [read] }, deadline });
   }
 
-  // Time.
-
-  /** Makes sure that the entry is checked in time. Waking early is harmless. */
+  /** Schedules a wake-up for the batch's next timeout. An earlier wake-up is kept, because waking early is harmless. */
   #reschedule(entry: ReadEntry<Read>): void {
     let at = entry.deadline;
     if (!entry.finished) at = Math.min(at, entry.fallbackAt, entry.mayAskOwner ? entry.hedgeAt : Infinity);
@@ -302,8 +304,6 @@ export class ReadBatches<Read extends BatchedRead> {
     this.#ask(entry, now);
   }
 
-  // Whom to ask.
-
   #chooseFirst(entry: ReadEntry<Read>): void {
     const { row, consistency, repair } = entry.request;
     const all = repair || consistency.r >= row.length;
@@ -312,7 +312,7 @@ export class ReadBatches<Read extends BatchedRead> {
     this.#topUp(entry);
   }
 
-  /** Chooses more nodes until the quorum is within reach again, or nobody is left. */
+  /** Chooses more nodes to ask, until the chosen nodes can form the quorum or no node is left. */
   #topUp(entry: ReadEntry<Read>): void {
     while (entry.tally.verdict() === 'impossible') {
       if (!entry.chooseOwner(this.#deps.self, this.#deps.reach) && !this.#chooseFallback(entry)) return;
@@ -325,7 +325,7 @@ export class ReadBatches<Read extends BatchedRead> {
     return chosen;
   }
 
-  /** Sends the request to each of the first `most` chosen nodes, unless it has been asked already. */
+  /** Sends the `fetch` request to the first `most` chosen nodes, skipping the nodes that have been asked already. */
   #ask(entry: ReadEntry<Read>, now: Millis, most = Infinity): void {
     const { stream, reads } = entry.request;
     let fetch: FetchMessage | undefined;
@@ -356,8 +356,6 @@ export class ReadBatches<Read extends BatchedRead> {
     else this.#judge(entry, now);
   }
 
-  // Answering and read repair.
-
   #judge(entry: ReadEntry<Read>, now: Millis): void {
     if (entry.tally.verdict() === 'met') {
       if (this.#conclude(entry, now)) return;
@@ -387,9 +385,9 @@ export class ReadBatches<Read extends BatchedRead> {
   }
 
   /**
-   * Merges the answers and replies, or splits the batch. Returns false for a single read in three cases: the quorum is
-   * not met without the corrupt records, only fallbacks say that there is no record, or the record is older than what
-   * the reader has seen.
+   * Merges the replicas' answers, and then answers the reads or splits the batch. Returns false if a single read needs
+   * more answers: the quorum is not met without the corrupt records, only fallbacks say that there is no record, or the
+   * record is older than what the reader has seen.
    */
   #conclude(entry: ReadEntry<Read>, now: Millis): boolean {
     if (!this.#merge(entry)) {
@@ -439,7 +437,7 @@ export class ReadBatches<Read extends BatchedRead> {
     }
   }
 
-  /** Handles an owner's reply to the record that it was given: stored or not. */
+  /** Handles an owner's reply to the repair that a strict read has sent. `isStored` is true if the repair is stored. */
   #given(entry: ReadEntry<Read>, asked: Asked, isStored: boolean, now: Millis): void {
     if (asked.state !== 'given') return;
     asked.state = isStored ? 'answered' : 'lost';
@@ -471,7 +469,10 @@ export class ReadBatches<Read extends BatchedRead> {
     this.#settle(entry, stream);
   }
 
-  /** Returns false, and changes nothing, if the merge needs values that outlines have left out. */
+  /**
+   * Merges the replicas' answers into `entry.merged`. Returns false, and changes nothing, if the merge needs large
+   * values that the replicas have left out of their answers (records/outline.ts).
+   */
   #merge(entry: ReadEntry<Read>): boolean {
     const { records, corrupt, needsValues } = mergeBatch(entry.request, entry.answers(), this.#deps.self);
     if (needsValues) return false;
@@ -487,7 +488,10 @@ export class ReadBatches<Read extends BatchedRead> {
     return true;
   }
 
-  /** Merges a late answer and repairs the owners. The answer may be older or newer than the earlier ones. */
+  /**
+   * Merges an answer that arrived after the read was answered, and repairs the stale owners. The late answer may be
+   * older or newer than the earlier ones.
+   */
   #compare(entry: ReadEntry<Read>): void {
     const stream = entry.stream;
     if (this.#merge(entry)) this.#repair(entry);
@@ -535,7 +539,7 @@ export class ReadBatches<Read extends BatchedRead> {
     if (this.#entries.holds(entry, stream) && entry.settled) this.#release(entry, stream);
   }
 
-  /** Reserves bytes for an answer. False if there is no space. */
+  /** Reserves memory for a replica's answer. Returns false if the memory budget has no room for the answer. */
   #hold(entry: ReadEntry<Read>, bytes: number): boolean {
     if (!this.#answers.take(bytes, entry.heldBytes)) return false;
     entry.heldBytes += bytes;
@@ -562,7 +566,7 @@ function headerOf({ request, deadline }: ReadEntry, now: Millis): RequestHeader 
   return { ...request.header, remainingMs: remainingMs(deadline, now) };
 }
 
-/** The client already has its answer, so the repair gets a full request timeout of its own. */
+/** Builds a read repair message. It gets a full request timeout of its own, because the client has its answer. */
 function repairMessage(entry: ReadEntry, items: readonly ReplicaItem[]): ReplicateMessage {
   const { header, consistency } = entry.request;
   return {
@@ -582,8 +586,8 @@ function progress(entry: ReadEntry): string {
 }
 
 /**
- * Returns a suffix for an error message that mentions the possibly stale owners, or '' if none matter to the read. It
- * tells the client to retry, because those owners count again once they have been compared.
+ * Returns a suffix for an error message, or '' if no possibly stale owner matters to the read. The suffix mentions
+ * those owners and tells the client to retry, because they count for the quorum again once they have been compared.
  */
 function stillComparing({ request, tally }: ReadEntry): string {
   const { mode, pr } = request.consistency;

@@ -10,7 +10,10 @@ import type { VersionVector } from '../../clocks/version-vector.ts';
 
 export interface BatchedRead {
   readonly address: Uint8Array;
-  /** Addresses of elements of the key's collection. Each replica returns them with the key. They are never repaired. */
+  /**
+   * The addresses of the collection elements to read. Each replica returns these elements together with the key's
+   * record. Read repair does not cover the elements.
+   */
   readonly elements: readonly Uint8Array[] | undefined;
   /** How concurrent values are resolved. */
   readonly rule: ConflictRule;
@@ -18,19 +21,25 @@ export interface BatchedRead {
 
 /** Reads that ask the same replicas with the same consistency. */
 export interface ReadBatchRequest<Read extends BatchedRead = BatchedRead> {
-  /** Must not be 0 or in use. Replies to an earlier use of the stream must no longer be able to arrive. */
+  /**
+   * The number that matches replies to this batch. It must not be 0 or in use, and no reply to an earlier use of the
+   * number may still arrive.
+   */
   readonly stream: number;
   readonly header: RequestHeader;
   readonly consistency: Consistency;
   /** The owners, in the order in which they are asked. */
   readonly row: readonly NodeId[];
-  /** For strict reads while the slots move: both replica sets. W owners in each must hold the answers. */
+  /**
+   * For strict reads while the slots move: the old and the new replica set. W owners in each set must hold the records
+   * before the reads return them.
+   */
   readonly rows?: readonly (readonly NodeId[])[] | undefined;
   /** The nodes that may answer in place of owners, nearest first. May include this node. Unused in strict mode. */
   readonly fallbacks: readonly NodeId[];
-  /** This node is an owner, and asks itself first. */
+  /** Whether this node is an owner. If so, it asks its own replica first. */
   readonly isOwner: boolean;
-  /** Ask all owners, to find those that are behind. */
+  /** Whether to ask all owners instead of only R, so that read repair finds every stale owner. */
   readonly repair: boolean;
   /**
    * The writes that the result must reflect. Replicas are asked until the merge of their records covers this version
@@ -45,7 +54,7 @@ export interface ReadBatchRequest<Read extends BatchedRead = BatchedRead> {
   readonly reads: readonly Read[];
 }
 
-/** The request of a free entry. The entry must not keep its last request alive. */
+/** A placeholder request for an unused entry, so that the entry's last request can be garbage-collected. */
 const NO_REQUEST = Object.freeze({ stream: 0, row: [], fallbacks: [] }) as unknown as ReadBatchRequest<never>;
 const NONE: readonly never[] = [];
 
@@ -53,35 +62,38 @@ const NONE: readonly never[] = [];
 export type Records = readonly (Uint8Array | undefined)[];
 
 /**
- * One node that was chosen. `given` means that the node has been sent the records of strict reads, and has not
- * acknowledged them yet. `answered` and `lost` are final, except that an answer may come from a node believed lost.
+ * The state of one node that was chosen to answer a batch of reads. `given` means that strict reads have sent the node
+ * the merged records, and the node has not acknowledged them yet. `answered` and `lost` are final, except that a node
+ * believed lost may still answer.
  */
 export interface Asked {
   readonly node: NodeId;
   state: 'chosen' | 'sent' | 'answered' | 'given' | 'lost';
-  /** `owner` only if the ring says so and the node says so itself. */
+  /** The node's role in the read. It is `owner` only if both this node's ring and the node's own reply say so. */
   role: ReplicaRole;
   records: Records;
 }
 
 export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   request: ReadBatchRequest<Read> = NO_REQUEST;
-  /** For each read: its key, then its elements. */
+  /** The addresses to fetch: for each read, the address of its key, followed by the addresses of its elements. */
   addresses: readonly Uint8Array[] = NONE;
   startedAt: Millis = 0;
   deadline: Millis = 0;
-  /** When the next owner is asked beside those that are late. */
+  /** When to ask one more owner (a hedged request) if the owners asked so far have not answered. */
   hedgeAt: Millis = Infinity;
-  /** When fallbacks are asked in place of silent owners. Infinity if that is done or will never happen. */
+  /** When to ask fallbacks in place of silent owners. Infinity if fallbacks have been asked or will never be. */
   fallbackAt: Millis = Infinity;
-  /** When the entry is next checked. Of its deadlines in the DeadlineQueue, only this one is valid. */
+  /**
+   * When the entry's timeouts are next checked. The DeadlineQueue ignores any other time that it holds for the entry.
+   */
   wakeAt: Millis = Infinity;
   finished: boolean = false;
   /** Whether some node has refused. It distinguishes a refused read from one whose replicas are unreachable. */
   refused: boolean = false;
   /** The names of the nodes that cannot read their copy of the record, separated by commas. */
   corruptAt: string = '';
-  /** Some node is in another generation of the database, or uses another ring. */
+  /** Whether some node has refused the read because its database generation or its ring differs from this node's. */
   isOutdated: boolean = false;
   /** The number of owners that refused because they are being rebuilt. */
   filling: number = 0;
@@ -90,9 +102,12 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   /** The local replica's answer. `held` has the headers of its large records (version-checks.ts). */
   own: Records = NONE;
   held: Records | undefined;
-  /** The merge of the answers, updated by late ones. Strict reads give it to the owners before they answer. */
+  /**
+   * The records that result from merging the answers, including late answers. A strict read sends these records to
+   * stale owners before it answers the client.
+   */
   merged: Records = NONE;
-  /** A strict read has its answer, and waits until W owners hold it. */
+  /** Whether a strict read has its result, and waits until W owners have stored that result. */
   isSettling: boolean = false;
   readonly tally = new ReadTally();
   asked: Asked[] = [];
@@ -101,7 +116,7 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
   #hasPassedOver = false;
   #nextFallback = 0;
 
-  /** `hedgeAfterMs` is how long to wait for an answer before one more owner is asked. */
+  /** Initializes the entry for a batch. One more owner is asked after `hedgeAfterMs` without an answer. */
   begin(request: ReadBatchRequest<Read>, now: Millis, hedgeAfterMs: Millis, standInAfterMs: Millis): void {
     const { header, consistency, fallbacks } = request;
     const timeoutMs = Math.min(header.remainingMs, consistency.timeoutMs);
@@ -165,7 +180,7 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
     return this.asked.every(hasAnswered) ? this.asked.slice() : this.asked.filter(hasAnswered);
   }
 
-  /** The nodes that hold the record or may still store it. */
+  /** Returns the chosen nodes that are not lost, which are those that hold the record or may still store it. */
   able(): readonly Asked[] {
     return this.asked.filter(({ state }) => state !== 'lost');
   }
@@ -214,7 +229,7 @@ export class ReadEntry<Read extends BatchedRead = BatchedRead> {
     return row.some((node) => reach.isSlow?.(node) !== true && choose(node)) || row.some(choose);
   }
 
-  /** The next fallback that can be reached, in sloppy mode. False if there is none. */
+  /** Chooses the next reachable fallback to ask. Returns false if there is none, or if the read is strict. */
   chooseFallback(self: NodeId, reach: Reachability): boolean {
     const { fallbacks, row } = this.request;
     while (this.sloppy && this.#nextFallback < fallbacks.length) {

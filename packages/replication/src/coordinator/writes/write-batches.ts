@@ -47,9 +47,12 @@ import { WHY_OVERTAKEN, WHY_UNCHECKED, whyGivenUp, whyLate, whyNotTried, whyStop
 import { assignRoles, hintsOfTheBatch, reassignRoles, replicateMessage, takeFallback } from './write-plan.ts';
 import { NO_VALUE, omittedBytesIn } from '../../records/outline.ts';
 
-/** After a pause, owners may seem unreachable for this long only because their connections have to be made again. */
+/**
+ * For this long after this process resumes from a pause, owners may seem unreachable only because their connections
+ * must be reopened.
+ */
 const RECONNECT_MS = 1000;
-/** A replica that answers a write after this time is working through a backlog. */
+/** If a replica takes at least this long to answer a write, the replica is assumed to have a backlog. */
 const BACKLOG_MS = 1000;
 /**
  * The id that stands for all pre-reads in the deadline queue. Pre-reads share the queue with the writes, so that the
@@ -66,7 +69,7 @@ export interface WriteBatchEffects<Write extends BatchedWrite> extends Sender, W
   coordinate(batch: WriteBatchRequest<Write>, hintFor: readonly NodeId[], deadline: Millis): void;
   /** Keeps a durable hint here for an owner that has not acknowledged. */
   keepHint(target: NodeId, address: Uint8Array, record: Uint8Array): void;
-  /** Called once for each write. */
+  /** Reports the outcome of a write. It is called once for each write. */
   finish(write: Write, outcome: WriteOutcome): void;
 }
 
@@ -74,12 +77,13 @@ export interface WriteBatchesDependencies<Write extends BatchedWrite>
   extends Omit<PreReadsDependencies<Write>, 'out' | 'hasMoved'> {
   readonly out: WriteBatchEffects<Write>;
   /**
-   * Returns the item with full records in place of its outlines, or undefined if the local replica no longer has them.
+   * Returns the item with the large values that were left out of it (records/outline.ts). Returns undefined if the
+   * local replica no longer has those values.
    */
   readonly withValues?: (item: ReplicaItem) => ReplicaItem | undefined;
   /** Whether the write is correct even with any concurrent write, so that a conflict does not fail it. */
   readonly merges?: (write: Write) => boolean;
-  /** The epoch of the current ring. Without it, a write keeps the epoch with which it began. */
+  /** Returns the epoch of the current ring. If this function is absent, a write keeps the epoch with which it began. */
   readonly ringEpoch?: () => number;
   /**
    * Returns the nodes that must hold the write under the current ring, and a new header. Returns undefined if the
@@ -93,14 +97,20 @@ export interface WriteBatchesDependencies<Write extends BatchedWrite>
 
 export class WriteBatches<Write extends BatchedWrite> {
   readonly counters: WriteCounters = newWriteCounters();
-  /** When the backlog is expected to end: the time of a slow reply plus the time that this reply took. */
+  /**
+   * When the replicas' backlog of writes is expected to end: the arrival time of a slow reply plus that reply's
+   * latency.
+   */
   backlogUntil: Millis = -Infinity;
   readonly #deps: WriteBatchesDependencies<Write>;
   readonly #out: WriteBatchEffects<Write>;
   readonly #entries: EntryTable<WriteEntry<Write>>;
   readonly #deadlines: DeadlineQueue;
   readonly #preReads: PreReads<Write>;
-  /** By stream: the batches that were split off after the local commit, and wait for the same sync. */
+  /**
+   * Maps a batch's stream number to the stream numbers of the batches that were split off from it after the local
+   * commit. All of these batches wait for the same sync.
+   */
   readonly #heirs = new Map<number, number[]>();
   #stopped = false;
   /** When this node last resumed after a pause. */
@@ -135,12 +145,14 @@ export class WriteBatches<Write extends BatchedWrite> {
     });
   }
 
-  /** Batches that are not answered, or answered and still wait for owners. */
+  /** The number of batches that are unanswered, or that are answered but still wait for owners to acknowledge. */
   get inFlight(): number {
     return this.#entries.size + this.#preReads.inFlight;
   }
 
-  /** Returns the writes of the batch with this stream number, or undefined unless they wait for the local replica. */
+  /**
+   * Returns the writes of the batch with this stream number if they wait for the local replica, otherwise undefined.
+   */
   awaitingReplica(stream: number): readonly Write[] | undefined {
     const entry = this.#entries.get(stream);
     return entry?.phase === 'coordinating' ? entry.writes : undefined;
@@ -153,7 +165,10 @@ export class WriteBatches<Write extends BatchedWrite> {
     return false;
   }
 
-  /** Throws RangeError for a stream in use or an empty replica set: mistakes of the caller, not of a client. */
+  /**
+   * Starts to coordinate a batch of writes. Throws RangeError if the stream number is in use or the replica set is
+   * empty. Both are bugs in the caller, not mistakes of a client.
+   */
   start(request: WriteBatchRequest<Write>, now: Millis): void {
     if (request.holders.row.length === 0) throw new RangeError('a write needs a replica set');
     if (this.#preReads.has(request.stream)) throw new RangeError(`stream ${request.stream} is in use`);
@@ -191,7 +206,7 @@ export class WriteBatches<Write extends BatchedWrite> {
     if (!isAnswered) this.#report([write], { ...failure, status });
   }
 
-  /** The local replica will run these writes later, as a batch of their own on the stream `to`. */
+  /** Moves these writes to a batch of their own with the stream number `to`. The local replica will run them later. */
   detach(stream: number, writes: readonly Write[], to: number): void {
     const entry = this.#entries.get(stream);
     if (entry?.phase !== 'coordinating') return;
@@ -199,7 +214,7 @@ export class WriteBatches<Write extends BatchedWrite> {
     if (entry.writes.length === 0) this.#entries.release(entry, stream);
   }
 
-  /** The caller takes over the writes that wait for the local replica, and gives them their outcomes. */
+  /** Forgets a batch that still waits for the local replica. The caller must then report the outcomes of its writes. */
   handOver(stream: number): void {
     const entry = this.#entries.get(stream);
     if (entry?.phase === 'coordinating') this.#entries.release(entry, stream);
@@ -225,7 +240,9 @@ export class WriteBatches<Write extends BatchedWrite> {
     this.stored(request.stream, undefined, now);
   }
 
-  /** The local replica has run the writes, and has set their `effect`. */
+  /**
+   * Call this when the local replica has run the batch's writes and set their `effect`. It starts their replication.
+   */
   merged(stream: number, now: Millis): void {
     const entry = this.#entries.get(stream);
     if (entry?.phase !== 'coordinating') return;
@@ -252,8 +269,8 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 
   /**
-   * Call this when the local replica has stored the batch as durably as requested, or with the error if it has failed
-   * to.
+   * Call this when the local replica has stored the batch as durably as requested. If storing has failed, pass the
+   * error.
    */
   stored(stream: number, error: Error | undefined, now: Millis): void {
     const heirs = this.#heirs.size === 0 ? undefined : this.#heirs.get(stream);
@@ -296,28 +313,31 @@ export class WriteBatches<Write extends BatchedWrite> {
     }
   }
 
-  /** Some node has become slow. Writes that have their quorum stop waiting for it. */
+  /** Call this when some node has become slow. Writes that already have their quorum stop waiting for slow nodes. */
   slowed(now: Millis): void {
     this.#preReads.slowed(now);
     for (const [stream, entry] of [...this.#entries])
       if (entry.phase === 'merged' && now < entry.doubtUntil) this.#judge(entry, stream, now);
   }
 
-  /** The connection to the node is lost. It may never have received what it has not acknowledged. */
+  /**
+   * Call this when the connection to the node is lost. Writes that the node has not acknowledged may never have reached
+   * it, so they stop waiting for the node.
+   */
   unreachable(node: NodeId, now: Millis): void {
     if (node === this.#deps.self) return;
     this.#preReads.unreachable(node, now);
     for (const [stream] of this.#entries) this.undelivered(stream, node, now);
   }
 
-  /** This request's message to the node was dropped before it left. The node counts as unreachable for it. */
+  /** Call this when the batch's message to the node was dropped unsent. The batch treats the node as unreachable. */
   undelivered(stream: number, node: NodeId, now: Millis): void {
     const entry = this.#entries.get(stream);
     if (entry?.phase === 'merged') this.#lose(entry, node, now);
     else this.#preReads.undelivered(stream, node, now);
   }
 
-  /** This node has a new ring. Writes in flight also go to the new owners. */
+  /** Call this when this node has a new ring. It sends the writes in flight to their new owners too. */
   ringChanged(now: Millis): void {
     for (const [stream, entry] of [...this.#entries]) {
       if (!this.#entries.holds(entry, stream) || entry.phase !== 'merged') continue;
@@ -338,7 +358,10 @@ export class WriteBatches<Write extends BatchedWrite> {
     });
   }
 
-  /** Ends every request with `stopping`, keeping hints for owners that have not acknowledged. Later starts fail. */
+  /**
+   * Ends every unanswered write with the reason `stopping`, and keeps hints for owners that have not acknowledged.
+   * Later calls of `start` fail their writes.
+   */
   stop(_now: Millis): void {
     this.#stopped = true;
     this.#preReads.stop();
@@ -349,8 +372,6 @@ export class WriteBatches<Write extends BatchedWrite> {
     }
   }
 
-  // Splitting.
-
   #splitOff(entry: WriteEntry<Write>, writes: readonly Write[], stream: number): WriteEntry<Write> {
     const heir = this.#entries.take(stream);
     heir.inherit(entry, stream, writes);
@@ -358,7 +379,7 @@ export class WriteBatches<Write extends BatchedWrite> {
     return heir;
   }
 
-  /** Splits off writes that share the entry's local commit. */
+  /** Moves these writes to a new batch, and returns that batch. Both batches wait for the same local sync. */
   #heirOf(entry: WriteEntry<Write>, writes: readonly Write[]): WriteEntry<Write> {
     const heir = this.#splitOff(entry, writes, this.#deps.nextStream());
     if (entry.selfState === 'sent')
@@ -378,7 +399,8 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 
   /**
-   * Returns the request of a single-write batch, updated for the current ring. Undefined if its owners are unchanged.
+   * Returns the request of a single-write batch, updated for the current ring. Returns undefined if the write's owners
+   * are unchanged.
    */
   #rerouted({ request, writes }: WriteEntry<Write>): WriteBatchRequest<Write> | undefined {
     const route = this.#deps.reroute(request, writes[0] as Write);
@@ -400,9 +422,10 @@ export class WriteBatches<Write extends BatchedWrite> {
     this.#replicate(entry, now);
   }
 
-  // Time.
-
-  /** Makes sure that the entry is checked in time. Waking early is harmless, and cheaper than planning at each step. */
+  /**
+   * Schedules a wake-up for the batch's next timeout. An earlier wake-up is kept, because waking early is harmless, and
+   * cheaper than rescheduling after every change.
+   */
   #reschedule(entry: WriteEntry<Write>): void {
     const at = entry.nextLookAt;
     if (at >= entry.wakeAt) return;
@@ -424,8 +447,8 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 
   /**
-   * Extends the deadline while a member does long work, so that the replicas have time to answer. It extends only the
-   * wait for answers, not the time within which a write may run.
+   * Extends the batch's deadline while a member is busy with a long task, so that the replicas have time to answer.
+   * Only the wait for answers becomes longer, not the time within which a write may run.
    */
   #overrun(entry: WriteEntry<Write>, now: Millis): void {
     const { timeoutMs } = entry.request.consistency;
@@ -440,15 +463,15 @@ export class WriteBatches<Write extends BatchedWrite> {
 
   #expire(entry: WriteEntry<Write>, now: Millis): void {
     if (!entry.finished) this.#indeterminate(entry, 'quorum', whyLate(entry, now));
-    // Before the merge there is no record to keep as a hint. Wait for the local replica, which always answers.
+    // Until the local replica has run the writes, there is no record to keep as a hint. So keep such a batch, marked as
+    // expired, until the local replica answers, which it always does.
     entry.expired = true;
     if (entry.phase === 'merged') this.#abandon(entry);
   }
 
-  // Writing.
-
   /**
-   * Assigns roles, and fails the request if the reachable nodes cannot form the quorum. Returns true if it continues.
+   * Chooses the owners and fallbacks that will store the writes. If the reachable nodes cannot form the quorum, fails
+   * the writes and returns false.
    */
   #plan(entry: WriteEntry<Write>): boolean {
     assignRoles(entry, this.#deps.self, this.#deps.reach);
@@ -497,8 +520,6 @@ export class WriteBatches<Write extends BatchedWrite> {
     this.#out.send(place.fallback as NodeId, replicateMessage(entry, place.owner, now));
   }
 
-  // Replies from the replicas.
-
   #replicated(
     entry: WriteEntry<Write>,
     from: NodeId,
@@ -516,13 +537,13 @@ export class WriteBatches<Write extends BatchedWrite> {
     else if (reason === NO_VALUE && entry.writes.length > 1) this.#resendEach(entry, now);
     else if (reason === NO_VALUE) this.#sendValues(entry, from, now);
     else if (refusals > 0 && refusals < entry.writes.length) this.#resendEach(entry, now);
-    // A node with another ring gets the writes again as soon as this node uses that ring too.
+    // If the node refused because its ring differs, keep waiting: the writes are resent once this node has that ring.
     else if (reason !== 'epoch') this.#lose(entry, from, now);
   }
 
   /**
-   * Sends the full record to a node that has refused the outline of a single write. If the client already has its
-   * answer, a hint is enough.
+   * Sends the full record of a single write to a node that has refused the record without its large value (an outline).
+   * If the client already has its answer, keeps a hint instead.
    */
   #sendValues(entry: WriteEntry<Write>, to: NodeId, now: Millis): void {
     const [item, place] = [entry.items[0] as ReplicaItem, entry.placeOf(to)];
@@ -535,8 +556,7 @@ export class WriteBatches<Write extends BatchedWrite> {
   #acknowledge(entry: WriteEntry<Write>, from: NodeId, now: Millis): void {
     const stream = entry.stream;
     if (!entry.noteStored(from)) return;
-    // A fallback that has been replaced no longer has a place, but its acknowledgement is valid and the tally counts
-    // it.
+    // Count the acknowledgement even if it comes from a fallback that another fallback has since replaced.
     if (entry.tally.acknowledge(from)) this.#judge(entry, stream, now);
   }
 
@@ -565,9 +585,9 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 
   /**
-   * Finds a node to keep the write for an owner that has not acknowledged it. Before the client is answered, this is
-   * the next fallback, because a fallback counts for W. After that, or if there is no fallback, this node keeps a hint,
-   * unless the owner may still answer.
+   * Finds a node to keep the write for an owner that has not acknowledged it. Before the client is answered, the write
+   * goes to the next fallback, because a fallback counts for W. After the answer, or if there is no fallback, this node
+   * keeps a hint, unless the owner may still acknowledge.
    */
   #cover(entry: WriteEntry<Write>, place: Place, now: Millis): void {
     if (place.ownerState === 'stored' || isOnItsWay(place.fallbackState) || place.fallbackState === 'stored') return;
@@ -587,8 +607,8 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 
   /**
-   * Adds a fallback for each owner that has been silent for a long time. Whichever of the two acknowledges first
-   * counts.
+   * Sends the writes to a fallback for each owner that has been silent for a long time. The owner or its fallback,
+   * whichever acknowledges first, counts for W.
    */
   #replaceSilent(entry: WriteEntry<Write>, now: Millis): void {
     const stream = entry.stream;
@@ -602,8 +622,6 @@ export class WriteBatches<Write extends BatchedWrite> {
       if (place.ownerState === 'sent' && !isCovered(place)) this.#cover(entry, place, now);
     }
   }
-
-  // The end.
 
   #judge(entry: WriteEntry<Write>, stream: number, now: Millis): void {
     if (!this.#entries.holds(entry, stream)) return;
@@ -646,8 +664,8 @@ export class WriteBatches<Write extends BatchedWrite> {
   }
 
   /**
-   * Answers writes that changed nothing, once the records behind their replies are durable here or the engine has
-   * failed.
+   * Answers writes that changed nothing. It runs once the records on which their replies are based are durable on this
+   * node, or once the engine has failed.
    */
   #answerUnchanged(entry: WriteEntry<Write>, error: Error | undefined): void {
     const writes = entry.takeUnanswered();
@@ -679,7 +697,7 @@ export class WriteBatches<Write extends BatchedWrite> {
     this.#report(writes, { status: 'failed', reason, detail });
   }
 
-  /** Stops waiting, and keeps a hint for each owner that has not acknowledged. */
+  /** Stops waiting for the batch's acknowledgements, and keeps a hint for each owner that has not acknowledged. */
   #abandon(entry: WriteEntry<Write>): void {
     const stream = entry.stream;
     for (let i = 0; i < entry.placeCount && this.#entries.holds(entry, stream); i++) {
