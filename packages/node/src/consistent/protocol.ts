@@ -107,7 +107,7 @@ export interface Answer {
    * was offered. In both cases another answer follows.
    */
   readonly results: readonly Result[] | undefined;
-  /** The size of the results, if the sender knows it. It is not sent. */
+  /** The size of `results` in bytes, if known. The leader uses this field locally, and does not encode it. */
   readonly replyBytes?: number;
 }
 

@@ -156,9 +156,9 @@ export class BlockedCommand implements Waiter, Blocked {
     const { clock } = services.runtime;
     const consistency = consistencyOf(this.#call, this.keys[0]);
     if ('refusal' in consistency) return this.#end(consistency.refusal);
-    // If the coordinator removed an element but could not confirm the write, return the element. It may then be
-    // delivered twice, but otherwise it may be lost. The exception is a conflict with another coordinator, whose client
-    // has probably received the element.
+    // If the coordinator removed an element but could not confirm the write, reply with the element. Another client
+    // may get the element too, but an error could lose it. The exception is a conflict with another coordinator, whose
+    // client has probably received the element.
     const isUnconfirmed = failure.status === 'indeterminate' && failure.cause !== 'conflict';
     if (isUnconfirmed && earlyReply !== undefined && consistency.mode === 'sloppy')
       return this.#found({ kind: 'encoded', bytes: earlyReply });
