@@ -70,6 +70,8 @@ async function checkTarballs(clone: User): Promise<void> {
       clone.run(process.execPath, join(rootDirectory, 'node_modules', path), ...args);
     for (const tarball of packages.map((name) => tarballOf(`kvd-${name}`))) {
       await tool('publint/src/cli.js', tarball, '--strict');
+      // The command line has only programs, and no types to check.
+      if (tarball === tarballOf('kvd-cli')) continue;
       await tool(
         '@arethetypeswrong/cli/dist/index.js',
         tarball,
