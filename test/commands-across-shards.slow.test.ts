@@ -5,7 +5,7 @@ import { startCluster } from '../benchmarks/requests/work/cluster.ts';
 import { Attempt } from '../packages/node/src/consistent/transactions/attempt.ts';
 import { Overlay } from '../packages/node/src/consistent/transactions/overlay.ts';
 import { memoryOfFound } from '../packages/node/src/consistent/transactions/reads.ts';
-import { COMMAND_TABLE } from '../packages/node/test/fakes/command-table.ts';
+import { COMMAND_TABLE } from './simulation/world/command-table.ts';
 import { connectIn } from './inline-client.ts';
 import { sized } from './size.ts';
 

@@ -3,7 +3,7 @@ import { delimiter } from 'node:path';
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { takesKeys } from '../../packages/node/src/database/command-traits.ts';
-import { COMMAND_TABLE } from '../../packages/node/test/fakes/command-table.ts';
+import { COMMAND_TABLE } from '../simulation/world/command-table.ts';
 import { start } from '../simulation/scenarios/commands/cache-scenario.ts';
 import { textOf } from '../simulation/workloads/kind.ts';
 import { KEY_COMMANDS, KEY_SETUP } from './support/key-commands.ts';

@@ -31,7 +31,7 @@ import type { RequestOptions } from '../../../packages/node/src/always-writable/
 import { fitted } from '../../../packages/node/src/cluster/keyspaces/consistency.ts';
 import type { FlushOutcome } from '../../../packages/node/src/cluster/databases/flush.ts';
 import type { DatabaseServices } from '../../../packages/node/src/database/database.ts';
-import { COMMAND_TABLE } from '../../../packages/node/test/fakes/command-table.ts';
+import { COMMAND_TABLE } from '../world/command-table.ts';
 import { idOfRequest } from '../../../packages/replication/src/crdt/delta.ts';
 import type { ClientsWorld } from '../clients.ts';
 import { checkTime } from '../final/deadlines.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { COMMAND_TABLE } from '../../../packages/node/test/fakes/command-table.ts';
+import { COMMAND_TABLE } from '../world/command-table.ts';
 import { RandomStream } from '../world/random.ts';
 import { CommandDraw, FAMILIES } from './commands.ts';
 

@@ -5,7 +5,7 @@
  * No reply may depend on the exact time. So a deadline is hours away or has passed, except in the last command of a
  * request, after which the client waits for it.
  */
-import { COMMAND_TABLE } from '../../../packages/node/test/fakes/command-table.ts';
+import { COMMAND_TABLE } from '../world/command-table.ts';
 import type { RandomStream } from '../world/random.ts';
 import { ANY_TYPE, type Command, CommandDraw, FAMILIES, type Family } from './commands.ts';
 

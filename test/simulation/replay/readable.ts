@@ -1,7 +1,7 @@
 /** What clients can read of a key. The copies that are made from a change log must agree with their source in all of it. */
 import type { PagedStore } from '../../../packages/node/src/consistent/store/paged-store.ts';
 import { encodeReply } from '@kvd/redis';
-import { COMMAND_TABLE } from '../../../packages/node/test/fakes/command-table.ts';
+import { COMMAND_TABLE } from '../world/command-table.ts';
 import { InvariantViolation } from '../invariant.ts';
 import type { SingleStore } from './single-store.ts';
 

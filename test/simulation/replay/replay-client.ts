@@ -1,5 +1,5 @@
 /** One connection of the serial replay. It sends requests, and says what the single store must answer to them. */
-import { COMMAND_TABLE } from '../../../packages/node/test/fakes/command-table.ts';
+import { COMMAND_TABLE } from '../world/command-table.ts';
 import type { Link } from '../consistent/workload.ts';
 import { examined } from '../observers/examined.ts';
 import { isError, type Reply, textOf } from '../workloads/kind.ts';

@@ -5,7 +5,7 @@ import { RespServer } from '../../src/clients/server.ts';
 import { CATEGORIES, categoriesOf, counterpartOf } from '../../src/database/rights/rule-names.ts';
 import { BURST, REFILL_MS } from '../../src/sessions/login-limit.ts';
 import { PUSHED_BYTES_MAX, STALL_LOOK_MS } from '../../src/settings/client-limits.ts';
-import { COMMAND_TABLE } from '../fakes/command-table.ts';
+import { COMMAND_TABLE } from '../../../../test/simulation/world/command-table.ts';
 import { MemoryNetwork } from '../fakes/memory-network.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
 

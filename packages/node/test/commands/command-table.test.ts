@@ -9,7 +9,7 @@ import type { CommandSpec } from '../../src/database/database.ts';
 import { keySpecsOf } from '../../src/database/rights/key-specs.ts';
 import { Session } from '../../src/sessions/session.ts';
 import { execute } from '../execute.ts';
-import { COMMAND_TABLE } from '../fakes/command-table.ts';
+import { COMMAND_TABLE } from '../../../../test/simulation/world/command-table.ts';
 import { MemoryServices } from '../fakes/memory-services.ts';
 
 const services = new MemoryServices();

@@ -24,7 +24,7 @@ import { Scheduler } from '../../src/resources/scheduler.ts';
 import { Session } from '../../src/sessions/session.ts';
 import { CommandStats } from '../../src/stats/command-stats.ts';
 import { addressOf, LocalNode, type LocalNodeOptions } from '../always-writable/replica/local-node.ts';
-import { COMMAND_TABLE } from '../fakes/command-table.ts';
+import { COMMAND_TABLE } from '../../../../test/simulation/world/command-table.ts';
 import { ALL_CURRENT } from '../fakes/member-versions.ts';
 
 /** In a key of the engine, the family follows slot, database and generation. */

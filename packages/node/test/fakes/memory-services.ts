@@ -70,7 +70,7 @@ import { type NodeConfig, resolveConfig } from '../../src/settings/config.ts';
 import { CommandStats } from '../../src/stats/command-stats.ts';
 import { DenialLog } from '../../src/stats/denial-log.ts';
 import { HotKeys } from '../../src/stats/hot-keys.ts';
-import { COMMAND_TABLE } from './command-table.ts';
+import { COMMAND_TABLE } from '../../../../test/simulation/world/command-table.ts';
 import { ManualTime } from './manual-time.ts';
 import { ALL_CURRENT } from './member-versions.ts';
 import { NO_CONSISTENT_DATABASES } from './no-consistent-databases.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { ClientUsage } from '../../src/resources/client-usage.ts';
 import { Scheduler } from '../../src/resources/scheduler.ts';
-import { COMMAND_TABLE } from '../fakes/command-table.ts';
+import { COMMAND_TABLE } from '../../../../test/simulation/world/command-table.ts';
 import { ManualTime } from '../fakes/manual-time.ts';
 
 /** The recent cost of a connection whose commands have each taken 100 ms. */

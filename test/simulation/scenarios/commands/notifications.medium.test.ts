@@ -1,7 +1,7 @@
 /** Keyspace notifications and Sentinel events on whole nodes. Keys begin with u: see key-names.ts. */
 import { describe, expect, test } from 'vitest';
 import { EVENT_RULES } from '../../../../packages/node/src/database/messages/event-rules.ts';
-import { COMMAND_TABLE } from '../../../../packages/node/test/fakes/command-table.ts';
+import { COMMAND_TABLE } from '../../world/command-table.ts';
 import { textOf } from '../../workloads/kind.ts';
 import { DatabaseScenario } from '../consistent/database-scenario.ts';
 

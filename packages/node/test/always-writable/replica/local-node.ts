@@ -47,7 +47,7 @@ import { AgreedClock } from '../../../src/peers/agreed-clock.ts';
 import { MemoryAccount } from '../../../src/resources/memory-account.ts';
 import { Scheduler } from '../../../src/resources/scheduler.ts';
 import { CHANGES_MAX } from '../../../src/settings/memory-shares.ts';
-import { COMMAND_TABLE } from '../../fakes/command-table.ts';
+import { COMMAND_TABLE } from '../../../../../test/simulation/world/command-table.ts';
 import { ManualTime } from '../../fakes/manual-time.ts';
 
 export const CLUSTER_ID = Buffer.alloc(16, 7);

@@ -15,7 +15,7 @@ import { commandsAtCoordinator } from '../../../src/always-writable/replica/comm
 import { lookedAt } from '../../../src/always-writable/requests/internal-operations.ts';
 import { OpenReads } from '../../../src/database/executor/open-reads.ts';
 import { bareServices } from '../../fakes/bare-services.ts';
-import { COMMAND_TABLE } from '../../fakes/command-table.ts';
+import { COMMAND_TABLE } from '../../../../../test/simulation/world/command-table.ts';
 import { addressOf, type Coordinated, LocalNode } from './local-node.ts';
 
 let [whole, partial] = [undefined, undefined] as unknown as [LocalNode, LocalNode];

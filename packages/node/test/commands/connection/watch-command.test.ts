@@ -7,7 +7,7 @@ import { resolveFor } from '../../../src/clients/command-intake.ts';
 import { run } from '../../../src/database/run-command.ts';
 import { MemoryAccount } from '../../../src/resources/memory-account.ts';
 import { Session } from '../../../src/sessions/session.ts';
-import { COMMAND_TABLE } from '../../fakes/command-table.ts';
+import { COMMAND_TABLE } from '../../../../../test/simulation/world/command-table.ts';
 import { ALL_CURRENT } from '../../fakes/member-versions.ts';
 
 const actor = makeActor({ memberNumber: 1, tenureHigh: 1, tenureLow: 1 });
