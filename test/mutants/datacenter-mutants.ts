@@ -80,6 +80,6 @@ export const DATACENTER_MUTANTS: readonly TestMutant[] = [
     bug: 'DC: a new home decides without the last decisions of the former one',
     edits: [{ file: 'packages/node/src/cluster/decider-sets.ts', find: ', ...former]);', replace: ']);' }],
     test: 'test/simulation/scenarios/cluster/home.medium.test.ts',
-    only: 'there and back',
+    only: 'a new home fetches',
   },
 ];

@@ -274,7 +274,7 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     foundBy: ['I16', 'I4'],
     seed: 3,
-    flags: '--workloads cells --faults pause,partition --nodes 3 --operations 600'.split(' '),
+    flags: '--workloads cells --faults pause,partition --nodes 3 --operations 600 --local-decisions'.split(' '),
   },
   {
     name: 'well-while-being-filled',

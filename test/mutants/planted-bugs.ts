@@ -73,7 +73,7 @@ function foundByCampaign(mutant: EngineMutant): PlantedBug {
   const check = async (): Promise<Outcome> => {
     const { caught, violation, output } = await runEngineMutant(mutant);
     const seen = caught ? violation?.slice(0, 100) : `finds nothing\n${lastLines(output, 5)}`;
-    return { isCaught: caught, text: `test:${mutant.campaign} ${seen}` };
+    return { isCaught: caught, text: `${mutant.campaign} ${seen}` };
   };
   return { name: mutant.name, edits: mutant.edits, check };
 }

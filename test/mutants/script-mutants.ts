@@ -14,6 +14,6 @@ export const SCRIPT_MUTANTS: readonly Mutant[] = [
     ],
     foundBy: ['I40'],
     seed: 7,
-    flags: '--workloads scripts --faults partition --nodes 3 --operations 300'.split(' '),
+    flags: '--workloads scripts --faults partition --nodes 3 --operations 300 --local-decisions'.split(' '),
   },
 ];

@@ -1,6 +1,7 @@
 /** With several data centres, the home decides. All keys are in the slot of the tag `{t}`. */
 import { slotOf } from '@kvd/ring';
 import { afterEach, expect, test } from 'vitest';
+import { NODE_CONTEXTS } from '../../../../packages/node/src/lifecycle/node-context.ts';
 import { isOk, textOf } from '../../workloads/kind.ts';
 import type { Machine } from '../../world/cluster.ts';
 import { DatabaseScenario } from '../consistent/database-scenario.ts';
@@ -153,6 +154,23 @@ test.for([{}, ONE_COPY])(
     expect(await say(us[0], 'INCR o{t}id')).toBe(`${numbers.length + 1}`);
   },
 );
+
+test('a new home fetches the decisions of the former one that no hint or repair has brought', async () => {
+  const [eu, us] = await start(ONE_COPY);
+  scenario.cut(eu, us);
+  await scenario.wait(5000);
+  expect(await sayAll(eu[0], 'INCR o{t}id', 'INCR o{t}id')).toEqual(['1', '2']);
+  for (const { node } of [...eu, ...us]) {
+    const { handoff, antiEntropy } = NODE_CONTEXTS.get(node).running.quorum.machines.repair;
+    handoff.tick = antiEntropy.tick = () => {};
+  }
+  scenario.network.mendAll();
+  await scenario.wait(10_000);
+  expect(await say(us[0], 'KVD.LOCAL GET o{t}id')).toBe('null');
+  expect(await say(us[0], 'KVD.CLUSTER HOME dc2')).toMatch(/"home":"dc2"/);
+  await scenario.until(() => [...eu, ...us].every((machine) => ringAt(machine).home.former === undefined));
+  expect(await say(us[0], 'INCR o{t}id')).toBe('3');
+});
 
 test('a keyspace with local decisions shows that, keeps it with a preset, and decides while it is cut off', async () => {
   const [eu, us] = await start(ONE_COPY);

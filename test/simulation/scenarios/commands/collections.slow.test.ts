@@ -52,8 +52,15 @@ async function both(type: string, lines: readonly (readonly [string, string] | '
 
 describe('written on two sides that do not hear each other, and merged', () => {
   test('a set: what is added stays, whoever removes it at the same time', async () => {
-    const lines = [['SADD KEY a b', ''], '=', ['SREM KEY a', 'SADD KEY a'], ['SADD KEY c', 'SREM KEY b']] as const;
-    expect(await both('s', lines, 'SMEMBERS KEY')).toBe('a,c');
+    const lines = [
+      ['SADD KEY a b d', ''],
+      '=',
+      ['SREM KEY a', 'SADD KEY a'],
+      ['SADD KEY c d', 'SREM KEY b'],
+      // This removal is later than the addition that it has not seen.
+      ['', 'SREM KEY d'],
+    ] as const;
+    expect(await both('s', lines, 'SMEMBERS KEY')).toBe('a,c,d');
   });
 
   test('a set that is deleted as a whole loses what was seen there', async () => {
