@@ -78,7 +78,7 @@ export {
   changesOnlyDeadline,
   keptOrigin,
   UNKNOWN_DEADLINE,
-  withSharedDeadline,
 } from './records/collection-deadline.ts';
+export { withSharedDeadline } from './records/shared-deadline.ts';
 export { NO_OWNER as WHY_NO_COPY } from './coordinator/reads/read-batches.ts';
 export { FETCHED_SLOTS } from './anti-entropy/merkle-leaves.ts';

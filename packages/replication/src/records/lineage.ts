@@ -8,6 +8,9 @@
  * The values of a lineage share the deadlines that EXPIRE and PERSIST have set. Each also has the deadline that it was
  * written with, under its own dot. That one counts if no shared one is left.
  *
+ * A write that keeps the deadline may find no value, because it runs at a fallback or because both sides of a partition
+ * create the key. Its lineage is then *open*: it takes the deadline of a sibling (shared-deadline.ts).
+ *
  * If a third write ends the lineage at the same time, the order of the merges decides whether the changed value gets the
  * deadline. The replicas still converge, because equal contexts leave only the deadlines that both sides hold.
  */
@@ -19,6 +22,8 @@ import type { Deadline, DottedValue } from './record-types.ts';
 
 /** In the bag of extensions; on disk and on the wire: docs/internals/formats.md "Records". */
 const LINEAGE_TAG = 6;
+/** The byte after the dot of an open lineage. No counter's varint ends with it. */
+const OPEN = 0;
 
 /** What a value takes over from the one that it changes. */
 export interface Inheritance {
@@ -28,13 +33,27 @@ export interface Inheritance {
 }
 
 export function inheritanceOf(before: DottedValue): Inheritance {
-  const bag = new ByteWriter(24);
-  bag.varint(LINEAGE_TAG);
-  bag.sized(lineageOf(before));
-  return { bag: bag.finish(), deadlines: sharedDeadlines(before) };
+  return { bag: bagWith(lineageOf(before)), deadlines: sharedDeadlines(before) };
 }
 
-/** Undefined for the first value of a lineage. */
+/** Returns the inheritance of a write with this dot that keeps the deadline, but has found no value. */
+export function openLineage(dot: Dot): Inheritance {
+  return { bag: bagWith(Uint8Array.of(...encodeDot(dot), OPEN)), deadlines: [] };
+}
+
+/** Whether the value is of an open lineage, and no EXPIRE or PERSIST has reached it. */
+export function lacksDeadline(value: DottedValue): boolean {
+  return value.deadlines.length === 0 && namedLineage(value)?.at(-1) === OPEN;
+}
+
+function bagWith(lineage: Uint8Array): Buffer {
+  const bag = new ByteWriter(24);
+  bag.varint(LINEAGE_TAG);
+  bag.sized(lineage);
+  return bag.finish();
+}
+
+/** Undefined for the first value of a lineage, unless that lineage is open. */
 export function namedLineage({ extensions }: DottedValue): Uint8Array | undefined {
   for (const [tag, bytes] of extensions === undefined ? [] : bagOf(extensions)) if (tag === LINEAGE_TAG) return bytes;
   return undefined;

@@ -42,7 +42,8 @@ import {
   winner,
   winningRegister,
 } from './record.ts';
-import { inheritanceOf } from './lineage.ts';
+import type { Dot } from '../clocks/dot.ts';
+import { type Inheritance, inheritanceOf, openLineage } from './lineage.ts';
 import { decodeSeen } from './seen-context.ts';
 
 interface MarkedStamp extends Stamp {
@@ -197,14 +198,17 @@ function resultOf(applied: boolean, before: LiveValue | undefined, answer: 'pres
   return { applied, value: answer === undefined || before === undefined ? before?.bytes : NO_BYTES };
 }
 
-/** Writes a value, or a tombstone, in place of what the operation supersedes. `changed` is the value that it is made from. */
+/**
+ * Writes a value, or a tombstone, in place of what the operation supersedes. `changed` is the value whose deadline the
+ * write keeps, or `'absent'` if the write would keep a deadline but has found no value.
+ */
 function write(
   base: DottedRecord | undefined,
   supersedes: Supersedes,
   value: RecordWrite['value'],
   deadlineMs: number | undefined,
   context: OperationContext,
-  changed?: LiveValue,
+  changed?: LiveValue | 'absent',
 ): DottedRecord {
   const { dot, hybridTime, stable } = stampOf(base, context);
   const seen = typeof supersedes === 'string' ? undefined : decodeSeen(supersedes);
@@ -218,15 +222,20 @@ function write(
     supersedes: seen?.vector ?? (supersedes as 'held' | 'nothing'),
     seen,
     collection: isElement ? 'part' : undefined,
-    inheritance: changed && hasLineage(base, changed, context) ? inheritanceOf(changed) : undefined,
+    inheritance: changed && context.hasDeadlineOrigins ? inheritanceFrom(base, changed, dot) : undefined,
     bound: isElement ? context.bound : undefined,
     siblingsBytesMax: siblingsBytesMax(context.valueBytesMax),
   });
 }
 
 /** A counter, a collection and an element each keep a deadline in a way of their own. */
-function hasLineage(base: DottedRecord | undefined, changed: LiveValue, context: OperationContext): boolean {
-  return context.hasDeadlineOrigins === true && changed.collection === undefined && !isCounter(base as DottedRecord);
+function inheritanceFrom(
+  base: DottedRecord | undefined,
+  changed: LiveValue | 'absent',
+  dot: Dot,
+): Inheritance | undefined {
+  if (changed === 'absent') return openLineage(dot);
+  return changed.collection === undefined && !isCounter(base as DottedRecord) ? inheritanceOf(changed) : undefined;
 }
 
 function put(base: DottedRecord | undefined, operation: PutOperation, context: OperationContext): Applied {
@@ -238,7 +247,7 @@ function put(base: DottedRecord | undefined, operation: PutOperation, context: O
   const deadlineMs = deadline === 'keep' ? before && deadlineMsOf(before) : deadline;
   const isPast = deadlineMs !== undefined && deadlineMs <= context.nowMs;
   const value = isPast ? 'tombstone' : operation.value;
-  const changed = deadline === 'keep' && operation.supersedes === 'held' && !isPast ? before : undefined;
+  const changed = deadline === 'keep' && operation.supersedes === 'held' && !isPast ? (before ?? 'absent') : undefined;
   const record = write(base, operation.supersedes, value, deadlineMs, context, changed);
   return { record: 'isDocument' in operation && !isPast ? asDocument(record, operation.value) : record, result };
 }

@@ -218,3 +218,34 @@ it('a deadline survives a concurrent change of a string, a counter, a sketch or 
   await scenario.wait(20_000);
   expect(await send(c, `EXISTS ${keys.join(' ')}`)).toBe(0);
 });
+
+it('a write that keeps the deadline takes it from a value that it could not see', async () => {
+  const [a, b, c, d, e] = await boot(5);
+  const keys = ['sketch', 'text', 'json', 'late', 'lasting'].map((name) => `o{t}${name}`);
+  await sendAll(a, ['PFADD o{t}sketch a', 'EXPIRE o{t}sketch 40', 'SET o{t}text a EX 40']);
+  await sendAll(a, ['JSON.SET o{t}json $ 1', 'EXPIRE o{t}json 40', 'SET o{t}late a EX 2', 'PFADD o{t}lasting a']);
+  await cut([a, b, c], [d, e]);
+  await sendAll(d, ['PFADD o{t}sketch b', 'PFADD o{t}sketch c', 'SET o{t}text b KEEPTTL', 'JSON.SET o{t}json $ 2']);
+  await sendAll(d, ['SET o{t}late b KEEPTTL', 'PFADD o{t}lasting b']);
+  await mend();
+  const reads = ['PFCOUNT o{t}sketch', 'GET o{t}text', 'JSON.GET o{t}json', 'GET o{t}late', 'PFCOUNT o{t}lasting'];
+  expect(await sendAll(b, reads)).toEqual([3, 'b', '2', 'b', 2]);
+  await send(b, 'PFADD o{t}sketch d');
+  const lifetimes = keys.map((key) => `TTL ${key}`);
+  expect((await sendAll(b, lifetimes)).map(Math.sign)).toEqual([1, 1, 1, -1, -1]);
+  await scenario.wait(30_000);
+  expect(await sendAll(b, [...lifetimes, 'DBSIZE'])).toEqual([-2, -2, -2, -1, -1, 2]);
+  expect((await send(b, 'KVD.GET o{t}text'))[1]).toEqual([]);
+});
+
+it('a deadline holds for a sketch that both sides have created, unless one has deleted it first', async () => {
+  const [a, b, c, d, e] = await boot(5);
+  await send(a, 'KVD.WITH W 3 PFADD o{t}deleted old');
+  await cut([a, b, d], [c, e]);
+  await sendAll(a, ['PFADD o{t}new a', 'EXPIRE o{t}new 600', 'EXPIRE o{t}deleted 600']);
+  await sendAll(c, ['PFADD o{t}new b', 'DEL o{t}deleted', 'PFADD o{t}deleted b']);
+  await mend();
+  expect(await sendAll(b, ['PFCOUNT o{t}new', 'PFCOUNT o{t}deleted', 'TTL o{t}deleted'])).toEqual([2, 1, -1]);
+  expect(await send(b, 'TTL o{t}new')).toBeGreaterThan(500);
+  expect(await sendAll(b, ['PERSIST o{t}new', 'TTL o{t}new'])).toEqual([1, -1]);
+});

@@ -58,8 +58,10 @@ export class ReplicatedStore extends Transaction implements Store {
   }
 
   setDocument(key: Buffer, text: Buffer): void {
-    // The key may be an empty collection, whose deadline must go with it.
-    this.change(key, putDocument(text, this.typeOf(key) === 'json' ? 'keep' : undefined));
+    // The key may be an empty collection, whose deadline must go with it. If there is no value at all, another node
+    // may hold a document with a deadline.
+    const keepsDeadline = this.typeOf(key) === 'json' || this.winnerOf(key) === undefined;
+    this.change(key, putDocument(text, keepsDeadline ? 'keep' : undefined));
   }
 
   /** The values of all concurrent writes. */
