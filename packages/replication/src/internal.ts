@@ -79,6 +79,7 @@ export {
   keptOrigin,
   UNKNOWN_DEADLINE,
 } from './records/collection-deadline.ts';
+export { rankingTimeOf } from './records/joint-time.ts';
 export { withSharedDeadline } from './records/shared-deadline.ts';
 export { NO_OWNER as WHY_NO_COPY } from './coordinator/reads/read-batches.ts';
 export { FETCHED_SLOTS } from './anti-entropy/merkle-leaves.ts';

@@ -59,7 +59,7 @@ export function namedLineage({ extensions }: DottedValue): Uint8Array | undefine
   return undefined;
 }
 
-/** Tags ascend, and this one is the highest. */
+/** Whether the bag has no other extension, apart from a joint time. Tags ascend, and only that one is higher. */
 export function isOnlyLineage(extensions: Uint8Array): boolean {
   return extensions[0] === LINEAGE_TAG;
 }

@@ -19,8 +19,8 @@ export interface OperationContext {
   readonly requestId: RequestId;
   /** By the entry node's hybrid clock, when the write was first sent; undefined: it did not say. */
   readonly sending?: Sending | undefined;
-  /** The time for the value, in place of that of the sending. */
-  readonly jointTime?: HybridTime | undefined;
+  /** For a part of a joint write: its time, and whether that is recent enough to be the value's hybrid time. */
+  readonly joint?: { readonly time: HybridTime; readonly isRecent: boolean } | undefined;
   /** True when other nodes may be coordinating writes of this key. */
   readonly isApart?: boolean | undefined;
   /** Writes that this coordinator has not answered: at least those of this key. */

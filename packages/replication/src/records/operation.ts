@@ -176,10 +176,10 @@ export function restsOnHeld(operation: WriteOperation): boolean {
  */
 function stampOf(
   base: DottedRecord | undefined,
-  { stamp, sending, jointTime, stable, isPart: isElement }: OperationContext,
+  { stamp, sending, joint, stable, isPart: isElement }: OperationContext,
 ): MarkedStamp {
   const issued = stamp();
-  const since = jointTime ?? sending?.since ?? 0;
+  const since = joint?.isRecent ? joint.time : (sending?.since ?? 0);
   const hybridTime = timeOfWrite(issued, since, base === undefined ? 0 : newestTimeOf(base), isElement);
   return { dot: issued.dot, hybridTime, stable };
 }
@@ -212,6 +212,7 @@ function write(
 ): DottedRecord {
   const { dot, hybridTime, stable } = stampOf(base, context);
   const seen = typeof supersedes === 'string' ? undefined : decodeSeen(supersedes);
+  const { joint } = context;
   const isElement = context.isPart === true;
   return applyWrite(base, {
     dot,
@@ -224,6 +225,7 @@ function write(
     collection: isElement ? 'part' : undefined,
     inheritance: changed && context.hasDeadlineOrigins ? inheritanceFrom(base, changed, dot) : undefined,
     bound: isElement ? context.bound : undefined,
+    jointTime: joint !== undefined && joint.time < hybridTime ? joint.time : undefined,
     siblingsBytesMax: siblingsBytesMax(context.valueBytesMax),
   });
 }

@@ -28,6 +28,7 @@ import { counterValue, isCounter, withoutRepeats } from '../crdt/counter.ts';
 import { type DeadlineOrigin, encodeOrigin, withoutEndedDeadlines } from './collection-deadline.ts';
 import { withSharedDeadline } from './shared-deadline.ts';
 import { type Inheritance, isOnlyLineage, lineageOf, namedLineage, sharedDeadlines } from './lineage.ts';
+import { encodeJointTime, isOnlyJointTime, rankingTimeOf } from './joint-time.ts';
 import { deadlineMsOf, FOREVER_MS, isDue, isShown } from './deadline.ts';
 import { compareDots, type Dot, formatDot } from '../clocks/dot.ts';
 import { equalBytes } from '../wire/encoding.ts';
@@ -98,6 +99,8 @@ export interface RecordWrite {
   readonly inheritance?: Inheritance | undefined;
   /** For a score that ZADD GT or LT writes: which of the two comparisons applies. See crdt/bound.ts. */
   readonly bound?: Bound | undefined;
+  /** For a part of a joint write: the time of that write, if it is earlier than `hybridTime`. See joint-time.ts. */
+  readonly jointTime?: HybridTime | undefined;
 }
 
 /**
@@ -230,9 +233,9 @@ function absorbing(
   value: DottedValue,
   dropped: readonly DottedValue[],
   kept: readonly DottedValue[],
-  { seen, stable = 0, rerun, bound, deadlineOrigin, inheritance }: RecordWrite,
+  { seen, stable = 0, rerun, bound, deadlineOrigin, inheritance, jointTime }: RecordWrite,
 ): DottedValue {
-  const isPlain = (seen ?? rerun ?? bound ?? deadlineOrigin ?? inheritance) === undefined;
+  const isPlain = (seen ?? rerun ?? bound ?? deadlineOrigin ?? inheritance ?? jointTime) === undefined;
   if (isPlain && dropped.every(({ delta, extensions }) => !delta && extensions === undefined)) return value;
   const bags = [
     absorb(value.dot.actor, dropped, kept, seen, stable),
@@ -240,6 +243,7 @@ function absorbing(
     bound && encodeBound(bound),
     deadlineOrigin && encodeOrigin(deadlineOrigin),
     inheritance?.bag,
+    jointTime === undefined ? undefined : encodeJointTime(jointTime),
   ];
   const told = bags.filter((bag) => bag !== undefined);
   return told.length === 0 ? value : { ...value, extensions: told.length === 1 ? told[0] : Buffer.concat(told) };
@@ -461,7 +465,7 @@ function byDot(left: { readonly dot: Dot }, right: { readonly dot: Dot }): numbe
 }
 
 /**
- * Returns the value that GET shows: the sibling with the latest hybrid time, with ties broken by dot. If that sibling
+ * Returns the value that GET shows: the sibling with the latest time, with ties broken by dot. If that sibling
  * is a tombstone or has expired, the key is absent. An older sibling must not come back because a newer one was deleted
  * or has expired. For a counter, the result includes the additions, as decimal text (crdt/counter.ts). `nowMs` is the
  * reader's time. Without it, nothing expires.
@@ -514,7 +518,7 @@ export function hasLaterDeadline({ dot, deadlines }: DottedValue): boolean {
 }
 
 /**
- * Returns the register with the latest hybrid time, with ties broken by dot. A register is any value other than a
+ * Returns the register with the latest time, with ties broken by dot. A register is any value other than a
  * counter's delta. Tombstones count, unless one of the values belongs to a collection. The values must ascend by dot.
  */
 export function latestRegister(values: readonly DottedValue[]): DottedValue | undefined {
@@ -523,7 +527,7 @@ export function latestRegister(values: readonly DottedValue[]): DottedValue | un
   const isKept = values.some(({ collection }) => collection !== undefined);
   for (const value of values) {
     if (isKept && value.tombstone) continue;
-    if (!value.delta && (latest === undefined || value.hybridTime >= latest.hybridTime)) latest = value;
+    if (!value.delta && (latest === undefined || rankingTimeOf(value) >= rankingTimeOf(latest))) latest = value;
   }
   return latest;
 }
@@ -632,7 +636,7 @@ export function withoutFormerActors(record: DottedRecord, stable: HybridTime): D
     !delta &&
     collection !== 'mark' &&
     deadlines.length === 0 &&
-    (extensions === undefined || isOnlyBound(extensions) || isOnlyLineage(extensions));
+    (extensions === undefined || isOnlyBound(extensions) || isOnlyLineage(extensions) || isOnlyJointTime(extensions));
   if (!values.every(isPlain)) return record;
   const present = new Set(values.map(({ dot }) => dot.actor));
   return present.size === context.size ? record : { ...record, context: context.about(present) };

@@ -1,5 +1,8 @@
 /** Writes that replace keys of several slots have one winner. The checkers leave keys with `o` alone. */
+import { hybridTimeOf } from '@kvd/replication';
 import { expect, onTestFinished, test } from 'vitest';
+import { entryOf } from '../../../../packages/node/src/always-writable/commands/key-requests.ts';
+import { blindPut } from '../../../../packages/node/src/database/executor/key-operations.ts';
 import { type Reply, textOf } from '../../workloads/kind.ts';
 import { Scenario } from '../scenario.ts';
 
@@ -45,7 +48,17 @@ async function start(settings = {}) {
     for (const key of keys) values.add(textOf(await scenario.send(scenario.machine(0), read, key)));
     return [...values];
   };
-  return { scenario, together, valuesOf };
+  /** Writes one key of an MSET that has these times. */
+  const part = async (index: number, key: string, value: string, time: number, firstTime = time): Promise<void> => {
+    const { services } = scenario.machine(index).node;
+    const put = { ...blindPut(Buffer.from(value)), joint: { time, firstTime } };
+    let outcome: { status: string } | undefined;
+    entryOf(services).write(Buffer.from(key), put, services.consistency({}), (done) => (outcome = done));
+    await scenario.until(() => outcome !== undefined);
+    expect(outcome.status).toBe('ok');
+  };
+  const now = (): number => scenario.machine(0).node.services.mark();
+  return { scenario, together, valuesOf, part, now };
 }
 
 test.each(WRITES)('of three %s at once, one wins on all keys, and a later one replaces it', async (_, read, write) => {
@@ -91,4 +104,56 @@ test('an MSET that is slow to reach some coordinators has one winner with an MSE
     await scenario.wait(500);
   }
   for (const keys of rounds) expect(await valuesOf('GET', keys)).toHaveLength(1);
+});
+
+test('a second round wins on a key that its first round has written twice', async () => {
+  const { scenario, valuesOf, part, now } = await start();
+  const first = now();
+  for (const key of ['oa', 'ob', 'ob']) await part(0, key, 'winner', first);
+  await scenario.wait(100);
+  const [lost, second] = [now(), now()];
+  for (const key of ['oa', 'ob']) await part(0, key, 'winner', second, first);
+  for (const key of ['oa', 'ob']) await part(1, key, 'loser', lost, first - 1);
+  expect(await valuesOf('GET', ['oa', 'ob'])).toEqual(['winner']);
+});
+
+test('an MSET that has lost does not replace what a client has written on top of the winner', async () => {
+  const { scenario, valuesOf, part, now } = await start();
+  const first = now();
+  await part(0, 'oa', 'winner', first);
+  await scenario.send(scenario.machine(0), 'SET', 'oa', 'on top');
+  await scenario.wait(100);
+  const [lost, second] = [now(), now()];
+  for (const index of [0, 1]) await part(index, 'oa', 'winner', second, first);
+  await part(1, 'oa', 'loser', lost, first - 1);
+  expect(await valuesOf('GET', ['oa'])).toEqual(['on top']);
+});
+
+test('the later MSET wins although the earlier one has taken longer than its timeout', async () => {
+  const { scenario, valuesOf, part, now } = await start();
+  const slow = now();
+  await scenario.wait(20_000);
+  const quick = now();
+  await part(0, 'oa', 'slow', slow);
+  await part(1, 'oa', 'quick', quick);
+  await part(1, 'ob', 'quick', quick);
+  await part(0, 'ob', 'slow', slow);
+  expect(await valuesOf('GET', ['oa', 'ob'])).toEqual(['quick']);
+});
+
+test.each(['siblings', 'lww'])('slow MSETs on both sides of a partition have one winner (%s)', async (rule) => {
+  const { scenario, valuesOf, part, now } = await start({ r: 1, w: 1, gossipIntervalMs: 1000 });
+  expect(await scenario.send(scenario.machine(0), 'KVD.KEYSPACE', 'SET', 'PREFIX', 'o', 'RULE', rule)).toMatchObject({
+    kind: 'map',
+  });
+  scenario.cut([scenario.machine(0)], [scenario.machine(1), scenario.machine(2)]);
+  const earlier = now();
+  const later = earlier + hybridTimeOf(1);
+  await scenario.wait(20_000);
+  await part(0, 'oa', 'earlier', earlier);
+  await part(1, 'oa', 'later', later);
+  await part(1, 'ob', 'later', later);
+  await part(0, 'ob', 'earlier', earlier);
+  await scenario.heal();
+  expect(await valuesOf('GET', ['oa', 'ob'])).toEqual(['later']);
 });

@@ -1,10 +1,10 @@
 /**
  * The coordinator's side of a joint write, which replaces keys of several slots under one time
- * (commands/across-slots/joint-write.ts). All its values get that time, and it replaces only older ones. So the same write
+ * (commands/across-slots/joint-write.ts). All its values rank by that time, and it replaces only older ones. So the same write
  * wins on every key, whichever nodes coordinate them, and whether the values meet here or as siblings.
  *
- * The coordinator also remembers the last joint write of each key. That orders the writes that are too old to give their
- * values their time, and keeps a second round from undoing what clients have written on top of the first.
+ * The coordinator also remembers the last joint write of each key. That orders the writes whose time is ahead of this
+ * node's clock, and keeps a second round from undoing what clients have written on top of the first.
  */
 import { Buffer } from 'node:buffer';
 import {
@@ -14,8 +14,8 @@ import {
   type Joint,
   memberNumberOf,
   murmur3,
-  newestTimeOf,
 } from '@kvd/replication';
+import { rankingTimeOf } from '@kvd/replication/internal';
 import type { Placement } from '../../cluster/placement.ts';
 import type { Planned } from '../requests/stages.ts';
 
@@ -38,24 +38,25 @@ export class JointWrites {
     this.#placement = placement;
   }
 
-  judge(request: Planned, joint: Joint, address: Uint8Array, held: DottedRecord | undefined): Verdict {
+  judge(joint: Joint, address: Uint8Array, held: DottedRecord | undefined): Verdict {
     const { time, firstTime } = joint;
     const last = this.#lastOf(address);
-    // A write may name a key twice. What it finds then is its own.
-    const newest = held === undefined || last === time ? 0 : newestTimeOf(held);
-    const latest = Math.max(last, newest);
+    const latest = Math.max(last, ...(held?.values.map(rankingTimeOf) ?? []));
     const rival = Buffer.from(latest > time ? String(latest) : '');
     if (held === undefined) return { isKept: false, rival };
-    const isLater = last > time || (newest > time && timeOfValues(joint, request) !== undefined);
-    const isBuiltOn = last === firstTime && time !== firstTime && this.#hasOwnValueAfter(held, firstTime);
-    return { isKept: isLater || isBuiltOn, rival };
+    const isBuiltOn = time !== firstTime && (last === firstTime || last === time) && this.#hasValueBetween(held, joint);
+    // The second round counts as written then, so that the writes that it beats do not replace the key either.
+    if (isBuiltOn) this.note(address, joint);
+    return { isKept: latest > time || isBuiltOn, rival };
   }
 
-  #hasOwnValueAfter({ values }: DottedRecord, time: HybridTime): boolean {
+  /** Whether this node has written a value whose time lies between those of the two rounds. */
+  #hasValueBetween({ values }: DottedRecord, { firstTime, time }: Joint): boolean {
     const { ring, self } = this.#placement;
-    return values.some(
-      ({ dot, hybridTime }) => hybridTime > time && memberNumberOf(dot.actor) === ring.member(self)?.number,
-    );
+    return values
+      .filter(({ dot }) => memberNumberOf(dot.actor) === ring.member(self)?.number)
+      .map(rankingTimeOf)
+      .some((written) => written > firstTime && written < time);
   }
 
   /** The time of the last joint write that has replaced the key here, or 0. */
@@ -73,12 +74,15 @@ export class JointWrites {
 }
 
 /**
- * The time for the values. It may lie before the request by at most the request's timeout, because an older value could be
- * mistaken for one that was deleted since.
+ * Returns the write's time, and whether its values may have it as their hybrid time. That may lie before the request by at
+ * most the request's timeout, because an older value could be mistaken for one that was deleted since.
  */
-export function timeOfValues({ time }: Joint, { sending, received }: Planned): HybridTime | undefined {
+export function timeOfValues(
+  { time }: Joint,
+  { sending, received }: Planned,
+): { readonly time: HybridTime; readonly isRecent: boolean } {
   const age = sending === undefined ? -1 : sending.since - time;
-  return age >= 0 && age <= hybridTimeOf(received.consistency.timeoutMs) ? time : undefined;
+  return { time, isRecent: age >= 0 && age <= hybridTimeOf(received.consistency.timeoutMs) };
 }
 
 /** 53 bits of a hash. */

@@ -137,7 +137,7 @@ export class OperationRunner {
    */
   #applyJoint(request: Planned, joint: Joint, base: DottedRecord | undefined, batch: WriteBatch): Applied {
     const { jointWrites } = this.#store;
-    const { isKept, rival } = jointWrites.judge(request, joint, request.address, base);
+    const { isKept, rival } = jointWrites.judge(joint, request.address, base);
     const applied = isKept ? { record: base } : this.#apply(request, base, batch);
     if ('rejected' in applied) return applied;
     if (!isKept) jointWrites.note(request.address, joint);
@@ -158,13 +158,14 @@ export class OperationRunner {
    * Whether the write replaces a plain string with another plain string, so that nothing has to be merged. As a side
    * effect, decodes the stored record `held` into `#old`.
    */
-  #mayOverwrite({ operation, seen, sending }: Planned, held: Buffer | undefined): boolean {
+  #mayOverwrite(request: Planned, held: Buffer | undefined): boolean {
+    const { operation, seen, sending } = request;
     if (!isPlainSet(operation) || seen.length > 0 || sending?.repeated) return false;
     const { deadline, joint } = operation as PlainSet;
     if (deadline !== undefined && (deadline >= FOREVER_MS || deadline <= this.#deps.clock.wallMs())) return false;
     if (held === undefined) this.#old.readAbsent();
     else if (!this.#old.read(held, true) || !this.#old.mayOverwrite(this.#deps.stable())) return false;
-    return joint === undefined || this.#old.hybridTime < joint.firstTime;
+    return joint === undefined || (this.#old.hybridTime < joint.firstTime && timeOfValues(joint, request).isRecent);
   }
 
   #overwrite(request: Planned, held: Buffer | undefined, batch: WriteBatch): Ran {
@@ -174,7 +175,7 @@ export class OperationRunner {
     const old = this.#old;
     const stamp = dots.issue(slot, batch, rules.isLww(address) ? old.hybridTime : 0);
     const { value, deadline, joint } = operation as PlainSet;
-    const time = timeOfWrite(stamp, (joint && timeOfValues(joint, request)) ?? sending?.since ?? 0, old.hybridTime);
+    const time = timeOfWrite(stamp, joint?.time ?? sending?.since ?? 0, old.hybridTime);
     const state = old.overwritten(stamp.dot, time, value, deadline);
     this.#new.read(state);
     for (const target of hintTargets(request)) this.#store.putHint(batch, target, address, state);
@@ -254,7 +255,7 @@ export class OperationRunner {
       nowMs,
       requestId: requestIdOf(received),
       sending,
-      jointTime: operation.type === 'put' ? operation.joint && timeOfValues(operation.joint, request) : undefined,
+      joint: operation.type === 'put' ? operation.joint && timeOfValues(operation.joint, request) : undefined,
       isApart: freshness !== 'current',
       unanswered: running?.idsToRemember(received),
       stable: this.#deps.stable(),

@@ -382,7 +382,7 @@ export class WorkingSet {
 
   /** Makes the next commands on the key a part of the joint write. Returns what its entry node must know. */
   join(key: TouchedKey, joint: Joint): Buffer {
-    const { isKept, rival } = this.#deps.own.jointWrites.judge(this.#request, joint, key.address, key.own.record);
+    const { isKept, rival } = this.#deps.own.jointWrites.judge(joint, key.address, key.own.record);
     this.#joint = joint;
     // The write that has won must be as safe as this one.
     if (isKept) key.isKept = key.mustReplicate = true;
@@ -488,7 +488,7 @@ export class WorkingSet {
       nowMs,
       requestId: this.#idOfCommand(),
       sending: sending?.repeated ? { since: sending.since, repeated: false } : sending,
-      jointTime: this.#joint && timeOfValues(this.#joint, this.#request),
+      joint: this.#joint && timeOfValues(this.#joint, this.#request),
       isApart: freshness !== 'current',
       unanswered: isAddition ? batch?.idsToRemember(received) : undefined,
       stable,
