@@ -138,6 +138,7 @@ it('fallbacks take the commands that merge, and call no key absent', async () =>
     'HGETEX u{t}h EX 9 FIELDS 1 old',
   ];
   for (const reply of await sendAll(d, reads)) expect(reply).toMatch(/CLUSTERDOWN/);
+  expect(await send(d, 'HSETEX u{t}h KEEPTTL FIELDS 1 old 2')).toMatch(/nothing was done/);
   expect(await send(d, 'KVD.GET o{t}cart')).toEqual(['incomplete', []]);
   expect(await send(d, 'KVD.DEL o{t}cart CONTEXT incomplete')).toBe('incomplete');
   expect(await send(d, 'KVD.DEL o{t}1')).not.toMatch(/error/);

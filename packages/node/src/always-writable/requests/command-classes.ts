@@ -64,7 +64,7 @@ const MERGES: ReadonlyMap<string, Test> = new Map([
   ),
   ...each(
     'hsetex',
-    without('fnx fxx', () => 2, 3),
+    without('fnx fxx keepttl', () => 2, 3),
   ),
   ...each(
     'zadd',
