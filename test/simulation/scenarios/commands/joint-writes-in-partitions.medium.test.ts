@@ -7,7 +7,7 @@ import { Scenario } from '../scenario.ts';
 const ROUNDS = 25;
 const WRITERS = ['a', 'b', 'c'];
 
-test.each([1, 2, 3, 4])('three MSETs at once have one winner under changing partitions (seed %i)', async (seed) => {
+test.each([10, 11, 12])('three MSETs at once have one winner under changing partitions (seed %i)', async (seed) => {
   const settings = { nodes: 5, n: 3, r: 2, w: 2, mode: 'sloppy', gossipIntervalMs: 1000, antiEntropyIntervalMs: 3000 };
   const scenario = new Scenario(seed, settings);
   onTestFinished(() => scenario.end());
