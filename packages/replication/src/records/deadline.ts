@@ -1,5 +1,4 @@
 /** When a value expires, and whether a reader sees it. The reader's time decides. */
-import { wallMsOf } from '../clocks/hybrid-clock.ts';
 import { namedLineage, sharedDeadlines } from './lineage.ts';
 import type { Deadline, DottedValue, LiveValue } from './record-types.ts';
 
@@ -15,12 +14,11 @@ export function deadlineMsOf(value: Pick<DottedValue, 'deadlines'> & Partial<Dot
   return latest === FOREVER_MS ? undefined : latest;
 }
 
-/** A shared deadline that had passed when the value was written does not count: on one server, that write makes a new key. */
+/** In a lineage, the deadlines that EXPIRE and PERSIST have set count instead of the one that a value was written with. */
 function deadlinesInForce(value: DottedValue): readonly Deadline[] {
   if (value.collection !== undefined || namedLineage(value) === undefined) return value.deadlines;
   const shared = sharedDeadlines(value);
-  const inForce = shared.filter(({ atMs }) => atMs > wallMsOf(value.hybridTime));
-  return inForce.length > 0 ? inForce : value.deadlines.filter((deadline) => !shared.includes(deadline));
+  return shared.length > 0 ? shared : value.deadlines;
 }
 
 /** The value's time has come, whether or not it still has its bytes. */

@@ -324,7 +324,11 @@ function deadlinesOfChange(value: DottedValue, left: DottedRecord, right: Dotted
   );
   if (mine === undefined || theirs === undefined) return value.deadlines;
   const shared = mergeDotted(sharedDeadlines(mine), sharedDeadlines(theirs), left.context, right.context, sameDeadline);
-  return [...shared, ...value.deadlines.filter(({ dot }) => compareDots(dot, value.dot) === 0)].sort(byDot);
+  // A value takes no deadline that had passed when it was written: on one server, that write makes a new key.
+  const taken = shared.filter(
+    (each) => each.atMs > wallMsOf(value.hybridTime) || value.deadlines.some((held) => deadlinesEqual(held, each)),
+  );
+  return [...taken, ...value.deadlines.filter(({ dot }) => compareDots(dot, value.dot) === 0)].sort(byDot);
 }
 
 function deadlinesOfDelta(

@@ -30,13 +30,13 @@ function steps(kinds, lifeMs) {
 }
 
 /** Three replicas of a string take one step each millisecond. Returns their last states, and all states. */
-function play(first, all) {
+function play(first, all, aheadMs = 0) {
   const [replicas, states] = [[], []];
   const start = [0, 1, 2].map((at) => ({ what: at === 0 ? first : 'merge', at, other: 0, lifeMs: 500 }));
   for (const [i, { what, at, other, lifeMs }] of [...start, ...all].entries()) {
     const [base, nowMs] = [replicas[at], i + 1];
     const actor = makeActor({ memberNumber: at, tenureHigh: 0, tenureLow: 1 });
-    const stamp = () => ({ dot: { actor, counter: nowMs }, hybridTime: hybridTimeOf(nowMs) });
+    const stamp = () => ({ dot: { actor, counter: nowMs }, hybridTime: hybridTimeOf(nowMs + aheadMs) });
     const requestId = { entry: 'a', incarnation: 1, n: i };
     const context = { stamp, nowMs, requestId, valueBytesMax: 99, hasDeadlineOrigins: true };
     replicas[at] =
@@ -64,15 +64,19 @@ it('changed strings merge alike in any order', async () => {
 
 it('replicas that have merged the same writes in different orders agree after one exchange', async () => {
   const kinds = [...Object.keys(OPERATIONS), 'append', 'append', 'expire', 'merge', 'merge', 'merge'];
-  const property = fc.property(steps(kinds, fc.integer({ min: 1, max: 30 })), (all) => {
-    const { replicas, states } = play('set', all);
-    const [a, b] = [replicas.reduce(mergeRecords), states.reduceRight(mergeRecords)];
-    const merged = mergeRecords(a, b);
-    for (const other of [a, b]) {
-      expect(encodeRecord(mergeRecords(merged, other))).toEqual(encodeRecord(merged));
-      expect(encodeRecord(mergeRecords(other, merged))).toEqual(encodeRecord(merged));
-    }
-  });
+  const property = fc.property(
+    steps(kinds, fc.integer({ min: 1, max: 30 })),
+    fc.constantFrom('set', 'keep'),
+    (all, first) => {
+      const { replicas, states } = play(first, all);
+      const [a, b] = [replicas.reduce(mergeRecords), states.reduceRight(mergeRecords)];
+      const merged = mergeRecords(a, b);
+      for (const other of [a, b]) {
+        expect(encodeRecord(mergeRecords(merged, other))).toEqual(encodeRecord(merged));
+        expect(encodeRecord(mergeRecords(other, merged))).toEqual(encodeRecord(merged));
+      }
+    },
+  );
   await fc.assert(property, SEEDED);
 });
 
@@ -93,4 +97,13 @@ it('a change that was made after a concurrent deadline keeps the key', () => {
   const wait = { what: 'merge', at: 2, other: 2, lifeMs: 0 };
   const { replicas } = play('set', [{ what: 'expire', at: 0, lifeMs: 1 }, wait, wait, { what: 'append', at: 1 }]);
   expect(String(winner(replicas.reduce(mergeRecords), 50).bytes)).toBe('vv');
+});
+
+it.each(['set', 'keep'])('after %s and a change, an EXPIRE holds although the hybrid clock is ahead of it', (first) => {
+  const changes = [
+    { what: 'append', at: 0 },
+    { what: 'expire', at: 0, lifeMs: 10 },
+  ];
+  const { replicas } = play(first, changes, 1000);
+  for (const record of [replicas[0], replicas.reduce(mergeRecords)]) expect(deadlineMsOf(winner(record, 6))).toBe(15);
 });
