@@ -7,7 +7,9 @@ import {
   deadlineMsOf,
   formatDot,
   siblings,
+  wallMsOf,
 } from '@kvd/replication';
+import { lacksDeadline } from '../../../packages/replication/src/records/lineage.ts';
 import type { DatabaseServices } from '../../../packages/node/src/database/database.ts';
 import { CLOCKS_APART_MS } from '../../../packages/node/src/peers/agreed-clock.ts';
 import { InvariantViolation } from '../invariant.ts';
@@ -66,7 +68,7 @@ export function winnersAreShown({ byKey, nowMs, cluster }: FinalState): void {
     for (const value of record.values) {
       if (value.tombstone) continue;
       const isShown = shown.some((other) => isSame(other.dot, value.dot) || areOneWrite(other, value));
-      const deadlines = deadlinesOf(value, record);
+      const deadlines = deadlinesOf(lenderOfDeadline(value, record) ?? value, record);
       examined('I22 final values');
       if (isShown === isAlive(deadlines, nowMs)) continue;
       const wentBackMs = cluster.areClocksKept ? CLOCKS_APART_MS : Infinity;
@@ -89,6 +91,14 @@ function deadlinesOf(value: DottedValue, { values }: DottedRecord): readonly Dea
   const told = runs.filter(isNewlyReported);
   const from = told.length === 0 ? runs : told;
   return from.some(({ deadlines }) => deadlines.length === 0) ? [] : from.flatMap(({ deadlines }) => deadlines);
+}
+
+/** A write with KEEPTTL that found no value has the deadline of its latest sibling, unless that had passed by then. */
+function lenderOfDeadline(value: DottedValue, { values }: DottedRecord): DottedValue | undefined {
+  if (!lacksDeadline(value)) return undefined;
+  const others = values.filter((other) => !other.tombstone && !lacksDeadline(other));
+  const latest = others.toSorted((a, b) => a.hybridTime - b.hybridTime).at(-1);
+  return latest !== undefined && isAlive(latest.deadlines, wallMsOf(value.hybridTime)) ? latest : undefined;
 }
 
 function isAlive(deadlines: readonly Deadline[], nowMs: number): boolean {

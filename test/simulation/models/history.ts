@@ -62,6 +62,8 @@ export interface WriteRecord {
   readonly condition: 'absent' | 'present' | undefined;
   /** It may share a decision with later writes of its key. Its own value is then never stored. */
   readonly decides?: boolean;
+  /** It is a part of an MSET across slots. Its result is the time of a rival, and not the former value. */
+  readonly isJoint?: boolean;
   /** The generation of its database in which it was made, or tried last. */
   readonly madeIn: { readonly generation: number };
   readonly entry: number;

@@ -54,7 +54,7 @@ export class Acknowledgements {
 
   #checkResult(write: WriteRecord, { applied, value }: OperationResult): void {
     const { type, key, condition } = write;
-    if ((type === 'put' || type === 'delete') && value !== undefined && value.length > 0) {
+    if ((type === 'put' || type === 'delete') && !write.isJoint && value !== undefined && value.length > 0) {
       this.#history.checkShown(key, value, `the reply to write ${write.number}`);
     }
     if (condition === undefined || applied === (condition === 'absent')) return;

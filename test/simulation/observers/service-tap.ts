@@ -133,6 +133,7 @@ export class ServiceTap {
     const write = history.begin({
       ...meaningOf(operation),
       decides: decides(COMMAND_TABLE, operation),
+      isJoint: operation.type === 'put' && operation.joint !== undefined,
       key: keyName(services.database, key),
       entry: machine.index,
       // A cluster that has yet to grow keeps fewer copies, and promises no more.
