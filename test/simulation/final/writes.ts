@@ -46,6 +46,8 @@ function checkKept(
   const births = write.births.filter(({ dot }) => write.context?.covers(dot));
   // Where the time went back, a deadline that lies ahead now may have been over then.
   if (births.length === 0 && mayHaveBeenDue(write, cluster.areClocksKept ? nowMs : Infinity)) return;
+  // A part of a joint write leaves a later value as it is. Scenarios check that one MSET wins on all keys.
+  if (births.length === 0 && write.isJoint) return;
   const isOverwritten = write.decides && write.context !== undefined && !record.context.equals(write.context);
   if (births.length === 0 && !isOverwritten) lost(`was acknowledged with ${write.context}, which has no dot of it`);
   for (const birth of births) {
