@@ -250,3 +250,13 @@ it('a deadline holds for a sketch that both sides have created, unless one has d
   expect(await send(b, 'TTL o{t}new')).toBeGreaterThan(500);
   expect(await sendAll(b, ['PERSIST o{t}new', 'TTL o{t}new'])).toEqual([1, -1]);
 });
+
+it('a retried increment is acknowledged only when W nodes have it', async () => {
+  const [a, b, c] = await boot(3);
+  const increment = 'KVD.WITH W 3 TIMEOUT 300 REQUEST first INCR o{t}n';
+  await send(a, 'KVD.WITH W 3 INCR o{t}n');
+  scenario.cut([a, b], [c]);
+  for (const reply of await sendAll(a, [increment, increment])) expect(String(reply)).toMatch(/UNCERTAIN/);
+  await mend();
+  expect(await send(a, increment)).toBe(2);
+});

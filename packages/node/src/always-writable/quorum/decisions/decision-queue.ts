@@ -53,6 +53,8 @@ const GAP_POLL_MS = 25;
 /** After this many consecutive refused proposals, the waiting requests are returned to their entry nodes. */
 const REFUSALS_MAX = 4;
 const BACKOFF_MS = 8;
+/** A receipt proves that this many nodes have stored its decision. */
+const COPIES_OF_DECISION = 2;
 /**
  * How long before its deadline a waiting request is refused, so that the refusal reaches its entry node in time. The
  * margin is `ms` or `share` of the request's timeout, whichever is smaller.
@@ -69,6 +71,7 @@ const BEHIND = failed(
 );
 const UNDECIDED = failed('quorum', 'no second decider of the slot has agreed in time; nothing was done');
 const NO_RECEIPT = uncertain('unclear', 'the coordinator that had the write did not answer, and may have decided it');
+const FEW_COPIES = uncertain('unclear', 'the write is decided, but its coordinator has not confirmed W copies');
 const NO_VOTE = uncertain('quorum', 'no second decider of the slot has answered in time');
 const VOTE_LOST = uncertain('quorum', 'a decider of the slot has lost its disk while it had the write');
 
@@ -276,7 +279,14 @@ export class DecisionQueue implements DeciderListener {
     const earlier = this.deciders.recent.earlierRun(chain, requestIdOf(received), since);
     if (typeof earlier === 'object') {
       this.#deps.runtime.probe?.('request-found-by-receipt');
-      return { status: 'ok', context: this.#contextOf(write), acknowledged: 2, hinted: 0, result: earlier };
+      if (batch.consistency.w > COPIES_OF_DECISION) return FEW_COPIES;
+      return {
+        status: 'ok',
+        context: this.#contextOf(write),
+        acknowledged: COPIES_OF_DECISION,
+        hinted: 0,
+        result: earlier,
+      };
     }
     // A retry with a client's request token is safe without a stored result, because a counter remembers these tokens.
     const isNamed = 'requestToken' in operation && operation.requestToken !== undefined;

@@ -455,6 +455,8 @@ export class WorkingSet {
 
   #applyToRecord(key: TouchedKey, operation: SingleOperation | SequenceOperation): OperationResult {
     const { result, record } = this.#apply(key.address, key.own.record, operation, false);
+    // A retried increment changes nothing, but its first run may have reached too few nodes.
+    if (record !== undefined && record === key.own.record) key.mustReplicate = true;
     if (record !== undefined) this.replace(key, this.#deps.rules.reduce(key.address, record));
     const isDeleted = operation.type === 'delete' && result.applied;
     // Start afresh after a delete: otherwise each element that the transaction has looked at would slow down later scans.
