@@ -135,7 +135,11 @@ export class Acknowledgements {
   }
 
   #acknowledged(write: WriteRecord, outcome: WriteOutcome & { readonly status: 'ok' }, slotsMoved: boolean): void {
-    write.context = decodeSeen(outcome.context).vector;
+    const told = decodeSeen(outcome.context).vector;
+    // The reply to a retried decision has the key's current context, which may cover later writes that are under way.
+    const own =
+      write.decides && write.type === 'put' ? write.births.findLast(({ dot }) => told.covers(dot)) : undefined;
+    write.context = own !== undefined && told.includes(own.context) ? own.context : told;
     if (write.consistency.durability !== 'sync') {
       // The next power failure may take it away: it is promised to nobody.
       write.excused = true;

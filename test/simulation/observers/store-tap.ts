@@ -368,6 +368,10 @@ export class StoreTap {
       examined('I27 applied conditions');
       const present = winner(before, wallMsOf(birth.hybridTime));
       if (present === undefined) continue;
+      // A decision may follow a delete that this node has not stored: an earlier one, or one in the same decision.
+      const isMissedDelete = ({ type, result, context }: WriteRecord): boolean =>
+        type === 'delete' && result !== 'failed' && (context === undefined || !before.context.includes(context));
+      if (write.decides && this.#history.writesOf(key).some(isMissedDelete)) continue;
       const message = `n${node} has run write ${write.number}, a SET NX, though it held ${formatDot(present.dot)}`;
       throw new InvariantViolation('I27 conditions', message, key);
     }
