@@ -43,7 +43,7 @@ export function openLineage(dot: Dot): Inheritance {
 
 /** Whether the value is of an open lineage, and no EXPIRE or PERSIST has reached it. */
 export function lacksDeadline(value: DottedValue): boolean {
-  return value.deadlines.length === 0 && namedLineage(value)?.at(-1) === OPEN;
+  return value.extensions !== undefined && value.deadlines.length === 0 && namedLineage(value)?.at(-1) === OPEN;
 }
 
 function bagWith(lineage: Uint8Array): Buffer {
