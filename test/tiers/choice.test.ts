@@ -27,9 +27,9 @@ test('without a change, a quarter of the files run, and sixteen commits run all'
   expect(new Set(chosen.flat()).size).toBe(SLOW.length);
 });
 
-test('if everything has changed, two fifths of the files run, and a changed test is among them', () => {
+test('if everything has changed, a quarter of the files run, and a changed test is among them', () => {
   for (const file of INTEGRATION.slice(0, 5)) {
     const chosen = chooseTests(INTEGRATION, [...SOURCES, file], 0);
-    expect([chosen.length, chosen[0]]).toEqual([Math.ceil(INTEGRATION.length * 0.4), file]);
+    expect([chosen.length, chosen[0]]).toEqual([Math.ceil(INTEGRATION.length / 4), file]);
   }
 });

@@ -2,8 +2,8 @@
 import { inOrder } from './rotation.ts';
 import { SUBJECTS } from './subjects.ts';
 
-/** The shares of all files that a commit runs at least, and at most. The most keeps CI within its time. */
-const SHARE = { least: 1 / 4, most: 2 / 5 };
+/** The share of all files that a commit runs. With more, CI would exceed its time. */
+const SHARE = 1 / 4;
 
 /** If too many files cover the changes, a changed test comes first, and then those that cover the most by themselves. */
 export function chooseTests(tests: readonly string[], changed: readonly string[], turn: number): string[] {
@@ -14,11 +14,7 @@ export function chooseTests(tests: readonly string[], changed: readonly string[]
     for (const test of covering) scores.set(test, scores.get(test) + weight / covering.length);
   }
   const isCovering = (test: string): boolean => scores.get(test) > 0;
-  const count = Math.min(
-    Math.max(tests.filter(isCovering).length, SHARE.least * tests.length),
-    SHARE.most * tests.length,
-  );
   return inOrder(tests.toSorted(), isCovering, turn)
     .sort((a, b) => scores.get(b) - scores.get(a))
-    .slice(0, Math.ceil(count));
+    .slice(0, Math.ceil(SHARE * tests.length));
 }
