@@ -12,7 +12,7 @@ import type { DottedRecord, DottedValue } from './record-types.ts';
 export function withSharedDeadline(record: DottedRecord): readonly DottedValue[] {
   if (record.values.length < 2) return record.values;
   const values = withDeadlineOfHeaders(record);
-  if (!values.some(lacksDeadline) || values.some(({ delta }) => delta)) return values;
+  if (values.some(({ delta }) => delta) || !values.some(lacksDeadline)) return values;
   return values.map((value) => (lacksDeadline(value) ? withDeadlineOfSibling(value, values) : value));
 }
 
