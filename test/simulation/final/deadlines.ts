@@ -93,10 +93,12 @@ function deadlinesOf(value: DottedValue, { values }: DottedRecord): readonly Dea
   return from.some(({ deadlines }) => deadlines.length === 0) ? [] : from.flatMap(({ deadlines }) => deadlines);
 }
 
-/** A write with KEEPTTL that found no value has the deadline of its latest sibling, unless that had passed by then. */
+/** A write with KEEPTTL that found no value has the deadline of the sibling before it, unless that had passed. */
 function lenderOfDeadline(value: DottedValue, { values }: DottedRecord): DottedValue | undefined {
   if (!lacksDeadline(value)) return undefined;
-  const others = values.filter((other) => !other.tombstone && !lacksDeadline(other));
+  const others = values.filter(
+    (other) => !other.tombstone && other.hybridTime <= value.hybridTime && !lacksDeadline(other),
+  );
   const latest = others.toSorted((a, b) => a.hybridTime - b.hybridTime).at(-1);
   return latest !== undefined && isAlive(latest.deadlines, wallMsOf(value.hybridTime)) ? latest : undefined;
 }

@@ -17,13 +17,13 @@ export function withSharedDeadline(record: DottedRecord): readonly DottedValue[]
 }
 
 /**
- * Gives a value of an open lineage the deadline of the latest sibling of its type. A deadline that had passed when the
- * value was written does not count, because a single server would have made a new key of that write.
+ * Gives a value of an open lineage the deadline of the last sibling of its type that was written before it. A deadline
+ * that had passed by then does not count, because a single server would have made a new key of that write.
  */
 function withDeadlineOfSibling(value: DottedValue, values: readonly DottedValue[]): DottedValue {
   const source = values
     .filter((each) => !each.tombstone && each.collection === undefined && each.isDocument === value.isDocument)
-    .filter((each) => !lacksDeadline(each))
+    .filter((each) => each.hybridTime <= value.hybridTime && !lacksDeadline(each))
     .toSorted((a, b) => a.hybridTime - b.hybridTime)
     .at(-1);
   const atMs = source && deadlineMsOf(source);

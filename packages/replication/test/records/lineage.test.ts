@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { makeActor } from '../../src/clocks/dot.ts';
 import { hybridTimeOf } from '../../src/clocks/hybrid-clock.ts';
 import { applyOperation } from '../../src/records/operation.ts';
-import { deadlineMsOf, FOREVER_MS, mergeRecords, winner } from '../../src/records/record.ts';
+import { deadlineMsOf, FOREVER_MS, mergeRecords, siblings, winner } from '../../src/records/record.ts';
 import { decodeRecord, encodeRecord } from '../../src/records/record-codec.ts';
 
 const SEEDED = { seed: 1, numRuns: 500 };
@@ -14,6 +14,7 @@ const OPERATIONS = {
   setex: (atMs) => ({ type: 'put', value, supersedes: 'held', deadline: atMs }),
   keep: () => ({ type: 'put', value, supersedes: 'held', deadline: 'keep' }),
   sibling: () => ({ type: 'put', value, supersedes: 'nothing' }),
+  expiringSibling: (atMs) => ({ type: 'put', value, supersedes: 'nothing', deadline: atMs }),
   append: () => ({ type: 'append', value }),
   delete: () => ({ type: 'delete', supersedes: 'held' }),
   expire: (atMs) => ({ type: 'expire', atMs }),
@@ -106,4 +107,9 @@ it.each(['set', 'keep'])('after %s and a change, an EXPIRE holds although the hy
   ];
   const { replicas } = play(first, changes, 1000);
   for (const record of [replicas[0], replicas.reduce(mergeRecords)]) expect(deadlineMsOf(winner(record, 6))).toBe(15);
+});
+
+it('a value that was written with KEEPTTL does not expire with a later sibling', () => {
+  const { replicas } = play('keep', [{ what: 'expiringSibling', at: 0, lifeMs: 10 }]);
+  expect([5, 50].map((nowMs) => siblings(replicas[0], nowMs).length)).toEqual([2, 1]);
 });
