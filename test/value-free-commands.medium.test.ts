@@ -3,7 +3,7 @@ import { Engine } from '@kvd/lsm';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import { NODES, startCluster } from '../benchmarks/requests/work/cluster.ts';
 import { TableCache } from '../packages/lsm/src/cache/table-cache.ts';
-import { ReadLatency } from '../packages/lsm/src/reads/read-latency.ts';
+import { MemoryFile } from '../packages/lsm/src/testing/memory-file.ts';
 import { RecordCache } from '../packages/node/src/consistent/pages/record-cache.ts';
 import { memoryOf } from '../packages/node/src/consistent/pages/records.ts';
 import { Overlay } from '../packages/node/src/consistent/transactions/overlay.ts';
@@ -80,10 +80,8 @@ describe.each([
     const send = connectIn(world, node++ % NODES);
     await send(`SELECT ${database}`, ...KEYS.map((key) => `SET ${key} ${VALUE} EX 1000`));
     await onAllEngines((engine) => engine.flush());
-    // What a script needs is not known in advance, so its keys are prefetched whole.
-    using _slow = vi
-      .spyOn(ReadLatency.prototype, 'isSlow', 'get')
-      .mockReturnValue(isSlow && !lines[0].startsWith('EVAL'));
+    using tries = vi.spyOn(MemoryFile.prototype, 'tryRead');
+    if (isSlow) tries.mockReturnValueOnce(undefined);
     expect(await valuesTouchedBy(async () => expect(await send(...lines)).toMatch(reply))).toBe(0);
     expect((await send('GET c')) === left).toBe(true);
   });

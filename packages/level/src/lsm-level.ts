@@ -177,10 +177,8 @@ export class LsmLevel<KDefault = string, VDefault = string> extends AbstractLeve
   }
 
   protected async _get(key: Encoded, options: ReadOptions): Promise<Encoded | undefined> {
-    if (this.#engine.isDiskSlow) return (await this._getMany([key], options))[0];
-    const value = this._getSync(key, options);
-    if (this.#slice.isUsedUp()) await this.#slice.next();
-    return value;
+    const reading = this.#engine.get(storedKey(key), { snapshot: snapshotOf(options) });
+    return userValue(await this.#finish(reading), options.valueEncoding);
   }
 
   protected async _getMany(keys: readonly Encoded[], options: ReadOptions): Promise<(Encoded | undefined)[]> {

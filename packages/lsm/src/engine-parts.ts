@@ -12,8 +12,7 @@ import { SeekBudget } from './compaction/picking/seek-budget.ts';
 import { EventHub } from './event-hub.ts';
 import { LeakWatch } from './reads/leak-watch.ts';
 import { PageLoader } from './reads/page-loader.ts';
-import { Prefetcher } from './reads/prefetcher.ts';
-import { ReadLatency } from './reads/read-latency.ts';
+import { OverlappedReads } from './reads/overlapped-reads.ts';
 import { RowCache } from './cache/row-cache.ts';
 import { hasRoomToOpen, SpaceWatch } from './writes/space-watch.ts';
 import { LsmError } from './errors.ts';
@@ -139,9 +138,8 @@ async function openLocked(locked: Locked): Promise<EngineParts> {
   const counters = createReadCounters();
   const rewrites = new Rewrites();
   const onCorruptFilter = (number: number) => rewrites.add(number);
-  const latency = new ReadLatency(dependencies.timers);
-  const loader = new PageLoader({ fileSystem, directory, counters, latency });
-  const cache = { fileSystem, directory, counters, latency, loader, blockCache: blocks, onCorruptFilter };
+  const loader = new PageLoader({ fileSystem, directory, counters, timers: dependencies.timers });
+  const cache = { fileSystem, directory, counters, loader, blockCache: blocks, onCorruptFilter };
   const openTablesMax = Math.min(options.openTablesMax, openTableShares(fileSystem).cache);
   const tables = new TableCache(cache, openTablesMax, options.openTablesSizeBytes);
   const open: OpenTableOf = (table) => tables.get(table);
@@ -149,8 +147,8 @@ async function openLocked(locked: Locked): Promise<EngineParts> {
   const events = new EventHub(dependencies.timers);
   const snapshots = new SnapshotList();
   health.onFailure((error) => events.emit({ type: 'error', error }));
-  const prefetcher = new Prefetcher({ tables, latency, loader }, openTablesMax);
-  const kept = { blocks, tables, counters, latency, prefetcher, loader, open, rewrites, health, events, snapshots };
+  const overlapped = new OverlappedReads(loader);
+  const kept = { blocks, tables, counters, overlapped, loader, open, rewrites, health, events, snapshots };
   const base = { ...locked, ...kept, smallWrites: new SmallWrites(options.memtableSizeBytes), fileNumberMin: 1 };
   try {
     return await openOnce(base).catch((error) => openFull(base, error));
@@ -174,8 +172,7 @@ interface Kept {
   readonly blocks: BlockCache;
   readonly tables: TableCache;
   readonly counters: ReadCounters;
-  readonly latency: ReadLatency;
-  readonly prefetcher: Prefetcher;
+  readonly overlapped: OverlappedReads;
   readonly loader: PageLoader;
   readonly rewrites: Rewrites;
   readonly health: Health;
@@ -371,7 +368,7 @@ function assemble(base: Base, writers: Writers, recovered: Recovered): EnginePar
   tree.adopt(memtables, firstLogNumber);
   snapshots.onOldestReleased = () => background.poke();
   const rows = options.rowCacheSizeBytes === 0 ? undefined : new RowCache(options.rowCacheSizeBytes);
-  const reads = new ReadPath(tree, tables, options.mergeOperatorName, rows, new SeekBudget(rewrites));
+  const reads = new ReadPath({ tree, tables, options, rows, loader: base.loader, seeks: new SeekBudget(rewrites) });
   // An entry that the compaction filter drops must read as deleted, so each compaction clears the row cache.
   if (options.compactionFilterName !== '') events.subscribe(({ type }) => type === 'compaction' && rows?.clear());
   const leaks = new LeakWatch(log, options.leakWarningMs);

@@ -49,8 +49,10 @@ import type { Snapshot } from './reads/snapshot.ts';
 import type { TreeView } from './reads/tree.ts';
 import { WorkerRunner } from './task-runner/worker-runner.ts';
 import { WriteBatch } from './writes/write-batch.ts';
-import { transientRange } from './encoding/copy-bytes.ts';
-import { TRANSIENT, HEAD, TRANSIENT_HEAD } from './reads/lookup.ts';
+import { copyOf } from './encoding/copy-bytes.ts';
+import { COLD_READ } from './reads/cold-read.ts';
+import { prefetchOf } from './reads/prefetch.ts';
+import { NO_WAIT, PLAIN, ReadMode } from './reads/read-mode.ts';
 
 export interface ReadOptions {
   /** The snapshot to read from. @default the newest state */
@@ -160,16 +162,11 @@ export class Engine implements AsyncDisposable {
     this.#parts.health.onFailure(listener);
   }
 
-  /** True while reads miss the page cache so often that they are better done off the main thread. */
-  get isDiskSlow(): boolean {
-    return this.#parts.latency.isSlow && this.#parts.health.status !== 'closed';
-  }
-
   /**
-   * Calls `done` when `getSync` of these keys is unlikely to wait for the disk. `done` runs before this call returns,
-   * unless `isDiskSlow` is true and a block is not cached. For a range, loads the first blocks that a cursor would
-   * read. Read errors are left for the later reads to report. With `values: false`, skips each value whose head is
-   * stored in the tables (`blobHeadBytes`). `done` must not throw.
+   * Calls `done` when `getSync` of these keys is unlikely to wait for the disk. If nothing has to be loaded, `done` runs
+   * before this call returns. For a range, loads the first blocks that a cursor would read. Read errors are left for the
+   * later reads to report. With `values: false`, skips each value whose head is stored in the tables (`blobHeadBytes`).
+   * `done` must not throw.
    */
   prefetch(
     keys: readonly (Data | { readonly gte: Data; readonly lt: Data })[],
@@ -178,55 +175,26 @@ export class Engine implements AsyncDisposable {
   ): void {
     if (!Array.isArray(keys)) throw new TypeError('keys must be a list');
     if (typeof done !== 'function') throw new TypeError('done must be a function');
-    const { prefetcher, tree } = this.#parts;
-    const userKeys = keys.map((key) =>
+    const wanted = keys.map((key) =>
       key instanceof Object && 'gte' in key ? { gte: keyBytesOf(key.gte), lt: keyBytesOf(key.lt) } : keyBytesOf(key),
     );
-    if (this.isDiskSlow) prefetcher.prefetch(tree, tree.lastSequence, userKeys, () => done(), options?.values);
-    else done();
+    this.#parts.overlapped.run(prefetchOf(this.#parts, wanted, options?.values ?? true, () => done()));
   }
 
   /**
-   * Returns the value of `key` at the time of the call, or `undefined` if the key is absent. While `isDiskSlow` is
-   * true, the disk is read off the main thread. Rejects with LSM_CLOSED, LSM_IO, LSM_CORRUPTION.
+   * Returns the value of `key` at the time of the call, or `undefined` if the key is absent. The event loop goes on while
+   * the disk is read. Rejects with LSM_CLOSED, LSM_IO, LSM_CORRUPTION.
    */
   get(key: Data, options: ReadOptions & TextOptions): Promise<string | undefined>;
   get(key: Data, options?: ReadOptions): Promise<Buffer | undefined>;
   async get(key: Data, options?: ReadOptions): Promise<Buffer | string | undefined> {
+    try {
+      return this.#read(keyBytesOf(key), options, NO_WAIT);
+    } catch (error) {
+      if (error !== COLD_READ) throw error;
+    }
     // Use `then`, because an `await` in this function would also slow down the reads that need no disk access.
-    return this.isDiskSlow ? this.#getFromDisk([key], options).then(([value]) => value) : this.getSync(key, options);
-  }
-
-  #getFromDisk(keys: readonly Data[], options: ReadOptions | undefined): Promise<(Buffer | string | undefined)[]> {
-    checkCallOptions('read', options);
-    const { reads } = this.#parts;
-    const isText = wantsText(options ?? null);
-    return this.#readFromDisk(keys, options?.snapshot, (key, view) => {
-      const value = reads.get(key, view.sequence, view);
-      return isText ? value?.toString() : value;
-    });
-  }
-
-  /**
-   * Prefetches the blocks of `keys`, and then reads the keys. While the prefetch runs, the caller may change its key
-   * buffers, release its snapshot or close the engine.
-   */
-  #readFromDisk<T>(
-    keys: readonly Data[],
-    snapshot: Snapshot | undefined,
-    read: (key: Buffer, view: TreeView) => T,
-  ): Promise<T[]> {
-    const { prefetcher, tree } = this.#parts;
-    const userKeys = Array.from(keys, (key) => Buffer.from(keyBytesOf(key)));
-    return new Promise((resolve, reject) =>
-      prefetcher.prefetch(tree, sequenceOf(snapshot, this.#parts), userKeys, (view) => {
-        try {
-          resolve(userKeys.map((key) => read(key, view)));
-        } catch (error) {
-          reject(error);
-        }
-      }),
-    );
+    return this.#getEach([key], options).then(([value]) => value);
   }
 
   /** Like `get`, but synchronous. Reads the disk if it must. */
@@ -234,42 +202,26 @@ export class Engine implements AsyncDisposable {
   getSync(key: Data, options?: ReadOptions): Buffer | undefined;
   getSync(key: Data, options?: ReadOptions): Buffer | string | undefined {
     const userKey = keyBytesOf(key);
-    if (options === undefined) return this.#read(userKey, undefined);
-    if (options === TRANSIENT) return this.#read(userKey, undefined, transientRange);
-    if (options === HEAD || options === TRANSIENT_HEAD)
-      return this.#read(
-        userKey,
-        undefined,
-        options === HEAD ? undefined : transientRange,
-        this.#parts.options.blobHeadBytes,
-      );
-    checkCallOptions('read', options);
-    const value = this.#read(userKey, options?.snapshot);
-    return wantsText(options) ? value?.toString() : value;
+    if (options !== undefined && !(options instanceof ReadMode)) return this.#read(userKey, options, PLAIN);
+    const { health, reads, tree } = this.#parts;
+    health.assertReadable();
+    // Only `readHead` asks for the head of a large value, and it declares its own return type.
+    return reads.get(userKey, tree.lastSequence, undefined, options) as Buffer | undefined;
   }
 
-  #read(
-    userKey: Buffer,
-    snapshot: Snapshot | undefined,
-    copy?: typeof transientRange,
-    headBytes = 0,
-  ): Buffer | undefined {
+  #read(userKey: Buffer, options: ReadOptions | undefined, mode: ReadMode): Buffer | string | undefined {
     const { health, reads } = this.#parts;
+    checkCallOptions('read', options);
     health.assertReadable();
-    // The cast is safe, because only `readHead` asks for the head of a large value, and it declares its own return
-    // type.
-    return reads.get(userKey, sequenceOf(snapshot, this.#parts), undefined, copy, headBytes) as Buffer | undefined;
+    const value = reads.get(userKey, sequenceOf(options?.snapshot, this.#parts), undefined, mode) as Buffer | undefined;
+    return options !== undefined && wantsText(options) ? value?.toString() : value;
   }
 
   /** Whether `key` has a value. Cheaper than `get`: nothing is copied. Rejects as `get`. */
   async has(key: Data, options?: ReadOptions): Promise<boolean> {
-    const userKey = keyBytesOf(key);
-    checkCallOptions('read', options);
-    const { health, reads } = this.#parts;
-    health.assertReadable();
-    if (!this.isDiskSlow) return reads.has(userKey, sequenceOf(options?.snapshot, this.#parts));
-    const found = this.#readFromDisk([userKey], options?.snapshot, (own, view) => reads.has(own, view.sequence, view));
-    return found.then(([isThere]) => isThere === true);
+    const { reads } = this.#parts;
+    const [isThere] = await this.#readEach([key], options, (own, sequence, view) => reads.has(own, sequence, view));
+    return isThere === true;
   }
 
   /** Returns the values of `keys` in order, all from the same state. Rejects like `get`, without a partial result. */
@@ -281,12 +233,49 @@ export class Engine implements AsyncDisposable {
     const read = own === undefined ? options : { ...options, snapshot: own };
     const values: (Buffer | string | undefined)[] = [];
     for (let at = 0, count = keys.length; at < Math.min(count, keys.length); at = values.length) {
-      const turnEnd = at - (at % ENTRIES_PER_TURN) + ENTRIES_PER_TURN;
-      if (this.isDiskSlow) values.push(...(await this.#getFromDisk(keys.slice(at, turnEnd), read)));
-      else values.push(this.getSync(keys[at] as Data, read));
+      values.push(...(await this.#getEach(keys.slice(at, at + ENTRIES_PER_TURN), read)));
       if (values.length % ENTRIES_PER_TURN === 0) await this.#turn();
     }
     return values;
+  }
+
+  #getEach(keys: readonly Data[], options: ReadOptions | undefined): Promise<(Buffer | string | undefined)[]> {
+    const { reads } = this.#parts;
+    const isText = wantsText(options ?? null);
+    return this.#readEach(keys, options, (key, sequence, view) => {
+      const value = reads.get(key, sequence, view) as Buffer | undefined;
+      return isText ? value?.toString() : value;
+    });
+  }
+
+  /**
+   * Reads the keys from one state, with overlapping waits for the disk. During a wait, the caller may change its key
+   * buffers, release its snapshot or close the engine.
+   */
+  #readEach<T>(
+    keys: readonly Data[],
+    options: ReadOptions | undefined,
+    read: (key: Buffer, sequence: number, view: TreeView | undefined) => T,
+  ): Promise<T[]> {
+    const { health, tree, overlapped } = this.#parts;
+    let userKeys = Array.from(keys, keyBytesOf);
+    checkCallOptions('read', options);
+    health.assertReadable();
+    const sequence = sequenceOf(options?.snapshot, this.#parts);
+    const results = new Array<T>(userKeys.length);
+    const { promise, resolve, reject } = Promise.withResolvers<T[]>();
+    let view: TreeView | undefined;
+    const isDone = overlapped.run({
+      count: userKeys.length,
+      read: (index) => void (results[index] = read(userKeys[index] as Buffer, sequence, view)),
+      done: (error) => {
+        if (view !== undefined) tree.release(view);
+        if (error === undefined) resolve(results);
+        else reject(error);
+      },
+    });
+    if (!isDone) [view, userKeys] = [tree.view(sequence), userKeys.map(copyOf)];
+    return promise;
   }
 
   /**
@@ -583,7 +572,7 @@ export class Engine implements AsyncDisposable {
     this.#parts.patientWrites.refuse(engineClosed());
     health.close();
     this.#reclaimer.stop();
-    this.#parts.prefetcher.finishAll();
+    this.#parts.overlapped.finishAll();
     if (resumption !== undefined) await resumption.stop();
     const { background, logs, stall, versions, tables, lock, remover } = this.#parts;
     this.#parts.space.close();

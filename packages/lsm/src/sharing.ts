@@ -1,6 +1,7 @@
 /** For a server that shares an engine among clients, and the machine between them and the engine's jobs. */
 import type { Backlog } from './background.ts';
 import { type Engine, partsOf } from './engine.ts';
+import type { IndependentReads } from './reads/overlapped-reads.ts';
 
 /** From now on, small commits are answered while larger ones wait for flushes and compactions (small-writes.ts). */
 export function favourSmallWrites(engine: Engine): void {
@@ -16,9 +17,9 @@ export function staggerFlushes(engine: Engine, rank: number): void {
   partsOf(engine).writes.shortMemtables = 4 * (rank % 3);
 }
 
-/** Tells the engine the process's CPU limit in cores, at most 1. */
-export function limitCores(engine: Engine, cores: () => number): void {
-  partsOf(engine).latency.cores = cores;
+/** Runs reads of this engine so that their waits for the disk overlap. Returns true if none had to wait. */
+export function overlapReads(engine: Engine, reads: IndependentReads): boolean {
+  return partsOf(engine).overlapped.run(reads);
 }
 
 export function backlogOf(engine: Engine): Backlog {

@@ -38,6 +38,8 @@ export class Machine {
     this.disk = of === undefined ? new MemoryFileSystem(options) : of.fork(options);
     this.#random = new SeededRandom(seed);
     this.#turns = new SeededRandom(seed + 1);
+    const misses = new SeededRandom(seed + 2);
+    this.disk.wouldWait = () => misses.uint32() % 3 === 0;
   }
 
   get processIsDead(): boolean {

@@ -15,7 +15,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ClusterClient } from './cluster-client.ts';
 import { DriverCluster } from './driver-cluster.ts';
-import { addressOf, replicateOf } from './always-writable/replica/local-node.ts';
+import { fetched, addressOf, replicateOf } from './always-writable/replica/local-node.ts';
 import { written } from './always-writable/replica/records.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
@@ -228,7 +228,7 @@ describe('what was under way', () => {
       );
     }
     expect(told).toEqual(['generation', 'generation']);
-    expect(local.replica.fetch([address])).toMatchObject({ status: 'refused', reason: 'generation' });
+    expect(fetched(local.replica, [address])).toMatchObject({ status: 'refused', reason: 'generation' });
     expect(local.store.read(address)).toBeUndefined();
     expect(local.store.leaf(slotOfAddress(address), 3)).toEqual([0, 0, 0, 0]);
     const errors: (Error | undefined)[] = [];

@@ -3,7 +3,6 @@
  * one place; its keys and its sequence numbers begin before they end. And counts the entries that are walked over.
  */
 import { Cursor } from '../../../packages/lsm/src/reads/cursor.ts';
-import { ReadLatency } from '../../../packages/lsm/src/reads/read-latency.ts';
 import { Version } from '../../../packages/lsm/src/version/version.ts';
 import { examined } from './examined.ts';
 import { InvariantViolation } from '../invariant.ts';
@@ -16,19 +15,7 @@ export function installEngineTap(onViolation: (violation: InvariantViolation) =>
   report = onViolation;
   return () => {
     report = undefined;
-    endSlowDisks();
   };
-}
-
-const realIsSlow = Object.getOwnPropertyDescriptor(ReadLatency.prototype, 'isSlow') as PropertyDescriptor;
-
-/** No virtual time passes in a synchronous read, so no engine would find its disk slow. */
-export function declareDisksSlow(): void {
-  Object.defineProperty(ReadLatency.prototype, 'isSlow', { get: () => true });
-}
-
-export function endSlowDisks(): void {
-  Object.defineProperty(ReadLatency.prototype, 'isSlow', realIsSlow);
 }
 
 Version.prototype.apply = function apply(this: Version, added, removed) {

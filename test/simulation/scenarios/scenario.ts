@@ -16,7 +16,6 @@ import type { Schedule } from '../schedule.ts';
 import { HostProcess } from '../world/host-process.ts';
 import { SimulatedNetwork } from '../world/simulated-network.ts';
 import { BEGINNING_MS } from '../world/simulated-runtime.ts';
-import { endSlowDisks } from '../observers/engine-tap.ts';
 import { installTap, StoreTap } from '../observers/store-tap.ts';
 import { drawSettings, type Settings } from '../swarm.ts';
 import { Timeline } from '../runner/timeline.ts';
@@ -63,7 +62,6 @@ export class Scenario {
   /** Always, at the end. */
   end(): void {
     this.#uninstall();
-    endSlowDisks();
   }
 
   get nowMs(): number {

@@ -10,7 +10,6 @@ import type { ConsistentDatabases } from '../../../packages/node/src/consistent/
 import { InvariantViolation } from '../invariant.ts';
 import { watchEngine } from '../observers/engine-probes.ts';
 import { collectCounters, type Probes } from '../observers/probes.ts';
-import { declareDisksSlow } from '../observers/engine-tap.ts';
 import type { SeedRandom } from './random.ts';
 import { EVENT, type Scheduler } from './scheduler.ts';
 import { type CrashMode, type DiskImage, SimulatedDisk } from './simulated-disk.ts';
@@ -144,10 +143,7 @@ export class Cluster {
       const datacenter = place === undefined ? undefined : `dc${place + 1}`;
       return new Machine(i, new SimulatedDisk(i, scheduler, random.stream(`disk ${i}`)), datacenter);
     });
-    if (settings.coldReads) {
-      declareDisksSlow();
-      for (const { disk } of all) disk.readMs = 3;
-    }
+    if (settings.coldReads) for (const { disk } of all) [disk.readMs, disk.missChance] = [3, 0.5];
     if (settings.consistent) for (const { disk } of all) disk.setFreeShare(1);
     this.#machines = all.slice(0, settings.nodes);
     this.#spares = all.slice(settings.nodes);

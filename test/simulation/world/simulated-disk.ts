@@ -29,6 +29,8 @@ export class SimulatedDisk {
   slowness = 1;
   /** The mean duration of an asynchronous read. */
   readMs = 0.05;
+  /** The share of tries to read that would wait for the disk. */
+  missChance = 0;
   /** The share of syncs that take 10 to 200 ms longer, as on a healthy disk. */
   stallChance = 0.001;
   /** Syncs that failed so far. */
@@ -247,7 +249,7 @@ export class SimulatedDisk {
   }
 
   #format(): MemoryFileSystem {
-    return new MemoryFileSystem({
+    const memory = new MemoryFileSystem({
       deferAsync: (completion, call) => {
         if (call.operation === 'sync') this.#onSync?.(call);
         const label = { node: this.node, kind: EVENT.diskDone, digest: digestOf(call.path) };
@@ -257,6 +259,8 @@ export class SimulatedDisk {
         });
       },
     });
+    memory.wouldWait = () => this.missChance > 0 && this.#random.fraction() < this.missChance;
+    return memory;
   }
 
   #latencyMs(call: FileCall): number {

@@ -8,8 +8,7 @@ import { CODEC_NONE } from '../encoding/compression.ts';
 import { copyOf } from '../encoding/copy-bytes.ts';
 import { LsmError } from '../errors.ts';
 import { borrowBytes, type ImmutableFileDependencies, SCRATCH_BYTES } from '../file-system/immutable-file.ts';
-import type { BlockHandle } from '../sstable/format.ts';
-import type { Loaded } from '../sstable/table-file.ts';
+import { discardedBytes } from '../reads/page-loader.ts';
 import { BlobReadAhead } from './blob-read-ahead.ts';
 import { BlobFile } from './blob-file.ts';
 import { type BlobMeta, type BlobReference, entryWith, summaryOffsetOf } from './blob-format.ts';
@@ -40,35 +39,10 @@ export class BlobReader extends BlobFile {
     return value;
   }
 
-  isCached({ id }: BlobReference): boolean {
-    return this.#cached?.get(id - this.meta.firstId) !== undefined;
-  }
-
-  /** The parts of the file that `offsetOf` would read. Each is read only when the next is asked for. */
-  *indexPartsFor({ id }: BlobReference): Generator<BlockHandle> {
-    if (!this.meta.isRewritten) return;
-    const offset = summaryOffsetOf(this.meta);
-    if (this.#summary === undefined) yield { offset, length: this.meta.sizeBytes - offset };
-    const entry = this.#summaryEntryOf(id);
-    if (this.#cached?.get(~entry) === undefined) yield this.pageAt(entry);
-  }
-
-  /** Reads a value for the block cache, off the main thread. */
-  load(reference: BlobReference, done: Loaded): void {
-    const { id, recordBytes, codec } = reference;
-    const offset = this.offsetOf(reference);
-    this.readAsync(offset, recordBytes, (record) =>
-      done(() => {
-        // A reader that was closed meanwhile has given up its part of the cache.
-        if (record === undefined || !this.isOpen) return false;
-        const stored = this.#storedValue(reference, offset, record);
-        this.#cached?.put(
-          id - this.meta.firstId,
-          codec === CODEC_NONE ? stored : this.uncompress(codec, stored, offset),
-        );
-        return this.isCached(reference);
-      }),
-    );
+  /** Reads the stored value or its first mebibyte, unless it is cached, and does not look at it. */
+  touch(reference: BlobReference): void {
+    if (this.#cached?.get(reference.id - this.meta.firstId) !== undefined) return;
+    this.read(discardedBytes(reference.recordBytes), this.offsetOf(reference));
   }
 
   override close(): void {
@@ -80,7 +54,7 @@ export class BlobReader extends BlobFile {
     const { recordBytes, codec } = reference;
     const { counters, observed } = this.dependencies;
     const offset = this.offsetOf(reference);
-    observed?.loader.observer?.used(observed.table, offset);
+    observed?.loader.observer?.used?.(observed.table, offset);
     const target = codec === CODEC_NONE ? Buffer.allocUnsafe(recordBytes) : borrowBytes(recordBytes);
     let stored = isScan ? this.#readInOrder(reference, offset, target) : undefined;
     if (stored === undefined) {

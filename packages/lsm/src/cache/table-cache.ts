@@ -12,8 +12,7 @@ import { blobFileName, tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import type { ReadCounters } from '../sstable/read-counters.ts';
 import type { PageLoader } from '../reads/page-loader.ts';
-import type { ReadLatency } from '../reads/read-latency.ts';
-import { type Loaded, TableFile, type TableFileDependencies } from '../sstable/table-file.ts';
+import type { TableFileDependencies } from '../sstable/table-file.ts';
 import { TableReader } from '../sstable/table-reader.ts';
 import type { BlockCache } from './block-cache.ts';
 import { ClockCache, CacheNode } from './clock-cache.ts';
@@ -30,7 +29,6 @@ export interface TableCacheDependencies {
   readonly fileSystem: FileSystem;
   readonly directory: string;
   readonly counters: ReadCounters;
-  readonly latency?: ReadLatency;
   readonly loader?: PageLoader;
   readonly blockCache?: BlockCache;
   /** Called with the number of a table whose filter cannot be read. */
@@ -66,13 +64,10 @@ export class TableCache {
 
   /** The reader of a table, opened if need be. Throws LSM_CORRUPTION, LSM_INCOMPATIBLE_FORMAT, LSM_IO. */
   get(table: TableIdentity): TableReader {
-    return this.getIfOpen(table) ?? this.#openTable(table);
-  }
-
-  getIfOpen(table: TableIdentity): TableReader | undefined {
     const known = this.#tables.get(table.number);
-    if (known !== undefined) known.isUsed = true;
-    return known?.reader as TableReader | undefined;
+    if (known === undefined) return this.#openTable(table);
+    known.isUsed = true;
+    return known.reader as TableReader;
   }
 
   /** Returns the reader of a blob file. The caller must use it before the next call to the cache. */
@@ -94,23 +89,6 @@ export class TableCache {
     throw new LsmError('LSM_CORRUPTION', `no blob file has value ${reference.id}`, { kind: 'missing' });
   }
 
-  /**
-   * Loads the table's metadata off the main thread, with a descriptor that does not count towards the limit. `done`
-   * receives a function that opens the table in the cache.
-   */
-  load(table: TableIdentity, done: Loaded): void {
-    const file = new TableFile(this.#fileOf(table));
-    try {
-      file.warmMetadata(() => {
-        file.close();
-        done(() => this.get(table).isOpen);
-      });
-    } catch (error) {
-      file.close();
-      throw error;
-    }
-  }
-
   /** Closes a table that will not be read again, and gives up its cached blocks. */
   remove(number: number): void {
     const table = this.#tables.get(number);
@@ -129,9 +107,9 @@ export class TableCache {
   #immutableFile(file: TableIdentity | BlobMeta): ImmutableFileDependencies {
     const [{ number, sizeBytes }, isBlobFile] = [file, 'firstId' in file];
     const name = isBlobFile ? blobFileName(number) : tableFileName(number);
-    const { fileSystem, directory, counters, latency, loader } = this.#dependencies;
+    const { fileSystem, directory, counters, loader } = this.#dependencies;
     const observed = loader && { loader, table: { number, sizeBytes, isBlobFile } };
-    return { fileSystem, path: `${directory}/${name}`, sizeBytes, counters, latency, observed };
+    return { fileSystem, path: `${directory}/${name}`, sizeBytes, counters, observed };
   }
 
   #openTable(identity: TableIdentity): TableReader {

@@ -13,6 +13,11 @@ export type Done = (error?: Error) => void;
 export interface File {
   /** Reads at `position` until `target` is full or the file ends; returns the bytes read. */
   read(target: Uint8Array, position: number): number;
+  /**
+   * Like `read`, but returns undefined instead of waiting for the disk, which then reads the bytes in the background.
+   * Where that cannot be told, it simply reads. It may also return undefined at the end of the file, or for an error.
+   */
+  tryRead(target: Uint8Array, position: number): number | undefined;
   readAsync(target: Uint8Array, position: number, done: (error: Error | undefined, bytesRead: number) => void): void;
   /** Writes all of `bytes` at `position`, looping over short writes. `bytes` may be reused after return. */
   write(bytes: Uint8Array, position: number): void;

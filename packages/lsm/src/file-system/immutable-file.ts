@@ -7,7 +7,6 @@ import { CODEC_SNAPPY, uncompress } from '../encoding/compression.ts';
 import { decodeSnappy, Scratch } from '../encoding/snappy-decoder.ts';
 import { LsmError } from '../errors.ts';
 import type { PageLoader, TableOnDisk } from '../reads/page-loader.ts';
-import type { ReadLatency } from '../reads/read-latency.ts';
 import { ReadAhead } from '../sstable/read-ahead.ts';
 import type { ReadCounters } from '../sstable/read-counters.ts';
 import { errorCode } from './file-error.ts';
@@ -20,9 +19,7 @@ export interface ImmutableFileDependencies {
   /** As the MANIFEST states it. */
   readonly sizeBytes: number;
   readonly counters: ReadCounters;
-  /** Gets the duration of each read. */
-  readonly latency?: ReadLatency | undefined;
-  /** The observer of this loader is told of each synchronous read, and may prevent it. */
+  /** The observer of this loader is told of each read that would wait for the disk, and may prevent it. */
   readonly observed?: { readonly loader: PageLoader; readonly table: TableOnDisk } | undefined;
   /** For callers that read the whole file once, such as compactions. */
   readonly readsAhead?: boolean;
@@ -72,20 +69,14 @@ export abstract class ImmutableFile {
     return this.#file !== undefined;
   }
 
+  /** Undefined while the file is closed. */
+  get descriptor(): File | undefined {
+    return this.#file;
+  }
+
   protected checkSize(): void {
     const [found, { sizeBytes }] = [this.#size(), this.dependencies];
     if (found !== sizeBytes) throw this.corrupted('size', `has ${found} bytes, expected ${sizeBytes}`, 0);
-  }
-
-  protected readAsync(position: number, length: number, done: (bytes: Buffer | undefined) => void): void {
-    const { counters } = this.dependencies;
-    const bytes = Buffer.allocUnsafeSlow(length);
-    counters.asyncReads++;
-    this.#opened().readAsync(bytes, position, (error, count) => {
-      if (error || count !== length) return done(undefined);
-      counters.bytesRead += count;
-      done(bytes);
-    });
   }
 
   /** Decodes the first bytes of the borrowed memory, valid until the next call. Undefined if `uncompress` has to do it. */
@@ -130,21 +121,28 @@ export abstract class ImmutableFile {
   }
 
   protected read(target: Buffer, position: number): void {
-    const { latency, observed } = this.dependencies;
-    observed?.loader.observer?.reading(observed.table, position, target.length);
-    const file = this.#opened();
-    const startedMs = latency?.nowMs() ?? 0;
-    let count: number;
-    try {
-      count = this.#ahead?.read(file, target, position) ?? file.read(target, position);
-    } catch (cause) {
-      throw ioError(cause, 'read', this.path);
+    const { observed } = this.dependencies;
+    const observer = observed?.loader.observer;
+    let count = this.#readOnce(target, position, observer === undefined);
+    if (count === undefined) {
+      const { table } = observed as NonNullable<typeof observed>;
+      observer?.missed({ table, from: position, until: position + target.length, startedBy: this });
+      count = this.#readOnce(target, position, true) as number;
     }
-    latency?.noteSyncRead(startedMs, count);
     this.dependencies.counters.bytesRead += count;
     if (count === target.length) return;
     const what = `read ${count} of ${target.length} bytes of ${this.path} at ${position}`;
     throw new LsmError('LSM_IO', what, { file: this.path, offset: position, kind: 'short-read' });
+  }
+
+  #readOnce(target: Buffer, position: number, mayWait: boolean): number | undefined {
+    const file = this.#file ?? this.#opened();
+    try {
+      if (!mayWait) return file.tryRead(target, position);
+      return this.#ahead?.read(file, target, position) ?? file.read(target, position);
+    } catch (cause) {
+      throw ioError(cause, 'read', this.path);
+    }
   }
 
   protected corrupted(kind: string, what: string, offset: number, cause?: unknown): LsmError {

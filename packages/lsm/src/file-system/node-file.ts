@@ -5,6 +5,7 @@
 import * as fs from 'node:fs';
 import type { Done, File } from './file-system.ts';
 import { errorCode, fileError } from './file-error.ts';
+import { pageCache } from './node-page-cache.ts';
 
 type ReadDone = (error: Error | undefined, bytesRead: number) => void;
 
@@ -40,6 +41,8 @@ export class NodeFile implements File {
   readonly #reads: CallLimit;
   #callsPending = 0;
   #closed = false;
+  /** Whether the file system can read without waiting. It is asked when a try first fails. */
+  #canTry: boolean | undefined;
 
   constructor(descriptor: number, path: string, reads: CallLimit) {
     this.#descriptor = descriptor;
@@ -56,6 +59,14 @@ export class NodeFile implements File {
       filled += count;
     }
     return filled;
+  }
+
+  tryRead(target: Uint8Array, position: number): number | undefined {
+    const cache = this.#canTry === false || this.#closed ? undefined : pageCache();
+    if (cache === undefined) return this.read(target, position);
+    if (cache.read(this.#descriptor, target, position) === target.length) return target.length;
+    this.#canTry ??= cache.serves(this.#descriptor);
+    return this.#canTry ? undefined : this.read(target, position);
   }
 
   readAsync(target: Uint8Array, position: number, done: ReadDone): void {

@@ -2,24 +2,9 @@ import { Buffer } from 'node:buffer';
 import { type BlobReference, decodeReference, referenceBytesOf } from '../blob/blob-format.ts';
 import { copyRange } from '../encoding/copy-bytes.ts';
 import { KIND_BLOB_REFERENCE, KIND_DELETE, KIND_MERGE, KIND_PUT } from '../encoding/internal-key.ts';
-import { HEADS_PER_VALUE_MIN, type ValueHead } from '../encoding/head-patch.ts';
+import { HEADS_PER_VALUE_MIN } from '../encoding/head-patch.ts';
 
 const NOT_COPIED = Buffer.alloc(0);
-
-/** The options of a `getSync` whose value is valid only until the next such read, unless it is `retained`. */
-export const TRANSIENT = Object.freeze({});
-/** The options with which `readHead` calls `getSync`. */
-export const HEAD = Object.freeze({});
-export const TRANSIENT_HEAD = Object.freeze({});
-
-/** Like `getSync`, but of a large value it returns only the head, if there is one: see the option `blobHeadBytes`. */
-export function readHead(
-  engine: { getSync(key: Uint8Array, options: object): Buffer | undefined },
-  key: Uint8Array,
-  isTransient: boolean,
-): Buffer | ValueHead | undefined {
-  return engine.getSync(key, isTransient ? TRANSIENT_HEAD : HEAD);
-}
 
 /**
  * The state of one point read while it goes from the memtable down through the tables. Each source calls `add` with the

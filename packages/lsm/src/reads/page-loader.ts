@@ -1,23 +1,23 @@
 /**
- * Brings parts of table files into the operating system's page cache, off the main thread, and remembers which it has
- * loaded lately. It discards the bytes, so a long range does not flush the block cache.
+ * Waits until parts of files are in the operating system's page cache. It discards the bytes, so a long range does not
+ * flush the block cache. No answer depends on it: the read that follows checks the bytes, and reports any problem.
  *
- * No answer depends on it. A part that could not be read counts as loaded: the synchronous read reports the problem.
+ *   a try starts the read in the kernel ─► the next turn tries again ─► a thread waits for it
+ *
+ * The reads overlap in the kernel. Threads wait only for the oldest few, and whenever one returns, the others are tried
+ * again in their order.
  */
 import { Buffer } from 'node:buffer';
 import { blobFileName, tableFileName } from '../file-system/file-names.ts';
 import type { File, FileSystem } from '../file-system/file-system.ts';
+import type { Timers } from '../runtime/timers.ts';
 import type { ReadCounters } from '../sstable/read-counters.ts';
-import type { ReadLatency } from './read-latency.ts';
 
-/** The unit that is loaded and remembered. */
-export const WINDOW_BYTES: number = 64 * 1024;
-const WINDOWS_PER_READ = 16;
-/** Older windows may have left the page cache again. */
-const REMEMBERED_WINDOWS = 2048;
-const WINDOWS_PER_TABLE = 2 ** 20;
-/** Each holds a descriptor. */
-const READS_MAX = 16;
+const PIECE_BYTES_MAX = 1024 * 1024;
+/** Each may hold a descriptor. */
+export const THREADS_MAX = 4;
+/** A load that takes longer is reported as slow. */
+const SLOW_MS = 1;
 
 export interface TableOnDisk {
   readonly number: number;
@@ -30,137 +30,172 @@ export interface Extent {
   readonly table: TableOnDisk;
   readonly from: number;
   readonly until: number;
+  /** The reader whose try has started the read of exactly these bytes. Its descriptor is used while it is open. */
+  readonly startedBy?: { readonly descriptor: File | undefined };
 }
 
+/** While the loader has an observer, the synchronous reads of the engine's tables ask the page cache first. */
 export interface ReadObserver {
   /** A block is wanted, from the cache or from the file. */
-  used(table: TableOnDisk, offset: number): void;
-  /** The file is about to be read. An exception prevents that. */
-  reading(table: TableOnDisk, offset: number, length: number): void;
+  used?(table: TableOnDisk, offset: number): void;
+  /** A read is about to wait for the disk. An exception prevents that. */
+  missed(extent: Extent): void;
 }
 
 export interface PageLoaderDependencies {
   readonly fileSystem: FileSystem;
   readonly directory: string;
   readonly counters: ReadCounters;
-  readonly latency: ReadLatency;
+  readonly timers: Timers;
 }
 
-interface Read {
-  readonly table: TableOnDisk;
-  readonly firstWindow: number;
-  windows: number;
-  readonly waiting: (() => void)[];
+interface Load {
+  piecesLeft: number;
+  isReadable: boolean;
+  readonly done: (isReadable: boolean) => void;
+  readonly onSlow: (() => void) | undefined;
+}
+
+interface Piece {
+  readonly extent: Extent;
+  readonly position: number;
+  readonly length: number;
+  readonly load: Load;
 }
 
 /** All reads go into this memory, also at the same time. */
 let discarded: Buffer | undefined;
 
+/** Memory for bytes that nobody looks at. It is shorter than `length` if that is over a mebibyte. */
+export function discardedBytes(length: number): Buffer {
+  discarded ??= Buffer.allocUnsafeSlow(PIECE_BYTES_MAX);
+  return discarded.subarray(0, length);
+}
+
 export class PageLoader {
-  /** Sees the synchronous reads of the engine's tables. */
   observer: ReadObserver | undefined = undefined;
   readonly #deps: PageLoaderDependencies;
   /** Oldest first. */
-  readonly #loaded = new Set<number>();
-  readonly #loading = new Map<number, Read>();
-  readonly #queue: Read[] = [];
-  #running = 0;
+  #queue: Piece[] = [];
+  #threads = 0;
+  #isPollDue = false;
+  /** The unfinished loads that have an `onSlow`, and are not watched by the timer yet. */
+  #unwatched = new Set<Load>();
+  #isWatching = false;
 
   constructor(dependencies: PageLoaderDependencies) {
     this.#deps = dependencies;
   }
 
-  isLoaded(extent: Extent): boolean {
-    const [first, end] = windowsOf(extent);
-    for (let window = first; window < end; window++) if (!this.#loaded.has(idOf(extent.table, window))) return false;
+  /**
+   * Calls `done` within this call if all is in the page cache. Its argument is false if a part could not be read. `onSlow`
+   * is called first if the disk takes more than about a millisecond.
+   */
+  load(extents: readonly Extent[], done: Load['done'], onSlow?: () => void): void {
+    const load: Load = { piecesLeft: 0, isReadable: true, done, onSlow };
+    for (const extent of extents) {
+      const until = Math.min(extent.until, extent.table.sizeBytes);
+      for (let position = Math.max(0, extent.from); position < until; position += PIECE_BYTES_MAX) {
+        const piece = { extent, position, length: Math.min(PIECE_BYTES_MAX, until - position), load };
+        if (extent.startedBy === undefined && this.#try(piece)) continue;
+        load.piecesLeft++;
+        this.#queue.push(piece);
+      }
+    }
+    if (load.piecesLeft === 0) return done(load.isReadable);
+    this.#deps.counters.asyncReads += load.piecesLeft;
+    if (onSlow !== undefined) this.#unwatched.add(load);
+    this.#pollSoon();
+  }
+
+  #pollSoon(): void {
+    if (!this.#isPollDue) this.#deps.timers.defer(this.#poll);
+    this.#isPollDue = true;
+  }
+
+  readonly #poll = (): void => {
+    this.#isPollDue = false;
+    const arrived: Piece[] = [];
+    let taken = 0;
+    for (const piece of this.#queue) {
+      if (this.#try(piece)) arrived.push(piece);
+      else if (this.#threads < THREADS_MAX) this.#waitInThread(piece);
+      else break;
+      taken++;
+    }
+    this.#queue = this.#queue.slice(taken);
+    for (const { load } of arrived) this.#count(load);
+    if (this.#threads > 0) this.#watch();
+  };
+
+  /** Returns false if the piece is still on its way from the disk. */
+  #try(piece: Piece): boolean {
+    const shared = piece.extent.startedBy?.descriptor;
+    let file = shared;
+    try {
+      file ??= this.#open(piece.extent.table);
+      const count = file.tryRead(discardedBytes(piece.length), piece.position);
+      if (count === undefined) return false;
+      if (count !== piece.length) piece.load.isReadable = false;
+    } catch {
+      piece.load.isReadable = false;
+    } finally {
+      if (file !== shared) closeQuietly(file);
+    }
     return true;
   }
 
-  /** Calls `done` within this call if all is loaded already. */
-  load(extents: readonly Extent[], done: () => void): void {
-    const reads = new Set(extents.flatMap((extent) => this.#readsFor(extent)));
-    let left = reads.size;
-    if (left === 0) return done();
-    for (const { waiting } of reads) waiting.push(() => --left === 0 && done());
-    this.#startReads();
-  }
-
-  /** Queues reads for the windows that are neither loaded nor on their way. */
-  #readsFor(extent: Extent): readonly Read[] {
-    const [{ table }, [first, end]] = [extent, windowsOf(extent)];
-    const reads: Read[] = [];
-    let last: Read | undefined;
-    for (let window = first; window < end; window++) {
-      const id = idOf(table, window);
-      if (this.#loaded.has(id)) continue;
-      if (!this.#loading.has(id)) {
-        if (last === undefined || last.firstWindow + last.windows < window || last.windows === WINDOWS_PER_READ) {
-          last = { table, firstWindow: window, windows: 0, waiting: [] };
-          this.#queue.push(last);
-        }
-        last.windows++;
-        this.#loading.set(id, last);
-      }
-      reads.push(this.#loading.get(id) as Read);
-    }
-    return reads;
-  }
-
-  #startReads(): void {
-    while (this.#running < READS_MAX && this.#queue.length > 0) {
-      const read = this.#queue.shift() as Read;
-      this.#running++;
-      this.#start(read, () => {
-        this.#running--;
-        this.#finish(read);
-        this.#startReads();
-      });
-    }
-  }
-
-  #start({ table, firstWindow, windows }: Read, done: () => void): void {
-    const { fileSystem, directory, counters, latency } = this.#deps;
-    let file: File;
+  #waitInThread({ extent, position, length, load }: Piece): void {
+    const shared = extent.startedBy?.descriptor;
+    let file = shared;
+    const ended = (error: unknown, count: number): void => {
+      this.#threads--;
+      if (file !== shared) closeQuietly(file);
+      if (error !== undefined || count !== length) load.isReadable = false;
+      if (this.#queue.length > 0) this.#pollSoon();
+      this.#count(load);
+    };
+    this.#threads++;
     try {
-      file = fileSystem.open(`${directory}/${(table.isBlobFile ? blobFileName : tableFileName)(table.number)}`, 'read');
-    } catch {
-      return done();
+      file ??= this.#open(extent.table);
+      file.readAsync(discardedBytes(length), position, ended);
+    } catch (error) {
+      this.#deps.timers.defer(() => ended(error, 0));
     }
-    const position = firstWindow * WINDOW_BYTES;
-    discarded ??= Buffer.allocUnsafeSlow(WINDOWS_PER_READ * WINDOW_BYTES);
-    counters.asyncReads++;
-    latency.notePrefetch(1);
-    file.readAsync(
-      discarded.subarray(0, Math.min(windows * WINDOW_BYTES, table.sizeBytes - position)),
-      position,
-      () => {
-        try {
-          file.close();
-        } catch {
-          // Nothing was written, so nothing is lost.
-        }
-        done();
-      },
+  }
+
+  #count(load: Load): void {
+    if (--load.piecesLeft > 0) return;
+    this.#unwatched.delete(load);
+    load.done(load.isReadable);
+  }
+
+  #watch(): void {
+    if (this.#isWatching || this.#unwatched.size === 0) return;
+    const { timers } = this.#deps;
+    const watched = this.#unwatched;
+    [this.#unwatched, this.#isWatching] = [new Set(), true];
+    // After a long turn, the timer comes before the results of the threads. Those count as in time.
+    timers.setTimer(SLOW_MS, () =>
+      timers.defer(() => {
+        this.#poll();
+        this.#isWatching = false;
+        for (const { piecesLeft, onSlow } of watched) if (piecesLeft > 0) onSlow?.();
+        this.#watch();
+      }),
     );
   }
 
-  #finish({ table, firstWindow, windows, waiting }: Read): void {
-    for (let window = firstWindow; window < firstWindow + windows; window++) {
-      this.#loading.delete(idOf(table, window));
-      this.#loaded.add(idOf(table, window));
-    }
-    for (const oldest of this.#loaded) {
-      if (this.#loaded.size <= REMEMBERED_WINDOWS) break;
-      this.#loaded.delete(oldest);
-    }
-    for (const done of waiting) done();
+  #open({ number, isBlobFile }: TableOnDisk): File {
+    const { fileSystem, directory } = this.#deps;
+    return fileSystem.open(`${directory}/${(isBlobFile ? blobFileName : tableFileName)(number)}`, 'read');
   }
 }
 
-function windowsOf({ table, from, until }: Extent): readonly [first: number, end: number] {
-  return [Math.floor(Math.max(0, from) / WINDOW_BYTES), Math.ceil(Math.min(table.sizeBytes, until) / WINDOW_BYTES)];
-}
-
-function idOf(table: TableOnDisk, window: number): number {
-  return table.number * WINDOWS_PER_TABLE + window;
+function closeQuietly(file: File | undefined): void {
+  try {
+    file?.close();
+  } catch {
+    // Nothing was written, so nothing is lost.
+  }
 }

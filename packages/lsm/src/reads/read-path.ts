@@ -2,7 +2,7 @@
  * Point reads and walks over a tree: memtables from new to old, then level 0 from new to old, then one table of each
  * deeper level. A read stops at the first entry that decides; one that cannot be read is an error, never "absent".
  */
-import type { BlobReference } from '../blob/blob-format.ts';
+import { type BlobReference, rangeWith } from '../blob/blob-format.ts';
 import { blobBytesOf } from '../blob/table-references.ts';
 import type { TableCache } from '../cache/table-cache.ts';
 import type { RowCache } from '../cache/row-cache.ts';
@@ -28,7 +28,11 @@ import {
   type TableMeta,
   type Version,
 } from '../version/version.ts';
-import { copyRange, retained } from '../encoding/copy-bytes.ts';
+import type { ResolvedOptions } from '../options.ts';
+import { COLD_READ } from './cold-read.ts';
+import type { PageLoader, ReadObserver } from './page-loader.ts';
+import { PLAIN, type ReadMode } from './read-mode.ts';
+import { retained } from '../encoding/copy-bytes.ts';
 import { ValueHead, withHeadPatch } from '../encoding/head-patch.ts';
 
 /** What the read path needs of an open table. */
@@ -42,61 +46,70 @@ export interface OpenTable {
 
 export type OpenTableOf = (table: TableMeta) => OpenTable;
 
+export interface ReadPathDependencies {
+  readonly tree: Tree;
+  readonly tables: TableCache;
+  readonly options: Pick<ResolvedOptions, 'mergeOperatorName' | 'blobHeadBytes'>;
+  readonly rows: RowCache | undefined;
+  readonly loader: PageLoader;
+  readonly seeks: SeekBudget;
+}
+
+const NEVER_WAITS: ReadObserver = {
+  missed(): never {
+    throw COLD_READ;
+  },
+};
+
 export class ReadPath {
   readonly #tree: Tree;
   readonly #tables: TableCache;
   readonly #rows: RowCache | undefined;
+  readonly #loader: PageLoader;
   readonly #seeks: SeekBudget;
+  readonly #headBytes: number;
   /** The last read's lookup, without its values. */
   #spare: Lookup | undefined;
   readonly resolve: Resolve;
   readonly deadSpans: DeadSpans;
 
-  constructor(
-    tree: Tree,
-    tables: TableCache,
-    mergeOperatorName: string,
-    rows: RowCache | undefined,
-    seeks: SeekBudget,
-  ) {
+  constructor({ tree, tables, options, rows, loader, seeks }: ReadPathDependencies) {
     this.#seeks = seeks;
     this.#tree = tree;
     this.#rows = rows;
     this.#tables = tables;
-    this.resolve = resolverOf(mergeOperatorName);
+    this.#loader = loader;
+    this.#headBytes = options.blobHeadBytes;
+    this.resolve = resolverOf(options.mergeOperatorName);
     this.deadSpans = new DeadSpans(() => tree.lastSequence);
   }
 
-  /** The value of a key at a sequence, as a copy; `undefined` when absent. Without a view, it reads the present tree. */
-  get(userKey: Buffer, sequence: number, view?: TreeView, copy?: typeof copyRange): Buffer | undefined;
-  /** With `headBytes` above 0, it returns the head of a large value that has one. */
-  get(
-    userKey: Buffer,
-    sequence: number,
-    view: undefined,
-    copy: typeof copyRange | undefined,
-    headBytes: number,
-  ): Buffer | ValueHead | undefined;
-  get(
-    userKey: Buffer,
-    sequence: number,
-    view?: TreeView,
-    copy = copyRange,
-    headBytes = 0,
-  ): Buffer | ValueHead | undefined {
+  /**
+   * The value of a key at a sequence, as a copy; `undefined` when absent. Without a view, it reads the present tree.
+   * Only a mode that asks for heads gives a ValueHead.
+   */
+  get(userKey: Buffer, sequence: number, view?: TreeView, mode: ReadMode = PLAIN): Buffer | ValueHead | undefined {
     const hash = filterHash(userKey);
     // The row cache holds only the newest state.
     const rows = view === undefined && sequence === this.#tree.lastSequence ? this.#rows : undefined;
     const cached = rows?.get(hash, userKey);
     if (cached !== undefined) return cached;
-    const lookup = this.#spare?.reset(userKey, sequence, hash, copy) ?? new Lookup(userKey, sequence, hash);
+    const lookup = this.#spare?.reset(userKey, sequence, hash, mode.copy) ?? new Lookup(userKey, sequence, hash);
+    const loader = this.#loader;
+    const { observer } = loader;
+    let isInMemtable: boolean;
     this.#spare = undefined;
-    lookup.headBytes = headBytes;
-    const isInMemtable = this.#find(lookup, view);
+    lookup.headBytes = mode.isHead ? this.#headBytes : 0;
+    if (!mode.mayWait) loader.observer = NEVER_WAITS;
+    try {
+      isInMemtable = this.#find(lookup, view);
+      if (lookup.reference !== undefined && lookup.head === undefined)
+        lookup.value = this.#tables.readBlob((view?.version ?? this.#tree.versions.current).blobs, lookup.reference);
+    } finally {
+      loader.observer = observer;
+    }
     if (lookup.head !== undefined)
       return ValueHead.of(lookup.head, lookup.operands) ?? this.get(userKey, sequence, view);
-    if (lookup.reference !== undefined)
-      lookup.value = this.#tables.readBlob((view?.version ?? this.#tree.versions.current).blobs, lookup.reference);
     const value =
       lookup.operands === undefined
         ? lookup.value
@@ -106,6 +119,16 @@ export class ReadPath {
     lookup.value = lookup.reference = lookup.operands = undefined;
     this.#spare = lookup;
     return value;
+  }
+
+  /** Reads from the files what `get` would read, and copies no value. Without `values`, a value's head is enough. */
+  touch(userKey: Buffer, values: boolean): void {
+    const lookup = new Lookup(userKey, this.#tree.lastSequence, filterHash(userKey), false);
+    lookup.headBytes = values ? 0 : 1;
+    this.#find(lookup, undefined);
+    const { reference, head } = lookup;
+    const file = reference && head === undefined && rangeWith(this.#tree.versions.current.blobs, reference.id);
+    if (file) this.#tables.blobReader(file).touch(reference);
   }
 
   /** True when `get` would give a value. Nothing is copied or merged. */
@@ -224,16 +247,6 @@ const NO_RANGE_DELETES = new FragmentList();
 
 function coverSource(age: number, fragments: FragmentList): CoverSource {
   return { age, spanAt: (key, keyLength, sequence, span) => fragments.spanAt(key, keyLength, sequence, span) };
-}
-
-/** The tables that may hold the key, newest first. A read takes the same ones, without making a list. */
-export function tablesFor(version: Version, userKey: Buffer): TableMeta[] {
-  const tables = version.level(0).filter((table) => covers(table, userKey));
-  for (let level = 1; level < LEVELS; level++) {
-    const table = version.tableFor(level, userKey);
-    if (table !== undefined) tables.push(table);
-  }
-  return tables;
 }
 
 function covers(table: TableMeta, userKey: Buffer): boolean {

@@ -10,7 +10,7 @@ export interface ReadCounters {
   bytesCopied: number;
   /** Index blocks that point reads have searched. */
   indexSteps: number;
-  /** Reads that ran off the main thread, because the disk was slow. */
+  /** Reads that waited for the disk while the event loop went on. */
   asyncReads: number;
   /** Data blocks and index partitions found in, or missing from, the block cache. */
   cacheHits: number;

@@ -23,14 +23,6 @@ export interface TableFileDependencies extends ImmutableFileDependencies {
   readonly salt: TableSalt;
 }
 
-/**
- * Ends an asynchronous load. `keep` checks what was read and puts it into its cache. It returns false or throws if that
- * is not possible.
- */
-export type Loaded = (keep: () => boolean) => void;
-
-const PAGE_BYTES = 4096;
-
 export class TableFile extends ImmutableFile {
   readonly #salt: TableSalt;
   readonly #saltChecksum: number;
@@ -69,7 +61,8 @@ export class TableFile extends ImmutableFile {
   readPassingBlock(handle: BlockHandle): Buffer {
     const raw = Buffer.allocUnsafe(this.#storedBytes(handle));
     this.read(raw, handle.offset);
-    return this.decodeBlock(raw, handle);
+    this.#check(raw, handle);
+    return raw[handle.length] === CODEC_NONE ? raw.subarray(0, handle.length) : this.#unpack(raw, handle);
   }
 
   /** Like `readBlock`, but the bytes are valid only until the next read of any table. */
@@ -79,39 +72,6 @@ export class TableFile extends ImmutableFile {
     if (raw[length] === CODEC_NONE) return raw.subarray(0, length);
     const decoded = raw.length <= SCRATCH_BYTES ? this.uncompressBorrowed(raw[length] as number, length) : undefined;
     return decoded ?? this.#unpack(raw, handle);
-  }
-
-  /** Reads a block off the main thread. `done` gets it as it is stored, for `decodeBlock`, or nothing after an error. */
-  readBlockAsync(handle: BlockHandle, done: (raw: Buffer | undefined) => void): void {
-    this.readAsync(handle.offset, this.#storedBytes(handle), done);
-  }
-
-  /** Throws LSM_CORRUPTION. */
-  decodeBlock(raw: Buffer, handle: BlockHandle): Buffer {
-    this.#check(raw, handle);
-    return raw[handle.length] === CODEC_NONE ? raw.subarray(0, handle.length) : this.#unpack(raw, handle);
-  }
-
-  /** Brings what opening the table reads into the page cache, off the main thread. Throws if the file cannot be opened. */
-  warmMetadata(done: () => void): void {
-    const footerAt = this.dependencies.sizeBytes - FOOTER_BYTES;
-    this.readAsync(footerAt, FOOTER_BYTES, (bytes) => {
-      let handles: readonly BlockHandle[] = [];
-      try {
-        const footer = bytes && decodeFooter(bytes, this.path);
-        if (footer !== undefined) handles = [footer.filter, footer.index, footer.properties];
-      } catch {
-        // Opening the table reports it.
-      }
-      // The footer's own page is cached now.
-      const pageStart = footerAt - (footerAt % PAGE_BYTES);
-      const cold = handles.filter(
-        ({ offset, length }) => length > 0 && offset < pageStart && offset + length < footerAt,
-      );
-      let left = cold.length;
-      if (left === 0) done();
-      for (const handle of cold) this.readBlockAsync(handle, () => --left === 0 && done());
-    });
   }
 
   #storedBytes({ offset, length }: BlockHandle): number {

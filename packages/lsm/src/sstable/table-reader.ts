@@ -28,7 +28,7 @@ import { GlobalSequenceIterator } from '../iterator/global-sequence-iterator.ts'
 import type { InternalIterator } from '../iterator/iterator.ts';
 import type { Lookup } from '../reads/lookup.ts';
 import { FragmentList } from '../range-delete/fragment-list.ts';
-import { Block, corruptBlock, FIND_CONTINUES, FIND_DONE, FIND_ENDED, findInBlock } from './block.ts';
+import { Block, corruptBlock, FIND_CONTINUES, FIND_ENDED, findInBlock } from './block.ts';
 import { BlockIterator } from './block-iterator.ts';
 import type { BlockHandle, Footer } from './format.ts';
 import { decodeHandle } from './index-builder.ts';
@@ -36,7 +36,7 @@ import { IndexCursor } from './index-cursor.ts';
 import { keyDirectoryOf, searchStart } from './key-directory.ts';
 import * as properties from './properties.ts';
 import { countSequences, decodeRangeDeletes } from './range-delete-block.ts';
-import { type Loaded, TableFile, type TableFileDependencies } from './table-file.ts';
+import { TableFile, type TableFileDependencies } from './table-file.ts';
 import { type BlockSource, TableIterator } from './table-iterator.ts';
 
 export interface TableReaderDependencies extends TableFileDependencies {
@@ -76,8 +76,6 @@ export interface TableIteratorOptions {
 
 /** The approximate memory of an open table's objects and descriptor. */
 const READER_BYTES = 8 * 1024;
-/** The largest block that is prefetched. Many concurrent loads of larger blocks would take too much memory. */
-const LOADED_BLOCK_BYTES_MAX = 1024 * 1024;
 
 /** The buffer for the seek key of point reads. They are synchronous, so they never use it at the same time. */
 let seekBuffer = Buffer.allocUnsafeSlow(1024);
@@ -139,63 +137,6 @@ export class TableReader implements BlockSource {
     if (lookup.sequence < this.#globalSequence) return false;
     if (this.rangeDeletes !== undefined) return this.#findUnderRanges(this.rangeDeletes, lookup);
     return this.#findEntries(lookup);
-  }
-
-  /**
-   * Predicts the result of `find` without reading the file. If a block that `find` needs is not cached and is small
-   * enough to prefetch, returns the block's handle for `load` instead. Looks at only one data block, though the
-   * versions of a key may fill several.
-   */
-  findCached(lookup: Lookup): boolean | BlockHandle {
-    let block = this.#index;
-    if (block === undefined || this.#filter?.mayContain(lookup.filterHash) === false) return false;
-    const seekKey = seekKeyOf(lookup);
-    for (let level = 0; level < this.#indexLevels; level++) {
-      const cursor: IndexCursor = new IndexCursor(block, undefined);
-      cursor.seek(seekKey);
-      if (!cursor.valid || (cursor.isLone && !userKeyOf(cursor.key).equals(lookup.userKey))) return false;
-      block = this.#cached?.get(cursor.offset);
-      if (block === undefined) return cursor.length > LOADED_BLOCK_BYTES_MAX || cursor;
-    }
-    return findInBlock(block, searchStart(block, seekKey), seekKey, lookup) === FIND_DONE;
-  }
-
-  /**
-   * Returns the first uncached block near the start of a range that is worth prefetching with `load`. Looks at only one
-   * index partition.
-   */
-  firstUncached(gte: Buffer, lt: Buffer, blocksMax: number): BlockHandle | undefined {
-    const seekKey = makeInternalKey(gte, SEQUENCE_MAX, KIND_SEEK);
-    let cursor = new IndexCursor(this.#index, undefined);
-    cursor.seek(seekKey);
-    if (this.#indexLevels === 2 && cursor.valid) {
-      const partition = this.#cached?.get(cursor.offset);
-      if (partition === undefined) return cursor;
-      cursor = new IndexCursor(partition, undefined);
-      cursor.seek(seekKey);
-    }
-    for (let blocks = 0; cursor.valid && blocks < blocksMax; blocks++, cursor.next()) {
-      const block = this.#cached?.get(cursor.offset);
-      if (block === undefined && !cursor.isLone) return cursor;
-      // Stop once a block reaches `lt`. An iterator reads up to the first entry beyond its range, so it may need the
-      // block after the range's last entry.
-      if (userKeyOf(block === undefined ? cursor.key : lastKeyOf(block)).compare(lt) >= 0) break;
-    }
-    return undefined;
-  }
-
-  /** Reads a block for the block cache, off the main thread. */
-  load(handle: BlockHandle, done: Loaded): void {
-    const isCached = (): boolean => this.#cached?.get(handle.offset) !== undefined;
-    this.#file.readBlockAsync(handle, (raw) =>
-      done(() => {
-        // Do not cache the block if the reader was closed during the read, because closing releases its cache space.
-        if (raw === undefined || !this.isOpen) return false;
-        this.#dependencies.counters.cacheMisses++;
-        if (!isCached()) this.#keep(new Block(this.#file.decodeBlock(raw, handle)), handle);
-        return isCached();
-      }),
-    );
   }
 
   /**
@@ -268,7 +209,7 @@ export class TableReader implements BlockSource {
 
   #cachedBlock({ offset }: BlockHandle): Block | undefined {
     const { counters, observed } = this.#dependencies;
-    observed?.loader.observer?.used(observed.table, offset);
+    observed?.loader.observer?.used?.(observed.table, offset);
     const cached = this.#cached?.get(offset);
     if (cached === undefined) counters.cacheMisses++;
     else counters.cacheHits++;
@@ -370,13 +311,6 @@ function blobBytesInBlock(block: Block | undefined, until: Buffer): number {
     if (kindAt(key, key.length) === KIND_BLOB_REFERENCE) bytes += decodeReference(entries.value()).recordBytes;
   }
   return bytes;
-}
-
-function lastKeyOf(block: Block): Buffer {
-  const entries = new BlockIterator();
-  entries.reset(block);
-  entries.seekToLast();
-  return entries.key();
 }
 
 function seekKeyOf(lookup: Lookup): Buffer {

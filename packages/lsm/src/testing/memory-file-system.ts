@@ -54,6 +54,8 @@ export class MemoryFileSystem implements FileSystem {
   readonly counters: FileCounters = { syncs: 0, reads: 0, writes: 0, bytesRead: 0, bytesWritten: 0 };
   /** Replace it at will: the next operation asks the new one. */
   onCall: ((call: FileCall) => Error | undefined) | undefined;
+  /** Decides whether a `tryRead` would wait for the disk. Without it, none does. */
+  wouldWait: (() => boolean) | undefined;
   /** What `space` tells; nothing unless it is given. Writes do not change it. */
   diskSpace: DiskSpace | undefined;
   readonly #deferAsync: MemoryFileSystemOptions['deferAsync'];
@@ -287,6 +289,7 @@ export class MemoryFileSystem implements FileSystem {
         return system.#crashes;
       },
       fault: (operation, path, bytes) => this.#fault(operation, path, bytes),
+      wouldWait: () => this.wouldWait?.() === true,
       complete: (call, completion) => this.#complete(call, completion),
       takeSyncFault: (path) => this.#takeSyncFault(path),
       changed: (inode) => void (inode.isDirty ? this.#dirty.add(inode) : this.#dirty.delete(inode)),

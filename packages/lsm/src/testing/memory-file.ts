@@ -46,6 +46,7 @@ export interface Disk {
   readonly crashes: number;
   /** Asks the fault hook; an error is to be thrown or given to `done`. */
   fault(operation: FileOperation, path: string, bytes?: number): Error | undefined;
+  wouldWait(): boolean;
   /** Runs `completion` later, unless the disk crashes first. */
   complete(call: FileCall, completion: () => void): void;
   takeSyncFault(path: string): { readonly dropPages: boolean } | undefined;
@@ -82,6 +83,10 @@ export class MemoryFile implements File {
     if (isPartial(error)) return this.#readNow(target.subarray(0, error.completedBytes), position);
     if (error !== undefined) throw error;
     return this.#readNow(target, position);
+  }
+
+  tryRead(target: Uint8Array, position: number): number | undefined {
+    return !this.#closed && this.#disk.wouldWait() ? undefined : this.read(target, position);
   }
 
   readAsync(target: Uint8Array, position: number, done: (error: Error | undefined, bytesRead: number) => void): void {

@@ -26,7 +26,7 @@ test.each([1, 2, 3])(
     let old = { snapshot: engine.snapshot(), model: new Map() };
     for (let step = 0; step < 400; step++) {
       const [key, choice] = [`k${draw(5)}`, draw(20)];
-      const head = readHead(engine, Buffer.from(key), false);
+      const head = readHead(engine, Buffer.from(key));
       expect(head instanceof ValueHead).toBe(model.has(key));
       if (head === undefined || choice < 2) await engine.put(key, model.set(key, `${step};`.repeat(1500)).get(key));
       else if (choice < 14) {
@@ -57,12 +57,12 @@ test.each([
 ])('a patch whose base is lost has no effect on %s', async (_, below) => {
   const engine = await new Machine().open(OPTIONS);
   await engine.put(KEY, 'a'.repeat(5000));
-  const patch = readHead(engine, KEY, false).patch(3, Buffer.from('new'));
+  const patch = readHead(engine, KEY).patch(3, Buffer.from('new'));
   await (below === undefined ? engine.delete(KEY) : engine.put(KEY, below));
   await engine.flush();
   await engine.merge(KEY, patch);
   for (let round = 0; round < 2; round++) {
-    expect([engine.getSync(KEY)?.toString(), readHead(engine, KEY, false)?.toString()]).toEqual([below, below]);
+    expect([engine.getSync(KEY)?.toString(), readHead(engine, KEY)?.toString()]).toEqual([below, below]);
     await engine.compactRange();
   }
   await engine.close();

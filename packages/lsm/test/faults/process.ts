@@ -50,6 +50,8 @@ export class SimulatedProcess {
     this.disk = of === undefined ? new MemoryFileSystem(options) : of.fork(options);
     this.#random = new SeededRandom(seed);
     this.#turns = new SeededRandom(seed + 1);
+    const misses = new SeededRandom(seed + 2);
+    this.disk.wouldWait = () => misses.uint32() % 2 === 0;
   }
 
   open(options: EngineOptions, directory = DIRECTORY): Promise<Engine> {

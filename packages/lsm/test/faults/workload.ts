@@ -82,7 +82,7 @@ export class Workload {
       if (this.#engine === undefined || this.#engine.state === 'failed') await this.#openAgain();
       if (this.#engine === undefined) continue;
       await this.#tolerating(() => this.#step());
-      if (this.#onError !== undefined && this.#engine !== undefined) await this.#tolerating(async () => this.#read());
+      if (this.#onError !== undefined && this.#engine !== undefined) await this.#tolerating(() => this.#read());
     }
     if (this.#engine !== undefined && this.#chance(0.7)) await this.#tolerating(() => this.#close());
   }
@@ -126,13 +126,15 @@ export class Workload {
   }
 
   /** What cannot be read is an error; what can is what was written. */
-  #read(): void {
+  async #read(): Promise<void> {
+    const values = await this.#process.drive(this.#live.getMany(ALL_KEYS.map((key) => Buffer.from(key))));
     const isNewest = this.#live.state !== 'failed';
     const digest = digestOf(stateOf(this.#live));
     const possible = isNewest ? this.digests.slice(-1) : this.digests.slice(this.#os);
     if (!possible.includes(digest)) throw new WrongAnswer('a walk shows what is not there');
     if (!isNewest) return;
-    for (const key of ALL_KEYS) {
+    for (const [at, key] of ALL_KEYS.entries()) {
+      if (answerOf(key, values[at]) !== this.#state.get(key)) throw new WrongAnswer(`getMany answers ${key} wrongly`);
       if (answerFor(this.#live, key) !== this.#state.get(key)) throw new WrongAnswer(`get answers ${key} wrongly`);
     }
   }
@@ -391,6 +393,10 @@ export function stateOf(engine: Engine): Map<string, string> {
 
 /** What it answers when it is asked for one key. */
 export function answerFor(engine: Engine, key: string): string | undefined {
-  const value = engine.getSync(Buffer.from(key))?.toString('latin1');
+  return answerOf(key, engine.getSync(Buffer.from(key)));
+}
+
+function answerOf(key: string, bytes: Buffer | undefined): string | undefined {
+  const value = bytes?.toString('latin1');
   return value === undefined || isExpired(key, value) ? undefined : value;
 }

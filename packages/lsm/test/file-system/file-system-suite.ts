@@ -82,6 +82,13 @@ export function describeFileSystem(name: string, subject: () => Subject): void {
       file.close();
     });
 
+    it('reads cached bytes into a part of a buffer without waiting', () => {
+      const file = create('a', 'hello');
+      const target = Buffer.from('......');
+      expect([file.tryRead(target.subarray(2, 5), 1), target.toString()]).toEqual([3, '..ell.']);
+      file.close();
+    });
+
     it('answers many asynchronous reads, each with its own bytes', async () => {
       const file = create('a', '0123456789');
       const read = (position: number) =>

@@ -7,7 +7,7 @@
  * raises that slowly at first. So a flush is spread over much of the time until the next one.
  */
 import type { Engine, TaskRunner } from '@kvd/lsm';
-import { type Backlog, backlogOf, limitCores, type Shares, type WorkShares, workSharesOf } from '@kvd/lsm/internal';
+import { type Backlog, backlogOf, type Shares, type WorkShares, workSharesOf } from '@kvd/lsm/internal';
 import { NextStep } from '../runtime/next-step.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { SHARE_MIN } from './background.ts';
@@ -48,7 +48,6 @@ export class DiskShares {
 
   /** The engine's backlog counts until it is closed. */
   add(engine: Engine): void {
-    limitCores(engine, () => this.#clients()?.cores ?? 1);
     if (this.#shares !== undefined) this.#engines = [...this.#openEngines(), engine].map((each) => new WeakRef(each));
   }
 

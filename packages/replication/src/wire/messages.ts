@@ -264,6 +264,9 @@ export interface FetchMessage extends BaseMessage<'fetch'> {
 /**
  * Why a batch of reads is refused: the receiver would not treat all of them alike, or the records are too large for one
  * reply. The sender asks for each read by itself.
+ *
+ * If only some of the reads wait for a slow disk, the refusal has an empty record for each of the others. The sender then
+ * makes two batches.
  */
 export const MIXED = 'mixed';
 
@@ -277,7 +280,7 @@ export interface FetchReplyMessage extends BaseMessage<'fetch-reply'> {
    * answer does not count for a strict quorum.
    */
   readonly doubt: boolean;
-  /** The encoded record for each requested address, or undefined if it is absent. Empty if the fetch was refused. */
+  /** The encoded record for each requested address, or undefined if it is absent. For a refusal, see MIXED. */
   readonly records: readonly (Uint8Array | undefined)[];
 }
 

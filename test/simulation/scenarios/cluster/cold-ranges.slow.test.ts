@@ -1,10 +1,10 @@
 /** Long reads on a disk with an empty page cache. A synchronous read of a page that is not cached would stop the node. */
 import { expect, test } from 'vitest';
 import { partsOf } from '../../../../packages/lsm/src/engine.ts';
+import { emptyPageCache } from '../../../../packages/lsm/test/page-cache.ts';
 import { FIRST_LOCAL_KEY } from '../../../../packages/node/src/consistent/log/log-store.ts';
 import { DatabaseScenario, memberOf } from '../consistent/database-scenario.ts';
 
-const PAGE_BYTES = 4096;
 const ELEMENTS = 3000;
 const ENGINE = { memtableSizeBytes: 2 ** 20, tableSizeBytes: 2 ** 21, blockCacheSizeBytes: 2 ** 18, codec: 'none' };
 const nameOf = (i) => `${i}`.padStart(5, '0');
@@ -12,40 +12,13 @@ const elementOf = (i, bytes) => nameOf(i).padEnd(bytes, 'v');
 
 /** Empties the engine's caches. The result counts the synchronous table reads that miss the page cache. */
 function evict(engine) {
-  const { dependencies, tables } = partsOf(engine);
-  const open = dependencies.fileSystem.open.bind(dependencies.fileSystem);
-  const [cached, written] = [new Set(), new Set()];
-  const reads = { blocking: 0, inBackground: 0 };
+  const { dependencies, tables, directory } = partsOf(engine);
   tables.close();
-  dependencies.fileSystem.open = (path, mode) => {
-    const file = open(path, mode);
-    // What a compaction has just written is in the page cache.
-    if (mode === 'create') written.add(path.replace('kvd-unfinished-', ''));
-    if (!/\.(sst|blob)$/.test(path) || !path.startsWith(`${partsOf(engine).directory}/0`)) return file;
-    if (written.has(path)) return file;
-    const cache = (position, length) => {
-      const before = cached.size;
-      for (let at = position - (position % PAGE_BYTES); at < position + length; at += PAGE_BYTES)
-        cached.add(`${path} ${at}`);
-      return Number(cached.size > before);
-    };
-    const [read, readAsync] = [file.read.bind(file), file.readAsync.bind(file)];
-    file.read = (target, position) => {
-      reads.blocking += cache(position, target.length);
-      return read(target, position);
-    };
-    file.readAsync = (target, position, done) =>
-      readAsync(target, position, (error, count) => {
-        reads.inBackground += cache(position, count);
-        done(error, count);
-      });
-    return file;
-  };
-  return reads;
+  return emptyPageCache(dependencies.fileSystem, { directory: `${directory}/0` });
 }
 
 async function start(database, nodes = 1) {
-  const scenario = await DatabaseScenario.start({ coldReads: true, engine: ENGINE, nodes, n: nodes, r: 1, w: nodes });
+  const scenario = await DatabaseScenario.start({ engine: ENGINE, nodes, n: nodes, r: 1, w: nodes });
   const machine = scenario.machine(0);
   const send = async (...commands) =>
     (await scenario.finish(scenario.client(machine, (link) => link.send([['SELECT', `${database}`], ...commands])))).at(
@@ -61,7 +34,7 @@ async function start(database, nodes = 1) {
     const reads = evict(engineOf());
     // Periodic jobs read the same few blocks each time.
     await scenario.wait(1000);
-    reads.blocking = 0;
+    reads.blocking.length = 0;
     return reads;
   };
   return { scenario, send, cool };
@@ -96,7 +69,7 @@ test.each([
   const reply = await send(...line.split(';').map((command) => command.split(' ')));
   expect(Array.isArray(reply) ? reply.length : reply).toBe(expected);
   expect(reads.inBackground).toBeGreaterThan(3);
-  expect(reads.blocking).toBeLessThanOrEqual(blockingMax);
+  expect(reads.blocking.slice(blockingMax)).toEqual([]);
 });
 
 async function startWithStrings(nodes) {
@@ -114,7 +87,7 @@ test('SCAN does not block', async () => {
     const [next, keys] = await send(['SCAN', cursor, 'COUNT', '1000']);
     [cursor, count] = [String(next), count + keys.length];
   } while (cursor !== '0');
-  expect([count, reads.blocking]).toEqual([ELEMENTS, 0]);
+  expect([count, reads.blocking]).toEqual([ELEMENTS, []]);
 });
 
 test('the source of a bootstrap reads its records without blocking', async () => {
@@ -125,7 +98,7 @@ test('the source of a bootstrap reads its records without blocking', async () =>
   await scenario.eventually(() => receiver.node.services.stats().copies.left === 0);
   expect(receiver.node.services.stats().counters.exchange_bytes_fetched).toBeGreaterThan(ELEMENTS * 2000);
   // 1500 blocks hold records. The comparison of the slots' sums is not covered.
-  expect(reads.blocking).toBeLessThan(10);
+  expect(reads.blocking.slice(9)).toEqual([]);
 });
 
 test('a leader reads a snapshot without blocking, and its receiver gets every record', async () => {
@@ -134,7 +107,7 @@ test('a leader reads a snapshot without blocking, and its receiver gets every re
     await send(...Array.from({ length: 100 }, (_, i) => ['SET', `u${from + i}`, elementOf(i, 2000)]));
   const { machines } = scenario.cluster;
   for (const machine of machines) await scenario.finish(memberOf(machine).log.engine.flush());
-  // The restart makes the engines forget which windows they have loaded.
+  // The restart empties the leader's own caches.
   scenario.kill(...machines);
   await scenario.boot();
   await scenario.settle();
@@ -145,7 +118,7 @@ test('a leader reads a snapshot without blocking, and its receiver gets every re
   await scenario.eventually(() => memberOf(receiver)?.log.appliedIndex > 0);
   expect(reads.inBackground).toBeGreaterThan(3);
   // 1000 blocks hold records. The leader's periodic jobs read a few synchronously.
-  expect(reads.blocking).toBeLessThan(10);
+  expect(reads.blocking.slice(9)).toEqual([]);
   const recordsOf = (machine) => {
     using cursor = memberOf(machine).log.engine.cursor({ lt: FIRST_LOCAL_KEY });
     return cursor.nextMany(2 * ELEMENTS).map((entry) => Buffer.concat(entry).toString('latin1'));

@@ -1,50 +1,97 @@
+/** Requests on three nodes whose page caches are empty. A synchronous read of a page that is not cached would stop a node. */
 import { expect, test } from 'vitest';
 import { partsOf } from '../../../../packages/lsm/src/engine.ts';
-import { DatabaseScenario } from '../consistent/database-scenario.ts';
+import { emptyPageCache } from '../../../../packages/lsm/test/page-cache.ts';
+import { DatabaseScenario, memberOf } from '../consistent/database-scenario.ts';
 
-const READ_MS = 400;
-const ENGINE = { memtableSizeBytes: 32 * 1024, blockCacheSizeBytes: 32 * 1024, blockSizeBytes: 512 };
+const READ_MS = 200;
+const ENGINE = { blockSizeBytes: 512, codec: 'none' };
+const range = (count) => Array.from({ length: count }, (_, i) => i);
+const textFor = (i, bytes = 1500) => `${i}`.padEnd(bytes, 'v');
 
-test.each([
-  [0, ['STRLEN', 'key7'], 1000],
-  [0, ['SET', 'key7', 'new'], 3],
-  [1, ['SET', 'key7', 'new'], 3],
-])('in database %i, %j waits for the disk while another client is served', async (database, command, length) => {
-  const scenario = await DatabaseScenario.start({ coldReads: true, engine: ENGINE });
+async function start(database) {
+  const scenario = await DatabaseScenario.start({ engine: ENGINE });
   const { machines } = scenario.cluster;
-  const send = async (...commands: string[][]): Promise<unknown> =>
-    (await scenario.client(machines[0], (link) => link.send([['SELECT', `${database}`], ...commands]))).at(-1);
-  await scenario.finish(send(...Array.from({ length: 100 }, (_, i) => ['SET', `key${i}`, `${i}`.padEnd(1000, 'v')])));
-  // A new leader has no records in its own cache.
-  if (database === 1) await scenario.restart(scenario.voters[0]);
+  const send = async (...commands) =>
+    (await scenario.client(machines[0], (link) => link.send([['SELECT', `${database}`], ...commands]))).slice(1);
+  const fields = range(60).flatMap((i) => [`${i}`, textFor(i, 300)]);
+  await scenario.finish(
+    send(
+      ...range(200).map((i) => ['SET', `u${i}`, textFor(i)]),
+      ...range(20).flatMap((i) => [
+        ['SET', `ularge${i}`, textFor(i, 10_000)],
+        ['SET', `ucount${i}`, `${i}`],
+        ['HSET', `uhash${i}`, ...fields],
+        ['RPUSH', `ulist${i}`, ...fields],
+        ['ZADD', `uzset${i}`, ...fields],
+      ]),
+    ),
+  );
+  await scenario.wait(1000);
+  const engines = () => machines.map((machine) => (database === 0 ? machine.engine : memberOf(machine).log.engine));
+  for (const engine of engines()) await scenario.finish(engine.flush());
+  // The restart empties the nodes' own caches, and the wait lets their first scrubs pass.
+  for (const machine of machines) await scenario.restart(machine);
   await scenario.settle();
-  await scenario.finish(send(['SET', 'hot', 'v']));
+  await scenario.wait(30_000);
+  const caches = engines().map((engine) => {
+    const { dependencies, tables, rows, directory } = partsOf(engine);
+    rows?.clear();
+    tables.close();
+    return emptyPageCache(dependencies.fileSystem, { directory: `${directory}/0` });
+  });
+  const loads = () => caches.reduce((sum, { inBackground }) => sum + inBackground, 0);
+  // The short steps of background jobs read synchronously, and so does a decider that stores another's decision.
+  const blocking = () =>
+    caches.flatMap((cache) =>
+      cache.blocking.filter((stack) => !/maintenance|approximateSize|mergeDecided/.test(stack)),
+    );
+  return { scenario, machines, send, loads, blocking };
+}
 
-  for (const { disk } of machines) disk.readMs = READ_MS;
-  const replies: unknown[] = [];
-  const cold = send(command, ['STRLEN', 'key7']).then((reply) => replies.push(reply));
-  await scenario.wait(20);
-  replies.push(await scenario.finish(send(['STRLEN', 'hot'])));
-  await scenario.finish(cold);
-  expect(replies).toEqual([1, length]);
+const lengthOf = (reply) => (typeof reply === 'number' ? reply : (reply.length ?? 'OK'));
+
+test.each([0, 1])('in database %i, no command blocks, and a pipeline keeps its order', async (database) => {
+  const { scenario, send, loads, blocking } = await start(database);
+  const lines = [
+    ['GET u1', [1500]],
+    ['MGET u10 u20 u30 u40 ularge1', [5]],
+    ['GET ularge2', [10_000]],
+    ['STRLEN u50;SET u50 a;APPEND u50 b;GET u60;GET u50', [1500, 'OK', 2, 1500, 2]],
+    ['MSET u70 a u80 b;STRLEN u80', ['OK', 1]],
+    ['DEL u90 u100', [2]],
+    ['INCR ucount7', [8]],
+    ['SETNX u110 a', [0]],
+    ['HGET uhash1 30', [300]],
+    ['HSET uhash2 1 a 55 b new c', [1]],
+    ['HDEL uhash7 40', [1]],
+    ['HGETALL uhash3', [120]],
+    ['LRANGE ulist4 0 -1', [120]],
+    ['RPUSH ulist5 a;LPOP ulist5', [121, 1]],
+    ['ZRANGE uzset6 0 -1 WITHSCORES', [120]],
+    ["EVAL return(redis.call('append',KEYS[1],'a')) 1 u120", [1501]],
+  ];
+  for (const [line, expected] of lines) {
+    const before = loads();
+    const replies = await scenario.finish(send(...line.split(';').map((command) => command.split(' '))));
+    expect([line, replies.map(lengthOf), blocking()]).toEqual([line, expected, []]);
+    if (line === 'GET u1') expect(loads()).toBeGreaterThan(before);
+  }
 });
 
-test.each([['HGETALL uhash'], ['ZRANGE uzset 0 -1 WITHSCORES']])('%s prefetches its blocks', async (line) => {
-  const scenario = await DatabaseScenario.start({
-    coldReads: true,
-    engine: { ...ENGINE, blockCacheSizeBytes: 2 ** 20 },
-  });
-  const { machines } = scenario.cluster;
-  const send = (...commands) =>
-    scenario.finish(scenario.client(machines[0], (link) => link.send([['SELECT', '0'], ...commands])));
-  const pairs = Array.from({ length: 10 }, (_, i) => [`${i}`, `${i}`.padEnd(150, 'v')]).flat();
-  await send(['HSET', 'uhash', ...pairs], ['ZADD', 'uzset', ...pairs]);
-  await send(...Array.from({ length: 100 }, (_, i) => ['SET', `u${i}`, 'v'.repeat(1000)]));
-  await scenario.wait(1000);
-  const total = (name) => machines.reduce((sum, { engine }) => sum + partsOf(engine).counters[name], 0);
-  const before = ['asyncReads', 'cacheMisses'].map(total);
-  await send(line.split(' '));
-  const [prefetched, missed] = ['asyncReads', 'cacheMisses'].map((name, i) => total(name) - before[i]);
-  expect(prefetched).toBeGreaterThan(3);
-  expect(missed).toBeLessThanOrEqual(prefetched);
+test.each([0, 1])('in database %i, reads overlap, and those of cached keys pass them', async (database) => {
+  const { scenario, machines, send, blocking } = await start(database);
+  await scenario.finish(send(['GET', 'u0']));
+  await scenario.finish(send(['KVD.WITH', 'R', '3', 'GET', 'u0']));
+  for (const { disk } of machines) disk.readMs = READ_MS;
+  const startMs = scenario.cluster.nowMs;
+  const timed = (...commands) => send(...commands).then((replies) => [replies, scenario.cluster.nowMs - startMs]);
+  const cold = range(30).map((i) => timed(['GET', `u${5 * i + 5}`]));
+  const [hot, many] = [timed(['GET', 'u0']), timed(['MGET', ...range(30).map((i) => `u${5 * i + 7}`)])];
+  const all = await scenario.finish(Promise.all([hot, many, ...cold]));
+  expect(all.map(([[reply]]) => reply.length)).toEqual([1500, 30, ...cold.map(() => 1500)]);
+  expect(all[0][1]).toBeLessThan(READ_MS / 10);
+  // Opening a table takes several reads. One after the other, the 60 keys would take more than 60.
+  expect(Math.max(...all.map(([, ms]) => ms))).toBeLessThan(20 * READ_MS);
+  expect(blocking()).toEqual([]);
 });

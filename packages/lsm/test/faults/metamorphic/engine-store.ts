@@ -47,8 +47,11 @@ export class EngineStore {
       case 'write':
         await this.#write(operation.writes, operation.durability);
         return 0;
-      case 'get':
-        return hashOf(this.#engine.getSync(keyBytes(operation.key), { snapshot: this.#snapshot(operation.snapshot) }));
+      case 'get': {
+        const [key, options] = [keyBytes(operation.key), { snapshot: this.#snapshot(operation.snapshot) }];
+        if (key.length % 2 === 0) return hashOf(this.#engine.getSync(key, options));
+        return hashOf(await this.#host.drive(this.#engine.get(key, options)));
+      }
       case 'walk':
         return this.#walk(operation.walk);
       case 'step cursor':

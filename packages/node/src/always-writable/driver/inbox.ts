@@ -1,4 +1,6 @@
 /** Passes each incoming message to its machine, unless it is stale or has to wait for a ring. */
+import { KEY_BYTES_MAX } from '@kvd/lsm';
+import { FAMILY, storageKey } from '@kvd/replication';
 import { Buffer } from 'node:buffer';
 import {
   type ExchangeKeysMessage,
@@ -16,7 +18,7 @@ import {
   streamKind,
 } from '../../cluster/driver/stream-ids.ts';
 import { isReply } from '../../peers/transport.ts';
-import { spanReads } from '../quorum/further-reads.ts';
+import { isAddress } from '../replica/records/known-address.ts';
 import { refusedFetch, refusedScan } from '../replica/replica-contract.ts';
 import { failed, refusalOfAll, STALE } from '../requests/refusals.ts';
 import type { RequestEffects } from '../requests/stages.ts';
@@ -161,20 +163,19 @@ export class Inbox {
    * waiting for the answer. A background request is not prefetched, because its work must stay within its step.
    */
   #compareKeys(from: string, message: ExchangeKeysMessage): void {
-    const { prefetches, repair } = this.#machines;
+    const { waitingMerges, repair } = this.#machines;
     const { longWrites } = this.#parts.replica;
     const answer = (): void => {
       if (longWrites.holds(message.slot)) longWrites.wait(message.slot, () => this.#effects.run(answer));
       else repair.antiEntropy.receive(from, message, this.#effects.now());
     };
-    if (!prefetches.isNeeded || streamKind(message.stream) === STREAM_BACKGROUND) answer();
-    else
-      prefetches.add(
-        message.keys.slice(0, 1).map(({ address }) => address),
-        0,
-        answer,
-        { further: spanReads(message) },
-      );
+    if (streamKind(message.stream) === STREAM_BACKGROUND) return answer();
+    const keyOf = (address: Uint8Array): Buffer => storageKey(address, FAMILY.records).subarray(0, KEY_BYTES_MAX);
+    const span = [message.after, message.until].every(isAddress)
+      ? [{ gte: keyOf(message.after), lt: keyOf(message.until) }]
+      : [];
+    const first = message.keys.slice(0, 1).map(({ address }) => address);
+    this.#parts.engine.prefetch(span, () => waitingMerges.add(first, 0, answer));
   }
 
   /** Passes a reply to handoff. The sender acknowledges hints that were kept for it, or for its data centre. */

@@ -14,7 +14,7 @@ import { DatacenterGateway } from '../quorum/datacenters/datacenter-gateway.ts';
 import { HomeRequests } from '../quorum/datacenters/home-requests.ts';
 import { RemoteRequests } from '../quorum/datacenters/remote-requests.ts';
 import { ForwardedRequests } from '../quorum/forwarded-requests.ts';
-import { PrefetchQueue } from '../quorum/prefetch-queue.ts';
+import { WaitingMerges } from '../quorum/waiting-merges.ts';
 import { CollectionSync } from '../quorum/reads/collection-sync.ts';
 import { KeyCounter } from '../quorum/reads/key-count.ts';
 import { ReadRouter } from '../quorum/reads/read-router.ts';
@@ -50,7 +50,7 @@ export class Machines {
   readonly repair: ReturnType<typeof backgroundMachines>;
   readonly routes: Routes;
   readonly fence: Fence;
-  readonly prefetches: PrefetchQueue;
+  readonly waitingMerges: WaitingMerges;
   readonly ids: RequestIds;
   readonly traces: RequestTraces;
   readonly across: AcrossDatacenters;
@@ -153,8 +153,8 @@ export class Machines {
       isApart: (slot) => this.routes.freshnessOf(slot) !== 'current',
     };
     const { routes, fence, ids, traces, across, collectionSync, slotComparison, watch } = this;
-    this.prefetches = new PrefetchQueue(parts.engine, runtime.timers, effects);
-    const ofMachines = { status, routes, fence, prefetches: this.prefetches, ids, traces, spread, across };
+    this.waitingMerges = new WaitingMerges(parts.engine, effects);
+    const ofMachines = { status, routes, fence, waitingMerges: this.waitingMerges, ids, traces, spread, across };
     const stage = { ...parts, ...effects, ...ofMachines };
     const isOverloaded = (): boolean => this.inFlight > IN_FLIGHT_MAX;
     this.local = new Coordination({ ...stage, changes, collectionSync, slotComparison, watch, bypasses, isOverloaded });
@@ -164,7 +164,7 @@ export class Machines {
     this.writes = this.local.writes.batches;
     this.reads = this.readRouter.batches;
     this.preReads = this.local.reads.preReads;
-    this.replicaRequests = new ReplicaRequests(stage, watch);
+    this.replicaRequests = new ReplicaRequests({ ...stage, reads: this.reads }, watch);
     this.gateway = new DatacenterGateway(stage, this.router, this.readRouter);
     const { gateway, router, readRouter, local } = this;
     this.toHome = new HomeRequests({ ...stage, gateway, router, readRouter });

@@ -261,11 +261,12 @@ export class QuorumDriver implements Participant {
   };
 
   stopRequests(): void {
-    const { router, prefetches, across, collectionSync, writes, preReads, readRouter, ...machines } = this.machines;
+    const { router, waitingMerges, across, collectionSync, writes, preReads, readRouter, ...machines } = this.machines;
     const now = this.#driver.now();
     this.#takesRequests = false;
     // The router is first, so that a write that fails here is not sent to another node.
-    for (const machine of [router, prefetches, across, collectionSync, writes, preReads, readRouter]) machine.stop(now);
+    for (const machine of [router, waitingMerges, across, collectionSync, writes, preReads, readRouter])
+      machine.stop(now);
     machines.forwarded.start();
     machines.local.stop();
     machines.forwarded.flush();

@@ -181,10 +181,10 @@ export class Evictor implements SizeObserver {
     if (victims.length === 0) return this.#foundNone(sample);
     this.#isInRound = true;
     const send = (): void => this.#guarded(() => this.#delete(this.#enoughOf(victims, bytes)));
-    if (!engine.isDiskSlow) return send();
     engine.prefetch(
       victims.map(({ address }) => storageKey(address, FAMILY.records)),
       send,
+      { values: false },
     );
   }
 

@@ -1,11 +1,11 @@
 /**
  * Takes the requests that this node coordinates, for its own clients and for other nodes, and gives each to its path.
  *
- *   prefetch ─┬─► reads/coordinated-reads.ts      commands that only read
+ *   request ──┬─► reads/coordinated-reads.ts      commands that only read
  *             └─► writes/write-coordination.ts    writes, and strict reads, which replicate their result to W owners
  */
 import { type ForwardedWrite, type RequestHeader, slotOfAddress, VersionVector } from '@kvd/replication';
-import { needsNoValue, valueBytesOf } from '@kvd/replication/internal';
+import { valueBytesOf } from '@kvd/replication/internal';
 import type { PermitAnswer } from '../replica/coordinator-memory.ts';
 import { isCurrent } from '../replica/records/known-address.ts';
 import { isPermitRequest, lookedAt } from '../requests/internal-operations.ts';
@@ -19,7 +19,6 @@ import {
 } from '../requests/refusals.ts';
 import type { Origin, Received } from '../requests/stages.ts';
 import { afterWait } from '../retries/request-ids.ts';
-import { collectionReads } from './further-reads.ts';
 import { answerOf, CoordinatedReads } from './reads/coordinated-reads.ts';
 import { WriteCoordination, type WriteCoordinationDependencies } from './writes/write-coordination.ts';
 
@@ -32,7 +31,7 @@ export class Coordination {
   readonly reads: CoordinatedReads;
   readonly writes: WriteCoordination;
   readonly #deps: CoordinationDependencies;
-  #prefetching = 0;
+  #waiting = 0;
 
   constructor(deps: CoordinationDependencies) {
     this.#deps = deps;
@@ -43,29 +42,29 @@ export class Coordination {
 
   /** Requests that have no answer yet. */
   get inFlight(): number {
-    return this.#prefetching + this.reads.inFlight + this.writes.inFlight;
+    return this.#waiting + this.reads.inFlight + this.writes.inFlight;
   }
 
   /** Coordinates a batch of requests. `origin` gets one answer for each request. Call this method within an event. */
   coordinate(header: RequestHeader, writes: readonly ForwardedWrite[], origin: Origin): void {
-    const { prefetches } = this.#deps;
-    if (!prefetches.isNeeded) return this.#receive(header, writes, origin);
-    this.#prefetching += writes.length;
-    const reads = writes.flatMap(({ address, operation }) =>
-      operation.type === 'commands' ? lookedAt(this.#deps.commandTable, operation, address) : [],
-    );
-    const addresses = [...writes.map(({ address }) => address), ...reads.flatMap(({ records }) => records)];
+    const { waitingMerges } = this.#deps;
+    if (waitingMerges.isIdle || !waitingMerges.holdsAny(writes)) this.#receive(header, writes, origin);
+    else this.#receiveLater(header, writes, origin);
+  }
+
+  #receiveLater(header: RequestHeader, writes: readonly ForwardedWrite[], origin: Origin): void {
+    this.#waiting += writes.length;
     const bytes = writes.reduce((sum, { operation }) => sum + valueBytesOf(operation), 0);
     const begunMs = this.#deps.now();
     const run = (): void => {
-      this.#prefetching -= writes.length;
+      this.#waiting -= writes.length;
       this.#receive(afterWait(header, this.#deps.now() - begunMs), writes, origin);
     };
-    const values =
-      reads.some(({ needsValues }) => needsValues) ||
-      writes.some(({ operation }) => operation.type !== 'commands' && !needsNoValue(operation));
-    const further = collectionReads(reads.flatMap(({ collections }) => collections));
-    prefetches.add(addresses, bytes, run, { values, further });
+    this.#deps.waitingMerges.add(
+      writes.map(({ address }) => address),
+      bytes,
+      run,
+    );
   }
 
   #receive(header: RequestHeader, writes: readonly ForwardedWrite[], origin: Origin): void {

@@ -1,6 +1,6 @@
 /** Answers the requests that coordinators send to this node's replica: to store records, to show them, to scan, and probes. */
 import type { Engine } from '@kvd/lsm';
-import { ColdRead, DiskWait } from '@kvd/lsm/internal';
+import { ColdRead, DiskWait, overlapReads } from '@kvd/lsm/internal';
 import {
   type Consistency,
   type FetchMessage,
@@ -14,14 +14,25 @@ import {
   slotOfAddress,
   SLOT_MAX,
 } from '@kvd/replication';
-import { FENCED, isStoredDespite, MIXED } from '@kvd/replication/internal';
+import { FENCED, isStoredDespite, MIXED, type ReadBatches } from '@kvd/replication/internal';
+import { STREAM_READ, streamKind } from '../../cluster/driver/stream-ids.ts';
+import type { MemberVersions } from '../../peers/member-versions.ts';
+import type { WhenLoaded } from '../replica/grouped-merge.ts';
+import { type Fetched, RecordFetch, readAtOnce } from '../replica/record-fetch.ts';
+import type { Read } from '../requests/request.ts';
 import { isAddress } from '../replica/records/known-address.ts';
 import { refusedFetch, refusedScan } from '../replica/replica-contract.ts';
 import { StillCounting } from '../replica/transactions/transaction-limits.ts';
 import type { PeerWatch } from './routing/peer-watch.ts';
 import type { StageDependencies } from './stage.ts';
 
+/** From this version of the peer protocol on, a sender can divide a batch in two. */
+const DIVIDES_VERSION = 9;
+const NOTHING = new Uint8Array(0);
+
 export interface ReplicaRequestsDependencies extends StageDependencies {
+  readonly versions: Pick<MemberVersions, 'hasMemberBelow'>;
+  readonly reads: Pick<ReadBatches<Read>, 'selfWaits'>;
   readonly engine: Engine;
 }
 
@@ -35,24 +46,30 @@ export class ReplicaRequests {
   }
 
   replicate(from: string, message: ReplicateMessage): void {
-    const { prefetches } = this.#deps;
+    const { waitingMerges } = this.#deps;
     // Background work must stay within the step that the scheduler has given it.
-    if (!prefetches.isNeeded || message.purpose === 'handoff' || message.purpose === 'exchange')
-      return this.#replicate(from, message);
-    const bytes = message.items.reduce((sum, { record }) => sum + record.length, 0);
-    prefetches.add(message.items.flatMap(addressesIn), bytes, () => this.#replicate(from, message), { values: false });
+    if (message.purpose === 'handoff' || message.purpose === 'exchange') this.#replicate(from, message);
+    else if (waitingMerges.isIdle || !waitingMerges.holdsAny(message.items))
+      this.#replicate(from, message, this.#whenLoaded);
+    else this.#whenLoaded(message.items, () => this.#replicate(from, message));
   }
 
-  #replicate(from: string, message: ReplicateMessage): void {
+  readonly #whenLoaded: WhenLoaded = (items, resume) => {
+    const bytes = items.reduce((sum, { record }) => sum + record.length, 0);
+    this.#deps.waitingMerges.add(items.flatMap(addressesIn), bytes, resume);
+  };
+
+  #replicate(from: string, message: ReplicateMessage, whenLoaded?: WhenLoaded): void {
     const deps = this.#deps;
     const fenced = message.purpose === 'write' ? this.#fence(from, message) : [];
-    deps.replica.merges.replicate(from, message, (reason, items) => {
+    const merged = (reason: string, items: readonly RefusedItem[]): void => {
       const refused = fenced.length === 0 ? items : [...fenced, ...items];
       const notStored = items.filter((item) => !isStoredDespite(item.reason));
       this.#watch.replicated(message, notStored, deps.now());
       const status = reason === '' ? 'stored' : 'refused';
       deps.reply(from, { kind: 'replicate-reply', stream: message.stream, status, reason, refused });
-    });
+    };
+    deps.replica.merges.replicate(from, message, merged, whenLoaded);
   }
 
   /** Notes who writes in the slots, and returns the items that the fence stops. */
@@ -76,23 +93,44 @@ export class ReplicaRequests {
     deps.replica.settled(durability, () => deps.send(from, { kind: 'health-reply', stream }));
   }
 
-  fetch(from: string, message: FetchMessage): void {
-    const { prefetches } = this.#deps;
-    if (!prefetches.isNeeded) return this.#fetch(from, message);
-    const values = !message.takesOutlines && message.held === undefined;
-    prefetches.add(message.addresses, 0, () => this.#fetch(from, message), { values });
+  /** `mayWait`: the records have just been loaded, so the fetch reads all of them at once, whatever that takes. */
+  fetch(from: string, message: FetchMessage, mayWait = false): void {
+    const { engine, replica, waitingMerges, self, reads, run } = this.#deps;
+    if (!replica.longWrites.isIdle && this.#waitsForLongWrite(from, message)) return;
+    const isPreRead = streamKind(message.stream) !== STREAM_READ;
+    if (isPreRead && !mayWait && !waitingMerges.isIdle && waitingMerges.holdsAny(message.addresses))
+      return waitingMerges.add(message.addresses, 0, () => this.fetch(from, message, true));
+    const fetch: RecordFetch = new RecordFetch(replica.fetchParts, message, (fetched) => {
+      if (!fetch.hasWaited) this.#answerFetch(from, message, fetched as Fetched);
+      // The records of a pre-read, and the fence, must be from one moment.
+      else if (fetched === undefined || isPreRead) run(() => this.#fetchAgain(from, message));
+      else run(() => this.#answerFetch(from, message, fetched));
+    });
+    if (message.isBatch && !isPreRead) fetch.isGivenUp = (waited) => this.#divides(from, message, waited);
+    if (mayWait) return readAtOnce(fetch);
+    fetch.hasWaited = !overlapReads(engine, fetch);
+    if (fetch.hasWaited && from === self) run(() => reads.selfWaits(message.stream, this.#deps.now()));
+  }
+
+  #fetchAgain(from: string, message: FetchMessage): void {
+    const { waitingMerges } = this.#deps;
+    const fetch = (): void => this.fetch(from, message, true);
+    if (waitingMerges.holdsAny(message.addresses)) waitingMerges.add(message.addresses, 0, fetch);
+    else fetch();
+  }
+
+  /** Asks the sender to divide the batch, so that the reads of cached records do not wait for a slow disk. */
+  #divides(from: string, { stream, addresses }: FetchMessage, waited: readonly number[]): boolean {
+    const { versions, run, reply } = this.#deps;
+    if (waited.length === addresses.length || versions.hasMemberBelow(DIVIDES_VERSION)) return false;
+    const records = addresses.map((_, at) => (waited.includes(at) ? undefined : NOTHING));
+    run(() => reply(from, { kind: 'fetch-reply', stream, ...refusedFetch(MIXED), records }));
+    return true;
   }
 
   /** A strict reader sees only what has reached the disk. */
-  #fetch(from: string, message: FetchMessage): void {
-    const { stream, header, addresses, durability, isBatch } = message;
-    if (!this.#deps.replica.longWrites.isIdle && this.#waitsForLongWrite(from, message)) return;
-    const { status, reason, role, doubt, records } = this.#deps.replica.fetch(
-      addresses,
-      header.ringEpoch,
-      isBatch,
-      message,
-    );
+  #answerFetch(from: string, message: FetchMessage, { status, reason, role, doubt, records }: Fetched): void {
+    const { stream, addresses, durability } = message;
     const isFenced = status === 'ok' && this.#deps.status.slow.portionsOf(from) > 0 && this.#isFenced(from, addresses);
     const reply = {
       kind: 'fetch-reply',
@@ -123,7 +161,7 @@ export class ReplicaRequests {
     if (held === undefined) return false;
     if (message.isBatch && slots.some((slot) => slot !== held))
       reply(from, { kind: 'fetch-reply', stream: message.stream, ...refusedFetch(MIXED) });
-    else longWrites.wait(held, () => run(() => this.#fetch(from, message)));
+    else longWrites.wait(held, () => run(() => this.fetch(from, message)));
     return true;
   }
 

@@ -13,9 +13,9 @@ import type { RequestTraces } from '../requests/request-traces.ts';
 import type { RequestEffects } from '../requests/stages.ts';
 import type { RequestIds } from '../retries/request-ids.ts';
 import type { AcrossDatacenters } from './datacenters/across-datacenters.ts';
-import type { PrefetchQueue } from './prefetch-queue.ts';
 import type { Fence } from './routing/fence.ts';
 import type { Routes } from './routing/routes.ts';
+import type { WaitingMerges } from './waiting-merges.ts';
 
 export interface StageDependencies extends RequestEffects {
   readonly self: string;
@@ -30,7 +30,7 @@ export interface StageDependencies extends RequestEffects {
   readonly status: MemberStatus;
   readonly routes: Routes;
   readonly fence: Fence;
-  readonly prefetches: PrefetchQueue;
+  readonly waitingMerges: WaitingMerges;
   readonly ids: RequestIds;
   readonly traces: RequestTraces;
   readonly spread: KeyspaceSpread;

@@ -4,6 +4,7 @@
  * other items are stored without it.
  */
 import type { Durability, Engine, WriteBatch } from '@kvd/lsm';
+import { ColdRead } from '@kvd/lsm/internal';
 import { isBundle, type RefusedItem, type ReplicaItem, slotOfAddress } from '@kvd/replication';
 import type { Job } from '../../database/executor/long-work.ts';
 import type { Scheduler } from '../../resources/scheduler.ts';
@@ -16,6 +17,12 @@ const BATCH_BYTES = 64 * 1024;
 
 /** What stands for each item of the batch that is being filled. */
 const names = new Int32Array(ITEMS_PER_BATCH);
+
+/** Calls `resume` once the stored records of the items are loaded, and never within this call. */
+export type WhenLoaded = (items: readonly ReplicaItem[], resume: () => void) => void;
+
+/** Stands in for the reason of a refusal. */
+const COLD = 'cold';
 
 export interface LongMerge {
   isLong(item: ReplicaItem): boolean;
@@ -30,9 +37,11 @@ export interface GroupedMergeDependencies {
   readonly scheduler: Pick<Scheduler, 'isSpent' | 'later'>;
   /**
    * Merges the item with the stored record, into the batch. Returns the reason for a refusal, or ''. An exception means
-   * corruption.
+   * corruption. Unless `mayWait`, it may throw ColdRead before it changes anything.
    */
-  readonly put: (batch: WriteBatch, item: ReplicaItem) => string;
+  readonly put: (batch: WriteBatch, item: ReplicaItem, mayWait: boolean) => string;
+  /** Without it, the merge waits for the disk on the main thread. */
+  readonly whenLoaded: WhenLoaded | undefined;
   /** Called when the changes for an item of this slot did not reach the engine. */
   readonly undo: (slot: number) => void;
   readonly longWrites: LongWrites;
@@ -48,12 +57,15 @@ export class GroupedMerge {
   readonly #refused: RefusedItem[] = [];
   readonly #hasBundles: boolean;
   #next = 0;
+  /** Undefined once the records have been loaded. */
+  #whenLoaded: WhenLoaded | undefined;
   /** Batches that are not answered yet, and the loop itself. */
   #open = 1;
 
   constructor(dependencies: GroupedMergeDependencies, items: readonly ReplicaItem[]) {
     this.#deps = dependencies;
     this.#items = items;
+    this.#whenLoaded = dependencies.whenLoaded;
     this.#hasBundles = items.some(({ record }) => isBundle(record));
   }
 
@@ -68,10 +80,16 @@ export class GroupedMerge {
       if (!longWrites.isIdle && this.#mustWait(item))
         return longWrites.wait(slotOfAddress(item.address), () => this.run());
       if (this.#hasBundles && this.#deps.long?.isLong(item)) this.#startLong(this.#deps.long, item);
-      else this.#commitNext();
+      else if (!this.#commitNext()) return this.#load();
       if (scheduler.isSpent && this.#next < this.#items.length) return scheduler.later(() => this.run());
     }
     this.#close();
+  }
+
+  #load(): void {
+    const whenLoaded = this.#whenLoaded as WhenLoaded;
+    this.#whenLoaded = undefined;
+    whenLoaded(this.#items.slice(this.#next), () => this.run());
   }
 
   /** A repair keeps no order with writes, and must not be overtaken by the background job that drops its slot. */
@@ -90,8 +108,11 @@ export class GroupedMerge {
     this.#deps.longWrites.start(slotOfAddress(item.address), job);
   }
 
-  /** Commits one batch. It ends at its size limit, at a record that it already contains, or at a refused item. */
-  #commitNext(): void {
+  /**
+   * Commits one batch. It ends at its size limit, at a record that it already contains, or at a refused item. Returns
+   * false if it has ended at an item that would wait for the disk.
+   */
+  #commitNext(): boolean {
     const first = this.#next;
     // Wait for space: a refused write would be missing here, and the client might be told that it failed, only because
     // this node is behind with its flushes.
@@ -115,14 +136,15 @@ export class GroupedMerge {
     if (this.#next > first) this.#commit(batch, first, this.#next);
     batch.clear();
     // Refuse only after the commit: the slot's in-memory state is read again, and must include this batch.
-    if (refusal !== '') this.#refuse(this.#next++, refusal);
+    if (refusal !== '' && refusal !== COLD) this.#refuse(this.#next++, refusal);
+    return refusal !== COLD;
   }
 
   #put(batch: WriteBatch, item: ReplicaItem): string {
     try {
-      return this.#deps.put(batch, item);
-    } catch {
-      return 'corrupt';
+      return this.#deps.put(batch, item, this.#whenLoaded === undefined);
+    } catch (error) {
+      return error instanceof ColdRead ? COLD : 'corrupt';
     }
   }
 

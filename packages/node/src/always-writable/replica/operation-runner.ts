@@ -5,7 +5,7 @@
 import { addsData } from '../requests/command-classes.ts';
 import { Buffer } from 'node:buffer';
 import type { WriteBatch } from '@kvd/lsm';
-import { DiskWait, retained, TRANSIENT } from '@kvd/lsm/internal';
+import { DiskWait, type ReadMode, retained } from '@kvd/lsm/internal';
 import {
   type Applied,
   applyOperation,
@@ -66,9 +66,9 @@ export class OperationRunner {
 
   /**
    * Runs the request's operation and puts its changes into `batch`, unless the request is declined. Throws LeaseUsedUp,
-   * and any error of the engine or the operation.
+   * and any error of the engine or the operation. If `mode` does not wait, it may throw ColdRead before it changes anything.
    */
-  run(request: Planned, batch: WriteBatch): Ran {
+  run(request: Planned, batch: WriteBatch, mode: ReadMode): Ran {
     const { operation } = request;
     const refusal = this.#commands.refusalOf(request);
     if (refusal !== undefined) return refusal;
@@ -81,7 +81,7 @@ export class OperationRunner {
     if (cache !== undefined && !isDel(operation) && operation.type !== 'merge')
       cache.noteUse(decodeAddress(request.address).key);
     try {
-      return this.#runOperation(request, batch);
+      return this.#runOperation(request, batch, mode);
     } catch (error) {
       if (error === STILL_COMPARING) return UNCOMPARED;
       if (error instanceof StillCounting) return { isToRunAgain: true, diskWait: new DiskWait(this.#deps.engine) };
@@ -89,10 +89,10 @@ export class OperationRunner {
     }
   }
 
-  #runOperation(request: Planned, batch: WriteBatch): Ran {
+  #runOperation(request: Planned, batch: WriteBatch, mode: ReadMode): Ran {
     const isHolder = this.#deps.placement.holds(request.slot);
     const extent = needsNoValue(request.operation) ? 'outline' : 'whole';
-    const stored = this.#store.held(request.address, isHolder, TRANSIENT, extent);
+    const stored = this.#store.held(request.address, isHolder, mode, extent);
     if (isHolder && this.#mayOverwrite(request, stored)) return this.#overwrite(request, stored, batch);
     const held = stored && retained(stored);
     const mine = held === undefined ? undefined : this.#store.decode(request.address, held);

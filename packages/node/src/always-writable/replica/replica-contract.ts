@@ -101,7 +101,7 @@ export function buildLongReply(
   let results: readonly SequenceResult[] | undefined;
   try {
     while (results === undefined && diskWait.isReady()) {
-      results = diskWait.run(() => unfinished.goOn());
+      results = diskWait.step(() => unfinished.goOn());
       if (scheduler.isSpent) break;
     }
   } catch (error) {

@@ -5,7 +5,7 @@
  * record may itself still be on its way to the disk.
  */
 import { type Durability, WriteBatch } from '@kvd/lsm';
-import { expectBytes, retained, TRANSIENT } from '@kvd/lsm/internal';
+import { expectBytes, NO_WAIT, type ReadMode, retained, TRANSIENT, TRANSIENT_NO_WAIT } from '@kvd/lsm/internal';
 import {
   type DottedRecord,
   decodeBundle,
@@ -43,7 +43,7 @@ import type { Job } from '../../database/executor/long-work.ts';
 import { removedIn } from './collections/visibility.ts';
 import { hasChanged, isConflict, type Writer, writerOfResumed } from './conflicts.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
-import { GroupedMerge, type LongMerge } from './grouped-merge.ts';
+import { GroupedMerge, type LongMerge, type WhenLoaded } from './grouped-merge.ts';
 import { commitNow, type LongWrites } from './long-writes/long-writes.ts';
 import { logBundle } from './long-writes/unapplied-bundles.ts';
 import { addressProblem, isAddress, isCurrent, PLACE_BYTES } from './records/known-address.ts';
@@ -52,6 +52,9 @@ import { isKeepAliveDue } from './replica-contract.ts';
 
 /** No record and its address are shorter. */
 const ITEM_BYTES_MIN = 16;
+
+/** The records that are read ahead stay in memory until their bundle is merged. */
+const READ_AHEAD_MAX = 256;
 
 const DECIDER = { id: '', competesWith: () => false, settled: 0 };
 
@@ -81,6 +84,10 @@ export class ReplicaMerge {
   #isOvertaken = false;
   /** The coordinator of the incoming item. Undefined for an earlier write: a hint or a repair. */
   #writer: (Writer & { readonly id: string }) | undefined;
+  /** How the next stored record is read. ColdRead may come only before an item's first change. */
+  #nextRead: ReadMode = TRANSIENT;
+  /** The next stored record, if it has been read ahead. */
+  #nextStored: Buffer | null | undefined;
   /** Set while a long write is put into a batch. */
   #onLogged: ((bundle: LoggedBundle) => void) | undefined;
 
@@ -95,18 +102,20 @@ export class ReplicaMerge {
   /**
    * Merges what another node sends. Calls `done` once all of it is as durable as asked, with the refused items and the
    * reason for one of them ('' if none was refused). Items that were stored but OVERTAKEN are reported too.
+   * `whenLoaded` lets the merge wait for the disk while the event loop goes on.
    */
   replicate(
     from: string,
     message: ReplicateMessage,
     done: (reason: string, refused: readonly RefusedItem[]) => void,
+    whenLoaded?: WhenLoaded,
   ): void {
     const { purpose, hintFor, header } = message;
     const memberNumber = this.#deps.placement.ring.member(from)?.number;
     const competesWith = (number: number): boolean =>
       number !== memberNumber && !this.#deps.placement.isElsewhere(number);
     const writer = purpose === 'write' ? { id: from, competesWith, settled: this.#deps.settled() } : undefined;
-    const put = (batch: WriteBatch, { address, record }: ReplicaItem): string => {
+    const put = (batch: WriteBatch, { address, record }: ReplicaItem, mayWait = true): string => {
       const problem = addressProblem(address, this.#deps.generations);
       if (problem !== '') return problem;
       // The sender's ring is outdated: storing the write here would count towards a quorum of the wrong owners.
@@ -115,11 +124,17 @@ export class ReplicaMerge {
       if (isOutdated) return 'epoch';
       this.#isOvertaken = false;
       this.#writer = writer;
-      const refusal = this.#putItem(batch, address, record, hintFor);
-      // Its closure would keep the message in memory.
-      this.#writer = undefined;
-      if (this.#isOvertaken) overtaken.push(address);
-      return refusal;
+      this.#nextRead = mayWait ? TRANSIENT : TRANSIENT_NO_WAIT;
+      try {
+        const refusal = this.#putItem(batch, address, record, hintFor);
+        if (this.#isOvertaken) overtaken.push(address);
+        return refusal;
+      } finally {
+        // The writer's closure would keep the message in memory.
+        this.#writer = undefined;
+        this.#nextRead = TRANSIENT;
+        this.#nextStored = undefined;
+      }
     };
     const overtaken: Uint8Array[] = [];
     const long: LongMerge | undefined =
@@ -129,7 +144,7 @@ export class ReplicaMerge {
             merge: (item, ended) => this.#mergeLong(item, { put, overtaken, durability: message.durability }, ended),
           }
         : undefined;
-    this.#mergeAll(message.items, message.durability, put, long, (refused) => {
+    this.#mergeAll(message.items, message.durability, put, long, whenLoaded, (refused) => {
       if (refused.length + overtaken.length === 0) return done('', refused);
       for (const { reason } of refused) this.#store.countRefusal(reason);
       const late = overtaken.map((address) => ({
@@ -148,7 +163,7 @@ export class ReplicaMerge {
       if (problem === '') this.#mergeWithoutReceipt(batch, address, record);
       return problem;
     };
-    this.#mergeAll(items, 'sync', put, undefined, ([refused]) => {
+    this.#mergeAll(items, 'sync', put, undefined, undefined, ([refused]) => {
       done(refused && new ReplicationError('REPLICATION_BAD_RECORD', `a record was rejected: ${refused.reason}`));
     });
   }
@@ -156,8 +171,9 @@ export class ReplicaMerge {
   #mergeAll(
     items: readonly ReplicaItem[],
     durability: Durability,
-    put: (batch: WriteBatch, item: ReplicaItem) => string,
+    put: (batch: WriteBatch, item: ReplicaItem, mayWait: boolean) => string,
     long: LongMerge | undefined,
+    whenLoaded: WhenLoaded | undefined,
     done: (refused: readonly RefusedItem[]) => void,
   ): void {
     const { engine, scheduler } = this.#deps;
@@ -169,6 +185,7 @@ export class ReplicaMerge {
         longWrites: this.#longWrites,
         long,
         put,
+        whenLoaded,
         undo: this.#undo,
         durability,
         done,
@@ -295,6 +312,9 @@ export class ReplicaMerge {
     }
     if (receipt !== undefined && this.#writer !== undefined)
       this.#writer = writerOfResumed(this.#writer, () => items.map(({ record }) => decodeOutline(record)));
+    const last = items.at(-1);
+    if (last !== undefined && !this.#nextRead.mayWait) this.#loadSummary(last.address);
+    const ahead = items.length > 1 && !this.#nextRead.mayWait ? this.#readAhead(items) : undefined;
     if (watched.some((key) => this.#hasChanged(key))) this.#isOvertaken = true;
     expectBytes(batch, bundle.record.length);
     if (this.#onLogged !== undefined && coordinator !== undefined && items.every((item) => isPartOf(bundle, item))) {
@@ -307,6 +327,7 @@ export class ReplicaMerge {
     const refusal = this.#deps.keeper.together(batch, () => {
       let count = 0;
       for (const { address, record } of items) {
+        this.#nextStored = ahead?.[count];
         if (isKeepAliveDue(++count, record)) this.#deps.scheduler.keepAlive();
         const isSound = !isBundle(record) && slotOfAddress(address) === slot;
         const problem = isSound ? addressProblem(address, this.#deps.generations) : 'corrupt';
@@ -318,6 +339,22 @@ export class ReplicaMerge {
     if (refusal === '' && coordinator !== undefined && receipt !== undefined)
       this.#keepReceipt(coordinator, receipt, bundle);
     return refusal;
+  }
+
+  /** Throws ColdRead unless the summary of the element's collection is cached. */
+  #loadSummary(address: Uint8Array): void {
+    if (isAddress(address) && isElement(address)) this.#deps.summaries.of(keyAddressOf(address), NO_WAIT);
+  }
+
+  /**
+   * Reads the stored records of a bundle after the first, and throws ColdRead if one is not cached. Once the merge of a
+   * bundle has begun, it cannot be given up cheaply. Null stands for an absent record.
+   */
+  #readAhead(items: readonly ReplicaItem[]): readonly (Buffer | null)[] {
+    const stored = new Array<Buffer | null>(Math.min(items.length, READ_AHEAD_MAX));
+    for (let i = 1; i < stored.length; i++)
+      stored[i] = this.#store.read((items[i] as ReplicaItem).address, NO_WAIT, 'outline') ?? null;
+    return stored;
   }
 
   /** Whether the record is an outline whose value is not held here. */
@@ -364,9 +401,12 @@ export class ReplicaMerge {
    * an outline has come, and its value is not held.
    */
   #mergeInto(batch: WriteBatch, address: Uint8Array, incoming: Uint8Array): boolean {
+    const ahead = this.#nextStored;
+    const mode = this.#nextRead;
+    const stored = ahead === undefined ? this.#store.held(address, true, mode, 'outline') : (ahead ?? undefined);
+    this.#nextRead = TRANSIENT;
     this.#store.counters.merges++;
-    const stored = this.#store.held(address, true, TRANSIENT, 'outline');
-    const isReplaced = this.#supersedes(incoming, stored) && this.#replace(batch, address, stored);
+    const isReplaced = this.#supersedes(incoming, stored) && this.#replace(batch, address, stored, mode);
     this.#incoming.release();
     this.#held.release();
     if (isReplaced) return true;
@@ -378,7 +418,7 @@ export class ReplicaMerge {
     const mine = held === undefined ? undefined : this.#store.decode(address, held);
     const known = mine === undefined || this.#store.mayForget(address, mine) ? undefined : this.#store.present(mine);
     const came = verifiedBeside(mine, decodeOutline(incoming));
-    const theirs = this.#store.notRemoved(address, mine === undefined ? came : this.#store.present(came));
+    const theirs = this.#store.notRemoved(address, mine === undefined ? came : this.#store.present(came), mode);
     if (theirs === undefined || (known === undefined && this.#store.isForgotten(theirs))) {
       this.#store.counters.mergesWithoutChange++;
       return true;
@@ -430,12 +470,12 @@ export class ReplicaMerge {
   }
 
   /** Stores `#incoming` as it came. Returns false instead if it is an element that its collection's header hides. */
-  #replace(batch: WriteBatch, address: Uint8Array, held: Uint8Array | undefined): boolean {
+  #replace(batch: WriteBatch, address: Uint8Array, held: Uint8Array | undefined, mode: ReadMode): boolean {
     const { dots, keeper, probe } = this.#deps;
     const incoming = this.#incoming;
     const { bytes } = incoming;
     const state = isElement(address) ? incoming.decoded() : undefined;
-    if (state !== undefined && this.#store.notRemoved(address, state) !== state) return false;
+    if (state !== undefined && this.#store.notRemoved(address, state, mode) !== state) return false;
     const slot = slotOfAddress(address);
     this.#store.noteOthersAt(slot, dots.isNeighbour(incoming.writer) ? incoming.hybridTime : 0);
     // Only this node's own actors can show that it has lost a write.

@@ -8,7 +8,9 @@
  */
 import type { OpenIntents } from './decisions/open-intents.ts';
 import { WriteBatch } from '@kvd/lsm';
-import type { Durability } from '@kvd/replication';
+import { ColdRead, type ReadMode, TRANSIENT, TRANSIENT_NO_WAIT } from '@kvd/lsm/internal';
+import { type Durability, FAMILY, storageKey } from '@kvd/replication';
+import { needsNoValue } from '@kvd/replication/internal';
 import type { Job } from '../../database/executor/long-work.ts';
 import { TAKES_LONG } from '../../resources/request-budget.ts';
 import type { RunningBatch, RunningWrite } from '../requests/stages.ts';
@@ -40,6 +42,8 @@ interface Terms {
   readonly durability: Durability;
   /** The ring's epoch when the wait began. */
   readonly epoch: number;
+  /** How an operation reads its record. It waits on the main thread only if the record has just been loaded. */
+  readonly mode?: ReadMode | undefined;
 }
 
 /** The state of a group of writes, from when they start to run until they are durable. */
@@ -47,6 +51,8 @@ interface Run extends Terms {
   /** Writes that are in the engine batch, which is not committed yet. */
   uncommitted: RunningWrite[];
   readonly committed: RunningWrite[];
+  /** Operations whose records must be loaded first. */
+  cold?: RunningWrite[] | undefined;
   /** The number of commits that are not durable yet, plus one while the run itself is in progress. */
   open: number;
   error: Error | undefined;
@@ -93,9 +99,9 @@ export class ReplicaWrites {
    * replica may have missed writes, or the client may have given up and written again. `error` is set if no dots are
    * available.
    */
-  #resume(writes: readonly RunningWrite[], { durability, epoch }: Terms, error?: Error): void {
+  #resume(writes: readonly RunningWrite[], { durability, epoch, mode }: Terms, error?: Error): void {
     const ready = this.#stillWanted(writes, epoch, error);
-    if (ready.length > 0) this.#run(ready, durability);
+    if (ready.length > 0) this.#run(ready, durability, mode);
   }
 
   /** Returns the writes that may still run after their wait, and refuses the others. */
@@ -151,11 +157,20 @@ export class ReplicaWrites {
     return writes.filter((write) => !isHeld(write));
   }
 
-  #run(all: readonly RunningWrite[], durability: Durability): void {
+  #run(all: readonly RunningWrite[], durability: Durability, mode?: ReadMode): void {
     const { clock, placement, scheduler } = this.#deps;
     const { epoch } = placement.ring;
     const writes = this.#waitForIntents(all, { durability, epoch });
-    const run: Run = { durability, epoch, uncommitted: [], committed: [], open: 1, error: undefined };
+    const run: Run = {
+      durability,
+      epoch,
+      mode,
+      uncommitted: [],
+      committed: [],
+      cold: undefined,
+      open: 1,
+      error: undefined,
+    };
     const untilMs = writes.length > 1 ? clock.monotonicMs() + scheduler.workMs : Infinity;
     let [next, bytes] = [0, 0];
     this.#batch.clear().waitForRoom();
@@ -167,10 +182,11 @@ export class ReplicaWrites {
       if (write.operation.type === 'commands' && clock.monotonicMs() > untilMs) break;
     }
     this.#commit(run);
+    if (run.cold !== undefined) this.#load(run.cold, run);
     if (next < writes.length) {
       const rest = writes.slice(next);
       forEachBatch(rest, (batch, own) => batch.postponed(own));
-      scheduler.later(() => this.#resume(rest, { durability, epoch }));
+      scheduler.later(() => this.#resume(rest, { durability, epoch, mode }));
     }
     forEachBatch(run.committed, (batch, own) => batch.merged(own));
     this.#close(run);
@@ -196,9 +212,10 @@ export class ReplicaWrites {
       ran =
         operation.type === 'commands'
           ? this.#commands.write(write, operation, batch, long)
-          : this.#operations.run(write, batch);
+          : this.#operations.run(write, batch, run.mode ?? TRANSIENT_NO_WAIT);
     } catch (error) {
       batch.rollback();
+      if (error instanceof ColdRead) return void (run.cold ??= []).push(write);
       if (error === TAKES_LONG) {
         dots.unsaved(slot);
         write.batch.postponed([write]);
@@ -232,6 +249,17 @@ export class ReplicaWrites {
     } else if ('refused' in ran) this.#refuse(write, ran.refused);
     else if ('unfinished' in ran) this.#buildLongReply(write, ran.unfinished, ran.context);
     else ran.diskWait.whenLoaded(this.#postpone(write, run));
+  }
+
+  /** Postpones the operations until all their records are loaded, so that they still share a batch. */
+  #load(writes: readonly RunningWrite[], { durability, epoch }: Terms): void {
+    const { engine, scheduler } = this.#deps;
+    forEachBatch(writes, (batch, own) => batch.postponed(own));
+    engine.prefetch(
+      writes.map(({ address }) => storageKey(address, FAMILY.records)),
+      () => scheduler.request(() => this.#resume(writes, { durability, epoch, mode: TRANSIENT }), 1),
+      { values: !writes.every(({ operation }) => needsNoValue(operation)) },
+    );
   }
 
   /**

@@ -13,11 +13,9 @@ import { OpenIntents } from './decisions/open-intents.ts';
 import { DecisionStore } from './decisions/decision-store.ts';
 import { Buffer } from 'node:buffer';
 import { type Durability, WriteBatch } from '@kvd/lsm';
-import { ColdRead, TRANSIENT } from '@kvd/lsm/internal';
+import { ColdRead, TRANSIENT_NO_WAIT } from '@kvd/lsm/internal';
 import {
   decodeTrustedRecord,
-  type FetchMessage,
-  type FetchReplyMessage,
   isLive,
   type ScanMessage,
   type ScanReplyMessage,
@@ -25,51 +23,21 @@ import {
   type SlotsOfRun,
   slotOfAddress,
 } from '@kvd/replication';
-import {
-  addressOfKey,
-  headerToCheck,
-  isOutline,
-  MIXED,
-  OMITTED_BYTES_MIN,
-  outlineIn,
-  unlessHeld,
-} from '@kvd/replication/internal';
+import { addressOfKey, headerToCheck, isOutline } from '@kvd/replication/internal';
 import { slotOf } from '@kvd/ring';
 import { onlySlotOf } from '../../cluster/databases/database-layout.ts';
 import { CommandRunner } from './commands/command-runner.ts';
 import type { ReplicaDependencies } from './dependencies.ts';
 import { LongWrites } from './long-writes/long-writes.ts';
-import { type AddressProblem, addressProblem } from './records/known-address.ts';
-import { recentBytes } from './records/old-values.ts';
 import { type ScanRange, scanRecords } from './records/record-scan.ts';
 import { RecordStore } from './records/record-store.ts';
-import { isCorruption, isKeepAliveDue, refusedFetch, refusedScan } from './replica-contract.ts';
+import { isCorruption, isKeepAliveDue, refusedScan } from './replica-contract.ts';
+import type { FetchParts } from './record-fetch.ts';
 import { ReplicaMerge } from './replica-merge.ts';
 import { ReplicaWrites } from './replica-writes.ts';
 import { StillCounting } from './transactions/transaction-limits.ts';
 
 const NOTHING = Buffer.alloc(0);
-const BATCH_REPLY_BYTES_MAX = 256 * 1024;
-
-/** What this node is to the slot of an address, or why it refuses to show the record. */
-type Standing =
-  | 'owner'
-  | 'unverified-owner'
-  | 'holder'
-  | 'unverified-holder'
-  | 'fallback'
-  | Exclude<AddressProblem, ''>
-  | 'epoch'
-  | 'filling';
-
-/** A holder is a future or a previous owner. It answers like any fallback, with what it has. */
-const SHOWN_AS: Readonly<Partial<Record<Standing, Pick<FetchReplyMessage, 'role' | 'doubt'>>>> = {
-  owner: { role: 'owner', doubt: false },
-  'unverified-owner': { role: 'owner', doubt: true },
-  holder: { role: 'fallback', doubt: false },
-  'unverified-holder': { role: 'fallback', doubt: true },
-  fallback: { role: 'fallback', doubt: false },
-};
 
 export class Replica {
   readonly store: RecordStore;
@@ -83,6 +51,7 @@ export class Replica {
   readonly unreadable: ReplicaDependencies['unreadable'];
   readonly memory: ReplicaDependencies['memory'];
   readonly summaries: ReplicaDependencies['summaries'];
+  readonly fetchParts: FetchParts;
   readonly #deps: ReplicaDependencies;
   readonly #empty = new WriteBatch();
 
@@ -97,6 +66,7 @@ export class Replica {
     this.writes = new ReplicaWrites(dependencies, this);
     this.merges = new ReplicaMerge(dependencies, this.store, this.longWrites);
     this.decisions = new DecisionStore(dependencies, this);
+    this.fetchParts = { deps: dependencies, store: this.store, longWrites: this.longWrites };
     this.dots = dependencies.dots;
     this.unreadable = dependencies.unreadable;
   }
@@ -124,81 +94,15 @@ export class Replica {
     this.#deps.engine.commit(this.#empty, durability, done);
   }
 
-  /**
-   * Returns records to a coordinator: from the store, or from hints if this node is a fallback. `ringEpoch` is the epoch
-   * of the coordinator's ring; if absent, this node's ring applies. A batch is answered only if all of it is treated
-   * alike and its records are small.
-   */
-  fetch(
-    addresses: readonly Uint8Array[],
-    ringEpoch: number = Number.POSITIVE_INFINITY,
-    isBatch = false,
-    { held: headers, takesOutlines }: Pick<FetchMessage, 'held' | 'takesOutlines'> = {},
-  ): Omit<FetchReplyMessage, 'kind' | 'stream'> {
-    this.counters.fetches++;
-    const [first] = addresses;
-    const standing = first === undefined ? 'owner' : this.#standingOf(first, ringEpoch);
-    for (let i = 1; i < addresses.length; i++) {
-      const other = this.#standingOf(addresses[i] as Uint8Array, ringEpoch);
-      if (other !== standing) return refusedFetch(isBatch ? MIXED : 'corrupt');
-    }
-    if (standing === 'corrupt' || standing === 'generation') this.store.countRefusal(standing);
-    const shown = SHOWN_AS[standing];
-    if (shown === undefined) return refusedFetch(standing);
-    const records = new Array<Uint8Array | undefined>(addresses.length);
-    let bytes = 0;
-    try {
-      for (let at = 0; at < addresses.length; at++) {
-        const address = addresses[at] as Uint8Array;
-        const header = headers?.[at];
-        const mayOmit = standing === 'owner' && (takesOutlines || header !== undefined);
-        const held = mayOmit ? this.#shortest(address, header) : this.store.held(address, standing !== 'fallback');
-        if (isKeepAliveDue(at + 1, held ?? NOTHING)) this.#deps.scheduler.keepAlive();
-        const record = shown.doubt ? recentBytes(held, this.store.doubtedBefore(slotOfAddress(address))) : held;
-        records[at] = record && header ? unlessHeld(record, header) : record;
-        bytes += held?.length ?? 0;
-        if (isBatch && bytes > BATCH_REPLY_BYTES_MAX) return refusedFetch(MIXED);
-      }
-    } catch {
-      this.counters.refused++;
-      return refusedFetch(isBatch ? MIXED : 'corrupt');
-    }
-    if (standing === 'fallback' && bytes > 0) this.#deps.probe('read-from-hints');
-    return { status: 'ok', reason: '', role: shown.role, doubt: shown.doubt, records };
-  }
-
-  /** The record's outline, unless the coordinator has another header and so needs the value. */
-  #shortest(address: Uint8Array, header: Uint8Array | undefined): Buffer | undefined {
-    const held = this.store.held(address, true, undefined, 'outline');
-    if (held === undefined) return undefined;
-    if (header !== undefined) return unlessHeld(held, header) === held ? this.store.held(address, true) : held;
-    // An earlier release has stored this value without a head. Equal records must give equal answers.
-    return (held.length > OMITTED_BYTES_MIN ? outlineIn(held) : undefined) ?? held;
-  }
-
-  /** For the `held` of a pre-read. The request itself reports an unreadable record. */
+  /** For the `held` of a pre-read. The request itself deals with a record that is unreadable or not cached. */
   headerToCheck(address: Uint8Array): Uint8Array | undefined {
     try {
-      const record = this.store.read(address, TRANSIENT, 'outline');
+      const record = this.store.read(address, TRANSIENT_NO_WAIT, 'outline');
       if (record !== undefined && isKeepAliveDue(1, record)) this.#deps.scheduler.keepAlive();
       return headerToCheck(record, record !== undefined && isOutline(record));
     } catch {
       return undefined;
     }
-  }
-
-  #standingOf(address: Uint8Array, ringEpoch: number): Standing {
-    const { copies, placement, generations } = this.#deps;
-    const problem = addressProblem(address, generations);
-    if (problem !== '') return problem;
-    const slot = slotOfAddress(address);
-    if (placement.isOutdated(slot, ringEpoch)) return 'epoch';
-    if (placement.owns(slot)) {
-      if (copies.areInSync(slot)) return 'owner';
-      return copies.answer(slot) ? 'unverified-owner' : 'filling';
-    }
-    if (!placement.holds(slot)) return 'fallback';
-    return copies.areInSync(slot) ? 'holder' : 'unverified-holder';
   }
 
   /** A page for a reading coordinator; refused when this node cannot vouch for all of the range, or cannot read it. */

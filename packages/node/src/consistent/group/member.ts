@@ -409,7 +409,7 @@ export class Member {
       otherVoters: () => raft.membership.voters.filter((voter) => voter !== id),
       accepts: (support) =>
         support.epoch === epoch && support.term === term && support.lastIndex >= log.heldBy(support.voter),
-      prefetch: (commands, done) => leader.prefetch([{ commands }], done),
+      prefetch: (commands, done) => leader.prefetch(commands, done),
       whenCommitted: (buckets, done) => leader.whenCommitted(buckets, done),
     });
     this.#confirmedReadId = 0;

@@ -14,21 +14,19 @@
  * the log, until its last part is in the log.
  */
 import { backlogOf, DiskWait } from '@kvd/lsm/internal';
+import type { Command } from '@kvd/redis';
 import type { HistorySettings } from '../../cluster/databases/history-settings.ts';
-import { keysNamed } from '../../database/executor/internal-commands.ts';
 import { FLUSH, LongWork } from '../../database/executor/long-work.ts';
 import { SMALL_REQUEST_BYTES } from '../../resources/memory-account.ts';
 import { SMALL_COST_MAX } from '../../resources/scheduler.ts';
 import { Fifo } from '../../runtime/fifo.ts';
 import { NextStep } from '../../runtime/next-step.ts';
-import { KEY_BYTES_MAX } from '../../settings/config.ts';
 import { type GroupContext, randomId } from '../context.ts';
 import { LogReaders } from '../history/log-readers.ts';
 import type { Sealer } from '../host/group-commit.ts';
 import type { PieceKind } from '../log/log-store.ts';
 import type { Partition } from '../log/replica-storage.ts';
-import { HEADER_ADDRESS, keyAddress } from '../pages/addresses.ts';
-import { bufferOf } from '../pages/binary.ts';
+import { HEADER_ADDRESS } from '../pages/addresses.ts';
 import type { EffectsPart, RawChange } from '../pages/page-effects.ts';
 import type { Header } from '../pages/records.ts';
 import {
@@ -39,7 +37,6 @@ import {
   type Request,
   type Requests,
   type Result,
-  type Transaction,
   transferMs,
 } from '../protocol.ts';
 import { AcrossShards } from '../transactions/across-shards.ts';
@@ -48,13 +45,13 @@ import { type Batch, newBatch } from './batch.ts';
 import { BlockedClients } from './blocked-clients.ts';
 import { LeaderMemory } from './leader-memory.ts';
 import type { AheadLog } from './long-transaction.ts';
-import { Pipelines } from './pipelines.ts';
+import { prefetchKeys } from './key-prefetch.ts';
+import { type Pipeline, Pipelines } from './pipelines.ts';
 import { type Session, Sessions, Task } from './sessions.ts';
 import { TransactionRunner } from './transaction-runner.ts';
 
 /** A batch that reaches this size is sent to the log at once, without waiting for the previous batch to commit. */
 const LARGE_BATCH_BYTES = 512 * 1024;
-const PREFETCHED_KEYS_MAX = 1024;
 /**
  * The next part of a large batch enters the log only while fewer entries than this are uncommitted. The lower limit
  * `ahead` applies to the changes that a long transaction logs before it ends, because other requests wait behind them.
@@ -179,6 +176,8 @@ export class Leader {
       log: this.#aheadLog(),
       open: () => this.#open,
       isBehind: () => this.#isFull || context.caches[context.database]?.isBehind() === true,
+      prefetch: this.prefetch.bind(this),
+      loaded: this.#resume.bind(this),
       count: this.#counted.bind(this),
       hold: this.#hold.bind(this),
     });
@@ -547,13 +546,10 @@ export class Leader {
     this.#context.soon();
   };
 
-  /**
-   * Queues a request to run. On a slow disk, a transaction joins the queue only once its keys are loaded. Other
-   * requests may overtake it, as they may when a message is lost. That is safe, because a client's next request is sent
-   * only after the answer.
-   */
+  /** Queues a request to run. The next piece of a long reply joins the queue only once its pages are loaded. */
   #enqueue(task: Task, request: Request): void {
-    if (this.#consensus.engine.isDiskSlow) this.#prefetch(task, request);
+    const reply = request.kind === 'piece' && request.isWanted && this.runner.longReplies.open.peek(request.name);
+    if (reply) reply.diskWait.whenLoaded(this.#resume.bind(this, { task, request }));
     else this.#push({ task, request });
   }
 
@@ -563,44 +559,21 @@ export class Leader {
     else this.#large.push(this.#run.bind(this, queued), cost);
   }
 
-  #prefetch(task: Task, request: Request): void {
-    const loaded = (): void => this.#loaded({ task, request });
-    const reply = request.kind === 'piece' && request.isWanted && this.runner.longReplies.open.peek(request.name);
-    if (reply) reply.diskWait.whenLoaded(loaded);
-    else if (request.kind !== 'read' && request.kind !== 'write') loaded();
-    else this.prefetch(request.transactions, loaded);
-  }
-
-  /** Loads the records of the keys that the commands name, off the main thread. */
-  prefetch(transactions: readonly Pick<Transaction, 'commands'>[], done: () => void): void {
-    this.#consensus.engine.prefetch(this.#addressesOf(transactions), done);
-  }
-
-  #loaded(queued: Queued): void {
+  /** Queues a request that has waited for the disk. */
+  #resume(queued: Queued): void {
     this.#push(queued);
     this.#context.soon();
   }
 
-  #addressesOf(transactions: readonly Pick<Transaction, 'commands'>[]): readonly Buffer[] {
-    try {
-      const header = this.runner.cache.get(HEADER_ADDRESS) as Header | undefined;
-      const generation = header?.generation ?? 0;
-      const addresses: Buffer[] = [];
-      for (const { commands } of transactions)
-        for (const command of commands)
-          for (const key of keysNamed(this.#context.commandTable, command)) {
-            if (key.length <= KEY_BYTES_MAX)
-              addresses.push(bufferOf(this.#consensus.prefix + keyAddress(generation, key)));
-            if (addresses.length === PREFETCHED_KEYS_MAX) return addresses;
-          }
-      return addresses;
-    } catch {
-      // Prefetch nothing. The transaction will meet the same error when it runs, and report it.
-      return [];
-    }
+  /** Loads the records of the keys that the commands name. */
+  prefetch(commands: Iterable<Command>, done: () => void): void {
+    const { commandTable } = this.#context;
+    prefetchKeys({ partition: this.#consensus, cache: this.runner.cache, commandTable }, commands, done);
   }
 
-  #run({ task, request }: Queued): void {
+  #run(queued: Queued | Pipeline): void {
+    const { task, request } = queued;
+    if ('diskWait' in queued) return this.#pipelines.resume(queued);
     if (task.state !== 'queued') return;
     if (request.kind === 'cancel' || request.kind === 'offer') this.#hold(task, []);
     else if (request.kind === 'watch') this.#watch(task, request.keys);

@@ -113,6 +113,6 @@ export function forTask<Value>(
   steps: Job<Value>,
 ): Job<Value> {
   const keptBytes = (): number => (task.memory === undefined ? store.budget.keptBytes : 0);
-  const run: Accounting['run'] = (step) => runner.runFor(task, () => diskWait.run(step, mayRunAgain));
+  const run: Accounting['run'] = (step) => runner.runFor(task, () => diskWait.run(step, mayRunAgain ?? (() => false)));
   return accounted(steps, { account: context.memory, diskWait, keptBytes, run });
 }

@@ -6,6 +6,7 @@
  * receipt, so the next leader answers with exactly those that were committed.
  */
 import { ColdRead, type DiskWait } from '@kvd/lsm/internal';
+import type { Command } from '@kvd/redis';
 import { type Job, Lane, type LongWork } from '../../database/executor/long-work.ts';
 import { MemoryInUse, TAKES_LONG } from '../../resources/request-budget.ts';
 import type { GroupContext } from '../context.ts';
@@ -44,6 +45,9 @@ interface Parts {
   readonly open: () => Batch;
   /** Whether the log or the eviction is behind. */
   readonly isBehind: () => boolean;
+  readonly prefetch: (commands: Iterable<Command>, done: () => void) => void;
+  /** Queues a pipeline whose wait for the disk has ended. */
+  readonly loaded: (pipeline: Pipeline) => void;
   readonly count: (task: Task, result: Result) => Result;
   /** Puts the task at that place in the open batch, by default the last. */
   readonly hold: (task: Task, results: readonly Result[], place?: number) => void;
@@ -120,10 +124,10 @@ export class Pipelines {
 
   #runLater(pipeline: Pipeline): void {
     this.#pause(pipeline);
-    this.#parts.large.push(() => this.#resume(pipeline));
+    this.#parts.large.push(() => this.resume(pipeline));
   }
 
-  #resume(pipeline: Pipeline): void {
+  resume(pipeline: Pipeline): void {
     const { state } = pipeline.task;
     if (state === 'queued' || state === 'running') this.run(pipeline);
   }
@@ -142,28 +146,40 @@ export class Pipelines {
       pipeline.indivisible = results?.length ?? 0;
       return this.#runLater(pipeline);
     }
-    if (results !== undefined) {
-      if (error instanceof ColdRead) pipeline.diskWait.whenLoaded(() => {});
-      return hold(task, results, place);
-    }
+    if (error instanceof ColdRead && (results === undefined || mayPause(task))) return this.#waitForDisk(pipeline);
+    if (results !== undefined) return hold(task, results, place);
     task.state = 'queued';
     this.#wait(pipeline, error, () => {
       large.push(
-        () => this.#resume(pipeline),
+        () => this.resume(pipeline),
         error instanceof StillExpiring || error === STILL_SORTING ? undefined : 1,
       );
       context.soon();
     });
   }
 
+  /** Other requests overtake it. That is safe, because a client's next request is sent only after the answer. */
+  #waitForDisk(pipeline: Pipeline): void {
+    const [{ prefetch, loaded }, { task, request, diskWait, results }] = [this.#parts, pipeline];
+    if (results === undefined) task.state = 'queued';
+    else this.#pause(pipeline);
+    const rest = Iterator.from(request.transactions).drop(results?.length ?? 0);
+    diskWait.prefetchFirst((done) =>
+      prefetch(
+        rest.flatMap(({ commands }) => commands),
+        done,
+      ),
+    );
+    diskWait.whenLoaded(() => loaded(pipeline));
+  }
+
   #wait(pipeline: Pipeline, error: unknown, again: () => void): void {
-    const [{ runner, across, memory }, { task, request, diskWait }] = [this.#parts, pipeline];
-    if (error instanceof ColdRead) diskWait.whenLoaded(again);
-    else if (error === ELSEWHERE) across?.coordinate(task, request);
+    const [{ runner, across, memory }, { task, request }] = [this.#parts, pipeline];
+    if (error === ELSEWHERE) across?.coordinate(task, request);
     else if (error instanceof MemoryInUse) memory.reserveRun(task, again);
     else if (!(error instanceof Locked)) again();
-    else if (error.holder === runner.held) error.holder.waiting.push(() => this.#resume(pipeline));
-    else across?.wait(task, error.holder, request, () => this.#resume(pipeline));
+    else if (error.holder === runner.held) error.holder.waiting.push(() => this.resume(pipeline));
+    else across?.wait(task, error.holder, request, () => this.resume(pipeline));
   }
 
   *#runLong(pipeline: Pipeline): Job {
@@ -215,7 +231,7 @@ export class Pipelines {
 
   *#readAgain(pipeline: Pipeline): Job {
     this.#isInLane = true;
-    this.#resume(pipeline);
+    this.resume(pipeline);
     const job = this.#begun;
     [this.#isInLane, this.#begun] = [false, undefined];
     if (job !== undefined) yield* job;

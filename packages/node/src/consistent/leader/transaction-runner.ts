@@ -46,7 +46,6 @@ const WORK_BYTES_MAX = 10 * 1024 ** 3;
  */
 const COPIES_ON_DISK = 4;
 const LOOK_AHEAD_MS = 5000;
-const ALWAYS = (): boolean => true;
 
 export interface RunnerHooks {
   /** Called with every exception that has aborted a transaction. */
@@ -177,7 +176,7 @@ export class TransactionRunner {
       if (mayTakeSteps) store.onLongWork = 'throw';
       this.#running = task;
       const run = (): List<Buffer> => this.#context.commands.run(store as PagedStore, execution);
-      replies = diskWait === undefined ? run() : diskWait.run(run, ALWAYS);
+      replies = diskWait === undefined ? run() : diskWait.run(run);
       if (store.unfinished !== undefined) this.#admitRest(store, commands.at(0) as Command);
       if (store.budget.keptBytes > SMALL_REQUEST_BYTES) this.checkSpace(store, execution);
     } catch (error) {

@@ -13,8 +13,6 @@ import { ELSEWHERE, type Guard, type TransactionOptions } from '../store/scope.t
 import { bucketOf } from './key-versions.ts';
 import type { Support } from './messages.ts';
 
-const ALWAYS = (): boolean => true;
-
 /** What a reader needs from its leader. */
 export interface ReadLeader {
   readonly runner: TransactionRunner;
@@ -24,7 +22,7 @@ export interface ReadLeader {
   otherVoters(): readonly MemberId[];
   /** Whether it is for this leadership, from a replica that has lost nothing. */
   accepts(support: Support): boolean;
-  /** Loads the records of the keys that the commands name, off the main thread. */
+  /** Loads the records of the keys that the commands name. */
   prefetch(commands: readonly Command[], done: () => void): void;
   /** Calls back once all changes so far to keys in these buckets are committed, and never if the leadership ends before. */
   whenCommitted(buckets: readonly number[], done: () => void): void;
@@ -78,9 +76,7 @@ export class ShardReader implements Guard {
       store.access = 'read';
       store.onLongWork = 'throw';
       store.cache = caches[database];
-      const replies = engine.isDiskSlow
-        ? new DiskWait(engine).run(() => commands.run(store, execution), ALWAYS)
-        : commands.run(store, execution);
+      const replies = new DiskWait(engine).run(() => commands.run(store, execution));
       if (execution.messages !== undefined || store.keys.changes.changes.size > 0) return undefined;
       this.#note(store, dependencies);
       execution.counts?.commit();

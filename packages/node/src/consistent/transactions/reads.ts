@@ -1,5 +1,6 @@
 /** A participant's answers to the reads of a coordinator. They change nothing. */
 import { Buffer } from 'node:buffer';
+import { ColdRead, DiskWait } from '@kvd/lsm/internal';
 import { Glob } from '@kvd/redis';
 import { ByteWriter } from '@kvd/replication/internal';
 import type { Job } from '../../database/executor/long-work.ts';
@@ -22,6 +23,7 @@ const NAME_BYTES = 100;
 export const READ_BYTES = 128;
 const READS_PER_ITEM = 8;
 const PREFETCHED_AT_ONCE = 256;
+const COLD = 'cold';
 
 export function memoryOfFound(found: Found): number {
   if (found.kind === 'record') return Buffer.isBuffer(found.record) ? found.record.length : memoryOf(found.record);
@@ -29,23 +31,27 @@ export function memoryOfFound(found: Found): number {
   return found.kind === 'keys' ? bytesOfAll(found.keys, NAME_BYTES) : 0;
 }
 
-/** A few reads on a quick disk take one step. Throws TooMuch, or what the engine does. */
+/** A few reads of cached records take one step. Throws TooMuch, or what the engine does. */
 export function* readAll(
   shard: Shard,
   store: PagedStore,
   { reads, watched, bytesMax }: LockStep,
 ): Job<readonly Found[]> {
   const all: Found[] = [];
+  const diskWait = new DiskWait(shard.partition.engine);
   const perStep = READS_PER_ITEM * store.sizes.items;
-  let [bytes, sinceYield] = [0, 0];
+  let [bytes, sinceYield, loadedUntil] = [0, 0, 0];
   for (const read of reads) {
-    if (all.length % PREFETCHED_AT_ONCE === 0 && shard.partition.engine.isDiskSlow)
-      yield* prefetch(shard, store, reads.slice(all.length, all.length + PREFETCHED_AT_ONCE));
     if (sinceYield >= perStep) {
       sinceYield = 0;
       yield;
     }
-    const decoded = readOne(store, read, watched);
+    let decoded = all.length < loadedUntil ? undefined : unlessCold(diskWait, store, read);
+    if (decoded === COLD) {
+      loadedUntil = all.length + PREFETCHED_AT_ONCE;
+      yield* prefetch(shard, store, reads.slice(all.length, loadedUntil));
+    }
+    if (decoded === undefined || decoded === COLD) decoded = readOne(store, read, watched);
     const found = reads.length > perStep ? compact(decoded) : decoded;
     const size = memoryOfFound(found);
     if ((bytes += size) > bytesMax) break;
@@ -53,6 +59,16 @@ export function* readAll(
     all.push(found);
   }
   return all;
+}
+
+/** Undefined for a read that does not name its record, and so cannot be prefetched. */
+function unlessCold(diskWait: DiskWait, store: PagedStore, read: Read): Found | typeof COLD | undefined {
+  try {
+    return 'key' in read || 'tree' in read ? diskWait.run(() => readOne(store, read, [])) : undefined;
+  } catch (error) {
+    if (error instanceof ColdRead) return COLD;
+    throw error;
+  }
 }
 
 function* prefetch({ context, partition }: Shard, { keys }: PagedStore, reads: readonly Read[]): Job {

@@ -37,6 +37,7 @@ import { ExpiryIndex } from '../../../src/always-writable/replica/records/expiry
 import { RecordKeeper } from '../../../src/always-writable/replica/records/record-keeper.ts';
 import { RecordRules } from '../../../src/always-writable/replica/records/record-rules.ts';
 import { SlotSums } from '../../../src/always-writable/replica/records/slot-sums.ts';
+import { RecordFetch, readAtOnce } from '../../../src/always-writable/replica/record-fetch.ts';
 import { Replica } from '../../../src/always-writable/replica/replica.ts';
 import { RingVotes } from '../../../src/cluster/consensus/ring-votes.ts';
 import { type LocalState, openLocalState } from '../../../src/cluster/directory/local-state.ts';
@@ -516,3 +517,10 @@ export function replicateOf(
 }
 
 export { WriteBatch };
+
+/** What the replica shows to a coordinator with this ring epoch. */
+export function fetched(replica, addresses, ringEpoch = Infinity) {
+  let reply = null;
+  readAtOnce(new RecordFetch(replica.fetchParts, { addresses, header: { ringEpoch } }, (answer) => (reply = answer)));
+  return reply;
+}

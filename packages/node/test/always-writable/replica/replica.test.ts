@@ -13,7 +13,7 @@ import {
   VersionVector,
 } from '@kvd/replication';
 import { describe, expect, it } from 'vitest';
-import { addressOf, LocalNode, replicateOf, textOf, WriteBatch } from './local-node.ts';
+import { addressOf, fetched, LocalNode, replicateOf, textOf, WriteBatch } from './local-node.ts';
 import { written } from './records.ts';
 import { StillCounting } from '../../../src/always-writable/replica/transactions/transaction-limits.ts';
 
@@ -310,7 +310,7 @@ describe('replicate', () => {
       node.replica.merges.replicate('', replicateOf(address, record, { hintFor }), () => {});
       address.fill(0xee);
       record.fill(0xee);
-      expect(textOf(node.replica.fetch([addressOf(key)]).records[0] as Buffer)).toBe('1');
+      expect(textOf(fetched(node.replica, [addressOf(key)]).records[0] as Buffer)).toBe('1');
     }
   });
 
@@ -341,7 +341,7 @@ describe('replicate', () => {
         );
         expect(told).toEqual([address === otherGeneration ? 'generation' : 'corrupt']);
       }
-      expect(node.replica.fetch([address]).status).toBe('refused');
+      expect(fetched(node.replica, [address]).status).toBe('refused');
       const errors: unknown[] = [];
       node.store.merge([{ address, record: written('1') }], (error) => errors.push(error));
       expect(errors[0]).toMatchObject({ code: 'REPLICATION_BAD_RECORD' });
@@ -404,22 +404,22 @@ describe('fetch', () => {
   it('refuses who asks by an earlier ring: others own the slot now, and have what is missing here', async () => {
     const node = await readyNode();
     const { epoch } = node.ring;
-    expect(node.replica.fetch([addressOf('a')], epoch).reason).not.toBe('epoch');
-    expect(node.replica.fetch([addressOf('a')], epoch - 1)).toMatchObject({ status: 'refused', reason: 'epoch' });
+    expect(fetched(node.replica, [addressOf('a')], epoch).reason).not.toBe('epoch');
+    expect(fetched(node.replica, [addressOf('a')], epoch - 1)).toMatchObject({ status: 'refused', reason: 'epoch' });
   });
 
   it('answers nothing as an owner while its copy is missing, and in doubt while an owner is away for long', async () => {
     const node = await readyNode();
     node.replicate('a', written('1'));
-    expect(node.replica.fetch([addressOf('a')])).toMatchObject({ status: 'refused', reason: 'filling' });
+    expect(fetched(node.replica, [addressOf('a')])).toMatchObject({ status: 'refused', reason: 'filling' });
     node.copies.agreed('n2', 0, 16383);
-    expect(node.replica.fetch([addressOf('a')])).toMatchObject({ status: 'refused', reason: 'filling' });
+    expect(fetched(node.replica, [addressOf('a')])).toMatchObject({ status: 'refused', reason: 'filling' });
     node.gone.add('n3');
-    const reply = node.replica.fetch([addressOf('a'), addressOf('none')]);
+    const reply = fetched(node.replica, [addressOf('a'), addressOf('none')]);
     expect(reply).toMatchObject({ status: 'ok', role: 'owner', doubt: true });
     expect(reply.records.map((record) => textOf(record as Buffer))).toEqual(['1', undefined]);
     node.copies.agreed('n3', 0, 16383);
-    expect(node.replica.fetch([addressOf('a')]).doubt).toBe(false);
+    expect(fetched(node.replica, [addressOf('a')]).doubt).toBe(false);
   });
 
   it('a fallback answers with the merge of its hints', async () => {
@@ -428,7 +428,7 @@ describe('fetch', () => {
     const [first, second] = node.ring.row(slotOfAddress(addressOf(key))) as [string, string];
     node.replicate(key, written('1'), { hintFor: first });
     node.replicate(key, written('2', { member: 3 }), { hintFor: second });
-    const { role, records } = node.replica.fetch([addressOf(key)]);
+    const { role, records } = fetched(node.replica, [addressOf(key)]);
     expect(role).toBe('fallback');
     expect(decodeRecord(records[0] as Buffer).values).toHaveLength(2);
   });
@@ -442,7 +442,7 @@ describe('fetch', () => {
     engine.getSync = () => {
       throw new LsmError('LSM_IO', 'the disk does not answer');
     };
-    expect(node.replica.fetch([addressOf('a')])).toMatchObject({ status: 'refused', reason: 'corrupt' });
+    expect(fetched(node.replica, [addressOf('a')])).toMatchObject({ status: 'refused', reason: 'corrupt' });
     engine.getSync = getSync;
     expect(actorsOf(node.coordinate('{a}2', '1').state)).not.toEqual(actorsOf(first.state));
   });

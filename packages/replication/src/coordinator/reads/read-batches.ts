@@ -75,8 +75,11 @@ export interface ReadBatchesDependencies<Read extends BatchedRead> {
   readonly out: ReadBatchEffects<Read>;
   /** Returns a new stream number for a read that is split off from its batch. */
   readonly nextStream: () => number;
-  /** Whether the local replica answers a sloppy read within the same turn. If so, it is asked before other replicas. */
-  readonly answersAtOnce?: () => boolean;
+  /**
+   * Whether a sloppy read asks the local replica before the others. It must then answer within the same turn, or the
+   * driver must call `selfWaits`.
+   */
+  readonly asksSelfFirst?: boolean;
 }
 
 export class ReadBatches<Read extends BatchedRead> {
@@ -94,6 +97,8 @@ export class ReadBatches<Read extends BatchedRead> {
   #progressAt: Millis = -Infinity;
   /** The number of reads that have no answer yet. */
   unanswered = 0;
+  /** The mean size of the records in the latest answers. The driver can use it to keep a batch's answer small. */
+  recentRecordBytes = 0;
   #stopped = false;
 
   constructor(dependencies: ReadBatchesDependencies<Read>) {
@@ -171,7 +176,7 @@ export class ReadBatches<Read extends BatchedRead> {
     if (entry.tally.verdict() === 'impossible') return this.#fail(entry, 'unreachable', this.#shortage(entry));
     this.#reschedule(entry);
     const isOwnFirst = entry.asked[0]?.node === this.#deps.self && entry.mayCheckVersions;
-    this.#ask(entry, now, isOwnFirst && this.#deps.answersAtOnce?.() ? 1 : Infinity);
+    this.#ask(entry, now, isOwnFirst && this.#deps.asksSelfFirst ? 1 : Infinity);
   }
 
   receive(from: NodeId, message: FetchReplyMessage | ReplicateReplyMessage, now: Millis): void {
@@ -188,7 +193,8 @@ export class ReadBatches<Read extends BatchedRead> {
     if (entry === undefined || asked === undefined) return;
     if (message.kind === 'replicate-reply') return this.#given(entry, asked, message.status === 'stored', now);
     if (asked.state !== 'sent' && asked.state !== 'lost') return;
-    if (message.reason === MIXED && entry.request.reads.length > 1 && !entry.finished) return this.#split(entry);
+    if (message.reason === MIXED && entry.request.reads.length > 1 && !entry.finished)
+      return message.records.length === entry.addresses.length ? this.#divide(entry, message, now) : this.#split(entry);
     if (message.status !== 'ok' || message.records.length !== entry.addresses.length) {
       entry.refused = true;
       if (isOutdated(message.reason)) entry.isOutdated = true;
@@ -197,13 +203,14 @@ export class ReadBatches<Read extends BatchedRead> {
       return this.#lose(entry, asked, now);
     }
     const bytes = message.records.reduce((sum, record) => sum + (record?.length ?? 0), 0);
+    this.recentRecordBytes += Math.trunc((bytes / entry.addresses.length - this.recentRecordBytes) / 4);
     if (!this.#hold(entry, bytes))
       return entry.finished || entry.isSettling ? this.#lose(entry, asked, now) : this.#split(entry);
     asked.state = 'answered';
     asked.records = entry.held === undefined ? message.records : withConfirmed(message.records, entry.own);
     if (message.role === 'fallback') asked.role = 'fallback';
     entry.tally.answer(from, message.role, message.doubt);
-    if (from === this.#deps.self && entry.mayCheckVersions && this.#deps.answersAtOnce !== undefined) {
+    if (from === this.#deps.self && entry.mayCheckVersions && this.#deps.asksSelfFirst) {
       entry.own = message.records;
       entry.held = headersOf(message.records);
       this.#ask(entry, now);
@@ -211,6 +218,12 @@ export class ReadBatches<Read extends BatchedRead> {
     }
     if (entry.finished) this.#compare(entry);
     else this.#judge(entry, now);
+  }
+
+  /** The local replica waits for its disk, so the others are asked without its answer. */
+  selfWaits(stream: number, now: Millis): void {
+    const entry = this.#entries.get(stream);
+    if (entry !== undefined) this.#ask(entry, now);
   }
 
   /** The connection to the node is lost, so the node will not answer. */
@@ -257,6 +270,15 @@ export class ReadBatches<Read extends BatchedRead> {
     if (request.reads.length === 1) return void this.#waiting.push({ request, deadline });
     for (const read of request.reads)
       this.#waiting.push({ request: { ...request, stream: this.#deps.nextStream(), reads: [read] }, deadline });
+  }
+
+  /** Starts the batch again as two: the reads that a replica can answer at once, and those that wait for its disk. */
+  #divide(entry: ReadEntry<Read>, { records }: FetchReplyMessage, now: Millis): void {
+    const { request } = entry;
+    const header = { ...request.header, remainingMs: remainingMs(entry.deadline, now) };
+    this.#release(entry, entry.stream);
+    for (const reads of Map.groupBy(request.reads, (_, at) => records[at] === undefined).values())
+      this.#begin({ ...request, header, stream: this.#deps.nextStream(), reads }, now);
   }
 
   /** Schedules a wake-up for the batch's next timeout. An earlier wake-up is kept, because waking early is harmless. */

@@ -56,6 +56,7 @@ export class RangeCache<Address> {
     const read: File['read'] = (target, position) => this.#read(file, target, position);
     return {
       read,
+      tryRead: read,
       readAsync: (target, position, done) =>
         void Promise.resolve()
           .then(() => read(target, position))

@@ -6,7 +6,7 @@
  *                                           └─ otherwise ─► pre-read
  */
 import { decodeRecordContext, isElement, VersionVector } from '@kvd/replication';
-import { TRANSIENT } from '@kvd/lsm/internal';
+import { TRANSIENT_NO_WAIT } from '@kvd/lsm/internal';
 import type { Routed } from '../../requests/request.ts';
 import { isReadOnly, type LookedAt, type Received } from '../../requests/stages.ts';
 import type { WriteReplicas } from '../routing/planner.ts';
@@ -18,7 +18,8 @@ export function voteFor(
   { operation, consistency, slot, address }: Routed,
 ): Uint8Array | undefined {
   if (!isReadOnly(operation) || consistency.mode !== 'sloppy' || consistency.r !== 2) return undefined;
-  if (deps.prefetches.isNeeded || deps.replica.longWrites.holds(slot)) return undefined;
+  if ((!deps.waitingMerges.isIdle && deps.waitingMerges.holds(slot)) || deps.replica.longWrites.holds(slot))
+    return undefined;
   const { reads, writes } = deps.routes.of(slot, consistency.n);
   return reads.isOwner && writes.freshness === 'possibly-stale' ? contextOf(deps, address)?.encode() : undefined;
 }
@@ -42,10 +43,10 @@ export function isVoteEnough(
   }
 }
 
-/** Undefined if the record is unreadable. The request itself reports that. */
+/** Undefined if the record is unreadable or not cached. The request itself deals with that. */
 function contextOf({ replica }: StageDependencies, address: Uint8Array): VersionVector | undefined {
   try {
-    const held = replica.store.read(address, TRANSIENT, 'outline');
+    const held = replica.store.read(address, TRANSIENT_NO_WAIT, 'outline');
     return held === undefined ? VersionVector.EMPTY : decodeRecordContext(held);
   } catch {
     return undefined;

@@ -33,7 +33,7 @@ export class ReadRouter {
       reach: status,
       options: { readBytesMax: memoryShares(config.maxMemoryBytes).readBytes },
       out: { send: deps.send, wakeAt: deps.wakeAt, finish: (read, outcome) => read.end(outcome) },
-      answersAtOnce: () => !deps.prefetches.isNeeded,
+      asksSelfFirst: true,
       nextStream: () => deps.nextStream(STREAM_READ),
     });
   }
@@ -79,7 +79,8 @@ export class ReadRouter {
 
   #add(read: Read, replicas: ReadReplicas): void {
     read.ringEpoch = this.#deps.placement.ring.epoch;
-    this.#open.add(read, replicas, read.includes === undefined ? read.address.length : BATCH_BYTES_MAX);
+    const bytes = read.address.length + Math.min(this.batches.recentRecordBytes, BATCH_BYTES_MAX / 4);
+    this.#open.add(read, replicas, read.includes === undefined ? bytes : BATCH_BYTES_MAX);
   }
 
   /** Starts the batches of this turn. */

@@ -9,6 +9,7 @@
  */
 import { Buffer } from 'node:buffer';
 import type { Engine, WriteBatch } from '@kvd/lsm';
+import type { ReadMode } from '@kvd/lsm/internal';
 import {
   decodeTrustedRecord,
   type DottedRecord,
@@ -118,9 +119,7 @@ export class Summaries {
   }
 
   /** The summary of the collection under the key. Throws what the engine throws. */
-  of(keyAddress: Uint8Array): Readonly<Summary> {
-    return this.#of(keyAddress);
-  }
+  readonly of: (keyAddress: Uint8Array, mode?: ReadMode) => Readonly<Summary> = this.#of;
 
   /** Like `of`, but it loads nothing. */
   inMemory(keyAddress: Uint8Array): Readonly<Summary> | undefined {
@@ -227,21 +226,23 @@ export class Summaries {
     return isOfCollection(record) && this.#of(keyAddress).stored > 0;
   }
 
-  #of(keyAddress: Uint8Array): Summary {
+  #of(keyAddress: Uint8Array, mode?: ReadMode): Summary {
     const name = cacheNameOf(keyAddress);
-    return this.#cache.get(name) ?? this.#gathered?.get(name)?.known ?? this.#cache.set(name, this.#load(keyAddress));
+    return (
+      this.#cache.get(name) ?? this.#gathered?.get(name)?.known ?? this.#cache.set(name, this.#load(keyAddress, mode))
+    );
   }
 
-  #load(keyAddress: Uint8Array): Summary {
-    const stored = this.#deps.engine.getSync(storageKey(keyAddress, FAMILY.parts));
-    const known = this.#emptySummary(keyAddress);
+  #load(keyAddress: Uint8Array, mode?: ReadMode): Summary {
+    const stored = this.#deps.engine.getSync(storageKey(keyAddress, FAMILY.parts), mode);
+    const known = this.#emptySummary(keyAddress, mode);
     if (stored === undefined) return known;
     known.mayHaveFirstRuns = known.reruns.size > 0 && this.#deps.gone.has(keyAddress, AT_ONCE);
     return Object.assign(known, decodeSummary(stored));
   }
 
-  #emptySummary(keyAddress: Uint8Array): Summary {
-    const held = storedOutline(this.#deps.engine, storageKey(keyAddress, FAMILY.records));
+  #emptySummary(keyAddress: Uint8Array, mode?: ReadMode): Summary {
+    const held = storedOutline(this.#deps.engine, storageKey(keyAddress, FAMILY.records), mode);
     const record = held && decodeOutline(held);
     const removed = record === undefined ? VersionVector.EMPTY : removedIn(record);
     const reruns = rerunsIn(record?.values ?? []);

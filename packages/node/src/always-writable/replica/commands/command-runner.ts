@@ -40,9 +40,9 @@ import {
   UNLIMITED,
   WORK_BYTES_MAX,
 } from '../../../resources/request-budget.ts';
-import { areRepeatable, isOfPipeline } from '../../requests/internal-operations.ts';
+import { areRepeatable, isOfPipeline, lookedAt } from '../../requests/internal-operations.ts';
 import { failed, NOT_IN_SYNC, type Refusal } from '../../requests/refusals.ts';
-import { type Effect, hintTargets, isStrict, type Planned, requestIdOf } from '../../requests/stages.ts';
+import { type Effect, hintTargets, isStrict, type Planned, type Received, requestIdOf } from '../../requests/stages.ts';
 import type { ReceivedRun } from '../../retries/receipts.ts';
 import type { ReplicaDependencies } from '../dependencies.ts';
 import { type LongRun, runLong } from '../long-writes/long-run.ts';
@@ -55,6 +55,7 @@ import { isKeepAliveDue, refusalOfError, type UnfinishedCommands } from '../repl
 import { ReplicatedStore } from '../store/replicated-store.ts';
 import { changedSince, STILL_COMPARING, StillCounting } from '../transactions/transaction-limits.ts';
 import type { Changed, TransactionDependencies } from '../transactions/working-set.ts';
+import { prefetchCommands } from './command-prefetch.ts';
 import { causeOfError } from '../../../database/failure-causes.ts';
 
 /**
@@ -130,7 +131,7 @@ export class CommandRunner {
    */
   readonly #scratch = new WriteBatch();
   /** Maps each request that must run again to the object that tracks its wait for the disk. */
-  readonly #diskWaits = new WeakMap<Planned, DiskWait>();
+  readonly #diskWaits = new WeakMap<Received, DiskWait>();
 
   constructor(dependencies: ReplicaDependencies, store: RecordStore, longWrites: LongWrites) {
     this.#longWrites = longWrites;
@@ -141,9 +142,8 @@ export class CommandRunner {
   /** Runs read-only commands. They need no dot, no commit and no sync. */
   read(request: Planned): CommandsRun | NotRun {
     try {
-      const refusal = this.refusalOf(request);
-      if (refusal !== undefined) return refusal;
-      this.observeSeen(request, this.#scratch);
+      const notRun = this.refusalOf(request) ?? this.observeSeen(request, this.#scratch);
+      if (notRun !== undefined) return notRun;
       return this.run(request, request.operation as CommandsOperation, this.#scratch);
     } catch (error) {
       return { refused: refusalOfError(error) };
@@ -157,9 +157,8 @@ export class CommandRunner {
 
   /** Puts the changes of the commands into the batch. Throws LeaseUsedUp, TAKES_LONG, and what the engine throws. */
   write(request: Planned, operation: CommandsOperation, batch: WriteBatch, long?: LongRun): Ran {
-    const refusal = this.refusalOf(request);
-    if (refusal !== undefined) return refusal;
-    this.observeSeen(request, batch);
+    const notRun = this.refusalOf(request) ?? this.observeSeen(request, batch, long);
+    if (notRun !== undefined) return notRun;
     const firstRun = request.sending?.repeated ? this.#store.receipts.find(requestIdOf(request.received)) : undefined;
     if (firstRun !== undefined) return this.#resumeRun(request, firstRun, batch);
     if (!operation.isReadOnly && this.#store.isLate(request)) return LATE;
@@ -293,19 +292,19 @@ export class CommandRunner {
         // does not wait until the slot is free.
         if (!transaction.records.areKeysAsRead()) return BEHIND;
       } else {
-        const behind = (isWhole || mayWrite) && !request.scope.isAtFallback ? transaction.records.behind() : [];
-        for (const address of behind) this.#store.events.onBehind(address);
-        if (isWhole && behind.length > 0) return BEHIND;
-        for (const { address } of operation.watched) transaction.watch(address);
-        if (transaction.areUnchanged(operation.watched))
-          results = diskWait.run(
-            () => commands(transaction, operation),
-            () => transaction.mayWaitForDisk,
-          );
-        // Refuse a repeated MOVE whose source key has changed. MOVE would react by deleting its target key, although
-        // the change may be the first coordinator's deletion of the source.
-        else if (transaction.records.isRepeated && String(operation.commands[0]?.[0]) === MOVE_FROM)
-          throw changedSince();
+        const ran = diskWait.run(() => {
+          const behind = (isWhole || mayWrite) && !request.scope.isAtFallback ? transaction.records.behind() : [];
+          for (const address of behind) this.#store.events.onBehind(address);
+          if (isWhole && behind.length > 0) return BEHIND;
+          for (const { address } of operation.watched) transaction.watch(address);
+          if (transaction.areUnchanged(operation.watched)) return commands(transaction, operation);
+          // Refuse a repeated MOVE whose source key has changed. MOVE would react by deleting its target key, although
+          // the change may be the first coordinator's deletion of the source.
+          if (transaction.records.isRepeated && String(operation.commands[0]?.[0]) === MOVE_FROM) throw changedSince();
+          return undefined;
+        });
+        if (ran === BEHIND) return BEHIND;
+        results = ran as typeof results;
       }
       if (request.scope.acceptsKeys?.(transaction.records.keyAddresses()) === false) return UNDECLARED;
       // Do not read a whole collection while a write that this replica missed is partly stored. The write's first
@@ -315,10 +314,7 @@ export class CommandRunner {
       else if (long === undefined && mayWrite && !(results !== undefined && 'goOn' in results))
         items = transaction.records.changes();
     } catch (error) {
-      if (error instanceof StillCounting || error instanceof ColdRead) {
-        this.#diskWaits.set(request, diskWait);
-        return { isToRunAgain: true, diskWait };
-      }
+      if (error instanceof StillCounting || error instanceof ColdRead) return this.toRunAgain(request, diskWait);
       if (error === STILL_COMPARING) return UNCOMPARED;
       if (error instanceof Refused && error !== TAKES_LONG)
         return declined(error.isUnclear ? 'unclear' : 'rejected', error.message, causeOfError(error));
@@ -333,6 +329,17 @@ export class CommandRunner {
       value: results && encodeResults(results),
     };
     return { result, context, items, watched: transaction.watched };
+  }
+
+  /** The request's next transaction gets the same `diskWait`, which bounds the interruptions. */
+  toRunAgain({ received, address, operation }: Planned, diskWait: DiskWait): NotRun {
+    const { engine, commandTable } = this.#deps;
+    if (operation.type === 'commands')
+      diskWait.prefetchFirst((done) =>
+        prefetchCommands(engine, address, lookedAt(commandTable, operation, address), done),
+      );
+    this.#diskWaits.set(received, diskWait);
+    return { isToRunAgain: true, diskWait };
   }
 
   /**
@@ -424,7 +431,7 @@ export class CommandRunner {
     return new ReplicatedStore(
       {
         engine,
-        diskWait: this.#diskWaits.get(request) ?? new DiskWait(engine),
+        diskWait: this.#diskWaits.get(received) ?? new DiskWait(engine),
         summaries,
         rules,
         stamp,
@@ -461,9 +468,22 @@ export class CommandRunner {
 
   /**
    * Inspects the records that other nodes hold for the commands' keys, without storing them. If one has a dot of this
-   * node that the local record lacks, this node has lost data, and the slot's tenure ends.
+   * node that the local record lacks, this node has lost data, and the slot's tenure ends. Returns an outcome if
+   * the request must wait for the disk first. One that has run in steps cannot.
    */
-  observeSeen({ slot, address, seen, scope }: Planned, batch: WriteBatch): void {
+  observeSeen(request: Planned, batch: WriteBatch, long?: LongRun): NotRun | undefined {
+    if (request.seen.length === 0) return undefined;
+    const diskWait = this.#diskWaits.get(request.received) ?? new DiskWait(this.#deps.engine);
+    try {
+      const observe = this.#observe.bind(this, request, batch);
+      return long === undefined ? diskWait.run(observe) : observe();
+    } catch (error) {
+      if (error instanceof ColdRead) return this.toRunAgain(request, diskWait);
+      throw error;
+    }
+  }
+
+  #observe({ slot, address, seen, scope }: Planned, batch: WriteBatch): undefined {
     for (const record of seen) {
       for (const item of itemsOf({ address, record })) {
         const theirs = decodeRecord(item.record);

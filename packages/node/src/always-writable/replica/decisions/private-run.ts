@@ -52,9 +52,8 @@ export class PrivateRun {
     const batch = SCRATCH;
     let isKept = false;
     try {
-      const refusal = this.#commands.refusalOf(request);
-      if (refusal !== undefined) return refusal;
-      this.#commands.observeSeen(request, batch);
+      const notRun = this.#commands.refusalOf(request) ?? this.#commands.observeSeen(request, batch, long);
+      if (notRun !== undefined) return notRun;
       if (operation.type === 'merge') throw new TypeError('a record from another data centre is no decision');
       if (operation.type !== 'commands') {
         const ran = this.#operate(request, operation);
@@ -82,7 +81,7 @@ export class PrivateRun {
     cache?.noteUse(key);
     const transaction = this.#commands.transactionOf(request, SCRATCH, this.#shared.nowMs, this.#shared);
     try {
-      const { result, keyExisted } = transaction.operate(key, operation);
+      const { result, keyExisted } = transaction.diskWait.run(() => transaction.operate(key, operation));
       return {
         state: undefined,
         context: transaction.contextOf(address),
@@ -92,7 +91,7 @@ export class PrivateRun {
       };
     } catch (error) {
       if (error instanceof StillCounting || error instanceof ColdRead)
-        return { isToRunAgain: true, diskWait: transaction.diskWait };
+        return this.#commands.toRunAgain(request, transaction.diskWait);
       if (error === STILL_COMPARING) return UNCOMPARED;
       if (error instanceof TooMuch) return declined('rejected', error.message, causeOfError(error));
       if (error instanceof Refused) return { rejected: error.message };

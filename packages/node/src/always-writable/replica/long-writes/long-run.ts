@@ -60,7 +60,7 @@ function* runInSteps(deps: ReplicaDependencies, transaction: ReplicatedStore): J
   const run: Accounting['run'] = (step) => {
     // This extends the lease of dots before it is used up.
     deps.dots.whenReady(() => {});
-    return diskWait.run(step);
+    return diskWait.step(step);
   };
   const accounting = { account: deps.memory.account, diskWait, keptBytes: () => budget.keptBytes, run };
   try {

@@ -6,8 +6,8 @@
  * longer hold all that it issued in that tenure.
  */
 import { Buffer } from 'node:buffer';
-import { type Engine, KEY_BYTES_MAX, WriteBatch, type ReadOptions } from '@kvd/lsm';
-import { ColdRead, TRANSIENT } from '@kvd/lsm/internal';
+import { type Engine, KEY_BYTES_MAX, WriteBatch } from '@kvd/lsm';
+import { type ReadMode, ColdRead } from '@kvd/lsm/internal';
 import {
   datacenterOf,
   decodeTrustedRecord,
@@ -125,15 +125,15 @@ export class RecordStore {
   }
 
   /** The record held here as an owner. Throws what the engine throws. */
-  read(address: Uint8Array, options?: ReadOptions, extent: Extent = 'whole'): Buffer | undefined {
+  read(address: Uint8Array, mode?: ReadMode, extent: Extent = 'whole'): Buffer | undefined {
     // No record has so long an address. The engine's error would be taken for corruption.
     if (address.length >= KEY_BYTES_MAX) return undefined;
     const refusal = this.partialSlots.size === 0 ? undefined : this.partialSlots.get(slotOfAddress(address));
     if (refusal !== undefined) throw refusal;
     try {
       const key = transientKey(address, FAMILY.records);
-      if (extent === 'outline') return storedOutline(this.#deps.engine, key, options === TRANSIENT);
-      return this.#deps.engine.getSync(key, options);
+      if (extent === 'outline') return storedOutline(this.#deps.engine, key, mode);
+      return this.#deps.engine.getSync(key, mode);
     } catch (error) {
       this.#deps.unreadable(error);
       throw error;
@@ -141,9 +141,9 @@ export class RecordStore {
   }
 
   /** What this node has of the record: as a holder of its slot, or in hints. What cannot be read ends the tenure. */
-  held(address: Uint8Array, isHolder: boolean, options?: ReadOptions, extent?: Extent): Buffer | undefined {
+  held(address: Uint8Array, isHolder: boolean, mode?: ReadMode, extent?: Extent): Buffer | undefined {
     try {
-      return isHolder ? this.read(address, options, extent) : this.#fromHints(address);
+      return isHolder ? this.read(address, mode, extent) : this.#fromHints(address);
     } catch (error) {
       if (!(error instanceof ColdRead)) this.retire(slotOfAddress(address));
       throw error;
@@ -248,10 +248,10 @@ export class RecordStore {
   }
 
   /** For an element: what was not removed with its collection; undefined if all of it was. */
-  notRemoved(address: Uint8Array, record: DottedRecord): DottedRecord | undefined {
+  notRemoved(address: Uint8Array, record: DottedRecord, mode?: ReadMode): DottedRecord | undefined {
     if (!isElement(address)) return record;
     const keyAddress = keyAddressOf(address);
-    const { removed, reruns } = this.#deps.summaries.of(keyAddress);
+    const { removed, reruns } = this.#deps.summaries.of(keyAddress, mode);
     if (removed.isEmpty && reruns.size === 0) return record;
     const own = withoutFirstRuns(record, reruns, address.subarray(keyAddress.length));
     return own && withoutRemoved(own, removed);

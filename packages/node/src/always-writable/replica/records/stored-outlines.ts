@@ -1,7 +1,7 @@
 /** Reads and stores the outlines of records (replication records/outline.ts) without touching their large values. */
 import type { Buffer } from 'node:buffer';
 import type { Cursor, Engine, WriteBatch } from '@kvd/lsm';
-import { readHead, ValueHead } from '@kvd/lsm/internal';
+import { readHead, type ReadMode, ValueHead } from '@kvd/lsm/internal';
 import { decodeTrustedRecord, type DottedRecord, encodeRecord, type HashedRecord } from '@kvd/replication';
 import { outlineIn, withValuesOf, decodeOutline, isOmitted } from '@kvd/replication/internal';
 import { badState } from '../../../errors.ts';
@@ -11,10 +11,10 @@ const PATCHES_MAX = 64;
 
 type Reader = Pick<Engine, 'getSync'>;
 
-/** The outline of the record under the storage key, or the whole record if it has none. See TRANSIENT for the flag. */
-export function storedOutline(engine: Reader, key: Uint8Array, isTransient = false): Buffer | undefined {
-  const found = readHead(engine, key, isTransient);
-  return found instanceof ValueHead ? (outlineIn(found.bytes) ?? engine.getSync(key)) : found;
+/** The outline of the record under the storage key, or the whole record if it has none. */
+export function storedOutline(engine: Reader, key: Uint8Array, mode?: ReadMode): Buffer | undefined {
+  const found = readHead(engine, key, mode);
+  return found instanceof ValueHead ? (outlineIn(found.bytes) ?? engine.getSync(key, mode)) : found;
 }
 
 /** Like `storedOutline`, for the record at the cursor. It is valid until the cursor moves. */
@@ -24,7 +24,7 @@ export function outlineAt(cursor: Cursor): Buffer {
 
 /** Stores an outline, whose value the stored record must have. */
 export function putOutline(engine: Reader, batch: WriteBatch, key: Buffer, outline: DottedRecord): void {
-  const head = readHead(engine, key, false);
+  const head = readHead(engine, key);
   const before = head instanceof ValueHead && head.patches < PATCHES_MAX ? outlineIn(head.bytes) : undefined;
   if (before === undefined || withValuesOf(decodeOutline(before), outline) === undefined)
     batch.put(key, encodeRecord(withStoredValues(engine.getSync(key), outline)));

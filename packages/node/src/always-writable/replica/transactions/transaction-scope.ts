@@ -104,12 +104,6 @@ export class TransactionScope implements Limits {
     return this.records.commands === 0 && !this.records.hasChanges && !this.records.isFollower;
   }
 
-  /** Whether the commands may be run again after a wait for the disk. */
-  get mayWaitForDisk(): boolean {
-    const { operation } = this.request;
-    return this.mayRunAgain || (operation.type === 'commands' && operation.isReadOnly && !this.records.hasScripts);
-  }
-
   /** Whether this node does not hold the slot, and sees only its hints. */
   get isAtFallback(): boolean {
     return this.request.scope.isAtFallback === true;

@@ -93,7 +93,10 @@ class Scene {
       this.sent.push('here');
       this.#replies.set(self, (outcome) => origin.answer({ item: 0 }, outcome));
     };
-    this.router = new CoordinatorRouter({ ...context, prefetches: { isNeeded: true } }, { coordinate });
+    this.router = new CoordinatorRouter(
+      { ...context, waitingMerges: { isIdle: false, holds: () => true } },
+      { coordinate },
+    );
   }
 
   start(candidates = ['n1', 'n2', 'n3'], operation: WriteOperation = PUT): this {

@@ -1,47 +1,37 @@
 import { expect, test } from 'vitest';
 import type { Engine } from '../../src/engine.ts';
 import type { EngineOptions } from '../../src/options.ts';
-import { LOADS_MAX } from '../../src/reads/prefetcher.ts';
-import { KEYS_PER_TRIAL, ReadLatency } from '../../src/reads/read-latency.ts';
+import { partsOf } from '../../src/engine.ts';
 import { DIRECTORY, Machine, turns } from '../machine.ts';
+import { emptyPageCache } from '../page-cache.ts';
 
 const KEYS = Array.from({ length: 3000 }, (_, i) => `key${String(i).padStart(5, '0')}`);
 const SOME = KEYS.filter((_, i) => i % 30 === 29);
 const TEXT = { encoding: 'utf8' } as const;
 const valueFor = (key: string): string => key.repeat(10);
 
-/** A synchronous read takes 5 ms. An asynchronous one ends when the test says so. */
+/** A read from the disk ends when the test says so. */
 class SlowDisk extends Machine {
   readonly held: (() => void)[] = [];
-  syncReads = 0;
+  reads = { blocking: [], drop: () => {} };
 
-  /** An engine with one block for each key, which has noticed that the disk is slow. */
+  /** An engine with one block for each key, and no page in the cache. */
   async filled(options: EngineOptions = {}): Promise<Engine> {
-    const open = this.disk.open.bind(this.disk);
-    this.disk.open = (path, mode) => {
-      const file = open(path, mode);
-      const [read, readAsync] = [file.read.bind(file), file.readAsync.bind(file)];
-      file.read = (target, position) => {
-        this.syncReads++;
-        this.skippedMs += 5;
-        return read(target, position);
-      };
-      file.readAsync = (target, position, done) =>
-        readAsync(target, position, (error, count) => this.held.push(() => done(error, count)));
-      return file;
-    };
     const engine = await this.open({ blockSizeBytes: 64, codec: 'none', ...options });
     await Promise.all(KEYS.map((key) => engine.put(key, valueFor(key))));
     await engine.compactRange();
     await engine.settled();
-    for (const key of KEYS.slice(-20, -1)) engine.getSync(key);
-    expect(engine.isDiskSlow).toBe(true);
-    this.syncReads = 0;
+    partsOf(engine).tables.close();
+    this.reads = emptyPageCache(this.disk, { delay: (done) => this.held.push(done) });
     return engine;
   }
 
+  get syncReads(): number {
+    return this.reads.blocking.length;
+  }
+
   async release(): Promise<void> {
-    for (await turns(1); this.held.length > 0; await turns(1)) for (const done of this.held.splice(0)) done();
+    for (await turns(4); this.held.length > 0; await turns(4)) for (const done of this.held.splice(0)) done();
   }
 
   get tables(): string[] {
@@ -52,43 +42,34 @@ class SlowDisk extends Machine {
 test('many reads wait for a slow disk at once, while writes and cached reads go on', async () => {
   const machine = new SlowDisk();
   await using engine = await machine.filled();
+  await Promise.all([engine.get(KEYS[0]), machine.release()]);
   const reads = Promise.all([engine.getMany(SOME, TEXT), engine.get(KEYS[7], TEXT), engine.has(KEYS[8])]);
   await engine.put('new', 'value', { durability: 'sync' });
   expect(await engine.get('new', TEXT)).toBe('value');
-  expect(machine.held).toHaveLength(LOADS_MAX);
+  expect(await engine.get(KEYS[0], TEXT)).toBe(valueFor(KEYS[0]));
+  expect(machine.held.length).toBeGreaterThan(SOME.length / 2);
   await machine.release();
   expect(await reads).toEqual([SOME.map(valueFor), valueFor(KEYS[7]), true]);
   expect(machine.syncReads).toBe(0);
   let calls = 0;
   engine.prefetch(SOME, () => calls++);
   expect(calls).toBe(1);
-  engine.prefetch(new Array<string>(KEYS_PER_TRIAL).fill('new'), () => {});
-  expect(engine.isDiskSlow).toBe(false);
 });
 
 test('values of blob files are loaded too, also after garbage collection has moved them', async () => {
   const machine = new SlowDisk();
   await using engine = await machine.filled({ blobValueBytesMin: 1 });
   for (const key of [KEYS[5], KEYS[1500]]) {
-    // This loads only the table's block.
-    await Promise.all([engine.prefetch([{ gte: key, lt: `${key}!` }], () => {}), machine.release()]);
-    machine.syncReads = 0;
-    const read = engine.get(key, TEXT);
-    await turns(2);
-    expect([machine.held.length, machine.syncReads]).toEqual([1, 0]);
-    await machine.release();
-    expect(await read).toBe(valueFor(key));
+    partsOf(engine).tables.close();
+    machine.reads = emptyPageCache(machine.disk);
+    await new Promise((resolve) => {
+      engine.prefetch([key], resolve);
+      machine.release();
+    });
+    expect([engine.getSync(key, TEXT), machine.syncReads]).toEqual([valueFor(key), 0]);
     await engine.delete(KEYS[0]);
     await engine.compactRange();
   }
-});
-
-test('a small blob value is read once, without its neighbours', async () => {
-  const machine = new SlowDisk();
-  await using engine = await machine.filled({ blobValueBytesMin: 1 });
-  const read = engine.get(KEYS[5], TEXT);
-  await machine.release();
-  expect([await read, machine.syncReads]).toEqual([valueFor(KEYS[5]), 0]);
 });
 
 test('a cursor over a prefetched range does not wait for the disk', async () => {
@@ -166,25 +147,14 @@ test('a read that the disk fails is an error', async () => {
   expect(await read).toMatchObject({ code: 'LSM_IO' });
 });
 
-test('rare pauses do not make the disk slow, and a slow disk is tried again', () => {
-  const latency = new ReadLatency({ monotonicMs: () => 0 });
-  for (let i = 0; i < 1000; i++) latency.noteSyncRead(i % 100 === 0 ? -50 : -0.003, 4096);
-  expect(latency.isSlow).toBe(false);
-  for (let i = 0; i < 30; i++) latency.noteSyncRead(-0.5, 4096);
-  expect(latency.isSlow).toBe(true);
-  latency.notePrefetch(KEYS_PER_TRIAL);
-  expect(latency.isSlow).toBe(false);
-  latency.noteSyncRead(-0.5, 4096);
-  expect(latency.isSlow).toBe(true);
-});
-
-test('under a CPU limit, reads during which the process was stopped do not make the disk slow', () => {
-  const isSlowAfter = (cores, stoppedOneIn) => {
-    const latency = new ReadLatency({ monotonicMs: () => 0 });
-    latency.cores = () => cores;
-    for (let i = 0; i < 1000; i++) latency.noteSyncRead(i % stoppedOneIn === 0 ? -7 : -0.07, 4096);
-    return latency.isSlow;
-  };
-  expect([isSlowAfter(1, 4), isSlowAfter(0.35, 4), isSlowAfter(0.1, 4)]).toEqual([true, false, false]);
-  expect([isSlowAfter(0.35, 1), isSlowAfter(0.1, 1)]).toEqual([true, true]);
+test('a read ends although its pages are evicted as soon as they arrive', async () => {
+  const machine = new SlowDisk();
+  await using engine = await machine.filled();
+  const read = engine.get(KEYS[7], TEXT);
+  for (await turns(4); machine.held.length > 0; await turns(4))
+    for (const done of machine.held.splice(0)) {
+      done();
+      machine.reads.drop();
+    }
+  expect(await read).toBe(valueFor(KEYS[7]));
 });

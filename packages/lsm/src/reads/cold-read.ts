@@ -1,0 +1,5 @@
+/** Ends work that would have waited for the disk. It says nothing about the data. */
+export class ColdRead extends Error {}
+
+/** One instance, since a stack trace costs more than a read. */
+export const COLD_READ: ColdRead = new ColdRead('the read would wait for the disk');

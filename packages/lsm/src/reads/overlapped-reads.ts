@@ -1,0 +1,106 @@
+/**
+ * Runs independent reads so that their waits for the disk overlap, and the event loop goes on meanwhile.
+ *
+ *   run each read ─► those that would wait are set aside ─► their pages arrive ─► run those again … ─► done
+ */
+import { COLD_READ } from './cold-read.ts';
+import type { Extent, PageLoader, ReadObserver } from './page-loader.ts';
+
+/** In the last round, reads wait on the main thread. So they end, however often their pages are evicted. */
+const ROUNDS_MAX = 32;
+
+export interface IndependentReads {
+  readonly count: number;
+  /** Runs one read. It may end with ColdRead at any read of the engine, and is then called again. */
+  read(index: number): void;
+  /** Called once: after all reads have ended, or with the first error that one has thrown. */
+  done(error?: unknown): void;
+  /**
+   * Called if the disk is slow, with the reads that have had to wait so far. If it returns true, the reads are given up,
+   * and `done` is not called.
+   */
+  readonly isGivenUp?: ((waited: readonly number[]) => boolean) | undefined;
+}
+
+interface Waiting {
+  readonly reads: IndependentReads;
+  readonly waited: readonly number[];
+  left: readonly number[];
+  rounds: number;
+}
+
+export class OverlappedReads implements ReadObserver {
+  readonly #loader: PageLoader;
+  readonly #waiting = new Set<Waiting>();
+  /** What the present round has missed. */
+  #missing: Extent[] | undefined;
+
+  constructor(loader: PageLoader) {
+    this.#loader = loader;
+  }
+
+  /** Returns true if `done` has been called within this call, because no read had to wait. */
+  run(reads: IndependentReads): boolean {
+    const left = this.#round(reads, undefined, this);
+    if (left === undefined) return true;
+    const waiting = { reads, waited: left, left, rounds: 1 };
+    this.#waiting.add(waiting);
+    this.#load(waiting);
+    return !this.#waiting.has(waiting);
+  }
+
+  /** Runs all waiting reads now, on the main thread. */
+  finishAll(): void {
+    for (const waiting of this.#waiting) this.#resume(waiting, false);
+  }
+
+  missed(extent: Extent): void {
+    (this.#missing ??= []).push(extent);
+    throw COLD_READ;
+  }
+
+  /** Runs the reads with these indexes, or all. Returns those that must run again, or undefined after `done`. */
+  #round(
+    reads: IndependentReads,
+    indexes: readonly number[] | undefined,
+    observer: ReadObserver | undefined,
+  ): number[] | undefined {
+    const outer = this.#loader.observer;
+    const count = indexes?.length ?? reads.count;
+    let left: number[] | undefined;
+    let failure: unknown;
+    this.#missing = undefined;
+    this.#loader.observer = observer;
+    for (let at = 0; at < count && failure === undefined; at++) {
+      const index = indexes?.[at] ?? at;
+      try {
+        reads.read(index);
+      } catch (error) {
+        if (error === COLD_READ) (left ??= []).push(index);
+        else failure = error;
+      }
+    }
+    this.#loader.observer = outer;
+    if (failure === undefined && left !== undefined) return left;
+    reads.done(failure);
+    return undefined;
+  }
+
+  #load(waiting: Waiting): void {
+    const { reads } = waiting;
+    const onSlow = (): void => {
+      if (this.#waiting.has(waiting) && reads.isGivenUp?.(waiting.waited)) this.#waiting.delete(waiting);
+    };
+    const loaded = (isReadable: boolean): void => this.#resume(waiting, isReadable && ++waiting.rounds < ROUNDS_MAX);
+    this.#loader.load(this.#missing ?? [], loaded, reads.isGivenUp && onSlow);
+  }
+
+  #resume(waiting: Waiting, mayWaitAgain: boolean): void {
+    if (!this.#waiting.delete(waiting)) return;
+    const left = this.#round(waiting.reads, waiting.left, mayWaitAgain ? this : undefined);
+    if (left === undefined) return;
+    waiting.left = left;
+    this.#waiting.add(waiting);
+    this.#load(waiting);
+  }
+}
