@@ -50,6 +50,8 @@ export interface EngineDependencies {
   readonly tasks: TaskRunner;
   /** Receives messages for the operator, such as a possibly incomplete log or failed background work. */
   readonly log?: EngineLog | undefined;
+  /** A cache that several engines share, in place of one with `blockCacheSizeBytes`. */
+  readonly blockCache?: BlockCache | undefined;
   /** The memory of the machine or container, of which `memoryBytes` takes a share by default. */
   readonly memoryLimitBytes?: number | undefined;
 }
@@ -134,7 +136,7 @@ function asLsmError(error: unknown, directory: string): unknown {
 async function openLocked(locked: Locked): Promise<EngineParts> {
   const { directory, options, dependencies } = locked;
   const { fileSystem } = dependencies;
-  const blocks = new BlockCache(options.blockCacheSizeBytes);
+  const blocks = dependencies.blockCache ?? new BlockCache(options.blockCacheSizeBytes);
   const counters = createReadCounters();
   const rewrites = new Rewrites();
   const onCorruptFilter = (number: number) => rewrites.add(number);

@@ -50,9 +50,9 @@ import type { TreeView } from './reads/tree.ts';
 import { WorkerRunner } from './task-runner/worker-runner.ts';
 import { WriteBatch } from './writes/write-batch.ts';
 import { copyOf } from './encoding/copy-bytes.ts';
-import { COLD_READ } from './reads/cold-read.ts';
+import { COLD_READ, NOT_LOADED } from './reads/cold-read.ts';
 import { prefetchOf } from './reads/prefetch.ts';
-import { NO_WAIT, PLAIN, ReadMode } from './reads/read-mode.ts';
+import { NO_WAIT, PLAIN, ReadMode, TRY } from './reads/read-mode.ts';
 
 export interface ReadOptions {
   /** The snapshot to read from. @default the newest state */
@@ -133,6 +133,7 @@ export class Engine implements AsyncDisposable {
       random: dependencies.random ?? new NodeRandom(),
       tasks: dependencies.tasks ?? (ownTasks as WorkerRunner),
       log: dependencies.log,
+      blockCache: dependencies.blockCache,
     };
     try {
       const parts = await openParts(lastingPath(path, all.fileSystem), resolved, all, featuresOf(options));
@@ -243,8 +244,8 @@ export class Engine implements AsyncDisposable {
     const { reads } = this.#parts;
     const isText = wantsText(options ?? null);
     return this.#readEach(keys, options, (key, sequence, view) => {
-      const value = reads.get(key, sequence, view) as Buffer | undefined;
-      return isText ? value?.toString() : value;
+      const value = reads.get(key, sequence, view, TRY) as Buffer | undefined;
+      return isText && value !== NOT_LOADED ? value?.toString() : value;
     });
   }
 
@@ -267,7 +268,7 @@ export class Engine implements AsyncDisposable {
     let view: TreeView | undefined;
     const isDone = overlapped.run({
       count: userKeys.length,
-      read: (index) => void (results[index] = read(userKeys[index] as Buffer, sequence, view)),
+      read: (index) => (results[index] = read(userKeys[index] as Buffer, sequence, view)) !== NOT_LOADED,
       done: (error) => {
         if (view !== undefined) tree.release(view);
         if (error === undefined) resolve(results);

@@ -5,9 +5,10 @@ export {
   FEATURE_NODE_FORMAT_6,
   withFeatures,
 } from './version/features.ts';
+export { BlockCache } from './cache/block-cache.ts';
 export { addLanes, expectBytes } from './writes/write-batch.ts';
 export { ingestBehind, tableSizeBytesOf } from './transfer/ingest-behind.ts';
-export { ColdRead } from './reads/cold-read.ts';
+export { ColdRead, NOT_LOADED } from './reads/cold-read.ts';
 export { DiskWait } from './reads/disk-wait.ts';
 export type { IndependentReads } from './reads/overlapped-reads.ts';
 export type { KeyRange } from './reads/key-range.ts';
@@ -16,7 +17,7 @@ export { TableImage, TableImageBuilder } from './transfer/table-image.ts';
 export { directoryImage, type FileImage } from './transfer/directory-image.ts';
 export { crc32 } from './encoding/checksum.ts';
 export { retained } from './encoding/copy-bytes.ts';
-export { NO_WAIT, readHead, type ReadMode, TRANSIENT, TRANSIENT_NO_WAIT } from './reads/read-mode.ts';
+export { NO_WAIT, readHead, type ReadMode, TRANSIENT, TRANSIENT_NO_WAIT, TRY } from './reads/read-mode.ts';
 export { withFile } from './file-system/io-error.ts';
 export type { Backlog } from './background.ts';
 export { backlogOf, favourSmallWrites, overlapReads, prepareCursor, staggerFlushes } from './sharing.ts';

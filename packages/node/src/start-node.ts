@@ -80,7 +80,7 @@ export async function startNode(
   const pauses = new PauseWatch(real);
   // Pauses do not count before the node has started, because no client waits for it yet.
   let isReady = false;
-  const garbage = new NodeGarbage(resolved.maxMemoryBytes);
+  const garbage = new NodeGarbage(resolved.maxMemoryBytes, () => NODE_CONTEXTS.get(node)?.running.cacheBudget);
   const compiler = new NodeCompiler(() =>
     mustCompilerWait(NODE_CONTEXTS.get(node)?.running.parts, real.clock.monotonicMs()),
   );

@@ -3,11 +3,12 @@
  * pages that are read repeatedly stay in the block cache.
  */
 import { Buffer } from 'node:buffer';
-import { type BlockCache, CachedValues } from '../cache/block-cache.ts';
+import type { BlockCache, CachedValues } from '../cache/block-cache.ts';
 import { CODEC_NONE } from '../encoding/compression.ts';
 import { copyOf } from '../encoding/copy-bytes.ts';
 import { LsmError } from '../errors.ts';
 import { borrowBytes, type ImmutableFileDependencies, SCRATCH_BYTES } from '../file-system/immutable-file.ts';
+import { NOT_LOADED } from '../reads/cold-read.ts';
 import { discardedBytes } from '../reads/page-loader.ts';
 import { BlobReadAhead } from './blob-read-ahead.ts';
 import { BlobFile } from './blob-file.ts';
@@ -26,23 +27,24 @@ export class BlobReader extends BlobFile {
   constructor(meta: BlobMeta, dependencies: ImmutableFileDependencies, cache: BlockCache | undefined) {
     super(meta, dependencies);
     this.memoryBytes = READER_BYTES + meta.sizeBytes - summaryOffsetOf(meta);
-    this.#cached = cache && new CachedValues(cache, meta.number);
+    this.#cached = cache?.values();
   }
 
-  /** The value, in memory of its own. Throws LSM_CORRUPTION, LSM_IO. */
+  /** The value, in memory of its own, or NOT_LOADED. Throws LSM_CORRUPTION, LSM_IO. */
   value(reference: BlobReference, fillCache = true): Buffer {
     const { counters } = this.dependencies;
     const key = reference.id - this.meta.firstId;
     const cached = this.#cached?.get(key);
     const value = cached === undefined ? this.#read(reference, !fillCache) : copyOf(cached);
+    if (value === NOT_LOADED) return value;
     if (cached !== undefined || (fillCache && this.#cached?.offer(key, value))) counters.bytesCopied += value.length;
     return value;
   }
 
-  /** Reads the stored value or its first mebibyte, unless it is cached, and does not look at it. */
-  touch(reference: BlobReference): void {
-    if (this.#cached?.get(reference.id - this.meta.firstId) !== undefined) return;
-    this.read(discardedBytes(reference.recordBytes), this.offsetOf(reference));
+  /** Reads the stored value or its first mebibyte, unless it is cached, and does not look at it. Returns false if it is not loaded. */
+  touch(reference: BlobReference): boolean {
+    if (this.#cached?.get(reference.id - this.meta.firstId) !== undefined) return true;
+    return this.readUnlessCold(discardedBytes(reference.recordBytes), this.offsetOf(reference));
   }
 
   override close(): void {
@@ -58,7 +60,7 @@ export class BlobReader extends BlobFile {
     const target = codec === CODEC_NONE ? Buffer.allocUnsafe(recordBytes) : borrowBytes(recordBytes);
     let stored = isScan ? this.#readInOrder(reference, offset, target) : undefined;
     if (stored === undefined) {
-      this.read(target, offset);
+      if (!this.readUnlessCold(target, offset)) return NOT_LOADED;
       stored = this.#storedValue(reference, offset, target);
     }
     if (codec === CODEC_NONE) return stored;

@@ -3,7 +3,10 @@
  * is one array access, and a table that goes takes its blocks along.
  *
  * Once the cache is full, a point read adds a block only if the block was missed a short while ago too. Keeping a block
- * costs more than reading it, and most blocks of a large store would be evicted before their next use.
+ * costs more than reading it, and most blocks of a large store would be evicted before their next use. Blob values always
+ * need that second miss: one block of keys serves as many reads as a hundred of them.
+ *
+ * Several engines may share one cache.
  */
 import { Buffer } from 'node:buffer';
 import type { Block } from '../sstable/block.ts';
@@ -17,22 +20,34 @@ const BYTES_PER_MISS = 16 * 1024;
 const BUCKETS_MAX = 64 * 1024;
 /** No blob value takes more of the cache. */
 const VALUE_SHARE_MAX = 1 / 4;
+/** Each entry is several objects in the heap, and each full garbage collection visits all of them. */
+const ENTRIES_MAX = 512 * 1024;
 const MISSES_MIN = 64;
 const MISSES_MAX = 1024 * 1024;
 
 export class BlockCache {
   readonly clock: ClockCache<Block | CachedValue>;
   /** Hashes of blocks that were missed lately. Each has one place, and replaces what is there. */
-  readonly #missed: Int32Array;
-  #tables = 0;
+  #missed: Int32Array;
+  #files = 0;
 
   /** 0: nothing is cached. */
   constructor(capacityBytes: number) {
-    this.clock = new ClockCache(capacityBytes, (node) =>
-      node instanceof CachedValue ? node.cachedIn.delete(node.key) : node.cachedIn?.evicted(node),
-    );
-    const misses = Math.floor(capacityBytes / BYTES_PER_MISS);
-    this.#missed = new Int32Array(Math.min(MISSES_MAX, Math.max(MISSES_MIN, misses)));
+    const evicted = (node: Block | CachedValue): unknown =>
+      node instanceof CachedValue ? node.cachedIn.delete(node.key) : node.cachedIn?.evicted(node);
+    this.clock = new ClockCache(capacityBytes, evicted, ENTRIES_MAX);
+    this.#missed = new Int32Array(missesFor(capacityBytes));
+  }
+
+  get capacityBytes(): number {
+    return this.clock.capacity;
+  }
+
+  /** A smaller capacity evicts at once. The memory is free after the next garbage collection. */
+  resize(capacityBytes: number): void {
+    const misses = missesFor(capacityBytes);
+    if (misses > 1.25 * this.#missed.length) this.#missed = new Int32Array(misses);
+    this.clock.resize(capacityBytes);
   }
 
   /** Bytes of the cached blocks, overhead included. */
@@ -42,19 +57,31 @@ export class BlockCache {
 
   /** The part of one table. `clear` must be called when the table is no longer used. */
   table(sizeBytes: number, blocks: number): TableBlocks {
-    return new TableBlocks(this, ++this.#tables, sizeBytes, Math.min(BUCKETS_MAX, 2 * blocks + 1));
+    return new TableBlocks(this, ++this.#files, sizeBytes, Math.min(BUCKETS_MAX, 2 * blocks + 1));
   }
 
-  /** Notes a miss, and returns whether the cache has free space, or the same bytes were missed lately. */
-  admits(table: number, offset: number, bytes: number): boolean {
-    // After an eviction, space for about one block is left. That must not count as free.
-    if (this.clock.fits(Math.max(this.clock.capacity / 64, bytes))) return true;
-    const hash = Math.imul(offset ^ Math.imul(table, 0x85ebca6b), 0x9e3779b1);
+  /** The part of one blob file. The same rule applies. */
+  values(): CachedValues {
+    return new CachedValues(this, ++this.#files);
+  }
+
+  /** Whether bytes can be added without an eviction. After one, space for about a block is left, which does not count. */
+  hasSpace(bytes: number): boolean {
+    return this.clock.fits(Math.max(this.clock.capacity / 64, bytes));
+  }
+
+  /** Notes a miss, and returns whether the same bytes were missed lately. */
+  isMissedAgain(file: number, offset: number): boolean {
+    const hash = Math.imul(offset ^ Math.imul(file, 0x85ebca6b), 0x9e3779b1);
     const place = (hash >>> 8) % this.#missed.length;
     const isAgain = this.#missed[place] === hash;
     this.#missed[place] = hash;
     return isAgain;
   }
+}
+
+function missesFor(capacityBytes: number): number {
+  return Math.min(MISSES_MAX, Math.max(MISSES_MIN, Math.floor(capacityBytes / BYTES_PER_MISS)));
 }
 
 /** The cached blocks of one table. A bucket chains the blocks that start in one part of the file: mostly one or none. */
@@ -82,7 +109,7 @@ export class TableBlocks {
 
   /** Whether a block that a point read has just missed is worth keeping. `storedBytes`: its size in the file. */
   admits(offset: number, storedBytes: number): boolean {
-    return this.#cache.admits(this.#table, offset, storedBytes);
+    return this.#cache.hasSpace(storedBytes) || this.#cache.isMissedAgain(this.#table, offset);
   }
 
   /** Keeps a block that is not in the cache; one that is larger than all of the cache is not kept. */
@@ -140,9 +167,9 @@ export class CachedValues {
   readonly #file: number;
   readonly #values = new Map<number, CachedValue>();
 
-  constructor(cache: BlockCache, fileNumber: number) {
+  constructor(cache: BlockCache, file: number) {
     this.#cache = cache;
-    this.#file = -fileNumber;
+    this.#file = file;
   }
 
   get(key: number): Buffer | undefined {
@@ -153,7 +180,7 @@ export class CachedValues {
 
   /** Keeps a copy of bytes that were just missed, if they are worth it, and returns whether it has. */
   offer(key: number, bytes: Buffer): boolean {
-    if (!this.#isSmall(bytes) || !this.#cache.admits(this.#file, key, bytes.length)) return false;
+    if (!this.#isSmall(bytes) || !this.#cache.isMissedAgain(this.#file, key)) return false;
     const copy = Buffer.allocUnsafeSlow(bytes.length);
     copy.set(bytes);
     this.put(key, copy);

@@ -20,7 +20,7 @@ export class CacheNode {
 }
 
 export class ClockCache<Node extends CacheNode> {
-  readonly capacity: number;
+  capacity: number;
   readonly #countMax: number;
   readonly #onEvict: (node: Node) => void;
   readonly #head = new CacheNode(0);
@@ -46,6 +46,12 @@ export class ClockCache<Node extends CacheNode> {
     this.#link(node);
     this.weight += node.weight;
     this.count++;
+  }
+
+  /** Evicts nodes until the others fit. */
+  resize(capacity: number): void {
+    this.capacity = capacity;
+    while (this.count > 0 && this.weight > capacity) this.#evict();
   }
 
   remove(node: Node): void {

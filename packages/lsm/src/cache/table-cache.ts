@@ -11,6 +11,7 @@ import type { TableSalt } from '../compaction/job.ts';
 import { blobFileName, tableFileName } from '../file-system/file-names.ts';
 import type { FileSystem } from '../file-system/file-system.ts';
 import type { ReadCounters } from '../sstable/read-counters.ts';
+import { COLD_READ, NOT_LOADED } from '../reads/cold-read.ts';
 import type { PageLoader } from '../reads/page-loader.ts';
 import type { TableFileDependencies } from '../sstable/table-file.ts';
 import { TableReader } from '../sstable/table-reader.ts';
@@ -82,11 +83,14 @@ export class TableCache {
     return reader;
   }
 
-  /** Reads a value from the blob files of a version into its own buffer. Throws the same errors as `get`. */
-  readBlob(files: readonly BlobMeta[], reference: BlobReference, fillCache = true): Buffer {
+  /** Reads a value from the blob files of a version into its own buffer. Throws the same errors as `get`. If `isTry`, it may return NOT_LOADED. */
+  readBlob(files: readonly BlobMeta[], reference: BlobReference, fillCache = true, isTry = false): Buffer {
     const file = rangeWith(files, reference.id);
-    if (file !== undefined) return this.blobReader(file).value(reference, fillCache);
-    throw new LsmError('LSM_CORRUPTION', `no blob file has value ${reference.id}`, { kind: 'missing' });
+    if (file === undefined)
+      throw new LsmError('LSM_CORRUPTION', `no blob file has value ${reference.id}`, { kind: 'missing' });
+    const value = this.blobReader(file).value(reference, fillCache);
+    if (value === NOT_LOADED && !isTry) throw COLD_READ;
+    return value;
   }
 
   /** Closes a table that will not be read again, and gives up its cached blocks. */

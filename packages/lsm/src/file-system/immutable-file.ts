@@ -6,6 +6,7 @@ import { Buffer } from 'node:buffer';
 import { CODEC_SNAPPY, uncompress } from '../encoding/compression.ts';
 import { decodeSnappy, Scratch } from '../encoding/snappy-decoder.ts';
 import { LsmError } from '../errors.ts';
+import { COLD_READ } from '../reads/cold-read.ts';
 import type { PageLoader, TableOnDisk } from '../reads/page-loader.ts';
 import { ReadAhead } from '../sstable/read-ahead.ts';
 import type { ReadCounters } from '../sstable/read-counters.ts';
@@ -121,16 +122,21 @@ export abstract class ImmutableFile {
   }
 
   protected read(target: Buffer, position: number): void {
+    if (!this.readUnlessCold(target, position)) throw COLD_READ;
+  }
+
+  /** Returns false if the observer has ended a read that would wait for the disk. */
+  protected readUnlessCold(target: Buffer, position: number): boolean {
     const { observed } = this.dependencies;
     const observer = observed?.loader.observer;
     let count = this.#readOnce(target, position, observer === undefined);
     if (count === undefined) {
       const { table } = observed as NonNullable<typeof observed>;
-      observer?.missed({ table, from: position, until: position + target.length, startedBy: this });
+      if (observer?.missed({ table, from: position, until: position + target.length, startedBy: this })) return false;
       count = this.#readOnce(target, position, true) as number;
     }
     this.dependencies.counters.bytesRead += count;
-    if (count === target.length) return;
+    if (count === target.length) return true;
     const what = `read ${count} of ${target.length} bytes of ${this.path} at ${position}`;
     throw new LsmError('LSM_IO', what, { file: this.path, offset: position, kind: 'short-read' });
   }

@@ -28,7 +28,7 @@ function load(): PageCache | undefined {
   try {
     const { dlopen, getRawPointer } = process.getBuiltinModule('node:ffi');
     const { preadv2 } = dlopen(null, {
-      preadv2: { arguments: ['i32', 'pointer', 'i32', 'i64', 'i32'], return: 'i64' },
+      preadv2: { arguments: ['i32', 'u64', 'i32', 'i64', 'i32'], return: 'i64' },
     }).functions;
     const vector = new BigUint64Array(new ArrayBuffer(16));
     const vectorAddress = getRawPointer(vector);

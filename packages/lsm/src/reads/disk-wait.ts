@@ -130,15 +130,16 @@ export class DiskWait implements ReadObserver {
     use.windows.add(window);
   }
 
-  missed(extent: Extent): void {
+  missed(extent: Extent): boolean {
     const cold: ColdState = (this.#cold ??= { uses: new Map(), interruptions: 0, wastedMs: 0 });
     // The work has caught the interruption. Its result will be dropped.
-    if (cold.missing !== undefined) throw COLD_READ;
+    if (cold.missing !== undefined) return true;
     this.used(extent.table, extent.from);
-    if (cold.interruptions >= INTERRUPTIONS_MAX || cold.wastedMs > WASTED_MS_MAX || !this.#mayInterrupt?.()) return;
+    if (cold.interruptions >= INTERRUPTIONS_MAX || cold.wastedMs > WASTED_MS_MAX || !this.#mayInterrupt?.())
+      return false;
     const reach = REACH_BYTES[Math.min(this.#useOf(extent.table).misses++, REACH_BYTES.length - 1)] as number;
     cold.missing = reach === 0 ? extent : widened(extent, reach);
-    throw COLD_READ;
+    return true;
   }
 
   #remember(extent: Extent): void {

@@ -11,8 +11,8 @@ const ROUNDS_MAX = 32;
 
 export interface IndependentReads {
   readonly count: number;
-  /** Runs one read. It may end with ColdRead at any read of the engine, and is then called again. */
-  read(index: number): void;
+  /** Runs one read. It is called again if it throws ColdRead, or returns false because a value was NOT_LOADED. */
+  read(index: number): boolean;
   /** Called once: after all reads have ended, or with the first error that one has thrown. */
   done(error?: unknown): void;
   /**
@@ -54,9 +54,9 @@ export class OverlappedReads implements ReadObserver {
     for (const waiting of this.#waiting) this.#resume(waiting, false);
   }
 
-  missed(extent: Extent): void {
+  missed(extent: Extent): boolean {
     (this.#missing ??= []).push(extent);
-    throw COLD_READ;
+    return true;
   }
 
   /** Runs the reads with these indexes, or all. Returns those that must run again, or undefined after `done`. */
@@ -74,7 +74,7 @@ export class OverlappedReads implements ReadObserver {
     for (let at = 0; at < count && failure === undefined; at++) {
       const index = indexes?.[at] ?? at;
       try {
-        reads.read(index);
+        if (!reads.read(index)) (left ??= []).push(index);
       } catch (error) {
         if (error === COLD_READ) (left ??= []).push(index);
         else failure = error;

@@ -38,8 +38,8 @@ export interface Extent {
 export interface ReadObserver {
   /** A block is wanted, from the cache or from the file. */
   used?(table: TableOnDisk, offset: number): void;
-  /** A read is about to wait for the disk. An exception prevents that. */
-  missed(extent: Extent): void;
+  /** A read is about to wait for the disk. Returns true to end it instead. */
+  missed(extent: Extent): boolean;
 }
 
 export interface PageLoaderDependencies {

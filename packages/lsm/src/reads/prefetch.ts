@@ -19,14 +19,15 @@ export function prefetchOf(
   done: () => void,
 ): IndependentReads {
   const steps = wanted.flatMap<Buffer | (() => void)>((each) => ('gte' in each ? stepsOfRange(parts, each) : each));
-  const read = (index: number): void => {
+  const read = (index: number): boolean => {
     const step = steps[index] as Buffer | (() => void);
-    if (parts.health.status === 'closed') return;
+    if (parts.health.status === 'closed') return true;
     try {
-      if (typeof step === 'function') step();
-      else parts.reads.touch(step, values);
+      if (typeof step !== 'function') return parts.reads.touch(step, values);
+      step();
+      return true;
     } catch (error) {
-      if (error === COLD_READ) throw error;
+      return error !== COLD_READ;
     }
   };
   return { count: steps.length, read, done };

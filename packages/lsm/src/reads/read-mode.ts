@@ -27,6 +27,8 @@ export const NO_WAIT: ReadMode = new ReadMode(copyRange, false);
 /** The value is valid only until the next such read, unless it is `retained`. */
 export const TRANSIENT: ReadMode = new ReadMode(transientRange, true);
 export const TRANSIENT_NO_WAIT: ReadMode = new ReadMode(transientRange, false);
+/** For reads that overlap. Where ColdRead would be thrown, the result may be NOT_LOADED. It does not apply to heads. */
+export const TRY: ReadMode = new ReadMode(copyRange, true);
 
 /** Like `getSync`, but of a large value it returns only the head, if there is one: see the option `blobHeadBytes`. */
 export function readHead(

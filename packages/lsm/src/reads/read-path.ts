@@ -29,9 +29,9 @@ import {
   type Version,
 } from '../version/version.ts';
 import type { ResolvedOptions } from '../options.ts';
-import { COLD_READ } from './cold-read.ts';
+import { NOT_LOADED } from './cold-read.ts';
 import type { PageLoader, ReadObserver } from './page-loader.ts';
-import { PLAIN, type ReadMode } from './read-mode.ts';
+import { PLAIN, type ReadMode, TRY } from './read-mode.ts';
 import { retained } from '../encoding/copy-bytes.ts';
 import { ValueHead, withHeadPatch } from '../encoding/head-patch.ts';
 
@@ -55,11 +55,7 @@ export interface ReadPathDependencies {
   readonly seeks: SeekBudget;
 }
 
-const NEVER_WAITS: ReadObserver = {
-  missed(): never {
-    throw COLD_READ;
-  },
-};
+const NEVER_WAITS: ReadObserver = { missed: () => true };
 
 export class ReadPath {
   readonly #tree: Tree;
@@ -95,40 +91,54 @@ export class ReadPath {
     const cached = rows?.get(hash, userKey);
     if (cached !== undefined) return cached;
     const lookup = this.#spare?.reset(userKey, sequence, hash, mode.copy) ?? new Lookup(userKey, sequence, hash);
-    const loader = this.#loader;
-    const { observer } = loader;
-    let isInMemtable: boolean;
     this.#spare = undefined;
     lookup.headBytes = mode.isHead ? this.#headBytes : 0;
-    if (!mode.mayWait) loader.observer = NEVER_WAITS;
-    try {
-      isInMemtable = this.#find(lookup, view);
-      if (lookup.reference !== undefined && lookup.head === undefined)
-        lookup.value = this.#tables.readBlob((view?.version ?? this.#tree.versions.current).blobs, lookup.reference);
-    } finally {
-      loader.observer = observer;
-    }
+    let isInMemtable = view === undefined && this.#tree.active.find(lookup);
+    if (!isInMemtable)
+      isInMemtable = mode.mayWait ? this.#findBelow(lookup, view, mode) : this.#findCached(lookup, view, mode);
     if (lookup.head !== undefined)
       return ValueHead.of(lookup.head, lookup.operands) ?? this.get(userKey, sequence, view);
+    const isLoaded = lookup.value !== NOT_LOADED;
     const value =
-      lookup.operands === undefined
+      lookup.operands === undefined || !isLoaded
         ? lookup.value
         : this.resolve(lookup.value && retained(lookup.value), lookup.operands);
     // A memtable finds a value as quickly as the row cache does.
-    if (value !== undefined && !(isInMemtable && lookup.operands === undefined)) rows?.add(hash, userKey, value);
+    if (value !== undefined && isLoaded && !(isInMemtable && lookup.operands === undefined))
+      rows?.add(hash, userKey, value);
     lookup.value = lookup.reference = lookup.operands = undefined;
     this.#spare = lookup;
     return value;
   }
 
-  /** Reads from the files what `get` would read, and copies no value. Without `values`, a value's head is enough. */
-  touch(userKey: Buffer, values: boolean): void {
+  /** Goes on below the active memtable, and reads the value from its blob file. Returns true if no table was needed. */
+  #findBelow(lookup: Lookup, view: TreeView | undefined, mode: ReadMode): boolean {
+    for (const { memtable } of view?.memtables ?? this.#tree.sealed) if (memtable.find(lookup)) return true;
+    const version = view?.version ?? this.#tree.versions.current;
+    this.#findInTables(version, lookup);
+    if (lookup.reference !== undefined && lookup.head === undefined)
+      lookup.value = this.#tables.readBlob(version.blobs, lookup.reference, true, mode === TRY);
+    return false;
+  }
+
+  #findCached(lookup: Lookup, view: TreeView | undefined, mode: ReadMode): boolean {
+    const { observer } = this.#loader;
+    this.#loader.observer = NEVER_WAITS;
+    try {
+      return this.#findBelow(lookup, view, mode);
+    } finally {
+      this.#loader.observer = observer;
+    }
+  }
+
+  /** Reads from the files what `get` would read, and copies no value. Without `values`, a value's head is enough. Returns false if the value is not loaded. */
+  touch(userKey: Buffer, values: boolean): boolean {
     const lookup = new Lookup(userKey, this.#tree.lastSequence, filterHash(userKey), false);
     lookup.headBytes = values ? 0 : 1;
     this.#find(lookup, undefined);
     const { reference, head } = lookup;
     const file = reference && head === undefined && rangeWith(this.#tree.versions.current.blobs, reference.id);
-    if (file) this.#tables.blobReader(file).touch(reference);
+    return !file || this.#tables.blobReader(file).touch(reference);
   }
 
   /** True when `get` would give a value. Nothing is copied or merged. */
@@ -180,13 +190,11 @@ export class ReadPath {
     return new VisibleIterator(source, { gte, gt, lte, lt, sequence, resolve, readBlob, covers, deadSpans });
   }
 
-  /** Returns true if no table was needed. */
-  #find(lookup: Lookup, view: TreeView | undefined): boolean {
+  #find(lookup: Lookup, view: TreeView | undefined): void {
     const tree = this.#tree;
-    if (view === undefined && tree.active.find(lookup)) return true;
-    for (const { memtable } of view?.memtables ?? tree.sealed) if (memtable.find(lookup)) return true;
+    if (view === undefined && tree.active.find(lookup)) return;
+    for (const { memtable } of view?.memtables ?? tree.sealed) if (memtable.find(lookup)) return;
     this.#findInTables(view?.version ?? tree.versions.current, lookup);
-    return false;
   }
 
   #findInTables(version: Version, lookup: Lookup): void {

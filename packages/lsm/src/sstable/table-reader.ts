@@ -165,8 +165,8 @@ export class TableReader implements BlockSource {
 
   #findAt(cursor: IndexCursor, seekKey: Buffer, lookup: Lookup): number {
     if (cursor.isLone && !userKeyOf(cursor.key).equals(lookup.userKey)) return FIND_ENDED;
+    const block = this.#blockToSearch(cursor);
     try {
-      const block = this.#blockToSearch(cursor);
       return findInBlock(block, searchStart(block, seekKey), seekKey, lookup);
     } catch (error) {
       throw this.#located(error, cursor.offset);

@@ -14,6 +14,7 @@ import type { NodeCaches } from '../database/eviction/node-caches.ts';
 import { NodeError } from '../errors.ts';
 import type { Messaging } from '../messaging/node-messaging.ts';
 import type { Transport } from '../peers/transport.ts';
+import type { CacheBudget } from '../resources/cache-budget.ts';
 import type { DiskShares } from '../resources/disk-shares.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { NodeConfig } from '../settings/config.ts';
@@ -28,6 +29,7 @@ const POLL_MS = 5;
 export interface Running {
   engine?: Engine;
   diskShares?: DiskShares;
+  cacheBudget?: CacheBudget;
   parts?: NodeParts;
   cluster?: Cluster;
   quorum?: QuorumDriver;

@@ -6,6 +6,7 @@ import { MERGE_OPERATOR } from '../always-writable/replica/records/slot-sums.ts'
 import type { FirstStart } from '../cluster/directory/local-state.ts';
 import { openNodeEngine } from '../cluster/directory/node-engine.ts';
 import { isCausedBy } from '../errors.ts';
+import { CacheBudget } from '../resources/cache-budget.ts';
 import { DiskShares } from '../resources/disk-shares.ts';
 import { type FileShares, shareOpenFiles } from '../runtime/open-files.ts';
 import { CONNECTIONS_MAX } from '../settings/client-limits.ts';
@@ -192,6 +193,7 @@ function engineDependencies(node: NodeContext): EngineDependencies {
   return {
     fileSystem,
     tasks: diskSharesOf(node).tasks,
+    blockCache: (running.cacheBudget ??= new CacheBudget(node.config)).cache,
     random,
     timers: {
       monotonicMs: () => clock.monotonicMs(),

@@ -24,8 +24,10 @@ const MEMTABLE_FROM_BYTES = 256 * MEBIBYTE;
 const SEALED_MEMTABLES = 2;
 /** Larger memtables save little work, and each flush and compaction takes longer. */
 const MEMTABLE_BYTES_MAX = 64 * MEBIBYTE;
-/** A row cache of a third of its size comes on top. */
+/** The least size of the block cache of all databases. A row cache of a third of it comes on top. */
 const BLOCK_CACHE = 6;
+/** The size to which the block cache grows if requests leave the memory (resources/cache-budget.ts). */
+const BLOCK_CACHE_MAX = 64;
 /** The share for replies that clients have not read. Above it, the clients that hold most are held back. */
 const REPLIES = 16;
 /**
@@ -71,6 +73,8 @@ export interface MemoryShares {
   readonly heapBytes: number;
   /** The same for the thread that flushes and compacts. */
   readonly threadHeapBytes: number;
+  /** The most that the block cache takes. `engine` has the least. */
+  readonly cacheBytesMax: number;
   readonly accountBytes: number;
   readonly requestBytes: number;
   /** The memory for large requests that are running. */
@@ -95,6 +99,7 @@ export function memoryShares(maxMemoryBytes: number): MemoryShares {
   return {
     heapBytes: share(HEAP),
     threadHeapBytes: share(THREAD_HEAP),
+    cacheBytesMax: share(BLOCK_CACHE_MAX),
     accountBytes: share(ACCOUNT),
     requestBytes: share(REQUESTS),
     largeRequestBytes: share(LARGE_REQUESTS),
@@ -133,7 +138,6 @@ export function consistentShares(maxMemoryBytes: number, count: number): Consist
     engine: {
       memtableSizeBytes: Math.max(MEBIBYTE, Math.min(MEMTABLE_BYTES_MAX, memtableBytes)),
       sealedMemtablesMax: 3,
-      blockCacheSizeBytes: share(2),
       openTablesSizeBytes: share(3),
     },
   };

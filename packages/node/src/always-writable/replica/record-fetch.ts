@@ -5,8 +5,9 @@
  * The reads of a batch wait for the disk together, and each keeps the record that it has found. If the replica's standing
  * changes during a wait, the fetch begins again.
  */
+import { strict as assert } from 'node:assert';
 import { Buffer } from 'node:buffer';
-import type { IndependentReads } from '@kvd/lsm/internal';
+import { type IndependentReads, NOT_LOADED, TRY } from '@kvd/lsm/internal';
 import { type FetchMessage, type FetchReplyMessage, slotOfAddress } from '@kvd/replication';
 import { MIXED, OMITTED_BYTES_MIN, outlineIn, unlessHeld } from '@kvd/replication/internal';
 import type { ReplicaDependencies } from './dependencies.ts';
@@ -87,7 +88,7 @@ export class RecordFetch implements IndependentReads {
     this.#records = new Array<Uint8Array | undefined>(this.count);
   }
 
-  read(at: number): void {
+  read(at: number): boolean {
     const { store, deps, longWrites } = this.#parts;
     const { addresses, isBatch, held: headers, takesOutlines } = this.#request;
     const address = addresses[at] as Uint8Array;
@@ -96,12 +97,14 @@ export class RecordFetch implements IndependentReads {
       throw STANDING_CHANGED;
     const header = headers?.[at];
     const mayOmit = standing === 'owner' && (takesOutlines || header !== undefined);
-    const held = mayOmit ? this.#shortest(address, header) : store.held(address, standing !== 'fallback');
+    const held = mayOmit ? this.#shortest(address, header) : store.held(address, standing !== 'fallback', TRY);
+    if (held === NOT_LOADED) return false;
     if (isKeepAliveDue(at + 1, held ?? NOTHING)) deps.scheduler.keepAlive();
     const record = this.#shown?.doubt ? recentBytes(held, store.doubtedBefore(slotOfAddress(address))) : held;
     this.#records[at] = record && header ? unlessHeld(record, header) : record;
     this.#bytes += held?.length ?? 0;
     if (isBatch && this.#bytes > BATCH_REPLY_BYTES_MAX) throw TOO_LARGE;
+    return true;
   }
 
   done(error?: unknown): void {
@@ -144,7 +147,7 @@ export class RecordFetch implements IndependentReads {
 /** Runs the fetch in one synchronous section, which waits for the disk if it must. */
 export function readAtOnce(fetch: RecordFetch): void {
   try {
-    for (let at = 0; at < fetch.count; at++) fetch.read(at);
+    for (let at = 0; at < fetch.count; at++) assert.ok(fetch.read(at));
   } catch (error) {
     return fetch.done(error);
   }

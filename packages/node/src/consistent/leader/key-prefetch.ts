@@ -24,22 +24,28 @@ export function prefetchKeys(
   commands: Iterable<Command>,
   done: () => void,
 ): void {
-  const named = Iterator.from(commands)
-    .flatMap((command) => {
-      const needsValue = !specOf(commandTable, unwrapped(command))?.needsNoValue;
-      return Iterator.from(keysNamed(commandTable, command)).map((key) => ({ key, needsValue }));
-    })
-    .take(KEYS_MAX)
-    .filter(({ key }) => key.length <= KEY_BYTES_MAX)
-    .toArray();
+  const named: { readonly key: Buffer; readonly needsValue: boolean }[] = [];
+  for (const command of commands) {
+    const needsValue = !specOf(commandTable, unwrapped(command))?.needsNoValue;
+    for (const key of keysNamed(commandTable, command))
+      if (key.length <= KEY_BYTES_MAX && named.length < KEYS_MAX) named.push({ key, needsValue });
+    if (named.length === KEYS_MAX) break;
+  }
   const parts: Buffer[] = [];
-  const read = (index: number): void => {
+  const read = (index: number): boolean => {
     const { key, needsValue } = named[index] as (typeof named)[number];
     const generation = (cache.get(HEADER_ADDRESS) as Header | undefined)?.generation ?? 0;
-    const record = cache.get(keyAddress(generation, key)) as KeyRecord | undefined;
+    const address = keyAddress(generation, key);
+    if (!cache.tryLoad(address)) return false;
+    const record = cache.get(address) as KeyRecord | undefined;
     const first = needsValue && record !== undefined && isPagedString(record) && record.roots[0]?.children[0];
     if (typeof first === 'number')
       parts.push(bufferOf(prefix + pageAddress(generation, (record as KeyRecord).objectId, 0, first)));
+    return true;
   };
-  overlapReads(engine, { count: named.length, read, done: () => engine.prefetch(parts, done) });
+  overlapReads(engine, {
+    count: named.length,
+    read,
+    done: () => (parts.length === 0 ? done() : engine.prefetch(parts, done)),
+  });
 }

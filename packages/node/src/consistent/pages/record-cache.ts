@@ -9,6 +9,7 @@
  * A record in this cache is never changed. A transaction works on copies (changes.ts).
  */
 import type { Engine } from '@kvd/lsm';
+import { NOT_LOADED, type ReadMode, TRY } from '@kvd/lsm/internal';
 import { SizedCache } from '../../runtime/sized-cache.ts';
 import { FAMILY_AT } from './addresses.ts';
 import { type Binary, binaryOf, bufferOf } from './binary.ts';
@@ -19,7 +20,7 @@ import { type KeyRecord, memoryOf, type Page, type PagedRecord, type PageOutline
 import { isSpliced } from './splices.ts';
 
 export interface EngineReader extends Pick<Engine, 'cursor'> {
-  getSync(key: Buffer): Buffer | undefined;
+  getSync(key: Buffer, mode?: ReadMode): Buffer | undefined;
 }
 
 interface CacheOptions {
@@ -89,7 +90,18 @@ export class RecordCache {
     if (cached !== undefined) return cached ?? undefined;
     const shared = this.#shared?.(address);
     if (shared) return shared;
-    const bytes = this.#engine.getSync(bufferOf(this.#prefix + address));
+    return this.#keep(address, this.#engine.getSync(bufferOf(this.#prefix + address)));
+  }
+
+  /** Brings the record into the cache, as one of several reads that overlap. Returns false if it is not loaded yet. */
+  tryLoad(address: Binary): boolean {
+    if (this.#pinned.has(address) || this.#ahead?.has(address) || this.#clean.get(address) !== undefined) return true;
+    const bytes = this.#engine.getSync(bufferOf(this.#prefix + address), TRY);
+    if (bytes !== NOT_LOADED) this.#keep(address, bytes);
+    return bytes !== NOT_LOADED;
+  }
+
+  #keep(address: Binary, bytes: Buffer | undefined): PagedRecord | undefined {
     const record = bytes && decodePagedRecord(bytes);
     if (this.#admits(record)) this.#clean.set(address, record ?? null, memoryOf(record));
     return record;

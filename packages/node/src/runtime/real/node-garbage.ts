@@ -42,8 +42,16 @@ class Growth {
   }
 }
 
+/** Memory that follows the size of the process. */
+export interface ElasticCache {
+  grow(residentBytes: number): void;
+  /** Returns the bytes that have become garbage. */
+  shrink(residentBytes: number): number;
+}
+
 export class NodeGarbage {
   readonly #budgetBytes: number;
+  readonly #cache: () => ElasticCache | undefined;
   readonly #youngBuffers = new Growth();
   readonly #outsideHeap = new Growth();
   readonly #heap = new Growth();
@@ -54,7 +62,8 @@ export class NodeGarbage {
   #relievedMs = 0;
   #resident = { bytes: 0, validUntilMs: -Infinity };
 
-  constructor(budgetBytes: number) {
+  constructor(budgetBytes: number, cache: () => ElasticCache | undefined) {
+    this.#cache = cache;
     this.#budgetBytes = budgetBytes;
   }
 
@@ -72,6 +81,8 @@ export class NodeGarbage {
     this.#workedMs = 0;
     const budget = this.#budgetBytes;
     const resident = this.#residentBytes();
+    const cache = this.#cache();
+    cache?.grow(resident);
     if (resident < budget) this.#collectionsInVain = 0;
     if (resident < YOUNG.from * budget) return;
     const { external_memory: buffers, total_physical_size: heap } = getHeapStatistics();
@@ -82,6 +93,7 @@ export class NodeGarbage {
     const growth = Math.min(IN_VAIN.growthMax, usualGrowth * backoff);
     const [outside, inside] = [this.#outsideHeap.to(resident - heap), this.#heap.to(heap)];
     const isFull = outside + (countsHeap || isNearMargin ? inside : 0) >= growth * budget && resident >= from * budget;
+    if (isFull && resident >= budget) cache?.shrink(resident);
     if (isFull) globalThis.gc();
     else if (this.#youngBuffers.to(buffers) < YOUNG.growth * budget) return;
     // After a full collection, this one waits for the thread that frees the buffers. It is late on a busy machine.
@@ -93,7 +105,8 @@ export class NodeGarbage {
     this.#releasePooledPages(left.total_physical_size);
     this.#heap.reset(left.total_physical_size);
     const leftBytes = process.memoryUsage.rss();
-    this.#outsideHeap.reset(leftBytes - left.total_physical_size);
+    // What the cache gives up counts as growth, so that it brings the next collection nearer.
+    this.#outsideHeap.reset(leftBytes - left.total_physical_size - (cache?.shrink(leftBytes) ?? 0));
     this.#collectionsInVain = leftBytes < budget ? 0 : this.#collectionsInVain + 1;
   }
 

@@ -5,7 +5,7 @@ const PROGRAM = `
   import { NodeGarbage } from '${new URL('../../../src/runtime/real/node-garbage.ts', import.meta.url)}';
   globalThis.held = Array.from({ length: 2e6 }, (_, i) => ({ items: [i] }));
   const before = process.memoryUsage.rss();
-  const garbage = new NodeGarbage(before);
+  const garbage = new NodeGarbage(before, () => undefined);
   garbage.worked(10);
   globalThis.held = Buffer.alloc(Math.floor(before / 4), 1);
   garbage.worked(10);
@@ -24,7 +24,7 @@ test.runIf(process.platform === 'linux' && process.features.typescript)(
 const ABOVE_BUDGET = `
   import { NodeGarbage } from '${new URL('../../../src/runtime/real/node-garbage.ts', import.meta.url)}';
   const budget = Math.floor(process.memoryUsage.rss() / 2);
-  const [garbage, collect, held] = [new NodeGarbage(budget), globalThis.gc, []];
+  const [garbage, collect, held] = [new NodeGarbage(budget, () => undefined), globalThis.gc, []];
   let collections = 0;
   globalThis.gc = (options) => {
     collections += Number(options === undefined);
